@@ -8,10 +8,10 @@ mod tenants;
 use std::path::PathBuf;
 
 use kvfleet_api::backup::AgentStatus;
-use kvfleet_client::data::{Client, PutOptions};
+use kvfleet_client::data::Client;
 use kvfleet_identity::Role;
 
-use crate::harness::{Backup, Cluster, Kvbackup, Running};
+use crate::harness::{Backup, Cluster, Kvbackup, Running, put};
 
 pub fn repository(cluster: &Cluster) -> PathBuf {
     cluster.path("repository")
@@ -32,10 +32,6 @@ fn start(cluster: &Cluster) -> Running {
     run(cluster).arg("--interval=1s").spawn()
 }
 
-pub async fn put(client: &Client, key: &str, value: &str) {
-    client.put(key, value.to_owned(), &PutOptions::default()).await.unwrap();
-}
-
 async fn wait_for_records(cluster: &Cluster, tenant: &str, expected: &[(&str, &str)]) -> Backup {
     Backup::wait_for(&repository(cluster), tenant, expected).await
 }
@@ -52,7 +48,7 @@ async fn wait_until_current(agent: &Running, tenants: u64) -> AgentStatus {
 async fn wait_for_confirmation(agent: &Running) -> AgentStatus {
     let called = std::time::Instant::now();
     crate::harness::eventually(async || {
-        let (elapsed, status) = (called.elapsed(), agent.status::<AgentStatus>().await?);
+        let (elapsed, status) = (called.elapsed(), agent.status::<AgentStatus>()?);
         anyhow::ensure!(status.lag_ms.is_some_and(|lag| u128::from(lag) < elapsed.as_millis()), "{status:?}");
         Ok(status)
     })

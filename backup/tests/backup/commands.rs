@@ -6,8 +6,8 @@ use kvfleet_identity::Role;
 use serde_json::Value;
 
 use crate::{
-    agent::{put, repository, run, run_once},
-    harness::{Cluster, Kvbackup},
+    agent::{repository, run, run_once},
+    harness::{Cluster, Kvbackup, put},
 };
 
 #[tokio::test]

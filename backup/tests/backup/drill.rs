@@ -3,18 +3,10 @@
 use std::{fs, process::Command};
 
 use kvfleet_api::backup::{ENTRY_PREFIX, FailureReason, IncrementRequest, RestoreReport};
-use kvfleet_backup::{
-    members::{MemberOptions, Members},
-    repository::{IncrementWriter, keys::Recipients, names::Ending},
-};
-use kvfleet_client::data::{Client, PutOptions};
+use kvfleet_backup::repository::{IncrementWriter, keys::Recipients, names::Ending};
 use kvfleet_identity::Role;
 
-use crate::harness::{Cluster, Kvbackup, StoredBackup, kvnode};
-
-async fn put(client: &Client, key: &str) {
-    client.put(key, "value", &PutOptions::default()).await.unwrap();
-}
+use crate::harness::{Cluster, Kvbackup, StoredBackup, kvnode, put};
 
 fn drill(backup: &StoredBackup, scratch: &Cluster) -> Kvbackup {
     backup.command("drill").args(scratch.flags(Role::Operator))
@@ -30,13 +22,7 @@ async fn verified_ms(backup: &StoredBackup, tenant: &str) -> Option<u64> {
 /// Stores the shard's next increment after `edit` has changed its text, and returns its time. Unlike those of the agent, it overlaps with
 /// no other.
 async fn store_increment(backup: &StoredBackup, cluster: &Cluster, ending: Ending, edit: impl FnOnce(String) -> String) -> u64 {
-    let options = MemberOptions {
-        member: vec![cluster.member_of(0).admin().to_string()],
-        certs: Some(cluster.certs(Role::Backup)),
-        shards: Some(1),
-    };
-    let (members, backup) = (Members::new(&options, Role::Backup).unwrap(), backup.open().await);
-    members.discover().await;
+    let (members, backup) = (cluster.discover(Role::Backup).await, backup.open().await);
     let index = &backup.catalog.timelines[0];
     let ids = index.tenants.keys().map(|key| key.id);
     let request = IncrementRequest {
@@ -59,7 +45,7 @@ async fn store_increment(backup: &StoredBackup, cluster: &Cluster, ending: Endin
 async fn drill_with_its_own_member_verifies_each_tenant_and_leaves_no_files() {
     let cluster = Cluster::start(1, 1).await;
     for name in ["acme", "globex"] {
-        put(&cluster.create_tenant(0, name).await, "key").await;
+        put(&cluster.create_tenant(0, name).await, "key", "value").await;
     }
     let backup = StoredBackup::new(&cluster, "repository");
     backup.take(&cluster).await;
@@ -92,15 +78,15 @@ async fn drill_with_its_own_member_verifies_each_tenant_and_leaves_no_files() {
 async fn each_flipped_cut_or_missing_object_of_a_chain_fails_the_drill() {
     let (cluster, scratch) = tokio::join!(Cluster::start(1, 1), Cluster::start(1, 1));
     let (acme, backup) = (cluster.create_tenant(0, "acme").await, StoredBackup::new(&cluster, "repository"));
-    put(&cluster.create_tenant(0, "globex").await, "key").await;
-    put(&acme, "copied").await;
+    put(&cluster.create_tenant(0, "globex").await, "key", "value").await;
+    put(&acme, "copied", "value").await;
     backup.take(&cluster).await;
-    put(&acme, "before the fingerprint").await;
+    put(&acme, "before the fingerprint", "value").await;
     store_increment(&backup, &cluster, Ending::Point, |text| text).await;
-    put(&acme, "with the fingerprint").await;
+    put(&acme, "with the fingerprint", "value").await;
     let checked_ms = store_increment(&backup, &cluster, Ending::Checked, |text| text).await;
     for key in ["after the fingerprint", "newest"] {
-        put(&acme, key).await;
+        put(&acme, key, "value").await;
         store_increment(&backup, &cluster, Ending::Point, |text| text).await;
     }
 
@@ -126,16 +112,16 @@ async fn each_flipped_cut_or_missing_object_of_a_chain_fails_the_drill() {
     }
     assert_eq!(backup.report(drill(&backup, &scratch), 0).await.restored, 2);
     assert_eq!(verified_ms(&backup, "acme").await, Some(checked_ms));
-    assert_eq!(scratch.admin.tenants(scratch.member_of(0).admin()).await.unwrap(), []);
+    assert!(scratch.tenant_names().await.is_empty());
 }
 
 #[tokio::test]
 async fn increment_that_lacks_a_key_fails_the_drill() {
     let (cluster, scratch) = tokio::join!(Cluster::start(1, 1), Cluster::start(1, 1));
     let (acme, backup) = (cluster.create_tenant(0, "acme").await, StoredBackup::new(&cluster, "repository"));
-    put(&acme, "key").await;
+    put(&acme, "key", "value").await;
     backup.take(&cluster).await;
-    put(&acme, "key").await;
+    put(&acme, "key", "value").await;
     let without_entry = |text: String| {
         let kept: String = text.split_inclusive('\n').filter(|line| !line.starts_with(ENTRY_PREFIX)).collect();
         kept.replace("\"entries\":1", "\"entries\":0")
@@ -152,7 +138,7 @@ async fn tenant_without_a_fingerprint_is_restored_but_not_marked() {
     let (cluster, scratch) = tokio::join!(Cluster::start(1, 1), Cluster::start(1, 1));
     let (acme, backup) = (cluster.create_tenant(0, "acme").await, StoredBackup::new(&cluster, "repository"));
     backup.take(&cluster).await;
-    put(&acme, "key").await;
+    put(&acme, "key", "value").await;
     store_increment(&backup, &cluster, Ending::Point, |text| text).await;
     let newest = backup.directory.join(backup.newest_chain("acme").await.pop().unwrap());
     for object in fs::read_dir(newest.parent().unwrap()).unwrap().map(|entry| entry.unwrap().path()) {
@@ -181,7 +167,7 @@ async fn drill_refuses_a_member_with_real_data_and_a_backup_without_points() {
 
     backup.take(&cluster).await;
     let occupant = scratch.create_tenant(0, "acme").await;
-    put(&occupant, "key").await;
+    put(&occupant, "key", "value").await;
     backup
         .refused(drill(&backup, &scratch), FailureReason::TenantNotEmpty, "has tenants")
         .await;

@@ -1,5 +1,4 @@
 //! The processes of a test. Each is killed when it is dropped, and prints the end of its log if the test has failed.
-#![allow(dead_code, unused_imports, reason = "not every test needs every part")]
 
 pub mod bucket;
 mod cluster;
@@ -10,11 +9,13 @@ mod stored;
 
 use std::time::Duration;
 
+use kvfleet_client::data::{Client, PutOptions};
+
 pub use self::{
     bucket::Bucket,
-    cluster::{Cluster, Member, kvnode},
-    kvbackup::{Kvbackup, Outcome, Running},
-    repository::Backup,
+    cluster::{Cluster, kvnode},
+    kvbackup::{Kvbackup, Running},
+    repository::{Backup, open_repository},
     rest::{Records, Rest, parse_records},
     stored::{StoredBackup, records},
 };
@@ -25,4 +26,9 @@ pub const TIMEOUT: Duration = Duration::from_secs(120);
 /// Polls until `condition` succeeds. Panics with its last error after [`TIMEOUT`].
 pub async fn eventually<T>(condition: impl AsyncFnMut() -> anyhow::Result<T>) -> T {
     kvfleet_local_cluster::wait::until(TIMEOUT, condition).await.unwrap()
+}
+
+/// Returns the revision of the write.
+pub async fn put(client: &Client, key: &str, value: &str) -> u64 {
+    client.put(key, value.to_owned(), &PutOptions::default()).await.unwrap().revision
 }

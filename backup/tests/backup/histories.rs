@@ -7,15 +7,16 @@ use fastrand::Rng;
 use futures::{StreamExt, stream};
 use kvfleet_api::backup::{AgentStatus, LEVEL_BACKUP};
 use kvfleet_backup::{
-    catalog::{self, Catalog, Chain},
+    catalog::Chain,
     merge::{Keep, MergeOptions, MergePlan, Merger, Source, TempSpace, Tombstones},
-    repository::{Access, Repository, RepositoryOptions, keys::Identities},
+    repository::keys::Identities,
 };
 use kvfleet_identity::Role;
+use kvfleet_local_cluster::cases;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::harness::{Cluster, Kvbackup, Records, Rest, parse_records};
+use crate::harness::{Backup, Cluster, Kvbackup, Records, Rest, parse_records};
 
 const ROUNDS: usize = 6;
 const WRITES_PER_ROUND: usize = 5;
@@ -93,10 +94,6 @@ impl History {
     }
 }
 
-fn variable(name: &str, default: u64) -> u64 {
-    std::env::var(name).map_or(default, |value| value.parse().unwrap())
-}
-
 /// Returns the entries of each chain.
 async fn merge(source: &Source, chains: &[Chain<'_>]) -> Vec<String> {
     let mut plan = MergePlan::default();
@@ -124,9 +121,10 @@ fn tombstones(lines: &str) -> BTreeMap<String, u64> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_recovery_point_equals_the_tenant_at_its_revision() {
-    let count = variable("KVFLEET_HISTORIES", kvfleet_local_cluster::cases::count(4, 16));
-    let seed = variable("KVFLEET_SEED", 1);
-    let mut cluster = Cluster::start(1, 3).await;
+    let count = cases::variable("KVFLEET_HISTORIES").unwrap_or(cases::count(4, 16));
+    let seed = cases::variable("KVFLEET_SEED").unwrap_or(1);
+    // The test kills the leader, so it waits for an election.
+    let mut cluster = Cluster::start_with(1, 3, &["--election-timeout=3s"]).await;
     let mut histories = Vec::new();
     for number in 0..count {
         let name = format!("t{number}");
@@ -159,9 +157,9 @@ async fn every_recovery_point_equals_the_tenant_at_its_revision() {
         }
         let victims = if round == 3 { 0..3 } else { 1..2 };
         for member in victims {
-            cluster.kill_member(member);
-            std::fs::remove_dir_all(cluster.members[member].data_dir.join("history")).unwrap();
-            cluster.start_member(member);
+            cluster.member(member).kill().unwrap();
+            std::fs::remove_dir_all(cluster.members[member].data.join("history")).unwrap();
+            cluster.start_member(member).unwrap();
         }
         agent = Some(run().spawn());
         cluster.wait_until_ready(LEVEL_BACKUP).await;
@@ -170,14 +168,8 @@ async fn every_recovery_point_equals_the_tenant_at_its_revision() {
     run().arg("--once").succeed().await;
     drop(agent);
 
-    let options = RepositoryOptions {
-        repository: directory.display().to_string(),
-        ..RepositoryOptions::default()
-    };
-    let (repository, identities) = (Repository::open(&options, Access::Existing).unwrap(), Identities::default());
-    let timelines = catalog::timelines(&repository, &cluster.id).await.unwrap();
-    let catalog = Catalog::load(&repository, &timelines).await.unwrap();
-    let (source, mut points) = (Source::new(repository, identities), 0);
+    let Backup { repository, catalog } = Backup::load(&directory).await.unwrap();
+    let (source, mut points) = (Source::new(repository, Identities::default()), 0);
     for group in histories.chunks(50) {
         let mut chains = Vec::new();
         for history in group {
@@ -215,14 +207,9 @@ async fn every_recovery_point_equals_the_tenant_at_its_revision() {
     let target = Cluster::start(2, 1).await;
     let restore = Kvbackup::new("restore").repository(&directory).args(target.flags(Role::Transfer));
     restore.succeed().await;
+    let on_first = target.tenant_names().await;
     for history in &histories {
-        let is_on_first = target
-            .admin
-            .tenant(target.member_of(0).admin(), &history.name)
-            .await
-            .unwrap()
-            .is_some();
-        let shard = u32::from(!is_on_first);
+        let shard = u32::from(!on_first.contains(&history.name));
         target.create_tenant(shard, &history.name).await;
         let rest = Rest::new(&target, shard, &history.name).await;
         assert_eq!(Some(&rest.export().await), history.states.values().next_back(), "{}", history.name);

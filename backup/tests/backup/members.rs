@@ -8,16 +8,9 @@ use kvfleet_backup::{
 };
 use kvfleet_client::data::PutOptions;
 use kvfleet_identity::Role;
+use kvfleet_local_cluster::cluster::Port;
 
 use crate::harness::Cluster;
-
-fn options(cluster: &Cluster, shards: Option<u32>) -> MemberOptions {
-    MemberOptions {
-        member: cluster.members.iter().map(|member| member.admin().to_string()).collect(),
-        certs: Some(cluster.certs(Role::Operator)),
-        shards,
-    }
-}
 
 async fn count_shards(options: &MemberOptions) -> Result<usize, String> {
     let shards = Members::new(options, Role::Backup).unwrap().all_shards(Duration::ZERO).await;
@@ -30,18 +23,18 @@ async fn discovery_is_incomplete_while_a_shard_may_be_missing() {
     let client = cluster.create_tenant(1, "acme").await;
     client.put("key", "value", &PutOptions::default()).await.unwrap();
     for shards in [None, Some(1), Some(2)] {
-        assert_eq!(count_shards(&options(&cluster, shards)).await, Ok(2));
+        assert_eq!(count_shards(&cluster.member_options(Role::Operator, shards)).await, Ok(2));
     }
-    let error = count_shards(&options(&cluster, Some(3))).await.unwrap_err();
+    let error = count_shards(&cluster.member_options(Role::Operator, Some(3))).await.unwrap_err();
     assert!(error.contains("shard 2") && error.contains("--shards"), "{error}");
 
-    let known = Members::new(&options(&cluster, None), Role::Backup).unwrap();
+    let known = Members::new(&cluster.member_options(Role::Operator, None), Role::Backup).unwrap();
     known.discover().await;
-    cluster.kill_member(1);
+    cluster.member(1).kill().unwrap();
     assert_eq!(known.all_shards(Duration::ZERO).await.unwrap().len(), 2);
     for shards in [None, Some(2)] {
-        let error = count_shards(&options(&cluster, shards)).await.unwrap_err();
-        assert!(error.contains(&cluster.members[1].admin().to_string()), "{error}");
+        let error = count_shards(&cluster.member_options(Role::Operator, shards)).await.unwrap_err();
+        assert!(error.contains(&cluster.members[1].address(Port::Admin).to_string()), "{error}");
     }
 }
 
@@ -50,7 +43,7 @@ async fn wrong_certificates_are_named_and_replaced_ones_are_reloaded() {
     let (cluster, other) = (Cluster::start(1, 1).await, Cluster::stopped(1, 1, &[]));
     let with_certs = |certs| MemberOptions {
         certs: Some(certs),
-        ..options(&cluster, None)
+        ..cluster.member_options(Role::Operator, None)
     };
     for (role, needed) in [(Role::Member, Role::Backup), (Role::Backup, Role::Transfer)] {
         let error = Members::new(&with_certs(cluster.certs(role)), needed).err().unwrap();
@@ -61,7 +54,7 @@ async fn wrong_certificates_are_named_and_replaced_ones_are_reloaded() {
     assert!(error.contains(&format!("is for the cluster {}", other.id)), "{error}");
 
     let certs = cluster.certs(Role::Operator);
-    std::fs::write(certs.join("ca.crt"), other.config.certificate("ca.crt").unwrap()).unwrap();
+    std::fs::write(certs.join("ca.crt"), other.group.certificate("ca.crt").unwrap()).unwrap();
     let members = Members::new(&with_certs(certs.clone()), Role::Backup).unwrap();
     assert!(members.discover().await.incomplete.is_some());
     cluster.issue(Role::Operator, &certs);

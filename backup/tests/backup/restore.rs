@@ -9,19 +9,13 @@ use kvfleet_api::{
     backup::{FailureReason, RestoreReport, Transfer, TransferSelector},
     tenant::{TenantConfig, TenantState},
 };
-use kvfleet_backup::{
-    clock,
-    members::{MemberOptions, Members},
-};
+use kvfleet_backup::clock;
 use kvfleet_client::data::{ChangesOptions, Client, Error, NewUser, Operation, Permissions, PutOptions};
 use kvfleet_identity::Role;
+use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::harness::{Cluster, Kvbackup, StoredBackup, eventually, records};
-
-async fn put(client: &Client, key: &str, value: &'static str) -> u64 {
-    client.put(key, value, &PutOptions::default()).await.unwrap().revision
-}
+use crate::harness::{Cluster, Kvbackup, Rest, StoredBackup, eventually, put, records};
 
 /// Writes six records of every kind, and a tombstone of `gone`.
 async fn fill(client: &Client) {
@@ -47,13 +41,7 @@ fn code<T: std::fmt::Debug>(result: Result<T, Error>) -> Code {
 }
 
 async fn transfers(cluster: &Cluster, id: &str) -> Vec<Transfer> {
-    let options = MemberOptions {
-        member: vec![cluster.member_of(0).admin().to_string()],
-        certs: Some(cluster.certs(Role::Transfer)),
-        shards: Some(1),
-    };
-    let members = Members::new(&options, Role::Transfer).unwrap();
-    members.discover().await;
+    let members = cluster.discover(Role::Transfer).await;
     let (id, tenant) = (id.to_owned(), None);
     members.shard(0).transfers(&TransferSelector { id, tenant }).await.unwrap()
 }
@@ -73,7 +61,7 @@ async fn restore_in_place_returns_one_tenant_to_a_time() {
     put(&globex, "neighbour", "new").await;
     backup.take(&cluster).await;
     let (current, neighbour) = (records(&acme).await, records(&globex).await);
-    cluster.kill_member(2);
+    cluster.member(2).kill().unwrap();
 
     let overwrite = format!("--overwrite={}", cluster.id);
     let restore = || {
@@ -128,12 +116,7 @@ async fn refused_restore_changes_no_tenant() {
     cluster.delete_tenant(0, "reused").await;
     let (uid, owner) = ("other".to_owned(), "other/reused".to_owned());
     let config = TenantConfig { uid, owner, ..former };
-    cluster
-        .admin
-        .put_tenant(cluster.member_of(0).admin(), "reused", &config)
-        .await
-        .unwrap();
-    let (reused, current) = (cluster.client(0, "reused").await, records(&acme).await);
+    let (reused, current) = (cluster.put_tenant(0, "reused", &config).await, records(&acme).await);
 
     // `emptied` alone could be restored.
     let restore = || backup.restore_into(&cluster).args(["--transfer=refused", "--tenant=emptied"]);
@@ -251,8 +234,7 @@ async fn tenant_without_a_complete_backup_is_reported_and_the_others_are_restore
         (Some("damaged"), FailureReason::Damaged),
     ];
     assert_eq!((report.total, report.restored, &failures[1..]), (4, 1, &expected[..]));
-    let tenants = cluster.admin.tenants(cluster.member_of(0).admin()).await.unwrap();
-    assert_eq!(tenants.iter().map(|tenant| &tenant.name).collect::<Vec<_>>(), ["intact"]);
+    assert_eq!(cluster.tenant_names().await, ["intact"]);
     assert_eq!(
         transfers(&cluster, "partial").await.len(),
         1,
@@ -303,7 +285,7 @@ async fn interrupted_restore_leaves_nothing_staged_and_resumes() {
         .await;
     assert!(aborted.contains("Dropped 1") && staged().await == 0, "{aborted}");
     drop(start().await);
-    assert_eq!(cluster.admin.tenant(cluster.member_of(0).admin(), "slow").await.unwrap(), None);
+    assert_eq!(cluster.tenant_names().await, ["quick"]);
 
     let quick = cluster.create_tenant(0, "quick").await;
     put(&quick, "after", "kept").await;
@@ -350,7 +332,7 @@ async fn replaced_records_are_not_restored_as_the_newest() {
 
     let report = backup.refused(backup.restore_into(&cluster), FailureReason::NoBackup, &point).await;
     assert_eq!((report.total, report.restored), (2, 1));
-    assert_eq!(cluster.admin.tenant(cluster.member_of(0).admin(), "replaced").await.unwrap(), None);
+    assert_eq!(cluster.tenant_names().await, ["intact"]);
     let earlier = backup.restore_into(&cluster).args(["--tenant=replaced", "--time", &point]);
     assert_eq!(backup.report(earlier, 0).await.records, 1);
 }
@@ -401,14 +383,9 @@ async fn export_can_be_imported_and_has_no_end_line_if_the_chain_is_damaged() {
     backup.take(&cluster).await;
     let export = || backup.command("export").arg("--tenant=acme");
 
-    let url = format!("http://{}/api/v1/tenants/copy/import", cluster.member_of(0).data());
-    let request = reqwest::Client::builder().tls_backend_preconfigured(kvfleet_client::without_trust().unwrap());
-    let request = request.no_proxy().build().unwrap().post(url);
-    let request = request.bearer_auth(cluster.token(0, &cluster.tenant(0, "copy").await));
-    let response = request
-        .header("content-type", "application/x-ndjson")
-        .body(export().succeed().await);
-    let summary: Value = serde_json::from_slice(&response.send().await.unwrap().bytes().await.unwrap()).unwrap();
+    let (rest, lines) = (Rest::new(&cluster, 0, "copy").await, export().succeed().await);
+    let reply = rest.send(Method::POST, "import", "application/x-ndjson", lines.as_bytes()).await;
+    let summary: Value = serde_json::from_str(&reply.body).unwrap();
     assert_eq!((&summary["imported"], &summary["end_seen"]), (&json!(6), &json!(true)), "{summary}");
     for (original, imported) in records(&acme).await.into_iter().zip(records(&copy).await) {
         let content = |record: kvfleet_client::data::Record| (record.key, record.kind, record.value, record.meta, record.expires_at);

@@ -5,8 +5,8 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use crate::{
-    cluster::Cluster,
-    http::{Response, request},
+    harness::{Cluster, Port, builder},
+    http::{LONG_DEADLINE, Response, request, retry},
     member::{eventually, kvnode},
 };
 
@@ -19,21 +19,11 @@ fn call(cluster: &Cluster, index: usize, token: &str, line: &str, body: &Value) 
     } else {
         "/api/v1/tenants/acme"
     };
-    let (authorization, body) = (
-        format!("Bearer {token}"),
-        if body.is_null() { String::new() } else { body.to_string() },
-    );
-    let send = || {
-        request(
-            cluster.port(index, 0),
-            method,
-            &format!("{base}/{path}"),
-            &[("authorization", &authorization)],
-            body.as_bytes(),
-        )
-    };
-    // A busy machine may cause an election.
-    eventually(line, || send().ok().filter(|response| response.status < 500))
+    let (address, path) = (cluster.address(index, Port::Data), format!("{base}/{path}"));
+    let authorization = format!("Bearer {token}");
+    let headers = [("authorization", authorization.as_str()), ("kv-timeout", LONG_DEADLINE)];
+    let body = if body.is_null() { String::new() } else { body.to_string() };
+    retry(|| request(address, method, &path, &headers, body.as_bytes()))
 }
 
 fn admin_token(cluster: &Cluster) -> String {
@@ -66,7 +56,7 @@ fn revocation_holds_on_every_member_and_after_restarts() {
     let revoke = format!("DELETE tokens/{}", field(&second, "id"));
     assert_eq!(call(&cluster, 0, &admin, &revoke, &Value::Null).status, 204);
     (0..2).for_each(|index| cluster.kill(index));
-    (0..3).for_each(|index| cluster.start_member(index));
+    (0..3).for_each(|index| cluster.spawn(index, &[]));
     for index in 0..3 {
         // A linearizable read waits until the member has caught up.
         call(&cluster, index, &field(&second, "token"), "GET usage", &Value::Null).assert_refused(401, "token-invalid");
@@ -93,7 +83,7 @@ fn read_all(path: &Path, content: &mut Vec<u8>) {
 
 #[test]
 fn no_password_or_token_reaches_a_log_a_dump_or_the_disk() {
-    let mut cluster = Cluster::with_env(&[("KVNODE_LOG_LEVEL", "debug")]);
+    let mut cluster = Cluster::start_with(builder(3).stable_leader().flags(&["--log-level=debug"]));
     let admin = admin_token(&cluster);
     let post = |token: &str, line: &str, body: Value| call(&cluster, 1, token, line, &body);
     let login = |username: &str, password: &str| {
@@ -118,16 +108,16 @@ fn no_password_or_token_reaches_a_log_a_dump_or_the_disk() {
     login("visible-name", "a-mistyped-password").assert_refused(401, "login-failed");
     login("a-password-in-the-wrong-field", PASSWORD).assert_refused(401, "login-failed");
     eventually("the audit and failure lines", || {
-        let logs = [0, 1, 2].map(|index| cluster.log_of(index)).concat();
+        let logs = [0, 1, 2].map(|index| cluster.members[index].log()).concat();
         (logs.contains("token.create") && logs.matches("login failed").count() >= 2).then_some(())
     });
 
     let (mut files, mut output) = (Vec::new(), String::new());
     for index in 0..3 {
         cluster.kill(index);
-        read_all(&cluster.data_dir(index), &mut files);
-        let dump = kvnode(&["dump-log", "--values", "--data-dir", cluster.data_dir(index).to_str().unwrap()]);
-        output += &(String::from_utf8(dump.stdout).unwrap() + &cluster.log_of(index));
+        read_all(&cluster.members[index].data, &mut files);
+        let dump = kvnode(&["dump-log", "--values", "--data-dir", cluster.members[index].data.to_str().unwrap()]);
+        output += &(String::from_utf8(dump.stdout).unwrap() + &cluster.members[index].log());
     }
     let files = String::from_utf8_lossy(&files);
     assert!(files.contains("$argon2id$") && !output.contains("$argon2id$") && output.contains("visible-name"));

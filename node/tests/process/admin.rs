@@ -6,8 +6,9 @@ use rustls::ClientConfig;
 use serde_json::{Value, json};
 
 use crate::{
+    harness::builder,
     http::{Response, Tenant, admin_request, request, tls},
-    member::{Member, eventually, new_group},
+    member::{Member, eventually},
 };
 
 /// A single member with its admin port, and client certificates for both roles.
@@ -108,9 +109,8 @@ fn unauthenticated_clients_are_rejected() {
     let plain = request(admin.address, "GET", "/admin/members", &[], b"");
     assert!(plain.is_err(), "a plain HTTP request was served: {plain:?}");
 
-    let home = tempfile::tempdir().expect("a directory");
-    let other = new_group(home.path(), "");
-    let foreign = tls(&home.path().join("certs"), "tls", &other.id);
+    let other = builder(1).build().unwrap();
+    let foreign = tls(&other.path("certs"), "tls", &other.group.id);
     let response = admin.request(&foreign, "GET", "/admin/members", None);
     assert!(response.is_err(), "another cluster's certificate was accepted: {response:?}");
     eventually("a log line about the rejection", || {
@@ -145,7 +145,7 @@ fn tenant_put_is_validated_and_idempotent() {
     let mut unknown = tenant(3, 1);
     unknown["limits"]["quota"] = json!(1);
     let refused = admin.operator("PUT", "/admin/tenants/acme", Some(unknown));
-    assert_eq!((refused.status, refused.json()["pointer"].as_str()), (400, Some("/limits/quota")));
+    refused.assert_problem(400, "/limits/quota");
     let empty = admin.operator("PUT", "/admin/tenants/acme", None);
     empty.assert_refused(400, "invalid-body");
 
@@ -175,7 +175,7 @@ fn settings_apply_without_restart() {
 
     settings["scanItems"] = json!(0);
     let refused = admin.operator("PUT", "/admin/settings", Some(settings));
-    assert_eq!((refused.status, refused.json()["pointer"].as_str()), (400, Some("/scanItems")));
+    refused.assert_problem(400, "/scanItems");
 }
 
 #[test]

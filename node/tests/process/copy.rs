@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use crate::{
     admin::{self, Admin},
-    cluster::Cluster,
+    harness::Cluster,
     http::{Response, admin_request, admin_request_with},
     member::eventually,
 };
@@ -150,13 +150,7 @@ fn bad_copy_request_names_its_field() {
         (path::COPY_FINGERPRINT, json!({"tenant": 99, "outliveMs": u64::MAX}), 404, "/tenant"),
         (path::COPY_FINGERPRINT, json!({"tenant": 1, "outliveMs": 1}), 409, "/outliveMs"),
     ] {
-        let response = admin.operator("POST", path, Some(body));
-        assert_eq!(
-            (response.status, response.json()["pointer"].as_str()),
-            (status, Some(pointer)),
-            "{}",
-            response.text()
-        );
+        admin.operator("POST", path, Some(body)).assert_problem(status, pointer);
     }
 }
 
@@ -175,24 +169,16 @@ fn copies_need_their_feature_level() {
 
 #[test]
 fn chain_of_increments_continues_on_every_member() {
-    let mut cluster = Cluster::start();
-    let post = |cluster: &Cluster, index, path, body: Value| {
-        eventually("a copy", || {
-            cluster
-                .try_admin(index, "POST", path, Some(&body))
-                .ok()
-                .filter(|response| response.status != 503 && response.status != 501)
-        })
-    };
-    let mut from = post(&cluster, 0, path::COPY_TENANTS, json!({})).json()["view"].clone();
+    let mut cluster = Cluster::stable();
+    let mut from = cluster.admin_until_done(0, "POST", path::COPY_TENANTS, None)["view"].clone();
     for round in 0..6 {
         let (index, key) = (round % 3, format!("k{round}"));
         cluster.write_until_acknowledged(&[(index + 1) % 3], &key);
         if round == 4 {
             cluster.kill(index);
-            cluster.start_member(index);
+            cluster.spawn_ready(index, &[]);
         }
-        let increment = parse(&post(&cluster, index, path::COPY_INCREMENT, json!({"from": from})));
+        let increment = parse(&cluster.admin(index, "POST", path::COPY_INCREMENT, Some(&json!({"from": from}))));
         assert!(
             increment.begin.is_point() && increment.entries.contains_key(&key),
             "{:?}",

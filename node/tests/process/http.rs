@@ -5,15 +5,29 @@ use std::{
     net::{SocketAddr, TcpStream},
     path::Path,
     sync::Arc,
-    time::Duration,
 };
 
+use anyhow::Context;
 use kvfleet_identity::TlsMaterial;
-use kvfleet_local_cluster::group::GroupConfig;
+use kvfleet_local_cluster::{group::GroupConfig, wait};
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use serde_json::Value;
 
-use crate::member::eventually;
+use crate::member::{TIMEOUT, eventually};
+
+/// A `kv-timeout` that outlasts a stall of a busy machine.
+pub const LONG_DEADLINE: &str = "40s";
+
+/// Repeats a request while it gets no response, or an error that an election or a stall can cause.
+#[track_caller]
+pub fn retry(send: impl Fn() -> io::Result<Response>) -> Response {
+    let is_final = |response: &Response| !matches!(response.status, 503 | 504) || response.json()["code"] == "quarantined";
+    let mut last = None;
+    let response = wait::blocking(2 * TIMEOUT, || last.insert(send()).as_ref().ok().cloned().filter(is_final));
+    response
+        .with_context(|| format!("{:?}", last.map(|last| last.map(|response| response.text()))))
+        .unwrap()
+}
 
 #[derive(Clone, Debug)]
 pub struct Response {
@@ -40,6 +54,13 @@ impl Response {
     #[track_caller]
     pub fn assert_refused(&self, status: u16, code: &str) {
         assert_eq!((self.status, self.json()["code"].as_str()), (status, Some(code)), "{}", self.text());
+    }
+
+    /// Asserts that this is an error response with the given status, about the given field.
+    #[track_caller]
+    pub fn assert_problem(&self, status: u16, pointer: &str) {
+        let problem = self.json();
+        assert_eq!((self.status, problem["pointer"].as_str()), (status, Some(pointer)), "{problem}");
     }
 
     /// Parses the value of a metric from a metrics response.
@@ -79,7 +100,13 @@ impl Tenant {
         }
     }
 
-    /// Sends a request to `path`, relative to the tenant's base path.
+    /// Like [`Tenant::request`], with [`LONG_DEADLINE`] and [`retry`].
+    #[track_caller]
+    pub fn send(&self, address: SocketAddr, method: &str, path: &str, body: &[u8]) -> Response {
+        retry(|| self.request(address, method, path, &[("kv-timeout", LONG_DEADLINE)], body))
+    }
+
+    /// Sends one request to `path`, relative to the tenant's base path.
     pub fn request(&self, address: SocketAddr, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> io::Result<Response> {
         let authorization = format!("Bearer {}", self.token);
         let headers = [&[("authorization", authorization.as_str())], headers].concat();
@@ -121,8 +148,8 @@ pub fn admin_request_with(
 
 /// Sends one request on a new connection.
 pub fn request(address: SocketAddr, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> io::Result<Response> {
-    let stream = TcpStream::connect_timeout(&address, Duration::from_secs(2))?;
-    stream.set_read_timeout(Some(Duration::from_secs(15)))?;
+    let stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     exchange(stream, method, path, headers, body)
 }
 

@@ -1,58 +1,32 @@
 //! Tests joining a group with a single-use token.
 
-use std::net::SocketAddr;
-
-use kvfleet_local_cluster::ports;
-
 use crate::{
-    cluster::Cluster,
-    http::is_ready,
-    member::{Member, eventually, kvnode, new_group},
+    harness::{Cluster, Port, builder},
+    member::{eventually, kvnode},
 };
 
-/// A fourth member, in addition to the three of `examples/standalone`.
-struct FourthMember<'c> {
-    cluster: &'c Cluster,
-    base_port: u16,
+/// Index of the member that joins.
+const FOURTH: usize = 3;
+
+/// Starts the fourth member with this data directory, name and join token.
+fn join(cluster: &mut Cluster, directory: &str, name: &str, token: &str) {
+    cluster.member(FOURTH).data = cluster.path(directory);
+    cluster.member(FOURTH).name = name.to_owned();
+    let advertise = format!("--peer-advertise={}", cluster.address(FOURTH, Port::Peer));
+    let discover = format!("--discover={}", cluster.address(0, Port::Peer));
+    cluster.spawn(FOURTH, &[&advertise, &discover, "--join-token", token]);
 }
 
-impl FourthMember<'_> {
-    fn port(&self, offset: u16) -> SocketAddr {
-        ([127, 0, 0, 1], self.base_port + offset).into()
-    }
-
-    /// Starts the member with this data directory, name and join token.
-    fn start(&self, directory: &str, name: &str, token: &str) -> Member {
-        let extra_args = [
-            format!("--peer-advertise={}", self.port(4)),
-            format!("--discover={}", self.cluster.port(0, 4)),
-            format!("--join-token={token}"),
-        ];
-        Member::in_group(&self.cluster.group, [name, directory], self.base_port, &extra_args)
-    }
-
-    fn wait_ready(&self, member: &mut Member) {
-        eventually("a ready fourth member", || {
-            member.assert_running();
-            is_ready(self.port(1)).then_some(())
-        });
-    }
-
-    /// Asserts that the member logs a rejection with `reason`, then stops it.
-    fn assert_refused(&self, member: Member, reason: &str) {
-        let refusal = eventually("a refusal", || {
-            let log = member.stderr();
-            let line = log.lines().find(|line| line.contains("does not let this member in"))?;
-            Some(line.to_owned())
-        });
-        assert!(refusal.contains(reason), "{refusal}");
-        assert!(!is_ready(self.port(1)));
-        member.terminate();
-    }
+/// Asserts that the fourth member logs a rejection with `reason`, then stops it.
+fn assert_refused(cluster: &mut Cluster, reason: &str) {
+    let is_refusal = |line: &str| line.contains("does not let this member in") && line.contains(reason);
+    eventually(reason, || cluster.members[FOURTH].log().lines().position(is_refusal));
+    assert!(!cluster.members[FOURTH].is_ready());
+    cluster.terminate(FOURTH);
 }
 
-fn join_token(cluster: &Cluster, key: &str, valid_for: &str) -> String {
-    let key = cluster.home().join(key);
+fn join_token(cluster: &Cluster, signer: &Cluster, valid_for: &str) -> String {
+    let key = signer.path("certs/jwt.pem");
     let output = kvnode(&[
         "join-token",
         &format!("--valid-for={valid_for}"),
@@ -65,37 +39,31 @@ fn join_token(cluster: &Cluster, key: &str, valid_for: &str) -> String {
 
 #[test]
 fn join_token_admits_exactly_one_process() {
-    let cluster = Cluster::start();
-    cluster.write_until_acknowledged(&[0], "before");
-    let fourth = FourthMember {
-        base_port: ports::find_free(5).unwrap(),
-        cluster: &cluster,
-    };
+    let mut cluster = Cluster::with_founders(builder(4).stable_leader(), 3);
+    cluster.write(&[0], 1);
 
-    let expired = fourth.start("expired", "d", &join_token(&cluster, "certs/jwt.pem", "0s"));
-    fourth.assert_refused(expired, "the join token has expired");
-    new_group(&cluster.home().join("foreign"), "");
-    let foreign = fourth.start("foreign-data", "d", &join_token(&cluster, "foreign/certs/jwt.pem", "1h"));
-    fourth.assert_refused(foreign, "the join token is invalid");
+    let expired = join_token(&cluster, &cluster, "0s");
+    join(&mut cluster, "expired", "d", &expired);
+    assert_refused(&mut cluster, "the join token has expired");
+    let foreign = join_token(&cluster, &Cluster::stopped(builder(1), 1), "1h");
+    join(&mut cluster, "foreign", "d", &foreign);
+    assert_refused(&mut cluster, "the join token is invalid");
 
-    let token = join_token(&cluster, "certs/jwt.pem", "1h");
-    let mut joined = fourth.start("d", "d", &token);
-    fourth.wait_ready(&mut joined);
-    let response = cluster
-        .acme
-        .request(fourth.port(0), "GET", "keys/before", &[], b"")
-        .expect("a response");
-    assert_eq!(response.text(), "before");
-    assert_eq!(cluster.voters(0).len(), 4, "{}", cluster.report(0));
+    let token = join_token(&cluster, &cluster, "1h");
+    join(&mut cluster, "d", "d", &token);
+    cluster.wait_ready(FOURTH);
+    cluster.assert_written(FOURTH);
+    cluster.wait_for_voters(0, 4);
 
     // A member restarts from its own directory without needing the token. A spent token admits no other directory, neither under a new name
     // nor under the name of the member that spent it, which would then vote with an empty log.
-    joined.terminate();
-    let mut restarted = fourth.start("d", "d", &token);
-    fourth.wait_ready(&mut restarted);
-    restarted.terminate();
+    cluster.terminate(FOURTH);
+    join(&mut cluster, "d", "d", &token);
+    cluster.wait_ready(FOURTH);
+    cluster.terminate(FOURTH);
     for (directory, name) in [("e", "e"), ("d-lost", "d")] {
-        fourth.assert_refused(fourth.start(directory, name, &token), "the join token has been used");
+        join(&mut cluster, directory, name, &token);
+        assert_refused(&mut cluster, "the join token has been used");
         cluster.write_until_acknowledged(&[0], directory);
     }
 
@@ -104,7 +72,7 @@ fn join_token_admits_exactly_one_process() {
     let members = report["members"].as_array().expect("a list");
     let joined = members.iter().find(|member| member["name"] == "d").expect("the fourth");
     let id = joined["id"].as_str().expect("text");
-    let removed = cluster.admin(0, "DELETE", &format!("/admin/members/{id}"));
-    assert_eq!(removed.status, 200, "{}", removed.text());
-    fourth.assert_refused(fourth.start("f", "f", &token), "the join token has been used");
+    cluster.admin_until_done(0, "DELETE", &format!("/admin/members/{id}"), None);
+    join(&mut cluster, "f", "f", &token);
+    assert_refused(&mut cluster, "the join token has been used");
 }

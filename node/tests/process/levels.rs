@@ -5,7 +5,7 @@ use std::path::Path;
 use kvfleet_node::storage::{Direction, FjallStoreManager, KeyRange, Keyspace, Store};
 
 use crate::{
-    cluster::Cluster,
+    harness::{Cluster, Port, builder},
     http::{Tenant, get, is_ready},
     member::{Member, eventually},
 };
@@ -15,10 +15,7 @@ const LEVEL_ERROR: &str = "this data is of feature level 7, this program knows u
 /// Waits until every member reports `level`.
 fn wait_for_level(cluster: &Cluster, level: u64) {
     for index in 0..3 {
-        eventually("the level", || {
-            let report = cluster.report(index);
-            (report["level"] == level).then_some(())
-        });
+        cluster.wait_for_report(index, |report| report["level"] == level);
     }
 }
 
@@ -35,26 +32,25 @@ fn rows(data_dir: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
 
 #[test]
 fn older_binary_rejects_data_of_a_higher_level() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::stable();
     cluster.write_until_acknowledged(&[0], "before");
     wait_for_level(&cluster, 7);
     let report = cluster.report(0);
     assert_eq!(report["supportedLevels"], serde_json::json!({"lowest": 1, "highest": 7}));
-    let stats = cluster.admin(0, "GET", "/admin/stats").json();
+    let stats = cluster.admin(0, "GET", "/admin/stats", None).json();
     assert!(stats["level"] == 7 && stats["supportedLevels"]["highest"] == 7, "{stats}");
 
     cluster.terminate(2);
-    let before = rows(&cluster.data_dir(2));
+    let before = rows(&cluster.members[2].data);
     for _ in 0..2 {
-        cluster.start_member_with(2, &[("KVNODE_MAX_LEVEL", "1")]);
-        let status = cluster.members[2].as_mut().expect("it was started").wait();
-        assert_eq!(status.code(), Some(1), "{}", cluster.log_of(2));
-        assert!(cluster.log_of(2).contains(LEVEL_ERROR), "{}", cluster.log_of(2));
-        assert_eq!(rows(&cluster.data_dir(2)), before);
+        cluster.spawn(2, &["--max-level=1"]);
+        let status = cluster.member(2).wait_for_exit().unwrap();
+        assert_eq!(status.code(), Some(1), "{}", cluster.members[2].log());
+        assert!(cluster.members[2].log().contains(LEVEL_ERROR), "{}", cluster.members[2].log());
+        assert_eq!(rows(&cluster.members[2].data), before);
     }
     cluster.write_until_acknowledged(&[0], "meanwhile");
-    cluster.start_member(2);
-    cluster.wait_ready(2);
+    cluster.spawn_ready(2, &[]);
     for key in ["before", "meanwhile"] {
         assert_eq!(cluster.value(2, key), key);
     }
@@ -63,7 +59,7 @@ fn older_binary_rejects_data_of_a_higher_level() {
 /// A binary can be rolled back until the level is raised, which is the purpose of holding it.
 #[test]
 fn held_level_allows_rollback_to_older_binary() {
-    let mut cluster = Cluster::with_env(&[("KVNODE_HOLD_LEVEL", "true")]);
+    let mut cluster = Cluster::start_with(builder(3).stable_leader().env("KVNODE_HOLD_LEVEL", "true"));
     eventually("a leader that reports what holds the level", || {
         let report = cluster.report(cluster.leader());
         let held_by = report["levelHeldBy"].as_array()?;
@@ -71,8 +67,7 @@ fn held_level_allows_rollback_to_older_binary() {
     });
     wait_for_level(&cluster, 1);
     cluster.terminate(2);
-    cluster.start_member_with(2, &[("KVNODE_MAX_LEVEL", "1")]);
-    cluster.wait_ready(2);
+    cluster.spawn_ready(2, &["--max-level=1"]);
     cluster.write_until_acknowledged(&[2], "put-back");
     let report = cluster.report(2);
     assert!(report["level"] == 1 && report["supportedLevels"]["highest"] == 1, "{report}");
@@ -91,13 +86,13 @@ fn unsupported_max_level_is_rejected() {
 
 #[test]
 fn new_cluster_serves_the_full_api_once_ready() {
-    let cluster = Cluster::start();
+    let cluster = Cluster::stable();
     let small = Tenant::load(&cluster.group, "small");
     for index in 0..3 {
-        let port = cluster.port(index, 0);
-        let added = cluster.acme.request(port, "POST", "counters/n", &[], br#"{"add":1}"#);
-        assert_eq!(added.expect("a response").status, 200);
-        let usage = small.request(port, "GET", "usage", &[], b"").expect("a response").json();
+        let port = cluster.address(index, Port::Data);
+        let added = cluster.acme.send(port, "POST", "counters/n", br#"{"add":1}"#);
+        assert_eq!(added.status, 200);
+        let usage = small.send(port, "GET", "usage", b"").json();
         assert_eq!(usage["limits"]["rateLimit"]["requestsPerSecond"], 5, "{usage}");
     }
 }

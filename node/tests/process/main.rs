@@ -15,6 +15,7 @@ mod copy;
 mod dump_log;
 mod feeds;
 mod grants_file;
+mod harness;
 mod http;
 mod joining;
 mod levels;
@@ -29,6 +30,7 @@ mod replacement;
 mod saturation;
 mod shutdown;
 mod single_member;
+mod standalone;
 mod stored_data;
 mod tenant_isolation;
 #[path = "../../../tests/faults/src/time_limit.rs"]

@@ -1,4 +1,4 @@
-//! Runs a `kvnode` process under test, and gives access to its output, ports and exit status.
+//! Runs `kvnode` with a command line of the test's own, such as `--dev`, and gives access to its output, ports and exit status.
 
 use std::{
     ffi::OsStr,
@@ -9,9 +9,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+pub use kvfleet_local_cluster::wait::TIMEOUT;
 use kvfleet_local_cluster::{
-    group::GroupConfig,
-    ports,
     process::{Process, command},
     wait,
 };
@@ -24,9 +23,6 @@ pub const KVNODE: &str = env!("CARGO_BIN_EXE_kvnode");
 /// Default arguments of a single member.
 pub const DEV_ARGS: &[&str] = &["--dev", "--data-dir", "data", "--listen", "127.0.0.1:0"];
 
-/// Generous timeout for operations that usually take milliseconds, because the machine may be busy.
-pub const TIMEOUT: Duration = Duration::from_secs(30);
-
 /// Polls `condition` until it returns a value, and panics on timeout.
 #[track_caller]
 pub fn eventually<T>(what: &str, condition: impl FnMut() -> Option<T>) -> T {
@@ -38,12 +34,7 @@ pub fn kvnode(arguments: &[&str]) -> Output {
     command(KVNODE).args(arguments).output().expect("kvnode starts")
 }
 
-/// Generates certificates and keys in `home`, and writes a tenants file with these YAML items.
-pub fn new_group(home: &Path, tenants: &str) -> GroupConfig {
-    GroupConfig::new(KVNODE.as_ref(), home, tenants).unwrap()
-}
-
-/// A running `kvnode` that is killed on drop, and prints its log if the test panics.
+/// A running `kvnode` that is killed on drop.
 pub struct Member {
     pub process: Process,
     stdout: PathBuf,
@@ -73,14 +64,6 @@ impl Member {
     /// Starts a single member with its data in `data`.
     pub fn dev(logs: &Path, name: &str, extra_args: &[&str]) -> Member {
         Member::kvnode(logs, name, &[DEV_ARGS, extra_args].concat())
-    }
-
-    /// Starts a member of `group`. It listens on five consecutive ports from `base_port`.
-    pub fn in_group(group: &GroupConfig, [name, data]: [&str; 2], base_port: u16, extra_args: &[String]) -> Member {
-        let mut arguments = group.member_arguments(name, data.as_ref());
-        arguments.extend(ports::listen_arguments(base_port));
-        arguments.push("--disk-reserve=1Mi".to_owned());
-        Member::kvnode(&group.directory, data, &[&arguments, extra_args].concat())
     }
 
     pub fn stdout(&self) -> String {
@@ -126,9 +109,7 @@ impl Member {
     }
 
     pub fn assert_running(&mut self) {
-        if let Some(status) = self.process.try_wait().unwrap() {
-            panic!("the member exited with {status}:\n{}\n{}", self.stdout(), self.stderr());
-        }
+        self.process.ensure_running().unwrap();
     }
 
     /// Sends this signal (`TERM`, `KILL`, …).
@@ -149,17 +130,7 @@ impl Member {
     /// Sends SIGTERM, and returns the exit status and the shutdown time.
     pub fn terminate(mut self) -> (ExitStatus, Duration) {
         let started = Instant::now();
-        self.signal("TERM");
-        (self.wait(), started.elapsed())
-    }
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            let log = std::fs::read_to_string(&self.stderr).unwrap_or_default();
-            eprintln!("--- {}\n{log}", self.stderr.display());
-        }
+        (self.process.terminate().unwrap(), started.elapsed())
     }
 }
 

@@ -6,12 +6,11 @@ use std::{
 };
 
 use kvfleet_api::tenant::bounds::{BATCH_BYTES_MAX, VALUE_SIZE_MAX};
-use kvfleet_local_cluster::ports;
 
 use crate::{
-    cluster::NAMES,
-    http::{Response, Tenant, exchange, get, is_ready},
-    member::{Member, eventually, kvnode, new_group},
+    harness::{Cluster, Port, builder},
+    http::{Response, Tenant, exchange},
+    member::kvnode,
 };
 
 /// Sends a request that must succeed, with timeouts that suit a large one on a busy machine. Retries after an election.
@@ -38,29 +37,15 @@ fn largest_requests_work_at_the_smallest_limit() {
     let refusal = String::from_utf8(kvnode(&["--print-config", "--dev", "--memory-limit=1Mi"]).stderr).unwrap();
     assert!(refusal.contains("must be at least 320Mi,"), "{refusal}");
 
-    let home = tempfile::tempdir().unwrap();
     let limits = format!("maxValueSize: {VALUE_SIZE_MAX}, maxBatchSize: {BATCH_BYTES_MAX}");
-    let group = new_group(home.path(), &format!("- {{name: acme, limits: {{{limits}}}}}\n"));
-    let base_port = ports::find_free(15).unwrap();
-    let address = |member: usize, port: u16| SocketAddr::from(([127, 0, 0, 1], base_port + 5 * member as u16 + port));
-    let peers = [0, 1, 2]
-        .map(|member| format!("{}={}", NAMES[member], address(member, 4)))
-        .join(",");
-    let members = [0, 1, 2].map(|member| {
-        let mut arguments = group.founder_arguments(NAMES[member], &peers);
-        // A debug build takes longer than the default election timeout to copy a large entry.
-        arguments.extend(["--memory-limit=320Mi", "--election-timeout=5s"].map(str::to_owned));
-        Member::in_group(&group, [NAMES[member]; 2], address(member, 0).port(), &arguments)
-    });
-    let acme = Tenant::load(&group, "acme");
-    eventually("ready members", || (0..3).all(|member| is_ready(address(member, 1))).then_some(()));
-    let metric = |member, name| get(address(member, 2), "/metrics").metric(name);
-    let follower = (0..3).find(|member| metric(*member, "kvfleet_raft_is_leader") == 0).unwrap();
-    assert_eq!(metric(follower, "kvfleet_memory_limit_bytes"), 320 << 20);
-    let log = members[follower].stderr();
+    let tenants = format!("- {{name: acme, limits: {{{limits}}}}}\n");
+    let cluster = Cluster::start_with(builder(3).stable_leader().tenants(&tenants).flags(&["--memory-limit=320Mi"]));
+    let follower = (cluster.leader() + 1) % 3;
+    assert_eq!(cluster.metrics(follower).metric("kvfleet_memory_limit_bytes"), 320 << 20);
+    let log = cluster.members[follower].log();
     assert!(log.contains("limit=320Mi requests=108Mi forwarded=48Mi"), "{log}");
 
-    let send = |method, path, body: &str| send(address(follower, 0), &acme, method, path, body);
+    let send = |method, path, body: &str| send(cluster.address(follower, Port::Data), &cluster.acme, method, path, body);
     let value = "v".repeat(VALUE_SIZE_MAX as usize - 2);
     let put = |key| format!(r#"{{"op":"put","key":"{key}","value":"{value}"}}"#);
     send("POST", "batch", &format!(r#"{{"ops":[{},{}]}}"#, put("a"), put("b")));

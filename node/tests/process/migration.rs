@@ -5,69 +5,67 @@ use std::fs;
 use serde_json::Value;
 
 use crate::{
+    harness::Port,
     http::get,
-    member::{Member, eventually, kvnode},
+    member::{eventually, kvnode},
     stored_data::StoredData,
 };
 
-fn wait_for_line(member: &Member, text: &str) {
-    eventually(text, || member.stderr().contains(text).then_some(()));
-}
-
 #[test]
 fn interrupted_migration_completes_on_a_later_start() {
-    let stored = StoredData::unpack("0.1.0");
+    let mut stored = StoredData::unpack("0.1.0");
     for (signal, line) in [("TERM", "migrating the data"), ("KILL", "Checked"), ("TERM", "RowsWritten")] {
-        let mut member = stored.start(&[]);
+        stored.cluster.spawn(0, &[]);
         // On a fast machine an earlier round may have finished the migration.
         eventually(line, || {
-            let log = member.stderr();
+            let log = stored.cluster.members[0].log();
             (log.contains(line) || log.contains("the member is open")).then_some(())
         });
-        member.signal(signal);
-        let status = member.wait();
+        stored.cluster.member(0).signal(signal).unwrap();
+        let status = stored.cluster.member(0).wait_for_exit().unwrap();
         assert!(signal == "KILL" || status.success() || status.code() == Some(143), "{status}");
     }
-    stored.assert_served(&mut stored.start(&[]));
+    stored.assert_served();
 }
 
 #[test]
 fn migrating_member_is_live_and_started_but_not_ready() {
-    let stored = StoredData::unpack("0.1.0");
+    let mut stored = StoredData::unpack("0.1.0");
     // The migration blocks when it opens this pipe to write the new pointer.
     let pipe = stored.data().join("sm/CURRENT.tmp");
     assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
-    let member = stored.start(&[]);
-    wait_for_line(&member, "LogWritten");
-    let health = stored.port(1);
+    stored.cluster.spawn(0, &[]);
+    stored.cluster.wait_for_log(0, "LogWritten");
+    let health = stored.cluster.address(0, Port::Health);
     assert_eq!((get(health, "/livez").status, get(health, "/startupz").status), (200, 200));
     let ready = get(health, "/readyz");
     assert!(ready.status == 503 && ready.text().contains("migrating"), "{ready:?}");
-    member.terminate();
+    stored.cluster.member(0).take_process().unwrap().terminate().unwrap();
 
     fs::remove_file(pipe).unwrap();
-    let mut member = stored.start(&[]);
-    stored.assert_served(&mut member);
-    wait_for_line(&member, "the data is migrated");
+    stored.assert_served();
+    stored.cluster.wait_for_log(0, "the data is migrated");
 }
 
 #[test]
 fn damaged_old_data_exits_without_quarantine_or_replacement() {
-    let stored = StoredData::unpack("0.1.0");
+    let mut stored = StoredData::unpack("0.1.0");
     let segment = stored.data().join("raft/00000000000000000001.seg");
     let intact = fs::read(&segment).unwrap();
     let mut damaged = intact.clone();
     damaged[20_000] ^= 1;
     fs::write(&segment, &damaged).unwrap();
+    let data = stored.data();
     let names = || {
-        let entries = fs::read_dir(stored.data()).unwrap().map(|entry| entry.unwrap().file_name());
+        let entries = fs::read_dir(&data).unwrap().map(|entry| entry.unwrap().file_name());
         entries.collect::<std::collections::BTreeSet<_>>()
     };
     let before = names();
 
-    let mut member = stored.start(&["--self-replace=true", &format!("--members=a={}", stored.port(4))]);
-    assert_eq!(member.wait().code(), Some(1));
-    let log = member.stderr();
+    let members = format!("--members=a={}", stored.cluster.address(0, Port::Peer));
+    stored.cluster.spawn(0, &["--self-replace=true", &members]);
+    assert_eq!(stored.cluster.member(0).wait_for_exit().unwrap().code(), Some(1));
+    let log = stored.cluster.members[0].log();
     for part in ["release 0.1.0 is damaged", "restore the directory", "00000000000000000001.seg"] {
         assert!(log.contains(part), "`{part}` is missing in {log}");
     }
@@ -75,16 +73,16 @@ fn damaged_old_data_exits_without_quarantine_or_replacement() {
     assert!(fs::read(&segment).unwrap() == damaged);
 
     fs::write(&segment, intact).unwrap();
-    stored.assert_served(&mut stored.start(&[]));
+    stored.assert_served();
 }
 
 #[test]
 fn quarantined_directory_is_not_migrated() {
-    let stored = StoredData::unpack("0.1.0");
+    let mut stored = StoredData::unpack("0.1.0");
     fs::write(stored.data().join("quarantine.json"), r#"{"reason": "a scrub failed"}"#).unwrap();
-    let member = stored.start(&[]);
-    wait_for_line(&member, "a scrub failed");
-    assert!(!member.stderr().contains("migrating"));
+    stored.cluster.spawn(0, &[]);
+    stored.cluster.wait_for_log(0, "a scrub failed");
+    assert!(!stored.cluster.members[0].log().contains("migrating"));
     assert_eq!(fs::read_to_string(stored.data().join("sm/CURRENT")).unwrap(), "0");
 }
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::{
-    cluster::Cluster,
+    harness::{Cluster, Port},
     http::{admin_request_with, get, request},
     member::{eventually, kvnode},
 };
@@ -25,61 +25,61 @@ pub fn damage_log(data_dir: &Path) {
     std::fs::write(&segment, bytes).expect("written");
 }
 
-/// Kills a member, damages its log and restarts it.
+/// Kills a member once it has caught up, damages its log and restarts it.
 pub fn restart_damaged(cluster: &mut Cluster, victim: usize) {
+    cluster.assert_written(victim);
     cluster.kill(victim);
-    damage_log(&cluster.data_dir(victim));
-    cluster.start_member(victim);
+    damage_log(&cluster.members[victim].data);
+    cluster.spawn(victim, &[]);
 }
 
 #[test]
 fn member_with_damaged_log_is_quarantined_and_never_votes() {
     let mut cluster = Cluster::start();
     cluster.write(&[0, 1, 2], 20);
-    let leader = cluster.leader();
-    let victim = (leader + 1) % 3;
-    let other = (leader + 2) % 3;
+    let victim = (cluster.leader() + 1) % 3;
     restart_damaged(&mut cluster, victim);
 
     let not_ready = eventually("the reason on the health port", || {
-        let response = request(cluster.port(victim, 1), "GET", "/readyz", &[], b"").ok()?;
+        let response = request(cluster.address(victim, Port::Health), "GET", "/readyz", &[], b"").ok()?;
         response.text().contains("quarantined").then_some(response)
     });
     not_ready.assert_refused(503, "quarantined");
     assert!(not_ready.text().contains("damaged in"), "{not_ready:?}");
     for path in ["/livez", "/startupz"] {
-        assert_eq!(get(cluster.port(victim, 1), path).status, 200, "{path}");
+        assert_eq!(get(cluster.address(victim, Port::Health), path).status, 200, "{path}");
     }
     let metrics = cluster.metrics(victim);
     assert_eq!(metrics.metric("kvfleet_quarantined"), 1);
     assert!(!metrics.text().contains("kvfleet_raft_term"), "{}", metrics.text());
-    let refused = cluster.request(victim, "GET", "k0", "").expect("a response");
+    let refused = cluster.request(victim, "GET", "k0", "");
     refused.assert_refused(503, "quarantined");
 
-    let report = cluster.admin(victim, "GET", "/admin/members");
+    let report = cluster.admin(victim, "GET", "/admin/members", None);
     assert_eq!((report.status, report.json()["state"].as_str()), (200, Some("Quarantined")));
     let reason = report.json()["reason"].to_string();
     assert!(reason.contains("damaged in"), "{reason}");
-    assert_eq!(cluster.admin(victim, "GET", "/admin/stats").json()["state"], "Quarantined");
-    let write = cluster.admin(victim, "PUT", "/admin/tenants/acme");
+    assert_eq!(cluster.admin(victim, "GET", "/admin/stats", None).json()["state"], "Quarantined");
+    let write = cluster.admin(victim, "PUT", "/admin/tenants/acme", None);
     write.assert_refused(503, "quarantined");
     // A pod of another shard may have had this address before.
-    let (address, tls, other_shard) = (cluster.port(victim, 3), cluster.operator_tls(), [("kv-shard", "1")]);
+    let (address, tls, other_shard) = (cluster.address(victim, Port::Admin), cluster.operator_tls(), [("kv-shard", "1")]);
     let release = admin_request_with(address, &tls, "POST", "/admin/release", &other_shard, None).expect("a response");
     assert!(release.text().contains("this member belongs to shard 0"), "{release:?}");
 
     // The other two have all data, but lose their quorum when one stops, because the quarantined member does not vote.
-    cluster.assert_written(other);
+    (1..3).for_each(|offset| cluster.assert_written((victim + offset) % 3));
+    let leader = cluster.leader();
+    let other = 3 - victim - leader;
     cluster.kill(leader);
     // The request waits for a leader until its deadline, which spans several election timeouts.
-    let refused = cluster.request(other, "PUT", "nobody", "v").expect("a response");
+    let refused = cluster.try_request(other, "PUT", "nobody", "v", "5s").expect("a response");
     assert!(matches!(refused.status, 503 | 504), "{refused:?}");
     assert_eq!(cluster.metrics(other).metric("kvfleet_raft_is_leader"), 0);
-    cluster.start_member(leader);
-    cluster.wait_ready(leader);
+    cluster.spawn_ready(leader, &[]);
     cluster.wait_ready(other);
     cluster.assert_written(other);
 
-    let (status, _) = cluster.terminate(victim);
-    assert_eq!(status.code(), Some(0), "a quarantined member exits cleanly on SIGTERM");
+    // A quarantined member exits cleanly.
+    cluster.terminate(victim);
 }

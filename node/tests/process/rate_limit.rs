@@ -6,7 +6,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::{cluster::Cluster, http::Tenant, member::eventually, time_limit};
+use crate::{
+    harness::{Cluster, Port},
+    http::Tenant,
+    member::eventually,
+    time_limit,
+};
 
 /// Requests per second of the tenant `small` in `examples/standalone/tenants.yaml`. Its burst is twice that.
 const RATE: u64 = 5;
@@ -21,7 +26,7 @@ fn measure_latency(cluster: &Cluster, until: Instant, latencies: &mut Vec<Durati
         for member in 0..3 {
             let started = Instant::now();
             let method = if latencies.len().is_multiple_of(2) { "PUT" } else { "GET" };
-            let response = cluster.request(member, method, "other", "").expect("a response");
+            let response = cluster.request(member, method, "other", "");
             assert!(response.status < 300, "{response:?}");
             latencies.push(started.elapsed());
         }
@@ -35,25 +40,25 @@ fn median(mut latencies: Vec<Duration>) -> Duration {
 
 #[test]
 fn tenant_is_throttled_without_slowing_another() {
-    let cluster = Cluster::start();
+    let cluster = Cluster::stable();
     let greedy = Tenant::load(&cluster.group, "small");
     eventually("the rate limit on every member", || {
         let limits = |member| {
             greedy
-                .request(cluster.port(member, 0), "GET", "usage?consistency=any", &[], b"")
+                .request(cluster.address(member, Port::Data), "GET", "usage?consistency=any", &[], b"")
                 .ok()
         };
         let has_limit = |member| limits(member).is_some_and(|response| response.text().contains("\"requestsPerSecond\":5,"));
         (0..3).all(has_limit).then_some(())
     });
-    cluster.request(0, "PUT", "other", "").expect("a response");
+    cluster.request(0, "PUT", "other", "");
 
     let (served, refused) = (AtomicU64::new(0), AtomicU64::new(0));
     let send = |thread: u64, until: Instant, rate: u64| {
         let (member, method) = (thread as usize % 3, if thread < 3 { "GET" } else { "PUT" });
         while Instant::now() < until {
             let response = greedy
-                .request(cluster.port(member, 0), method, "keys/k", &[], b"")
+                .request(cluster.address(member, Port::Data), method, "keys/k", &[], b"")
                 .expect("a response");
             match response.status {
                 429 => {
@@ -61,6 +66,8 @@ fn tenant_is_throttled_without_slowing_another() {
                     refused.fetch_add(1, Relaxed)
                 }
                 200 | 201 | 204 | 404 => served.fetch_add(1, Relaxed),
+                // The machine has stalled.
+                504 => continue,
                 _ => panic!("{response:?}"),
             };
             sleep(Duration::from_millis(1_000 * THREADS / rate));

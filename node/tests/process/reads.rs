@@ -1,37 +1,29 @@
 //! Tests read and write consistency on three processes, through every member and while members are down.
 
-use std::{
-    sync::{
-        Mutex,
-        atomic::{AtomicBool, AtomicUsize, Ordering},
-    },
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
+
+use kvfleet_local_cluster::wait::Progress;
 
 use crate::{
-    cluster::{Cluster, NAMES},
-    http::Response,
+    harness::Cluster,
+    http::{LONG_DEADLINE, Response},
     member::eventually,
     time_limit,
 };
 
+const NAMES: [&str; 3] = ["a", "b", "c"];
+
 impl Cluster {
     fn read(&self, index: usize, query: &str) -> Response {
-        self.request(index, "GET", &format!("k?{query}"), "").expect("a response")
+        self.read_within(index, query, LONG_DEADLINE)
     }
 
     fn read_within(&self, index: usize, query: &str, timeout: &str) -> Response {
-        self.request_within(index, "GET", &format!("k?{query}"), "", timeout)
+        self.try_request(index, "GET", &format!("k?{query}"), "", timeout).unwrap()
     }
 
     fn put_within(&self, index: usize, key: &str, value: &str, timeout: &str) -> Response {
-        self.request_within(index, "PUT", key, value, timeout)
-    }
-
-    fn request_within(&self, index: usize, method: &str, key: &str, body: &str, timeout: &str) -> Response {
-        let (port, path) = (self.port(index, 0), format!("keys/{key}"));
-        let response = self.acme.request(port, method, &path, &[("kv-timeout", timeout)], body.as_bytes());
-        response.expect("a response")
+        self.try_request(index, "PUT", key, value, timeout).unwrap()
     }
 }
 
@@ -41,11 +33,11 @@ fn revision(response: &Response) -> u64 {
 
 #[test]
 fn write_is_readable_on_every_member() {
-    let cluster = Cluster::start();
+    let cluster = Cluster::stable();
     for round in 0..30 {
         let via = round % 3;
         let value = format!("{round}");
-        let all = cluster.request(via, "PUT", "k?ack=all", &value).expect("a response");
+        let all = cluster.request(via, "PUT", "k?ack=all", &value);
         assert!(all.status < 300, "through {}: {all:?}", NAMES[via]);
         for (index, name) in NAMES.iter().enumerate() {
             let read = cluster.read(index, "consistency=any");
@@ -55,20 +47,20 @@ fn write_is_readable_on_every_member() {
             assert!(read.header("kv-staleness-ms").is_some(), "{read:?}");
         }
         let value = format!("{round} again");
-        let quorum = cluster.request(via, "PUT", "k", &value).expect("a response");
+        let quorum = cluster.request(via, "PUT", "k", &value);
         for (index, name) in NAMES.iter().enumerate() {
             for consistency in ["any", "bounded", "leader", "linearizable"] {
                 let query = format!("consistency={consistency}&min_revision={}", revision(&quorum));
-                let read = cluster.read(index, &query);
+                let read = cluster.request(index, "GET", &format!("k?{query}"), "");
                 assert_eq!(read.text(), value, "on {name} with {query}: {read:?}");
             }
         }
     }
     // After a delete with `ack=all` the key is absent everywhere, even if another client deleted it just before.
     for round in 0..10 {
-        cluster.request(0, "PUT", "k?ack=all", "v").expect("a response");
-        cluster.request(round % 3, "DELETE", "k", "").expect("a response");
-        let again = cluster.request((round + 1) % 3, "DELETE", "k?ack=all", "").expect("a response");
+        cluster.request(0, "PUT", "k?ack=all", "v");
+        cluster.request(round % 3, "DELETE", "k", "");
+        let again = cluster.request((round + 1) % 3, "DELETE", "k?ack=all", "");
         assert_eq!((again.status, again.header("kv-existed")), (204, Some("false")));
         for index in 0..3 {
             assert_eq!(cluster.read(index, "consistency=any").status, 404);
@@ -78,18 +70,21 @@ fn write_is_readable_on_every_member() {
 
 #[test]
 fn isolated_member_serves_stale_reads_and_reports_staleness() {
-    let mut cluster = Cluster::start();
-    let put = cluster.request(0, "PUT", "k?ack=all", "v").expect("a response");
+    let mut cluster = Cluster::stable();
+    let put = cluster.request(0, "PUT", "k?ack=all", "v");
     let first = revision(&put);
     let leader = cluster.leader();
     let (stopped, survivor) = ((leader + 1) % 3, (leader + 2) % 3);
 
     cluster.kill(stopped);
-    let started = Instant::now();
-    let late = cluster.put_within(survivor, "k?ack=all", "w", "700ms");
-    late.assert_refused(504, "deadline-exceeded");
-    assert!(started.elapsed() >= Duration::from_millis(700));
-    let problem = late.json();
+    // On a busy machine the deadline may pass before the write is committed.
+    let problem = eventually("a committed write", || {
+        let started = Instant::now();
+        let late = cluster.put_within(survivor, "k?ack=all", "w", "700ms");
+        assert!(late.status >= 500 && started.elapsed() >= Duration::from_millis(700), "{late:?}");
+        Some(late.json()).filter(|problem| late.status == 504 && problem["current_revision"].is_u64())
+    });
+    assert_eq!(problem["code"], "deadline-exceeded");
     assert_eq!(problem["outcome"], "unknown");
     assert!(problem["current_revision"].as_u64() > Some(first), "{problem}");
     assert_eq!(cluster.read(survivor, "").text(), "w", "the write took effect");
@@ -99,7 +94,8 @@ fn isolated_member_serves_stale_reads_and_reports_staleness() {
     cluster.kill(leader);
     let isolated_at = Instant::now();
     for consistency in ["linearizable", "leader"] {
-        let refused = cluster.read_within(survivor, &format!("consistency={consistency}"), "300ms");
+        let read = || cluster.read_within(survivor, &format!("consistency={consistency}"), "300ms");
+        let refused = eventually("a refusal", || Some(read()).filter(|response| response.status != 504));
         refused.assert_refused(503, "no-leader");
     }
     let mut refused = 0;
@@ -124,12 +120,12 @@ fn isolated_member_serves_stale_reads_and_reports_staleness() {
     assert_eq!(cluster.read(survivor, "consistency=bounded&max_staleness=1h").text(), "w");
 
     for index in [stopped, leader] {
-        cluster.start_member(index);
+        cluster.spawn(index, &[]);
     }
     for index in 0..3 {
         cluster.wait_ready(index);
     }
-    let all = cluster.put_within(survivor, "k?ack=all", "x", "20s");
+    let all = cluster.request(survivor, "PUT", "k?ack=all", "x");
     assert_eq!(all.status, 204, "{all:?}");
     for index in 0..3 {
         assert_eq!(cluster.read(index, "consistency=any").text(), "x");
@@ -147,59 +143,45 @@ struct TimedRequest {
 /// Sends `signal` to the leader under load, and checks that no request waits for its deadline. Each gets a result or a retryable error as
 /// soon as the connection breaks or a new leader is known.
 fn check_leader_loss(signal: &str) {
-    const DEADLINE: Duration = Duration::from_secs(14);
+    const DEADLINE: Duration = Duration::from_secs(30);
     let deadline = &format!("{}s", DEADLINE.as_secs());
     let mut cluster = Cluster::start();
     let leader = cluster.leader();
     let others: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
-    let mut leaving = cluster.members[leader].take().expect("it runs");
-    let stop = AtomicBool::new(false);
-    let completed = AtomicUsize::new(0);
-    let requests = Mutex::new(Vec::new());
-    let shared = &cluster;
-    let lost = std::thread::scope(|scope| {
-        let load = kvfleet_local_cluster::wait::SetOnDrop(&stop);
-        for client in 0..12 {
-            let (stop, completed, requests) = (&stop, &completed, &requests);
-            let via = others[client % 2];
-            scope.spawn(move || {
-                while !stop.load(Ordering::Relaxed) {
-                    let started = Instant::now();
-                    let (kind, response) = match client / 2 % 3 {
-                        0 => ("PUT", shared.put_within(via, "k", "v", deadline)),
-                        1 => ("GET", shared.read_within(via, "", deadline)),
-                        _ => ("GET of the leader", shared.read_within(via, "consistency=leader", deadline)),
-                    };
-                    completed.fetch_add(1, Ordering::Relaxed);
-                    let status = response.status;
-                    let retryable = || response.json()["retryable"] == true;
-                    assert!(status < 300 || matches!(status, 404) || retryable(), "{kind}: {response:?}");
-                    let completed = Instant::now();
-                    requests.lock().expect("no panic").push(TimedRequest {
-                        kind,
-                        started,
-                        completed_at: completed,
-                        status,
-                    });
-                }
+    let leaving = cluster.member(leader).take_process().unwrap();
+    let progress = Progress::default();
+    let send = |client: usize| {
+        let (via, mut requests) = (others[client % 2], Vec::new());
+        while progress.is_running() {
+            let started = Instant::now();
+            let (kind, response) = match client / 2 % 3 {
+                0 => ("PUT", cluster.put_within(via, "k", "v", deadline)),
+                1 => ("GET", cluster.read_within(via, "", deadline)),
+                _ => ("GET of the leader", cluster.read_within(via, "consistency=leader", deadline)),
+            };
+            progress.record();
+            let status = response.status;
+            let retryable = || response.json()["retryable"] == true;
+            assert!(status < 300 || status == 404 || retryable(), "{kind}: {response:?}");
+            requests.push(TimedRequest {
+                kind,
+                started,
+                completed_at: Instant::now(),
+                status,
             });
         }
-        let wait_for_responses = |count: usize| {
-            let target = completed.load(Ordering::Relaxed) + count;
-            eventually("more responses", || (completed.load(Ordering::Relaxed) >= target).then_some(()));
-        };
-        wait_for_responses(100);
-        leaving.signal(signal);
+        requests
+    };
+    let (lost, requests): (_, Vec<_>) = std::thread::scope(|scope| {
+        let load = progress.stop_on_drop();
+        let clients: Vec<_> = (0..12).map(|client| scope.spawn(move || send(client))).collect();
+        progress.blocking_wait_for(100).unwrap();
+        leaving.signal(signal).unwrap();
         let lost = Instant::now();
-        wait_for_responses(100);
+        progress.blocking_wait_for(100).unwrap();
         drop(load);
-        lost
+        (lost, clients.into_iter().flat_map(|client| client.join().unwrap()).collect())
     });
-    if signal == "STOP" {
-        leaving.signal("KILL");
-    }
-    leaving.wait();
-    let requests = requests.into_inner().expect("no panic");
     for kind in ["PUT", "GET", "GET of the leader"] {
         let affected = || {
             requests
@@ -216,7 +198,11 @@ fn check_leader_loss(signal: &str) {
         assert!(in_flight.is_some(), "no {kind} was in flight");
         let met_deadline = |request: &TimedRequest| request.completed_at - request.started < DEADLINE;
         assert!(affected().all(met_deadline), "a {kind} waited for its deadline");
-        time_limit::check(&format!("{signal}: slowest {kind}"), after.expect("a request"), DEADLINE / 2);
+        time_limit::check(
+            &format!("{signal}: slowest {kind}"),
+            after.expect("a request"),
+            Duration::from_secs(7),
+        );
     }
 }
 

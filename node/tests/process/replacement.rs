@@ -3,16 +3,17 @@
 use std::path::{Path, PathBuf};
 
 use crate::{
-    cluster::Cluster,
-    http::is_ready,
+    harness::{Cluster, builder},
     member::eventually,
     quarantine::{damage_log, restart_damaged},
 };
 
-const SELF_REPLACE: &[(&str, &str)] = &[("KVNODE_SELF_REPLACE", "true")];
+fn self_replacing() -> Cluster {
+    Cluster::start_with(builder(3).env("KVNODE_SELF_REPLACE", "true"))
+}
 
 fn identity(cluster: &Cluster, index: usize) -> Option<serde_json::Value> {
-    let text = std::fs::read(cluster.data_dir(index).join("identity.json")).ok()?;
+    let text = std::fs::read(cluster.members[index].data.join("identity.json")).ok()?;
     serde_json::from_slice(&text).ok()
 }
 
@@ -38,17 +39,17 @@ fn wait_replaced(cluster: &Cluster, index: usize, old_id: &str) -> String {
         let found = identity(cluster, index)?;
         let id = found["memberId"].as_str()?.to_owned();
         let settled = id != old_id && found.get("replaces").is_none_or(serde_json::Value::is_null);
-        if !settled || !is_ready(cluster.port(index, 1)) {
+        if !settled || !cluster.members[index].is_ready() {
             return None;
         }
-        let voters = cluster.voters(index);
-        (voters.len() == 3 && voters.contains(&id) && !voters.iter().any(|voter| voter == old_id)).then_some(id)
+        let voters = cluster.wait_for_voters(index, 3);
+        (voters.iter().any(|voter| *voter == id) && !voters.iter().any(|voter| voter == old_id)).then_some(id)
     })
 }
 
 #[test]
 fn damaged_member_is_replaced_automatically() {
-    let mut cluster = Cluster::with_env(SELF_REPLACE);
+    let mut cluster = self_replacing();
     cluster.write(&[0, 1, 2], 20);
     let victim = (cluster.leader() + 1) % 3;
     let others: Vec<usize> = (0..3).filter(|index| *index != victim).collect();
@@ -59,26 +60,25 @@ fn damaged_member_is_replaced_automatically() {
     wait_replaced(&cluster, victim, &old);
     cluster.write(&[victim], 5);
     cluster.assert_written(victim);
-    assert_eq!(moved_aside(&cluster.data_dir(victim), "damaged-").len(), 1);
+    assert_eq!(moved_aside(&cluster.members[victim].data, "damaged-").len(), 1);
 
     // The new member counts towards the quorum: with another member down, the remaining two accept writes.
     cluster.kill(others[0]);
     cluster.write(&[victim, others[1]], 5);
-    cluster.start_member(others[0]);
-    cluster.wait_ready(others[0]);
+    cluster.spawn_ready(others[0], &[]);
     cluster.assert_written(others[0]);
 }
 
 #[test]
 fn member_with_empty_volume_replaces_its_former_self() {
-    let mut cluster = Cluster::with_env(SELF_REPLACE);
+    let mut cluster = self_replacing();
     cluster.write(&[0, 1, 2], 20);
     // Member 0 has `--bootstrap`, and must not form a second group.
     for victim in [0, 2] {
         let old = id(&cluster, victim);
         cluster.kill(victim);
-        std::fs::remove_dir_all(cluster.data_dir(victim)).expect("removed");
-        cluster.start_member(victim);
+        std::fs::remove_dir_all(&cluster.members[victim].data).expect("removed");
+        cluster.spawn(victim, &[]);
         wait_replaced(&cluster, victim, &old);
         cluster.assert_written(victim);
     }
@@ -88,16 +88,15 @@ fn member_with_empty_volume_replaces_its_former_self() {
 /// which is all that a node drain waits for.
 #[test]
 fn rolling_data_loss_loses_no_writes() {
-    let mut cluster = Cluster::with_env(&[("KVNODE_SELF_REPLACE", "true"), ("KVNODE_DRAIN_DELAY", "0s")]);
+    let mut cluster = self_replacing();
     for victim in [0, 1, 2] {
         cluster.write(&[0, 1, 2], 20);
         let old = id(&cluster, victim);
-        assert_eq!(cluster.terminate(victim).0.code(), Some(0));
-        std::fs::remove_dir_all(cluster.data_dir(victim)).expect("removed");
+        cluster.terminate(victim);
+        std::fs::remove_dir_all(&cluster.members[victim].data).expect("removed");
         let others: Vec<usize> = (0..3).filter(|index| *index != victim).collect();
         cluster.write(&others, 20);
-        cluster.start_member(victim);
-        cluster.wait_ready(victim);
+        cluster.spawn_ready(victim, &[]);
         assert_ne!(id(&cluster, victim), old, "it has lost its vote, so it needs a new id");
     }
     for index in 0..3 {
@@ -108,13 +107,14 @@ fn rolling_data_loss_loses_no_writes() {
 /// Kills the member after each step of its replacement.
 #[test]
 fn replacement_resumes_after_crashes() {
-    let mut cluster = Cluster::with_env(SELF_REPLACE);
+    let mut cluster = self_replacing();
     cluster.write(&[0, 1, 2], 20);
     let victim = (cluster.leader() + 1) % 3;
     let old = id(&cluster, victim);
+    cluster.assert_written(victim);
     cluster.kill(victim);
-    damage_log(&cluster.data_dir(victim));
-    let directory = cluster.data_dir(victim);
+    damage_log(&cluster.members[victim].data);
+    let directory = cluster.members[victim].data.clone();
     // Each run is killed as soon as it completes one more step.
     let steps: [fn(&Path) -> bool; 3] = [
         |directory| directory.join("aside.json").exists() || !moved_aside(directory, "damaged-").is_empty(),
@@ -122,11 +122,11 @@ fn replacement_resumes_after_crashes() {
         |directory| directory.join("members.json").exists(),
     ];
     for step in steps {
-        cluster.start_member(victim);
+        cluster.spawn(victim, &[]);
         eventually("a step of the replacement", || step(&directory).then_some(()));
         cluster.kill(victim);
     }
-    cluster.start_member(victim);
+    cluster.spawn(victim, &[]);
     wait_replaced(&cluster, victim, &old);
     cluster.assert_written(victim);
 }
@@ -136,27 +136,24 @@ fn replacement_resumes_after_crashes() {
 fn operator_release_requires_all_other_voters() {
     let mut cluster = Cluster::start();
     cluster.write(&[0, 1, 2], 20);
-    let not_quarantined = cluster.admin(0, "POST", "/admin/release");
+    let not_quarantined = cluster.admin(0, "POST", "/admin/release", None);
     assert_eq!(not_quarantined.status, 409, "{not_quarantined:?}");
     let leader = cluster.leader();
     let (victim, other) = ((leader + 1) % 3, (leader + 2) % 3);
     let old = id(&cluster, victim);
     restart_damaged(&mut cluster, victim);
-    eventually("the quarantine", || {
-        (cluster.report(victim)["state"] == "Quarantined").then_some(())
-    });
+    cluster.wait_for_report(victim, |report| report["state"] == "Quarantined");
 
     // While another voter is down, no copy of the data can be spared.
     cluster.kill(other);
-    let refused = cluster.admin(victim, "POST", "/admin/release");
+    let refused = cluster.admin(victim, "POST", "/admin/release", None);
     refused.assert_refused(409, "conflict");
     assert_eq!(id(&cluster, victim), old);
-    assert!(moved_aside(&cluster.data_dir(victim), "damaged-").is_empty());
+    assert!(moved_aside(&cluster.members[victim].data, "damaged-").is_empty());
 
-    cluster.start_member(other);
-    cluster.wait_ready(other);
+    cluster.spawn_ready(other, &[]);
     let released = eventually("the release", || {
-        Some(cluster.admin(victim, "POST", "/admin/release")).filter(|response| response.status == 200)
+        Some(cluster.admin(victim, "POST", "/admin/release", None)).filter(|response| response.status == 200)
     });
     let new = wait_replaced(&cluster, victim, &old);
     assert_eq!(released.json()["id"], new);
@@ -171,15 +168,11 @@ fn member_removed_while_down_restarts_as_new_member() {
     let others: Vec<usize> = (0..3).filter(|index| *index != victim).collect();
     let old = id(&cluster, victim);
     cluster.kill(victim);
-    let removed = cluster.admin(others[0], "DELETE", &format!("/admin/members/{old}"));
-    assert!(removed.status < 300, "{removed:?}");
-    cluster.start_member(victim);
-    let report = eventually("a blank member", || {
-        let report = cluster.report(victim);
-        (report["state"] == "Blank" && report["id"] != old).then_some(report)
-    });
+    cluster.admin_until_done(others[0], "DELETE", &format!("/admin/members/{old}"), None);
+    cluster.spawn(victim, &[]);
+    let report = cluster.wait_for_report(victim, |report| report["state"] == "Blank" && report["id"] != old);
     assert_eq!(report["id"], id(&cluster, victim));
-    assert_eq!(moved_aside(&cluster.data_dir(victim), "removed-").len(), 1);
+    assert_eq!(moved_aside(&cluster.members[victim].data, "removed-").len(), 1);
     cluster.assert_written(others[0]);
 }
 
@@ -244,15 +237,16 @@ const RECOVERABLE_DAMAGE: &[Damage] = &[
 
 #[test]
 fn damage_to_one_member_loses_no_writes() {
-    let mut cluster = Cluster::with_env(SELF_REPLACE);
+    let mut cluster = self_replacing();
     cluster.write(&[0, 1, 2], 20);
     for (round, (name, damage)) in FATAL_DAMAGE.iter().chain(RECOVERABLE_DAMAGE).enumerate() {
         let victim = round % 3;
         let others: Vec<usize> = (0..3).filter(|index| *index != victim).collect();
         let old = id(&cluster, victim);
+        cluster.assert_written(victim);
         cluster.kill(victim);
-        damage(&cluster.data_dir(victim));
-        cluster.start_member(victim);
+        damage(&cluster.members[victim].data);
+        cluster.spawn(victim, &[]);
         cluster.write(&others, 3);
         if round < FATAL_DAMAGE.len() {
             wait_replaced(&cluster, victim, &old);
@@ -262,6 +256,6 @@ fn damage_to_one_member_loses_no_writes() {
         }
         cluster.write(&[victim], 3);
         cluster.assert_written(victim);
-        assert_eq!(cluster.voters(victim).len(), 3, "{name}");
+        cluster.wait_for_voters(victim, 3);
     }
 }

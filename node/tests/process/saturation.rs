@@ -7,7 +7,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::{cluster::Cluster, http::get, time_limit};
+use crate::{
+    harness::{Cluster, Port},
+    http::get,
+    time_limit,
+};
 
 /// Each connection continuously requests a page that needs no token.
 const CONNECTIONS: usize = 400;
@@ -61,14 +65,14 @@ fn saturate(cluster: &Cluster, leader: usize) -> Duration {
     let slowest = std::thread::scope(|scope| {
         let load = kvfleet_local_cluster::wait::SetOnDrop(&stop);
         for _ in 0..CONNECTIONS {
-            let stream = TcpStream::connect(cluster.port(leader, 0)).expect("a connection");
+            let stream = TcpStream::connect(cluster.address(leader, Port::Data)).expect("a connection");
             scope.spawn(|| send_load(stream, &stop, &received));
         }
         let started = Instant::now();
         let mut slowest = Duration::ZERO;
         while started.elapsed() < LOAD_DURATION {
             let sent_at = Instant::now();
-            let health = get(cluster.port(leader, 1), "/livez");
+            let health = get(cluster.address(leader, Port::Health), "/livez");
             assert_eq!(health.status, 200, "{health:?}");
             slowest = slowest.max(sent_at.elapsed());
         }

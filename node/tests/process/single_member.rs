@@ -2,16 +2,17 @@
 
 use std::{net::SocketAddr, path::Path, process::Command, time::Duration};
 
-use kvfleet_local_cluster::{group::GroupConfig, ports};
 use serde_json::Value;
 
 use crate::{
+    harness::{Cluster, builder},
     http::{Response, Tenant, get, request},
     member::{Member, eventually, kvnode, parse_curl_line},
     time_limit,
 };
 
-fn request_key((address, demo): &(SocketAddr, Tenant), method: &str, body: &[u8]) -> Response {
+fn request_key(endpoint: &(SocketAddr, Tenant), method: &str, body: &[u8]) -> Response {
+    let (address, demo) = endpoint;
     demo.request(*address, method, "keys/a", &[], body).expect("a response")
 }
 
@@ -172,11 +173,11 @@ fn data_directory_of_another_cluster_fails_startup() {
     single.curl_line();
     assert_eq!(single.terminate().0.code(), Some(0));
     let other = "00000000-0000-4000-8000-00000000000f";
-    std::fs::rename(logs.path().join("data/certs"), logs.path().join("certs")).expect("moved");
-    let (id, directory) = (other.to_owned(), logs.path().to_owned());
-    let mut member = Member::in_group(&GroupConfig { id, directory }, ["a", "data"], ports::find_free(5).unwrap(), &[]);
-    assert_eq!(member.wait().code(), Some(1));
-    let stderr = member.stderr();
+    let mut cluster = Cluster::stopped(builder(1).id(other), 0);
+    cluster.member(0).data = logs.path().join("data");
+    cluster.spawn(0, &[]);
+    assert_eq!(cluster.member(0).wait_for_exit().unwrap().code(), Some(1));
+    let stderr = cluster.members[0].log();
     assert!(stderr.contains("belongs to cluster") && stderr.contains(other), "{stderr}");
 }
 

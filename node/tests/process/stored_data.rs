@@ -3,7 +3,6 @@
 use std::{
     fmt::Write as _,
     fs,
-    net::SocketAddr,
     path::{Path, PathBuf},
     process::Command,
     time::SystemTime,
@@ -13,14 +12,14 @@ use kvfleet_api::{
     admin::SettingsStatus,
     tenant::{Access, RateLimit, TenantState, TenantStatus},
 };
-use kvfleet_local_cluster::{group::GroupConfig, ports};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
 use crate::{
-    http::{self, Tenant, is_ready},
-    member::{Member, eventually, kvnode},
+    harness::{Cluster, Port, builder},
+    http::{self, Tenant},
+    member::eventually,
 };
 
 fn compat() -> PathBuf {
@@ -29,44 +28,31 @@ fn compat() -> PathBuf {
 
 /// An unpacked data directory, with new certificates for its cluster.
 pub struct StoredData {
-    home: tempfile::TempDir,
+    pub cluster: Cluster,
     expected: Value,
-    base_port: u16,
 }
 
 impl StoredData {
     pub fn unpack(version: &str) -> StoredData {
-        let (home, release) = (tempfile::tempdir().unwrap(), compat().join(version));
+        let release = compat().join(version);
         let expected = fs::read(release.join("data.json")).unwrap_or_else(|error| panic!("run tests/compat/make-data {version}: {error}"));
         let expected: Value = serde_json::from_slice(&expected).unwrap();
+        let mut cluster = Cluster::stopped(builder(1).id(expected["cluster"].as_str().unwrap()), 0);
+        cluster.member(0).data = cluster.path("data");
         let mut tar = Command::new("tar");
-        tar.arg("-xzf").arg(release.join("data.tar.gz")).current_dir(home.path());
+        tar.arg("-xzf").arg(release.join("data.tar.gz")).current_dir(&cluster.directory);
         assert!(tar.status().unwrap().success());
-        let certs = home.path().join("certs");
-        let cluster = expected["cluster"].as_str().unwrap();
-        let output = kvnode(&["certs", "--cluster-id", cluster, "--out", certs.to_str().unwrap()]);
-        assert!(output.status.success(), "{output:?}");
-        fs::write(certs.join("jwks.json"), expected["jwks"].to_string()).unwrap();
-        let base_port = ports::find_free(5).unwrap();
-        StoredData { home, expected, base_port }
+        fs::write(cluster.path("certs/jwks.json"), expected["jwks"].to_string()).unwrap();
+        StoredData { cluster, expected }
     }
 
     pub fn data(&self) -> PathBuf {
-        self.home.path().join("data")
+        self.cluster.path("data")
     }
 
-    pub fn start(&self, flags: &[&str]) -> Member {
-        let flags: Vec<String> = flags.iter().map(|flag| (*flag).to_owned()).collect();
-        let (id, directory) = (self.cluster().to_owned(), self.home.path().to_owned());
-        Member::in_group(&GroupConfig { id, directory }, ["a", "data"], self.base_port, &flags)
-    }
-
-    /// Compares tenants, usage, settings, tokens and every record. Reactivates the tenants that refuse reads.
-    pub fn assert_served(&self, member: &mut Member) {
-        eventually("readiness", || {
-            member.assert_running();
-            is_ready(self.port(1)).then_some(())
-        });
+    /// Starts the member, and compares tenants, usage, settings, tokens and every record. Reactivates the tenants that refuse reads.
+    pub fn assert_served(&mut self) {
+        self.cluster.spawn_ready(0, &[]);
         let settings: SettingsStatus = serde_json::from_value(self.admin("GET", "settings", None)).unwrap();
         assert_eq!(settings, serde_json::from_value(self.expected["settings"].clone()).unwrap());
         for (name, token) in self.expected["tokens"].as_object().unwrap() {
@@ -124,22 +110,12 @@ impl StoredData {
         }
     }
 
-    /// Offset 0 is the data port, 1 the health port, 3 the admin port, 4 the peer port.
-    pub fn port(&self, offset: u16) -> SocketAddr {
-        ([127, 0, 0, 1], self.base_port + offset).into()
-    }
-
-    fn cluster(&self) -> &str {
-        self.expected["cluster"].as_str().unwrap()
-    }
-
     fn get(&self, tenant: &str, path: &str) -> http::Response {
-        self.tenant(tenant).request(self.port(0), "GET", path, &[], b"").unwrap()
+        self.tenant(tenant).send(self.cluster.address(0, Port::Data), "GET", path, b"")
     }
 
     fn admin(&self, method: &str, path: &str, body: Option<&Value>) -> Value {
-        let tls = http::tls(&self.home.path().join("certs"), "operator", self.cluster());
-        let response = http::admin_request(self.port(3), &tls, method, &format!("/admin/{path}"), body).unwrap();
+        let response = self.cluster.admin(0, method, &format!("/admin/{path}"), body);
         assert_eq!(response.status, 200, "{method} {path}: {}", response.text());
         response.json()
     }
@@ -168,17 +144,15 @@ fn data_of_every_release_is_served_unchanged_and_writable() {
     assert!(versions.len() >= 2, "{versions:?}");
     for version in versions {
         println!("release {version}");
-        let stored = StoredData::unpack(version);
-        let mut member = stored.start(&[]);
-        stored.assert_served(&mut member);
+        let mut stored = StoredData::unpack(version);
+        stored.assert_served();
 
-        let (tenant, data) = (stored.tenant("kinds"), stored.port(0));
+        let (tenant, data) = (stored.tenant("kinds"), stored.cluster.address(0, Port::Data));
         let largest = vec![7; 8 << 20];
-        assert_eq!(tenant.request(data, "PUT", "keys/new", &[], &largest).unwrap().status, 201);
-        member.kill();
-        let member = stored.start(&[]);
-        eventually("readiness", || is_ready(stored.port(1)).then_some(()));
-        assert!(tenant.request(data, "GET", "keys/new", &[], b"").unwrap().body == largest);
-        assert!(!member.stderr().contains("migrating"), "{}", member.stderr());
+        assert_eq!(tenant.send(data, "PUT", "keys/new", &largest).status, 201);
+        stored.cluster.kill(0);
+        stored.cluster.spawn_ready(0, &[]);
+        assert!(stored.get("kinds", "keys/new").body == largest);
+        assert!(!stored.cluster.members[0].log().contains("migrating"));
     }
 }

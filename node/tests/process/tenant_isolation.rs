@@ -7,12 +7,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use kvfleet_local_cluster::ports;
 use serde_json::json;
 
 use crate::{
+    harness::{Cluster, Port, builder},
     http::{self, Response, Tenant},
-    member::{Member, eventually, new_group},
+    member::eventually,
     time_limit,
 };
 
@@ -20,30 +20,22 @@ const MIB: u64 = 1 << 20;
 
 /// One member with the tenants `busy` and `other`.
 struct Shard {
-    member: Member,
+    cluster: Cluster,
     data: SocketAddr,
-    metrics: SocketAddr,
     busy: Tenant,
     other: Tenant,
-    // Dropped last, because the process writes to it until it exits.
-    _directory: tempfile::TempDir,
 }
 
 impl Shard {
     fn start() -> Shard {
-        let directory = tempfile::tempdir().expect("a directory");
         let tenants = "- {name: busy, limits: {maxValueSize: 8Mi}, rateLimit: {requestsPerSecond: 1000000}}\n- {name: other}\n";
-        let group = new_group(directory.path(), tenants);
-        let base_port = ports::find_free(5).unwrap();
-        let mut extra_args = group.founder_arguments("a", &format!("a=127.0.0.1:{}", base_port + 4));
-        extra_args.extend(["--log-level=debug", "--memory-limit=512Mi"].map(str::to_owned));
+        let mut cluster = Cluster::stopped(builder(1).tenants(tenants), 1);
+        cluster.spawn_ready(0, &["--log-level=debug", "--memory-limit=512Mi"]);
         Shard {
-            member: Member::in_group(&group, ["a", "a"], base_port, &extra_args),
-            data: ([127, 0, 0, 1], base_port).into(),
-            metrics: ([127, 0, 0, 1], base_port + 2).into(),
-            busy: Tenant::load(&group, "busy"),
-            other: Tenant::load(&group, "other"),
-            _directory: directory,
+            data: cluster.address(0, Port::Data),
+            busy: Tenant::load(&cluster.group, "busy"),
+            other: Tenant::load(&cluster.group, "other"),
+            cluster,
         }
     }
 
@@ -88,7 +80,8 @@ impl Shard {
 
     /// Reads a field of `/proc/PID/<file>`, in bytes.
     fn proc_bytes(&self, file: &str, name: &str) -> u64 {
-        let text = std::fs::read_to_string(format!("/proc/{}/{file}", self.member.process.id())).expect("the process");
+        let pid = self.cluster.members[0].process.as_ref().unwrap().id();
+        let text = std::fs::read_to_string(format!("/proc/{pid}/{file}")).expect("the process");
         let line = text
             .lines()
             .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
@@ -111,9 +104,7 @@ impl Shard {
             assert_eq!(put.status, 201, "{put:?}");
         }
         // A member scrubs all rows a few seconds after startup. Wait for that, so that its reads are not measured.
-        eventually("the end of the first scrub", || {
-            self.member.stderr().contains("the scrub found no damage").then_some(())
-        });
+        self.cluster.wait_for_log(0, "the scrub found no damage");
     }
 }
 
@@ -133,7 +124,7 @@ fn read_status(mut stream: TcpStream) -> u16 {
 #[test]
 fn busy_tenant_is_queued_only_beside_another_and_gets_the_same_results() {
     let shard = Shard::start();
-    let queued = || http::get(shard.metrics, "/metrics").metric("kvfleet_scheduler_queued_steps_total");
+    let queued = || shard.cluster.metrics(0).metric("kvfleet_scheduler_queued_steps_total");
     let operations: Vec<_> = (0..1_000)
         .map(|key| json!({"op": "put", "key": key.to_string(), "value": "v".repeat(100)}))
         .collect();

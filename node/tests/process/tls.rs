@@ -15,7 +15,7 @@ use bytes::Bytes;
 use http_body_util::BodyExt;
 use kvfleet_api::access::{AccessReport, TlsMode};
 use kvfleet_identity::{Authority, Pair, fingerprint};
-use kvfleet_local_cluster::{group::GroupConfig, ports};
+use kvfleet_local_cluster::{group::GroupConfig, wait};
 use rustls::{ClientConfig, version::TLS12};
 use serde_json::Value;
 use tokio::{
@@ -26,9 +26,9 @@ use tokio::{
 };
 
 use crate::{
-    cluster::Cluster,
+    harness::{Cluster, Port, builder},
     http,
-    member::{Member, TIMEOUT, eventually, new_group},
+    member::{Member, TIMEOUT, eventually},
     tls_client::{self, Connection},
 };
 
@@ -40,17 +40,18 @@ fn trust(cluster: &Cluster, protocols: &[&str]) -> Arc<ClientConfig> {
 }
 
 async fn connect(cluster: &Cluster, protocols: &[&str]) -> anyhow::Result<Connection> {
-    Connection::tls(cluster.port(0, 0), "localhost", trust(cluster, protocols)).await
+    Connection::tls(cluster.address(0, Port::Data), "localhost", trust(cluster, protocols)).await
 }
 
 fn request(cluster: &Cluster, method: &str, path: &str) -> Builder {
     tls_client::request(method, &format!("/api/v1/tenants/acme/{path}"), &cluster.acme.token)
 }
 
-/// Makes every running member reload its files, and returns the report of the last one.
+/// Makes every member reload its files, and returns the report of the last one.
 fn reload(cluster: &Cluster) -> AccessReport {
-    let running = (0..3).filter(|index| cluster.members[*index].is_some());
-    let mut reports: Vec<_> = running.map(|index| cluster.admin(index, "GET", "/admin/access").json()).collect();
+    let mut reports: Vec<_> = (0..cluster.size())
+        .map(|index| cluster.admin(index, "GET", "/admin/access", None).json())
+        .collect();
     serde_json::from_value(reports.pop().unwrap()).unwrap()
 }
 
@@ -60,8 +61,7 @@ fn set_mode(cluster: &Cluster, mode: TlsMode) {
 }
 
 fn single_member(mode: TlsMode) -> Cluster {
-    let cluster = Cluster::single_member();
-    cluster.wait_ready(0);
+    let cluster = Cluster::start_with(builder(1));
     set_mode(&cluster, mode);
     cluster
 }
@@ -93,15 +93,16 @@ impl Load {
         let (stop, token, progress) = (Arc::clone(&self.stop), token.to_owned(), Arc::new(AtomicUsize::new(0)));
         let (counter, path) = (Arc::clone(&progress), format!("/api/v1/tenants/acme/keys/{}", fastrand::u64(..)));
         let task = tokio::spawn(async move {
+            let request = |method| tls_client::request(method, &path, &token).header("kv-timeout", http::LONG_DEADLINE);
             loop {
                 let mut connection = match &tls {
                     Some(config) => Connection::tls(address, "localhost", Arc::clone(config)).await.unwrap(),
                     None => Connection::plain(address).await.unwrap(),
                 };
                 for round in 0..rounds {
-                    let put = connection.fetch(tls_client::request("PUT", &path, &token), round.to_string()).await;
+                    let put = connection.fetch(request("PUT"), round.to_string()).await;
                     assert!(put.as_ref().is_ok_and(|put| put.status().is_success()), "{put:?}");
-                    let get = connection.fetch(tls_client::request("GET", &path, &token), "").await;
+                    let get = connection.fetch(request("GET"), "").await;
                     assert_eq!(get.unwrap().into_body(), round.to_string());
                     counter.fetch_add(1, Ordering::Relaxed);
                     if stop.load(Ordering::Relaxed) {
@@ -139,10 +140,10 @@ impl Load {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_request_fails_while_tls_is_introduced_and_the_certificate_is_replaced() {
-    let cluster = Cluster::start();
+    let cluster = Cluster::stable();
     let (token, mut plain, mut encrypted) = (&cluster.acme.token, Load::default(), Load::default());
     for (index, rounds) in [(0, usize::MAX), (1, 2), (2, usize::MAX)] {
-        plain.add(cluster.port(index, 0), token, None, rounds);
+        plain.add(cluster.address(index, Port::Data), token, None, rounds);
     }
     plain.wait_for_progress();
     assert!(connect(&cluster, BOTH).await.is_err(), "TLS is off");
@@ -150,8 +151,8 @@ async fn no_request_fails_while_tls_is_introduced_and_the_certificate_is_replace
     set_mode(&cluster, TlsMode::Optional);
     let old_tls = tls_client::config_with(&cluster.group.data_ca().unwrap(), &[], &[&TLS12]);
     for (index, config) in [trust(&cluster, HTTP1), trust(&cluster, BOTH), old_tls].into_iter().enumerate() {
-        encrypted.add(cluster.port(index, 0), token, Some(Arc::clone(&config)), usize::MAX);
-        encrypted.add(cluster.port(index, 0), token, Some(config), 2);
+        encrypted.add(cluster.address(index, Port::Data), token, Some(Arc::clone(&config)), usize::MAX);
+        encrypted.add(cluster.address(index, Port::Data), token, Some(config), 2);
     }
     encrypted.wait_for_progress();
     plain.finish().await;
@@ -161,27 +162,19 @@ async fn no_request_fails_while_tls_is_introduced_and_the_certificate_is_replace
     set_mode(&cluster, TlsMode::Required);
     encrypted.wait_for_progress();
     let Pair { certificate, key } = renewed_pair(&cluster.group);
-    let renewed = || Connection::tls(cluster.port(0, 0), "renewed.example", trust(&cluster, BOTH));
+    let renewed = || Connection::tls(cluster.address(0, Port::Data), "renewed.example", trust(&cluster, BOTH));
     cluster.group.replace_file("data.crt", certificate.as_bytes()).unwrap();
     assert!(reload(&cluster).errors.concat().contains("data.key is not the key"));
     assert!(
         renewed().await.is_err() && connect(&cluster, BOTH).await.is_ok(),
         "the old certificate stays"
     );
-    eventually("the reason in the log", || {
-        cluster.log_of(0).contains("data.key is not the key").then_some(())
-    });
+    cluster.wait_for_log(0, "data.key is not the key");
     encrypted.wait_for_progress();
 
     cluster.group.replace_file("data.key", key.as_bytes()).unwrap();
     // Without a reload on request, so that the poll is tested.
-    timeout(TIMEOUT, async {
-        while renewed().await.is_err() {
-            tokio::time::sleep(Duration::from_millis(50)).await
-        }
-    })
-    .await
-    .unwrap();
+    wait::until(TIMEOUT, async || renewed().await).await.unwrap();
     let report = reload(&cluster);
     assert_eq!(
         (report.certificate, report.errors),
@@ -194,12 +187,12 @@ async fn no_request_fails_while_tls_is_introduced_and_the_certificate_is_replace
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn required_tls_rejects_plain_requests_and_feeds_on_open_connections() {
     let cluster = single_member(TlsMode::Off);
-    let mut subscriber = Connection::plain(cluster.port(0, 0)).await.unwrap();
+    let mut subscriber = Connection::plain(cluster.address(0, Port::Data)).await.unwrap();
     let subscribe = request(&cluster, "GET", "changes").header("accept", "application/x-ndjson");
     let mut feed = subscriber.send(subscribe, "").await.unwrap().into_body();
 
     set_mode(&cluster, TlsMode::Optional);
-    let mut open = Connection::plain(cluster.port(0, 0)).await.unwrap();
+    let mut open = Connection::plain(cluster.address(0, Port::Data)).await.unwrap();
     for (tenant, status) in [("unknown", 403), ("@me", 404), ("acme", 404)] {
         let get = tls_client::request("GET", &format!("/api/v1/tenants/{tenant}/keys/a"), &cluster.acme.token);
         assert_eq!(open.fetch(get, "").await.unwrap().status(), status);
@@ -208,7 +201,7 @@ async fn required_tls_rejects_plain_requests_and_feeds_on_open_connections() {
     set_mode(&cluster, TlsMode::Required);
     let rejected = open.fetch(request(&cluster, "DELETE", "keys/a"), "").await.unwrap();
     assert_eq!((rejected.status().as_u16(), code(rejected.body())), (403, "tls-required".into()));
-    cluster.request(0, "GET", "a", "").unwrap().assert_refused(403, "tls-required");
+    cluster.request(0, "GET", "a", "").assert_refused(403, "tls-required");
 
     let mut encrypted = connect(&cluster, HTTP1).await.unwrap();
     assert_eq!(
@@ -226,7 +219,7 @@ async fn required_tls_rejects_plain_requests_and_feeds_on_open_connections() {
     // The log is written in order, so it is complete once it has this rejection.
     encrypted.fetch(Builder::new().uri("/api/v1/whoami"), "").await.unwrap();
     let log = eventually("the last rejection", || {
-        Some(cluster.log_of(0)).filter(|log| log.contains("token-missing"))
+        Some(cluster.members[0].log()).filter(|log| log.contains("token-missing"))
     });
     let lines: Vec<_> = log.lines().filter(|line| line.contains("uses plain HTTP")).collect();
     assert!(matches!(lines.as_slice(), [line] if line.contains("acme")), "{log}");
@@ -234,21 +227,22 @@ async fn required_tls_rejects_plain_requests_and_feeds_on_open_connections() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_a_member_certificate_makes_a_connection_a_member() {
-    let home = tempfile::tempdir().unwrap();
-    let (group, port) = (new_group(home.path(), ""), ports::find_free(5).unwrap());
-    group.set_tls_mode(TlsMode::Required).unwrap();
+    let mut cluster = Cluster::stopped(builder(1), 0);
+    cluster.group.set_tls_mode(TlsMode::Required).unwrap();
     // A name of this form makes the member accept other shards. It stays blank, and dials nobody.
-    let advertise = format!("--peer-advertise=test-s0-0.localhost:{}", port + 4);
-    let member = Member::in_group(&group, ["test-s0-0", "data"], port, &[advertise]);
-    let address = member.logged_address("data");
+    cluster.member(0).name = "test-s0-0".to_owned();
+    let advertise = format!("--peer-advertise=test-s0-0.localhost:{}", cluster.address(0, Port::Peer).port());
+    cluster.spawn(0, &[&advertise]);
+    cluster.wait_for_log(0, "the member is open");
+    let address = cluster.address(0, Port::Data);
     // Only a member gets a response to the probe other than 404.
     let probe = async |name, config| {
         let mut connection = Connection::tls(address, name, config).await.ok()?;
         let response = connection.fetch(tls_client::request("GET", "/shards/0", "none"), "").await.ok()?;
         Some(response.status().as_u16())
     };
-    let certified = |role| http::tls(&home.path().join("certs"), role, &group.id);
-    let client = |protocols| tls_client::config(&group.data_ca().unwrap(), protocols);
+    let certified = |role| http::tls(&cluster.path("certs"), role, &cluster.group.id);
+    let client = |protocols| trust(&cluster, protocols);
 
     assert_eq!(probe("member.kvfleet.invalid", certified("tls")).await, Some(503));
     let mut anonymous = ClientConfig::clone(&certified("tls"));
@@ -288,7 +282,7 @@ async fn limits_of_heads_and_bodies_hold_on_both_protocols() {
         }
     }
 
-    let stream = TcpStream::connect(cluster.port(0, 0)).await.unwrap();
+    let stream = TcpStream::connect(cluster.address(0, Port::Data)).await.unwrap();
     let connector = tokio_rustls::TlsConnector::from(trust(&cluster, HTTP1));
     let mut stream = connector.connect("localhost".try_into().unwrap(), stream).await.unwrap();
     stream.write_all(b"GET /a b HTTP/1.1\r\n\r\n").await.unwrap();

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use crate::{
     admin::{Admin, start_with, tenant},
-    cluster::Cluster,
-    http::{Response, exchange, request},
+    harness::{Cluster, Port},
+    http::{Response, exchange, request, retry},
     member::eventually,
 };
 
@@ -22,13 +22,11 @@ impl Transfers {
         Transfers(admin.address, Arc::clone(&admin.as_operator))
     }
 
-    /// Repeats the request while it gets 503 or 504, because a busy machine may cause an election or a timeout.
     fn send(&self, path: &str, body: &[u8]) -> Response {
-        eventually(path, || {
+        retry(|| {
             let session = ClientConnection::new(Arc::clone(&self.1), "localhost".try_into().unwrap()).unwrap();
-            let stream = StreamOwned::new(session, std::net::TcpStream::connect(self.0).unwrap());
-            let response = exchange(stream, "POST", &format!("/admin/transfers/{path}"), &[], body).unwrap();
-            Some(response).filter(|response| ![503, 504].contains(&response.status))
+            let stream = StreamOwned::new(session, std::net::TcpStream::connect(self.0)?);
+            exchange(stream, "POST", &format!("/admin/transfers/{path}"), &[], body)
         })
     }
 
@@ -68,53 +66,47 @@ fn assert_ok(response: &Response) {
     assert!((200..300).contains(&response.status), "{}: {}", response.status, response.text());
 }
 
-#[track_caller]
-fn assert_problem(response: &Response, status: u16, pointer: &str) {
-    assert_eq!(
-        (response.status, response.json()["pointer"].as_str()),
-        (status, Some(pointer)),
-        "{}",
-        response.text()
-    );
-}
-
 /// This test also covers the history of a member that restarts after the revision has jumped.
 #[test]
 fn restore_through_a_follower_holds_on_every_member_and_after_restarts() {
     let mut cluster = Cluster::start();
-    let (follower, paused) = ((cluster.leader() + 1) % 3, (cluster.leader() + 2) % 3);
-    let transfers = Transfers(cluster.port(follower, 3), cluster.operator_tls());
+    let leader = cluster.leader();
+    let (follower, paused) = ((leader + 1) % 3, (leader + 2) % 3);
+    let transfers = Transfers(cluster.address(follower, Port::Admin), cluster.operator_tls());
     let mut admin = cluster.acme.clone();
     admin.token = eventually("the admin grant's token", || cluster.group.grant_token("acme", "admin").ok());
     let mut issued = cluster.acme.clone();
-    let token = admin.request(cluster.port(follower, 0), "POST", "tokens", &[], br#"{"name":"t","admin":true}"#);
-    issued.token = token.unwrap().json()["token"].as_str().unwrap().to_owned();
+    let token = admin.send(
+        cluster.address(follower, Port::Data),
+        "POST",
+        "tokens",
+        br#"{"name":"t","admin":true}"#,
+    );
+    issued.token = token.json()["token"].as_str().unwrap().to_owned();
     cluster.write_until_acknowledged(&[follower], "current");
-    let status = cluster.admin(follower, "GET", "/admin/tenants/acme");
+    let status = cluster.admin(follower, "GET", "/admin/tenants/acme", None);
 
-    cluster.members[paused].as_ref().unwrap().signal("STOP");
+    cluster.member(paused).signal("STOP").unwrap();
     let storage_id = transfers.stage("acme");
     let lines: String = (0..1_200)
         .map(|number| envelope(&format!("r{number}"), "string", "\"restored\""))
         .collect();
     assert_eq!(transfers.load(storage_id, &lines).json(), json!({"entries": 1_200}));
     assert_eq!(cluster.value(follower, "current"), "current");
-    assert_problem(
-        &transfers.commit("acme", storage_id, &existing(&status, false)),
-        409,
-        "/target/existing/replace",
-    );
+    transfers
+        .commit("acme", storage_id, &existing(&status, false))
+        .assert_problem(409, "/target/existing/replace");
     let committed = transfers.commit("acme", storage_id, &existing(&status, true)).json();
     assert_eq!(committed["committed"]["records"], 2, "{committed}");
     cluster.write_until_acknowledged(&[follower], "later");
-    let later = cluster.request(follower, "GET", "later", "").unwrap();
+    let later = cluster.request(follower, "GET", "later", "");
     let later: u64 = later.header("etag").unwrap().trim_matches('"').parse().unwrap();
     assert!(later > 99 + (1 << 32));
-    cluster.members[paused].as_ref().unwrap().signal("CONT");
+    cluster.member(paused).signal("CONT").unwrap();
 
     let check = |cluster: &Cluster, index| {
         let get = |path: &str| {
-            let send = || issued.request(cluster.port(index, 0), "GET", path, &[], b"").ok();
+            let send = || issued.request(cluster.address(index, Port::Data), "GET", path, &[], b"").ok();
             let response = eventually(path, || {
                 send().filter(|response| response.status < 500 || response.text().contains("too far"))
             });
@@ -128,11 +120,13 @@ fn restore_through_a_follower_holds_on_every_member_and_after_restarts() {
         let changes = get(&format!("changes?since={}", compacted.json()["oldest_revision"]));
         assert_eq!(changes.json()["changes"][0]["key"], "later");
         assert_eq!(get("audit?limit=1").json()["items"][0]["action"], "tenant.restore");
-        assert_eq!(cluster.admin(index, "GET", "/admin/tenants/acme").json()["id"], status.json()["id"]);
+        assert_eq!(
+            cluster.admin(index, "GET", "/admin/tenants/acme", None).json()["id"],
+            status.json()["id"]
+        );
     };
     check(&cluster, paused);
-    (0..3).for_each(|index| cluster.kill(index));
-    (0..3).for_each(|index| cluster.start_member(index));
+    cluster.restart_all().unwrap();
     (0..3).for_each(|index| cluster.wait_ready(index));
     (0..3).for_each(|index| check(&cluster, index));
     for path in ["list", "drop"] {
@@ -192,10 +186,7 @@ fn largest_records_are_loaded_regardless_of_the_tenant_limits() {
     assert_ok(&transfers.load(storage_id, &envelope("list", "list", &list)));
     let status = admin.operator("GET", "/admin/tenants/demo", None);
     assert_ok(&transfers.commit("demo", storage_id, &existing(&status, false)));
-    let get = |key: &str| {
-        let send = || admin.demo.request(admin.data, "GET", &format!("keys/{key}"), &[], b"").ok();
-        eventually(key, || send().filter(|response| response.status < 500)).body
-    };
+    let get = |key: &str| admin.demo.send(admin.data, "GET", &format!("keys/{key}"), b"").body;
     assert!(get("string") == vec![1; limit]);
     assert!(get("list") == list.as_bytes());
 }
@@ -224,19 +215,11 @@ fn missing_tenant_returns_with_its_users() {
         )
     };
     let costly = user(&hash.replace("$m=", "$m=99"));
-    assert_problem(
-        &commit(tenant(5, 999), json!([costly])),
-        400,
-        "/target/missing/users/0/passwordHash",
-    );
-    assert_problem(
-        &commit(tenant(5, 999), json!([user(&hash), user(&hash)])),
-        400,
-        "/target/missing/users/1/name",
-    );
+    commit(tenant(5, 999), json!([costly])).assert_problem(400, "/target/missing/users/0/passwordHash");
+    commit(tenant(5, 999), json!([user(&hash), user(&hash)])).assert_problem(400, "/target/missing/users/1/name");
     let mut config = tenant(5, 999);
     config["uid"] = json!("");
-    assert_problem(&commit(config.clone(), json!([])), 400, "/target/missing/config/uid");
+    commit(config.clone(), json!([])).assert_problem(400, "/target/missing/config/uid");
     config["uid"] = json!("lost-uid");
     assert_ok(&commit(config, json!([user(&hash)])));
     assert_eq!(admin.operator("GET", "/admin/tenants/acme", None).json()["state"], "Released");
@@ -257,25 +240,23 @@ fn invalid_requests_are_refused_and_load_nothing() {
     let admin = start_with(&[]);
     let transfers = Transfers::of(&admin);
     let stage = |id: &str, tenant: &str, bytes: u64| transfers.post("stage", &json!({"id": id, "tenant": tenant, "bytes": bytes}));
-    assert_problem(&stage("a/b", "demo", 1), 400, "/id");
-    assert_problem(&stage("t", "Demo", 1), 400, "/tenant");
+    stage("a/b", "demo", 1).assert_problem(400, "/id");
+    stage("t", "Demo", 1).assert_problem(400, "/tenant");
     // The member measures its disk shortly after it starts.
     let full = eventually("a refusal", || {
         Some(stage("t", "demo", 1 << 60)).filter(|staged| staged.status != 200)
     });
-    assert_problem(&full, 507, "/bytes");
+    full.assert_problem(507, "/bytes");
 
     let (storage_id, line) = (transfers.stage("demo"), envelope("k", "string", "\"v\""));
-    assert_problem(&transfers.send("load", line.as_bytes()), 400, "storageId");
-    assert_problem(&transfers.load(storage_id + 1, &line), 409, "/storageId");
+    transfers.send("load", line.as_bytes()).assert_problem(400, "storageId");
+    transfers.load(storage_id + 1, &line).assert_problem(409, "/storageId");
     let bad = transfers.load(storage_id, &format!("{line}{}", envelope("n", "counter", "\"x\"")));
-    assert_problem(&bad, 400, "/value");
+    bad.assert_problem(400, "/value");
     assert!(bad.text().contains("line 2"), "{}", bad.text());
-    assert_problem(
-        &transfers.commit("demo", storage_id, &json!({"existing": {"uid": "other", "replace": true}})),
-        409,
-        "/target",
-    );
+    transfers
+        .commit("demo", storage_id, &json!({"existing": {"uid": "other", "replace": true}}))
+        .assert_problem(409, "/target");
     let status = admin.operator("GET", "/admin/tenants/demo", None);
     assert_ok(&transfers.commit("demo", storage_id, &existing(&status, false)));
     assert_eq!(admin.operator("GET", "/admin/tenants/demo", None).json()["usage"]["keys"], 0);

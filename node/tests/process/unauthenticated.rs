@@ -17,7 +17,7 @@ use kvfleet_node::runtime::descriptors;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, connect, socket_with, sockopt};
 
 use crate::{
-    cluster::Cluster,
+    harness::{Cluster, Port},
     http::{self, Response, Tenant, get},
     member::{DEV_ARGS, KVNODE, Member, TIMEOUT},
     time_limit,
@@ -163,10 +163,10 @@ fn clients_that_never_read_are_disconnected() {
     }
     // The member needs a second to detect that a client does not read.
     let started = Instant::now();
-    wait::blocking(6 * TIMEOUT, || server.request("GET", "a", b"").ok()).expect("a response to a new client");
+    wait::blocking(3 * TIMEOUT, || server.request("GET", "a", b"").ok()).expect("a response to a new client");
     let first = started.elapsed();
     let slowest = server.assert_serves_new_client();
-    time_limit::check("first response to a new client", first, TIMEOUT);
+    time_limit::check("first response to a new client", first, Duration::from_secs(30));
     time_limit::check("slowest request of a new client", slowest, LATENCY_LIMIT);
 }
 
@@ -222,9 +222,9 @@ fn blocked_stderr_delays_neither_requests_nor_shutdown() {
 /// Floods the peer ports continuously with new connections that present no certificate.
 #[test]
 fn peer_port_flood_does_not_prevent_rejoining() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::stable();
     let stop = Arc::new(AtomicBool::new(false));
-    let addresses = [0, 1, 2].map(|index| cluster.port(index, 4));
+    let addresses = [0, 1, 2].map(|index| cluster.address(index, Port::Peer));
     let floods = addresses.map(|address| {
         let stop = Arc::clone(&stop);
         std::thread::spawn(move || {
@@ -242,11 +242,10 @@ fn peer_port_flood_does_not_prevent_rejoining() {
             }
         })
     });
-    let follower = (0..3).find(|index| *index != cluster.leader()).expect("two of them");
+    let follower = (cluster.leader() + 1) % 3;
     cluster.kill(follower);
-    cluster.start_member(follower);
-    cluster.wait_ready(follower);
-    let put = cluster.request(follower, "PUT", "through-it", "v").expect("a response");
+    cluster.spawn_ready(follower, &[]);
+    let put = cluster.request(follower, "PUT", "through-it", "v");
     stop.store(true, Ordering::Relaxed);
     assert_eq!(put.status, 201, "{put:?}");
     for flood in floods {

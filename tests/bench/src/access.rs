@@ -14,7 +14,7 @@ use serde_json::Value;
 use super::{
     cluster::{Cluster, poll_until, send_request},
     compare::Ratio,
-    kvfleet,
+    kvfleet::TenantKind,
     launcher::Launcher,
     load::{self, Callers, Load, LoadMode, LoadStats},
     request::Operation,
@@ -32,8 +32,8 @@ pub struct AccessOptions {
     #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Part::Tls, Part::Logins, Part::Revocation, Part::Tokens])]
     pub parts: Vec<Part>,
     /// Number of rounds of each comparison.
-    #[arg(long, default_value_t = 20)]
-    pub turns: usize,
+    #[arg(long, alias = "turns", default_value_t = 20)]
+    pub rounds: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -61,13 +61,13 @@ pub fn run(launcher: &Launcher, options: &AccessOptions) -> Result<()> {
     let yaml = names
         .iter()
         .map(|name| format!("- {{name: {name}, grants: [{{name: ops, admin: true}}]}}\n"));
-    let (mut cluster, group) = launcher.start_with_tenants(&yaml.collect::<String>())?;
+    let (mut cluster, group) = launcher.start_kvfleet(3, TenantKind::Store, &yaml.collect::<String>())?;
     let mut tenants = Vec::new();
     for name in names {
         let admin = poll_until("kvfleet writes a grant's token", &mut cluster.members, || {
             group.grant_token(&name, "ops").ok()
         })?;
-        let own = kvfleet::token(&cluster, &name)?;
+        let own = group.token(&name)?;
         tenants.push(AdminTenant { name, own, admin });
     }
     workload::fill(&mut cluster, KEYS)?;
@@ -75,10 +75,10 @@ pub fn run(launcher: &Launcher, options: &AccessOptions) -> Result<()> {
         cluster.wait_idle()?;
         cluster.refresh_leader()?;
         match part {
-            Part::Tls => tls::run(&cluster, &group, options.turns)?,
-            Part::Logins => logins::run(&cluster, &tenants, options.turns)?,
+            Part::Tls => tls::run(&cluster, &group, options.rounds)?,
+            Part::Logins => logins::run(&cluster, &tenants, options.rounds)?,
             Part::Revocation => tokens::revocation(&cluster, &tenants)?,
-            Part::Tokens => tokens::reads(&cluster, &tenants, options.turns)?,
+            Part::Tokens => tokens::reads(&cluster, &tenants, options.rounds)?,
         }
     }
     Ok(())
@@ -105,24 +105,24 @@ fn measure(load: &Load, callers: &Callers) -> Result<LoadStats> {
     Ok(stats)
 }
 
-/// Measures the baseline and the variant `turns` times each, in alternating order. Returns pairs of variant and baseline.
+/// Measures the baseline and the variant `rounds` times each, in alternating order. Returns pairs of variant and baseline.
 fn alternate(
-    turns: usize,
+    rounds: usize,
     baseline: impl Fn() -> Result<LoadStats>,
     mut variant: impl FnMut() -> Result<LoadStats>,
 ) -> Result<Vec<(LoadStats, LoadStats)>> {
-    let turn = |turn: usize| {
-        let first = turn.is_multiple_of(2).then(&baseline).transpose()?;
+    let round = |round: usize| {
+        let first = round.is_multiple_of(2).then(&baseline).transpose()?;
         Ok((variant()?, first.map_or_else(&baseline, Ok)?))
     };
-    (0..turns).map(turn).collect()
+    (0..rounds).map(round).collect()
 }
 
 /// Compares the throughput of `variant` with that of `baseline` at 64 connections, and prints the ratio.
-fn compare_rates(label: &str, (cluster, operation): (&Cluster, Operation), [baseline, variant]: [&Callers; 2], turns: usize) -> Result<()> {
+fn compare_rates(label: &str, cluster: &Cluster, operation: Operation, baseline: &Callers, variant: &Callers, rounds: usize) -> Result<()> {
     let duration = Duration::from_millis(700);
     let load = load_of(cluster, operation, 64, duration);
-    let pairs = alternate(turns, || measure(&load, baseline), || measure(&load, variant))?;
+    let pairs = alternate(rounds, || measure(&load, baseline), || measure(&load, variant))?;
     let rate = |stats: &LoadStats| stats.measured as f64 / duration.as_secs_f64();
     let ratio = Ratio::from_pairs(pairs.iter().map(|(variant, baseline)| (rate(variant), rate(baseline))));
     let median = workload::median(pairs.iter().map(|(_, baseline)| rate(baseline)).collect());

@@ -14,6 +14,7 @@ pub use self::options::{BackupOptions, Part};
 use self::program::Kvbackup;
 use crate::{
     cluster::{Cluster, send_request},
+    kvfleet::TenantKind,
     launcher::Launcher,
     request::{BATCH_SIZE, Operation},
 };
@@ -23,7 +24,7 @@ const FILL_THREADS: usize = 4;
 /// Runs the parts on clusters of three members.
 pub fn run(launcher: &Launcher, options: &BackupOptions) -> Result<()> {
     if options.parts.iter().any(|part| *part != Part::Loss) {
-        let (mut cluster, group) = launcher.start_with_tenants("")?;
+        let (mut cluster, group) = launcher.start_kvfleet(3, TenantKind::Store, "")?;
         let seconds = fill(&cluster, options.records as usize)?;
         println!("{} records written in batches: {seconds:.1} s", options.records);
         cluster.wait_idle()?;
@@ -38,7 +39,7 @@ pub fn run(launcher: &Launcher, options: &BackupOptions) -> Result<()> {
             println!("restore: {restore}; {:.2} of the time of writing", restore.seconds / seconds);
         }
         if options.parts.contains(&Part::Latency) {
-            latency::run(&mut cluster, &kvbackup, options.turns)?;
+            latency::run(&mut cluster, &kvbackup, options.rounds)?;
         }
     }
     if options.parts.contains(&Part::Loss) {

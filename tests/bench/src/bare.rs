@@ -8,7 +8,7 @@ use axum::{Router, body::Bytes, routing};
 use kvfleet_local_cluster::{ports, process::Process};
 
 use super::{
-    cluster::{Cluster, System, TempDir},
+    cluster::{Cluster, System, temp_dir},
     request::VALUE_BYTES,
 };
 
@@ -29,7 +29,7 @@ pub fn serve(port: u16) -> Result<()> {
 
 /// Starts the server as a child process and waits until it serves requests.
 pub fn start(parent: &Path) -> Result<Cluster> {
-    let directory = TempDir::new(parent, "bare")?;
+    let directory = temp_dir(parent, "bare")?;
     let port = ports::find_free(1)?;
     let mut command = Command::new(env::current_exe()?);
     command.args([COMMAND, &port.to_string()]);

@@ -1,17 +1,20 @@
 //! A running system under test: its processes, its leader and the address that receives the load.
 
 use std::{
-    fs, io,
-    io::{Read, Write},
+    fs,
+    io::{self, Read, Write},
     net::{Ipv4Addr, SocketAddr, TcpStream},
-    path::{Path, PathBuf},
-    sync::atomic::{AtomicUsize, Ordering},
+    path::Path,
     thread,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result, bail};
-use kvfleet_local_cluster::process::{Process, ResourceUsage};
+use kvfleet_local_cluster::{
+    process::{Process, ResourceUsage},
+    wait,
+};
+use tempfile::TempDir;
 
 use super::{
     load,
@@ -19,9 +22,6 @@ use super::{
     response,
 };
 
-/// A new cluster is ready within seconds. The margin is for a busy machine.
-const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// A system counts as idle when it uses less than this share of one CPU.
 const IDLE_CPU_SHARE: f64 = 0.08;
 
@@ -70,6 +70,8 @@ pub struct Cluster {
     pub leader: usize,
     /// Address of the leader's data port.
     pub address: SocketAddr,
+    /// Data port of each member. Empty except for kvfleet.
+    pub data_ports: Vec<u16>,
     /// Returns the data port of the member with the given index, if that member is the leader.
     leader_port: Box<dyn Fn(usize) -> Option<u16>>,
     /// Bearer token of the tenant. Empty except for kvfleet.
@@ -92,6 +94,7 @@ impl Cluster {
             version: None,
             members,
             leader: 0,
+            data_ports: Vec::new(),
             address: (Ipv4Addr::LOCALHOST, 0).into(),
             leader_port: Box::new(leader_port),
             token,
@@ -154,33 +157,10 @@ impl Cluster {
     }
 }
 
-/// A directory that is removed on drop.
-pub struct TempDir(PathBuf);
-
-impl TempDir {
-    /// Creates an empty directory under `parent`.
-    pub fn new(parent: &Path, name: &str) -> Result<TempDir> {
-        // Several clusters of one system may run at once.
-        static NEXT_ID: AtomicUsize = AtomicUsize::new(0);
-        let number = NEXT_ID.fetch_add(1, Ordering::Relaxed);
-        let path = parent.join(format!("kvbench-{}-{number}-{name}", std::process::id()));
-        if path.exists() {
-            fs::remove_dir_all(&path)?;
-        }
-        fs::create_dir_all(&path).with_context(|| format!("cannot create {}", path.display()))?;
-        Ok(TempDir(path))
-    }
-
-    pub fn path(&self) -> &Path {
-        &self.0
-    }
-}
-
-impl Drop for TempDir {
-    fn drop(&mut self) {
-        // Leftovers are under target/, where `cargo clean` removes them.
-        let _ = fs::remove_dir_all(&self.0);
-    }
+/// Creates an empty directory under `parent`, which is removed on drop.
+pub fn temp_dir(parent: &Path, name: &str) -> Result<TempDir> {
+    fs::create_dir_all(parent).with_context(|| format!("cannot create {}", parent.display()))?;
+    Ok(TempDir::with_prefix_in(format!("kvbench-{name}-"), parent)?)
 }
 
 /// Calls `poll` until it returns a value.
@@ -188,21 +168,9 @@ impl Drop for TempDir {
 /// # Errors
 /// Fails on timeout, or if a member exits. In that case the error includes the tail of the member's log.
 pub fn poll_until<T>(what: &str, members: &mut [Process], poll: impl Fn() -> Option<T>) -> Result<T> {
-    let started = Instant::now();
-    loop {
-        if let Some(value) = poll() {
-            return Ok(value);
-        }
-        for member in members.iter_mut() {
-            if let Some(status) = member.try_wait()? {
-                bail!("{what}: a member exited with {status}; its log ends with\n{}", member.log_tail());
-            }
-        }
-        if started.elapsed() > STARTUP_TIMEOUT {
-            bail!("{what}: timed out after {STARTUP_TIMEOUT:?}");
-        }
-        thread::sleep(POLL_INTERVAL);
-    }
+    let mut exit = || members.iter_mut().find_map(|member| member.ensure_running().err());
+    let result = wait::blocking(wait::TIMEOUT, || poll().map(Ok).or_else(|| exit().map(Err)));
+    result.flatten().with_context(|| what.to_owned())
 }
 
 /// Sends a raw HTTP request on a new connection and returns the response body. Fails unless the status is 2xx.

@@ -1,4 +1,4 @@
-//! `kvbench beside`: compares the performance of two or more `kvnode` binaries with that of the first.
+//! `kvbench commits`: compares the performance of two or more `kvnode` binaries with that of the first.
 //!
 //! All clusters run the whole time and are loaded one at a time, round-robin, for less than a second each. Drift in the machine's speed
 //! therefore affects all of them equally. Each round yields one ratio, and the spread of the ratios gives the error of their mean.

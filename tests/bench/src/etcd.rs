@@ -11,7 +11,7 @@ use anyhow::{Result, bail};
 use kvfleet_local_cluster::{ports, process::Process};
 use serde::Deserialize;
 
-use super::cluster::{Cluster, System, TempDir, send_request};
+use super::cluster::{Cluster, System, send_request, temp_dir};
 
 /// Returns the path at which `dev/cluster/build etcd` installs the server.
 pub fn default_binary(tool_cache: &Path) -> PathBuf {
@@ -36,7 +36,7 @@ pub fn start(binary: &Path, parent: &Path, members: usize) -> Result<Cluster> {
     if !binary.exists() {
         bail!("{} does not exist: run dev/cluster/build etcd", binary.display());
     }
-    let directory = TempDir::new(parent, "etcd")?;
+    let directory = temp_dir(parent, "etcd")?;
     let root = directory.path();
     let base = ports::find_free(2 * members as u16)?;
     let client = move |member: usize| base + 2 * member as u16;

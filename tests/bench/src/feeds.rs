@@ -23,7 +23,7 @@ use reader::FeedReader;
 
 use super::{
     cluster::Cluster,
-    kvfleet::FeedCluster,
+    kvfleet::{self, TenantKind},
     launcher::Launcher,
     request::Operation,
     response,
@@ -80,7 +80,13 @@ pub struct FeedOptions {
 /// Runs the parts on one cluster, and returns the report.
 pub fn run(launcher: &Launcher, options: &FeedOptions) -> Result<String> {
     let tenants = options.idle.div_ceil(FEEDS_PER_TENANT);
-    let FeedCluster { mut cluster, tokens } = launcher.start_with_followers(options.members, tenants)?;
+    let names = (0..tenants).map(|number| format!("follower-{number}"));
+    let yaml = names
+        .clone()
+        .map(|name| format!("- {{name: {name}, limits: {{maxFeeds: 1000}}}}\n"));
+    let (mut cluster, group) = launcher.start_kvfleet(options.members, TenantKind::Store, &yaml.collect::<String>())?;
+    let tokens = names.map(|name| kvfleet::wait_for_limit(&mut cluster, &group, &name, "\"maxFeeds\":1000").map(|token| (name, token)));
+    let tokens = tokens.collect::<Result<Vec<_>>>()?;
     workload::fill(&mut cluster, options.keys)?;
     let reports = options.parts.iter().map(|part| {
         cluster.wait_idle()?;

@@ -1,13 +1,15 @@
 //! Starts a kvfleet cluster like `examples/standalone` does: with mutual TLS between members, token checks and limits.
 
-use std::{fs, path::Path, process::Command};
+use std::fs;
 
-use anyhow::{Context, Result, ensure};
-use kvfleet_local_cluster::{group::GroupConfig, ports, process::Process};
+use anyhow::{Context, Result};
+use kvfleet_local_cluster::{
+    cluster::{self as local, Member, MemberMetrics, Port},
+    group::GroupConfig,
+};
 
-use super::cluster::{Cluster, System, TempDir, poll_until, send_request};
+use super::cluster::{Cluster, System, poll_until, send_request};
 
-const NAMES: [&str; 3] = ["a", "b", "c"];
 /// The maximum value size and list length.
 const LIMITS: &str = "limits: {maxValueSize: 8Mi, maxListLength: 100000}";
 
@@ -24,7 +26,7 @@ pub enum TenantKind {
 }
 
 impl TenantKind {
-    fn to_yaml(self, name: &str) -> String {
+    pub(crate) fn to_yaml(self, name: &str) -> String {
         let quota = match self {
             TenantKind::Store => "quota: {storage: 100Gi, keys: 100000000}",
             TenantKind::FullCache => "quota: {storage: 100Gi, keys: 1000}\n  eviction: LeastRecentlyUsed",
@@ -51,107 +53,42 @@ pub fn token(cluster: &Cluster, tenant: &str) -> Result<String> {
         .to_owned())
 }
 
-/// A cluster with additional tenants that only open change feeds.
-pub struct FeedCluster {
-    pub cluster: Cluster,
-    /// Name and token of each additional tenant.
-    pub tokens: Vec<(String, String)>,
+/// Returns a tenant's usage and limits as JSON, from the local state of a member if `consistency` is `any`.
+pub fn usage(port: u16, tenant: &str, token: &str, consistency: &str) -> Result<String> {
+    let path = format!("/api/v1/tenants/{tenant}/usage?consistency={consistency}");
+    let request = format!("GET {path} HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer {token}\r\n\r\n");
+    Ok(String::from_utf8(send_request(port, request.as_bytes())?)?)
 }
 
-/// Starts a new cluster of 1 or 3 members and waits until the leader accepts a write.
-pub fn start(binary: &Path, parent: &Path, members: usize, tenant: TenantKind) -> Result<Cluster> {
-    start_with_tenants(binary, parent, members, tenant, "").map(|(cluster, _)| cluster)
+/// Waits until a tenant's usage contains `marker` on every member, and returns its token. A new cluster applies some limits only after
+/// the last feature level.
+pub fn wait_for_limit(cluster: &mut Cluster, group: &GroupConfig, tenant: &str, marker: &str) -> Result<String> {
+    poll_until(&format!("the tenant {tenant} has its limits"), &mut cluster.members, || {
+        let token = group.token(tenant).ok()?;
+        let has_limit = |port: &u16| usage(*port, tenant, &token, "any").is_ok_and(|usage| usage.contains(marker));
+        cluster.data_ports.iter().all(has_limit).then_some(token)
+    })
 }
 
-/// Like [`start`], with `followers` additional tenants that have the highest allowed feed limit.
-pub fn start_with_followers(binary: &Path, parent: &Path, members: usize, tenant: TenantKind, followers: usize) -> Result<FeedCluster> {
-    let follower = |number: usize| format!("follower-{number}");
-    let follower_yaml = (0..followers).map(|number| format!("- name: {}\n  limits: {{maxFeeds: 1000}}\n", follower(number)));
-    let (mut cluster, group) = start_with_tenants(binary, parent, members, tenant, &follower_yaml.collect::<String>())?;
-    let last_port = data_ports(&cluster).pop().context("no member")?;
-    let tokens = (0..followers).map(|number| {
-        let name = follower(number);
-        let token = poll_until("kvfleet writes a token for feeds", &mut cluster.members, || group.token(&name).ok())?;
-        // These limits are applied only after the last feature level.
-        poll_until("a feed tenant has its limits", &mut cluster.members, || {
-            let request = format!(
-                "GET /api/v1/tenants/{name}/usage?consistency=any HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer {token}\r\n\r\n"
-            );
-            let usage = send_request(last_port, request.as_bytes()).ok()?;
-            String::from_utf8_lossy(&usage).contains("\"maxFeeds\":1000").then_some(())
-        })?;
-        Ok((name, token))
-    });
-    let tokens = tokens.collect::<Result<Vec<_>>>()?;
-    Ok(FeedCluster { cluster, tokens })
-}
-
-/// Like [`start`], with the additional tenants in the YAML items `more`. Also returns the members' shared files.
-pub fn start_with_tenants(binary: &Path, parent: &Path, members: usize, tenant: TenantKind, more: &str) -> Result<(Cluster, GroupConfig)> {
-    start_with_command(binary, parent, members, tenant, more, |_| Ok(Command::new(binary)))
-}
-
-/// Like [`start_with_tenants`]. `command` returns the command that runs `binary` for the member with the given name.
-pub fn start_with_command(
-    binary: &Path,
-    parent: &Path,
-    members: usize,
-    tenant: TenantKind,
-    more: &str,
-    mut command: impl FnMut(&str) -> Result<Command>,
-) -> Result<(Cluster, GroupConfig)> {
-    let tenants = tenant.to_yaml("acme") + &TenantKind::Store.to_yaml(OTHER) + more;
-    ensure!(
-        binary.exists(),
-        "{} does not exist: run cargo build --release --locked -p kvfleet-node --bin kvnode",
-        binary.display()
-    );
-    let directory = TempDir::new(parent, "kvfleet")?;
-    let root = directory.path();
-    let names = NAMES.get(..members).context("the benchmark supports at most 3 kvfleet members")?;
-    let group = GroupConfig::new(binary, root, &tenants)?;
-    let base = ports::find_free(5 * members as u16)?;
-    let port = move |member: usize, offset: u16| base + 5 * member as u16 + offset;
-    let address = |member: usize, offset: u16| format!("127.0.0.1:{}", port(member, offset));
-    let peers = names
-        .iter()
-        .enumerate()
-        .map(|(number, name)| format!("{name}={}", address(number, 4)));
-    let peers = peers.collect::<Vec<_>>().join(",");
-
-    let mut processes = Vec::new();
-    for (number, name) in names.iter().enumerate() {
-        let mut command = command(name)?;
-        command.args(group.arguments(name, &root.join(name), &peers));
-        command.args(ports::listen_arguments(port(number, 0)));
-        processes.push(Process::start(&mut command, &root.join(format!("{name}.log")))?);
-    }
-
+/// Starts the members, and waits until the leader accepts a write. Also returns their shared files.
+pub fn start(mut local: local::Cluster, tenant: TenantKind) -> Result<(Cluster, GroupConfig)> {
+    local.start_all()?;
+    let mut processes = local.members.iter_mut().map(Member::take_process).collect::<Result<Vec<_>>>()?;
+    let local::Cluster { members, group, .. } = local;
     let token = poll_until("kvfleet writes a token", &mut processes, || {
         // Tokens are written in the order of the tenants.
         group.token(OTHER).and_then(|_| group.token("acme")).ok()
     })?;
-    // A new cluster briefly has the default limits: the tenant's own are applied after the last feature level.
-    poll_until("the tenant has its limits", &mut processes, || {
-        let request =
-            format!("GET /api/v1/tenants/acme/usage?consistency=any HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer {token}\r\n\r\n");
-        let usage = send_request(port(members - 1, 0), request.as_bytes()).ok()?;
-        let usage = String::from_utf8_lossy(&usage);
-        tenant.usage_markers().iter().all(|limit| usage.contains(limit)).then_some(())
-    })?;
-    let leader_port = move |member| {
-        let metrics = send_request(port(member, 2), b"GET /metrics HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n").ok()?;
-        let is_leader = String::from_utf8_lossy(&metrics).contains("\nkvfleet_raft_is_leader 1\n");
-        is_leader.then(|| port(member, 0))
+    let data_ports = members.iter().map(|member| member.address(Port::Data).port()).collect();
+    let leader_port = move |index: usize| {
+        let member = members.get(index)?;
+        let metrics = MemberMetrics::scrape(member.address(Port::Metrics)).ok()?;
+        metrics.is_leader.then(|| member.address(Port::Data).port())
     };
-    Ok((
-        Cluster::from_members(System::Kvfleet, processes, directory, token, leader_port)?,
-        group,
-    ))
-}
-
-/// Returns the data port of each member.
-pub fn data_ports(cluster: &Cluster) -> Vec<u16> {
-    let first = cluster.address.port() - 5 * cluster.leader as u16;
-    (first..).step_by(5).take(cluster.members.len()).collect()
+    let mut cluster = Cluster::from_members(System::Kvfleet, processes, local.directory, token, leader_port)?;
+    cluster.data_ports = data_ports;
+    for marker in tenant.usage_markers() {
+        wait_for_limit(&mut cluster, &group, "acme", marker)?;
+    }
+    Ok((cluster, group))
 }

@@ -1,18 +1,18 @@
 //! Locates the binaries and the data directory, and starts the systems under test.
 
-use std::{
-    env,
-    path::{Path, PathBuf},
-};
+use std::{env, path::PathBuf};
 
 use anyhow::{Context, Result};
-use kvfleet_local_cluster::group::GroupConfig;
+use kvfleet_local_cluster::{
+    cluster::{self as local, Binary},
+    group::GroupConfig,
+};
 
 use super::{
     bare,
-    cluster::{Cluster, System},
+    cluster::{Cluster, System, temp_dir},
     etcd,
-    kvfleet::{self, FeedCluster, TenantKind},
+    kvfleet::{self, OTHER, TenantKind},
     redis,
 };
 
@@ -25,7 +25,7 @@ pub struct Launcher {
     /// Path of the etcd server. Default: where `dev/cluster/build etcd` installs it.
     #[arg(long, env = "ETCD")]
     pub etcd: Option<PathBuf>,
-    /// Path of `redis-server`. Default: the one on `PATH`, or where `dev/redis` installs it.
+    /// Path of `redis-server`. Default: the one on `PATH`, or where `dev/tool redis-server` installs it.
     #[arg(long, env = "REDIS_SERVER")]
     pub redis: Option<PathBuf>,
     /// Directory on the disk under test. Default: the directory of this binary.
@@ -36,59 +36,35 @@ pub struct Launcher {
 impl Launcher {
     /// Starts a system on the disk under test.
     pub fn start(&self, system: System, members: usize) -> Result<Cluster> {
-        self.start_on(self.directory.as_deref(), system, members)
-    }
-
-    /// Starts kvfleet with `followers` additional tenants that only open change feeds.
-    pub fn start_with_followers(&self, members: usize, followers: usize) -> Result<FeedCluster> {
-        let exe = env::current_exe()?;
-        let exe_dir = exe.parent().context("the executable has no parent directory")?;
-        let binary = self.kvnode.clone().unwrap_or_else(|| exe_dir.join("kvnode"));
-        kvfleet::start_with_followers(
-            &binary,
-            self.directory.as_deref().unwrap_or(exe_dir),
-            members,
-            TenantKind::Store,
-            followers,
-        )
-    }
-
-    /// Starts three members of kvfleet with the additional tenants in these YAML items.
-    pub fn start_with_tenants(&self, tenants: &str) -> Result<(Cluster, GroupConfig)> {
-        let exe_dir = exe_dir()?;
-        let binary = self.kvnode.clone().unwrap_or_else(|| exe_dir.join("kvnode"));
-        kvfleet::start_with_tenants(
-            &binary,
-            self.directory.as_deref().unwrap_or(&exe_dir),
-            3,
-            TenantKind::Store,
-            tenants,
-        )
-    }
-
-    /// Starts a system with its data under `directory`, or next to this binary if that is `None`.
-    pub fn start_on(&self, directory: Option<&Path>, system: System, members: usize) -> Result<Cluster> {
+        let binary = |path: &Option<PathBuf>, default| path.clone().unwrap_or(default);
+        let directory = self.directory()?;
         match system {
-            System::Kvfleet => self.start_kvfleet(directory, members, TenantKind::Store),
-            System::Etcd => etcd::start(
-                &self.etcd.clone().unwrap_or_else(|| etcd::default_binary(&tool_cache())),
-                directory.unwrap_or(&exe_dir()?),
-                members,
-            ),
-            System::Redis => redis::start(
-                &self.redis.clone().unwrap_or_else(|| redis::default_binary(&tool_cache())),
-                directory.unwrap_or(&exe_dir()?),
-                members,
-            ),
-            System::Bare => bare::start(directory.unwrap_or(&exe_dir()?)),
+            System::Kvfleet => Ok(self.start_kvfleet(members, TenantKind::Store, "")?.0),
+            System::Etcd => etcd::start(&binary(&self.etcd, etcd::default_binary(&tool_cache())), &directory, members),
+            System::Redis => redis::start(&binary(&self.redis, redis::default_binary(&tool_cache())), &directory, members),
+            System::Bare => bare::start(&directory),
         }
     }
 
-    /// Starts kvfleet with this kind of tenant. Its data is under `directory`, or next to this binary if that is `None`.
-    pub fn start_kvfleet(&self, directory: Option<&Path>, members: usize, tenant: TenantKind) -> Result<Cluster> {
-        let exe_dir = exe_dir()?;
-        let binary = self.kvnode.clone().unwrap_or_else(|| exe_dir.join("kvnode"));
-        kvfleet::start(&binary, directory.unwrap_or(&exe_dir), members, tenant)
+    /// Starts kvfleet with the tenants `acme`, [`OTHER`] and those in the YAML items `more`.
+    pub fn start_kvfleet(&self, members: usize, acme: TenantKind, more: &str) -> Result<(Cluster, GroupConfig)> {
+        kvfleet::start(self.build_kvfleet(members, acme, more)?, acme)
+    }
+
+    /// Like [`Launcher::start_kvfleet`], but starts no member. The members inherit the `KVNODE_*` settings of this process.
+    pub fn build_kvfleet(&self, members: usize, acme: TenantKind, more: &str) -> Result<local::Cluster> {
+        let binary = Binary::from_path(&self.kvnode.clone().unwrap_or(exe_dir()?.join("kvnode")));
+        let builder = local::Cluster::builder(members)
+            .binary(binary.context("run cargo build --release --locked -p kvfleet-node --bin kvnode")?)
+            .directory(temp_dir(&self.directory()?, "kvfleet")?)
+            .tenants(&(acme.to_yaml("acme") + &TenantKind::Store.to_yaml(OTHER) + more))
+            .disk_reserve(None);
+        let settings = env::vars().filter(|(name, _)| name.starts_with("KVNODE_") && name != "KVNODE_BIN");
+        settings.fold(builder, |builder, (name, value)| builder.env(&name, &value)).build()
+    }
+
+    fn directory(&self) -> Result<PathBuf> {
+        self.directory.clone().map_or_else(exe_dir, Ok)
     }
 }
 

@@ -1,19 +1,19 @@
-//! `make bench-migration`: time and peak memory of the startup migration from release 0.1.0, on one member that was killed.
+//! `kvbench migration`: time and peak memory of the startup migration from release 0.1.0, on one member that was killed.
 
 use std::{
-    fs,
-    net::Ipv4Addr,
-    path::{Path, PathBuf},
-    process::Command,
-    thread,
+    path::PathBuf,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result, ensure};
-use kvfleet_local_cluster::{group::GroupConfig, ports, process::Process};
+use kvfleet_local_cluster::{
+    cluster::{Binary, Cluster, Member, Port},
+    wait,
+};
 
 use super::{
-    cluster::{TempDir, poll_until, send_request},
+    cluster::temp_dir,
+    kvfleet,
     load::{self, Load, LoadMode},
     request::{Operation, Template, TenantAuth, VALUE_BYTES},
 };
@@ -42,25 +42,20 @@ pub struct MigrationOptions {
 /// # Errors
 /// Fails if a record is missing afterwards, or if the time or memory target is missed.
 pub fn run(options: &MigrationOptions) -> Result<()> {
-    let directory = TempDir::new(&options.directory, "migration")?;
-    let root = directory.path();
-    let group = GroupConfig::new(&options.old, root, "- {name: acme, quota: {storage: 100Gi, keys: 100000000}}\n")?;
-    let port = ports::find_free(5)?;
-    let start = |binary: &Path, log: &str| {
-        let mut command = Command::new(binary);
-        command.args(group.arguments("a", &root.join("a"), &format!("a=127.0.0.1:{}", port + 4)));
-        command.args(ports::listen_arguments(port));
-        Process::start(&mut command, &root.join(log))
-    };
-
-    let mut old = [start(&options.old, "old.log")?];
-    let token = poll_until("0.1.0 writes a token", &mut old, || group.token("acme").ok())?;
+    let new = Binary::from_path(&options.new)?;
+    let mut cluster = Cluster::builder(1)
+        .binary(Binary::from_path(&options.old)?)
+        .directory(temp_dir(&options.directory, "migration")?)
+        .tenants("- {name: acme, quota: {storage: 100Gi, keys: 100000000}}\n")
+        .disk_reserve(None)
+        .start()?;
+    let token = wait::blocking(wait::TIMEOUT, || cluster.group.token("acme").ok()).context("0.1.0 writes no token")?;
     let tenant = TenantAuth {
         name: "acme",
         token: &token,
     };
     let fill = Load {
-        address: (Ipv4Addr::LOCALHOST, port).into(),
+        address: cluster.address(0, Port::Data),
         template: Template::kvfleet(Operation::Puts, &tenant, options.records),
         connections: 64,
         threads: 1,
@@ -68,20 +63,16 @@ pub fn run(options: &MigrationOptions) -> Result<()> {
     };
     let (stats, (), ()) = load::run(&fill, || Ok(()))?;
     ensure!(stats.errors.is_empty(), "0.1.0 rejected writes: {:?}", stats.errors);
-    drop(old);
+    cluster.member(0).kill()?;
+    cluster.member(0).binary = new;
 
     let started = Instant::now();
-    let mut new = start(&options.new, "new.log")?;
-    let log = || fs::read_to_string(root.join("new.log")).unwrap_or_default();
-    wait_for(&mut new, || log().contains("the data is migrated"))?;
-    let migrated = (started.elapsed(), peak_mebibytes(&new)?);
-    let usage = format!("GET /api/v1/tenants/acme/usage HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer {token}\r\n\r\n");
-    let mut body = String::new();
-    wait_for(&mut new, || {
-        body = String::from_utf8_lossy(&send_request(port, usage.as_bytes()).unwrap_or_default()).into_owned();
-        !body.is_empty()
-    })?;
-    let serving = (started.elapsed(), peak_mebibytes(&new)?);
+    cluster.start_member(0)?;
+    let member = cluster.member(0);
+    wait_for(member, |member| member.log().find("the data is migrated"))?;
+    let migrated = (started.elapsed(), peak_mebibytes(member)?);
+    let body = wait_for(member, |_| kvfleet::usage(fill.address.port(), "acme", &token, "linearizable").ok())?;
+    let serving = (started.elapsed(), peak_mebibytes(member)?);
     ensure!(
         body.contains(&format!("\"keys\":{{\"used\":{},", options.records)),
         "records are missing: {body}"
@@ -97,24 +88,11 @@ pub fn run(options: &MigrationOptions) -> Result<()> {
     Ok(())
 }
 
-fn wait_for(process: &mut Process, mut condition: impl FnMut() -> bool) -> Result<()> {
-    let started = Instant::now();
-    while !condition() {
-        let is_running = process.try_wait()?.is_none();
-        ensure!(
-            is_running && started.elapsed() < TIMEOUT,
-            "the member did not start: {}",
-            process.log_tail()
-        );
-        thread::sleep(Duration::from_millis(20));
-    }
-    Ok(())
+fn wait_for<T>(member: &mut Member, poll: impl Fn(&Member) -> Option<T>) -> Result<T> {
+    let result = wait::blocking(TIMEOUT, || member.ensure_running().map(|()| poll(member)).transpose());
+    result.with_context(|| format!("the member did not start: {}", member.log_tail()))?
 }
 
-fn peak_mebibytes(process: &Process) -> Result<u64> {
-    let status = fs::read_to_string(format!("/proc/{}/status", process.id()))?;
-    let peak = status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next());
-    Ok(peak.context("VmHWM")?.parse::<u64>()?.div_ceil(1024))
+fn peak_mebibytes(member: &mut Member) -> Result<u64> {
+    Ok(member.process()?.usage()?.peak_resident.div_ceil(1 << 20))
 }

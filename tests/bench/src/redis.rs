@@ -10,33 +10,33 @@ use anyhow::{Result, bail, ensure};
 use kvfleet_local_cluster::{ports, process::Process};
 
 use super::{
-    cluster::{Cluster, System, TempDir, round_trip},
+    cluster::{Cluster, System, round_trip, temp_dir},
     response::redis::{self, Reply},
 };
 
 const PROGRAM: &str = "redis-server";
 
-/// Returns the server on `PATH`, or else the path at which `dev/redis` installs it.
+/// Returns the server on `PATH`, or else the path at which `dev/tool redis-server` installs it.
 pub fn default_binary(tool_cache: &Path) -> PathBuf {
     let path = env::var_os("PATH").unwrap_or_default();
     let on_path = env::split_paths(&path)
         .map(|directory| directory.join(PROGRAM))
         .find(|program| program.is_file());
-    on_path.unwrap_or_else(|| tool_cache.join("redis/bin").join(PROGRAM))
+    on_path.unwrap_or_else(|| tool_cache.join("bin").join(PROGRAM))
 }
 
 /// Starts the members, and waits until all replicas are online and the primary accepts a write.
 pub fn start(binary: &Path, parent: &Path, members: usize) -> Result<Cluster> {
     ensure!(
         binary.exists(),
-        "{} does not exist: run dev/redis, or pass the path of {PROGRAM} with --redis",
+        "{} does not exist: run dev/tool redis-server, or pass the path of {PROGRAM} with --redis",
         binary.display()
     );
     ensure!(
         members >= 2,
         "--members must be at least 2 for Redis, because each put waits for a replica"
     );
-    let directory = TempDir::new(parent, "redis")?;
+    let directory = temp_dir(parent, "redis")?;
     let primary = ports::find_free(members as u16)?;
     let mut processes = Vec::new();
     for port in (primary..).take(members) {

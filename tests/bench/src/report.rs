@@ -73,7 +73,7 @@ pub struct ReportRow {
     pub name: String,
     pub connections: usize,
     /// Medians over all rounds.
-    pub figures: RunStats,
+    pub stats: RunStats,
 }
 
 impl ReportRow {
@@ -82,7 +82,7 @@ impl ReportRow {
             section: section.to_owned(),
             name: name.to_owned(),
             connections,
-            figures: RunStats::median(runs),
+            stats: RunStats::median(runs),
         }
     }
 }
@@ -142,7 +142,7 @@ impl fmt::Display for SuiteReport {
                 section = &row.section;
                 writeln!(formatter, "\n### kvfleet: {section}\n\n| what | connections {TABLE_HEADER}")?;
             }
-            writeln!(formatter, "| {} | {} {}", row.name, row.connections, cells(&row.figures))?;
+            writeln!(formatter, "| {} | {} {}", row.name, row.connections, cells(&row.stats))?;
         }
         if let Some(log) = &self.log {
             writeln!(formatter, "\n### The log against raw `fdatasync`\n\n{}", table(log))?;
@@ -160,7 +160,7 @@ const TABLE_HEADER: &str = "| req/s | p50 ms | p99 ms | p99.9 ms | errors | memb
 fn write_comparisons(formatter: &mut fmt::Formatter<'_>, title: &str, comparisons: &BTreeMap<usize, Comparison>) -> fmt::Result {
     writeln!(formatter, "### {title}\n\n| system | clients {TABLE_HEADER}")?;
     for (clients, comparison) in comparisons {
-        for (system, stats) in &comparison.figures {
+        for (system, stats) in &comparison.stats {
             writeln!(formatter, "| {system} | {clients} {}", cells(stats))?;
         }
     }
@@ -236,7 +236,7 @@ mod tests {
             (comparison.kvfleet, comparison.etcd, comparison.ratio, comparison.p99_ratio),
             (200.0, 50.0, 4.0, 0.5)
         );
-        assert_eq!(comparison.figures["kvfleet"].failed(), 7);
+        assert_eq!(comparison.stats["kvfleet"].failed(), 7);
         let report = SuiteReport {
             puts: BTreeMap::from([(64, comparison)]),
             log: Some(serde_json::json!({"ratio": 0.9, "rows": [{"writers": 64, "ratio": 0.91}]})),

@@ -99,11 +99,11 @@ pub fn run(launcher: &Launcher, options: &SuiteOptions) -> Result<SuiteReport> {
 
     // Compare one member with three, and the storage engines. The three-member cluster on disk is still running.
     let mut single = launcher.start(System::Kvfleet, 1)?;
-    let memory = Some(Path::new(TMPFS_DIR)).filter(|memory| memory.is_dir());
-    let mut in_memory = memory
-        .map(|memory| launcher.start_on(Some(memory), System::Kvfleet, 3))
-        .transpose()?;
-    let mut cache = launcher.start_kvfleet(launcher.directory.as_deref(), 3, TenantKind::FullCache)?;
+    let mut on_tmpfs = launcher.clone();
+    on_tmpfs.directory = Some(TMPFS_DIR.into());
+    let has_tmpfs = Path::new(TMPFS_DIR).is_dir();
+    let mut in_memory = has_tmpfs.then(|| on_tmpfs.start(System::Kvfleet, 3)).transpose()?;
+    let (mut cache, _) = launcher.start_kvfleet(3, TenantKind::FullCache, "")?;
     workload::fill(&mut cache, options.keys)?;
     cache.wait_idle()?;
     let mut variants: BTreeMap<(&str, &str, usize), Vec<RunStats>> = BTreeMap::new();

@@ -157,8 +157,6 @@ fn file_kind(data: &Path, file: &Path) -> String {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
-
     use super::*;
 
     #[test]

@@ -1,4 +1,4 @@
-//! Test harness: runs a test on a fleet, and verifies convergence and linearizability at its end.
+//! Test harness: runs a test on a cluster, and verifies convergence and linearizability at its end.
 
 use std::{
     sync::{PoisonError, RwLock},
@@ -8,7 +8,7 @@ use std::{
 use anyhow::Context;
 
 use crate::{
-    fleet::{Fleet, FleetSpec},
+    fault_cluster::{FaultCluster, FaultSpec},
     history::{OpResult, Recorder, read_all},
     linearizability::Request,
     time_limit,
@@ -33,43 +33,37 @@ pub fn run<T>(test: impl Future<Output = anyhow::Result<T>>) -> T {
         .enable_all()
         .build()
         .expect("a runtime");
-    runtime.block_on(async {
-        match test.await {
-            Ok(value) => value,
-            Err(error) => panic!("{error:#}"),
-        }
-    })
+    runtime.block_on(test).unwrap_or_else(|error| panic!("{error:#}"))
 }
 
-/// Runs a test on a new fleet, whose logs are kept if the test fails. Other tests of the process may run concurrently, except in a
+/// Runs a test on a new cluster, whose logs are kept if the test fails. Other tests of the process may run concurrently, except in a
 /// benchmark run.
 ///
 /// # Panics
-/// If the test fails or the fleet does not start.
-pub fn on_fleet(spec: FleetSpec, test: impl AsyncFnOnce(&mut Fleet) -> anyhow::Result<()>) {
+/// If the test fails or the cluster does not start.
+pub fn on_cluster(spec: FaultSpec, test: impl AsyncFnOnce(&mut FaultCluster) -> anyhow::Result<()>) {
     if time_limit::is_enforced() {
-        return on_fleet_exclusive(spec, test);
+        return on_cluster_exclusive(spec, test);
     }
     let _shared = MACHINE.read().unwrap_or_else(PoisonError::into_inner);
-    run_on_fleet(spec, test);
+    run_on_cluster(spec, test);
 }
 
-/// Like [`on_fleet`], but no other fleet of this process runs at the same time. For tests that saturate the disk or the CPU.
+/// Like [`on_cluster`], but no other cluster of this process runs at the same time. For tests that saturate the disk or the CPU.
 ///
 /// # Panics
-/// If the test fails or the fleet does not start.
-pub fn on_fleet_exclusive(spec: FleetSpec, test: impl AsyncFnOnce(&mut Fleet) -> anyhow::Result<()>) {
+/// If the test fails or the cluster does not start.
+pub fn on_cluster_exclusive(spec: FaultSpec, test: impl AsyncFnOnce(&mut FaultCluster) -> anyhow::Result<()>) {
     let _exclusive = MACHINE.write().unwrap_or_else(PoisonError::into_inner);
-    run_on_fleet(spec, test);
+    run_on_cluster(spec, test);
 }
 
-fn run_on_fleet(spec: FleetSpec, test: impl AsyncFnOnce(&mut Fleet) -> anyhow::Result<()>) {
+fn run_on_cluster(spec: FaultSpec, test: impl AsyncFnOnce(&mut FaultCluster) -> anyhow::Result<()>) {
     let started = Instant::now();
     run(async {
-        let mut fleet = Fleet::start(spec).await?;
-        println!("logs in {}", fleet.log_dir());
-        test(&mut fleet).await?;
-        fleet.finish();
+        let mut cluster = FaultCluster::start(spec).await?;
+        test(&mut cluster).await?;
+        cluster.finish();
         Ok(())
     });
     // The time that libtest reports would include the wait for the lock.
@@ -78,8 +72,8 @@ fn run_on_fleet(spec: FleetSpec, test: impl AsyncFnOnce(&mut Fleet) -> anyhow::R
 }
 
 /// Waits up to [`CONVERGENCE_TIMEOUT`] until all members have the same records under `prefix`. A benchmark run enforces `limit`.
-pub async fn converge(fleet: &Fleet, prefix: &str, limit: Duration) -> anyhow::Result<()> {
-    let took = fleet.converge(prefix, CONVERGENCE_TIMEOUT).await?;
+pub async fn converge(cluster: &FaultCluster, prefix: &str, limit: Duration) -> anyhow::Result<()> {
+    let took = cluster.converge(prefix, CONVERGENCE_TIMEOUT).await?;
     time_limit::check("convergence", took, limit);
     Ok(())
 }
@@ -89,12 +83,12 @@ pub async fn converge(fleet: &Fleet, prefix: &str, limit: Duration) -> anyhow::R
 ///
 /// # Panics
 /// If any check fails.
-pub async fn verify(fleet: &mut Fleet, prefix: &str, recorder: &Recorder, label: &str) {
+pub async fn verify(cluster: &mut FaultCluster, prefix: &str, recorder: &Recorder, label: &str) {
     let healed = async {
-        fleet.wait_all_ready().await?;
-        converge(fleet, prefix, CONVERGENCE_LIMIT).await?;
-        for member in 0..fleet.size() {
-            read_all(fleet, member, prefix, recorder)
+        cluster.wait_all_ready().await?;
+        converge(cluster, prefix, CONVERGENCE_LIMIT).await?;
+        for member in 0..cluster.size() {
+            read_all(cluster, member, prefix, recorder)
                 .await
                 .with_context(|| format!("reading everything through member {member}"))?;
         }

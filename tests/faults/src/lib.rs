@@ -1,7 +1,7 @@
 //! Correctness testing for kvfleet: fault injection, recording of client histories, and a linearizability checker.
 //!
-//! Tests run against a [`fleet`] of real processes or against any tenant endpoint, and print the seed that reproduces the run. [`mutation`]
-//! verifies that the tests detect deliberate bugs. This crate depends on neither Kubernetes nor the node's code.
+//! Tests run against a [`fault_cluster`] of real processes or against any tenant endpoint, and print the seed that reproduces the run.
+//! [`mutation`] verifies that the tests detect deliberate bugs. This crate depends on neither Kubernetes nor the node's code.
 
 #![allow(missing_docs, reason = "not a public library")]
 
@@ -14,4 +14,4 @@ pub mod nemesis;
 pub mod rng;
 pub mod time_limit;
 
-pub use kvfleet_local_cluster::fleet;
+pub use kvfleet_local_cluster::fault_cluster;

@@ -1,11 +1,11 @@
-//! Random fault injection into a fleet. Every fault is healed before the call that injects it returns.
+//! Random fault injection into a cluster. Every fault is healed before the call that injects it returns.
 
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 
 use crate::{
-    fleet::{Fleet, Network},
+    fault_cluster::{FaultCluster, Network},
     rng::SeededRng,
 };
 
@@ -64,68 +64,66 @@ impl Fault {
         Fault::ALL.get(rng.index(Fault::ALL.len())).copied().unwrap_or(Fault::KillLeader)
     }
 
-    /// Injects the fault into a fleet of three, waits, and heals it. Afterwards all members are running, but not necessarily ready.
-    pub async fn inject(self, fleet: &mut Fleet, rng: &mut SeededRng) -> Result<()> {
-        let leader = fleet.leader().await?;
-        let others: Vec<usize> = (0..fleet.size()).filter(|index| *index != leader).collect();
+    /// Injects the fault into a cluster of three, waits, and heals it. Afterwards all members are running, but not necessarily ready.
+    pub async fn inject(self, cluster: &mut FaultCluster, rng: &mut SeededRng) -> Result<()> {
+        let leader = cluster.leader().await?;
+        let others: Vec<usize> = (0..cluster.size()).filter(|index| *index != leader).collect();
         let follower = others
             .get(rng.index(others.len()))
             .copied()
-            .context("a fleet of one has no follower")?;
+            .context("a cluster of one has no follower")?;
         // Short faults end before they are detected, and long ones after an election.
         let duration = rng.between(Duration::from_millis(50), Duration::from_millis(2_200));
         let mute = |network: &Network| others.iter().try_for_each(|other| network.block(leader, *other));
         let deafen = |network: &Network| others.iter().try_for_each(|other| network.block(*other, leader));
         match self {
-            Fault::KillLeader => restart(fleet, &[leader], duration).await?,
-            Fault::KillFollower => restart(fleet, &[follower], duration).await?,
-            Fault::KillAll => restart(fleet, &[0, 1, 2], Duration::ZERO).await?,
-            Fault::FreezeLeader => freeze(fleet, leader, duration).await?,
-            Fault::FreezeFollower => freeze(fleet, follower, duration).await?,
-            Fault::IsolateLeader => partition(fleet, duration, |network| network.isolate(leader)).await?,
-            Fault::IsolateFollower => partition(fleet, duration, |network| network.isolate(follower)).await?,
-            Fault::MuteLeader => partition(fleet, duration, mute).await?,
-            Fault::DeafenLeader => partition(fleet, duration, deafen).await?,
+            Fault::KillLeader => restart(cluster, &[leader], duration).await?,
+            Fault::KillFollower => restart(cluster, &[follower], duration).await?,
+            Fault::KillAll => restart(cluster, &[0, 1, 2], Duration::ZERO).await?,
+            Fault::FreezeLeader => freeze(cluster, leader, duration).await?,
+            Fault::FreezeFollower => freeze(cluster, follower, duration).await?,
+            Fault::IsolateLeader => partition(cluster, duration, |network| network.isolate(leader)).await?,
+            Fault::IsolateFollower => partition(cluster, duration, |network| network.isolate(follower)).await?,
+            Fault::MuteLeader => partition(cluster, duration, mute).await?,
+            Fault::DeafenLeader => partition(cluster, duration, deafen).await?,
             Fault::Bridge => {
                 let both = |network: &Network| network.block(leader, follower).and_then(|()| network.block(follower, leader));
-                partition(fleet, duration, both).await?;
+                partition(cluster, duration, both).await?;
             }
             Fault::TerminateLeader => {
                 // This blocks until the member exits. The clients run on other threads meanwhile.
-                fleet.member(leader).terminate()?;
-                fleet.start_member(leader)?;
+                cluster.member(leader).terminate()?;
+                cluster.start_member(leader)?;
             }
-            Fault::MoveLeadership => fleet.move_leadership().await?,
+            Fault::MoveLeadership => cluster.move_leadership().await?,
             // Any member, including the leader.
-            Fault::RemoveAndAdd => fleet.remove_and_add(rng.index(3)).await?,
+            Fault::RemoveAndAdd => cluster.remove_and_add(rng.index(3)).await?,
             Fault::LoseVolume => {
                 // Three members cannot tolerate the loss of a volume while another member is behind.
-                fleet.wait_all_ready().await?;
-                fleet.lose_volume(follower).await?;
+                cluster.wait_all_ready().await?;
+                cluster.lose_volume(follower).await?;
             }
         }
         Ok(())
     }
 }
 
-async fn restart(fleet: &mut Fleet, members: &[usize], after: Duration) -> Result<()> {
+async fn restart(cluster: &mut FaultCluster, members: &[usize], after: Duration) -> Result<()> {
     // Signal all members before waiting for any, so that they die at the same time.
-    members
-        .iter()
-        .try_for_each(|index| fleet.member(*index).process()?.signal("KILL"))?;
-    members.iter().try_for_each(|index| fleet.member(*index).kill())?;
+    members.iter().try_for_each(|index| cluster.member(*index).signal("KILL"))?;
+    members.iter().try_for_each(|index| cluster.member(*index).kill())?;
     tokio::time::sleep(after).await;
-    members.iter().try_for_each(|index| fleet.start_member(*index))
+    members.iter().try_for_each(|index| cluster.start_member(*index))
 }
 
-async fn freeze(fleet: &mut Fleet, index: usize, duration: Duration) -> Result<()> {
-    fleet.member(index).process()?.signal("STOP")?;
+async fn freeze(cluster: &mut FaultCluster, index: usize, duration: Duration) -> Result<()> {
+    cluster.member(index).signal("STOP")?;
     tokio::time::sleep(duration).await;
-    fleet.member(index).process()?.signal("CONT")
+    cluster.member(index).signal("CONT")
 }
 
-async fn partition(fleet: &mut Fleet, duration: Duration, block: impl FnOnce(&Network) -> Result<()>) -> Result<()> {
-    block(&fleet.network)?;
+async fn partition(cluster: &mut FaultCluster, duration: Duration, block: impl FnOnce(&Network) -> Result<()>) -> Result<()> {
+    block(&cluster.network)?;
     tokio::time::sleep(duration).await;
-    fleet.network.heal()
+    cluster.network.heal()
 }

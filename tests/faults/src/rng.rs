@@ -51,15 +51,7 @@ impl SeededRng {
 /// If the variable is not a number, because ignoring it would not reproduce the requested run.
 pub fn seed() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    env_number("KVFLEET_SEED").unwrap_or(now.as_micros() as u64 % 1_000_000_000)
-}
-
-/// Reads a count from an environment variable. `default` should suit a quick run.
-///
-/// # Panics
-/// If the variable is not a number.
-pub fn env_count(variable: &str, default: usize) -> usize {
-    env_number(variable).map_or(default, |count| count as usize)
+    kvfleet_local_cluster::cases::variable("KVFLEET_SEED").unwrap_or(now.as_micros() as u64 % 1_000_000_000)
 }
 
 /// Yields `count` consecutive seeds, starting at [`seed`]. Prints each one when its round starts.
@@ -73,12 +65,6 @@ pub fn rounds(what: &str, count: usize) -> impl Iterator<Item = u64> {
         println!("{what} {} of {count}: KVFLEET_SEED={seed}", number + 1);
         seed
     })
-}
-
-fn env_number(variable: &str) -> Option<u64> {
-    let text = std::env::var(variable).ok()?;
-    let number: Result<u64, _> = text.trim().parse();
-    Some(number.unwrap_or_else(|error| panic!("{variable} `{text}` is not a number: {error}")))
 }
 
 #[cfg(test)]

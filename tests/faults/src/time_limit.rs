@@ -1,13 +1,13 @@
 //! Wall-clock limits, which only a benchmark run enforces.
 //!
-//! A scenario runs as a test by default, and as a benchmark with `KVFLEET_BARS=1`. The tests of the node and of the operator include this
-//! file by path, so it uses the standard library only.
+//! A scenario runs as a test by default, and as a benchmark with `KVFLEET_ENFORCE_LIMITS=1`. The tests of the node and of the operator
+//! include this file by path, so it uses the standard library only.
 
 use std::time::Duration;
 
-/// Returns whether this is a benchmark run: `KVFLEET_BARS` is set, and is neither empty nor `0`.
+/// Returns whether this is a benchmark run: `KVFLEET_ENFORCE_LIMITS` is set, and is neither empty nor `0`.
 pub fn is_enforced() -> bool {
-    std::env::var_os("KVFLEET_BARS").is_some_and(|value| !value.is_empty() && value != "0")
+    std::env::var_os("KVFLEET_ENFORCE_LIMITS").is_some_and(|value| !value.is_empty() && value != "0")
 }
 
 /// Prints a measured duration and its limit.

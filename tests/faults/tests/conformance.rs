@@ -10,7 +10,6 @@ use std::{
     collections::BTreeMap,
     fs,
     net::TcpStream,
-    path::Path,
     process::Command,
     time::{Duration, Instant},
 };
@@ -22,13 +21,50 @@ use kvfleet_client::data::{
     Imported, ListOptions, NewToken, NewUser, OnConflict, Operation, PageOptions, Patch, Patched, Permissions, PutOptions, Record,
     ScanOptions, Transaction, UserUpdate, Value, Written,
 };
-use kvfleet_local_cluster::{fleet::Binary, group::GroupConfig, ports, process::Process, wait};
+use kvfleet_local_cluster::{
+    cluster::{Cluster, Port},
+    ports,
+    process::Process,
+    wait,
+};
 use kvfleet_proof::harness;
-use serde::{Serialize, de::DeserializeOwned};
+use serde::de::DeserializeOwned;
 use serde_json::{Map, Value as Json, json};
 
 /// Timeout for the member to form its group, and for a request including its retries.
 const TIMEOUT: Duration = Duration::from_secs(60);
+const SCENARIOS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../clients/conformance");
+
+#[allow(dead_code, reason = "the example's main() is not called here")]
+#[path = "../../../clients/rust/examples/tour.rs"]
+mod tour;
+
+#[test]
+fn tour_runs_and_a_read_with_retries_survives_a_restart() {
+    harness::run(async {
+        let mut member = Member::start(Route::Direct)?;
+        let no_retries = member.client("acme").await?;
+        let client = no_retries.clone().with_retries(TIMEOUT);
+        tour::tour(&client).await?;
+        assert_eq!(client.usage().await?.keys.used, 0, "the tour deletes its records");
+
+        // A scenario cannot compare two times.
+        let ttl = Some(Duration::from_secs(3_600));
+        let plain = PutOptions::default();
+        client.put("a", "1", &plain).await?;
+        let first = client.patch("a", &Patch::Keep, &PutOptions { ttl, ..plain.clone() }).await?;
+        let second = client.patch("a", &Patch::Value("2".into()), &plain).await?;
+        let (before, after) = (first.record.unwrap(), second.record.unwrap());
+        ensure!(before.expires_at.is_some() && after.expires_at == before.expires_at && after.revision == second.revision);
+
+        member.cluster.member(0).kill()?;
+        ensure!(no_retries.get("a").await.is_err_and(|error| error.is_retryable()));
+        let (read, started) = tokio::join!(client.get("a"), async { member.cluster.start_member(0) });
+        started?;
+        assert_eq!(read?.context("an acknowledged write is lost")?.value, "2");
+        Ok(())
+    });
+}
 
 #[test]
 fn the_rust_client_passes_every_scenario() {
@@ -42,19 +78,13 @@ fn the_rust_client_passes_every_scenario_behind_nginx() {
 
 #[test]
 fn the_rust_client_passes_every_scenario_with_unknown_fields_in_all_responses() {
-    run_scenarios(Route::LaterServer);
+    run_scenarios(Route::LaterServer(&[]));
 }
 
 #[test]
 fn an_unknown_code_keeps_its_status_text_and_retry_after() {
-    let scenarios = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../clients/conformance");
-    let directory = std::env::temp_dir().join(format!("kvfleet-new-codes-{}", std::process::id()));
-    fs::create_dir_all(&directory).unwrap();
     harness::run(async {
-        let port = ports::find_free(7)?;
-        let mut member = Member::start(&scenarios.join("tenants.yaml"), &directory, port)?;
-        let _proxy = start_later_server(&scenarios, &directory, port, &["--new-codes"]).await?;
-        member.port = port + 6;
+        let member = Member::start(Route::LaterServer(&["--new-codes"]))?;
 
         let batch = [Operation::put("a", "1"), Operation::create("a", "2")];
         let result = member
@@ -82,21 +112,17 @@ fn an_unknown_code_keeps_its_status_text_and_retry_after() {
         }
         Ok(())
     });
-    fs::remove_dir_all(&directory).unwrap();
 }
 
 /// The feed gets a new token for each change: from a file whose previous token is revoked, or from a refresh of its session.
 #[test]
 fn feeds_over_tls_lose_and_repeat_nothing_across_20_renewals() {
     const PASSWORD: &str = "correct horse battery";
-    let tenants = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../clients/conformance/tenants.yaml");
-    let directory = std::env::temp_dir().join(format!("kvfleet-renewals-{}", std::process::id()));
-    fs::create_dir_all(&directory).unwrap();
     harness::run(async {
-        let member = Member::start(&tenants, &directory, ports::find_free(5)?)?;
+        let member = Member::start(Route::Direct)?;
         let admin = member.client_as("team", &json!({"grant": "admin"}), &Sessions::new()).await?;
-        let (ca, token_file) = (directory.join("certs/data-ca.crt"), directory.join("token"));
-        fs::write(directory.join("certs/access.json"), r#"{"tls": "Optional"}"#)?;
+        let (ca, token_file) = (member.cluster.path("certs/data-ca.crt"), member.cluster.path("token"));
+        fs::write(member.cluster.path("certs/access.json"), r#"{"tls": "Optional"}"#)?;
         let endpoint = member.endpoint("team").replace("http:", "https:");
         let rotate = async || -> Result<String> {
             let created = admin.create_token(&NewToken::new("feed", Permissions::admin())).await?;
@@ -133,7 +159,6 @@ fn feeds_over_tls_lose_and_repeat_nothing_across_20_renewals() {
         }
         Ok(())
     });
-    fs::remove_dir_all(&directory).unwrap();
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -141,30 +166,14 @@ enum Route {
     Direct,
     /// Through the server of `nginx.conf` that normalizes paths.
     Nginx,
-    /// Through `clients/tests/later_server.py`.
-    LaterServer,
+    /// Through `clients/tests/later_server.py`, with these flags.
+    LaterServer(&'static [&'static str]),
 }
 
 fn run_scenarios(route: Route) {
-    let scenarios = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../clients/conformance");
-    let directory = std::env::temp_dir().join(format!("kvfleet-conformance-{route:?}-{}", std::process::id()));
-    fs::create_dir_all(&directory).unwrap();
     harness::run(async {
-        // Five ports for the member and two for nginx.
-        let port = ports::find_free(7)?;
-        let mut member = Member::start(&scenarios.join("tenants.yaml"), &directory, port)?;
-        let _proxy = match route {
-            Route::Direct => None,
-            Route::Nginx => {
-                member.port = port + 6;
-                Some(start_nginx(&scenarios, &directory, port)?)
-            }
-            Route::LaterServer => {
-                member.port = port + 6;
-                Some(start_later_server(&scenarios, &directory, port, &[]).await?)
-            }
-        };
-        let mut files: Vec<_> = fs::read_dir(&scenarios)?
+        let member = Member::start(route)?;
+        let mut files: Vec<_> = fs::read_dir(SCENARIOS)?
             .map(|entry| entry.map(|entry| entry.path()))
             .collect::<Result<_, _>>()?;
         files.retain(|file| file.extension().is_some_and(|end| end == "yaml") && !file.ends_with("tenants.yaml"));
@@ -182,33 +191,33 @@ fn run_scenarios(route: Route) {
         println!("{count} scenarios");
         Ok(())
     });
-    fs::remove_dir_all(&directory).unwrap();
 }
 
-fn start_nginx(scenarios: &Path, directory: &Path, member_port: u16) -> Result<Process> {
-    let output = Command::new(scenarios.join("../../dev/nginx")).output()?;
-    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let mut config = fs::read_to_string(scenarios.join("nginx.conf"))?;
-    for (name, offset) in [("MEMBER_PORT", 0), ("DEFAULT_PORT", 5), ("REWRITING_PORT", 6)] {
-        config = config.replace(name, &(member_port + offset).to_string());
+/// Returns the command of a proxy on `port`, in front of the member. nginx also listens on the next port.
+fn proxy_command(route: Route, cluster: &Cluster, port: u16) -> Result<Option<Command>> {
+    let member_port = cluster.address(0, Port::Data).port();
+    match route {
+        Route::Direct => Ok(None),
+        Route::Nginx => {
+            let output = Command::new(format!("{SCENARIOS}/../../dev/tool")).arg("nginx").output()?;
+            ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+            let mut config = fs::read_to_string(format!("{SCENARIOS}/nginx.conf"))?;
+            for (name, port) in [("MEMBER_PORT", member_port), ("REWRITING_PORT", port), ("DEFAULT_PORT", port + 1)] {
+                config = config.replace(name, &port.to_string());
+            }
+            let file = cluster.path("nginx.conf");
+            fs::write(&file, config)?;
+            let mut command = Command::new(String::from_utf8(output.stdout)?.trim());
+            command.arg("-p").arg(cluster.directory.path()).arg("-c").arg(file);
+            Ok(Some(command))
+        }
+        Route::LaterServer(flags) => {
+            let mut command = Command::new("python3");
+            command.arg(format!("{SCENARIOS}/../tests/later_server.py"));
+            command.args([port.to_string(), member_port.to_string()]).args(flags);
+            Ok(Some(command))
+        }
     }
-    let file = directory.join("nginx.conf");
-    fs::write(&file, config)?;
-    let mut command = Command::new(String::from_utf8(output.stdout)?.trim());
-    Process::start(command.arg("-p").arg(directory).arg("-c").arg(file), &directory.join("nginx.log"))
-}
-
-/// Starts the proxy on the member's port plus 6, and waits until both listen.
-async fn start_later_server(scenarios: &Path, directory: &Path, member_port: u16, flags: &[&str]) -> Result<Process> {
-    let ports = [member_port + 6, member_port];
-    let mut command = Command::new("python3");
-    command.arg(scenarios.join("../tests/later_server.py"));
-    command.args(ports.map(|port| port.to_string())).args(flags);
-    let process = Process::start(&mut command, &directory.join("proxy.log"))?;
-    for port in ports {
-        wait::until(TIMEOUT, async || Ok(TcpStream::connect(("127.0.0.1", port))?)).await?;
-    }
-    Ok(process)
 }
 
 /// The client of each user's latest login.
@@ -216,30 +225,28 @@ type Sessions = BTreeMap<String, Client>;
 
 /// A single-member cluster with the scenarios' tenants.
 struct Member {
-    group: GroupConfig,
+    _proxy: Option<Process>,
+    cluster: Cluster,
+    /// The port of the proxy, or else of the member.
     port: u16,
-    _process: Process,
 }
 
 impl Member {
-    fn start(tenants: &Path, directory: &Path, port: u16) -> Result<Self> {
-        let binary = Binary::under_test()?.path;
-        let tenants = fs::read_to_string(tenants)?;
+    fn start(route: Route) -> Result<Self> {
+        let tenants = fs::read_to_string(format!("{SCENARIOS}/tenants.yaml"))?;
         let (_, items) = tenants.split_once("tenants:\n").context("a list of tenants")?;
-        let group = GroupConfig::new(&binary, directory, items)?;
-        let mut command = Command::new(binary);
-        command.args(group.arguments("a", &directory.join("data"), &format!("a=127.0.0.1:{}", port + 4)));
-        command.arg("--disk-reserve=16Mi");
-        command.args(ports::listen_arguments(port));
-        Ok(Member {
-            group,
-            port,
-            _process: Process::start(&mut command, &directory.join("log"))?,
-        })
+        let cluster = Cluster::builder(1).tenants(items).start()?;
+        let port = ports::find_free(2)?;
+        let (port, _proxy) = match proxy_command(route, &cluster, port)? {
+            Some(mut command) => (port, Some(Process::start(&mut command, &cluster.path("proxy.log"))?)),
+            None => (cluster.address(0, Port::Data).port(), None),
+        };
+        wait::blocking(TIMEOUT, || TcpStream::connect(("127.0.0.1", port)).ok())?;
+        Ok(Member { _proxy, cluster, port })
     }
 
     async fn client(&self, tenant: &str) -> Result<Client> {
-        let token = wait::until(TIMEOUT, async || self.group.token(tenant)).await?;
+        let token = wait::until(TIMEOUT, async || self.cluster.group.token(tenant)).await?;
         Ok(Client::new(&self.endpoint(tenant), &token)?)
     }
 
@@ -253,7 +260,7 @@ impl Member {
             return sessions.get(user).cloned().context("no such session");
         }
         let token = match credential["grant"].as_str() {
-            Some(grant) => wait::until(TIMEOUT, async || self.group.token(&format!("{tenant}.{grant}"))).await?,
+            Some(grant) => wait::until(TIMEOUT, async || self.cluster.group.token(&format!("{tenant}.{grant}"))).await?,
             None => credential["token"].as_str().context("a grant, a token or a session")?.to_owned(),
         };
         Ok(Client::new(&self.endpoint(tenant), &token)?.with_retries(TIMEOUT))
@@ -643,11 +650,11 @@ async fn call(client: &Client, name: &str, args: &mut StepArgs) -> Result<Json> 
             json!({"items": records(&page.items), "prefixes": page.prefixes, "cursor": page.cursor, "revision": page.revision})
         }
         "count" => client.count(&args.scan()).await?.into(),
-        "batch" => to_json(client.batch(&args.operations("operations")).await?),
-        "batch_of_each" => to_json(client.batch_non_atomic(&args.operations("operations")).await?),
+        "batch" => json!(client.batch(&args.operations("operations")).await?),
+        "batch_of_each" => json!(client.batch_non_atomic(&args.operations("operations")).await?),
         "transaction" => {
             let (checks, then, otherwise) = (args.checks(), args.operations("then"), args.operations("otherwise"));
-            to_json(client.transaction(&Transaction { checks, then, otherwise }).await?)
+            json!(client.transaction(&Transaction { checks, then, otherwise }).await?)
         }
         "export_records" => {
             let mut export = client.export_records(args.export());
@@ -662,9 +669,9 @@ async fn call(client: &Client, name: &str, args: &mut StepArgs) -> Result<Json> 
             }
             items.into()
         }
-        "import_records" => to_json(import(client, args).await?),
-        "usage" => to_json(client.usage().await?),
-        "whoami" => to_json(client.whoami().await?),
+        "import_records" => json!(import(client, args).await?),
+        "usage" => json!(client.usage().await?),
+        "whoami" => json!(client.whoami().await?),
         other => account_call(client, other, args).await?,
     })
 }
@@ -672,33 +679,33 @@ async fn call(client: &Client, name: &str, args: &mut StepArgs) -> Result<Json> 
 /// Like [`call`], for tokens, users and sessions.
 async fn account_call(client: &Client, name: &str, args: &mut StepArgs) -> Result<Json> {
     Ok(match name {
-        "caller" => to_json(client.caller().await?),
+        "caller" => json!(client.caller().await?),
         "create_token" => {
             let mut token = NewToken::new(args.text("name"), args.permissions().unwrap_or_default());
             if let Some(ttl) = args.duration("ttl") {
                 token = token.with_ttl(ttl);
             }
-            to_json(client.create_token(&token).await?)
+            json!(client.create_token(&token).await?)
         }
-        "list_tokens" => to_json(client.list_tokens(&args.page()).await?),
-        "revoke_token" => to_json(client.revoke_token(&args.text("id"), args.ack()).await?),
-        "revoke_all_tokens" => to_json(client.revoke_all_tokens(args.ack()).await?),
+        "list_tokens" => json!(client.list_tokens(&args.page()).await?),
+        "revoke_token" => json!(client.revoke_token(&args.text("id"), args.ack()).await?),
+        "revoke_all_tokens" => json!(client.revoke_all_tokens(args.ack()).await?),
         "register_user" => {
             let user = NewUser::new(args.text("username"), args.text("password"), args.permissions().unwrap_or_default());
-            to_json(client.register_user(&user).await?)
+            json!(client.register_user(&user).await?)
         }
-        "list_users" => to_json(client.list_users(&args.page()).await?),
+        "list_users" => json!(client.list_users(&args.page()).await?),
         "update_user" => {
             let mut update = UserUpdate::default();
             update.password = args.take("password");
             update.current_password = args.take("current_password");
             update.permissions = args.permissions();
-            to_json(client.update_user(&args.text("username"), &update, args.ack()).await?)
+            json!(client.update_user(&args.text("username"), &update, args.ack()).await?)
         }
-        "delete_user" => to_json(client.delete_user(&args.text("username"), args.ack()).await?),
-        "audit" => to_json(client.audit(&args.page()).await?),
+        "delete_user" => json!(client.delete_user(&args.text("username"), args.ack()).await?),
+        "audit" => json!(client.audit(&args.page()).await?),
         "renew_token" => client.renew_token().await?.into(),
-        "logout" => to_json(client.logout().await?),
+        "logout" => json!(client.logout().await?),
         other => panic!("the Rust client has no call `{other}`"),
     })
 }
@@ -761,10 +768,6 @@ fn change(change: &Change) -> Json {
 
 fn list_json(list: &ChangedList) -> Json {
     json!({"count": list.count, "revision": list.revision, "values": list.values, "meta": list.meta})
-}
-
-fn to_json(response: impl Serialize) -> Json {
-    json!(response)
 }
 
 fn written_json(written: Written) -> Json {

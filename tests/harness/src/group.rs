@@ -9,6 +9,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 pub use kvfleet_api::access::TlsMode;
 use kvfleet_api::access::{AccessSettings, file};
+use kvfleet_client::admin::{AdminClient, AdminTls};
 
 #[derive(Debug)]
 pub struct GroupConfig {
@@ -20,33 +21,36 @@ pub struct GroupConfig {
 
 impl GroupConfig {
     /// Generates certificates and keys with `kvnode certs`, and writes the `--tenants` file with the YAML items in `tenants`.
-    pub fn new(binary: &Path, directory: &Path, tenants: &str) -> Result<Self> {
-        let id = run_certs(binary, directory)?;
-        fs::write(directory.join("tenants.yaml"), format!("tenants:\n{tenants}"))?;
+    pub(crate) fn new(binary: &Path, directory: &Path, id: Option<&str>, tenants: Option<&str>) -> Result<Self> {
+        let mut command = Command::new(binary);
+        command.args(["certs", "--out"]).arg(directory.join("certs"));
+        command.args(id.map(|id| format!("--cluster-id={id}")));
+        let output = command.output().with_context(|| binary.display().to_string())?;
+        ensure!(output.status.success(), "kvnode certs: {}", String::from_utf8_lossy(&output.stderr));
+        if let Some(tenants) = tenants {
+            fs::write(directory.join("tenants.yaml"), format!("tenants:\n{tenants}"))?;
+        }
         Ok(GroupConfig {
-            id,
+            id: String::from_utf8(output.stdout)?.trim().to_owned(),
             directory: directory.to_owned(),
         })
     }
 
-    /// Adds `token.key` and the data port's files with `binary`, if an older release generated the directory without them.
-    pub fn add_access_files(&self, binary: &Path) -> Result<()> {
-        if !self.directory.join("certs").join(file::TOKEN_KEY).exists() {
-            run_certs(binary, &self.directory)?;
-        }
-        Ok(())
+    /// Returns an admin client that uses the operator's certificate.
+    pub fn admin(&self) -> Result<AdminClient> {
+        let tls = AdminTls {
+            ca_pem: self.certificate("ca.crt")?,
+            cert_pem: self.certificate("operator.crt")?,
+            key_pem: self.certificate("operator.key")?,
+        };
+        Ok(AdminClient::new(&tls, &self.id)?)
     }
 
-    /// Changes `access.json`. Running members load it within seconds, or when they respond to `GET /admin/access`.
-    pub fn edit_access(&self, edit: impl FnOnce(&mut AccessSettings)) -> Result<()> {
-        let mut settings = serde_json::from_slice(&self.certificate(file::SETTINGS)?)?;
-        edit(&mut settings);
-        self.replace_file(file::SETTINGS, &serde_json::to_vec(&settings)?)
-    }
-
-    /// Sets the TLS mode of the data port, with [`GroupConfig::edit_access`].
+    /// Sets the TLS mode of the data port. Running members load it within seconds, or when they respond to `GET /admin/access`.
     pub fn set_tls_mode(&self, mode: TlsMode) -> Result<()> {
-        self.edit_access(|settings| settings.tls = mode)
+        let mut settings: AccessSettings = serde_json::from_slice(&self.certificate(file::SETTINGS)?)?;
+        settings.tls = mode;
+        self.replace_file(file::SETTINGS, &serde_json::to_vec(&settings)?)
     }
 
     /// Replaces a file in `certs/` atomically.
@@ -61,33 +65,27 @@ impl GroupConfig {
         self.certificate("data-ca.crt")
     }
 
-    /// Returns the command-line arguments of a founding member. The first of `members` (`name=host:port,…`) bootstraps the group.
-    pub fn arguments(&self, name: &str, data: &Path, members: &str) -> Vec<String> {
-        [self.member_arguments(name, data), self.founder_arguments(name, members)].concat()
-    }
-
     /// Returns the arguments that every member needs, including one that joins later.
-    pub fn member_arguments(&self, name: &str, data: &Path) -> Vec<String> {
+    pub(crate) fn member_arguments(&self) -> Vec<String> {
         vec![
             format!("--cluster-id={}", self.id),
-            format!("--name={name}"),
-            format!("--data-dir={}", data.display()),
             self.path_argument("tls-dir", "certs"),
             self.path_argument("token-keys", "certs/jwks.json"),
-            "--drain-delay=0s".to_owned(),
             "--log-format=text".to_owned(),
         ]
     }
 
     /// Returns the additional arguments with which a member forms the group and creates its tenants.
-    pub fn founder_arguments(&self, name: &str, members: &str) -> Vec<String> {
-        vec![
-            format!("--members={members}"),
-            format!("--bootstrap={}", members.starts_with(&format!("{name}="))),
-            self.path_argument("signing-key", "certs/jwt.pem"),
-            self.path_argument("tenants", "tenants.yaml"),
-            self.path_argument("credentials-dir", "tokens"),
-        ]
+    /// The first of `members` (`name=host:port,…`) bootstraps the group.
+    pub(crate) fn founder_arguments(&self, name: &str, members: &str) -> Vec<String> {
+        let is_first = members.starts_with(&format!("{name}="));
+        let mut arguments = vec![format!("--members={members}"), format!("--bootstrap={is_first}")];
+        if self.directory.join("tenants.yaml").exists() {
+            arguments.push(self.path_argument("signing-key", "certs/jwt.pem"));
+            arguments.push(self.path_argument("tenants", "tenants.yaml"));
+            arguments.push(self.path_argument("credentials-dir", "tokens"));
+        }
+        arguments
     }
 
     fn path_argument(&self, flag: &str, path: &str) -> String {
@@ -111,12 +109,4 @@ impl GroupConfig {
     pub fn certificate(&self, name: &str) -> Result<Vec<u8>> {
         fs::read(self.directory.join("certs").join(name)).with_context(|| name.to_owned())
     }
-}
-
-/// Runs `kvnode certs`, and returns the cluster id.
-fn run_certs(binary: &Path, directory: &Path) -> Result<String> {
-    let output = Command::new(binary).args(["certs", "--out"]).arg(directory.join("certs")).output();
-    let output = output.with_context(|| binary.display().to_string())?;
-    ensure!(output.status.success(), "kvnode certs: {}", String::from_utf8_lossy(&output.stderr));
-    Ok(String::from_utf8(output.stdout)?.trim().to_owned())
 }

@@ -1,13 +1,15 @@
 //! Runs real `kvnode` processes on this machine, without Kubernetes, for tests and benchmarks.
 //!
-//! The members of a [`fleet::Fleet`] can be killed, stopped and partitioned, and can lose power. [`process::Process`] wraps a single
-//! process and reports its resource usage. Only a fleet and a [`fleet::Container`] require root.
+//! [`cluster::Cluster`] starts the members. A [`fault_cluster::FaultCluster`] adds partitions, power cuts and clock steps, and requires
+//! root. [`process::Process`] wraps a single process and reports its resource usage.
 
 #![allow(missing_docs, reason = "not a public library")]
 
 pub mod cases;
-pub mod fleet;
+pub mod cluster;
+pub mod fault_cluster;
 pub mod group;
+pub mod http;
 pub mod ports;
 pub mod process;
 pub mod wait;

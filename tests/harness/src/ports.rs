@@ -55,9 +55,3 @@ impl Block {
         Some(first)
     }
 }
-
-/// Returns the `kvnode` arguments that bind the data, health, metrics, admin and peer ports to five loopback ports from `first`.
-pub fn listen_arguments(first: u16) -> impl Iterator<Item = String> {
-    let flags = ["listen", "health-listen", "metrics-listen", "admin-listen", "peer-listen"];
-    (first..).zip(flags).map(|(port, flag)| format!("--{flag}=127.0.0.1:{port}"))
-}

@@ -17,7 +17,7 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Unit of the times in `/proc/PID/stat` (`USER_HZ`), which is independent of the kernel's tick rate.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// A child process that is killed on drop.
+/// A child process that is killed on drop. If the thread is panicking, it then prints the tail of its log.
 #[derive(Debug)]
 pub struct Process {
     child: Child,
@@ -31,6 +31,7 @@ pub struct ResourceUsage {
     pub cpu: f64,
     /// Resident bytes, including mapped files.
     pub resident: u64,
+    pub peak_resident: u64,
 }
 
 impl Process {
@@ -77,6 +78,18 @@ impl Process {
         Ok(())
     }
 
+    /// Sends SIGTERM and waits for the exit.
+    pub fn terminate(&mut self) -> Result<ExitStatus> {
+        self.signal("TERM")?;
+        self.wait()
+    }
+
+    /// Fails with the tail of the log if the process has exited.
+    pub fn ensure_running(&mut self) -> Result<()> {
+        let Some(status) = self.try_wait()? else { return Ok(()) };
+        anyhow::bail!("exited with {status}; {} ends with\n{}", self.log.display(), self.log_tail())
+    }
+
     /// Waits up to `EXIT_TIMEOUT` for the process to exit.
     pub fn wait(&mut self) -> Result<ExitStatus> {
         let status = wait::blocking(EXIT_TIMEOUT, || self.try_wait().transpose());
@@ -88,11 +101,8 @@ impl Process {
         Ok(self.child.try_wait()?)
     }
 
-    /// Returns the last ten lines of the log.
     pub fn log_tail(&self) -> String {
-        let text = fs::read_to_string(&self.log).unwrap_or_default();
-        let lines: Vec<&str> = text.lines().collect();
-        lines.get(lines.len().saturating_sub(10)..).unwrap_or_default().join("\n")
+        tail(&self.log)
     }
 
     /// Returns the resource usage so far. Fails if the process has exited.
@@ -106,7 +116,17 @@ impl Drop for Process {
         // Errors only mean that the process has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
+        if std::thread::panicking() {
+            eprintln!("--- tail of {}\n{}", self.log.display(), self.log_tail());
+        }
     }
+}
+
+/// Returns the last 20 lines of a log.
+pub(crate) fn tail(log: &Path) -> String {
+    let text = fs::read_to_string(log).unwrap_or_default();
+    let lines: Vec<&str> = text.lines().collect();
+    lines.get(lines.len().saturating_sub(20)..).unwrap_or_default().join("\n")
 }
 
 /// Returns a command that does not inherit the `KVNODE_*` variables of the current process.
@@ -131,11 +151,14 @@ fn usage(process: &str) -> Result<ResourceUsage> {
     let ticks = fields.split_whitespace().skip(11).take(2);
     let ticks: f64 = ticks.filter_map(|ticks| ticks.parse::<f64>().ok()).sum();
     let status = read("status")?;
-    let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-    let kib: u64 = resident.and_then(|rest| rest.split_whitespace().next()).context("VmRSS")?.parse()?;
+    let bytes = |field: &'static str| -> Result<u64> {
+        let kib = status.split_once(field).and_then(|(_, rest)| rest.split_whitespace().next());
+        Ok(kib.context(field)?.parse::<u64>()? * 1024)
+    };
     Ok(ResourceUsage {
         cpu: ticks / TICKS_PER_SECOND,
-        resident: kib * 1024,
+        resident: bytes("VmRSS:")?,
+        peak_resident: bytes("VmHWM:")?,
     })
 }
 

@@ -2,7 +2,8 @@
 
 use std::{fs, process::Command};
 
-use kvfleet_api::{admin, backup::LEVEL_BACKUP};
+use kvfleet_api::admin;
+use kvfleet_local_cluster::cluster::Port;
 
 use super::*;
 use crate::harness::eventually;
@@ -11,15 +12,14 @@ use crate::harness::eventually;
 const NO_HISTORY_FILES: &str = "--history-bytes=0";
 
 async fn restart(cluster: &mut Cluster, index: usize) {
-    cluster.stop_member(index);
-    cluster.start_member(index);
-    cluster.wait_until_ready(LEVEL_BACKUP).await;
+    cluster.member(index).terminate().unwrap();
+    cluster.resume(index).await;
 }
 
 async fn followers(cluster: &Cluster) -> Vec<usize> {
     let mut followers = Vec::new();
     for (index, member) in cluster.members.iter().enumerate() {
-        let report = cluster.admin.members(member.admin()).await.unwrap();
+        let report = eventually(async || Ok(cluster.admin.members(member.address(Port::Admin)).await?)).await;
         followers.extend((report.role != Some(admin::Role::Primary)).then_some(index));
     }
     followers.truncate(2);
@@ -110,7 +110,7 @@ async fn full_copy_continues_on_another_member_and_includes_concurrent_writes() 
     put(&acme, "a", "1").await;
     // The first page is paid for after about a second.
     wait_for_shard_increments(&cluster, 2).await;
-    cluster.kill_member(follower);
+    cluster.member(follower).kill().unwrap();
     let acme = cluster.client(0, "acme").await;
     put(&acme, "k0", "changed").await;
     acme.delete("k8").await.unwrap();
@@ -134,26 +134,18 @@ async fn wait_for_shard_increments(cluster: &Cluster, count: usize) {
 
 /// Copies the data directory of the only member.
 async fn save_volume(cluster: &mut Cluster) {
-    cluster.stop_member(0);
+    cluster.member(0).terminate().unwrap();
     let mut copy = Command::new("cp");
-    assert!(
-        copy.arg("-a")
-            .arg(&cluster.members[0].data_dir)
-            .arg(cluster.path("saved"))
-            .status()
-            .unwrap()
-            .success()
-    );
-    cluster.start_member(0);
-    cluster.wait_until_ready(LEVEL_BACKUP).await;
+    copy.arg("-a").arg(&cluster.members[0].data).arg(cluster.path("saved"));
+    assert!(copy.status().unwrap().success());
+    cluster.resume(0).await;
 }
 
 async fn restore_volume(cluster: &mut Cluster) {
-    cluster.kill_member(0);
-    fs::remove_dir_all(&cluster.members[0].data_dir).unwrap();
-    fs::rename(cluster.path("saved"), &cluster.members[0].data_dir).unwrap();
-    cluster.start_member(0);
-    cluster.wait_until_ready(LEVEL_BACKUP).await;
+    cluster.member(0).kill().unwrap();
+    fs::remove_dir_all(&cluster.members[0].data).unwrap();
+    fs::rename(cluster.path("saved"), &cluster.members[0].data).unwrap();
+    cluster.resume(0).await;
 }
 
 #[tokio::test]

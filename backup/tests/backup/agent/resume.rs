@@ -80,7 +80,7 @@ async fn two_agents_share_a_timeline_in_which_every_point_is_a_state_of_the_tena
     })
     .await;
     for mut agent in agents {
-        assert_eq!(agent.status::<AgentStatus>().await.unwrap().restarts, []);
+        assert_eq!(agent.status::<AgentStatus>().unwrap().restarts, []);
         assert_eq!(agent.terminate(), Some(0));
     }
 
@@ -133,7 +133,7 @@ async fn running_agent_notices_that_its_objects_were_deleted() {
     wait_until_current(&agent, 1).await;
     // A periodic copy may be stored before the audit, so the deletion is repeated.
     crate::harness::eventually(async || {
-        let status: AgentStatus = agent.status().await?;
+        let status: AgentStatus = agent.status()?;
         if status.restarts.iter().any(|restart| restart.message.contains("disappeared")) {
             return Ok(());
         }

@@ -12,7 +12,7 @@ async fn wait_for_problem(agent: &Running, reason: FailureReason, since: Instant
     agent
         .wait_for(|status| has_problem(status) && status.lag_ms >= Some(min_lag_ms))
         .await;
-    let (elapsed, status) = (since.elapsed(), agent.status::<AgentStatus>().await.unwrap());
+    let (elapsed, status) = (since.elapsed(), agent.status::<AgentStatus>().unwrap());
     assert!(
         u128::from(status.lag_ms.unwrap()) + 1 >= elapsed.as_millis(),
         "{elapsed:?} {status:?}"
@@ -64,7 +64,7 @@ async fn lag_grows_while_a_shard_is_down_and_the_other_shard_is_still_copied() {
     let (up, _down) = (cluster.create_tenant(0, "up").await, cluster.create_tenant(1, "down").await);
     let agent = start(&cluster);
     wait_until_current(&agent, 2).await;
-    cluster.kill_member(1);
+    cluster.member(1).kill().unwrap();
     let killed = Instant::now();
     put(&up, "a", "1").await;
     wait_for_records(&cluster, "up", &[("a", "1")]).await;
@@ -79,7 +79,7 @@ async fn lag_grows_while_a_shard_is_down_and_the_other_shard_is_still_copied() {
         .wait_for(|status: &AgentStatus| status.problem.is_some() && status.tenants == 1)
         .await;
     assert_eq!(status.lag_ms, None);
-    cluster.start_member(1);
+    cluster.start_member(1).unwrap();
     assert_eq!(wait_until_current(&agent, 2).await.restarts, []);
 }
 
@@ -91,14 +91,14 @@ async fn lag_after_a_restart_counts_from_the_last_point_in_the_repository() {
     let stored = Instant::now();
     // The member loses its history, and the new full copy takes minutes at the lowest rate.
     put(&acme, "a", &"x".repeat(500_000)).await;
-    cluster.stop_member(0);
-    cluster.start_member(0);
+    cluster.member(0).terminate().unwrap();
+    cluster.start_member(0).unwrap();
 
     let agent = run(&cluster).args(["--interval=1s", "--bytes-per-second=1Ki"]).spawn();
     agent
         .wait_for(|status: &AgentStatus| status.bytes_written > 0 && status.lag_ms.is_some())
         .await;
-    let (elapsed, status) = (stored.elapsed(), agent.status::<AgentStatus>().await.unwrap());
+    let (elapsed, status) = (stored.elapsed(), agent.status::<AgentStatus>().unwrap());
     assert!(u128::from(status.lag_ms.unwrap()) >= elapsed.as_millis(), "{elapsed:?} {status:?}");
     assert_eq!((status.tenants_without_point, status.slowest_tenant.as_deref()), (0, Some("acme")));
 }
@@ -121,7 +121,7 @@ async fn idle_shard_is_confirmed_without_writing() {
 #[tokio::test]
 async fn single_run_fails_with_the_reason_while_the_feature_level_is_held() {
     let mut cluster = Cluster::stopped(1, 1, &["--max-level=5"]);
-    cluster.start_member(0);
+    cluster.start_member(0).unwrap();
     cluster.wait_until_ready(5).await;
     let error = run(&cluster).arg("--once").fail(1).await;
     assert!(error.contains("LevelTooLow") && error.contains("feature level 6"), "{error}");

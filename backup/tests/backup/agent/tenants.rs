@@ -1,6 +1,6 @@
 //! Tenants that come and go, and tenants of different sizes.
 
-use futures::{StreamExt, stream};
+use futures::{FutureExt, StreamExt, stream};
 use kvfleet_api::tenant::TenantLimits;
 use kvfleet_backup::{clock, repository::names::EndCause};
 
@@ -50,7 +50,7 @@ async fn many_busy_tenants_cost_one_object_per_interval() {
     let agent = start(&cluster);
     for round in ["1", "2", "3"] {
         stream::iter(&clients)
-            .for_each_concurrent(8, |client| put(client, "a", round))
+            .for_each_concurrent(8, |client| put(client, "a", round).map(drop))
             .await;
         wait_for_confirmation(&agent).await;
     }

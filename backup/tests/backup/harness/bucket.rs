@@ -25,16 +25,8 @@ pub fn tool(name: &str) -> PathBuf {
 /// Writes a new identity with `age-keygen`, and returns its recipient.
 pub fn age_keygen(file: &Path, arguments: &[&str]) -> String {
     let keygen = tool("age-keygen");
-    assert!(
-        Command::new(&keygen)
-            .args(arguments)
-            .arg("-o")
-            .arg(file)
-            .output()
-            .unwrap()
-            .status
-            .success()
-    );
+    let output = Command::new(&keygen).args(arguments).arg("-o").arg(file).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
     let recipient = Command::new(&keygen).arg("-y").arg(file).output().unwrap().stdout;
     String::from_utf8(recipient).unwrap().trim().to_owned()
 }
@@ -85,7 +77,7 @@ impl Bucket {
         command.args(["posix", "--sidecar"]).arg(sidecar).arg(root);
         let mut server = Process::start(&mut command, &root.with_file_name("s3.log")).unwrap();
         eventually(async || {
-            assert!(server.try_wait()?.is_none(), "{}", server.log_tail());
+            server.ensure_running().unwrap();
             Ok(TcpStream::connect(("127.0.0.1", self.port)).await?)
         })
         .await;

@@ -1,8 +1,9 @@
-//! A cluster on loopback ports, with a temporary directory.
+//! A cluster whose tenants and certificates the test manages, as the operator does.
 
 use std::{
     fs,
-    net::{Ipv4Addr, SocketAddr},
+    net::SocketAddr,
+    ops::{Deref, DerefMut},
     path::{Path, PathBuf},
 };
 
@@ -13,18 +14,10 @@ use kvfleet_api::{
     tenant::{DeleteMode, TenantConfig, TenantLimits, TenantStatus},
     token::Claims,
 };
-use kvfleet_client::{
-    admin::{AdminClient, AdminTls},
-    data::Client,
-};
+use kvfleet_backup::members::{MemberOptions, Members};
+use kvfleet_client::{admin::AdminClient, data::Client};
 use kvfleet_identity::{Authority, Pair, Role, Signer};
-use kvfleet_local_cluster::{
-    fleet::Binary,
-    group::GroupConfig,
-    ports,
-    process::{self, Process},
-};
-use tempfile::TempDir;
+use kvfleet_local_cluster::cluster::{self, Binary, Member, Port};
 
 use super::{TIMEOUT, eventually};
 
@@ -32,117 +25,61 @@ pub fn kvnode() -> PathBuf {
     Binary::under_test().unwrap().path
 }
 
-pub struct Member {
-    pub name: String,
-    pub shard: u32,
-    pub data_dir: PathBuf,
-    /// Used by the next start, in addition to the arguments that every member needs.
-    pub arguments: Vec<String>,
-    pub process: Option<Process>,
-    first_port: u16,
-}
-
-impl Member {
-    pub fn data(&self) -> SocketAddr {
-        (Ipv4Addr::LOCALHOST, self.first_port).into()
-    }
-
-    pub fn admin(&self) -> SocketAddr {
-        (Ipv4Addr::LOCALHOST, self.first_port + 3).into()
-    }
-}
-
 pub struct Cluster {
     pub id: String,
-    /// Ordered by shard.
-    pub members: Vec<Member>,
     /// Has the operator's certificate.
     pub admin: AdminClient,
-    pub config: GroupConfig,
-    directory: TempDir,
+    inner: cluster::Cluster,
+}
+
+impl Deref for Cluster {
+    type Target = cluster::Cluster;
+
+    fn deref(&self) -> &Self::Target {
+        &self.inner
+    }
+}
+
+impl DerefMut for Cluster {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.inner
+    }
 }
 
 impl Cluster {
     /// Starts the members, and waits until every shard supports backups.
-    pub async fn start(shards: u32, members_per_shard: u32) -> Self {
+    pub async fn start(shards: u32, members_per_shard: usize) -> Self {
         Cluster::start_with(shards, members_per_shard, &[]).await
     }
 
     /// Passes `arguments` to every member.
-    pub async fn start_with(shards: u32, members_per_shard: u32, arguments: &[&str]) -> Self {
+    pub async fn start_with(shards: u32, members_per_shard: usize, arguments: &[&str]) -> Self {
         let mut cluster = Cluster::stopped(shards, members_per_shard, arguments);
-        (0..cluster.members.len()).for_each(|index| cluster.start_member(index));
+        cluster.start_all().unwrap();
         cluster.wait_until_ready(LEVEL_BACKUP).await;
         cluster
     }
 
     /// Generates the certificates, but starts no member.
-    pub fn stopped(shards: u32, members_per_shard: u32, arguments: &[&str]) -> Self {
-        let directory = TempDir::with_prefix("kvbackup-test-").unwrap();
-        let config = GroupConfig::new(&kvnode(), directory.path(), "").unwrap();
-        let member = |number: u32| Member {
-            name: format!("m{number}"),
-            shard: number / members_per_shard,
-            data_dir: directory.path().join(format!("m{number}")),
-            arguments: arguments.iter().map(|argument| (*argument).to_owned()).collect(),
-            process: None,
-            first_port: ports::find_free(5).unwrap(),
-        };
-        let operator = AdminTls {
-            ca_pem: config.certificate("ca.crt").unwrap(),
-            cert_pem: config.certificate("operator.crt").unwrap(),
-            key_pem: config.certificate("operator.key").unwrap(),
-        };
-        Cluster {
-            id: config.id.clone(),
-            members: (0..shards * members_per_shard).map(member).collect(),
-            admin: AdminClient::new(&operator, &config.id).unwrap(),
-            config,
-            directory,
-        }
+    pub fn stopped(shards: u32, members_per_shard: usize, arguments: &[&str]) -> Self {
+        let builder = cluster::Cluster::builder(members_per_shard).shards(shards).flags(arguments);
+        let builder = if members_per_shard > 1 { builder.stable_leader() } else { builder };
+        let inner = builder.build().unwrap();
+        let (id, admin) = (inner.group.id.clone(), inner.group.admin().unwrap());
+        Cluster { id, admin, inner }
     }
 
-    /// Returns a path in the cluster's temporary directory.
-    pub fn path(&self, name: &str) -> PathBuf {
-        self.directory.path().join(name)
-    }
-
-    pub fn start_member(&mut self, index: usize) {
-        let member = &self.members[index];
-        let group = self.members.iter().filter(|other| other.shard == member.shard);
-        let peers: Vec<_> = group
-            .map(|peer| format!("{}=127.0.0.1:{}", peer.name, peer.first_port + 4))
-            .collect();
-        let mut command = process::command(kvnode());
-        command
-            .args(self.config.member_arguments(&member.name, &member.data_dir))
-            .args(ports::listen_arguments(member.first_port))
-            .arg(format!("--shard={}", member.shard))
-            .arg(format!("--members={}", peers.join(",")))
-            .arg(format!("--bootstrap={}", peers[0].starts_with(&format!("{}=", member.name))))
-            .arg("--disk-reserve=1Mi")
-            .args(&member.arguments);
-        let log = self.path(&format!("{}.log", member.name));
-        self.members[index].process = Some(Process::start(&mut command, &log).unwrap());
-    }
-
-    /// Sends SIGKILL.
-    pub fn kill_member(&mut self, index: usize) {
-        self.members[index].process.take().unwrap().kill().unwrap();
-    }
-
-    /// Sends SIGTERM, and waits for the exit.
-    pub fn stop_member(&mut self, index: usize) {
-        let mut process = self.members[index].process.take().unwrap();
-        process.signal("TERM").unwrap();
-        process.wait().unwrap();
+    /// Starts a stopped member, and waits until all running members are ready.
+    pub async fn resume(&mut self, index: usize) {
+        self.start_member(index).unwrap();
+        self.wait_until_ready(LEVEL_BACKUP).await;
     }
 
     /// Waits until every running member is ready, at this feature level or a higher one.
     pub async fn wait_until_ready(&self, level: u32) {
         for member in self.members.iter().filter(|member| member.process.is_some()) {
             eventually(async || {
-                let report = self.admin.members(member.admin()).await?;
+                let report = self.admin.members(member.address(Port::Admin)).await?;
                 ensure!(report.ready && report.level >= Some(level), "not ready: {report:?}");
                 Ok(())
             })
@@ -150,10 +87,31 @@ impl Cluster {
         }
     }
 
-    /// Returns a running member of a shard.
-    pub fn member_of(&self, shard: u32) -> &Member {
+    /// Returns an address of a running member of a shard.
+    pub fn shard_address(&self, shard: u32, port: Port) -> SocketAddr {
         let is_suitable = |member: &&Member| member.shard == shard && member.process.is_some();
-        self.members.iter().find(is_suitable).unwrap()
+        self.members.iter().find(is_suitable).unwrap().address(port)
+    }
+
+    pub fn member_options(&self, role: Role, shards: Option<u32>) -> MemberOptions {
+        MemberOptions {
+            member: self.members.iter().map(|member| member.address(Port::Admin).to_string()).collect(),
+            certs: Some(self.certs(role)),
+            shards,
+        }
+    }
+
+    /// Returns the client that `kvbackup` uses, for a cluster of one shard.
+    pub async fn discover(&self, role: Role) -> Members {
+        let members = Members::new(&self.member_options(role, Some(1)), role).unwrap();
+        members.discover().await;
+        members
+    }
+
+    /// Returns the names of the first shard's tenants.
+    pub async fn tenant_names(&self) -> Vec<String> {
+        let tenants = eventually(async || Ok(self.admin.tenants(self.shard_address(0, Port::Admin)).await?)).await;
+        tenants.into_iter().map(|tenant| tenant.name).collect()
     }
 
     /// Returns a directory for `--certs` with a certificate of this role.
@@ -181,12 +139,13 @@ impl Cluster {
     }
 
     fn text(&self, name: &str) -> String {
-        String::from_utf8(self.config.certificate(name).unwrap()).unwrap()
+        String::from_utf8(self.group.certificate(name).unwrap()).unwrap()
     }
 
     /// Returns `--member` for every member, `--shards`, and `--certs` with a certificate of this role.
     pub fn flags(&self, role: Role) -> Vec<String> {
-        let mut flags: Vec<_> = self.members.iter().map(|member| format!("--member={}", member.admin())).collect();
+        let addresses = self.member_options(role, None).member;
+        let mut flags: Vec<_> = addresses.iter().map(|address| format!("--member={address}")).collect();
         flags.push(format!("--shards={}", self.members.last().unwrap().shard + 1));
         flags.push(format!("--certs={}", self.certs(role).display()));
         flags
@@ -207,19 +166,23 @@ impl Cluster {
             previous_credential_issued_at: None,
             limits,
         };
-        let address = self.member_of(shard).admin();
-        let status = eventually(async || Ok(self.admin.put_tenant(address, name, &config).await?)).await;
+        self.put_tenant(shard, name, &config).await
+    }
+
+    pub async fn put_tenant(&self, shard: u32, name: &str, config: &TenantConfig) -> Client {
+        let address = self.shard_address(shard, Port::Admin);
+        let status = eventually(async || Ok(self.admin.put_tenant(address, name, config).await?)).await;
         self.client_of(shard, &status)
     }
 
     pub async fn delete_tenant(&self, shard: u32, name: &str) {
-        let (address, uid) = (self.member_of(shard).admin(), self.tenant(shard, name).await.config.uid);
+        let (address, uid) = (self.shard_address(shard, Port::Admin), self.tenant(shard, name).await.config.uid);
         eventually(async || Ok(self.admin.delete_tenant(address, name, &uid, DeleteMode::Delete).await?)).await;
     }
 
     /// Waits until the tenant exists.
     pub async fn tenant(&self, shard: u32, name: &str) -> TenantStatus {
-        let address = self.member_of(shard).admin();
+        let address = self.shard_address(shard, Port::Admin);
         eventually(async || self.admin.tenant(address, name).await?.context("no such tenant")).await
     }
 
@@ -230,9 +193,9 @@ impl Cluster {
 
     /// Gives a tenant the grant `admin`, and returns a client that holds it.
     pub async fn admin_client(&self, shard: u32, name: &str) -> Client {
-        let (address, config) = (self.member_of(shard).admin(), self.tenant(shard, name).await.config);
+        let (address, config) = (self.shard_address(shard, Port::Admin), self.tenant(shard, name).await.config);
         let access = TenantAccess::new(vec![Grant::new("admin", Holder::Token, Permissions::new(true, Vec::new()))]);
-        let report = self.admin.put_tenant_with_access(address, name, &config, &access).await.unwrap();
+        let report = eventually(async || Ok(self.admin.put_tenant_with_access(address, name, &config, &access).await?)).await;
         let mut claims = serde_json::json!(self.claims(shard, &report.status));
         (claims["scope"], claims["grant"], claims["rev"]) = ("".into(), "admin".into(), report.grant_revisions["admin"].into());
         self.client_with(shard, name, &self.sign(&claims))
@@ -264,16 +227,7 @@ impl Cluster {
     }
 
     fn client_with(&self, shard: u32, tenant: &str, token: &str) -> Client {
-        let endpoint = format!("http://{}/api/v1/tenants/{tenant}", self.member_of(shard).data());
+        let endpoint = format!("http://{}/api/v1/tenants/{tenant}", self.shard_address(shard, Port::Data));
         Client::new(&endpoint, token).unwrap().with_retries(TIMEOUT)
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for member in self.members.iter().filter(|_| std::thread::panicking()) {
-            let log = member.process.as_ref().map(Process::log_tail);
-            eprintln!("--- {}\n{}", member.name, log.unwrap_or_default());
-        }
     }
 }

@@ -6,15 +6,11 @@ use std::{
     process::{Command, Stdio},
 };
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use kvfleet_api::backup::STATUS_PATH;
-use kvfleet_local_cluster::{ports, process::Process};
+use kvfleet_local_cluster::{http, ports, process::Process};
 use serde::de::DeserializeOwned;
 use tempfile::TempDir;
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpStream,
-};
 
 use super::{TIMEOUT, eventually};
 
@@ -100,18 +96,15 @@ pub struct Running {
 
 impl Running {
     /// Returns the status, which is an `AgentStatus` or a `RestoreReport`.
-    pub async fn status<T: DeserializeOwned>(&self) -> anyhow::Result<T> {
-        let (mut socket, mut response) = (TcpStream::connect(("127.0.0.1", self.port)).await?, String::new());
-        let request = format!("GET {STATUS_PATH} HTTP/1.1\r\nhost: localhost\r\n\r\n");
-        socket.write_all(request.as_bytes()).await?;
-        socket.read_to_string(&mut response).await?;
-        Ok(serde_json::from_str(response.split_once("\r\n\r\n").context("no body")?.1)?)
+    pub fn status<T: DeserializeOwned>(&self) -> anyhow::Result<T> {
+        let body = http::get(([127, 0, 0, 1], self.port).into(), STATUS_PATH)?;
+        Ok(serde_json::from_str(&body)?)
     }
 
     /// Returns the first status that satisfies `condition`.
     pub async fn wait_for<T: DeserializeOwned + std::fmt::Debug>(&self, condition: impl Fn(&T) -> bool) -> T {
         eventually(async || {
-            let status = self.status().await?;
+            let status = self.status()?;
             ensure!(condition(&status), "the status is {status:?}");
             Ok(status)
         })
@@ -125,15 +118,6 @@ impl Running {
 
     /// Sends SIGTERM, and returns the exit code.
     pub fn terminate(&mut self) -> Option<i32> {
-        self.process.signal("TERM").unwrap();
-        self.process.wait().unwrap().code()
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            eprintln!("--- kvbackup\n{}", self.process.log_tail());
-        }
+        self.process.terminate().unwrap().code()
     }
 }

@@ -13,6 +13,14 @@ use serde_json::Value;
 
 use super::eventually;
 
+pub fn open_repository(directory: &Path) -> Result<Repository> {
+    let options = RepositoryOptions {
+        repository: directory.display().to_string(),
+        ..RepositoryOptions::default()
+    };
+    Ok(Repository::open(&options, Access::Existing)?)
+}
+
 /// The only cluster of a repository, as it was listed at one time.
 pub struct Backup {
     pub repository: Repository,
@@ -21,11 +29,7 @@ pub struct Backup {
 
 impl Backup {
     pub async fn load(directory: &Path) -> Result<Self> {
-        let options = RepositoryOptions {
-            repository: directory.display().to_string(),
-            ..RepositoryOptions::default()
-        };
-        let repository = Repository::open(&options, Access::Existing)?;
+        let repository = open_repository(directory)?;
         let cluster = catalog::source_cluster(&repository, None).await?;
         let catalog = Catalog::load(&repository, &catalog::timelines(&repository, &cluster).await?).await?;
         Ok(Backup { repository, catalog })

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use kvfleet_local_cluster::cluster::Port;
 use reqwest::Method;
 use serde_json::Value;
 
@@ -45,7 +46,7 @@ impl Rest {
                 .tls_backend_preconfigured(tls)
                 .build()
                 .unwrap(),
-            endpoint: format!("http://{}/api/v1/tenants/{name}", cluster.member_of(shard).data()),
+            endpoint: format!("http://{}/api/v1/tenants/{name}", cluster.shard_address(shard, Port::Data)),
             token: cluster.token(shard, &cluster.tenant(shard, name).await),
         }
     }

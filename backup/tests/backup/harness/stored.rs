@@ -7,12 +7,12 @@ use kvfleet_backup::{
     clock,
     merge::Source,
     recovery::Backup,
-    repository::{Access, Repository, RepositoryOptions, keys::Identities, manifest},
+    repository::{keys::Identities, manifest},
 };
 use kvfleet_client::data::{Client, ExportOptions, ExportedRecord};
 use kvfleet_identity::Role;
 
-use super::{Cluster, Kvbackup};
+use super::{Cluster, Kvbackup, open_repository};
 
 pub struct StoredBackup {
     pub directory: PathBuf,
@@ -72,14 +72,8 @@ impl StoredBackup {
     }
 
     pub async fn open(&self) -> Backup {
-        let options = RepositoryOptions {
-            repository: self.directory.display().to_string(),
-            ..RepositoryOptions::default()
-        };
-        let (repository, identities) = (Repository::open(&options, Access::Existing).unwrap(), Identities::default());
-        Backup::open(Source::new(repository, identities), &Default::default(), &Default::default())
-            .await
-            .unwrap()
+        let source = Source::new(open_repository(&self.directory).unwrap(), Identities::default());
+        Backup::open(source, &Default::default(), &Default::default()).await.unwrap()
     }
 
     /// Returns the objects of a tenant's newest chain: the manifest, the parts of the full copy, and those of the increments.

@@ -17,7 +17,7 @@ use crate::{cluster::Cluster, compare::Ratio, load::Callers, request::Operation,
 const RATE: u32 = 200;
 const DURATION: Duration = Duration::from_secs(2);
 
-pub(super) fn run(cluster: &Cluster, tenants: &[AdminTenant], turns: usize) -> Result<()> {
+pub(super) fn run(cluster: &Cluster, tenants: &[AdminTenant], rounds: usize) -> Result<()> {
     let resident = || Ok::<_, anyhow::Error>(cluster.usage()?.get(cluster.leader).context("no leader")?.resident);
     let (mut statuses, mut growth) = (BTreeMap::new(), 0);
     for operation in [Operation::Gets, Operation::Puts] {
@@ -38,7 +38,7 @@ pub(super) fn run(cluster: &Cluster, tenants: &[AdminTenant], turns: usize) -> R
                 stats
             })
         };
-        let pairs = alternate(turns / 2, || measure(&load, &callers), flooded)?;
+        let pairs = alternate(rounds / 2, || measure(&load, &callers), flooded)?;
         let p99 = pairs
             .iter()
             .map(|(flooded, quiet)| (flooded.latencies.quantile_ms(0.99), quiet.latencies.quantile_ms(0.99)));

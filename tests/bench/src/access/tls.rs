@@ -16,7 +16,7 @@ use rustls::{
 use super::{compare_rates, load_of, measure};
 use crate::{cluster::Cluster, load::Callers, request::Operation};
 
-pub(super) fn run(cluster: &Cluster, group: &GroupConfig, turns: usize) -> Result<()> {
+pub(super) fn run(cluster: &Cluster, group: &GroupConfig, rounds: usize) -> Result<()> {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(&group.data_ca()?)?)?;
     let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider())).with_safe_default_protocol_versions()?;
@@ -28,12 +28,7 @@ pub(super) fn run(cluster: &Cluster, group: &GroupConfig, turns: usize) -> Resul
     let probe = load_of(cluster, Operation::Any, 1, Duration::from_millis(100));
     wait::blocking(Duration::from_secs(30), || measure(&probe, &encrypted).ok())?;
     for operation in [Operation::Any, Operation::Gets, Operation::Puts] {
-        compare_rates(
-            "TLS relative to plain",
-            (cluster, operation),
-            [&Callers::default(), &encrypted],
-            turns,
-        )?;
+        compare_rates("TLS relative to plain", cluster, operation, &Callers::default(), &encrypted, rounds)?;
     }
     group.set_tls_mode(TlsMode::Off)
 }

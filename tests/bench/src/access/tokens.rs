@@ -11,7 +11,6 @@ use serde_json::Value;
 use super::{AdminTenant, KEYS, call, compare_rates, measure};
 use crate::{
     cluster::Cluster,
-    kvfleet::data_ports,
     load::{Callers, Load, LoadMode},
     request::{Operation, Template, TenantAuth},
     workload::median,
@@ -49,8 +48,8 @@ fn create(port: u16, tenant: &AdminTenant) -> Result<(String, String)> {
 }
 
 /// Each connection cycles through its share of the tokens. The baseline sends the same requests with the tenants' own tokens.
-pub(super) fn reads(cluster: &Cluster, tenants: &[AdminTenant], turns: usize) -> Result<()> {
-    let ports = data_ports(cluster);
+pub(super) fn reads(cluster: &Cluster, tenants: &[AdminTenant], rounds: usize) -> Result<()> {
+    let ports = cluster.data_ports.clone();
     let create_all = |tenant| -> Result<Vec<_>> {
         let ports = ports.iter().cycle().take(TOKENS_PER_TENANT);
         ports.map(|port| Ok((tenant, create(*port, tenant)?.1))).collect()
@@ -92,14 +91,14 @@ pub(super) fn reads(cluster: &Cluster, tenants: &[AdminTenant], turns: usize) ->
         let (own, issued) = (callers(|tenant, _| &tenant.own), callers(|_, issued| issued));
         // The first use of a token verifies its signature and reads its row.
         measure(&super::load_of(cluster, operation, CONNECTIONS, Duration::from_secs(3)), &issued)?;
-        compare_rates("10,000 tokens relative to own tokens", (cluster, operation), [&own, &issued], turns)?;
+        compare_rates("10,000 tokens relative to own tokens", cluster, operation, &own, &issued, rounds)?;
     }
     Ok(())
 }
 
 /// Measures from sending the revocation until local reads with the token fail on every member.
 pub(super) fn revocation(cluster: &Cluster, tenants: &[AdminTenant]) -> Result<()> {
-    let (ports, mut delays) = (data_ports(cluster), Vec::new());
+    let (ports, mut delays) = (cluster.data_ports.clone(), Vec::new());
     for tenant in tenants.iter().cycle().take(REVOCATIONS) {
         let (id, token) = create(cluster.address.port(), tenant)?;
         let base = format!("/api/v1/tenants/{}", tenant.name);

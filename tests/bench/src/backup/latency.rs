@@ -20,20 +20,20 @@ const BASELINE_STEPS: usize = 10;
 /// Two default intervals.
 const CONTINUOUS_STEPS: usize = 20;
 
-pub(super) fn run(cluster: &mut Cluster, kvbackup: &Kvbackup, turns: usize) -> Result<()> {
+pub(super) fn run(cluster: &mut Cluster, kvbackup: &Kvbackup, rounds: usize) -> Result<()> {
     // A new writer starts a new timeline, and therefore a full copy.
-    let full = |turn| kvbackup.agent(&["--once", &format!("--writer=turn-{turn}")]);
-    compare("a full copy", cluster, turns, usize::MAX, full)?;
-    let last_writer = format!("--writer=turn-{}", turns.saturating_sub(1));
-    compare("a continuous backup", cluster, turns, CONTINUOUS_STEPS, |_| {
+    let full = |round| kvbackup.agent(&["--once", &format!("--writer=round-{round}")]);
+    compare("a full copy", cluster, rounds, usize::MAX, full)?;
+    let last_writer = format!("--writer=round-{}", rounds.saturating_sub(1));
+    compare("a continuous backup", cluster, rounds, CONTINUOUS_STEPS, |_| {
         kvbackup.agent(&[&last_writer])
     })?;
-    compare("a restore", cluster, turns, usize::MAX, |_| kvbackup.restore())
+    compare("a restore", cluster, rounds, usize::MAX, |_| kvbackup.restore())
 }
 
-fn compare(label: &str, cluster: &mut Cluster, turns: usize, max_steps: usize, start: impl Fn(usize) -> Result<Run>) -> Result<()> {
+fn compare(label: &str, cluster: &mut Cluster, rounds: usize, max_steps: usize, start: impl Fn(usize) -> Result<Run>) -> Result<()> {
     let (mut pairs, token) = (Vec::new(), kvfleet::token(cluster, OTHER)?);
-    for turn in 0..turns {
+    for round in 0..rounds {
         cluster.wait_idle()?;
         cluster.refresh_leader()?;
         let (name, token) = (OTHER, token.as_str());
@@ -48,7 +48,7 @@ fn compare(label: &str, cluster: &mut Cluster, turns: usize, max_steps: usize, s
             },
         };
         let baseline = p99(&load, BASELINE_STEPS, || Ok(true))?;
-        let mut run = start(turn)?;
+        let mut run = start(round)?;
         pairs.push((p99(&load, max_steps, || run.is_running())?, baseline));
     }
     let baseline = median(pairs.iter().map(|(_, baseline)| *baseline).collect());

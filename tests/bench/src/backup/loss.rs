@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use super::{options::BackupOptions, program::Kvbackup};
 use crate::{
     cluster::send_request,
+    kvfleet::TenantKind,
     launcher::Launcher,
     load::{self, Load, LoadMode},
     request::Operation,
@@ -23,9 +24,9 @@ const CLOCK_KEYS: [&str; 2] = ["a-clock", "z-clock"];
 pub(super) fn run(launcher: &Launcher, options: &BackupOptions) -> Result<()> {
     for interval in [5_u32, 1] {
         let (mut losses, mut lowest_rate) = (Vec::new(), f64::INFINITY);
-        for turn in 0..options.turns {
+        for round in 0..options.rounds {
             // The kills are spread evenly over one interval.
-            let seconds = 2.0 + f64::from(interval) * (1.0 + turn as f64 / options.turns as f64);
+            let seconds = 2.0 + f64::from(interval) * (1.0 + round as f64 / options.rounds as f64);
             let (lost, rate) = kill_after(launcher, options, interval, Duration::from_secs_f64(seconds))?;
             losses.push(format!("{lost:.2}"));
             lowest_rate = lowest_rate.min(rate);
@@ -38,7 +39,7 @@ pub(super) fn run(launcher: &Launcher, options: &BackupOptions) -> Result<()> {
 
 /// Returns the lost seconds and the write rate.
 fn kill_after(launcher: &Launcher, options: &BackupOptions, interval: u32, duration: Duration) -> Result<(f64, f64)> {
-    let (mut cluster, group) = launcher.start_with_tenants("")?;
+    let (mut cluster, group) = launcher.start_kvfleet(3, TenantKind::Store, "")?;
     let kvbackup = Kvbackup::new(options, &cluster, &group)?;
     let mut agent = kvbackup.agent(&[&format!("--interval={interval}s")])?;
     let load = Load {

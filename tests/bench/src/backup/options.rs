@@ -11,8 +11,8 @@ pub struct BackupOptions {
     #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(1_000..=10_000_000))]
     pub records: u32,
     /// Number of rounds of each comparison, and of kills.
-    #[arg(long, default_value_t = 4)]
-    pub turns: usize,
+    #[arg(long, alias = "turns", default_value_t = 4)]
+    pub rounds: usize,
     /// Path of `kvbackup`. Default: next to this binary.
     #[arg(long, env = "KVBACKUP")]
     pub kvbackup: Option<PathBuf>,

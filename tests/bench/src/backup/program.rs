@@ -1,7 +1,7 @@
 //! Runs `kvbackup` against a cluster, and measures its duration and peak memory.
 
 use std::{
-    fmt, fs,
+    fmt,
     path::PathBuf,
     process::Command,
     thread,
@@ -9,10 +9,10 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use kvfleet_local_cluster::{group::GroupConfig, process::Process};
+use kvfleet_local_cluster::{cluster::Port, group::GroupConfig, process::Process};
 
 use super::options::BackupOptions;
-use crate::{cluster::Cluster, kvfleet};
+use crate::cluster::Cluster;
 
 pub(super) struct Kvbackup {
     options: BackupOptions,
@@ -40,13 +40,13 @@ impl fmt::Display for Cost {
 
 impl Kvbackup {
     pub(super) fn new(options: &BackupOptions, cluster: &Cluster, group: &GroupConfig) -> Result<Self> {
-        let beside = std::env::current_exe()?.with_file_name("kvbackup");
+        let default = std::env::current_exe()?.with_file_name("kvbackup");
         Ok(Kvbackup {
             options: options.clone(),
-            binary: options.kvbackup.clone().unwrap_or(beside),
+            binary: options.kvbackup.clone().unwrap_or(default),
             directory: group.directory.clone(),
             cluster_id: group.id.clone(),
-            admin_ports: kvfleet::data_ports(cluster).iter().map(|port| port + 3).collect(),
+            admin_ports: cluster.data_ports.iter().map(|port| port + Port::Admin as u16).collect(),
         })
     }
 
@@ -116,17 +116,12 @@ impl Run {
     pub(super) fn wait(mut self) -> Result<Cost> {
         let mut peak_kib = None;
         while self.is_running()? {
-            peak_kib = self.peak_kib().or(peak_kib);
+            peak_kib = self.process.usage().ok().map(|usage| usage.peak_resident >> 10).or(peak_kib);
             thread::sleep(Duration::from_millis(20));
         }
         Ok(Cost {
             seconds: self.started.elapsed().as_secs_f64(),
             peak_kib: peak_kib.context("kvbackup exited before its memory was read")?,
         })
-    }
-
-    fn peak_kib(&self) -> Option<u64> {
-        let status = fs::read_to_string(format!("/proc/{}/status", self.process.id())).ok()?;
-        status.split_once("VmHWM:")?.1.split_whitespace().next()?.parse().ok()
     }
 }

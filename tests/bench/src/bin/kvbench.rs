@@ -61,21 +61,22 @@ enum Command {
     /// Deletes of existing records, once per record (kvfleet).
     Deletes(SingleArgs),
     /// A hot key, mass expiry, and export and import of a million records.
-    Neighbours(Neighbours),
-    /// Latency of a light tenant beside each kind of busy neighbour, as run by `make bench-neighbours`.
+    Neighbours(WithLauncher<neighbours::NeighbourOptions>),
+    /// Latency of a light tenant beside each kind of busy neighbour.
     Isolation(neighbours::isolation::IsolationOptions),
     /// Cost of TLS, tokens and logins, and the delay of a revocation (kvfleet).
-    Access(Access),
+    Access(WithLauncher<access::AccessOptions>),
     /// Time, memory and side effects of a backup and a restore, and the writes lost with a cluster (kvfleet).
-    Backup(Backup),
+    Backup(WithLauncher<backup::BackupOptions>),
     /// Compare `kvnode` binaries with the first one, in short alternating rounds.
-    Beside(BesideArgs),
+    #[command(alias = "beside")]
+    Commits(CommitsArgs),
     /// Overhead of change feeds (kvfleet).
-    Feeds(Feeds),
+    Feeds(WithLauncher<feeds::FeedOptions>),
     /// Time and memory of the migration from release 0.1.0.
     Migration(migration::MigrationOptions),
     /// Compare kvfleet with etcd, Redis and a bare HTTP handler, and the ratios with their targets.
-    Compare(Compare),
+    Compare(WithLauncher<PeerOptions>),
     /// The whole suite, as run by `make bench`.
     All(All),
     /// Run the baseline HTTP server.
@@ -113,11 +114,11 @@ struct SingleArgs {
     #[arg(long, default_value_t = 2)]
     threads: usize,
     #[command(flatten)]
-    programs: Launcher,
+    launcher: Launcher,
 }
 
 #[derive(Args)]
-struct BesideArgs {
+struct CommitsArgs {
     /// Operation to measure.
     #[arg(value_enum)]
     operation: Operation,
@@ -128,59 +129,30 @@ struct BesideArgs {
     #[arg(long, default_value_t = 64)]
     connections: usize,
     /// Number of rounds. Each loads every binary for 0.7 s.
-    #[arg(long, default_value_t = 20)]
-    turns: usize,
+    #[arg(long, alias = "turns", default_value_t = 20)]
+    rounds: usize,
+    /// Number of distinct keys.
+    #[arg(long, default_value_t = 100_000)]
+    keys: usize,
     /// Directory on the disk under test. Default: the directory of this binary.
     #[arg(long)]
     directory: Option<PathBuf>,
 }
 
 #[derive(Args)]
-struct Feeds {
+struct WithLauncher<T: Args> {
     #[command(flatten)]
-    plan: feeds::FeedOptions,
+    options: T,
     #[command(flatten)]
-    programs: Launcher,
-}
-
-#[derive(Args)]
-struct Neighbours {
-    #[command(flatten)]
-    plan: neighbours::NeighbourOptions,
-    #[command(flatten)]
-    programs: Launcher,
-}
-
-#[derive(Args)]
-struct Access {
-    #[command(flatten)]
-    plan: access::AccessOptions,
-    #[command(flatten)]
-    programs: Launcher,
-}
-
-#[derive(Args)]
-struct Backup {
-    #[command(flatten)]
-    plan: backup::BackupOptions,
-    #[command(flatten)]
-    programs: Launcher,
-}
-
-#[derive(Args)]
-struct Compare {
-    #[command(flatten)]
-    plan: PeerOptions,
-    #[command(flatten)]
-    programs: Launcher,
+    launcher: Launcher,
 }
 
 #[derive(Args)]
 struct All {
     #[command(flatten)]
-    plan: SuiteOptions,
+    options: SuiteOptions,
     #[command(flatten)]
-    programs: Launcher,
+    launcher: Launcher,
     /// JSON output of `cargo bench --bench log`.
     #[arg(long)]
     log: Option<PathBuf>,
@@ -206,18 +178,18 @@ fn main() -> Result<()> {
         Command::ListsOf1000(args) => run(&args, Operation::ListsOf1000),
         Command::ListsOf100000(args) => run(&args, Operation::ListsOf100000),
         Command::Deletes(args) => run(&args, Operation::Deletes),
-        Command::Neighbours(Neighbours { programs, plan }) => neighbours::run(&programs, &plan),
+        Command::Neighbours(WithLauncher { launcher, options }) => neighbours::run(&launcher, &options),
         Command::Isolation(options) => neighbours::isolation::run(&options),
-        Command::Access(Access { programs, plan }) => access::run(&programs, &plan),
-        Command::Backup(Backup { programs, plan }) => backup::run(&programs, &plan),
-        Command::Beside(args) => beside(args),
+        Command::Access(WithLauncher { launcher, options }) => access::run(&launcher, &options),
+        Command::Backup(WithLauncher { launcher, options }) => backup::run(&launcher, &options),
+        Command::Commits(args) => compare_commits(args),
         Command::Feeds(feeds) => {
-            println!("{}", feeds::run(&feeds.programs, &feeds.plan)?);
+            println!("{}", feeds::run(&feeds.launcher, &feeds.options)?);
             Ok(())
         }
-        Command::Migration(plan) => migration::run(&plan),
-        Command::Compare(Compare { programs, plan }) => {
-            println!("{}", peers::measure(&mut peers::start(&programs, &plan)?, &plan)?);
+        Command::Migration(options) => migration::run(&options),
+        Command::Compare(WithLauncher { launcher, options }) => {
+            println!("{}", peers::measure(&mut peers::start(&launcher, &options)?, &options)?);
             Ok(())
         }
         Command::All(all) => run_suite(&all),
@@ -226,10 +198,10 @@ fn main() -> Result<()> {
 }
 
 fn run(args: &SingleArgs, operation: Operation) -> Result<()> {
-    let programs = &args.programs;
+    let launcher = &args.launcher;
     let mut cluster = match args.full_cache {
-        true => programs.start_kvfleet(programs.directory.as_deref(), args.members, TenantKind::FullCache)?,
-        false => programs.start(args.system, args.members)?,
+        true => launcher.start_kvfleet(args.members, TenantKind::FullCache, "")?.0,
+        false => launcher.start(args.system, args.members)?,
     };
     if args.full_cache {
         workload::fill(&mut cluster, args.keys)?;
@@ -252,27 +224,20 @@ fn run(args: &SingleArgs, operation: Operation) -> Result<()> {
     Ok(())
 }
 
-fn beside(args: BesideArgs) -> Result<()> {
-    let BesideArgs {
-        operation,
-        kvnodes,
-        connections,
-        turns,
-        directory,
-    } = args;
+fn compare_commits(args: CommitsArgs) -> Result<()> {
     let workload = Workload {
-        operation,
-        connections,
+        operation: args.operation,
+        connections: args.connections,
         threads: 2,
-        keys: 100_000,
+        keys: args.keys,
         warm_up: Duration::from_millis(100),
         duration: Duration::from_millis(700),
     };
     let launcher = Launcher {
-        directory,
+        directory: args.directory,
         ..Launcher::default()
     };
-    for result in compare::run(&launcher, &kvnodes, &workload, turns)? {
+    for result in compare::run(&launcher, &args.kvnodes, &workload, args.rounds)? {
         let cpu = result.stats.members_cpu() * 1e3;
         println!(
             "{}: {:.0}/s, p99 {:.1} ms, {cpu:.0} µs of CPU; relative to the first: rate {}, p99 {}, CPU {}",
@@ -296,7 +261,7 @@ fn run_suite(all: &All) -> Result<()> {
     // Read the inputs first, so that a wrong path fails before the long run.
     let log = all.log.as_deref().map(read).transpose()?;
     let point_reads = all.point_reads.as_deref().map(read).transpose()?;
-    let mut report = suite::run(&all.programs, &all.plan)?;
+    let mut report = suite::run(&all.launcher, &all.options)?;
     report.log = log;
     report.point_reads = point_reads;
     fs::write(&all.output, serde_json::to_string_pretty(&report)?).with_context(|| format!("cannot write {}", all.output.display()))?;

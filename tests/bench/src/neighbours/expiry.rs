@@ -10,8 +10,8 @@ use serde_json::Value;
 
 use super::{NeighbourOptions, light_load, print_stats, tenant_load};
 use crate::{
-    cluster::{Cluster, send_request},
-    kvfleet::{OTHER, token},
+    cluster::Cluster,
+    kvfleet::{OTHER, token, usage},
     load::{self, LoadMode, LoadStats},
     request::{Operation, Template},
 };
@@ -43,12 +43,9 @@ pub(super) fn run(cluster: &mut Cluster, options: &NeighbourOptions) -> Result<(
         options.expiring
     );
     let port = cluster.address.port();
-    let request = format!(
-        "GET /api/v1/tenants/{OTHER}/usage HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer {}\r\n\r\n",
-        token(cluster, OTHER)?
-    );
+    let token = token(cluster, OTHER)?;
     let used = move || -> Result<u64> {
-        let usage: Value = serde_json::from_slice(&send_request(port, request.as_bytes())?)?;
+        let usage: Value = serde_json::from_str(&usage(port, OTHER, &token, "linearizable")?)?;
         usage
             .pointer("/storage/used")
             .and_then(Value::as_u64)

@@ -1,4 +1,4 @@
-//! `kvbench isolation` (`make bench-neighbours`): measures the latency of a light tenant beside each kind of busy neighbour, and the
+//! `kvbench isolation`: measures the latency of a light tenant beside each kind of busy neighbour, and the
 //! effect of tenant weights.
 //!
 //! All scenarios run on one cluster. The baseline comes first, because the background work that a neighbour leaves behind would raise it,
@@ -71,11 +71,13 @@ pub fn run(options: &IsolationOptions) -> Result<()> {
     let loads: Vec<&Load> = LOADS.iter().filter(|load| options.selects(load.name)).collect();
     let weighted: &[_] = if options.selects(WEIGHTS) { &WEIGHTED } else { &[] };
     ensure!(!loads.is_empty() || !weighted.is_empty(), "--only and --skip leave no scenario");
-    let exe = std::env::current_exe()?;
-    let exe_dir = exe.parent().context("the executable has no parent directory")?;
-    let binary = options.kvnode.clone().unwrap_or_else(|| exe_dir.join("kvnode"));
+    let launcher = crate::launcher::Launcher {
+        kvnode: options.kvnode.clone(),
+        directory: options.directory.clone(),
+        ..Default::default()
+    };
     let mut run = Run {
-        testbed: Testbed::start(&binary, options.directory.as_deref().unwrap_or(exe_dir), weighted)?,
+        testbed: Testbed::start(&launcher, weighted)?,
         options,
         rng: fastrand::Rng::with_seed(options.seed),
         report: Report::default(),

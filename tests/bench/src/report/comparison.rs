@@ -24,7 +24,7 @@ pub struct Comparison {
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub of_bare: Option<f64>,
     /// Medians, by system.
-    pub figures: BTreeMap<String, RunStats>,
+    pub stats: BTreeMap<String, RunStats>,
     /// Rate of each round, by system.
     pub rounds: BTreeMap<String, Vec<f64>>,
 }
@@ -34,7 +34,7 @@ impl Comparison {
         let mut comparison = Comparison::default();
         for (system, runs) in runs {
             let name = system.name().to_owned();
-            comparison.figures.insert(name.clone(), RunStats::median(runs));
+            comparison.stats.insert(name.clone(), RunStats::median(runs));
             comparison.rounds.insert(name, runs.iter().map(|run| run.rate).collect());
         }
         let rate = |system| comparison.stats(system).map_or(0.0, |stats| stats.rate);
@@ -50,7 +50,7 @@ impl Comparison {
     }
 
     pub(super) fn stats(&self, system: System) -> Option<&RunStats> {
-        self.figures.get(system.name())
+        self.stats.get(system.name())
     }
 
     /// Returns kvfleet's median of `metric` divided by that of `peer`, or `None` unless both were measured.

@@ -19,7 +19,7 @@ use super::{
     recorder::Recorder,
 };
 use crate::{
-    fleet::{Consistency, Fleet},
+    fault_cluster::{Consistency, FaultCluster},
     linearizability::{Condition, Request, Value},
     rng::SeededRng,
 };
@@ -126,9 +126,9 @@ struct Worker {
 }
 
 impl Load {
-    /// Starts the clients against a fleet. All loads of one history must share its recorder.
-    pub fn start(fleet: &Fleet, workload: &Workload<'_>, rng: &SeededRng, recorder: &Recorder) -> Result<Self> {
-        Load::start_with(|member| fleet.client(member, workload.timeout), workload, rng, recorder)
+    /// Starts the clients against a cluster. All loads of one history must share its recorder.
+    pub fn start(cluster: &FaultCluster, workload: &Workload<'_>, rng: &SeededRng, recorder: &Recorder) -> Result<Self> {
+        Load::start_with(|member| cluster.client(member, workload.timeout), workload, rng, recorder)
     }
 
     /// Like `start`, with clients that `connect` creates from a member's index.
@@ -210,9 +210,9 @@ impl Worker {
     async fn run(mut self) -> Result<()> {
         while !self.shared.stop.load(Ordering::Relaxed) {
             let key = self.key();
-            let request = self.choose(&key);
+            let (request, if_revision) = self.choose(&key);
             let invoked = self.shared.recorder.now();
-            let result = self.execute(&key, request).await?;
+            let result = self.execute(&key, request, if_revision).await?;
             let completed = self.shared.recorder.now();
             match result {
                 OpResult::NotApplied | OpResult::Unknown => {
@@ -228,7 +228,7 @@ impl Worker {
                 client: self.id,
                 member: self.member,
                 key,
-                request: request.0,
+                request,
                 result,
                 invoked,
                 completed,
@@ -267,7 +267,7 @@ impl Worker {
         }
     }
 
-    async fn execute(&self, key: &str, (request, if_revision): (Request, Option<u64>)) -> Result<OpResult> {
+    async fn execute(&self, key: &str, request: Request, if_revision: Option<u64>) -> Result<OpResult> {
         Ok(match request {
             Request::Get => match self.client.get(key).await {
                 Ok(Some(item)) => parse_read(&item.value, item.revision)?,
@@ -291,7 +291,7 @@ impl Worker {
         })
     }
 
-    fn remember(&mut self, key: &str, (request, _): (Request, Option<u64>), result: OpResult) {
+    fn remember(&mut self, key: &str, request: Request, result: OpResult) {
         let state = match (request, result) {
             (_, OpResult::Found { value, revision }) | (Request::Put(value, _), OpResult::Written { revision }) => Some((value, revision)),
             (_, OpResult::Absent | OpResult::Deleted { .. }) => None,
@@ -306,13 +306,13 @@ impl Worker {
 
 /// Reads every key of the history from one member with a linearizable scan, and records the reads. Retries for up to 20 seconds. There must
 /// be no concurrent writes.
-pub async fn read_all(fleet: &Fleet, member: usize, prefix: &str, recorder: &Recorder) -> Result<()> {
+pub async fn read_all(cluster: &FaultCluster, member: usize, prefix: &str, recorder: &Recorder) -> Result<()> {
     let id = u32::try_from(recorder.allocate_client_ids(1)).context("too many clients")?;
     let mut keys: Vec<String> = recorder.history().records.into_iter().map(|record| record.key).collect();
     keys.sort_unstable();
     keys.dedup();
     let (invoked, values) = wait::until(Duration::from_secs(20), async || {
-        Ok((recorder.now(), fleet.values(member, prefix, Consistency::Linearizable).await?))
+        Ok((recorder.now(), cluster.values(member, prefix, Consistency::Linearizable).await?))
     })
     .await?;
     let completed = recorder.now();

@@ -66,8 +66,6 @@ pub(super) fn check_order(records: &[OpRecord]) -> Result<(), String> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
-
     use super::*;
     use crate::linearizability::Condition;
 

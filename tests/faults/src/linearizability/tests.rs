@@ -1,5 +1,3 @@
-#![allow(clippy::unwrap_used, clippy::indexing_slicing)]
-
 use std::time::{Duration, Instant};
 
 use super::{Condition, Counterexample, Operation, Request, Response, Value, Verdict, check};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::Result;
 use kvfleet_proof::{
-    fleet::{Consistency, Fleet},
+    fault_cluster::{Consistency, FaultCluster},
     history::{OpResult, Recorder},
     linearizability::{Request, Value},
 };
@@ -30,15 +30,15 @@ impl AckedWrites {
     }
 
     /// Checks the writes under `prefix` through every member.
-    pub async fn verify(&self, fleet: &Fleet, prefix: &str) -> Result<()> {
-        let members: Vec<usize> = (0..fleet.size()).collect();
-        self.verify_through(fleet, &members, prefix).await
+    pub async fn verify(&self, cluster: &FaultCluster, prefix: &str) -> Result<()> {
+        let members: Vec<usize> = (0..cluster.size()).collect();
+        self.verify_through(cluster, &members, prefix).await
     }
 
     /// Checks the writes under `prefix` through these members.
-    pub async fn verify_through(&self, fleet: &Fleet, members: &[usize], prefix: &str) -> Result<()> {
+    pub async fn verify_through(&self, cluster: &FaultCluster, members: &[usize], prefix: &str) -> Result<()> {
         for member in members {
-            let found = fleet.values(*member, prefix, Consistency::Linearizable).await?;
+            let found = cluster.values(*member, prefix, Consistency::Linearizable).await?;
             self.compare(&found, prefix, *member)?;
         }
         Ok(())

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use kvfleet_client::data::{Client, Consistency, GetOptions, PutOptions};
 use kvfleet_proof::{
-    fleet::{Disks, Fleet, FleetSpec},
+    fault_cluster::{Disks, FaultCluster, FaultSpec},
     harness,
     history::{Load, Recorder, Workload},
     rng::{self, SeededRng},
@@ -51,23 +51,23 @@ fn clock_step_does_not_affect_expiry_with_one_member() {
 }
 
 fn run_steps(members: usize, running: usize, steps: &[(Role, i64)]) {
-    let spec = FleetSpec {
+    let spec = FaultSpec {
         members,
         fake_clocks: true,
-        ..FleetSpec::three(Disks::Shared)
+        ..FaultSpec::three(Disks::Shared)
     };
-    harness::on_fleet(spec, async |fleet| step_clocks(fleet, running, steps).await);
+    harness::on_cluster(spec, async |cluster| step_clocks(cluster, running, steps).await);
 }
 
-async fn step_clocks(fleet: &mut Fleet, running: usize, steps: &[(Role, i64)]) -> Result<()> {
+async fn step_clocks(cluster: &mut FaultCluster, running: usize, steps: &[(Role, i64)]) -> Result<()> {
     let seed = rng::seed();
-    let members = fleet.size();
+    let members = cluster.size();
     println!("{running} of {members} members, {} steps: KVFLEET_SEED={seed}", steps.len());
     // The remaining members stay down.
     for number in running..members {
-        fleet.member(number).kill()?;
+        cluster.member(number).kill()?;
     }
-    let clients = (0..running).map(|number| fleet.client(number, Duration::from_secs(5)));
+    let clients = (0..running).map(|number| cluster.client(number, Duration::from_secs(5)));
     let clients = clients.collect::<Result<Vec<_>>>()?;
     let all: Vec<usize> = (0..running).collect();
     let recorder = Recorder::default();
@@ -76,37 +76,37 @@ async fn step_clocks(fleet: &mut Fleet, running: usize, steps: &[(Role, i64)]) -
         clients: 3,
         ..Workload::mixed("clocks")
     };
-    let mut load = Load::start(fleet, &workload, &SeededRng::new(seed), &recorder)?;
+    let mut load = Load::start(cluster, &workload, &SeededRng::new(seed), &recorder)?;
     load.wait_for(50).await?;
     for (number, (role, step)) in steps.iter().enumerate() {
-        let leader = fleet.leader().await?;
+        let leader = cluster.leader().await?;
         let skewed = match role {
             Role::Leader => leader,
             Role::Follower => (leader + 1) % running,
         };
         let long_key = format!("hour-{number}");
         put(&clients[leader], &long_key, Duration::from_secs(3_600)).await?;
-        fleet.set_clock(skewed, *step)?;
+        cluster.set_clock(skewed, *step)?;
         let lifetime = measure_lifetime(&clients, &format!("short-{number}")).await?;
         let label = format!("{running} of {members} members, {role:?} clock stepped by {step} ms: lifetime of a record of {SHORT_TTL:?}");
         time_limit::check(&label, lifetime, MAX_LIFETIME);
         assert_present(&clients, &long_key).await?;
         if running == 3 && number == 0 {
             let started = Instant::now();
-            fleet.wait_for_new_leader(leader, TRANSFER_TIMEOUT).await?;
+            cluster.wait_for_new_leader(leader, TRANSFER_TIMEOUT).await?;
             time_limit::check("leadership transfer after a clock step", started.elapsed(), TRANSFER_LIMIT);
             assert_present(&clients, &long_key).await?;
         }
-        fleet.set_clock(skewed, 0)?;
+        cluster.set_clock(skewed, 0)?;
         load.wait_for(50).await?;
         assert_present(&clients, &long_key).await?;
         put(&clients[skewed], &long_key, Duration::ZERO).await?;
     }
     load.stop().await?;
-    (0..running).try_for_each(|number| fleet.member(number).ensure_running())?;
-    (running..members).try_for_each(|number| fleet.start_member(number))?;
+    (0..running).try_for_each(|number| cluster.member(number).ensure_running())?;
+    (running..members).try_for_each(|number| cluster.start_member(number))?;
     let label = format!("{running} of {members} members whose clocks were stepped");
-    harness::verify(fleet, "clocks", &recorder, &label).await;
+    harness::verify(cluster, "clocks", &recorder, &label).await;
     Ok(())
 }
 

@@ -13,16 +13,12 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use kvfleet_local_cluster::{cases, wait};
+use kvfleet_local_cluster::{cases, http, wait};
 use kvfleet_proof::{
-    fleet::{Disks, FleetSpec},
+    fault_cluster::{Disks, FaultSpec},
     harness,
     history::{Load, Recorder, Workload},
     rng::{self, SeededRng},
-};
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpStream,
 };
 
 /// Metric label, port and number of flood connections. Each number exceeds the port's limit when the member may open [`MAX_OPEN_FILES`]
@@ -81,13 +77,8 @@ fn churn(address: SocketAddr, count: usize, stop: &AtomicBool) -> usize {
 }
 
 /// Returns the number of connections that a member has shed on a port.
-async fn shed_count(member: Ipv4Addr, port: &str) -> Result<u64> {
-    let mut stream = TcpStream::connect((member, 9090)).await?;
-    stream
-        .write_all(b"GET /metrics HTTP/1.1\r\nhost: m\r\nconnection: close\r\n\r\n")
-        .await?;
-    let mut text = String::new();
-    stream.read_to_string(&mut text).await?;
+fn shed_count(member: Ipv4Addr, port: &str) -> Result<u64> {
+    let text = http::get((member, 9090).into(), "/metrics")?;
     let name = format!("kvfleet_connections_shed_total{{port=\"{port}\"}} ");
     let (_, rest) = text.split_once(&name).with_context(|| format!("no {name} in {text}"))?;
     Ok(rest.lines().next().unwrap_or_default().parse()?)
@@ -101,31 +92,31 @@ fn connection_flood_kills_no_member_and_loses_no_write() {
     assert!(raised.success(), "prlimit (util-linux) failed");
     let seed = rng::seed();
     println!("KVFLEET_SEED={seed}");
-    let spec = FleetSpec {
+    let spec = FaultSpec {
         max_open_files: Some(MAX_OPEN_FILES),
-        ..FleetSpec::three(Disks::Shared)
+        ..FaultSpec::three(Disks::Shared)
     };
-    harness::on_fleet_exclusive(spec, async |fleet| {
+    harness::on_cluster_exclusive(spec, async |cluster| {
         let recorder = Recorder::default();
         let prefix = format!("flood-{seed}");
         let workload = Workload {
             timeout: Duration::from_secs(5),
             ..Workload::mixed(&prefix)
         };
-        let mut load = Load::start(fleet, &workload, &SeededRng::new(seed), &recorder)?;
+        let mut load = Load::start(cluster, &workload, &SeededRng::new(seed), &recorder)?;
         load.wait_for(100).await?;
-        let addresses = [0, 1, 2].map(|number| fleet.network.address(number));
+        let addresses = [0, 1, 2].map(|number| cluster.network.address(number));
         let flood = Flood::start(&addresses);
         load.wait_for(cases::count(500, 1_500)).await?;
-        for member in &fleet.members {
-            let log = member.read_log();
+        for member in &cluster.members {
+            let log = member.full_log();
             let is_healthy = !log.contains("the process ends") && !log.contains("Too many open files");
             ensure!(is_healthy, "member {}: {log}", member.name);
         }
         for address in addresses {
             for (port, _, _) in PORTS.into_iter().filter(|(name, ..)| *name != "peer") {
                 wait::until(Duration::from_secs(60), async || {
-                    let shed = shed_count(address, port).await;
+                    let shed = shed_count(address, port);
                     ensure!(!matches!(shed, Ok(0)), "{address}: {port} was never full, so this proves nothing");
                     // A failed request is not repeated: the port must serve during the flood.
                     Ok(shed)
@@ -136,7 +127,7 @@ fn connection_flood_kills_no_member_and_loses_no_write() {
         let opened = flood.stop();
         load.stop().await?;
         let label = format!("seed {seed}: {opened} idle connections");
-        harness::verify(fleet, &prefix, &recorder, &label).await;
+        harness::verify(cluster, &prefix, &recorder, &label).await;
         Ok(())
     });
 }

@@ -10,10 +10,10 @@ use std::{
 };
 
 use anyhow::{Result, bail};
-use kvfleet_local_cluster::wait;
+use kvfleet_local_cluster::{cases, wait};
 use kvfleet_proof::{
     damage::Damage,
-    fleet::{Consistency, Disks, Fleet, FleetSpec},
+    fault_cluster::{Consistency, Disks, FaultCluster, FaultSpec},
     harness,
     history::{KeyMode, Load, OpMix, Recorder, Workload},
     rng::{self, SeededRng},
@@ -40,19 +40,19 @@ enum DamageOutcome {
 
 #[test]
 fn damaged_member_is_excluded_or_has_all_data() {
-    let rounds = rng::env_count("KVFLEET_CORRUPTIONS", 5);
-    let spec = FleetSpec {
+    let rounds = cases::size("KVFLEET_CORRUPTIONS", 5, 200);
+    let spec = FaultSpec {
         arguments: vec!["--self-replace=true".to_owned()],
-        ..FleetSpec::three(Disks::Shared)
+        ..FaultSpec::three(Disks::Shared)
     };
-    harness::on_fleet(spec, async |fleet| {
+    harness::on_cluster(spec, async |cluster| {
         let mut acked = AckedWrites::default();
         let mut outcomes: BTreeMap<String, BTreeMap<DamageOutcome, u32>> = BTreeMap::new();
         for seed in rng::rounds("damage", rounds) {
-            let (kind, outcome) = run_round(fleet, seed, &mut acked).await?;
+            let (kind, outcome) = run_round(cluster, seed, &mut acked).await?;
             *outcomes.entry(kind).or_default().entry(outcome).or_default() += 1;
         }
-        acked.verify(fleet, "damage-").await?;
+        acked.verify(cluster, "damage-").await?;
         println!("{rounds} damaged files, {} acknowledged writes, none lost", acked.count());
         for (kind, outcomes) in outcomes {
             println!("  {kind}: {outcomes:?}");
@@ -61,13 +61,13 @@ fn damaged_member_is_excluded_or_has_all_data() {
     });
 }
 
-async fn run_round(fleet: &mut Fleet, seed: u64, acked: &mut AckedWrites) -> Result<(String, DamageOutcome)> {
+async fn run_round(cluster: &mut FaultCluster, seed: u64, acked: &mut AckedWrites) -> Result<(String, DamageOutcome)> {
     let mut rng = SeededRng::new(seed);
     let victim = rng.index(3);
     let lagging = (victim + 1 + rng.index(2)) % 3;
     let other = 3 - victim - lagging;
 
-    fleet.member(lagging).kill()?;
+    cluster.member(lagging).kill()?;
     let recorder = Recorder::default();
     let prefix = format!("damage-{seed}");
     let workload = Workload {
@@ -77,91 +77,91 @@ async fn run_round(fleet: &mut Fleet, seed: u64, acked: &mut AckedWrites) -> Res
         timeout: Duration::from_secs(3),
         ..Workload::mixed(&prefix)
     };
-    let mut load = Load::start(fleet, &workload, &rng.fork(0), &recorder)?;
+    let mut load = Load::start(cluster, &workload, &rng.fork(0), &recorder)?;
     load.wait_for(50 + rng.below(150)).await?;
     // Half of the rounds kill the victim during writes, and the others shut it down gracefully.
     if rng.percent(50) {
-        fleet.member(victim).kill()?;
-        fleet.member(other).kill()?;
+        cluster.member(victim).kill()?;
+        cluster.member(other).kill()?;
         load.stop().await?;
     } else {
         load.stop().await?;
-        fleet.member(victim).terminate()?;
-        fleet.member(other).kill()?;
+        cluster.member(victim).terminate()?;
+        cluster.member(other).kill()?;
     }
     acked.extend_from(&recorder);
 
-    let damage = Damage::inject(&fleet.member(victim).data, &mut rng)?;
-    let offset = fleet.member(victim).read_log().len();
-    fleet.start_member(victim)?;
-    fleet.start_member(lagging)?;
-    let mut outcome = wait_for_outcome(fleet, victim, acked, &prefix).await?;
+    let damage = Damage::inject(&cluster.member(victim).data, &mut rng)?;
+    let offset = cluster.member(victim).full_log().len();
+    cluster.start_member(victim)?;
+    cluster.start_member(lagging)?;
+    let mut outcome = wait_for_outcome(cluster, victim, acked, &prefix).await?;
     println!("  {} of member {victim}: {outcome:?}", damage.description);
     let started = Instant::now();
-    fleet.start_member(other)?;
+    cluster.start_member(other)?;
     if matches!(outcome, DamageOutcome::Replaced | DamageOutcome::Exited) {
         // The other two members must be able to serve, whatever happens to the victim.
-        fleet.wait_ready(lagging).await?;
-        fleet.wait_ready(other).await?;
-        acked.verify_through(fleet, &[lagging, other], &prefix).await?;
+        cluster.wait_ready(lagging).await?;
+        cluster.wait_ready(other).await?;
+        acked.verify_through(cluster, &[lagging, other], &prefix).await?;
     }
     if outcome == DamageOutcome::Exited {
-        let _ = fleet.member(victim).take_process()?.wait()?;
+        let _ = cluster.member(victim).wait_for_exit()?;
         damage.undo()?;
-        fleet.start_member(victim)?;
+        cluster.start_member(victim)?;
     }
     let label = format!("damage {seed}");
-    if let Err(error) = converge(fleet, victim, &prefix).await {
+    if let Err(error) = converge(cluster, victim, &prefix).await {
         // A damaged row of the state machine may be detected only when it is read. That is not acceptable for the log, because votes depend
         // on it.
-        let exited = fleet.member(victim).process()?.try_wait()?.is_some();
+        let exited = cluster.member(victim).process()?.try_wait()?.is_some();
         if !(exited && damage.kind.starts_with("sm/") && outcome == DamageOutcome::Harmless) {
             return Err(error.context(format!("{label}: {}", damage.description)));
         }
         outcome = DamageOutcome::DetectedLater;
-        fleet.member(victim).kill()?;
-        fleet.start_member(victim)?;
-        converge(fleet, victim, &prefix).await?;
+        cluster.member(victim).kill()?;
+        cluster.start_member(victim)?;
+        converge(cluster, victim, &prefix).await?;
     }
     if outcome != DamageOutcome::Harmless {
         println!("  all three members converged after {:.1?}", started.elapsed());
     }
-    let log = fleet.member(victim).read_log().split_off(offset);
+    let log = cluster.member(victim).full_log().split_off(offset);
     anyhow::ensure!(!log.contains("panicked at"), "{label}: {}: the member panicked", damage.description);
-    harness::verify(fleet, &prefix, &recorder, &label).await;
+    harness::verify(cluster, &prefix, &recorder, &label).await;
     Ok((damage.kind, outcome))
 }
 
-async fn converge(fleet: &mut Fleet, victim: usize, prefix: &str) -> Result<()> {
-    fleet.wait_all_ready().await?;
+async fn converge(cluster: &mut FaultCluster, victim: usize, prefix: &str) -> Result<()> {
+    cluster.wait_all_ready().await?;
     let started = Instant::now();
     // The victim may exit on a damaged row. That ends the wait at once.
-    while let Err(error) = fleet.converge(prefix, Duration::ZERO).await {
-        fleet.member(victim).ensure_running()?;
+    while let Err(error) = cluster.converge(prefix, Duration::ZERO).await {
+        cluster.member(victim).ensure_running()?;
         if started.elapsed() > harness::CONVERGENCE_TIMEOUT {
             return Err(error);
         }
         tokio::time::sleep(wait::POLL_INTERVAL).await;
     }
     time_limit::check("convergence", started.elapsed(), harness::CONVERGENCE_LIMIT);
-    fleet.wait_ready(victim).await.map(drop)
+    cluster.wait_ready(victim).await.map(drop)
 }
 
 /// Waits for the victim's reaction. The only other running member is the lagging one.
-async fn wait_for_outcome(fleet: &mut Fleet, victim: usize, acked: &AckedWrites, prefix: &str) -> Result<DamageOutcome> {
+async fn wait_for_outcome(cluster: &mut FaultCluster, victim: usize, acked: &AckedWrites, prefix: &str) -> Result<DamageOutcome> {
     let started = Instant::now();
     loop {
-        if let Some(status) = fleet.member(victim).process()?.try_wait()? {
+        if let Some(status) = cluster.member(victim).process()?.try_wait()? {
             anyhow::ensure!(!status.success(), "the damaged member exited with status 0");
             return Ok(DamageOutcome::Exited);
         }
-        let metrics = fleet.metrics(victim).await.unwrap_or_default();
+        let metrics = cluster.metrics(victim).await.unwrap_or_default();
         if metrics.quarantined {
             return Ok(DamageOutcome::Replaced);
         }
         if metrics.ready {
             // The two form a quorum, so all data must be present. The victim may still exit on an unreadable row.
-            match fleet.values(victim, prefix, Consistency::Linearizable).await {
+            match cluster.values(victim, prefix, Consistency::Linearizable).await {
                 Ok(found) => {
                     acked.compare(&found, prefix, victim)?;
                     return Ok(DamageOutcome::Harmless);

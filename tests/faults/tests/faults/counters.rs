@@ -2,19 +2,16 @@
 //! retried with an idempotency key must apply exactly once.
 
 use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result, ensure};
 use kvfleet_api::error::Outcome;
 use kvfleet_client::data::{BatchResponse, Client, Operation};
-use kvfleet_local_cluster::cases;
+use kvfleet_local_cluster::{cases, wait::Progress};
 use kvfleet_proof::{
-    fleet::{Disks, Fleet, FleetSpec},
+    fault_cluster::{Disks, FaultCluster, FaultSpec},
     harness,
     nemesis::Fault,
     rng::{self, SeededRng},
@@ -45,39 +42,32 @@ struct ClientLog {
 fn increments_apply_once_and_batches_are_atomic() {
     let seed = rng::seed();
     println!("counters: KVFLEET_SEED={seed}");
-    harness::on_fleet(FleetSpec::three(Disks::Shared), async |fleet| {
+    harness::on_cluster(FaultSpec::three(Disks::Shared), async |cluster| {
         let mut rng = SeededRng::new(seed);
-        let stop = Arc::new(AtomicBool::new(false));
-        let (acknowledged, mut acks) = tokio::sync::mpsc::unbounded_channel();
+        let progress = Arc::new(Progress::default());
         let mut clients = Vec::new();
         for number in 0..CLIENTS {
-            let client = fleet.client(number % fleet.size(), TIMEOUT)?;
-            clients.push(tokio::spawn(increment_both(client, Arc::clone(&stop), acknowledged.clone())));
+            let client = cluster.client(number % cluster.size(), TIMEOUT)?;
+            clients.push(tokio::spawn(increment_both(client, Arc::clone(&progress))));
         }
-        drop(acknowledged);
         let mut retrying = Vec::new();
         for number in 0..RETRYING_CLIENTS {
-            let members: Result<Vec<_>> = (0..fleet.size()).map(|member| fleet.client(member, TIMEOUT)).collect();
-            retrying.push(tokio::spawn(increment_with_retries(members?, number, Arc::clone(&stop))));
+            let members = cluster.clients(TIMEOUT)?;
+            retrying.push(tokio::spawn(increment_with_retries(members, number, Arc::clone(&progress))));
         }
         let faults = cases::count(5, 10);
         for _ in 0..faults {
-            for _ in 0..ACKS_PER_FAULT {
-                let value = tokio::time::timeout(Duration::from_secs(60), acks.recv()).await;
-                value
-                    .context("no increment was acknowledged for a minute")?
-                    .context("all clients have stopped")?;
-            }
-            Fault::random(&mut rng).inject(fleet, &mut rng).await?;
+            progress.wait_for(ACKS_PER_FAULT).await?;
+            Fault::random(&mut rng).inject(cluster, &mut rng).await?;
         }
-        stop.store(true, Ordering::Relaxed);
+        progress.stop();
         let mut all = ClientLog::default();
         for client in clients {
             let ClientLog { increments, unknown } = client.await??;
             all.increments.extend(increments);
             all.unknown += unknown;
         }
-        fleet.wait_all_ready().await?;
+        cluster.wait_all_ready().await?;
         let mut increments = Vec::new();
         for client in retrying {
             increments.extend(client.await??);
@@ -91,8 +81,8 @@ fn increments_apply_once_and_batches_are_atomic() {
             increments.iter().map(|(value, _)| *value).eq(1..=total),
             "{total} idempotent increments did not return consecutive values from 1: {increments:?}"
         );
-        for member in 0..fleet.size() {
-            let found = read(fleet, member, "once").await?;
+        for member in 0..cluster.size() {
+            let found = read(cluster, member, "once").await?;
             ensure!(
                 i64::try_from(found)? == total,
                 "member {member} counted {found} of {total} idempotent increments"
@@ -100,8 +90,8 @@ fn increments_apply_once_and_batches_are_atomic() {
         }
         println!("{total} idempotent increments, sent {tries} times");
         let last = verify(&mut all)?;
-        for member in 0..fleet.size() {
-            let found = (read(fleet, member, "left").await?, read(fleet, member, "right").await?);
+        for member in 0..cluster.size() {
+            let found = (read(cluster, member, "left").await?, read(cluster, member, "right").await?);
             ensure!(found.0 == found.1, "member {member} applied a batch partially: {found:?}");
             let total = all.increments.len() as u64;
             ensure!(
@@ -120,17 +110,17 @@ fn increments_apply_once_and_batches_are_atomic() {
     });
 }
 
-/// Increments both counters in one batch, until `stop` is set.
-async fn increment_both(client: Client, stop: Arc<AtomicBool>, acknowledged: tokio::sync::mpsc::UnboundedSender<()>) -> Result<ClientLog> {
+/// Increments both counters in one batch, until the test stops.
+async fn increment_both(client: Client, progress: Arc<Progress>) -> Result<ClientLog> {
     let mut log = ClientLog::default();
-    while !stop.load(Ordering::Relaxed) {
+    while progress.is_running() {
         let invoked = Instant::now();
         match client.batch(&[Operation::add("left", 1), Operation::add("right", 1)]).await {
             Ok(response) => {
                 let value = batch_value(&response)?;
                 let completed = Instant::now();
                 log.increments.push(Increment { value, invoked, completed });
-                let _ = acknowledged.send(());
+                progress.record();
             }
             Err(error) => {
                 log.unknown += u64::from(error.outcome() != Outcome::NotApplied);
@@ -142,11 +132,11 @@ async fn increment_both(client: Client, stop: Arc<AtomicBool>, acknowledged: tok
     Ok(log)
 }
 
-/// Increments a counter with idempotency keys, until `stop` is set. Returns the resulting value and the number of attempts of each
+/// Increments a counter with idempotency keys, until the test stops. Returns the resulting value and the number of attempts of each
 /// increment.
-async fn increment_with_retries(members: Vec<Client>, number: usize, stop: Arc<AtomicBool>) -> Result<Vec<(i64, u64)>> {
+async fn increment_with_retries(members: Vec<Client>, number: usize, progress: Arc<Progress>) -> Result<Vec<(i64, u64)>> {
     let mut increments = Vec::new();
-    while !stop.load(Ordering::Relaxed) {
+    while progress.is_running() {
         let key = format!("{number}/{}", increments.len());
         let mut tries = 0;
         let value = loop {
@@ -194,8 +184,8 @@ fn verify(log: &mut ClientLog) -> Result<u64> {
     Ok(log.increments.last().context("no increment was acknowledged")?.value)
 }
 
-async fn read(fleet: &Fleet, member: usize, key: &str) -> Result<u64> {
-    let item = fleet.client(member, Duration::from_secs(10))?.get(key).await?;
+async fn read(cluster: &FaultCluster, member: usize, key: &str) -> Result<u64> {
+    let item = cluster.client(member, Duration::from_secs(10))?.get(key).await?;
     let item = item.with_context(|| format!("{key} is missing"))?;
     Ok(std::str::from_utf8(&item.value)?.parse()?)
 }

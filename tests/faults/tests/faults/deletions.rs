@@ -5,7 +5,7 @@ use std::{
     collections::BTreeMap,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::{AtomicU64, Ordering},
     },
     time::{Duration, Instant},
 };
@@ -14,8 +14,9 @@ use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use kvfleet_api::tenant::DeleteMode;
 use kvfleet_client::data::PutOptions;
+use kvfleet_local_cluster::{cases, wait::Progress};
 use kvfleet_proof::{
-    fleet::{Consistency, Disks, Fleet, FleetSpec},
+    fault_cluster::{Consistency, Disks, FaultCluster, FaultSpec},
     harness,
     rng::{self, SeededRng},
     time_limit,
@@ -56,7 +57,7 @@ fn deleting_a_tenant_with_4_mib_values_does_not_disturb_another() {
 }
 
 fn is_full_size() -> bool {
-    std::env::var_os("KVFLEET_DELETIONS").is_some()
+    cases::size("KVFLEET_DELETIONS", 0, 1) > 0
 }
 
 /// Less than the tenant's data, but enough for a member, whose bounds on bodies, frames, rows and memtables add up to almost this much.
@@ -67,29 +68,30 @@ fn memory_limit() -> u64 {
 fn run_deletion(scenario: Scenario) {
     let seed = rng::seed();
     println!("{scenario:?}: KVFLEET_SEED={seed}");
-    let spec = FleetSpec {
+    let spec = FaultSpec {
         memory_limit: Some(scenario.memory),
         tenants: "- name: doomed\n  quota: {storage: 8Gi}\n  limits: {maxValueSize: 4Mi}\n  rateLimit: {requestsPerSecond: 1000000}\n"
             .to_owned(),
-        ..FleetSpec::three(Disks::Shared)
+        ..FaultSpec::three(Disks::Shared)
     };
-    harness::on_fleet_exclusive(spec, async |fleet| {
+    harness::on_cluster_exclusive(spec, async |cluster| {
         let started = Instant::now();
-        fill(fleet, scenario, seed).await?;
+        fill(cluster, scenario, seed).await?;
         println!("{scenario:?} written in {:.1?}", started.elapsed());
 
-        let writers = Writers::start(fleet)?;
-        writers.wait_for(200, fleet).await?;
+        let writers = Writers::start(cluster)?;
+        writers.progress.wait_for(200).await?;
         writers.slowest.store(0, Ordering::Relaxed);
-        let leader = fleet.leader().await?;
+        let leader = cluster.leader().await?;
         let deleted = Instant::now();
-        let (admin, port) = (fleet.admin()?, fleet.admin_port(leader));
+        let (admin, port) = (cluster.group.admin()?, cluster.admin_port(leader));
         admin.delete_tenant(port, "doomed", "standalone", DeleteMode::Delete).await?;
         // The members reap the rows during these writes, 500 per step. The leader's log stops growing when they are done.
-        writers.wait_for(1_000, fleet).await?;
+        writers.progress.wait_for(1_000).await?;
+        cluster.ensure_all_running()?;
         let (slowest, acked) = writers.stop().await?;
-        wait_for_idle_log(fleet, leader).await?;
-        let peaks = fleet.members.iter().map(|member| member.cgroup.as_ref().context("a limit")?.peak());
+        wait_for_idle_log(cluster, leader).await?;
+        let peaks = cluster.cgroups.iter().map(|cgroup| cgroup.peak());
         let peaks = peaks.collect::<Result<Vec<_>>>()?;
         println!(
             "deleted in {:.1?} during {} writes; peak memory {:?} MiB, including the page cache",
@@ -97,28 +99,28 @@ fn run_deletion(scenario: Scenario) {
             acked.len(),
             peaks.iter().map(|peak| peak / MIB).collect::<Vec<_>>(),
         );
-        assert_readable(fleet, &acked).await?;
+        assert_readable(cluster, &acked).await?;
         // A restart replays the same entries, which must also fit in the memory limit.
-        for number in 0..fleet.size() {
-            fleet.member(number).kill()?;
-            fleet.start_member(number)?;
+        for number in 0..cluster.size() {
+            cluster.member(number).kill()?;
+            cluster.start_member(number)?;
         }
-        fleet.wait_all_ready().await?;
-        harness::converge(fleet, "", Duration::from_secs(20)).await?;
-        assert_readable(fleet, &acked).await?;
+        cluster.wait_all_ready().await?;
+        harness::converge(cluster, "", Duration::from_secs(20)).await?;
+        assert_readable(cluster, &acked).await?;
         time_limit::check("slowest write of the other tenant", slowest, WRITE_LIMIT);
         Ok(())
     });
 }
 
 /// Waits until the log has not grown for a second, which means that the deletion is complete.
-async fn wait_for_idle_log(fleet: &Fleet, member: usize) -> Result<()> {
+async fn wait_for_idle_log(cluster: &FaultCluster, member: usize) -> Result<()> {
     let started = Instant::now();
     let (mut last, mut since) = (0, Instant::now());
     while since.elapsed() < Duration::from_secs(1) {
         ensure!(started.elapsed() < TIMEOUT, "the log still grows {TIMEOUT:?} after the last write");
         tokio::time::sleep(Duration::from_millis(50)).await;
-        let now = fleet.metrics(member).await.map_or(0, |metrics| metrics.last_log_index);
+        let now = cluster.metrics(member).await.map_or(0, |metrics| metrics.last_log_index);
         if now != last {
             (last, since) = (now, Instant::now());
         }
@@ -127,11 +129,11 @@ async fn wait_for_idle_log(fleet: &Fleet, member: usize) -> Result<()> {
 }
 
 /// Fills the tenant with incompressible values through the leader.
-async fn fill(fleet: &Fleet, scenario: Scenario, seed: u64) -> Result<()> {
+async fn fill(cluster: &FaultCluster, scenario: Scenario, seed: u64) -> Result<()> {
     const CLIENTS: u64 = 4;
-    let leader = fleet.leader().await?;
+    let leader = cluster.leader().await?;
     let clients = (0..CLIENTS).map(|number| async move {
-        let client = fleet.tenant_client("doomed", leader, Duration::from_secs(60)).await?;
+        let client = cluster.tenant_client("doomed", leader, Duration::from_secs(60)).await?;
         let value = SeededRng::new(seed).fork(number).bytes(scenario.bytes as usize);
         for row in (number..scenario.rows).step_by(CLIENTS as usize) {
             let key = format!("k{row:05}");
@@ -147,35 +149,23 @@ async fn fill(fleet: &Fleet, scenario: Scenario, seed: u64) -> Result<()> {
 }
 
 /// Clients of the other tenant, each with its own keys.
+#[derive(Default)]
 struct Writers {
-    stop: Arc<AtomicBool>,
-    completed: Arc<AtomicU64>,
+    progress: Arc<Progress>,
     /// Maximum write latency in microseconds.
     slowest: Arc<AtomicU64>,
     clients: Vec<tokio::task::JoinHandle<Result<BTreeMap<String, String>>>>,
 }
 
 impl Writers {
-    fn start(fleet: &Fleet) -> Result<Self> {
-        let mut writers = Writers {
-            stop: Arc::default(),
-            completed: Arc::default(),
-            slowest: Arc::default(),
-            clients: Vec::new(),
-        };
+    fn start(cluster: &FaultCluster) -> Result<Self> {
+        let mut writers = Writers::default();
         for number in 0..WRITERS {
-            let client = fleet.client(number % fleet.size(), Duration::from_secs(30))?;
-            let (stop, completed, slowest) = (
-                Arc::clone(&writers.stop),
-                Arc::clone(&writers.completed),
-                Arc::clone(&writers.slowest),
-            );
+            let client = cluster.client(number % cluster.size(), Duration::from_secs(30))?;
+            let (progress, slowest) = (Arc::clone(&writers.progress), Arc::clone(&writers.slowest));
             writers.clients.push(tokio::spawn(async move {
                 let mut acked = BTreeMap::new();
-                for round in 0_u64.. {
-                    if stop.load(Ordering::Relaxed) {
-                        break;
-                    }
+                for round in (0_u64..).take_while(|_| progress.is_running()) {
                     let (key, value) = (format!("w{number}/{}", round % 50), format!("{round}"));
                     let started = Instant::now();
                     // No retries: the deletion must not cause any write of this tenant to fail.
@@ -185,7 +175,7 @@ impl Writers {
                         .with_context(|| key.clone())?;
                     let took = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
                     slowest.fetch_max(took, Ordering::Relaxed);
-                    completed.fetch_add(1, Ordering::Relaxed);
+                    progress.record();
                     acked.insert(key, value);
                     tokio::time::sleep(Duration::from_millis(5)).await;
                 }
@@ -195,20 +185,9 @@ impl Writers {
         Ok(writers)
     }
 
-    /// Waits for `count` more writes.
-    async fn wait_for(&self, count: u64, fleet: &mut Fleet) -> Result<()> {
-        let (target, started) = (self.completed.load(Ordering::Relaxed) + count, Instant::now());
-        while self.completed.load(Ordering::Relaxed) < target {
-            fleet.ensure_all_running()?;
-            ensure!(started.elapsed() < TIMEOUT, "{count} writes did not complete within {TIMEOUT:?}");
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-        Ok(())
-    }
-
     /// Stops the clients. Returns the maximum latency and the last acknowledged value of each key.
     async fn stop(self) -> Result<(Duration, BTreeMap<String, String>)> {
-        self.stop.store(true, Ordering::Relaxed);
+        self.progress.stop();
         let mut acked = BTreeMap::new();
         for client in self.clients {
             acked.append(&mut client.await??);
@@ -218,9 +197,9 @@ impl Writers {
 }
 
 /// Checks that every member returns exactly the acknowledged records.
-async fn assert_readable(fleet: &Fleet, acked: &BTreeMap<String, String>) -> Result<()> {
-    for number in 0..fleet.size() {
-        let found = fleet.values(number, "w", Consistency::Linearizable).await?;
+async fn assert_readable(cluster: &FaultCluster, acked: &BTreeMap<String, String>) -> Result<()> {
+    for number in 0..cluster.size() {
+        let found = cluster.values(number, "w", Consistency::Linearizable).await?;
         let found: BTreeMap<_, _> = found.into_iter().map(|(key, (value, _))| (key, value)).collect();
         ensure!(
             found == *acked,

@@ -1,21 +1,14 @@
 //! Follows the change feed under random faults, switching between members. Each acknowledged write must be delivered once, in revision
 //! order.
 
-use std::{
-    collections::BTreeMap,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use anyhow::{Context, Result, bail, ensure};
 use kvfleet_api::Code;
 use kvfleet_client::data::{Change, Changes, ChangesOptions, Client, Error, PutOptions};
-use kvfleet_local_cluster::cases;
+use kvfleet_local_cluster::{cases, wait::Progress};
 use kvfleet_proof::{
-    fleet::{Disks, FleetSpec},
+    fault_cluster::{Disks, FaultSpec},
     harness,
     nemesis::Fault,
     rng::{self, SeededRng},
@@ -34,43 +27,33 @@ const CHANGES_PER_MEMBER: usize = 150;
 fn every_acknowledged_write_is_in_the_feed_once_and_in_order() {
     let seed = rng::seed();
     println!("feed: KVFLEET_SEED={seed}");
-    harness::on_fleet(FleetSpec::three(Disks::Shared), async |fleet| {
+    harness::on_cluster(FaultSpec::three(Disks::Shared), async |cluster| {
         let mut rng = SeededRng::new(seed);
-        let stop = Arc::new(AtomicBool::new(false));
-        let (acknowledged, mut acks) = tokio::sync::mpsc::unbounded_channel();
+        let progress = Arc::new(Progress::default());
         let mut writers = Vec::new();
         for number in 0..WRITERS {
-            let client = fleet.client(number % fleet.size(), TIMEOUT)?;
-            writers.push(tokio::spawn(write(client, number, Arc::clone(&stop), acknowledged.clone())));
+            let client = cluster.client(number % cluster.size(), TIMEOUT)?;
+            writers.push(tokio::spawn(write(client, number, Arc::clone(&progress))));
         }
-        drop(acknowledged);
-        let members = (0..fleet.size())
-            .map(|number| fleet.client(number, TIMEOUT))
-            .collect::<Result<Vec<_>>>()?;
         let (last, until) = tokio::sync::watch::channel(None);
-        let following = tokio::spawn(follow(members, until));
+        let following = tokio::spawn(follow(cluster.clients(TIMEOUT)?, until));
         let faults = cases::count(6, 12);
         for round in 0..faults {
-            for _ in 0..ACKS_PER_FAULT {
-                let write = tokio::time::timeout(Duration::from_secs(60), acks.recv()).await;
-                write
-                    .context("no write was acknowledged for a minute")?
-                    .context("all writers have stopped")?;
-            }
+            progress.wait_for(ACKS_PER_FAULT).await?;
             // Killing the leader is the most important case, so do not leave it to chance.
             let fault = if round % 3 == 0 {
                 Fault::KillLeader
             } else {
                 Fault::random(&mut rng)
             };
-            fault.inject(fleet, &mut rng).await?;
+            fault.inject(cluster, &mut rng).await?;
         }
-        stop.store(true, Ordering::Relaxed);
+        progress.stop();
         let mut written = BTreeMap::new();
         for writer in writers {
             written.extend(writer.await??);
         }
-        fleet.wait_all_ready().await?;
+        cluster.wait_all_ready().await?;
         last.send_replace(written.values().max().copied());
         let received = tokio::time::timeout(Duration::from_secs(60), following).await;
         let received = received.context("the feed did not reach the last write")???;
@@ -84,19 +67,19 @@ fn every_acknowledged_write_is_in_the_feed_once_and_in_order() {
 #[test]
 fn member_without_history_serves_changes_from_its_peers() {
     const WRITES: usize = 300;
-    harness::on_fleet(FleetSpec::three(Disks::Shared), async |fleet| {
-        let writer = fleet.client(0, TIMEOUT)?;
+    harness::on_cluster(FaultSpec::three(Disks::Shared), async |cluster| {
+        let writer = cluster.client(0, TIMEOUT)?;
         let mut written = BTreeMap::new();
         for count in 0..WRITES {
             let key = format!("0/{count}");
             let put = writer.put(&key, key.clone(), &PutOptions::default()).await?;
             written.insert(key, put.revision);
         }
-        fleet.member(2).terminate()?;
-        std::fs::remove_dir_all(fleet.member(2).data.join("history"))?;
-        fleet.start_member(2)?;
-        fleet.wait_all_ready().await?;
-        let mut changes = fleet.client(2, TIMEOUT)?.changes(ChangesOptions {
+        cluster.member(2).terminate()?;
+        std::fs::remove_dir_all(cluster.member(2).data.join("history"))?;
+        cluster.start_member(2)?;
+        cluster.wait_all_ready().await?;
+        let mut changes = cluster.client(2, TIMEOUT)?.changes(ChangesOptions {
             since: Some(0),
             ..ChangesOptions::default()
         });
@@ -110,22 +93,14 @@ fn member_without_history_serves_changes_from_its_peers() {
 }
 
 /// Writes unique keys, each once. Returns the acknowledged keys with their revisions.
-async fn write(
-    client: Client,
-    number: usize,
-    stop: Arc<AtomicBool>,
-    acknowledged: tokio::sync::mpsc::UnboundedSender<()>,
-) -> Result<BTreeMap<String, u64>> {
+async fn write(client: Client, number: usize, progress: Arc<Progress>) -> Result<BTreeMap<String, u64>> {
     let mut written = BTreeMap::new();
-    for count in 0.. {
-        if stop.load(Ordering::Relaxed) {
-            break;
-        }
+    for count in (0..).take_while(|_| progress.is_running()) {
         let key = format!("{number}/{count}");
         match client.put(&key, key.clone(), &PutOptions::default()).await {
             Ok(put) => {
                 written.insert(key, put.revision);
-                let _ = acknowledged.send(());
+                progress.record();
             }
             // The write may or may not appear in the feed. Back off, so that refused connections do not cause a busy loop.
             Err(_) => tokio::time::sleep(Duration::from_millis(10)).await,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::Result;
 use kvfleet_local_cluster::cases;
 use kvfleet_proof::{
-    fleet::{Disks, Fleet, FleetSpec},
+    fault_cluster::{Disks, FaultCluster, FaultSpec},
     harness,
     history::{Load, OpMix, Recorder, Workload},
     linearizability::Request,
@@ -18,17 +18,17 @@ const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
 fn a_leader_that_was_stopped_serves_no_stale_read() {
-    let freezes = rng::env_count("KVFLEET_FREEZES", cases::count(3, 5));
-    harness::on_fleet(FleetSpec::three(Disks::Shared), async |fleet| {
+    let freezes = cases::size("KVFLEET_FREEZES", cases::count(3, 5), 100);
+    harness::on_cluster(FaultSpec::three(Disks::Shared), async |cluster| {
         let seeds = rng::rounds("history", freezes.div_ceil(FREEZES_PER_HISTORY));
         for (done, seed) in (0..freezes).step_by(FREEZES_PER_HISTORY).zip(seeds) {
-            run_history(fleet, seed, FREEZES_PER_HISTORY.min(freezes - done)).await?;
+            run_history(cluster, seed, FREEZES_PER_HISTORY.min(freezes - done)).await?;
         }
         Ok(())
     });
 }
 
-async fn run_history(fleet: &mut Fleet, seed: u64, freezes: usize) -> Result<()> {
+async fn run_history(cluster: &mut FaultCluster, seed: u64, freezes: usize) -> Result<()> {
     let mut rng = SeededRng::new(seed);
     let recorder = Recorder::default();
     let prefix = format!("frozen-{seed}");
@@ -48,13 +48,13 @@ async fn run_history(fleet: &mut Fleet, seed: u64, freezes: usize) -> Result<()>
         },
         ..Workload::mixed(&prefix)
     };
-    let mut readers = Load::start(fleet, &readers, &rng.fork(0), &recorder)?;
-    let mut writers = Load::start(fleet, &writers, &rng.fork(1), &recorder)?;
+    let mut readers = Load::start(cluster, &readers, &rng.fork(0), &recorder)?;
+    let mut writers = Load::start(cluster, &writers, &rng.fork(1), &recorder)?;
     let mut replaced = 0;
     writers.wait_for(100).await?;
     for number in 0..freezes {
-        let leader = fleet.leader().await?;
-        fleet.member(leader).process()?.signal("STOP")?;
+        let leader = cluster.leader().await?;
+        cluster.member(leader).signal("STOP")?;
         // A read can only be stale once the other members have elected a leader and accepted writes.
         let written = writers.completed();
         let elected = async {
@@ -66,10 +66,10 @@ async fn run_history(fleet: &mut Fleet, seed: u64, freezes: usize) -> Result<()>
         let random = rng.between(Duration::from_millis(1_500), Duration::from_secs(4));
         let limit = if number % 2 == 0 { FAILOVER_TIMEOUT } else { random };
         replaced += usize::from(tokio::time::timeout(limit, elected).await.is_ok());
-        fleet.member(leader).process()?.signal("CONT")?;
+        cluster.member(leader).signal("CONT")?;
         readers.wait_for(50).await?;
         writers.wait_for(100).await?;
-        fleet.ensure_all_running()?;
+        cluster.ensure_all_running()?;
     }
     readers.stop().await?;
     writers.stop().await?;
@@ -80,6 +80,6 @@ async fn run_history(fleet: &mut Fleet, seed: u64, freezes: usize) -> Result<()>
         "another leader accepted writes in only {replaced} of {freezes} freezes"
     );
     let label = format!("seed {seed}: {freezes} freezes, {replaced} with another leader's writes in between, {reads} reads");
-    harness::verify(fleet, &prefix, &recorder, &label).await;
+    harness::verify(cluster, &prefix, &recorder, &label).await;
     Ok(())
 }

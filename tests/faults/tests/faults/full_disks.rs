@@ -11,7 +11,7 @@ use kvfleet_api::{Code, error::Outcome};
 use kvfleet_client::data::{Client, Error, PutOptions};
 use kvfleet_local_cluster::wait;
 use kvfleet_proof::{
-    fleet::{Disks, Fleet, FleetSpec, Member},
+    fault_cluster::{Disks, FaultCluster, FaultSpec},
     harness,
     rng::{self, SeededRng},
     time_limit,
@@ -23,12 +23,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Below the default reserve for volumes of this size, but enough for a member to keep running.
 const LOW_FREE_BYTES: u64 = 150 << 20;
 
-fn clients(fleet: &Fleet) -> Result<Vec<Client>> {
-    (0..fleet.size()).map(|number| fleet.client(number, REQUEST_TIMEOUT)).collect()
-}
-
-fn remove_fillers(fleet: &Fleet) -> Result<()> {
-    fleet.members.iter().try_for_each(|member| member.disk()?.remove_filler())
+fn remove_fillers(cluster: &FaultCluster) -> Result<()> {
+    cluster.volumes.iter().try_for_each(|volume| volume.remove_filler())
 }
 
 async fn put(client: &Client, key: &str, value: &[u8]) -> Result<(), Error> {
@@ -64,26 +60,26 @@ async fn assert_readable(clients: &[Client], written: &BTreeMap<String, Vec<u8>>
 
 #[test]
 fn puts_are_rejected_below_the_reserve_and_resume_with_free_space() {
-    harness::on_fleet(FleetSpec::three(Disks::Volumes), async |fleet| {
-        let clients = clients(fleet)?;
+    harness::on_cluster(FaultSpec::three(Disks::Volumes), async |cluster| {
+        let clients = cluster.clients(REQUEST_TIMEOUT)?;
         let mut written = BTreeMap::new();
         for number in 0..60_usize {
             let key = format!("before-{number}");
             put(&clients[number % 3], &key, key.as_bytes()).await?;
             written.insert(key.clone(), key.into_bytes());
         }
-        let leader = fleet.leader().await?;
+        let leader = cluster.leader().await?;
 
         // Only the leader is low on space: leadership moves, and writes continue.
-        fleet.member(leader).disk()?.fill(LOW_FREE_BYTES)?;
+        cluster.volumes[leader].fill(LOW_FREE_BYTES)?;
         let started = Instant::now();
-        fleet.wait_for_new_leader(leader, TIMEOUT).await?;
+        cluster.wait_for_new_leader(leader, TIMEOUT).await?;
         println!("only the leader was low on space: leadership moved after {:.2?}", started.elapsed());
         put_until(&clients[leader], "through-the-short-one", Result::is_ok).await?;
         written.insert("through-the-short-one".to_owned(), b"v".to_vec());
 
         for number in (0..3).filter(|number| *number != leader) {
-            fleet.member(number).disk()?.fill(LOW_FREE_BYTES)?;
+            cluster.volumes[number].fill(LOW_FREE_BYTES)?;
         }
         for (number, client) in clients.iter().enumerate() {
             let took = put_until(client, "refused", is_full).await?;
@@ -101,13 +97,13 @@ fn puts_are_rejected_below_the_reserve_and_resume_with_free_space() {
         }
         assert_readable(&clients, &written).await?;
 
-        remove_fillers(fleet)?;
+        remove_fillers(cluster)?;
         let took = put_until(&clients[0], "after", Result::is_ok).await?;
         time_limit::check("first write after space was freed", took, Duration::from_secs(5));
         written.insert("after".to_owned(), b"v".to_vec());
         assert_readable(&clients, &written).await?;
-        harness::converge(fleet, "", harness::CONVERGENCE_LIMIT).await?;
-        fleet.ensure_all_running()
+        harness::converge(cluster, "", harness::CONVERGENCE_LIMIT).await?;
+        cluster.ensure_all_running()
     });
 }
 
@@ -116,14 +112,14 @@ fn puts_are_rejected_below_the_reserve_and_resume_with_free_space() {
 fn completely_full_disk_loses_no_acknowledged_write() {
     let seed = rng::seed();
     println!("KVFLEET_SEED={seed}");
-    let spec = FleetSpec {
+    let spec = FaultSpec {
         arguments: vec!["--disk-reserve=0".to_owned()],
-        ..FleetSpec::three(Disks::Volumes)
+        ..FaultSpec::three(Disks::Volumes)
     };
-    harness::on_fleet(spec, async |fleet| {
+    harness::on_cluster(spec, async |cluster| {
         let mut rng = SeededRng::new(seed);
-        let clients = clients(fleet)?;
-        fleet.members.iter().try_for_each(|member| member.disk()?.fill(40 << 20))?;
+        let clients = cluster.clients(REQUEST_TIMEOUT)?;
+        cluster.volumes.iter().try_for_each(|volume| volume.fill(40 << 20))?;
         // Write incompressible values until none has been acknowledged for a while.
         let mut written = BTreeMap::new();
         let mut last = Instant::now();
@@ -142,19 +138,18 @@ fn completely_full_disk_loses_no_acknowledged_write() {
             }
         }
         ensure!(!written.is_empty(), "no write was acknowledged");
-        fleet.ensure_all_running()?;
-        remove_fillers(fleet)?;
+        cluster.ensure_all_running()?;
+        remove_fillers(cluster)?;
         let took = put_until(&clients[0], "after", Result::is_ok).await?;
         println!("writes resumed {took:.2?} after space was freed");
         written.insert("after".to_owned(), b"v".to_vec());
-        fleet.wait_all_ready().await?;
+        cluster.wait_all_ready().await?;
         assert_readable(&clients, &written).await?;
-        harness::converge(fleet, "", Duration::from_secs(20)).await?;
-        fleet.ensure_all_running()?;
+        harness::converge(cluster, "", Duration::from_secs(20)).await?;
+        cluster.ensure_all_running()?;
         // The acknowledged writes must also survive a restart.
-        fleet.members.iter_mut().try_for_each(Member::kill)?;
-        (0..3).try_for_each(|number| fleet.start_member(number))?;
-        fleet.wait_all_ready().await?;
+        cluster.restart_all()?;
+        cluster.wait_all_ready().await?;
         assert_readable(&clients, &written).await
     });
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use kvfleet_local_cluster::{cases, wait};
 use kvfleet_proof::{
-    fleet::{Disks, Fleet, FleetSpec},
+    fault_cluster::{Disks, FaultCluster, FaultSpec},
     harness,
     history::{Load, OpMix, OpResult, Recorder, Workload},
     rng::{self, SeededRng},
@@ -49,7 +49,7 @@ fn a_leader_whose_disk_freezes_exits_and_writes_resume() {
 
 /// Runs `KVFLEET_GAPS` failovers. `limit` is the benchmark limit for the 99th percentile of their largest gaps.
 fn measure(failure: LeaderFailure, limit: Duration) {
-    let runs = rng::env_count("KVFLEET_GAPS", cases::count(1, 3));
+    let runs = cases::size("KVFLEET_GAPS", cases::count(1, 3), 50);
     let seed = rng::seed();
     println!("{failure:?}: KVFLEET_SEED={seed}");
     let disks = if failure == LeaderFailure::DiskFrozen {
@@ -57,16 +57,16 @@ fn measure(failure: LeaderFailure, limit: Duration) {
     } else {
         Disks::Shared
     };
-    let spec = FleetSpec {
+    let spec = FaultSpec {
         arguments: vec!["--disk-timeout=3s".to_owned()],
-        ..FleetSpec::three(disks)
+        ..FaultSpec::three(disks)
     };
-    harness::on_fleet(spec, async |fleet| {
+    harness::on_cluster(spec, async |cluster| {
         let rng = SeededRng::new(seed);
         let recorder = Recorder::default();
         let mut results = Vec::new();
         for number in 0..runs as u64 {
-            results.push(run_failover(fleet, failure, &rng.fork(number), &recorder).await?);
+            results.push(run_failover(cluster, failure, &rng.fork(number), &recorder).await?);
         }
         let percentile = |mut values: Vec<Duration>, percent: usize| {
             values.sort_unstable();
@@ -82,13 +82,13 @@ fn measure(failure: LeaderFailure, limit: Duration) {
             format_ms(&slowest, 50),
             format_ms(&slowest, 100),
         );
-        harness::verify(fleet, "gap-", &recorder, &format!("{failure:?}")).await;
+        harness::verify(cluster, "gap-", &recorder, &format!("{failure:?}")).await;
         time_limit::check(&format!("{failure:?}: p99 of the largest gap"), percentile(largest_gaps, 99), limit);
         Ok(())
     });
 }
 
-async fn run_failover(fleet: &mut Fleet, failure: LeaderFailure, rng: &SeededRng, recorder: &Recorder) -> Result<FailoverStats> {
+async fn run_failover(cluster: &mut FaultCluster, failure: LeaderFailure, rng: &SeededRng, recorder: &Recorder) -> Result<FailoverStats> {
     let started = recorder.now();
     let prefix = format!("gap-{started}");
     // The leader has writers too, because their requests are the ones in flight when it fails. No request may reach this timeout.
@@ -97,50 +97,48 @@ async fn run_failover(fleet: &mut Fleet, failure: LeaderFailure, rng: &SeededRng
         timeout: Duration::from_secs(20),
         ..Workload::mixed(&prefix)
     };
-    let mut load = Load::start(fleet, &workload, rng, recorder)?;
+    let mut load = Load::start(cluster, &workload, rng, recorder)?;
     load.wait_for(300).await?;
-    let leader = fleet.leader().await?;
-    // Skip the log of earlier runs, in which this member may also have been the leader.
-    let log_offset = fleet.member(leader).read_log().len();
+    let leader = cluster.leader().await?;
     let failed_at = recorder.now();
     match failure {
-        LeaderFailure::Killed => fleet.member(leader).kill()?,
-        LeaderFailure::Terminated => fleet.member(leader).process()?.signal("TERM")?,
-        LeaderFailure::DiskFrozen => fleet.member(leader).disk()?.freeze()?,
+        LeaderFailure::Killed => cluster.member(leader).kill()?,
+        LeaderFailure::Terminated => cluster.member(leader).signal("TERM")?,
+        LeaderFailure::DiskFrozen => cluster.volumes[leader].freeze()?,
     }
     // Wait until there is a new leader and the other two members accept writes.
-    let others: Vec<usize> = (0..fleet.size()).filter(|number| *number != leader).collect();
+    let others: Vec<usize> = (0..cluster.size()).filter(|number| *number != leader).collect();
     wait::until(TIMEOUT, async || {
         let acknowledged = recorder.written_since(failed_at + 50_000_000, &others);
         ensure!(acknowledged > 200, "{failure:?}: only {acknowledged} writes through the others");
-        fleet.wait_for_new_leader(leader, Duration::ZERO).await
+        cluster.wait_for_new_leader(leader, Duration::ZERO).await
     })
     .await?;
     let recovered_at = recorder.now();
     match failure {
         LeaderFailure::Killed => {}
         LeaderFailure::Terminated => {
-            let status = fleet.member(leader).take_process()?.wait()?;
+            let status = cluster.member(leader).wait_for_exit()?;
             ensure!(status.success(), "after SIGTERM the leader exited with {status}");
-            let log = fleet.member(leader).read_log().split_off(log_offset);
+            let log = cluster.member(leader).log();
             ensure!(log.contains("leadership handed over"), "no leadership transfer in the log:\n{log}");
         }
         LeaderFailure::DiskFrozen => {
             // The process can only exit once the disk is thawed, because its threads are blocked in the kernel until then.
             wait::until(TIMEOUT, async || {
-                let log = fleet.member(leader).read_log().split_off(log_offset);
+                let log = cluster.member(leader).log();
                 ensure!(log.contains("the disk hangs"), "the leader has not detected its hung disk");
                 Ok(())
             })
             .await?;
-            fleet.member(leader).disk()?.thaw()?;
-            let status = fleet.member(leader).take_process()?.wait()?;
+            cluster.volumes[leader].thaw()?;
+            let status = cluster.member(leader).wait_for_exit()?;
             ensure!(!status.success(), "a process with a hung disk exited with {status}");
         }
     }
     load.stop().await?;
-    fleet.start_member(leader)?;
-    fleet.wait_all_ready().await?;
+    cluster.start_member(leader)?;
+    cluster.wait_all_ready().await?;
 
     let mut run = recorder.history().records;
     run.retain(|record| record.invoked >= started && record.invoked <= recovered_at);

@@ -1,19 +1,13 @@
 //! Uses a list as a queue under random faults. Each pushed element must be popped once and in order, and no other element may appear.
 
-use std::{
-    collections::BTreeMap,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use kvfleet_api::error::Outcome;
 use kvfleet_client::data::{Client, End, ListOptions};
+use kvfleet_local_cluster::wait::{self, Progress};
 use kvfleet_proof::{
-    fleet::{Disks, FleetSpec},
+    fault_cluster::{Disks, FaultSpec},
     harness,
     nemesis::Fault,
     rng::{self, SeededRng},
@@ -34,53 +28,38 @@ type Pushed = Vec<(String, bool)>;
 fn pushed_elements_are_popped_once_and_in_order() {
     let seed = rng::seed();
     println!("lists: KVFLEET_SEED={seed}");
-    harness::on_fleet(FleetSpec::three(Disks::Shared), async |fleet| {
+    harness::on_cluster(FaultSpec::three(Disks::Shared), async |cluster| {
         let mut rng = SeededRng::new(seed);
-        let client = fleet.client(0, TIMEOUT)?;
+        let client = cluster.client(0, TIMEOUT)?;
         // A new group supports lists only after it has raised its feature level.
-        let created = async {
-            while client.push(QUEUE, &[]).await.is_err() {
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
-        };
-        tokio::time::timeout(Duration::from_secs(60), created)
-            .await
-            .context("the queue was not created within a minute")?;
-        let (pushing, popping) = (Arc::new(AtomicBool::new(true)), Arc::new(AtomicBool::new(true)));
-        let (progress, mut popped) = tokio::sync::mpsc::unbounded_channel();
+        wait::until(wait::TIMEOUT, async || Ok(client.push(QUEUE, &[]).await?)).await?;
+        let progress = Arc::new(Progress::default());
         let (mut pushers, mut poppers) = (Vec::new(), Vec::new());
         for number in 0..PUSHERS {
-            let client = fleet.client(number % fleet.size(), TIMEOUT)?;
-            pushers.push(tokio::spawn(push(client, number, Arc::clone(&pushing))));
+            let client = cluster.client(number % cluster.size(), TIMEOUT)?;
+            pushers.push(tokio::spawn(push(client, number, Arc::clone(&progress))));
         }
         for number in 0..POPPERS {
-            let client = fleet.client(number % fleet.size(), TIMEOUT)?;
-            poppers.push(tokio::spawn(pop(client, Arc::clone(&popping), progress.clone())));
+            let client = cluster.client(number % cluster.size(), TIMEOUT)?;
+            poppers.push(tokio::spawn(pop(client, Arc::clone(&progress))));
         }
-        drop(progress);
         for _ in 0..FAULTS {
-            for _ in 0..POPS_PER_FAULT {
-                let element = tokio::time::timeout(Duration::from_secs(60), popped.recv()).await;
-                element
-                    .context("no element was popped for a minute")?
-                    .context("all clients have stopped")?;
-            }
-            Fault::random(&mut rng).inject(fleet, &mut rng).await?;
+            progress.wait_for(POPS_PER_FAULT).await?;
+            Fault::random(&mut rng).inject(cluster, &mut rng).await?;
         }
-        pushing.store(false, Ordering::Relaxed);
+        progress.stop();
         let mut pushed = Vec::new();
         for pusher in pushers {
             pushed.push(pusher.await?);
         }
-        popping.store(false, Ordering::Relaxed);
         let (mut all, mut unknown) = (Vec::new(), 0);
         for popper in poppers {
             let (elements, unknown_pops) = popper.await??;
             all.push(elements);
             unknown += unknown_pops;
         }
-        fleet.wait_all_ready().await?;
-        let rest = fleet
+        cluster.wait_all_ready().await?;
+        let rest = cluster
             .client(0, Duration::from_secs(10))?
             .get(QUEUE)
             .await?
@@ -93,9 +72,9 @@ fn pushed_elements_are_popped_once_and_in_order() {
     });
 }
 
-async fn push(client: Client, id: usize, running: Arc<AtomicBool>) -> Pushed {
+async fn push(client: Client, id: usize, progress: Arc<Progress>) -> Pushed {
     let mut pushed = Pushed::new();
-    while running.load(Ordering::Relaxed) {
+    while progress.is_running() {
         let element = format!("{id} {:08}", pushed.len());
         let outcome = client.push(QUEUE, &[&element]).await;
         match outcome {
@@ -112,18 +91,18 @@ async fn push(client: Client, id: usize, running: Arc<AtomicBool>) -> Pushed {
 }
 
 /// Returns the popped elements, and the number of pops with an unknown outcome. Each of those may have removed one element.
-async fn pop(client: Client, running: Arc<AtomicBool>, progress: tokio::sync::mpsc::UnboundedSender<()>) -> Result<(Vec<String>, usize)> {
+async fn pop(client: Client, progress: Arc<Progress>) -> Result<(Vec<String>, usize)> {
     let head = ListOptions {
         end: End::Head,
         ..ListOptions::default()
     };
     let (mut popped, mut unknown) = (Vec::new(), 0);
-    while running.load(Ordering::Relaxed) {
+    while progress.is_running() {
         match client.pop_with(QUEUE, 1, &head).await {
             Ok(list) if list.values.is_empty() => tokio::time::sleep(Duration::from_millis(2)).await,
             Ok(list) => {
                 popped.extend(list.values);
-                let _ = progress.send(());
+                progress.record();
             }
             Err(error) => {
                 unknown += usize::from(error.outcome() != Outcome::NotApplied);

@@ -8,10 +8,10 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use kvfleet_client::data::{Client, PutOptions};
-use kvfleet_local_cluster::wait;
+use kvfleet_local_cluster::{cases, wait};
 use kvfleet_proof::{
-    fleet::{Disks, FleetSpec},
-    harness, rng,
+    fault_cluster::{Disks, FaultSpec},
+    harness,
 };
 
 /// Long enough for a disk that has a gigabyte to write back.
@@ -45,12 +45,12 @@ fn disk_usage(directory: &Path) -> Result<u64> {
 
 #[test]
 fn overwriting_one_key_keeps_the_log_bounded() {
-    let overwrites = rng::env_count("KVFLEET_OVERWRITES", 500);
+    let overwrites = cases::size("KVFLEET_OVERWRITES", 500, 10_000);
     let limit = MAX_LOG_BYTES.min((overwrites * VALUE_BYTES) as u64 * 3 / 4);
-    harness::on_fleet_exclusive(FleetSpec::three(Disks::Shared), async |fleet| {
+    harness::on_cluster_exclusive(FaultSpec::three(Disks::Shared), async |cluster| {
         let started = Instant::now();
         let writers = (0..WRITERS).map(|writer| {
-            let client = fleet.client(writer % 3, REQUEST_TIMEOUT);
+            let client = cluster.client(writer % 3, REQUEST_TIMEOUT);
             async move {
                 let client = client?;
                 for number in (writer..overwrites).step_by(WRITERS) {
@@ -69,7 +69,7 @@ fn overwriting_one_key_keeps_the_log_bounded() {
         );
         let ended = Instant::now();
         for number in 0..3 {
-            let log = fleet.member(number).data.join("raft");
+            let log = cluster.member(number).data.join("raft");
             wait::until(TIMEOUT.saturating_sub(ended.elapsed()), async || {
                 let (bytes, after) = (disk_usage(&log)?, ended.elapsed());
                 ensure!(bytes <= limit, "member {number} still has {} MiB of log", bytes >> 20);
@@ -84,13 +84,13 @@ fn overwriting_one_key_keeps_the_log_bounded() {
 
 #[test]
 fn follower_catches_up_after_an_outage_without_a_snapshot() {
-    let seconds = rng::env_count("KVFLEET_AWAY_SECONDS", 10) as u64;
-    harness::on_fleet(FleetSpec::three(Disks::Shared), async |fleet| {
-        let leader = fleet.leader().await?;
+    let seconds = cases::size("KVFLEET_OUTAGE_SECONDS", 10, 60) as u64;
+    harness::on_cluster(FaultSpec::three(Disks::Shared), async |cluster| {
+        let leader = cluster.leader().await?;
         let follower = (leader + 1) % 3;
-        fleet.member(follower).kill()?;
+        cluster.member(follower).kill()?;
         let clients = (0..WRITERS)
-            .map(|_| fleet.client(leader, REQUEST_TIMEOUT))
+            .map(|_| cluster.client(leader, REQUEST_TIMEOUT))
             .collect::<Result<Vec<_>>>()?;
         let started = Instant::now();
         let total = WRITES_PER_SECOND * seconds;
@@ -107,12 +107,12 @@ fn follower_catches_up_after_an_outage_without_a_snapshot() {
         });
         futures::future::try_join_all(writers).await?;
         println!("{total} writes took {:.1?}", started.elapsed());
-        fleet.start_member(follower)?;
-        let took = fleet.wait_ready(follower).await?;
-        fleet.converge("away/", TIMEOUT).await?;
+        cluster.start_member(follower)?;
+        let took = cluster.wait_ready(follower).await?;
+        cluster.converge("away/", TIMEOUT).await?;
         println!("the follower was ready after {took:.1?}");
         for number in 0..3 {
-            let metrics = fleet.metrics(number).await.context("no metrics")?;
+            let metrics = cluster.metrics(number).await.context("no metrics")?;
             ensure!(metrics.snapshots_sent == 0, "member {number} has sent snapshots: {metrics:?}");
         }
         Ok(())

@@ -1,15 +1,13 @@
 //! Fault tests with real processes: acknowledged writes survive and reads are not stale, despite process, network and disk faults.
 //!
-//! `make faults` runs a short version of each test. `make test-faults` runs them at full length, using the variables `KVFLEET_HISTORIES`,
-//! `KVFLEET_FREEZES`, `KVFLEET_GAPS`, `KVFLEET_CUTS`, `KVFLEET_CORRUPTIONS`, `KVFLEET_OVERWRITES`, `KVFLEET_AWAY_SECONDS`,
-//! `KVFLEET_DELETIONS`, `KVFLEET_PAUSE_SECONDS` and `KVFLEET_VOLUMES`. Every run prints its seed. `KVFLEET_SEED` repeats the same faults in
-//! the same order, though not the same interleaving. The tests fail without root, loop devices and network namespaces.
+//! Each test is short by default. `KVFLEET_FULL=1` selects the full sizes, and the variable in a call of `cases::size` overrides one size.
+//! Every run prints its seed. `KVFLEET_SEED` repeats the same faults in the same order, though not the same interleaving. The tests fail
+//! without root, loop devices and network namespaces.
 //!
-//! The tests may run in parallel. `KVFLEET_BARS=1` runs them one at a time and enforces their wall-clock limits.
+//! The tests may run in parallel. `KVFLEET_ENFORCE_LIMITS=1` runs them one at a time and enforces their wall-clock limits.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 
 mod acked_writes;
-mod client;
 mod clocks;
 mod connection_flood;
 mod corruption;

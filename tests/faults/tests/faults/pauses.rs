@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use kvfleet_client::data::PutOptions;
-use kvfleet_local_cluster::wait;
+use kvfleet_local_cluster::{cases, wait};
 use kvfleet_proof::{
-    fleet::{Consistency, Disks, Fleet, FleetSpec},
+    fault_cluster::{Consistency, Disks, FaultCluster, FaultSpec},
     harness,
     history::{Load, OpMix, Recorder, Workload},
     rng::{self, SeededRng},
@@ -16,23 +16,23 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// Shorter than every pause in these tests.
 const DISK_TIMEOUT: Duration = Duration::from_secs(4);
 
-fn spec() -> FleetSpec {
-    FleetSpec {
+fn spec() -> FaultSpec {
+    FaultSpec {
         arguments: vec![format!("--disk-timeout={}s", DISK_TIMEOUT.as_secs())],
-        ..FleetSpec::three(Disks::Volumes)
+        ..FaultSpec::three(Disks::Volumes)
     }
 }
 
-fn writers(fleet: &Fleet, recorder: &Recorder) -> Result<Load> {
+fn writers(cluster: &FaultCluster, recorder: &Recorder) -> Result<Load> {
     let workload = Workload {
         mix: OpMix::WRITES,
         ..Workload::mixed("paused")
     };
-    Load::start(fleet, &workload, &SeededRng::new(rng::seed()), recorder)
+    Load::start(cluster, &workload, &SeededRng::new(rng::seed()), recorder)
 }
 
-async fn put(fleet: &Fleet, number: usize, key: &str) -> Result<()> {
-    let client = fleet.client(number, Duration::from_secs(10))?;
+async fn put(cluster: &FaultCluster, number: usize, key: &str) -> Result<()> {
+    let client = cluster.client(number, Duration::from_secs(10))?;
     wait::until(TIMEOUT, async || {
         client.put(key, "v", &PutOptions::default()).await?;
         Ok(())
@@ -41,50 +41,50 @@ async fn put(fleet: &Fleet, number: usize, key: &str) -> Result<()> {
 }
 
 /// Freezes all volumes, and checks during the whole pause that every member is ready and serves local reads.
-async fn pause_all(fleet: &mut Fleet) -> Result<()> {
-    let pause = Duration::from_secs(rng::env_count("KVFLEET_PAUSE_SECONDS", 6) as u64);
-    let leader = fleet.leader().await?;
-    let client = fleet.client(leader, TIMEOUT)?;
+async fn pause_all(cluster: &mut FaultCluster) -> Result<()> {
+    let pause = Duration::from_secs(cases::size("KVFLEET_PAUSE_SECONDS", 6, 20) as u64);
+    let leader = cluster.leader().await?;
+    let client = cluster.client(leader, TIMEOUT)?;
     std::thread::scope(|scope| {
-        let freezes: Vec<_> = fleet.members.iter().map(|member| scope.spawn(|| member.disk()?.freeze())).collect();
+        let freezes: Vec<_> = cluster.volumes.iter().map(|volume| scope.spawn(|| volume.freeze())).collect();
         freezes.into_iter().try_for_each(|freeze| freeze.join().unwrap())
     })?;
     let write = tokio::spawn(async move { client.put("during", "v", &PutOptions::default()).await });
     let started = Instant::now();
     while started.elapsed() < pause {
-        for number in 0..fleet.size() {
+        for number in 0..cluster.size() {
             let label = format!("member {number}, {:.1?} into the pause", started.elapsed());
-            let found = fleet.values(number, "before", Consistency::Any).await.context(label.clone())?;
+            let found = cluster.values(number, "before", Consistency::Any).await.context(label.clone())?;
             ensure!(found.len() == 1, "{label}: read {found:?}");
             ensure!(
-                fleet.metrics(number).await.is_none_or(|metrics| metrics.ready),
+                cluster.metrics(number).await.is_none_or(|metrics| metrics.ready),
                 "{label}: not ready"
             );
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    fleet.members.iter().try_for_each(|member| member.disk()?.thaw())?;
+    cluster.volumes.iter().try_for_each(|volume| volume.thaw())?;
     write.abort();
-    for number in 0..fleet.size() {
-        put(fleet, number, "after").await?;
+    for number in 0..cluster.size() {
+        put(cluster, number, "after").await?;
     }
-    fleet.ensure_all_running()
+    cluster.ensure_all_running()
 }
 
 #[test]
 fn members_survive_a_storage_pause_and_serve_local_reads() {
-    harness::on_fleet(spec(), async |fleet| {
-        put(fleet, 0, "before").await?;
-        harness::converge(fleet, "before", harness::CONVERGENCE_LIMIT).await?;
-        pause_all(fleet).await.context("idle")?;
+    harness::on_cluster(spec(), async |cluster| {
+        put(cluster, 0, "before").await?;
+        harness::converge(cluster, "before", harness::CONVERGENCE_LIMIT).await?;
+        pause_all(cluster).await.context("idle")?;
 
         let recorder = Recorder::default();
-        let mut load = writers(fleet, &recorder)?;
+        let mut load = writers(cluster, &recorder)?;
         load.wait_for(100).await?;
-        pause_all(fleet).await.context("under load")?;
+        pause_all(cluster).await.context("under load")?;
         load.wait_for(100).await?;
         load.stop().await?;
-        harness::verify(fleet, "paused", &recorder, "a storage pause").await;
+        harness::verify(cluster, "paused", &recorder, "a storage pause").await;
         Ok(())
     });
 }
@@ -92,55 +92,55 @@ fn members_survive_a_storage_pause_and_serve_local_reads() {
 /// This happens when all volumes pause just after the leader's last flush has finished.
 #[test]
 fn followers_that_pause_together_stay_ready_although_the_leader_reports_no_hung_call() {
-    harness::on_fleet(spec(), async |fleet| {
-        put(fleet, 0, "before").await?;
-        harness::converge(fleet, "before", harness::CONVERGENCE_LIMIT).await?;
-        let leader = fleet.leader().await?;
+    harness::on_cluster(spec(), async |cluster| {
+        put(cluster, 0, "before").await?;
+        harness::converge(cluster, "before", harness::CONVERGENCE_LIMIT).await?;
+        let leader = cluster.leader().await?;
         let followers = [(leader + 1) % 3, (leader + 2) % 3];
-        followers.iter().try_for_each(|number| fleet.member(*number).disk()?.freeze())?;
-        let client = fleet.client(leader, TIMEOUT)?;
+        followers.iter().try_for_each(|number| cluster.volumes[*number].freeze())?;
+        let client = cluster.client(leader, TIMEOUT)?;
         let write = tokio::spawn(async move { client.put("during", "v", &PutOptions::default()).await });
         let started = Instant::now();
         while started.elapsed() < DISK_TIMEOUT + Duration::from_secs(2) {
             for number in followers {
-                let is_ready = fleet.metrics(number).await.is_none_or(|metrics| metrics.ready);
+                let is_ready = cluster.metrics(number).await.is_none_or(|metrics| metrics.ready);
                 ensure!(is_ready, "member {number} is not ready {:.1?} into the pause", started.elapsed());
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
-        followers.iter().try_for_each(|number| fleet.member(*number).disk()?.thaw())?;
+        followers.iter().try_for_each(|number| cluster.volumes[*number].thaw())?;
         write.abort();
-        for number in 0..fleet.size() {
-            put(fleet, number, "after").await?;
+        for number in 0..cluster.size() {
+            put(cluster, number, "after").await?;
         }
-        fleet.ensure_all_running()
+        cluster.ensure_all_running()
     });
 }
 
 #[test]
 fn member_exits_on_a_hung_disk_but_not_after_sigstop_during_a_flush() {
-    harness::on_fleet(spec(), async |fleet| {
-        let leader = fleet.leader().await?;
+    harness::on_cluster(spec(), async |cluster| {
+        let leader = cluster.leader().await?;
         let follower = (leader + 1) % 3;
         // The frozen volume keeps the flush in progress until the process has resumed.
-        fleet.member(follower).disk()?.freeze()?;
-        put(fleet, leader, "flushed").await?;
+        cluster.volumes[follower].freeze()?;
+        put(cluster, leader, "flushed").await?;
         tokio::time::sleep(Duration::from_millis(200)).await;
-        fleet.member(follower).process()?.signal("STOP")?;
+        cluster.member(follower).signal("STOP")?;
         tokio::time::sleep(DISK_TIMEOUT + Duration::from_secs(1)).await;
-        fleet.member(follower).process()?.signal("CONT")?;
+        cluster.member(follower).signal("CONT")?;
         tokio::time::sleep(Duration::from_millis(500)).await;
-        fleet.member(follower).disk()?.thaw()?;
-        put(fleet, follower, "continued").await?;
-        fleet.ensure_all_running()?;
+        cluster.volumes[follower].thaw()?;
+        put(cluster, follower, "continued").await?;
+        cluster.ensure_all_running()?;
 
-        let leader = fleet.leader().await?;
+        let leader = cluster.leader().await?;
         let follower = (leader + 1) % 3;
-        fleet.member(follower).disk()?.freeze()?;
-        put(fleet, leader, "hung").await?;
+        cluster.volumes[follower].freeze()?;
+        put(cluster, leader, "hung").await?;
         wait::until(TIMEOUT, async || {
             ensure!(
-                fleet.member(follower).read_log().contains("the disk hangs"),
+                cluster.member(follower).full_log().contains("the disk hangs"),
                 "the follower keeps running"
             );
             Ok(())

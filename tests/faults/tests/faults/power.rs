@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use kvfleet_local_cluster::cases;
 use kvfleet_proof::{
-    fleet::{Disks, Fleet, FleetSpec},
+    fault_cluster::{Disks, FaultCluster, FaultSpec},
     harness,
     history::{KeyMode, Load, OpMix, Recorder, Workload},
     rng::{self, SeededRng},
@@ -18,16 +18,16 @@ const CUTS_PER_AUDIT: usize = 25;
 
 #[test]
 fn a_power_cut_loses_no_acknowledged_write() {
-    let cuts = rng::env_count("KVFLEET_CUTS", cases::count(3, 6));
-    harness::on_fleet(FleetSpec::three(Disks::Volumes), async |fleet| {
+    let cuts = cases::size("KVFLEET_CUTS", cases::count(3, 6), 200);
+    harness::on_cluster(FaultSpec::three(Disks::Volumes), async |cluster| {
         let mut acked = AckedWrites::default();
         let mut slowest = Duration::ZERO;
         for (number, seed) in rng::rounds("cut", cuts).enumerate() {
             let started = Instant::now();
-            run_cut(fleet, seed, number % 3 == 0, &mut acked).await?;
+            run_cut(cluster, seed, number % 3 == 0, &mut acked).await?;
             slowest = slowest.max(started.elapsed());
             if number % CUTS_PER_AUDIT == CUTS_PER_AUDIT - 1 || number + 1 == cuts {
-                acked.verify(fleet, "cut-").await?;
+                acked.verify(cluster, "cut-").await?;
             }
         }
         println!(
@@ -39,7 +39,7 @@ fn a_power_cut_loses_no_acknowledged_write() {
 }
 
 /// Cuts the power of all members, or of one that the seed selects.
-async fn run_cut(fleet: &mut Fleet, seed: u64, all: bool, acked: &mut AckedWrites) -> Result<()> {
+async fn run_cut(cluster: &mut FaultCluster, seed: u64, all: bool, acked: &mut AckedWrites) -> Result<()> {
     let mut rng = SeededRng::new(seed);
     let recorder = Recorder::default();
     let prefix = format!("cut-{seed}");
@@ -55,12 +55,12 @@ async fn run_cut(fleet: &mut Fleet, seed: u64, all: bool, acked: &mut AckedWrite
     };
     // In half of the rounds, older data has already been written back when the power fails.
     if rng.percent(50) {
-        fleet.members.iter().try_for_each(|member| member.disk()?.sync())?;
+        cluster.volumes.iter().try_for_each(|volume| volume.sync())?;
     }
-    let mut unique = Load::start(fleet, &unique, &rng.fork(0), &recorder)?;
-    let shared = Load::start(fleet, &shared, &rng.fork(1), &recorder)?;
+    let mut unique = Load::start(cluster, &unique, &rng.fork(0), &recorder)?;
+    let shared = Load::start(cluster, &shared, &rng.fork(1), &recorder)?;
     unique.wait_for(100 + rng.below(300)).await?;
-    let leader = fleet.leader().await?;
+    let leader = cluster.leader().await?;
     let (victims, target) = if all {
         (vec![0, 1, 2], "all members")
     } else if rng.percent(50) {
@@ -68,23 +68,23 @@ async fn run_cut(fleet: &mut Fleet, seed: u64, all: bool, acked: &mut AckedWrite
     } else {
         (vec![(leader + 1 + rng.index(2)) % 3], "a follower")
     };
-    power_cycle(fleet, &victims)?;
-    fleet.wait_all_ready().await?;
+    power_cycle(cluster, &victims)?;
+    cluster.wait_all_ready().await?;
     unique.wait_for(50).await?;
     unique.stop().await?;
     shared.stop().await?;
-    harness::verify(fleet, &prefix, &recorder, &format!("cut {seed} of {target}")).await;
+    harness::verify(cluster, &prefix, &recorder, &format!("cut {seed} of {target}")).await;
     acked.extend_from(&recorder);
     Ok(())
 }
 
 /// Cuts the power of the volumes, kills the members, remounts the volumes and restarts the members.
-fn power_cycle(fleet: &mut Fleet, victims: &[usize]) -> Result<()> {
-    victims.iter().try_for_each(|number| fleet.member(*number).disk()?.cut_power())?;
-    victims.iter().try_for_each(|number| fleet.member(*number).kill())?;
+fn power_cycle(cluster: &mut FaultCluster, victims: &[usize]) -> Result<()> {
+    victims.iter().try_for_each(|number| cluster.volumes[*number].cut_power())?;
+    victims.iter().try_for_each(|number| cluster.member(*number).kill())?;
     for number in victims {
-        fleet.member(*number).disk()?.restore_power()?;
-        fleet.start_member(*number)?;
+        cluster.volumes[*number].restore_power()?;
+        cluster.start_member(*number)?;
     }
     Ok(())
 }

@@ -10,9 +10,9 @@ use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use kvfleet_api::{Code, tenant::DeleteMode};
 use kvfleet_client::data::{Client, Error, PutOptions};
-use kvfleet_local_cluster::wait;
+use kvfleet_local_cluster::{cases, wait};
 use kvfleet_proof::{
-    fleet::{Disks, Fleet, FleetSpec, Member},
+    fault_cluster::{Disks, FaultCluster, FaultSpec},
     harness,
     rng::{self, SeededRng},
     time_limit,
@@ -26,16 +26,16 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 const RECLAIM_LIMIT: Duration = Duration::from_secs(60);
 
 fn is_full_size() -> bool {
-    std::env::var_os("KVFLEET_VOLUMES").is_some()
+    cases::size("KVFLEET_VOLUMES", 0, 1) > 0
 }
 
-fn spec(members: usize, volume_mib: usize) -> FleetSpec {
+fn spec(members: usize, volume_mib: usize) -> FaultSpec {
     let tenant = |name| format!("- name: {name}\n  quota: {{storage: 8Gi}}\n  rateLimit: {{requestsPerSecond: 1000000}}\n");
-    FleetSpec {
+    FaultSpec {
         members,
         volume_bytes: (volume_mib * MIB) as u64,
         tenants: tenant("deleted") + &tenant("kept"),
-        ..FleetSpec::three(Disks::Volumes)
+        ..FaultSpec::three(Disks::Volumes)
     }
 }
 
@@ -52,9 +52,9 @@ async fn put(client: &Client, key: &str, value: &[u8]) -> Result<bool> {
 }
 
 /// Writes up to `count` values. Each writer stops at its first 507. Returns the acknowledged keys.
-async fn fill(fleet: &Fleet, tenant: &str, value: &[u8], count: usize) -> Result<Vec<String>> {
+async fn fill(cluster: &FaultCluster, tenant: &str, value: &[u8], count: usize) -> Result<Vec<String>> {
     let writers = (0..WRITERS).map(|writer| async move {
-        let client = fleet.tenant_client(tenant, writer % fleet.size(), TIMEOUT).await?;
+        let client = cluster.tenant_client(tenant, writer % cluster.size(), TIMEOUT).await?;
         let mut written = Vec::new();
         for number in (writer..count).step_by(WRITERS) {
             let key = format!("k{number:06}");
@@ -76,9 +76,9 @@ async fn check_values(client: &Client, keys: &[String], value: &[u8]) -> Result<
     Ok(())
 }
 
-async fn delete_tenant(fleet: &Fleet) -> Result<()> {
-    let port = fleet.admin_port(fleet.leader().await?);
-    let admin = fleet.admin()?;
+async fn delete_tenant(cluster: &FaultCluster) -> Result<()> {
+    let port = cluster.admin_port(cluster.leader().await?);
+    let admin = cluster.group.admin()?;
     admin.delete_tenant(port, "deleted", "standalone", DeleteMode::Delete).await?;
     Ok(())
 }
@@ -96,34 +96,33 @@ fn allocated(directory: &Path) -> u64 {
 
 /// Fills the volumes until writes are rejected, restarts all members, and checks that deleting the tenant makes them writable again.
 fn check_capacity(members: usize, volume_mib: usize, expected_mib: usize) {
-    harness::on_fleet_exclusive(spec(members, volume_mib), async |fleet| {
+    harness::on_cluster_exclusive(spec(members, volume_mib), async |cluster| {
         let value = SeededRng::new(rng::seed()).bytes(VALUE_BYTES);
-        let keys = fill(fleet, "deleted", &value, volume_mib * MIB / VALUE_BYTES).await?;
+        let keys = fill(cluster, "deleted", &value, volume_mib * MIB / VALUE_BYTES).await?;
         let stored_mib = keys.len() * VALUE_BYTES / MIB;
         println!("{members} member(s) on {volume_mib}Mi: 507 after {stored_mib} MiB of values");
         ensure!(stored_mib >= expected_mib, "{volume_mib}Mi hold only {stored_mib} MiB of values");
-        fleet.ensure_all_running()?;
-        for member in &fleet.members {
+        cluster.ensure_all_running()?;
+        for member in &cluster.members {
             ensure!(
-                !member.read_log().contains("waits for disk space"),
+                !member.full_log().contains("waits for disk space"),
                 "the reserve of {} ran out",
                 member.name
             );
         }
 
-        fleet.members.iter_mut().try_for_each(Member::kill)?;
-        (0..members).try_for_each(|number| fleet.start_member(number))?;
-        fleet.wait_all_ready().await?;
-        check_values(&fleet.tenant_client("deleted", members - 1, TIMEOUT).await?, &keys, &value).await?;
+        cluster.restart_all()?;
+        cluster.wait_all_ready().await?;
+        check_values(&cluster.tenant_client("deleted", members - 1, TIMEOUT).await?, &keys, &value).await?;
 
-        delete_tenant(fleet).await?;
+        delete_tenant(cluster).await?;
         let count = 16 * MIB / VALUE_BYTES;
         wait::until(TIMEOUT, async || {
-            ensure!(fill(fleet, "kept", &value, count).await?.len() == count, "the volumes stay full");
+            ensure!(fill(cluster, "kept", &value, count).await?.len() == count, "the volumes stay full");
             Ok(())
         })
         .await?;
-        fleet.ensure_all_running()
+        cluster.ensure_all_running()
     });
 }
 
@@ -140,15 +139,15 @@ fn volumes_of_256_mib_hold_64_mib_of_values() {
 #[test]
 fn disk_space_of_a_deleted_tenant_is_reclaimed_without_further_writes() {
     let (members, bytes) = if is_full_size() { (3, 300 * MIB) } else { (1, 48 * MIB) };
-    harness::on_fleet(spec(members, 8_192), async |fleet| {
+    harness::on_cluster(spec(members, 8_192), async |cluster| {
         let value = SeededRng::new(rng::seed()).bytes(VALUE_BYTES);
         let count = bytes / VALUE_BYTES;
         // Written at the same time, so the two tenants share files.
-        let (_, kept) = futures::try_join!(fill(fleet, "deleted", &value, count), fill(fleet, "kept", &value, count / 4))?;
-        delete_tenant(fleet).await?;
+        let (_, kept) = futures::try_join!(fill(cluster, "deleted", &value, count), fill(cluster, "kept", &value, count / 4))?;
+        delete_tenant(cluster).await?;
         let started = Instant::now();
         let limit = (kept.len() * VALUE_BYTES + bytes / 5) as u64;
-        for member in &fleet.members {
+        for member in &cluster.members {
             wait::until(TIMEOUT, async || {
                 let used = allocated(&member.data.join("sm"));
                 ensure!(used <= limit, "member {} uses {used} bytes, more than {limit}", member.name);
@@ -157,7 +156,7 @@ fn disk_space_of_a_deleted_tenant_is_reclaimed_without_further_writes() {
             .await?;
         }
         time_limit::check("return of 80% of a deleted tenant's space", started.elapsed(), RECLAIM_LIMIT);
-        check_values(&fleet.tenant_client("kept", 0, TIMEOUT).await?, &kept, &value).await?;
-        fleet.ensure_all_running()
+        check_values(&cluster.tenant_client("kept", 0, TIMEOUT).await?, &kept, &value).await?;
+        cluster.ensure_all_running()
     });
 }

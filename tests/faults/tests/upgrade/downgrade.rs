@@ -8,26 +8,27 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use kvfleet_proof::fleet::{Binary, Fleet};
+use kvfleet_proof::fault_cluster::FaultCluster;
+
+use crate::round::Versions;
 
 /// Content digest of each file of the state machine.
 type FileDigests = BTreeMap<PathBuf, u64>;
 
 /// Stops a member, checks that the old binary refuses to start on its data, and restarts it with the new binary.
-pub async fn assert_refused(fleet: &mut Fleet, index: usize, (old, new): (&Binary, &Binary), (supported, level): (u32, u32)) -> Result<()> {
-    fleet.wait_all_ready().await?;
-    let member = fleet.member(index);
+pub async fn assert_refused(cluster: &mut FaultCluster, index: usize, versions: &Versions, supported: u32, level: u32) -> Result<()> {
+    cluster.wait_all_ready().await?;
+    let member = cluster.member(index);
     member.terminate()?;
     let rows = member.data.join("sm");
-    let (files, offset) = (digest_files(&rows)?, member.read_log().len());
-    member.binary = old.clone();
-    fleet.start_member(index)?;
-    let member = fleet.member(index);
+    let files = digest_files(&rows)?;
+    member.binary = versions.previous.clone();
+    cluster.start_member(index)?;
+    let member = cluster.member(index);
     let status = member
-        .take_process()?
-        .wait()
+        .wait_for_exit()
         .context("the old binary keeps running on data of a newer level")?;
-    let log = member.read_log().split_off(offset);
+    let log = member.log();
     println!("refused: {status}: {}", log.lines().last().unwrap_or_default());
     ensure!(!status.success(), "the old binary exited with {status}");
     for fragment in [format!("feature level {level}"), format!("up to {supported}")] {
@@ -36,9 +37,9 @@ pub async fn assert_refused(fleet: &mut Fleet, index: usize, (old, new): (&Binar
     let found = digest_files(&rows)?;
     let changed = changed_files(&files, &found);
     ensure!(changed.is_empty(), "the old binary changed {changed:?}");
-    fleet.member(index).binary = new.clone();
-    fleet.start_member(index)?;
-    fleet.wait_ready(index).await?;
+    cluster.member(index).binary = versions.current.clone();
+    cluster.start_member(index)?;
+    cluster.wait_ready(index).await?;
     Ok(())
 }
 

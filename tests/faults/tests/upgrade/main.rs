@@ -1,8 +1,8 @@
 //! Upgrade tests: the previous release and this version run in one group, under load and faults.
 //!
-//! `make upgrade` runs one round, and `make test-upgrade` runs `KVFLEET_UPGRADES` rounds. In each round the group has mixed versions for
-//! `KVFLEET_MIXED_SECONDS`. Every round prints its seed. `KVFLEET_SEED` repeats the same member order and the same faults, though not the
-//! same interleaving. The requirements are those of the fault tests (CONTRIBUTING.md).
+//! A test runs `KVFLEET_UPGRADES` rounds, in each of which the group has mixed versions for `KVFLEET_MIXED_SECONDS`. `KVFLEET_FULL=1`
+//! raises the defaults of both. Every round prints its seed. `KVFLEET_SEED` repeats the same member order and the same faults, though not
+//! the same interleaving. The requirements are those of the fault tests (CONTRIBUTING.md).
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 
 mod downgrade;
@@ -13,7 +13,8 @@ mod round;
 
 use std::time::Duration;
 
-use kvfleet_proof::{fleet::Binary, harness, rng};
+use kvfleet_local_cluster::cases;
+use kvfleet_proof::{fault_cluster::Binary, harness, rng};
 
 #[test]
 fn previous_release_and_this_version_run_in_one_group() {
@@ -27,8 +28,8 @@ fn older_version_refuses_to_start_after_the_level_is_raised() {
 }
 
 fn run_rounds(older: fn() -> anyhow::Result<Binary>) {
-    let rounds = rng::env_count("KVFLEET_UPGRADES", 1);
-    let mixed = Duration::from_secs(rng::env_count("KVFLEET_MIXED_SECONDS", 15) as u64);
+    let rounds = cases::size("KVFLEET_UPGRADES", 1, 20);
+    let mixed = Duration::from_secs(cases::size("KVFLEET_MIXED_SECONDS", 15, 120) as u64);
     harness::run(async {
         let versions = round::Versions {
             previous: older()?,

@@ -10,7 +10,7 @@ use std::{path::Path, time::Duration};
 use anyhow::{Context, Result, ensure};
 use kvfleet_local_cluster::wait;
 use kvfleet_proof::{
-    fleet::{Binary, Disks, Fleet, FleetSpec},
+    fault_cluster::{Binary, Disks, FaultCluster, FaultSpec},
     harness,
 };
 
@@ -30,88 +30,82 @@ fn old_binary() -> Result<Binary> {
     if let Some(path) = std::env::var_os("KVFLEET_KVNODE_0_1_0") {
         return Binary::from_path(Path::new(&path)).context("KVFLEET_KVNODE_0_1_0");
     }
-    let releases = include_str!("../../../compat/releases");
-    let commit = releases.lines().find_map(|line| line.strip_prefix("0.1.0 "));
-    crate::previous_release::binary_at(commit.context("tests/compat/releases lacks 0.1.0")?)
+    crate::previous_release::binary_of("0.1.0")
 }
 
-fn old_fleet(members: usize) -> FleetSpec {
-    FleetSpec {
+fn old_cluster(members: usize) -> FaultSpec {
+    FaultSpec {
         members,
         binary: Some(old_binary().unwrap()),
         arguments: vec!["--disk-reserve=16Mi".to_owned()],
         tenant: "",
         tenants: load::TENANTS.to_owned(),
-        ..FleetSpec::three(Disks::Volumes)
+        ..FaultSpec::three(Disks::Volumes)
     }
 }
 
 /// Stops these members at the same time.
-fn stop(fleet: &mut Fleet, members: &[usize], mode: StopMode) -> Result<()> {
-    let mut processes = Vec::new();
+fn stop(cluster: &mut FaultCluster, members: &[usize], mode: StopMode) -> Result<()> {
     for &index in members {
-        let member = fleet.member(index);
-        let process = member.take_process()?;
         match mode {
-            StopMode::Terminate => process.signal("TERM")?,
-            StopMode::Kill => process.signal("KILL")?,
-            StopMode::PowerCut => member.disk()?.cut_power()?,
+            StopMode::Terminate => cluster.member(index).signal("TERM")?,
+            StopMode::Kill => cluster.member(index).signal("KILL")?,
+            StopMode::PowerCut => cluster.volumes[index].cut_power()?,
         }
-        processes.push((index, process));
     }
-    for (index, mut process) in processes {
+    for &index in members {
         match mode {
-            StopMode::Terminate | StopMode::Kill => drop(process.wait()?),
+            StopMode::Terminate | StopMode::Kill => drop(cluster.member(index).wait_for_exit()?),
             StopMode::PowerCut => {
-                process.kill()?;
-                fleet.member(index).disk()?.restore_power()?;
+                cluster.member(index).kill()?;
+                cluster.volumes[index].restore_power()?;
             }
         }
     }
     Ok(())
 }
 
-fn start(fleet: &mut Fleet, index: usize, binary: &Binary) -> Result<()> {
-    fleet.member(index).binary = binary.clone();
-    fleet.start_member(index)
+fn start(cluster: &mut FaultCluster, index: usize, binary: &Binary) -> Result<()> {
+    cluster.member(index).binary = binary.clone();
+    cluster.start_member(index)
 }
 
 /// Waits until all members have the same digest after the same entry, and the group has reached the highest feature level.
-async fn wait_for_equal_digests(fleet: &mut Fleet) -> Result<()> {
-    fleet.wait_all_ready().await?;
+async fn wait_for_equal_digests(cluster: &mut FaultCluster) -> Result<()> {
+    cluster.wait_all_ready().await?;
     wait::until(TIMEOUT, async || {
         let mut digests = Vec::new();
-        for index in 0..fleet.size() {
-            let report = fleet.report(index).await?;
+        for index in 0..cluster.size() {
+            let report = cluster.report(index).await?;
             ensure!(report.level == Some(report.supported_levels.highest), "{report:?}");
-            digests.push(fleet.metrics(index).await.context("no metrics")?.digest);
+            digests.push(cluster.metrics(index).await.context("no metrics")?.digest);
         }
         ensure!(digests.iter().all(|digest| *digest == digests[0] && digest.1 != 0), "{digests:?}");
         Ok(())
     })
     .await?;
-    fleet.ensure_all_running()
+    cluster.ensure_all_running()
 }
 
 /// In a group of three, one member stops early. It then applies as migrated log entries what the others have as migrated rows.
 fn migrate_after(mode: StopMode, members: usize) {
-    harness::on_fleet(old_fleet(members), async |fleet| {
-        let leader = fleet.leader().await?;
+    harness::on_cluster(old_cluster(members), async |cluster| {
+        let leader = cluster.leader().await?;
         let mut running: Vec<usize> = (0..members).collect();
-        let mut load = MigrationLoad::start(fleet, leader).await?;
+        let mut load = MigrationLoad::start(cluster, leader).await?;
         load.wait_for_writes(200).await?;
         if members > 1 {
-            stop(fleet, &[running.remove((leader + 1) % members)], mode)?;
+            stop(cluster, &[running.remove((leader + 1) % members)], mode)?;
         }
-        load.expire_and_delete(fleet).await?;
-        stop(fleet, &running, mode)?;
+        load.expire_and_delete(cluster).await?;
+        stop(cluster, &running, mode)?;
         load.finish().await?;
 
         for index in 0..members {
-            start(fleet, index, &Binary::under_test()?)?;
+            start(cluster, index, &Binary::under_test()?)?;
         }
-        wait_for_equal_digests(fleet).await?;
-        load.check(fleet, 0..members).await
+        wait_for_equal_digests(cluster).await?;
+        load.check(cluster, 0..members).await
     });
 }
 
@@ -131,38 +125,38 @@ fn three_members_keep_their_data_and_agree_after_sigterm_sigkill_and_a_power_cut
 
 #[test]
 fn a_member_behind_a_purged_log_that_migrates_late_catches_up() {
-    harness::on_fleet(old_fleet(3), async |fleet| {
-        let leader = fleet.leader().await?;
+    harness::on_cluster(old_cluster(3), async |cluster| {
+        let leader = cluster.leader().await?;
         let (late, running) = ((leader + 1) % 3, [leader, (leader + 2) % 3]);
-        let mut load = MigrationLoad::start(fleet, leader).await?;
+        let mut load = MigrationLoad::start(cluster, leader).await?;
         load.wait_for_writes(200).await?;
-        stop(fleet, &[late], StopMode::Kill)?;
+        stop(cluster, &[late], StopMode::Kill)?;
         // 0.1.0 purges all but 10,000 entries after each 64 MiB.
         load.wait_for_writes(11_000).await?;
         load.write_mebibytes(66).await?;
         wait::until(TIMEOUT, async || {
             for index in running {
                 ensure!(
-                    fleet.metrics(index).await.context("no metrics")?.purged_index > 1_000,
+                    cluster.metrics(index).await.context("no metrics")?.purged_index > 1_000,
                     "nothing is purged"
                 );
             }
             Ok(())
         })
         .await?;
-        stop(fleet, &running, StopMode::PowerCut)?;
+        stop(cluster, &running, StopMode::PowerCut)?;
         load.finish().await?;
 
         let current = Binary::under_test()?;
         for index in running {
-            start(fleet, index, &current)?;
+            start(cluster, index, &current)?;
         }
         for index in running {
-            fleet.wait_ready(index).await?;
+            cluster.wait_ready(index).await?;
         }
-        load.check(fleet, running).await?;
-        start(fleet, late, &current)?;
-        wait_for_equal_digests(fleet).await?;
-        load.check(fleet, [late]).await
+        load.check(cluster, running).await?;
+        start(cluster, late, &current)?;
+        wait_for_equal_digests(cluster).await?;
+        load.check(cluster, [late]).await
     });
 }

@@ -5,10 +5,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use kvfleet_local_cluster::wait;
 use kvfleet_proof::{
-    fleet::{Binary, Disks, Fleet, FleetSpec, TENANT},
+    fault_cluster::{Binary, Disks, FaultCluster, FaultSpec, TENANT},
     harness,
     history::{KeyMode, Load, OpMix, Recorder, Workload},
     nemesis::Fault,
@@ -18,12 +18,11 @@ use kvfleet_proof::{
 /// Timeout for a change of the tenant's limits, including retries during an election.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A fleet under load, and the state of its rolling upgrade.
+/// A cluster under load, and the state of its rolling upgrade.
 pub struct RollingGroup {
-    pub fleet: Fleet,
+    pub cluster: FaultCluster,
     /// Clients that run during the whole round.
     pub load: Load,
-    binaries: Vec<Binary>,
     recorder: Recorder,
     prefix: String,
     rng: SeededRng,
@@ -37,12 +36,11 @@ pub struct RollingGroup {
 impl RollingGroup {
     /// Starts three members with `binary`, and clients for each.
     pub async fn start(binary: &Binary, seed: u64, fault_time: Duration) -> Result<Self> {
-        let spec = FleetSpec {
+        let spec = FaultSpec {
             binary: Some(binary.clone()),
-            ..FleetSpec::three(Disks::Shared)
+            ..FaultSpec::three(Disks::Shared)
         };
-        let fleet = Fleet::start(spec).await?;
-        println!("logs in {}", fleet.log_dir());
+        let cluster = FaultCluster::start(spec).await?;
         let rng = SeededRng::new(seed);
         let recorder = Recorder::default();
         let prefix = format!("upgrade-{seed}");
@@ -50,10 +48,9 @@ impl RollingGroup {
             clients: 6,
             ..Workload::mixed(&prefix)
         };
-        let load = Load::start(&fleet, &workload, &rng.fork(0), &recorder)?;
+        let load = Load::start(&cluster, &workload, &rng.fork(0), &recorder)?;
         Ok(RollingGroup {
-            binaries: vec![binary.clone(); fleet.size()],
-            fleet,
+            cluster,
             load,
             recorder,
             prefix,
@@ -66,7 +63,7 @@ impl RollingGroup {
     }
 
     pub fn shuffled_members(&mut self) -> Vec<usize> {
-        let mut members: Vec<usize> = (0..self.fleet.size()).collect();
+        let mut members: Vec<usize> = (0..self.cluster.size()).collect();
         for index in (1..members.len()).rev() {
             members.swap(index, self.rng.index(index + 1));
         }
@@ -74,18 +71,17 @@ impl RollingGroup {
     }
 
     pub fn random_member(&mut self) -> usize {
-        self.rng.index(self.fleet.size())
+        self.rng.index(self.cluster.size())
     }
 
     /// Terminates a member and restarts it with `binary`. As in a rolling update, it waits for all members to be ready before, and for this
     /// one afterwards.
     pub async fn replace(&mut self, index: usize, binary: &Binary) -> Result<()> {
-        self.fleet.wait_all_ready().await?;
-        self.fleet.member(index).terminate()?;
-        self.fleet.member(index).binary = binary.clone();
-        self.fleet.start_member(index)?;
-        self.binaries[index] = binary.clone();
-        self.fleet.wait_ready(index).await?;
+        self.cluster.wait_all_ready().await?;
+        self.cluster.member(index).terminate()?;
+        self.cluster.member(index).binary = binary.clone();
+        self.cluster.start_member(index)?;
+        self.cluster.wait_ready(index).await?;
         Ok(())
     }
 
@@ -95,8 +91,8 @@ impl RollingGroup {
             self.replace(index, binary).await?;
             self.change_limits(index).await?;
             self.run_faults().await?;
-            for member in 0..self.fleet.size() {
-                let found = self.fleet.report(member).await?.level;
+            for member in 0..self.cluster.size() {
+                let found = self.cluster.report(member).await?.level;
                 ensure!(
                     found == Some(level),
                     "member {member} is at {found:?}, but level {level} should be held"
@@ -109,7 +105,7 @@ impl RollingGroup {
     /// Changes a limit of the tenant through a member. From level 5 on that writes an audit entry. Below it both versions must write the
     /// same rows, or their digests differ.
     async fn change_limits(&self, index: usize) -> Result<()> {
-        let (admin, address) = (self.fleet.admin()?, self.fleet.admin_port(index));
+        let (admin, address) = (self.cluster.group.admin()?, self.cluster.admin_port(index));
         wait::until(ADMIN_TIMEOUT, async || {
             let mut config = admin.tenant(address, TENANT).await?.context("the tenant is missing")?.config;
             config.limits.quota_keys -= 1;
@@ -121,7 +117,8 @@ impl RollingGroup {
 
     /// Injects faults for a while, with a burst of writes to unique keys. Returns once all members are ready and have served requests.
     pub async fn run_faults(&mut self) -> Result<()> {
-        let is_mixed = self.binaries.iter().any(|binary| *binary != self.binaries[0]);
+        let members = &self.cluster.members;
+        let is_mixed = members.iter().any(|member| member.binary != members[0].binary);
         let fault_time = if is_mixed { self.fault_time } else { self.fault_time / 4 };
         let started = Instant::now();
         let unique = Workload {
@@ -130,11 +127,11 @@ impl RollingGroup {
             keys: KeyMode::Unique,
             ..Workload::mixed(&self.prefix)
         };
-        let mut unique = Some(Load::start(&self.fleet, &unique, &self.rng.fork(self.loads), &self.recorder)?);
+        let mut unique = Some(Load::start(&self.cluster, &unique, &self.rng.fork(self.loads), &self.recorder)?);
         self.loads += 1;
         loop {
             let fault = Fault::random(&mut self.rng);
-            fault.inject(&mut self.fleet, &mut self.rng).await?;
+            fault.inject(&mut self.cluster, &mut self.rng).await?;
             *self.injected.entry(fault).or_default() += 1;
             if let Some(mut unique) = unique.take() {
                 unique.wait_for(30).await?;
@@ -143,7 +140,7 @@ impl RollingGroup {
             let is_done = started.elapsed() >= fault_time;
             // Only some faults wait for the group to recover from the previous one.
             if is_done || self.rng.percent(60) {
-                self.fleet.wait_all_ready().await?;
+                self.cluster.wait_all_ready().await?;
                 self.load.wait_for(300).await?;
             }
             if is_done {
@@ -161,22 +158,14 @@ impl RollingGroup {
         self.load.stop().await?;
         let faults: u32 = self.injected.values().sum();
         let label = format!("{label}, {faults} faults, mixed versions for {:.0?}", self.mixed_time);
-        harness::verify(&mut self.fleet, &self.prefix, &self.recorder, &label).await;
-        for member in &self.fleet.members {
-            let quarantine = member
-                .read_log()
-                .lines()
-                .find(|line| line.contains("quarantine"))
-                .map(str::to_owned);
-            ensure!(
-                quarantine.is_none(),
-                "{label}: member {}: {}",
-                member.name,
-                quarantine.unwrap_or_default()
-            );
+        harness::verify(&mut self.cluster, &self.prefix, &self.recorder, &label).await;
+        for member in &self.cluster.members {
+            if let Some(line) = member.full_log().lines().find(|line| line.contains("quarantine")) {
+                bail!("{label}: member {}: {line}", member.name);
+            }
         }
         println!("faults: {:?}", self.injected);
-        self.fleet.finish();
+        self.cluster.finish();
         Ok(())
     }
 }

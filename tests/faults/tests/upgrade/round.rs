@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use kvfleet_local_cluster::wait;
-use kvfleet_proof::fleet::Binary;
+use kvfleet_proof::fault_cluster::Binary;
 
 use crate::{downgrade, rolling::RollingGroup};
 
@@ -25,19 +25,19 @@ pub async fn run(versions: &Versions, seed: u64, mixed: Duration) -> Result<()> 
     let held = current.clone().with_args(["--hold-level"]);
     // There are three rollouts, each with two mixed-version phases.
     let mut group = RollingGroup::start(previous, seed, mixed / 6).await?;
-    let old = group.fleet.report(0).await?.supported_levels.highest;
+    let old = group.cluster.report(0).await?.supported_levels.highest;
     wait_for_level(&group, old).await?;
 
     group.roll(&held, old).await?;
-    let new = group.fleet.report(0).await?.supported_levels.highest;
+    let new = group.cluster.report(0).await?.supported_levels.highest;
     ensure!(new >= old, "the highest supported level dropped from {old} to {new}");
     group.roll(previous, old).await?;
     group.roll(&held, old).await?;
 
     let mut label = format!("seed {seed}: both versions support level {old}");
-    if let Some(took) = release_level(&mut group, current, (old, new)).await? {
+    if let Some(took) = release_level(&mut group, current, old, new).await? {
         let index = group.random_member();
-        downgrade::assert_refused(&mut group.fleet, index, (previous, current), (old, new)).await?;
+        downgrade::assert_refused(&mut group.cluster, index, versions, old, new).await?;
         group.run_faults().await?;
         label = format!("seed {seed}: level {old} to {new}, reached by all members {took:.1?} after the last hold was released");
     }
@@ -46,7 +46,7 @@ pub async fn run(versions: &Versions, seed: u64, mixed: Duration) -> Result<()> 
 
 /// Restarts each member without `--hold-level` and waits until the level is raised. Returns the time that took, or `None` if there is no
 /// higher level.
-async fn release_level(group: &mut RollingGroup, current: &Binary, (old, new): (u32, u32)) -> Result<Option<Duration>> {
+async fn release_level(group: &mut RollingGroup, current: &Binary, old: u32, new: u32) -> Result<Option<Duration>> {
     for index in group.shuffled_members() {
         group.replace(index, current).await?;
     }
@@ -62,8 +62,8 @@ async fn release_level(group: &mut RollingGroup, current: &Binary, (old, new): (
 /// Waits until all members are at `level`.
 async fn wait_for_level(group: &RollingGroup, level: u32) -> Result<()> {
     wait::until(RAISE_TIMEOUT, async || {
-        for index in 0..group.fleet.size() {
-            let found = group.fleet.report(index).await?.level;
+        for index in 0..group.cluster.size() {
+            let found = group.cluster.report(index).await?.level;
             ensure!(found == Some(level), "member {index} is at {found:?}, not at level {level}");
         }
         Ok(())

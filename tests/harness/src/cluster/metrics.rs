@@ -20,7 +20,12 @@ pub struct MemberMetrics {
 }
 
 impl MemberMetrics {
-    pub(super) fn parse(text: &str) -> Self {
+    /// Scrapes a metrics port, and blocks meanwhile.
+    pub fn scrape(address: std::net::SocketAddr) -> anyhow::Result<Self> {
+        Ok(Self::parse(&crate::http::get(address, "/metrics")?))
+    }
+
+    pub(crate) fn parse(text: &str) -> Self {
         let metric = |name: &str| {
             let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
             line.and_then(|value| value.trim().parse::<u64>().ok()).unwrap_or(0)

@@ -5,7 +5,6 @@
 use std::{
     fs,
     path::{Path, PathBuf},
-    process::Command,
     time::{Duration, Instant},
 };
 
@@ -37,10 +36,10 @@ impl MemoryCgroup {
         Ok(cgroup)
     }
 
-    /// Appends a shell to `command` that joins the cgroup and then execs the arguments that follow.
-    pub(super) fn join(&self, command: &mut Command) {
-        command.args(["sh", "-c", r#"echo $$ > "$0" && exec "$@""#]);
-        command.arg(self.directory.join("cgroup.procs"));
+    /// Returns a shell command that joins the cgroup and then execs the arguments that follow.
+    pub(super) fn wrapper(&self) -> [String; 4] {
+        let processes = self.directory.join("cgroup.procs").display().to_string();
+        ["sh", "-c", r#"echo $$ > "$0" && exec "$@""#, &processes].map(str::to_owned)
     }
 
     /// Returns the peak memory usage in bytes.

@@ -4,7 +4,7 @@ use std::{fs::DirEntry, path::Path};
 
 use super::{cgroup, tool};
 
-/// Prefix of all resource names of a fleet. The test's PID in hexadecimal and a dash follow it.
+/// Prefix of all resource names of a cluster. The test's PID in hexadecimal and a dash follow it.
 pub(super) const PREFIX: &str = "kvf";
 
 /// Removes the network namespaces, cgroups and volumes of tests that have exited.
@@ -13,8 +13,8 @@ pub(super) fn remove_orphans(directory: &Path) {
         tool::run_or_warn("ip", &["netns", "delete", &namespace.file_name().to_string_lossy()]);
     }
     remove_orphan_cgroups();
-    for fleet in orphans(directory) {
-        detach(&fleet.path());
+    for cluster in orphans(directory) {
+        detach(&cluster.path());
     }
 }
 
@@ -33,14 +33,14 @@ fn orphans(directory: &Path) -> impl Iterator<Item = DirEntry> {
     entries(directory).filter(|entry| is_orphan(&entry.file_name().to_string_lossy()))
 }
 
-/// Returns whether `name` belongs to a fleet whose test process has exited.
+/// Returns whether `name` belongs to a cluster whose test process has exited.
 fn is_orphan(name: &str) -> bool {
     let id = name.strip_prefix(PREFIX).and_then(|rest| rest.split_once('-')).map(|(id, _)| id);
     let id = id.and_then(|id| u32::from_str_radix(id, 16).ok());
     id.is_some_and(|id| !Path::new(&format!("/proc/{id}")).exists())
 }
 
-/// Unmounts a fleet's volumes and frees their loop devices. Keeps the directory, because it contains the logs.
+/// Unmounts a cluster's volumes and frees their loop devices. Keeps the directory, because it contains the logs.
 fn detach(directory: &Path) {
     let images = entries(directory).map(|entry| entry.path());
     for image in images.filter(|path| path.extension().is_some_and(|extension| extension == "img")) {

@@ -6,29 +6,19 @@ use std::net::SocketAddr;
 
 use anyhow::{Context, Result, ensure};
 use kvfleet_api::admin::{MemberReport, MemberState, MembersChanged, NewMember};
-use kvfleet_client::admin::{AdminClient, AdminTls, Error};
+use kvfleet_client::admin::{AdminClient, Error};
 
-use super::{Fleet, TIMEOUT, member_name};
+use super::{FaultCluster, Port, TIMEOUT};
 use crate::wait;
 
-impl Fleet {
-    /// Returns an admin client that uses the operator's certificate.
-    pub fn admin(&self) -> Result<AdminClient> {
-        let tls = AdminTls {
-            ca_pem: self.group.certificate("ca.crt")?,
-            cert_pem: self.group.certificate("operator.crt")?,
-            key_pem: self.group.certificate("operator.key")?,
-        };
-        Ok(AdminClient::new(&tls, &self.group.id)?)
-    }
-
+impl FaultCluster {
     pub fn admin_port(&self, index: usize) -> SocketAddr {
-        (self.network.address(index), 9443).into()
+        self.address(index, Port::Admin)
     }
 
     /// Fetches a member's report on itself and its group, retrying until it responds.
     pub async fn report(&self, index: usize) -> Result<MemberReport> {
-        let admin = self.admin()?;
+        let admin = self.group.admin()?;
         let report = wait::until(TIMEOUT, async || Ok(admin.members(self.admin_port(index)).await?)).await;
         report.with_context(|| format!("the report of member {index}"))
     }
@@ -36,7 +26,7 @@ impl Fleet {
     /// Waits for a leader, and requests a leadership transfer to another member.
     pub async fn move_leadership(&self) -> Result<()> {
         let leader = self.leader().await?;
-        let result = self.admin()?.transfer_leadership(self.admin_port(leader)).await;
+        let result = self.group.admin()?.transfer_leadership(self.admin_port(leader)).await;
         // Ignore expected failures: the member may have lost leadership meanwhile, or no follower is caught up.
         match result {
             Err(error) if !error.is_retryable() && error.code().is_none() => Err(error.into()),
@@ -79,8 +69,8 @@ impl Fleet {
             ensure!(state == MemberState::Blank && id != old, "member {index} is still {state:?}");
             Ok(NewMember {
                 id,
-                name: member_name(index),
-                peer: format!("{}:7400", self.network.address(index)),
+                name: self.members.get(index).context("no such member")?.name.clone(),
+                peer: self.address(index, Port::Peer).to_string(),
             })
         })
         .await
@@ -91,7 +81,7 @@ impl Fleet {
         what: &'static str,
         request: impl AsyncFn(&AdminClient, SocketAddr) -> Result<MembersChanged, Error>,
     ) -> Result<()> {
-        let admin = self.admin()?;
+        let admin = self.group.admin()?;
         let result = wait::until(TIMEOUT, async || {
             let leader = self.leader().await?;
             let result = request(&admin, self.admin_port(leader)).await?;

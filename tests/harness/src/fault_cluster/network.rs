@@ -1,4 +1,4 @@
-//! A private network per fleet: one network namespace per member, connected by a bridge in another namespace.
+//! A private network per cluster: one network namespace per member, connected by a bridge in another namespace.
 //!
 //! The test process has the address `.1` on the bridge and can reach every member, even a partitioned one. Partitions are nft rules on the
 //! receiving member that match the sender, so each direction can be blocked separately.
@@ -34,7 +34,7 @@ impl Network {
             members,
         };
         // If this fails halfway, `Drop` removes what was created.
-        network.create().context("cannot create the fleet's network (requires root)")?;
+        network.create().context("cannot create the cluster's network (requires root)")?;
         Ok(network)
     }
 
@@ -42,7 +42,7 @@ impl Network {
         let hub = self.hub();
         let host_link = self.host_link();
         let ip = |line: String| tool::run("ip", &line.split(' ').collect::<Vec<_>>());
-        // Avoid `ip -n`: it copies the mount namespace, and the copy would keep another fleet's volume mounted across a power cut.
+        // Avoid `ip -n`: it copies the mount namespace, and the copy would keep another cluster's volume mounted across a power cut.
         let ip_in = |namespace: &str, line: &str| {
             let line = format!("--net=/run/netns/{namespace} ip {line}");
             tool::run("nsenter", &line.split(' ').collect::<Vec<_>>())

@@ -1,4 +1,4 @@
-//! Observes a fleet: leadership, readiness and the records of each member.
+//! Observes a cluster: leadership, readiness and the records of each member.
 
 use std::{
     collections::BTreeMap,
@@ -9,16 +9,16 @@ use anyhow::{Context, Result, bail, ensure};
 use kvfleet_api::record::Consistency;
 use serde_json::Value;
 
-use super::{Fleet, TENANT, TIMEOUT, metrics::MemberMetrics};
-use crate::wait;
+use super::{FaultCluster, Port, TENANT, TIMEOUT};
+use crate::{cluster::MemberMetrics, wait};
 
 /// Timeout for a page of 1,000 records.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(10);
 
-impl Fleet {
+impl FaultCluster {
     /// Scrapes a member's metrics. Returns `None` if it does not respond.
     pub async fn metrics(&self, index: usize) -> Option<MemberMetrics> {
-        let url = format!("http://{}:9090/metrics", self.network.address(index));
+        let url = format!("http://{}/metrics", self.address(index, Port::Metrics));
         let text = self.http.get(url).send().await.ok()?.text().await.ok()?;
         Some(MemberMetrics::parse(&text))
     }
@@ -54,13 +54,8 @@ impl Fleet {
     pub async fn wait_ready(&mut self, index: usize) -> Result<Duration> {
         let started = Instant::now();
         while self.metrics(index).await.is_none_or(|metrics| !metrics.ready) {
-            let member = self.member(index);
-            member.ensure_running()?;
-            ensure!(
-                started.elapsed() < TIMEOUT,
-                "member {} is not ready within {TIMEOUT:?}",
-                member.name
-            );
+            self.member(index).ensure_running()?;
+            ensure!(started.elapsed() < TIMEOUT, "member {index} is not ready within {TIMEOUT:?}");
             tokio::time::sleep(wait::POLL_INTERVAL).await;
         }
         Ok(started.elapsed())
@@ -117,7 +112,7 @@ impl Fleet {
             if let Some(cursor) = &cursor {
                 query.push(("cursor", cursor));
             }
-            let url = format!("http://{}/api/v1/tenants/{TENANT}/keys", self.data_port(index));
+            let url = format!("http://{}/api/v1/tenants/{TENANT}/keys", self.address(index, Port::Data));
             let request = self.http.get(url).query(&query).bearer_auth(&self.token).timeout(PAGE_TIMEOUT);
             let page: Value = request.send().await?.error_for_status()?.json().await?;
             for item in page.get("items").and_then(Value::as_array).context("a page without items")? {

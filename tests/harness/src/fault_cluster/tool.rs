@@ -27,3 +27,8 @@ pub(super) fn run_or_warn(program: &str, arguments: &[&str]) {
         eprintln!("cleanup failed: {error:#}");
     }
 }
+
+/// Returns a wrapper whose process is killed when the thread that spawns it exits, so that no member outlives its test.
+pub(super) fn kill_with_parent() -> Vec<String> {
+    ["setpriv", "--pdeathsig", "KILL"].map(str::to_owned).into()
+}

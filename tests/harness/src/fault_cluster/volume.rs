@@ -32,7 +32,7 @@ impl Volume {
         let image = format!("{name}.img");
         let [power_tool, image, mount] = ["power", &image, name].map(|name| folder.join(name).display().to_string());
         if !Path::new(&power_tool).is_file() {
-            let source = concat!(env!("CARGO_MANIFEST_DIR"), "/src/fleet/power.c");
+            let source = concat!(env!("CARGO_MANIFEST_DIR"), "/src/fault_cluster/power.c");
             tool::run("cc", &["-O1", "-Wall", "-o", &power_tool, source])?;
         }
         std::fs::create_dir_all(&mount)?;

@@ -1,13 +1,17 @@
 //! The cluster under test: three members that share one CPU and have a memory limit each, with their tenants and records.
 
 use std::{
-    path::Path,
     thread,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result};
-use kvfleet_local_cluster::{fleet::Container, group::GroupConfig, process};
+use kvfleet_local_cluster::{
+    cluster::{MemberMetrics, Port},
+    fault_cluster::{self, MemoryCgroup},
+    group::GroupConfig,
+    process,
+};
 
 use super::{
     client::{Connection, TenantClient},
@@ -16,8 +20,9 @@ use super::{
     scheduling,
 };
 use crate::{
-    cluster::{Cluster, poll_until, send_request},
+    cluster::Cluster,
     kvfleet::{self, TenantKind},
+    launcher::Launcher,
 };
 
 /// The light tenant.
@@ -26,8 +31,6 @@ pub(super) const LIGHT: &str = "acme";
 pub(super) const WEIGHTED: [(&str, u32); 2] = [("weight-1", 1), ("weight-3", 3)];
 
 const MEMORY_LIMIT: u64 = 512 << 20;
-/// Offset of a member's metrics port from its data port.
-const METRICS_OFFSET: u16 = 2;
 /// The members are idle if they use less than [`IDLE_CPU_SHARE`] of their CPU for this long.
 const IDLE_WINDOW: Duration = Duration::from_millis(400);
 const IDLE_CPU_SHARE: f64 = 0.1;
@@ -53,12 +56,12 @@ pub(super) struct Testbed {
     /// The highest Raft term at the last observation.
     term: u64,
     /// Declared after `cluster`, because only an empty cgroup can be removed.
-    _containers: Vec<Container>,
+    _cgroups: Vec<MemoryCgroup>,
 }
 
 impl Testbed {
-    /// Starts the members and writes the records. Without `weighted` tenants, `binary` need not support weights.
-    pub(super) fn start(binary: &Path, directory: &Path, weighted: &[(&'static str, u32)]) -> Result<Self> {
+    /// Starts the members and writes the records. Without `weighted` tenants, `kvnode` need not support weights.
+    pub(super) fn start(launcher: &Launcher, weighted: &[(&'static str, u32)]) -> Result<Self> {
         let rate_limit = format!("  rateLimit: {{requestsPerSecond: {RATE_LIMIT}, burst: {RATE_LIMIT}}}\n");
         let mut tenants = vec![(BUSY, String::new(), loads::RECORDS), (LIMITED, rate_limit, light::RECORDS)];
         tenants.extend(
@@ -71,14 +74,10 @@ impl Testbed {
             .map(|(name, fields, _)| format!("- name: {name}\n  limits: {{maxFeeds: 1000}}\n{fields}"));
 
         let cpu = scheduling::pin_clients()?;
-        let mut containers = Vec::new();
-        let started = kvfleet::start_with_command(binary, directory, 3, TenantKind::Store, &yaml.collect::<String>(), |member| {
-            let container = Container::new(member, MEMORY_LIMIT, cpu)?;
-            let command = container.command(binary);
-            containers.push(container);
-            Ok(command)
-        });
-        let (cluster, group) = started.with_context(|| match weighted {
+        let mut local = launcher.build_kvfleet(3, TenantKind::Store, &yaml.collect::<String>())?;
+        let confine = |member| fault_cluster::confine(member, MEMORY_LIMIT, cpu);
+        let cgroups = local.members.iter_mut().map(confine).collect::<Result<_>>()?;
+        let (cluster, group) = kvfleet::start(local, TenantKind::Store).with_context(|| match weighted {
             [] => "cannot start the members",
             _ => "cannot start the members; for a kvnode that does not support weights, pass --skip weights",
         })?;
@@ -86,10 +85,10 @@ impl Testbed {
             cluster,
             group,
             term: 0,
-            _containers: containers,
+            _cgroups: cgroups,
         };
         for (name, _, records) in tenants {
-            testbed.wait_for_tenant(name)?;
+            kvfleet::wait_for_limit(&mut testbed.cluster, &testbed.group, name, "\"maxFeeds\":1000")?;
             let client = testbed.client(name)?;
             write(&client, loads::small_records(&client, records))?;
         }
@@ -98,16 +97,6 @@ impl Testbed {
         write(&busy, loads::large_records(&busy))?;
         testbed.observe()?;
         Ok(testbed)
-    }
-
-    /// Waits until the tenant has its token and its own limits, which a new cluster applies only after the last feature level.
-    fn wait_for_tenant(&mut self, name: &'static str) -> Result<()> {
-        let (address, group) = (self.cluster.address, &self.group);
-        poll_until(&format!("the tenant {name} has its limits"), &mut self.cluster.members, || {
-            let token = group.token(name).ok()?;
-            let usage = send_request(address.port(), &TenantClient { address, name, token }.get("usage")).ok()?;
-            String::from_utf8_lossy(&usage).contains("\"maxFeeds\":1000").then_some(())
-        })
     }
 
     /// Returns a client that sends to the leader.
@@ -165,17 +154,15 @@ impl Testbed {
     pub(super) fn observe(&mut self) -> Result<Disruptions> {
         let mut disruptions = Disruptions::default();
         let previous = self.term;
-        let ports = kvfleet::data_ports(&self.cluster);
-        for (member, port) in self.cluster.members.iter_mut().zip(ports) {
+        for (member, port) in self.cluster.members.iter_mut().zip(&self.cluster.data_ports) {
             if let Some(status) = member.try_wait()? {
                 eprintln!("a member exited with {status}; its log ends with\n{}", member.log_tail());
                 disruptions.exits += 1;
                 continue;
             }
-            let metrics = send_request(port + METRICS_OFFSET, b"GET /metrics HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n")?;
-            let metrics = String::from_utf8_lossy(&metrics);
-            let term = metrics.lines().find_map(|line| line.strip_prefix("kvfleet_raft_term "));
-            self.term = self.term.max(term.context("a member has no metric kvfleet_raft_term")?.parse()?);
+            let metrics = MemberMetrics::scrape((self.cluster.address.ip(), port + Port::Metrics as u16).into())?;
+            anyhow::ensure!(metrics.term > 0, "a member has no metric kvfleet_raft_term");
+            self.term = self.term.max(metrics.term);
         }
         disruptions.elections = self.term - previous;
         if disruptions.exits == 0 {

@@ -5,26 +5,25 @@ use std::{fs, io::ErrorKind, path::Path};
 use anyhow::{Context, Result, ensure};
 use kvfleet_local_cluster::wait;
 use kvfleet_proof::{
-    fleet::{Binary, Fleet, FleetSpec},
+    fault_cluster::{Binary, FaultCluster, FaultSpec},
     harness,
 };
 
-use super::{MigrationLoad, StopMode, TIMEOUT, old_binary, old_fleet, start, stop, wait_for_equal_digests};
+use super::{MigrationLoad, StopMode, TIMEOUT, old_binary, old_cluster, start, stop, wait_for_equal_digests};
 
-async fn killed_under_load(fleet: &mut Fleet) -> Result<MigrationLoad> {
-    let mut load = MigrationLoad::start(fleet, 0).await?;
+async fn killed_under_load(cluster: &mut FaultCluster) -> Result<MigrationLoad> {
+    let mut load = MigrationLoad::start(cluster, 0).await?;
     load.wait_for_writes(1_000).await?;
-    stop(fleet, &[0], StopMode::Kill)?;
+    stop(cluster, &[0], StopMode::Kill)?;
     load.finish().await?;
     Ok(load)
 }
 
 /// Starts `binary`, which must exit with status 1 and log `text`.
-fn assert_refuses(fleet: &mut Fleet, binary: &Binary, text: &str) -> Result<()> {
-    let from = fleet.member(0).read_log().len();
-    start(fleet, 0, binary)?;
-    let status = fleet.member(0).take_process()?.wait()?;
-    let log = fleet.member(0).read_log().split_off(from);
+fn assert_refuses(cluster: &mut FaultCluster, binary: &Binary, text: &str) -> Result<()> {
+    start(cluster, 0, binary)?;
+    let status = cluster.member(0).wait_for_exit()?;
+    let log = cluster.member(0).log();
     println!("{}", log.lines().last().unwrap_or_default());
     ensure!(
         status.code() == Some(1) && log.contains(text),
@@ -33,17 +32,17 @@ fn assert_refuses(fleet: &mut Fleet, binary: &Binary, text: &str) -> Result<()> 
     Ok(())
 }
 
-async fn assert_old_serves(fleet: &mut Fleet, load: &mut MigrationLoad, new_key: &str) -> Result<()> {
-    start(fleet, 0, &old_binary()?)?;
-    load.check(fleet, [0]).await?;
+async fn assert_old_serves(cluster: &mut FaultCluster, load: &mut MigrationLoad, new_key: &str) -> Result<()> {
+    start(cluster, 0, &old_binary()?)?;
+    load.check(cluster, [0]).await?;
     load.add(new_key).await?;
-    stop(fleet, &[0], StopMode::Kill)
+    stop(cluster, &[0], StopMode::Kill)
 }
 
-async fn assert_migrates(fleet: &mut Fleet, load: &MigrationLoad) -> Result<()> {
-    start(fleet, 0, &Binary::under_test()?)?;
-    wait_for_equal_digests(fleet).await?;
-    load.check(fleet, [0]).await
+async fn assert_migrates(cluster: &mut FaultCluster, load: &MigrationLoad) -> Result<()> {
+    start(cluster, 0, &Binary::under_test()?)?;
+    wait_for_equal_digests(cluster).await?;
+    load.check(cluster, [0]).await
 }
 
 /// Creates empty files in `folder` until only `left` more files fit on its file system.
@@ -60,35 +59,35 @@ fn use_up_inodes(folder: &Path, left: usize) -> Result<()> {
 
 #[test]
 fn old_release_still_serves_after_a_migration_fails_on_a_full_disk_or_damage() {
-    let spec = FleetSpec {
+    let spec = FaultSpec {
         volume_bytes: 512 << 20,
-        ..old_fleet(1)
+        ..old_cluster(1)
     };
-    harness::on_fleet(spec, async |fleet| {
-        let (mut load, current) = (killed_under_load(fleet).await?, Binary::under_test()?);
-        fleet.member(0).disk()?.fill(1 << 20)?;
-        assert_refuses(fleet, &current, "MiB of free space")?;
-        fleet.member(0).disk()?.remove_filler()?;
-        assert_old_serves(fleet, &mut load, "after the space check").await?;
+    harness::on_cluster(spec, async |cluster| {
+        let (mut load, current) = (killed_under_load(cluster).await?, Binary::under_test()?);
+        cluster.volumes[0].fill(1 << 20)?;
+        assert_refuses(cluster, &current, "MiB of free space")?;
+        cluster.volumes[0].remove_filler()?;
+        assert_old_serves(cluster, &mut load, "after the space check").await?;
 
         // Without inodes the space check passes, and a write of the migration fails.
-        let filler = fleet.member(0).data.with_file_name("inodes");
+        let filler = cluster.member(0).data.with_file_name("inodes");
         use_up_inodes(&filler, 30)?;
-        assert_refuses(fleet, &current, "the disk is too full")?;
+        assert_refuses(cluster, &current, "the disk is too full")?;
         fs::remove_dir_all(filler)?;
-        assert_old_serves(fleet, &mut load, "after a failed write").await?;
+        assert_old_serves(cluster, &mut load, "after a failed write").await?;
 
-        let segment = fleet.member(0).data.join("raft/00000000000000000001.seg");
+        let segment = cluster.member(0).data.join("raft/00000000000000000001.seg");
         let flip = || -> Result<()> {
             let mut bytes = fs::read(&segment)?;
             bytes[20_000] ^= 1;
             Ok(fs::write(&segment, bytes)?)
         };
         flip()?;
-        assert_refuses(fleet, &current, "the log is damaged")?;
+        assert_refuses(cluster, &current, "the log is damaged")?;
         flip()?;
-        assert_old_serves(fleet, &mut load, "after the repair").await?;
-        assert_migrates(fleet, &load).await
+        assert_old_serves(cluster, &mut load, "after the repair").await?;
+        assert_migrates(cluster, &load).await
     });
 }
 
@@ -97,25 +96,21 @@ fn old_release_still_serves_after_a_migration_fails_on_a_full_disk_or_damage() {
 #[test]
 fn exactly_one_release_accepts_the_data_after_an_interrupted_migration() {
     for mode in [StopMode::Kill, StopMode::PowerCut] {
-        harness::on_fleet(old_fleet(1), async |fleet| {
-            let mut load = killed_under_load(fleet).await?;
+        harness::on_cluster(old_cluster(1), async |cluster| {
+            let mut load = killed_under_load(cluster).await?;
             for line in ["migrating the data", "Checked", "RowsWritten", "Committed"] {
-                let from = fleet.member(0).read_log().len();
-                start(fleet, 0, &Binary::under_test()?)?;
-                let member = fleet.member(0);
-                wait::until(TIMEOUT, async || {
-                    member.read_log()[from..].contains(line).then_some(()).context(line)
-                })
-                .await?;
-                stop(fleet, &[0], mode)?;
-                if fs::read_to_string(fleet.member(0).data.join("sm/CURRENT"))? != "0" {
+                start(cluster, 0, &Binary::under_test()?)?;
+                let member = cluster.member(0);
+                wait::until(TIMEOUT, async || member.log().contains(line).then_some(()).context(line)).await?;
+                stop(cluster, &[0], mode)?;
+                if fs::read_to_string(cluster.member(0).data.join("sm/CURRENT"))? != "0" {
                     println!("{mode:?} after `{line}`: committed");
                     break;
                 }
-                assert_old_serves(fleet, &mut load, line).await?;
+                assert_old_serves(cluster, &mut load, line).await?;
             }
-            assert_refuses(fleet, &old_binary()?, "format 2")?;
-            assert_migrates(fleet, &load).await
+            assert_refuses(cluster, &old_binary()?, "format 2")?;
+            assert_migrates(cluster, &load).await
         });
     }
 }

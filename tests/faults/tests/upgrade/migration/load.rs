@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
 };
@@ -13,7 +13,7 @@ use anyhow::{Context, Result, ensure};
 use kvfleet_api::{Code, tenant::DeleteMode};
 use kvfleet_client::data::{Client, Error, PutOptions, ScanOptions};
 use kvfleet_local_cluster::wait;
-use kvfleet_proof::fleet::{Fleet, TENANT};
+use kvfleet_proof::fault_cluster::{FaultCluster, TENANT};
 use tokio::task::JoinSet;
 
 use super::TIMEOUT;
@@ -28,8 +28,7 @@ type Acknowledged = BTreeMap<(&'static str, String), Option<(Vec<u8>, u64)>>;
 
 #[derive(Default)]
 struct Progress {
-    stopping: AtomicBool,
-    writes: AtomicU64,
+    writes: wait::Progress,
     quota_rejections: AtomicU64,
     /// Permanent writes of `tight` after its first rejection. They succeed only because other records have expired.
     after_expiry: AtomicU64,
@@ -47,16 +46,16 @@ pub struct MigrationLoad {
 }
 
 impl MigrationLoad {
-    pub async fn start(fleet: &Fleet, target: usize) -> Result<MigrationLoad> {
+    pub async fn start(cluster: &FaultCluster, target: usize) -> Result<MigrationLoad> {
         let mut clients = BTreeMap::new();
         for tenant in [TENANT, "tight", "doomed"] {
-            for number in 0..fleet.size() {
-                clients.insert((tenant, number), fleet.tenant_client(tenant, number, REQUEST_TIMEOUT).await?);
+            for number in 0..cluster.size() {
+                clients.insert((tenant, number), cluster.tenant_client(tenant, number, REQUEST_TIMEOUT).await?);
             }
         }
         let (progress, mut writers) = (Arc::<Progress>::default(), JoinSet::new());
         for writer in 0..WRITERS {
-            writers.spawn(write(fleet.client(target, REQUEST_TIMEOUT)?, writer, Arc::clone(&progress)));
+            writers.spawn(write(cluster.client(target, REQUEST_TIMEOUT)?, writer, Arc::clone(&progress)));
         }
         writers.spawn(write_at_quota(clients[&("tight", target)].clone(), Arc::clone(&progress)));
         Ok(MigrationLoad {
@@ -69,13 +68,9 @@ impl MigrationLoad {
         })
     }
 
-    /// Waits until about this many more writes are acknowledged. The timeout applies to each hundred.
-    pub async fn wait_for_writes(&self, count: u64) -> Result<()> {
-        let written = || self.progress.writes.load(Relaxed);
-        for target in (written()..=written() + count).step_by(100) {
-            wait::until(TIMEOUT, async || (written() >= target).then_some(()).context("too few writes")).await?;
-        }
-        Ok(())
+    /// Waits until this many more writes are acknowledged.
+    pub async fn wait_for_writes(&self, count: usize) -> Result<()> {
+        self.progress.writes.wait_for(count).await
     }
 
     pub async fn write_mebibytes(&self, count: usize) -> Result<()> {
@@ -86,7 +81,7 @@ impl MigrationLoad {
     }
 
     /// Waits for quota rejections and expiry, then deletes a tenant that has more records than one reap removes.
-    pub async fn expire_and_delete(&mut self, fleet: &Fleet) -> Result<()> {
+    pub async fn expire_and_delete(&mut self, cluster: &FaultCluster) -> Result<()> {
         let fill = async |first: usize| {
             for number in (first..1_040).step_by(16) {
                 self.put_until_acknowledged("doomed", &number.to_string(), Vec::new()).await?;
@@ -96,7 +91,7 @@ impl MigrationLoad {
         futures::future::try_join_all((0..16).map(fill)).await?;
         let has_expired = async || (self.progress.after_expiry.load(Relaxed) > 0).then_some(()).context("no expiry");
         wait::until(TIMEOUT, has_expired).await?;
-        let (admin, port) = (fleet.admin()?, fleet.admin_port(self.target));
+        let (admin, port) = (cluster.group.admin()?, cluster.admin_port(self.target));
         wait::until(TIMEOUT, async || {
             Ok(admin.delete_tenant(port, "doomed", "standalone", DeleteMode::Delete).await?)
         })
@@ -119,7 +114,7 @@ impl MigrationLoad {
 
     /// Stops the writers.
     pub async fn finish(&mut self) -> Result<()> {
-        self.progress.stopping.store(true, Relaxed);
+        self.progress.writes.stop();
         while let Some(acknowledged) = self.writers.join_next().await {
             self.acknowledged.append(&mut acknowledged?);
         }
@@ -128,9 +123,9 @@ impl MigrationLoad {
     }
 
     /// Checks that each of these members has every acknowledged write, and that exactly the tokens of existing tenants work.
-    pub async fn check(&self, fleet: &mut Fleet, members: impl IntoIterator<Item = usize>) -> Result<()> {
+    pub async fn check(&self, cluster: &mut FaultCluster, members: impl IntoIterator<Item = usize>) -> Result<()> {
         for number in members {
-            fleet.wait_ready(number).await?;
+            cluster.wait_ready(number).await?;
             let mut found = BTreeMap::new();
             for tenant in [TENANT, "tight"] {
                 let records = wait::until(TIMEOUT, async || records(&self.clients[&(tenant, number)]).await).await?;
@@ -175,7 +170,7 @@ async fn records(client: &Client) -> Result<BTreeMap<String, (Vec<u8>, u64)>> {
 /// Creates, overwrites and deletes small and large records. A key whose last write has an unknown outcome is not used again.
 async fn write(client: Client, writer: usize, progress: Arc<Progress>) -> Acknowledged {
     let mut acknowledged = Acknowledged::new();
-    for number in (0..).take_while(|_| !progress.stopping.load(Relaxed)) {
+    for number in (0..).take_while(|_| progress.writes.is_running()) {
         let key = format!("{writer}/{number}");
         let mut last = None;
         for step in 0..=number % 3 {
@@ -194,7 +189,7 @@ async fn write(client: Client, writer: usize, progress: Arc<Progress>) -> Acknow
                 tokio::time::sleep(wait::POLL_INTERVAL).await;
                 break;
             }
-            progress.writes.fetch_add(1, Relaxed);
+            progress.writes.record();
         }
         acknowledged.extend(last.map(|last| ((TENANT, key), last)));
     }
@@ -204,7 +199,7 @@ async fn write(client: Client, writer: usize, progress: Arc<Progress>) -> Acknow
 /// Fills the key quota with records that expire, and keeps a few of the writes that fit only because others have expired.
 async fn write_at_quota(client: Client, progress: Arc<Progress>) -> Acknowledged {
     let mut acknowledged = Acknowledged::new();
-    for number in (0_u64..).take_while(|_| !progress.stopping.load(Relaxed)) {
+    for number in (0_u64..).take_while(|_| progress.writes.is_running()) {
         let was_full = progress.quota_rejections.load(Relaxed) > 0;
         let is_permanent = was_full && acknowledged.len() < 5;
         // The TTL grows until the quota is reached, because a slow writer would never have enough records at once.

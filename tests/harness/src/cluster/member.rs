@@ -1,0 +1,173 @@
+//! One member of a cluster: its settings, its log, and its process while it runs.
+
+use std::{
+    fs,
+    net::{Ipv4Addr, SocketAddr},
+    path::{Path, PathBuf},
+    process::ExitStatus,
+};
+
+use anyhow::{Context, Result, ensure};
+
+use super::binary::Binary;
+use crate::{
+    http, ports,
+    process::{self, Process},
+    wait,
+};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Port {
+    Data,
+    Health,
+    Metrics,
+    Admin,
+    Peer,
+}
+
+impl Port {
+    const ALL: [Port; 5] = [Port::Data, Port::Health, Port::Metrics, Port::Admin, Port::Peer];
+
+    fn flag_and_default(self) -> (&'static str, u16) {
+        match self {
+            Port::Data => ("--listen", 8080),
+            Port::Health => ("--health-listen", 8081),
+            Port::Metrics => ("--metrics-listen", 9090),
+            Port::Admin => ("--admin-listen", 9443),
+            Port::Peer => ("--peer-listen", 7400),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum Listen {
+    /// Consecutive loopback ports from this one, in the order of [`Port`].
+    Loopback(u16),
+    /// The default ports, in a network namespace with this address.
+    Namespace(Ipv4Addr),
+}
+
+/// A change of a setting takes effect at the next start.
+#[derive(Debug)]
+pub struct Member {
+    pub name: String,
+    pub shard: u32,
+    pub data: PathBuf,
+    pub binary: Binary,
+    pub flags: Vec<String>,
+    pub env: Vec<(String, String)>,
+    /// A command line that execs the arguments after it, so that the PID stays the same.
+    pub wrapper: Vec<String>,
+    pub listen: Listen,
+    /// Whether the member is one of those that form the group. Any other stays blank until it is added.
+    pub is_founder: bool,
+    pub process: Option<Process>,
+    log: PathBuf,
+    /// Length of the log before the last start.
+    log_offset: usize,
+}
+
+impl Member {
+    pub(super) fn new(name: String, shard: u32, directory: &Path, binary: Binary) -> Result<Self> {
+        Ok(Member {
+            data: directory.join(&name),
+            log: directory.join(format!("{name}.log")),
+            name,
+            shard,
+            binary,
+            flags: Vec::new(),
+            env: Vec::new(),
+            wrapper: Vec::new(),
+            listen: Listen::Loopback(ports::find_free(5)?),
+            is_founder: true,
+            process: None,
+            log_offset: 0,
+        })
+    }
+
+    pub(super) fn start(&mut self, arguments: &[String]) -> Result<()> {
+        ensure!(self.process.is_none(), "member {} is already running", self.name);
+        let mut words = self.wrapper.iter().map(Path::new).chain([self.binary.path.as_path()]);
+        let mut command = process::command(words.next().context("no program")?);
+        command.args(words).envs(self.env.iter().cloned());
+        command.args(["--name", &self.name, "--data-dir"]).arg(&self.data);
+        command.args((self.shard > 0).then(|| format!("--shard={}", self.shard)));
+        if let Listen::Loopback(_) = self.listen {
+            command.args(Port::ALL.map(|port| format!("{}={}", port.flag_and_default().0, self.address(port))));
+        }
+        command.args(arguments).args(&self.flags).args(&self.binary.arguments);
+        self.log_offset = self.full_log().len();
+        self.process = Some(Process::start(&mut command, &self.log)?);
+        Ok(())
+    }
+
+    pub fn address(&self, port: Port) -> SocketAddr {
+        match self.listen {
+            Listen::Loopback(first) => (Ipv4Addr::LOCALHOST, first + port as u16).into(),
+            Listen::Namespace(host) => (host, port.flag_and_default().1).into(),
+        }
+    }
+
+    pub fn is_ready(&self) -> bool {
+        http::get(self.address(Port::Health), "/readyz").is_ok()
+    }
+
+    /// Blocks until the member is ready. Fails at once if it exits.
+    pub fn wait_ready(&mut self) -> Result<()> {
+        let ready = wait::blocking(wait::TIMEOUT, || {
+            self.ensure_running().map(|()| self.is_ready().then_some(())).transpose()
+        });
+        ready.with_context(|| format!("member {} is not ready:\n{}", self.name, self.log_tail()))?
+    }
+
+    /// Fails if the process has exited or was stopped.
+    pub fn ensure_running(&mut self) -> Result<()> {
+        self.process()?.ensure_running()
+    }
+
+    /// Returns the process. Fails if the member is not running.
+    pub fn process(&mut self) -> Result<&mut Process> {
+        self.process
+            .as_mut()
+            .with_context(|| format!("member {} is not running", self.name))
+    }
+
+    /// Like [`Member::process`], and transfers its ownership.
+    pub fn take_process(&mut self) -> Result<Process> {
+        self.process.take().with_context(|| format!("member {} is not running", self.name))
+    }
+
+    pub fn signal(&mut self, signal: &str) -> Result<()> {
+        self.process()?.signal(signal)
+    }
+
+    pub fn wait_for_exit(&mut self) -> Result<ExitStatus> {
+        self.take_process()?.wait()
+    }
+
+    /// Sends SIGKILL and waits for the exit.
+    pub fn kill(&mut self) -> Result<()> {
+        self.take_process()?.kill()
+    }
+
+    /// Sends SIGTERM and waits for the exit. Fails unless the exit status is 0.
+    pub fn terminate(&mut self) -> Result<()> {
+        let status = self.take_process()?.terminate()?;
+        ensure!(status.success(), "member {} exited with {status} after SIGTERM", self.name);
+        Ok(())
+    }
+
+    /// Returns the member's output since its last start.
+    pub fn log(&self) -> String {
+        self.full_log().get(self.log_offset..).unwrap_or_default().to_owned()
+    }
+
+    /// Returns the member's output since its first start.
+    pub fn full_log(&self) -> String {
+        fs::read_to_string(&self.log).unwrap_or_default()
+    }
+
+    pub fn log_tail(&self) -> String {
+        process::tail(&self.log)
+    }
+}

@@ -31,7 +31,8 @@ pub(crate) async fn finish_changes(changes: Arc<ChangeRunner>) {
     .await;
 }
 
-/// Runs `attempt` now and after each change of `metrics`, until their sender is dropped.
+/// Runs `attempt` now and after each change of `metrics`, until their sender is dropped. They are locked while `attempt` creates
+/// its future, but not while that runs.
 async fn attempt_on_change<T: Send + Sync, E: Display, F: Future<Output = Result<(), E>>>(
     mut metrics: WatchReceiverOf<Types, T>,
     mut attempt: impl FnMut(&T) -> F,
@@ -63,10 +64,13 @@ mod tests {
         let (start, mut attempts) = (Instant::now(), Vec::new());
         attempt_on_change(metrics, |()| {
             attempts.push(start.elapsed());
-            if let Some(sender) = senders.pop() {
-                sender.send(()).unwrap();
+            let sender = senders.pop();
+            async move {
+                if let Some(sender) = sender {
+                    sender.send(()).unwrap();
+                }
+                Err("the lease has lapsed")
             }
-            std::future::ready(Err("the lease has lapsed"))
         })
         .await;
         assert_eq!(attempts, [Duration::ZERO, RETRY_DELAY, 2 * RETRY_DELAY]);

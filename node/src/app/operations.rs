@@ -68,7 +68,7 @@ impl App {
         if tenant.config.limits.evicts() {
             eviction = Box::pin(self.plan_eviction(tenant, &write, charge, deadline)).await?;
             if eviction.is_none() {
-                return self.propose_write(count_as, write.clone(), deadline).await;
+                return self.propose_write(count_as, write, deadline).await;
             }
         } else if !write.all_or_nothing && write.operations.len() > 1 && self.needs_sweep(tenant, charge) {
             // A non-atomic batch may be partly applied and then cannot be retried, so sweep first if expired records use up the quota.

@@ -1,5 +1,5 @@
-//! Proposes a write. If the quota refuses it and nothing was applied, space is freed and the write is proposed again. A partly applied write
-//! is never retried, because its operations would be applied twice or out of order.
+//! Proposes a write. If the quota refuses it and nothing was applied, space is freed and the write is proposed again. A partly applied
+//! write is never retried, because its operations would be applied twice or out of order.
 
 use kvfleet_api::Code;
 use tokio::time::Instant;

@@ -1,5 +1,5 @@
-//! Tracks whether data read from a cluster's Secrets is still current, to avoid repeated reads. [`crate::runtime::secret_watch`] reports the
-//! changes.
+//! Tracks whether data read from a cluster's Secrets is still current, to avoid repeated reads. [`crate::runtime::secret_watch`] reports
+//! the changes.
 
 use std::{
     collections::HashMap,

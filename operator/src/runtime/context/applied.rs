@@ -1,5 +1,5 @@
-//! Records the objects that [`crate::runtime::apply`] found or left in their desired state, so that an unchanged object is neither read nor written
-//! again.
+//! Records the objects that [`crate::runtime::apply`] found or left in their desired state, so that an unchanged object is neither read nor
+//! written again.
 
 use std::collections::HashMap;
 

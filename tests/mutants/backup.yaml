@@ -18,7 +18,7 @@ file: backup/src/agent/status.rs
 find: "self.has_all_shards && damage.is_none()"
 replace: "self.has_all_shards"
 prepare: [[make, programs]]
-check: [cli/tests/run, ../../tests/faults/tests, -k, not_current]
+check: [dev/pytest, tests/backups, -k, not_current]
 ---
 name: a-moved-object-is-accepted
 proves: an object under another name is not restored
@@ -33,7 +33,7 @@ file: backup/src/recovery/point.rs
 find: "Some((EndCause::Replaced, end))"
 replace: "Some((EndCause::Deleted, end))"
 prepare: [[make, programs]]
-check: [cli/tests/run, ../../tests/faults/tests, -k, restore_discarded]
+check: [dev/pytest, tests/backups, -k, restore_discarded]
 ---
 name: a-repeated-restore-resets-later-tenants
 proves: a restore that runs again does not replace the records of a tenant that was created since
@@ -57,7 +57,7 @@ file: backup/src/recovery/point.rs
 find: "if !follows_restore {"
 replace: "if !follows_restore && name.is_empty() {"
 prepare: [[make, programs]]
-check: [cli/tests/run, ../../tests/faults/tests, -k, after_a_loss]
+check: [dev/pytest, tests/backups, -k, after_a_loss]
 ---
 name: a-restore-ignores-an-earlier-cluster
 proves: a restore does not take the backup of a cluster that was created again by default
@@ -65,7 +65,7 @@ file: backup/src/recovery/open.rs
 find: "is_too_early || selection.implied_cluster"
 replace: "is_too_early && selection.implied_cluster"
 prepare: [[make, programs]]
-check: [cli/tests/run, ../../tests/faults/tests, -k, created_again]
+check: [dev/pytest, tests/backups, -k, created_again]
 ---
 name: a-restore-ignores-the-fingerprint
 proves: a chain whose records differ from the fingerprint of its recovery point is refused
@@ -87,7 +87,7 @@ file: backup/src/recovery/writers.rs
 find: "other.first_copy_ms().is_none()"
 replace: "other.first_copy_ms().is_some()"
 prepare: [[make, programs]]
-check: [cli/tests/run, ../../tests/faults/tests, -k, copy_of_the_volumes]
+check: [dev/pytest, tests/backups, -k, copy_of_the_volumes]
 ---
 name: an-older-copy-repeats-records
 proves: the older full copy continues after the last record that was sent
@@ -95,7 +95,7 @@ file: backup/src/merge/state.rs
 find: "self.key <= self.destination.sent"
 replace: "self.key < self.destination.sent"
 prepare: [[make, programs]]
-check: [cli/tests/run, ../../tests/faults/tests, -k, older_copy_replaces]
+check: [dev/pytest, tests/backups, -k, older_copy_replaces]
 ---
 name: any-overwrite-value-replaces-records
 proves: only the target cluster's id acknowledges that a restore replaces records

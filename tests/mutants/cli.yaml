@@ -4,7 +4,7 @@ file: cli/src/records/update/request.rs
 find: 'format!("\"{id}\"")'
 replace: "random_id()?"
 prepare: [[make, programs]]
-check: [cli/tests/run, local/test_updates.py, -k, lost_response]
+check: [dev/pytest, cli/tests/local/test_updates.py, -k, lost_response]
 ---
 name: a-console-link-works-twice
 proves: a code that was visible in a browser's command line is useless after its first use
@@ -19,7 +19,7 @@ file: cli/src/connect/transport/exec.rs
 find: "Stdio::null()"
 replace: "Stdio::inherit()"
 prepare: [[make, programs]]
-check: [cli/tests/run, api/test_kubeconfig.py, -k, gets_stdin]
+check: [dev/pytest, cli/tests/api/test_kubeconfig.py, -k, gets_stdin]
 ---
 name: a-failover-succeeds-with-another-primary
 proves: kubectl kv failover reports success only when the requested member is the primary
@@ -34,7 +34,7 @@ file: cli/src/connect/retry.rs
 find: "start.elapsed() * 2 >"
 replace: "start.elapsed() / 100 >"
 prepare: [[make, programs]]
-check: [cli/tests/run, local/test_request_outcomes.py, -k, keeps_its_outcome]
+check: [dev/pytest, cli/tests/local/test_request_outcomes.py, -k, keeps_its_outcome]
 ---
 name: a-restart-succeeds-with-old-pods
 proves: kubectl kv restart reports success only when every pod was created after the request
@@ -49,7 +49,7 @@ file: cli/src/operations/restore/targets.rs
 find: context.options.is_for_one_tenant()
 replace: context.options.is_direct()
 prepare: [[make, programs]]
-check: [cli/tests/run, api/test_target_names.py, -k, restore_does_not_count]
+check: [dev/pytest, cli/tests/api/test_target_names.py, -k, restore_does_not_count]
 ---
 name: a-stale-status-is-called-healthy
 proves: kubectl kv calls a cluster healthy only if its status describes the current spec
@@ -71,7 +71,7 @@ file: cli/src/connect/transport/tls.rs
 find: "verify_server_name(&ParsedCertificate::try_from(leaf)?, name)?;"
 replace: "let _ = verify_server_name(&ParsedCertificate::try_from(leaf)?, name);"
 prepare: [[make, programs]]
-check: [cli/tests/run, api/test_kubeconfig.py, -k, leaf]
+check: [dev/pytest, cli/tests/api/test_kubeconfig.py, -k, leaf]
 ---
 name: an-empty-prefix-allows-all-keys
 proves: an unset shell variable in --allow gives no access to all keys
@@ -107,7 +107,7 @@ file: cli/src/connect/transport.rs
 find: "response.status().is_server_error()"
 replace: "false"
 prepare: [[make, programs]]
-check: [cli/tests/run, api/test_kubeconfig.py, -k, outcome_is_unknown]
+check: [dev/pytest, cli/tests/api/test_kubeconfig.py, -k, outcome_is_unknown]
 ---
 name: the-console-accepts-a-foreign-host
 proves: a page of another site cannot reach the console by rebinding its own host name to loopback
@@ -126,4 +126,4 @@ replace: |-
   .header("prefer", "return=minimal");
           match send(entity_tag(revision).map(|_| request)?).await {
 prepare: [[make, programs]]
-check: [cli/tests/run, local/test_console_server.py, -k, ttl_edit]
+check: [dev/pytest, cli/tests/local/test_console_server.py, -k, ttl_edit]

@@ -125,7 +125,7 @@ file: node/src/app/written.rs
 find: "record.revision == revision"
 replace: "record.revision >= revision"
 prepare: [[make, programs]]
-check: [cli/tests/run, ../../tests/faults/tests, -k, its_own_write]
+check: [dev/pytest, tests/model, -k, its_own_write]
 ---
 name: a-writer-may-pop
 proves: an operation that reveals content needs the scope read

@@ -210,7 +210,7 @@ file: node/src/auth/external.rs
 find: '*name != "email" || is_email_verified'
 replace: '*name != "mail" || is_email_verified'
 prepare: [[make, programs]]
-check: [cli/tests/run, ../../tests/faults/tests, -k, test_claims_select_grants]
+check: [dev/pytest, tests/access, -k, test_claims_select_grants]
 ---
 name: one-required-claim-is-enough
 proves: a grant needs all of its claims
@@ -218,7 +218,7 @@ file: node/src/auth/external.rs
 find: 'claims.iter().all(|one|'
 replace: 'claims.iter().any(|one|'
 prepare: [[make, programs]]
-check: [cli/tests/run, ../../tests/faults/tests, -k, test_grant_requires_all]
+check: [dev/pytest, tests/access, -k, test_grant_requires_all]
 ---
 name: patch-cost-is-unbounded
 proves: a patch of a JSON value has a bound on what it reads, copies and moves

@@ -294,7 +294,7 @@ file: node/src/protocol/json.rs
 find: 'if !error.is_data() ||'
 replace: 'if error.is_data() ||'
 prepare: [[make, programs]]
-check: [cli/tests/run, ../../tests/faults/tests, -k, test_errors_of_password_routes]
+check: [dev/pytest, tests/access, -k, test_errors_of_password_routes]
 ---
 name: an-idempotency-key-is-not-stored
 proves: a write that is retried with its idempotency key is applied once

@@ -18,7 +18,7 @@ file: operator/src/runtime/caches/tenants.rs
 find: '"prefix":null'
 replace: '"prefix":nil'
 prepare: [[make, programs]]
-check: [cli/tests/run, ../../tests/faults/tests, -k, test_prefix_that_kubectl_drops]
+check: [dev/pytest, tests/access, -k, test_prefix_that_kubectl_drops]
 ---
 name: a-failing-shard-pauses-another
 proves: a failure delays only the shard that failed

@@ -11,7 +11,7 @@ file: crds/generated/tenants.yaml
 find: 'size(dyn(self)) == (has(self.scopes)'
 replace: 'size(dyn(self)) >= (has(self.scopes)'
 prepare: [[make, programs]]
-check: [cli/tests/run, ../../tests/faults/tests, -k, test_mistake_that_would_widen]
+check: [dev/pytest, tests/access, -k, test_mistake_that_would_widen]
 ---
 name: a-name-is-placed-on-two-shards
 proves: a retry and a competing Tenant get the shard that was already chosen for the name

@@ -41,7 +41,7 @@ pub struct Mutant {
 /// A command that passes on the unmodified code and must fail on the mutant.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 pub struct Check {
-    /// Arguments of the command, starting with `cargo test` or `cli/tests/run`.
+    /// Arguments of the command, starting with `cargo test` or `dev/pytest`.
     pub check: Vec<String>,
     /// Commands that run first. They must succeed on the mutant too.
     #[serde(default)]
@@ -61,7 +61,7 @@ fn default_minutes() -> u64 {
 impl Check {
     /// Whether the check runs Python tests, whose programs `prepare` builds.
     pub fn is_pytest(&self) -> bool {
-        self.check.first().is_some_and(|program| program == "cli/tests/run")
+        self.check.first().is_some_and(|program| program == "dev/pytest")
     }
 }
 
@@ -70,7 +70,7 @@ impl Mutant {
     pub fn parse(document: serde_yaml::Deserializer<'_>) -> Result<Mutant> {
         let mutant = Mutant::deserialize(document)?;
         if !mutant.check.is_pytest() && !matches!(mutant.check.check.as_slice(), [cargo, test, ..] if cargo == "cargo" && test == "test") {
-            bail!("check: use `[cargo, test, …]` or `[cli/tests/run, …]`: only tests report how many of them ran");
+            bail!("check: use `[cargo, test, …]` or `[dev/pytest, …]`: only tests report how many of them ran");
         }
         if mutant.find.is_empty() || mutant.find == mutant.replace {
             bail!("find and replace: the mutant changes nothing");

@@ -27,31 +27,24 @@ fn cluster_survives_loss_of_leader() {
 
 #[test]
 fn leader_sigterm_under_load_fails_no_request() {
-    // The drain and the transfer have 2 s each, so a stall of the machine voids an attempt. The last attempt always counts.
-    for attempts_left in (0..3).rev() {
-        // The leader abandons a transfer before any election timer fires, so a logged transfer cannot be an election.
-        let mut cluster = Cluster::start_with(builder(3).stable_leader().flags(&["--drain-delay=2s"]));
-        let leader = cluster.leader();
-        let term = cluster.metrics(leader).metric("kvfleet_raft_term");
-        let writes = terminate_under_load(&mut cluster, leader);
-        let mut times: Vec<Instant> = writes.iter().flatten().map(|(_, time)| *time).collect();
-        times.sort();
-        let gap = times.windows(2).map(|pair| pair[1] - pair[0]).max().expect("many writes");
-        time_limit::check("largest gap between acknowledged writes", gap, Duration::from_millis(700));
-        if gap > Duration::from_secs(1) && attempts_left > 0 {
-            continue;
-        }
+    // The leader abandons a transfer before any election timer fires, so a logged transfer cannot be an election.
+    let mut cluster = Cluster::start_with(builder(3).stable_leader().flags(&["--drain-delay=2s"]));
+    let leader = cluster.leader();
+    let term = cluster.metrics(leader).metric("kvfleet_raft_term");
+    let writes = terminate_under_load(&mut cluster, leader);
+    let mut times: Vec<Instant> = writes.iter().flatten().map(|(_, time)| *time).collect();
+    times.sort();
+    let gap = times.windows(2).map(|pair| pair[1] - pair[0]).max().expect("many writes");
+    time_limit::check("largest gap between acknowledged writes", gap, Duration::from_millis(700));
 
-        let writes: Vec<_> = writes.into_iter().collect::<Result<_, _>>().expect("no write fails");
-        let other = (leader + 1) % 3;
-        assert_eq!(cluster.metrics(other).metric("kvfleet_raft_term"), term + 1, "one change of leader");
-        for (key, _) in writes.iter().step_by(17) {
-            assert_eq!(cluster.value(other, key), "v", "{key}");
-        }
-        let leader = &cluster.members[leader];
-        assert!(leader.log().contains("leadership handed over"), "{}", leader.log_tail());
-        break;
+    let writes: Vec<_> = writes.into_iter().collect::<Result<_, _>>().expect("no write fails");
+    let other = (leader + 1) % 3;
+    assert_eq!(cluster.metrics(other).metric("kvfleet_raft_term"), term + 1, "one change of leader");
+    for (key, _) in writes.iter().step_by(17) {
+        assert_eq!(cluster.value(other, key), "v", "{key}");
     }
+    let leader = &cluster.members[leader];
+    assert!(leader.log().contains("leadership handed over"), "{}", leader.log_tail());
 }
 
 /// Returns the key and time of each acknowledged write, and the error of each other one.

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 pub struct NetworkPolicy {
     /// Whether to create a NetworkPolicy. Default true.
     ///
-    /// It opens the peer and admin ports only to members and the operator, and lets members connect only to each other, DNS and the `otlp`
-    /// collector.
+    /// It opens the peer and admin ports only to members and the operator, and the admin port also to backup and restore pods. Members may
+    /// connect only to each other, DNS and the `otlp` collector.
     #[serde(default = "enabled")]
     pub enabled: bool,
 

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub struct NetworkPolicy {
     /// Whether to create a NetworkPolicy. Default true.
     ///
-    /// It opens the peer and admin ports only to members and the operator, and the admin port also to backup and restore pods. Members may
+    /// It opens the peer port only to members, and the admin port also to the operator and to backup and restore pods. Members may
     /// connect only to each other, DNS and the `otlp` collector.
     #[serde(default = "enabled")]
     pub enabled: bool,

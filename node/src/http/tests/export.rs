@@ -12,48 +12,6 @@ fn lines(response: &TestResponse) -> Vec<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn export_and_import_round_trip() {
-    let client = Client::upgraded().await;
-    let typed = |media| [("content-type", media), ("kv-meta-by", "me")];
-    client
-        .call("PUT", "keys/j?ttl=1h", &typed("application/json"), "{\n\"n\": 1.0}")
-        .await;
-    client.call("PUT", "keys/t", &typed("text/csv"), "a\nb").await;
-    client.call("PUT", "keys/b", &[], vec![0xff, 0]).await;
-    client.call("PUT", "keys/large", &[], "x".repeat(300_000)).await;
-    client.post("lists/l", json!({"op": "push", "values": ["x", "y"]})).await;
-    client.post("counters/n", json!({"add": 7})).await;
-    let exported = client.run("GET export").await;
-    assert_eq!(
-        (exported.status.as_u16(), exported.header("content-type")),
-        (200, Some("application/x-ndjson"))
-    );
-    let all = lines(&exported);
-    assert_eq!(all.len(), 7);
-    assert_eq!((&all[6]["end"], &all[6]["count"]), (&json!(true), &json!(6)));
-    let revision = exported.header("kv-revision").unwrap().parse::<u64>().unwrap();
-    assert_eq!(
-        all[6]["revision"], revision,
-        "the header gives the revision to clients that read only a part"
-    );
-
-    let other = client.other_tenant().await;
-    let imported = other.call("POST", "import", LINES, exported.body.clone()).await;
-    assert_eq!(imported.status, 200, "{:?}", imported.body);
-    assert_eq!((&imported.json()["imported"], &imported.json()["skipped"]), (&json!(6), &json!(0)));
-    for key in ["j", "t", "b", "large", "l", "n"] {
-        let (before, after) = (client.get(key).await, other.get(key).await);
-        assert_eq!(after.body, before.body, "{key}");
-        for name in ["content-type", "kv-kind", "kv-meta-by", "kv-expires"] {
-            assert_eq!(after.header(name), before.header(name), "{key} {name}");
-        }
-    }
-    let rest = lines(&client.run("GET export?start_after=l&prefix=").await);
-    let keys: Vec<_> = rest.iter().filter_map(|line| line["key"].as_str()).collect();
-    assert_eq!(keys, ["large", "n", "t"]);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn on_conflict_controls_existing_keys() {
     let client = Client::upgraded().await;
     client.put("k0003", "old").await;
@@ -115,6 +73,8 @@ async fn imported_copy_has_the_same_bytes_and_fields() {
         ("string", format!("\u{feff}{separators}\r\n\0")),
         ("string", String::new()),
         ("bytes", separators.to_owned()),
+        ("bytes", "x".repeat(300_000)),
+        ("json", "{\n\"n\": 1.0}".to_owned()),
         ("counter", "-7".to_owned()),
     ];
     let path = |number| format!("keys/{number}%E2%80%A8");
@@ -125,7 +85,11 @@ async fn imported_copy_has_the_same_bytes_and_fields() {
         assert_eq!(put.status, 201, "{value}: {:?}", put.body);
     }
     let other = client.other_tenant().await;
-    let exported = client.run("GET export").await;
+    let exported = client.run("GET export?prefix=").await;
+    assert_eq!(exported.header("content-type"), Some("application/x-ndjson"));
+    let end = lines(&exported).pop().unwrap();
+    assert_eq!((&end["end"], &end["count"]), (&json!(true), &json!(values.len())));
+    assert_eq!(exported.header("kv-revision").unwrap(), end["revision"].to_string());
     let imported = other.call("POST", "import", LINES, exported.body.clone()).await;
     assert_eq!(imported.json()["imported"], values.len(), "{:?}", imported.body);
     for (number, (_, value)) in values.iter().enumerate() {

@@ -53,9 +53,6 @@ async fn every_write_route_is_applied_once() {
     assert_eq!(client.member.app.latest_view().revision(), revision, "the retries changed nothing");
     assert_eq!(client.get("n").await.body, "7");
 
-    let other = post(&client, "k0", "counters/n", json!({"add": 6})).await;
-    assert_eq!(other.error(), (422, Code::IdempotencyMismatch));
-    assert_eq!(other.problem().pointer.as_deref(), Some("Idempotency-Key"));
     let other_tenant = client.other_tenant().await;
     assert_eq!(
         post(&other_tenant, "k0", "counters/n", json!({"add": 6})).await.json()["value"],

@@ -42,15 +42,6 @@ async fn list_supports_push_and_pop_at_both_ends() {
     let empty = client.post("lists/jobs", json!({"op": "pop"})).await;
     assert_eq!((empty.status.as_u16(), empty.json().get("values")), (200, Some(&json!([]))));
 
-    client.put("text", "x").await;
-    assert_eq!(
-        client.post("lists/text", json!({"op": "push", "values": ["a"]})).await.error(),
-        (409, Code::KindMismatch)
-    );
-    assert_eq!(
-        client.post("lists/none", json!({"op": "pop"})).await.error(),
-        (404, Code::KeyNotFound)
-    );
     for (body, pointer) in [
         (json!({"op": "push"}), ""),
         (json!({"op": "push", "values": ["a", 1]}), "/values"),

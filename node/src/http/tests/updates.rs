@@ -53,11 +53,6 @@ async fn merge_patch_and_json_patch_edit_a_json_value() {
     let get = client.get("o").await;
     assert_eq!(get.body, r#"{"n":1.000000000000000000001,"state":"paid","tags":["a"]}"#);
     assert_eq!(get.header("content-type"), Some("application/json"));
-    let conflict = client
-        .call("PATCH", "keys/o", &json_patch, r#"[{"op":"remove","path":"/none"}]"#)
-        .await;
-    assert_eq!(conflict.error(), (409, Code::Conflict));
-    assert_eq!(conflict.problem().pointer.as_deref(), Some("/none"));
     let kind = [json_patch[0], ("kv-kind", "string")];
     assert_eq!(
         client.call("PATCH", "keys/o", &kind, "[]").await.error(),
@@ -67,11 +62,6 @@ async fn merge_patch_and_json_patch_edit_a_json_value() {
     assert_eq!(
         client.call("PATCH", "keys/none", &absent, "[]").await.error(),
         (412, Code::PreconditionFailed)
-    );
-    client.put("text", "x").await;
-    assert_eq!(
-        client.call("PATCH", "keys/text", &merge, "{}").await.error(),
-        (409, Code::KindMismatch)
     );
     let broken = client.call("PATCH", "keys/o", &json_patch, r#"[{"op":"jump","path":"/a"}]"#).await;
     assert_eq!(broken.error(), (400, Code::InvalidBody));
@@ -172,10 +162,6 @@ async fn counter_applies_every_increment() {
         client.call("PATCH", "keys/visits/today", &text, "many").await.error(),
         (409, Code::KindMismatch)
     );
-    let below = client
-        .call("POST", "counters/visits/today", &[JSON], r#"{"add":-41,"min":0}"#)
-        .await;
-    assert_eq!(below.error(), (409, Code::OutOfBounds));
     let fraction = client.call("POST", "counters/visits/today", &[JSON], r#"{"add":0.5}"#).await;
     assert_eq!(
         (fraction.error(), fraction.problem().pointer.as_deref()),

@@ -374,6 +374,7 @@ fn run_model(rng: &mut Rng) {
             "round {round}: {entries:?}"
         );
         if round % 50 == 49 {
+            shard.view().scrub().unwrap();
             shard = shard.reopen();
         }
         // A reader's clock may be ahead of the log's.

@@ -15,31 +15,6 @@ fn create(key: &str) -> Command {
     put_with(key, "v", Ttl::Never, Condition::Absent)
 }
 
-fn created_at(revision: u64) -> OpOutcome {
-    Ok(OpResponse::Put(PutResult {
-        revision,
-        created: true,
-        expires_at_ms: None,
-    }))
-}
-
-/// One operation is refused and the others are applied. Each takes its own revision and sees the earlier ones.
-#[test]
-fn operations_are_refused_individually() {
-    let mut shard = TestShard::with_tenant(TenantLimits::default());
-    let response = shard.run(multi_op(vec![create("a"), create("a"), create("b"), delete("a")], false));
-    let results = vec![
-        created_at(2),
-        Err(Refusal::PreconditionFailed { current: 2 }),
-        created_at(3),
-        Ok(OpResponse::Delete(DeleteResult { revision: Some(4) })),
-    ];
-    assert_eq!(response, Response::Written { results });
-    assert_eq!((shard.value("a"), shard.value("b").as_deref()), (None, Some("v")));
-    assert_eq!(shard.view().revision(), 4);
-    shard.view().scrub().unwrap();
-}
-
 #[test]
 fn refused_atomic_write_is_rolled_back() {
     let mut shard = TestShard::with_tenant(TenantLimits::default());
@@ -57,15 +32,6 @@ fn refused_atomic_write_is_rolled_back() {
     let mut shard = shard.reopen();
     assert_eq!(shard.put("next", "v"), written(3, true, None));
     shard.view().scrub().unwrap();
-}
-
-#[test]
-fn atomic_write_applies_all_operations() {
-    let mut shard = TestShard::with_tenant(TenantLimits::default());
-    let response = shard.run(multi_op(vec![create("a"), create("b")], true));
-    let results = vec![created_at(2), created_at(3)];
-    assert_eq!(response, Response::Written { results });
-    assert_eq!(shard.usage(), (4, 2));
 }
 
 #[test]

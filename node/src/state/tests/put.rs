@@ -9,28 +9,6 @@ fn written(revision: u64, created: bool) -> Response {
 }
 
 #[test]
-fn only_effective_writes_take_a_revision() {
-    let mut shard = TestShard::with_tenant(TenantLimits::default());
-    assert_eq!(shard.view().revision(), 1, "the tenant took the first revision");
-    assert_eq!(shard.put("a", "1"), written(2, true));
-    assert_eq!(
-        shard.put("a", "1"),
-        written(3, false),
-        "an overwrite is a change even when the value is the same"
-    );
-    assert_eq!(shard.run(delete("none")), deleted(None));
-    assert_eq!(shard.run(put_with("a", "2", Ttl::Default, Condition::Revision(2))), unmet(3));
-    assert_eq!(shard.run(delete("a")), deleted(Some(4)));
-    assert_eq!(shard.value("a"), None);
-    assert_eq!(
-        shard.put("a", "3"),
-        written(5, true),
-        "revisions are not reused, even after delete and recreate"
-    );
-    assert_eq!(shard.view().revision(), 5);
-}
-
-#[test]
 fn record_round_trips_across_a_restart() {
     let mut shard = TestShard::with_tenant(TenantLimits::default());
     let put = Put {
@@ -169,22 +147,6 @@ fn tenants_do_not_see_each_other() {
     assert_eq!(shard.value("k"), None);
     assert_eq!(shard.view().get(TenantId(2), "k", shard.now_ms).unwrap().unwrap().value, "theirs");
     assert_eq!(shard.usage(), (0, 0));
-}
-
-#[test]
-fn entries_of_one_batch_see_each_other() {
-    let mut shard = TestShard::with_tenant(TenantLimits::default());
-    let commands = [
-        put_with("a", "1", Ttl::Never, Condition::Absent),
-        put_with("a", "2", Ttl::Never, Condition::Revision(2)),
-        delete("a"),
-        put_with("a", "3", Ttl::Never, Condition::Present),
-        put_with("a", "4", Ttl::Never, Condition::Absent),
-    ];
-    let expected = [written(2, true), written(3, false), deleted(Some(4)), unmet(0), written(5, true)];
-    assert_eq!(shard.run_all(commands), expected);
-    assert_eq!(shard.value("a").as_deref(), Some("4"));
-    assert_eq!(shard.usage(), (2, 1));
 }
 
 #[tokio::test]

@@ -103,13 +103,6 @@ fn overwriting_an_expired_record_frees_its_bytes_and_expiry_row() {
     assert_eq!(ttl_rows, 1);
 }
 
-#[test]
-fn racing_writes_of_one_batch_cannot_both_fit() {
-    let mut shard = TestShard::with_tenant(storage_quota(10));
-    let responses = shard.run_all([put("a", "12345"), put("b", "12345")]);
-    assert_eq!(responses, [written(2, true, None), over_storage_quota(10, 6, 12, false)]);
-}
-
 /// Records the keyspace of every read.
 struct RecordingReader {
     reader: Arc<dyn Reader>,

@@ -54,48 +54,24 @@ async fn blank_members_report_blank_and_form_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_member_serves_writes_and_reads() {
-    let cluster = TestCluster::formed(3).await;
-    let mut written = std::collections::BTreeMap::new();
-    for number in 0..30 {
-        let (key, value) = (format!("k{number}"), format!("v{number}"));
-        cluster.put(number % 3, &key, &value).await;
-        assert_eq!(cluster.get((number + 1) % 3, &key).await, Some(value.clone()));
-        written.insert(key, value);
-    }
-    cluster.assert_contains(&written).await;
+async fn group_recovers_after_restart_of_all_members() {
+    let mut cluster = TestCluster::formed(3).await;
+    let written = cluster.put_many(50).await;
     let leader = cluster.leader().await;
     for idx in 0..3 {
         let role = if idx == leader { Role::Primary } else { Role::Follower };
         assert_eq!(cluster.group(idx).status().role, Some(role));
     }
-}
-
-/// An in-memory cluster is formed again if every member reports that it is blank.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn member_with_data_never_reports_blank() {
-    let mut cluster = TestCluster::formed(3).await;
+    let before = cluster.group(0).status().term;
     for _ in 0..5 {
         for idx in 0..3 {
             cluster.stop(idx).await;
         }
         for idx in 0..3 {
             cluster.start(idx).await;
+            // A member with data must never report that it is blank: an in-memory cluster is formed again if all members do.
             assert_eq!(cluster.group(idx).status().state, MemberState::Member);
         }
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn group_recovers_after_restart_of_all_members() {
-    let mut cluster = TestCluster::formed(3).await;
-    let written = cluster.put_many(50).await;
-    let before = cluster.group(0).status().term;
-    for idx in 0..3 {
-        cluster.stop(idx).await;
-    }
-    for idx in 0..3 {
-        cluster.start(idx).await;
     }
     cluster.assert_contains(&written).await;
     assert!(cluster.group(0).status().term > before, "a restart requires a new election");

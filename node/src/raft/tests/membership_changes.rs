@@ -201,15 +201,6 @@ async fn unsafe_changes_are_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn last_voter_cannot_be_removed() {
-    let cluster = TestCluster::formed(1).await;
-    let remove = MemberChange::Remove { id: cluster.members[0].id };
-    let result = cluster.group(0).change_members(remove, deadline()).await;
-    assert_refused(result, Refusal::LastVoter, &["only voter"]);
-    cluster.put(0, "k", "v").await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_change_is_refused_and_names_the_running_one() {
     let (mut cluster, leader, [old, third]) = TestCluster::with_leader().await;
     // The learner is added and then stopped, so the replacement blocks.

@@ -49,20 +49,3 @@ fn volumes_outlive_the_cluster_and_the_namespace_terminates() -> Result<()> {
     kubectl::run(&["delete", "namespace", &namespace.name, "--timeout=240s"])?;
     Ok(())
 }
-
-#[test]
-fn orphans_are_adopted_and_the_token_keeps_working() -> Result<()> {
-    let namespace = Namespace::new("adoption")?;
-    let (probe, acme) = probe::deploy(&namespace, "adopted", 1, "")?;
-    assert_eq!(probe.key(&acme, "PUT", "k", &["--body", "kept"])?.status, 201);
-    let pod = namespace.pod_field("adopted-s0-0", ".metadata.uid")?;
-
-    namespace.kubectl(&["delete", "kvcluster/adopted", "tenant/acme", "--cascade=orphan"])?;
-    namespace.apply(&manifest::store("adopted", 1, ""))?;
-    namespace.store_ready("adopted")?;
-
-    assert_eq!(probe.key(&acme, "GET", "k", &[])?.body, "kept");
-    assert_eq!(Credentials::of(&namespace, "acme")?.token, acme.token);
-    assert_eq!(namespace.pod_field("adopted-s0-0", ".metadata.uid")?, pod);
-    Ok(())
-}

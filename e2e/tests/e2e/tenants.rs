@@ -6,7 +6,7 @@ use anyhow::Result;
 use kvfleet_e2e::{
     manifest,
     namespace::Namespace,
-    probe::{self, Credentials, Probe},
+    probe::{self, Credentials},
     wait,
 };
 
@@ -62,39 +62,32 @@ fn deletion_policy_retains_or_deletes_data() -> Result<()> {
     wait::until_true("the Secret is deleted", Duration::from_secs(30), || {
         Ok(namespace.kubectl(&["get", "secret", "acme-kv-credentials"]).is_err())
     })?;
+    // The recreated Tenant reclaims its name before one that is already waiting for it.
+    namespace.apply(&manifest::tenant("other", "retain", "  tenantName: acme"))?;
+    namespace.await_reason("tenant/other", "Accepted", "TenantNameTaken", STATUS_LIMIT)?;
     namespace.apply(&manifest::tenant("acme", "retain", "  deletionPolicy: Delete"))?;
     namespace.ready("tenant/acme")?;
     let acme = Credentials::of(&namespace, "acme")?;
     assert_eq!(probe.key(&acme, "GET", "kept", &[])?.body, "x", "adopted again");
+    assert_eq!(namespace.reason("tenant/other", "Accepted")?, "TenantNameTaken");
+    namespace.kubectl(&["delete", "tenant", "other", "--timeout=30s"])?;
 
-    namespace.kubectl(&["delete", "tenant", "acme", "--timeout=60s"])?;
+    // A pause postpones the deletion of the data.
+    namespace.patch("kvcluster/retain", r#"{"spec": {"maintenance": {"paused": true}}}"#)?;
+    let condition = namespace.await_reason("tenant/acme", "Accepted", "ClusterPaused", STATUS_LIMIT)?;
+    assert_eq!(condition.status, "Unknown");
+    namespace.kubectl(&["delete", "tenant", "acme", "--wait=false"])?;
+    namespace.await_reason("tenant/acme", "Ready", "Deleting", STATUS_LIMIT)?;
+    assert_eq!(probe.key(&acme, "GET", "kept", &[])?.body, "x", "the data still exists");
+    namespace.patch("kvcluster/retain", r#"{"spec": {"maintenance": {"paused": false}}}"#)?;
+    namespace.kubectl(&["delete", "tenant", "acme", "--ignore-not-found", "--timeout=60s"])?;
+    assert_ne!(probe.key(&acme, "GET", "kept", &[])?.status, 200);
+    namespace.ready("kvcluster/retain")?;
+
     namespace.apply(&manifest::tenant("acme", "retain", ""))?;
     namespace.ready("tenant/acme")?;
     let acme = Credentials::of(&namespace, "acme")?;
     let kept = probe.key(&acme, "GET", "kept", &[])?;
     assert_eq!(kept.status, 404, "a new tenant of the same name starts empty");
-    Ok(())
-}
-
-/// `x` is deleted with its data retained, and another Tenant requests its name. The recreated `x` gets its data back, and the other stays
-/// rejected.
-#[test]
-fn recreated_tenant_reclaims_its_name_before_a_waiting_tenant() -> Result<()> {
-    let namespace = Namespace::new("names")?;
-    let probe = Probe::start(&namespace)?;
-    namespace.apply(&manifest::cluster("names", 1))?;
-    namespace.apply(&manifest::tenant("x", "names", ""))?;
-    namespace.ready("tenant/x")?;
-    let x = Credentials::of(&namespace, "x")?;
-    assert_eq!(probe.key(&x, "PUT", "kept", &["--body", "x"])?.status, 201);
-
-    namespace.kubectl(&["delete", "tenant", "x", "--timeout=30s"])?;
-    namespace.apply(&manifest::tenant("other", "names", "  tenantName: x"))?;
-    namespace.await_reason("tenant/other", "Accepted", "TenantNameTaken", Duration::from_secs(20))?;
-    namespace.apply(&manifest::tenant("x", "names", ""))?;
-    namespace.ready("tenant/x")?;
-    let x = Credentials::of(&namespace, "x")?;
-    assert_eq!(probe.key(&x, "GET", "kept", &[])?.body, "x");
-    assert_eq!(namespace.reason("tenant/other", "Accepted")?, "TenantNameTaken");
     Ok(())
 }

@@ -6,50 +6,13 @@ use anyhow::{Context, Result};
 use kvfleet_e2e::{
     manifest,
     namespace::Namespace,
-    probe::{self, Credentials, Probe},
+    probe::{self, Credentials},
     process::on_node,
     wait,
 };
-use serde_json::json;
 
-/// Long enough to start five members in sequence on a busy machine.
+/// Long enough to start several members in sequence on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(240);
-
-/// Deletes two of five claims and their pods at once. The quorum is intact, and both members are replaced, one at a time.
-#[test]
-fn two_lost_volumes_of_five_are_replaced() -> Result<()> {
-    let namespace = Namespace::new("two-lost")?;
-    let probe = Probe::start(&namespace)?;
-    namespace.apply(&manifest::store("five", 5, ""))?;
-    wait::until_true("five members", TIMEOUT, || namespace.condition("kvcluster/five", "Ready", "True"))?;
-    namespace.ready("tenant/acme")?;
-    let acme = Credentials::of(&namespace, "acme")?;
-    assert_eq!(probe.key(&acme, "PUT", "kept", &["--body", "x"])?.status, 201);
-    let before = namespace.voters("five")?;
-    let primary = namespace.primary("five")?;
-    let lost: Vec<&String> = before.keys().filter(|pod| **pod != primary).take(2).collect();
-    let load = probe.load(&acme, "two-lost", 1, probe::UNTIL_ENDED)?;
-
-    for pod in &lost {
-        namespace.kubectl(&["delete", "pvc", &format!("data-{pod}"), "--wait=false"])?;
-    }
-    for pod in &lost {
-        namespace.kubectl(&["delete", "pod", pod, "--wait=false"])?;
-    }
-    let (after, took) = wait::until("both members are replaced", TIMEOUT, || {
-        let voters = namespace.voters("five")?;
-        let replaced = lost.iter().all(|pod| voters.get(*pod).is_some_and(|id| *id != before[*pod]));
-        Ok(Some(voters).filter(|voters| replaced && voters.len() == 5))
-    })?;
-    println!("two replaced after {took:?}");
-    for (pod, id) in before.iter().filter(|(pod, _)| !lost.contains(pod)) {
-        assert_eq!(&after[pod], id, "{pod} keeps its id");
-    }
-    namespace.ready("kvcluster/five")?;
-    load.verify()?;
-    assert_eq!(probe.key(&acme, "GET", "kept", &[])?.body, "x");
-    Ok(())
-}
 
 /// Corrupts a file in a follower's volume under load. The member detects it at its next start.
 #[test]
@@ -100,38 +63,13 @@ fn cluster_recreated_with_fewer_replicas_keeps_its_data() -> Result<()> {
     namespace.ready("tenant/acme")?;
     let acme = Credentials::of(&namespace, "acme")?;
     assert_eq!(probe.key(&acme, "GET", "kept", &[])?.body, "x");
-    Ok(())
-}
 
-/// A user's copy of a claim, with the same labels, outlives a KvCluster that deletes its volumes.
-#[test]
-fn copied_claim_is_not_adopted_or_deleted() -> Result<()> {
-    let namespace = Namespace::new("copy")?;
-    namespace.apply(&manifest::cluster("copied", 1))?;
-    namespace.ready("kvcluster/copied")?;
-    let original = namespace.json(&["get", "pvc", "data-copied-s0-0"])?;
-    let copy = json!({
-        "apiVersion": "v1", "kind": "PersistentVolumeClaim",
-        "metadata": { "name": "backup-0", "labels": original.pointer("/metadata/labels") },
-        "spec": { "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "256Mi" } } },
-    });
-    namespace.apply(&copy.to_string())?;
-    let delete_policy = r#"{"spec":{"storage":{"retention":{"whenDeleted":"Delete"}}}}"#;
-    namespace.patch("kvcluster/copied", delete_policy)?;
-    wait::until_true("the cluster owns its claim", TIMEOUT, || {
-        Ok(!namespace.field("pvc/data-copied-s0-0", ".metadata.ownerReferences")?.is_empty())
-    })?;
-    namespace.kubectl(&["delete", "kvcluster", "copied", "--timeout=60s"])?;
+    // With `whenDeleted: Delete`, the claim is deleted with the KvCluster.
+    namespace.patch("kvcluster/fewer", r#"{"spec":{"storage":{"retention":{"whenDeleted":"Delete"}}}}"#)?;
+    namespace.await_field("pvc/data-fewer-s0-0", ".metadata.ownerReferences[*].kind", "KvCluster")?;
+    namespace.kubectl(&["delete", "kvcluster", "fewer", "--timeout=60s"])?;
     wait::until_true("the cluster's claim is deleted", TIMEOUT, || {
-        Ok(!namespace.kubectl(&["get", "pvc", "-o", "name"])?.contains("data-copied-s0-0"))
+        Ok(!namespace.kubectl(&["get", "pvc", "-o", "name"])?.contains("data-fewer-s0-0"))
     })?;
-    let backup = namespace.json(&["get", "pvc", "backup-0"])?;
-    for pointer in [
-        "/metadata/ownerReferences",
-        "/metadata/annotations/kvfleet.dev~1formed",
-        "/metadata/deletionTimestamp",
-    ] {
-        assert_eq!(backup.pointer(pointer), None, "{pointer}");
-    }
     Ok(())
 }

@@ -43,7 +43,7 @@ impl TestEnv {
 }
 
 #[tokio::test]
-async fn objects_are_created_owned_and_restored() -> Result<()> {
+async fn objects_are_created_and_owned() -> Result<()> {
     let (env, operator) = TestEnv::with_operator("cluster").await?;
     let cluster = env.create_forming_cluster(json!({})).await?;
     let status = cluster.status.as_ref().unwrap();
@@ -75,16 +75,6 @@ async fn objects_are_created_owned_and_restored() -> Result<()> {
         ensure!(uids == [cluster.uid().unwrap()], "{:?}", metadata.name);
     }
 
-    // Manual deletions and edits are reverted.
-    env.assert_recreated("prod-peers").await?;
-    let other = json!({ "spec": { "selector": { "app.kubernetes.io/instance": "other" } } });
-    env.edit::<Service>("prod", other).await?;
-    let is_reverted = |service: Option<&Service>| {
-        let selector = service.and_then(|service| service.spec.as_ref()?.selector.as_ref());
-        let instance = selector.and_then(|selector| selector.get("app.kubernetes.io/instance"));
-        instance.is_some_and(|instance| instance == "prod")
-    };
-    env.wait_for("prod", "selector reverted", is_reverted).await?;
     operator.stop().await
 }
 

@@ -281,7 +281,7 @@ async fn pod_creation_failure_is_copied_from_statefulset_event() -> Result<()> {
     });
     env.create::<Event>(event).await?;
     let start = std::time::Instant::now();
-    let fragments = ["prod-s0-0, prod-s0-1, prod-s0-2: create Pod prod-s0-0"];
+    let fragments = ["prod-s0-0, prod-s0-1, prod-s0-2: create Pod prod-s0-0", "limits.cpu"];
     env.wait_for_cluster(ConditionType::DEGRADED, "PodBlocked", &fragments).await?;
     time_limit::check("PodBlocked in status", start.elapsed(), Duration::from_secs(10));
     operator.stop().await

@@ -75,6 +75,9 @@ async fn grant_gets_no_secret_before_members_store_it() -> Result<()> {
     let waiting = env.wait_for_tenant(ConditionType::READY, "ClusterUnavailable", &[]).await?;
     ensure!(waiting.status.unwrap().grants.is_empty(), "no grant is in force");
     ensure!(env.api::<Secret>().get_opt("ops").await?.is_none(), "there is no token yet");
+    // A cluster that was never formed does not block the deletion.
+    env.wait_for_finalizer(true).await?;
+    env.wait_for_tenant(ConditionType::ACCEPTED, "ClusterUnavailable", &[]).await?;
     env.delete_tenant().await?;
     operator.stop().await
 }
@@ -90,12 +93,6 @@ async fn finalizer_follows_deletion_policy_and_does_not_block_without_data() -> 
     }
     env.delete_tenant().await?;
 
-    // A cluster that was never formed does not block the deletion either.
-    env.create_cluster(json!({})).await?;
-    env.create_tenant("acme", &[], json!({ "deletionPolicy": "Delete" })).await?;
-    env.wait_for_finalizer(true).await?;
-    env.wait_for_tenant(ConditionType::ACCEPTED, "ClusterUnavailable", &[]).await?;
-    env.delete_tenant().await?;
     operator.stop().await
 }
 

@@ -154,7 +154,7 @@ async fn copy_of_a_claim_is_not_adopted() -> Result<()> {
     for name in copies.iter().chain(&["backup-1"]) {
         let copy = env.api::<PersistentVolumeClaim>().get(name).await?;
         ensure!(
-            !is_owned(&copy) && copy.annotations().is_empty(),
+            !is_owned(&copy) && copy.annotations().is_empty() && copy.metadata.deletion_timestamp.is_none(),
             "{name} was adopted: {:?}",
             copy.metadata
         );

@@ -166,24 +166,3 @@ async fn preview(client: &Client, prefix: Option<&str>) -> Result<(u64, String)>
     keys.extend((count > keys.len() as u64).then(|| "…".into()));
     Ok((count, format!(" ({})", keys.join(", "))))
 }
-
-#[cfg(test)]
-mod tests {
-    use clap::Parser;
-
-    use super::*;
-
-    #[derive(Debug, Parser)]
-    struct Line {
-        #[command(flatten)]
-        args: Args,
-    }
-
-    #[test]
-    fn empty_argument_selects_nothing() {
-        for line in [&["del", "--prefix", "", "--yes"][..], &["del", "", "--yes"], &["del", "--yes"]] {
-            assert!(Line::try_parse_from(line).is_err(), "{line:?}");
-        }
-        assert!(Line::try_parse_from(["del", "--prefix", "a"]).is_ok());
-    }
-}

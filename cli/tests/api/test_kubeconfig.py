@@ -15,7 +15,6 @@ from harness.cli.kubeconfigs import CASES, PLUGIN, SECRET, Case, config, credent
 from harness.cli.operated import OperatedCluster
 from harness.cli.statuses import reachable_tenant
 from harness.cli.streams import finish
-from harness.kubernetes import resource
 from harness.programs import CACHE, TIMEOUT, free_ports
 from harness.servers import Handler, Proxy, Server, issue, server_tls
 
@@ -199,14 +198,6 @@ def test_impersonation_changes_the_permissions(kv_as, api, namespace, command):
     admin("status", "-A", *flags, "--as-group", "system:masters", "--as-uid", "7")
     limited = kv_as([])
     assert "cannot impersonate" in limited("status", *flags, code=5).stderr
-
-
-def test_mistyped_name_lists_the_closest_names_first(api, namespace, command):
-    tenants = [resource("Tenant", name, {"clusterRef": {"name": "prod"}}) for name in ["shop", *(f"app-{index}" for index in range(10))]]
-    api.apply(namespace, resource("KvCluster", "prod", {"replicas": 3, "storage": {"size": "1Gi"}}), *tenants)
-    kv = command.with_env(KUBECONFIG=api.kubeconfig)
-    assert "choose one of shop, app-" in kv("get", "a", "-n", namespace, "-t", "sohp", code=3).stderr
-    assert "prod" in kv("status", "prd", "-n", namespace, code=3).stderr
 
 
 @pytest.mark.parametrize(

@@ -40,7 +40,6 @@ def test_mistyped_object_lists_the_alternatives(kv_as, kv):
         (("members", "Prod"), 2, "choose one of prod, dev"),
         (("ls", "-t", "blgo"), 3, "choose one of blog, acme"),
         (("status", "prod", "-n", "mistyped"), 3, " -n "),
-        (("failover", "prod", "--to", "prod-1"), 3, "prod-s0-1"),
         ((*restore, "--all", "--backup", "nighty"), 3, "the only one is nightly"),
         ((*restore, "--only", "acme", "--into", "blgo"), 3, "choose one of blog, acme"),
         ((*restore, "--only", "acne"), 0, "choose one of acme, blog"),

@@ -75,6 +75,10 @@ def test_each_missing_right_is_named(api, namespace, account):
         (kv, ("-t", "shop", "--grant", "admin"), "get secrets"),
         (kv.with_env(KVFLEET_ENDPOINT=None), (), "list tenants.kvfleet.dev"),
         (kv.with_env(KVFLEET_ENDPOINT=None), ("-t", "shop"), "list pods"),
-        (account([get_tenant, get_secret, rule("list", "pods")]).with_env(KVFLEET_ENDPOINT=None), ("-t", "shop"), "pods/portforward"),
+        (
+            account([get_tenant, get_secret, rule("list", "pods")]).with_env(KVFLEET_ENDPOINT=None),
+            ("-t", "shop"),
+            "get and create pods/portforward",
+        ),
     ]:
-        assert f'{right} in namespace "{namespace}"' in command("get", "a", *arguments, code=5).stderr
+        assert f'permission to {right} in namespace "{namespace}"' in command("get", "a", *arguments, code=5).stderr

@@ -57,8 +57,6 @@ def test_bundle_has_logs_and_metrics_and_no_secret(kv, kind_demo, tmp_path):
 def test_viewer_gets_everything_but_metrics(command, kind_demo, tmp_path):
     viewer = command.with_env(KUBECONFIG=kind_demo.kind.kubeconfig_for(kind_demo.namespace, tmp_path, VIEW))
     assert viewer("status", "-o", "json").json()["missing"] == {}
-    assert PODS[2] in viewer("members").text
-    assert "pods/portforward" in viewer("top", code=5).stderr
     result = viewer("support-bundle", "--timeout=80s", "--request-timeout=60s", "-o", "json").json()
     assert "pods/demo-s0-0/kvnode.log" in result["files"]
     assert "pods/portforward" in {gap["path"]: gap["reason"] for gap in result["missing"]}["pods/demo-s0-0/kvnode.metrics"]

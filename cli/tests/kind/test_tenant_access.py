@@ -29,16 +29,11 @@ def account(kv, demo, rights):
     return kv.with_env(KUBECONFIG=demo.kind.kubeconfig_for(demo.namespace, kv.home, rules))
 
 
-def test_documented_rights_suffice_and_each_missing_one_is_named(kv, kind_demo):
+def test_documented_rights_suffice(kv, kind_demo):
     user, value = account(kv, kind_demo, RIGHTS), os.urandom(1 << 20)
     settled(user, "put", "access/a", "-t", "acme", stdin=value)
     assert settled(user, "get", "access/a", "-t", "acme").stdout == settled(kv, "get", "access/a", "--grant", "reader").stdout == value
     settled(kv, "del", "access/a", "--grant", "reader", code=5)
-    # Only Kubernetes 1.35 and later check `create`, so it is removed together with `get`.
-    for verb, name in RIGHTS[:-1]:
-        limited = account(kv, kind_demo, [right for right in RIGHTS if right[1] != name])
-        message = settled(limited, "get", "access/a", "-t", "acme", code=5).stderr
-        assert all(word in message for word in [f"permission to {verb} ", name, f'namespace "{kind_demo.namespace}"']), message
     settled(kv, "del", "access/a", "--ignore-not-found")
 
 

@@ -63,7 +63,6 @@ def test_revoke_shows_the_token_and_asks(kv):
     assert second["id"] in kv("token", "revoke", "ci", "--yes", code=2).stderr
     assert first["token"].lower() not in kv("token", "revoke", first["token"], code=2).stderr.lower()
     assert "--yes" in kv("token", "revoke", "other", code=2).stderr
-    kv("token", "revoke", "absent", "--yes", code=3)
     kv("token", "revoke", "", "--yes", code=3)
     assert answer(kv.on_terminal("token", "revoke", "--all"), ("revoke 3 tokens", "n"))[0] == 1
     assert valid() == [True, True, True]

@@ -110,8 +110,9 @@ def test_put_from_a_terminal_says_that_it_waits(kv):
 
 def test_delete_of_a_range_shows_it_and_asks(kv, group):
     load(group, dict.fromkeys(["a", "a/1", "a/2", "b"], "x"))
-    for arguments in [("--prefix", "", "--yes"), ("", "--yes"), ("--yes",), ("a", "--all", "--yes"), ("--all",), ("--prefix", "a/")]:
+    for arguments in [("--prefix", "", "--yes"), ("", "--yes"), ("--yes",), ("a", "--all", "--yes"), ("--prefix", "a/")]:
         kv("del", *arguments, code=2, stdin="y\n")
+    assert f"of tenant acme at 127.0.0.1:{group.members[0].data}" in kv("del", "--all", code=2, stdin="y\n").stderr
     assert kv("del", "--prefix", "a/", "--dry-run", "--yes", "-o", "json").json() == {"would_delete": 2}
     assert kv("del", "--all", "--dry-run", "-o", "json").json() == {"would_delete": 4}
     assert kv("del", "a", "--dry-run", "-o", "json").json() == {"would_delete": 1}

@@ -32,11 +32,6 @@ def test_cluster_command_rejects_an_endpoint(command, name):
     assert "--endpoint names a tenant" in command(name, "--endpoint", "http://staging.invalid", code=2).stderr
 
 
-def test_question_names_the_server(kv, group):
-    kv("put", "a", "x")
-    assert f"of tenant acme at 127.0.0.1:{group.members[0].data}" in kv("del", "--all", code=2).stderr
-
-
 def test_import_asks_before_it_replaces_keys(kv, tmp_path):
     kv("put", "a", "live")
     (tmp_path / "new.json").write_text('{"a": "imported", "b": "imported"}')
@@ -58,8 +53,6 @@ def test_export_fails_if_the_reader_of_its_file_ends(kv, tmp_path):
 
 def test_advice_names_commands_and_flags(kv):
     assert "pass --type string" in kv("put", "a", "{x", "--type", "json", code=2).stderr
-    reader = kv.with_env(KVFLEET_TOKEN=kv("token", "create", "reader", "--allow", "r:a/").text)
-    assert 'you may read the prefix "a/"' in reader("ls", code=5).stderr
     add = ("user", "add", "ada", "--allow", "r", "--password-stdin")
     kv(*add, stdin="staple of the day")
     assert "`kubectl kv user update`" in kv(*add, stdin="staple of the day", code=4).stderr

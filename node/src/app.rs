@@ -25,7 +25,6 @@ mod sweep;
 pub(crate) mod tests;
 mod throttle;
 mod write;
-mod written;
 
 pub use accounts::{AccountCall, AccountOptions, AccountVerb, TokenRequest, UserChange};
 pub use action::{Action, CostEstimate, Keys, Verb};

@@ -10,7 +10,7 @@ proves: clones of the Rust client share one refresh of their session
 file: clients/rust/src/data/session.rs
 find: if *self.access_token() != *stale {
 replace: if stale.is_empty() {
-check: [cargo, test, --locked, -p, kvfleet-client, --lib, --, "data::tests::session::clones_share"]
+check: [cargo, test, --locked, -p, kvfleet-client, --lib, --, "data::tests::token::clones_share"]
 ---
 name: client-takes-a-short-export-for-complete
 proves: the client fails an export that has fewer records than its last line counts

@@ -121,7 +121,7 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::accoun
 ---
 name: a-write-returns-a-later-record
 proves: a response has the record of its own write
-file: node/src/app/written.rs
+file: node/src/app/write.rs
 find: "record.revision == revision"
 replace: "record.revision >= revision"
 prepare: [[make, programs]]

@@ -71,7 +71,7 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::value
 ---
 name: a-join-token-works-twice
 proves: a join token admits only the first member that presents it
-file: node/src/state/entries/join_tokens.rs
+file: node/src/state/entries/shard.rs
 find: |2-
           return Response::TokenSpent { member: *holder };
 replace: |2-
@@ -88,7 +88,7 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::value
 ---
 name: a-load-writes-into-a-served-tenant
 proves: a load writes only under a staged storage id
-file: node/src/state/transfers/load.rs
+file: node/src/state/transfers/commands.rs
 find: batch.tables.transfers.staged.get(&storage_id).cloned();
 replace: batch.tables.transfers.staged.values().next().cloned();
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::transfers"]
@@ -137,14 +137,14 @@ proves: reuse of a refresh token after 30 seconds ends its session
 file: node/src/state/accounts/sessions.rs
 find: if is_recent && session.previous_refresh
 replace: if (is_recent || now_ms > 0) && session.previous_refresh
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::accounts::sessions"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::accounts::users"]
 ---
 name: a-refresh-token-opens-records
 proves: a refresh token is never accepted as an access token
 file: node/src/state/accounts/rows.rs
 find: self.current.access == *hash ||
 replace: self.current.access == *hash || self.current.refresh == *hash ||
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::accounts::sessions"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::accounts::users"]
 ---
 name: a-refused-batch-evicts
 proves: a rejected write evicts nothing, whatever the reason for the rejection
@@ -319,7 +319,7 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::feeds:
 ---
 name: an-unsupported-level-is-applied
 proves: a member applies no entry that raises the feature level above what its binary supports
-file: node/src/state/maintenance/level.rs
+file: node/src/state/entries/shard.rs
 find: "batch.tables.max_level.ensure_supports(level)?"
 replace: "batch.tables.max_level.ensure_supports(level).unwrap_or(level)"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::level::raise_to"]
@@ -364,7 +364,7 @@ proves: an entry of many writes counts no more expired records than an entry of 
 file: node/src/state/machine.rs
 find: "responses.push(apply_one(&mut batch, write, index == 0)?);"
 replace: "responses.push(apply_one(&mut batch, write, index < usize::MAX)?);"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::multi_write"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::multi_op"]
 ---
 name: few-expired-records-are-searched
 proves: a tenant's own expired records are found behind those of others

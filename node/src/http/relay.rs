@@ -4,7 +4,6 @@
 //! Both bodies are streamed. The relay decides nothing about the tenant:
 //! the serving member verifies the token again, and admits and counts the request.
 
-mod addresses;
 mod connection;
 mod directory;
 mod link;
@@ -16,7 +15,7 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-pub use addresses::{ShardAddresses, derive_addresses};
+pub use link::{ShardAddresses, derive_addresses};
 use axum::{
     body::Body,
     extract::Request,

@@ -13,13 +13,11 @@ mod savepoint;
 mod tables;
 mod tombstones;
 mod write_cost;
-mod write_state;
 
 use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
 use overlay::Overlay;
-use write_state::{Victims, WriteCost};
 
 use super::{
     accounts::AuditEntry,
@@ -87,6 +85,29 @@ pub(super) struct FinishedBatch {
     pub(super) changes: Vec<Change>,
     pub(super) deleted_tenants: Vec<TenantId>,
     pub(super) access: AccessEvents,
+}
+
+/// Records that the current write may evict.
+#[derive(Default)]
+struct Victims {
+    keys: Vec<String>,
+    /// Index of the next unused candidate.
+    next: usize,
+}
+
+/// The cost of the current write so far.
+#[derive(Clone, Copy, Debug, Default)]
+struct WriteCost {
+    /// Bytes of headers and values written.
+    written_bytes: u64,
+    /// Bytes of list elements read, including for refused operations.
+    read_bytes: u64,
+    /// Eviction attempts, including for refused operations.
+    victims: usize,
+    /// List elements requested by pops.
+    elements: u64,
+    /// Bytes of the elements actually popped.
+    popped_bytes: u64,
 }
 
 impl Batch {

@@ -2,9 +2,8 @@
 
 pub(super) mod command;
 pub(super) mod committed;
-pub(super) mod join_tokens;
 pub(super) mod refusal;
 pub(super) mod request_id;
 pub(super) mod response;
-pub(super) mod settings;
+pub(super) mod shard;
 pub(super) mod write;

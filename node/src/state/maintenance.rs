@@ -1,11 +1,9 @@
-//! Maintenance commands: removal of expired records, range-deleted records, tombstones and deleted tenants, and feature level upgrades.
+//! Maintenance commands: removal of expired records, range-deleted records, tombstones and deleted tenants.
 //! `raft` schedules them. Each removal has a [`WorkLimit`].
 
 pub(super) mod expiry;
-pub(super) mod level;
 pub(super) mod range;
 pub(super) mod reap;
-pub(super) mod tombstones;
 
 use super::codec::numbered::message;
 

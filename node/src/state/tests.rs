@@ -11,7 +11,6 @@ mod idempotency;
 mod level;
 mod model;
 mod multi_op;
-mod multi_write;
 mod put;
 mod quota;
 mod ranges;

@@ -5,7 +5,6 @@
 
 pub(super) mod commands;
 mod commit;
-mod load;
 #[cfg(test)]
 pub(crate) mod samples;
 pub(super) mod table;

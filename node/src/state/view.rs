@@ -11,7 +11,6 @@ pub(super) mod expired;
 pub(super) mod ranges;
 mod requests;
 pub(super) mod scan;
-pub(super) mod tombstones;
 mod transfers;
 
 use std::sync::Arc;

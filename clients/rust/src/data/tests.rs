@@ -2,7 +2,6 @@
 
 mod records;
 mod scripted;
-mod session;
 mod tls;
 mod token;
 mod transfer;

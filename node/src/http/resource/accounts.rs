@@ -5,7 +5,6 @@ mod bodies;
 #[cfg(any(test, fuzzing))]
 #[allow(clippy::type_complexity)]
 pub(crate) mod fuzzing;
-mod listing;
 mod sessions;
 mod steps;
 mod tokens;

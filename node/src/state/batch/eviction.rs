@@ -2,7 +2,7 @@
 //!
 //! The leader chooses the candidates, because it tracks reads. `savepoint` restores the records evicted for a refused write.
 
-use super::{Batch, write_state::Victims};
+use super::{Batch, Victims};
 use crate::state::change::ChangeKind;
 use crate::state::entries::refusal::ApplyError;
 use crate::state::rows::record::StoredHeader;

@@ -1,7 +1,7 @@
 //! Limits on the work of one write, however small its request. Every member does that work and holds the result in memory until the entry
 //! is applied, while later writes wait.
 
-use super::{Batch, write_state::WriteCost};
+use super::{Batch, WriteCost};
 use crate::state::entries::refusal::Refusal;
 
 /// Limit on header and value bytes written. It exceeds any request size, so only operations that rewrite existing data approach it.

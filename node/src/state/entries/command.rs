@@ -10,7 +10,7 @@ use kvfleet_api::{
     tenant::{TenantConfig, Weight},
 };
 
-use super::{join_tokens, refusal::ApplyError, response::Response, settings, write::Write};
+use super::{refusal::ApplyError, response::Response, shard, write::Write};
 use crate::{
     state::{
         access::TenantAccess,
@@ -25,7 +25,7 @@ use crate::{
         operation::Operation,
         tenants::{self, TenantId},
         transfers::{self, TransferCommand},
-        view::{ranges::HiddenKeys, tombstones::OldTombstones},
+        view::{expired::OldTombstones, ranges::HiddenKeys},
     },
     storage::StoreError,
 };
@@ -239,13 +239,13 @@ impl Command {
             } => tenants::commands::put(batch, now_ms, name, config, *access, weight)?,
             Command::ReleaseTenant { name, uid } => tenants::commands::release(batch, &name, &uid)?,
             Command::DeleteTenant { name, uid } => tenants::commands::delete(batch, &name, &uid)?,
-            Command::PutSettings(settings) => settings::put(batch, settings)?,
+            Command::PutSettings(settings) => shard::put_settings(batch, settings)?,
             Command::SpendToken {
                 token,
                 member,
                 expires_at_ms,
-            } => join_tokens::spend(batch, now_ms, token, member, expires_at_ms),
-            Command::RaiseLevel { level } => maintenance::level::raise(batch, level)?,
+            } => shard::spend_join_token(batch, now_ms, token, member, expires_at_ms),
+            Command::RaiseLevel { level } => shard::raise_level(batch, level)?,
             Command::DeleteRange { tenant, prefix } => maintenance::range::delete(batch, now_ms, tenant, prefix)?,
             Command::ReapRange {
                 tenant,
@@ -258,7 +258,7 @@ impl Command {
                 keys,
                 until_ms,
                 next_ms,
-            } => maintenance::tombstones::reap(batch, tenant, keys, until_ms, next_ms)?,
+            } => maintenance::reap::reap_tombstones(batch, tenant, keys, until_ms, next_ms)?,
             Command::Account(command) => accounts::commands::apply(batch, *command)?,
             Command::SweepAccounts { tenant } => accounts::commands::sweep(batch, tenant)?,
             Command::Transfer(command) => transfers::commands::apply(batch, command)?,

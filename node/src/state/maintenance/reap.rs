@@ -1,5 +1,5 @@
-//! Removes rows that no reader can see: elements of deleted lists, expired idempotency records and rows of deleted tenants. Each command
-//! resumes where the last one stopped. Headers are read once, one at a time, for their hash; large values are not read.
+//! Removes rows that no reader can see: elements of deleted lists, expired idempotency records, old tombstones and rows of deleted tenants.
+//! Each command resumes where the last one stopped. Headers are read once, one at a time, for their hash; large values are not read.
 
 use crate::{
     state::{batch::Batch, entries::response::Response, maintenance::WorkLimit, rows::keys, tenants::TenantId},
@@ -72,4 +72,28 @@ fn reap_tenant(batch: &mut Batch, tenant: TenantId, from: Vec<u8>, limit: WorkLi
     let requests = batch.reap_tenant_requests(tenant, request, remaining)?;
     let next = requests.next.map(|next| keys::tombstone_at_request(tenant, next));
     Ok((records.rows + requests.rows, records.bytes + requests.bytes, next))
+}
+
+/// Removes the tombstones of `keys` that were created at or before `until_ms`. Afterwards the tenant has none older than `next_ms`.
+///
+/// The proposer selects those that are past their retention, exceed their tenant's limit or belong to a deleted tenant, so this scans no
+/// range. The removals consume no revision.
+pub(crate) fn reap_tombstones(
+    batch: &mut Batch,
+    tenant: TenantId,
+    keys: Vec<String>,
+    until_ms: u64,
+    next_ms: u64,
+) -> Result<Response, StoreError> {
+    let mut removed = 0;
+    for key in keys {
+        // Keep a tombstone that has been renewed since the proposer's scan.
+        if let Some(tombstone) = batch.tombstone(tenant, &key)?.filter(|found| found.since_ms <= until_ms) {
+            batch.remove_tombstone(tenant, &key, &tombstone);
+            removed += 1;
+        }
+    }
+    batch.advance_tombstones(tenant, next_ms);
+    let more = batch.tables.tombstones_due(tenant);
+    Ok(Response::Swept { removed, more })
 }

@@ -1,7 +1,7 @@
 //! Tombstones of removed records that had a client timestamp. Without one, a delayed older write would resurrect the record.
 //!
 //! A key has a record or a tombstone, never both. Tombstones are kept for a configurable time and up to a per-tenant size budget that is
-//! separate from the quota; the oldest are removed first. `batch::tombstones` stores them, and `view::tombstones` selects those to remove.
+//! separate from the quota; the oldest are removed first. `batch::tombstones` stores them, and `view::expired` selects those to remove.
 
 use kvfleet_api::tenant::TenantLimits;
 

@@ -3,7 +3,6 @@
 mod audit;
 mod lifecycle;
 mod model;
-mod sessions;
 mod tokens;
 mod users;
 

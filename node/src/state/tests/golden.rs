@@ -2,9 +2,8 @@
 //! different versions, so changing one requires a new format byte and a decoder for the old format.
 
 mod access;
-mod claims;
 mod transfers;
-mod weight;
+mod tenants;
 
 use kvfleet_api::{
     admin::{Settings, SettingsStatus},

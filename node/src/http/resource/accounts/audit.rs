@@ -3,7 +3,7 @@
 use axum::response::Response;
 use serde::Serialize;
 
-use super::{listing::Page, steps::admit};
+use super::steps::{Page, admit};
 use crate::{
     app::AccountVerb,
     http::request::context::RequestContext,

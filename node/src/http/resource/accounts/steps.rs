@@ -1,12 +1,17 @@
-//! Admits an account request and reads its body.
+//! The steps that account handlers share: admitting a request, reading its body and paging a list.
 
-use axum::http::Method;
+use axum::{http::Method, response::Response};
 use bytes::Bytes;
-use kvfleet_api::{header as kv, record::Ack};
+use kvfleet_api::{Code, header as kv, record::Ack};
+use serde::Serialize;
 
 use crate::{
     app::{AccountCall, AccountOptions, AccountVerb},
-    http::request::{context::RequestContext, headers, kind, query::Query, reject},
+    http::{
+        request::{context::RequestContext, headers, kind, query::Query, reject},
+        resource::scan::bounded,
+        response::body,
+    },
     protocol::{json, problem::Failure},
 };
 
@@ -50,4 +55,51 @@ pub(super) async fn read_body(ctx: &mut RequestContext, options: &mut AccountOpt
     let body = ctx.body.read(MAX_BODY_BYTES, None, too_long).await?;
     options.deadline = ctx.deadline()?;
     json::to_utf8(body.value)
+}
+
+const DEFAULT_LIMIT: u64 = 100;
+const MAX_LIMIT: u64 = 1_000;
+
+/// A requested page of tokens, users or audit entries. A cursor is the sort key of the last entry of a page.
+pub(super) struct Page<C> {
+    pub(super) after: Option<C>,
+    limit: usize,
+}
+
+#[derive(Serialize)]
+struct Listing<J> {
+    items: Vec<J>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cursor: Option<String>,
+}
+
+impl<C> Page<C> {
+    /// Takes `cursor` and `limit` from the query.
+    pub(super) fn parse(query: &mut Query, parse_cursor: impl FnOnce(&str) -> Option<C>) -> Result<Self, Failure> {
+        let invalid = || reject::field(Code::InvalidCursor, "cursor", "send the `cursor` of the previous page unchanged");
+        let after = query.take("cursor")?.map(|text| parse_cursor(&text).ok_or_else(invalid));
+        Ok(Page {
+            after: after.transpose()?,
+            limit: usize::try_from(bounded(query, "limit", DEFAULT_LIMIT, MAX_LIMIT)?).unwrap_or(1),
+        })
+    }
+
+    /// The number of entries to read: one more than the page holds, to know whether another page follows.
+    pub(super) fn read_limit(&self) -> usize {
+        self.limit + 1
+    }
+
+    pub(super) fn respond<T, J: Serialize>(
+        &self,
+        mut entries: Vec<T>,
+        cursor: impl FnOnce(&T) -> String,
+        describe: impl Fn(T) -> J,
+    ) -> Result<Response, Failure> {
+        let has_more = entries.len() > self.limit;
+        entries.truncate(self.limit);
+        body::json(&Listing {
+            cursor: entries.last().filter(|_| has_more).map(cursor),
+            items: entries.into_iter().map(describe).collect(),
+        })
+    }
 }

@@ -9,8 +9,7 @@ use serde::Serialize;
 
 use super::{
     bodies,
-    listing::Page,
-    steps::{admit, read_body},
+    steps::{Page, admit, read_body},
 };
 use crate::{
     app::AccountVerb,

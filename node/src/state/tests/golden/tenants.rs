@@ -1,4 +1,7 @@
-//! Golden tests for the messages that hold a weight. The other golden files show that the default weight adds no bytes.
+//! Golden tests for a tenant's weight, and for a grant that requires several claims. The other golden files show that the default weight
+//! adds no bytes.
+
+use kvfleet_api::access::{Grant, Holder, Permissions, RequiredClaim, TenantAccess};
 
 use super::*;
 use crate::state::transfers::{NewTenant, Target, samples};
@@ -30,4 +33,20 @@ fn weight_encoding_is_stable() {
         ("tenant", row),
     ];
     assert_golden("weight.txt", encoded.into_iter());
+}
+
+#[test]
+fn claims_encoding_is_stable() {
+    let holder = Holder::oidc(
+        "corp".into(),
+        RequiredClaim::new("sub", "ada"),
+        [RequiredClaim::new("hd", "example.com")],
+    );
+    let mut access = TenantAccess::default();
+    access.grants.push(Grant::new("ada", holder, Permissions::admin()));
+    let command = Command::put_tenant("acme".to_owned(), full_config(), &access, Weight::default());
+    assert_eq!(command.level(), Level::CLAIMS);
+    let proposal = Proposal { time_ms: TIME, command };
+    assert_eq!(Proposal::decode(&proposal.encode()).unwrap(), proposal);
+    assert_golden("claims.txt", [("put tenant", proposal.encode())].into_iter());
 }

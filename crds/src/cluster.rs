@@ -8,7 +8,6 @@
 mod auth;
 mod image;
 mod inherited;
-mod initial_restore;
 mod monitoring;
 mod network_policy;
 mod otlp;
@@ -21,7 +20,6 @@ mod storage;
 mod switchover;
 mod tenancy;
 mod tls;
-mod trust;
 mod tuning;
 
 use std::collections::BTreeMap;
@@ -34,7 +32,6 @@ use serde::{Deserialize, Serialize};
 pub use auth::{Auth, AuthStatus, IssuerStatus, KUBERNETES_ISSUER, OidcIssuer};
 pub use image::{Image, PullPolicy, PullSecret};
 pub use inherited::InheritedMetadata;
-pub use initial_restore::InitialRestoreStatus;
 pub use monitoring::Monitoring;
 pub use network_policy::NetworkPolicy;
 pub use otlp::Otlp;
@@ -43,12 +40,11 @@ pub use pods::{MAX_CORES, MAX_LIMIT_CORES, MIN_LIMIT_MIB, Resources, Spread};
 pub use rebuild::{Rebuild, RebuildPhase, RebuildSource, RebuildStatus};
 pub use rollout::{KnownImage, RestartStatus, Rollout, StuckStatus, Template, Window, WindowStatus};
 pub use service::{ExternalTrafficPolicy, IpFamily, IpFamilyPolicy, Service, ServiceType};
-pub use status::{Formation, KvClusterStatus, MemberRole, MemberStatus, ShardStatus};
+pub use status::{Formation, InitialRestoreStatus, KvClusterStatus, MemberRole, MemberStatus, ShardStatus, SigningKeyStatus, TrustStatus};
 pub use storage::{AutoGrow, Retention, Storage, StorageEngine, WhenDeleted, WhenScaled};
 pub use switchover::{Switchover, SwitchoverPhase, SwitchoverStatus};
 pub use tenancy::{AllowedNamespaces, FromNamespaces, Tenancy};
 pub use tls::{Tls, TlsMode, TlsStatus};
-pub use trust::{SigningKeyStatus, TrustStatus};
 pub use tuning::{Expiry, Limits, LogFormat, LogLevel, Logging, Maintenance, Replication};
 
 use crate::rules::{self, Rules};

@@ -69,7 +69,7 @@ benchmark-cli: ## measure export, import, status beside a dead node, and the con
 	  KVFLEET_ENFORCE_LIMITS=1 dev/cluster/run dev/pytest cli/tests/bench --capture=no $(if $(ONLY),-k '$(ONLY)')
 benchmark-volume-loss: ## measure the time from the loss of a pod and its volume to full redundancy, on kind
 	@$(CLUSTER_STEPS) cluster-up images load install probe
-	@KVFLEET_ENFORCE_LIMITS=1 dev/cluster/run $(TEST) --test e2e storage::deleted_claims -- --nocapture
+	@KVFLEET_ENFORCE_LIMITS=1 dev/cluster/run $(TEST) --test e2e volumes::deleted_claims -- --nocapture
 
 # Names of earlier releases.
 bench-beside: benchmark-commits

@@ -22,7 +22,7 @@ use kvfleet_crds::{KvBackup, KvBackupStatus, KvCluster, conditions::Reason};
 use self::{
     metrics::{BackupMetrics, RecoveryPoints},
     progress::{POLL_INTERVAL, Progress},
-    status::{Activity, events},
+    status::Activity,
     validate::{Validated, validate},
 };
 use crate::{
@@ -160,10 +160,10 @@ async fn report(context: &Context, backup: &KvBackup, status: &KvBackupStatus, p
     if backup.status.as_ref() != Some(status) {
         status::write(context, backup, status).await?;
     }
-    let changes = events::changes(&backup.status.clone().unwrap_or_default(), status);
+    let changes = status::events(&backup.status.clone().unwrap_or_default(), status);
     for event in changes
         .into_iter()
-        .chain(progress.take_restarts().into_iter().map(events::chain_restarted))
+        .chain(progress.take_restarts().into_iter().map(status::chain_restarted))
     {
         context.event(backup, event.type_, &event.reason, event.action, event.note).await;
     }

@@ -176,12 +176,12 @@ mod tests {
     use kvfleet_crds::cluster::ShardStatus;
 
     use super::*;
-    use crate::runtime::controller::retry;
+    use crate::runtime::controller::backoff;
 
     #[test]
     fn error_backoff_of_formed_group_is_capped_at_poll_interval() {
         let rejected = || Error::kubernetes("apply")(kube::Error::Service("no way".into()));
-        let (first, later) = (retry::backoff(&rejected(), 0), retry::backoff(&rejected(), 9));
+        let (first, later) = (backoff(&rejected(), 0), backoff(&rejected(), 9));
         assert!(later > PollInterval::for_fleet(1).poll);
         let status = |formation| KvClusterStatus {
             shards: vec![ShardStatus::new(0, formation)],

@@ -33,7 +33,7 @@ use crate::{
         caches::{Caches, scope::Scope, triggers},
         context::Context,
         lease::{LeaderElector, guard::LeaseGuard},
-        metrics::{Metrics, conditions::ConditionsCollector},
+        metrics::{ConditionsCollector, Metrics},
         watchdog::Watchdog,
     },
 };

@@ -343,7 +343,7 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, pod_on_deleted_n
 ---
 name: a-shard-is-added-beside-old-members
 proves: shards are added only when the members forward requests
-file: operator/src/cluster/shards/count.rs
+file: operator/src/cluster/shards.rs
 find: |2-
   first.level >= Some(LEVEL_SHARDS)
 replace: |2-
@@ -352,7 +352,7 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::shards
 ---
 name: a-shard-with-data-is-left-out
 proves: a recreated cluster runs every shard that has data
-file: operator/src/cluster/shards/count.rs
+file: operator/src/cluster/shards.rs
 find: |2-
   last_with_data(cluster, status, claims)
 replace: |2-
@@ -382,7 +382,7 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::runnab
 ---
 name: a-stale-cache-leaves-a-binding-without-owner
 proves: the RoleBinding for Secrets is deleted with its KvCluster, even if the cache was stale
-file: operator/src/cluster/pki/binding.rs
+file: operator/src/cluster/pki.rs
 find: '.chain([own])'
 replace: '.chain(std::iter::repeat_n(own, 0))'
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, binding_is_owned_by_cluster_missing_from_cache]

@@ -1,12 +1,16 @@
 //! The status of a KvCluster.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::rollout::{Rollout, WindowStatus};
-use super::switchover::SwitchoverStatus;
-use super::{auth::AuthStatus, initial_restore::InitialRestoreStatus, rebuild::RebuildStatus, tls::TlsStatus, trust::TrustStatus};
+use super::{
+    auth::AuthStatus,
+    rebuild::RebuildStatus,
+    rollout::{Rollout, WindowStatus},
+    switchover::SwitchoverStatus,
+    tls::TlsStatus,
+};
 use crate::quantity::Quantity;
 
 /// The observed state of the cluster. It holds no values that change with traffic.
@@ -222,4 +226,50 @@ pub enum MemberRole {
     Follower,
     /// A non-voting follower.
     Learner,
+}
+
+/// The KvRestore that Tenants and backups wait for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct InitialRestoreStatus {
+    /// The name of the KvRestore.
+    pub name: String,
+
+    /// The reason for the wait, and its remedy.
+    pub message: String,
+}
+
+/// The certificates of the peer and admin ports, and the token signing key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct TrustStatus {
+    /// The expiry of the certificate authority. It is replaced after two thirds of its lifetime.
+    pub authority_expires_at: Time,
+
+    /// The earliest expiry of the members' and the operator's certificates. They are renewed after a third of their lifetime.
+    pub certificates_expire_at: Time,
+
+    /// The step that a CA rotation is waiting for. Absent if none is running.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rotation: Option<String>,
+
+    /// The key that signs the tokens in Tenants' Secrets.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "SigningKeyStatus")]
+    pub signing_key: Option<SigningKeyStatus>,
+}
+
+/// The key that signs the tokens in Tenants' Secrets.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SigningKeyStatus {
+    /// The key id, as in the `kid` of a token's header.
+    pub id: String,
+
+    /// The step that a rotation of the key is waiting for. Absent if none is running.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rotation: Option<String>,
+
+    /// The end of `auth.keyOverlap`, when the previous key is dropped. Set only during the overlap.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous_valid_until: Option<Time>,
 }

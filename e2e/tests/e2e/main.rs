@@ -3,22 +3,16 @@
 
 mod access;
 mod backups;
-mod certificates;
-mod deletion;
 mod failover;
 mod guides;
-mod hibernation;
 mod idle;
 mod keys;
 mod limits;
+mod maintenance;
 mod memory;
 mod platform;
-mod rebuild;
 mod rollouts;
 mod scaling;
 mod status;
-mod storage;
-mod tenancy;
 mod tenants;
-mod validation;
 mod volumes;

@@ -1,4 +1,4 @@
-//! Platform integration: assigned user ids, inherited metadata, required spread, and Helm's `--wait`, which uses kstatus as Flux does.
+//! Platform integration: validation, assigned user ids, inherited metadata, spread, and Helm's `--wait`, which uses kstatus as Flux does.
 
 use std::process::{Command, Output};
 
@@ -88,5 +88,13 @@ fn helm_wait_succeeds_when_ready_and_fails_when_stalled() -> Result<()> {
         !upgraded.status.success() && stderr.contains("rival") && stderr.contains("Failed"),
         "{stderr}"
     );
+    Ok(())
+}
+
+/// The CRDs that the chart installs validate manifests. `operator/tests/integration/invalid_manifests.rs` tests each rule.
+#[test]
+fn invalid_manifests_are_rejected() -> Result<()> {
+    let error = Namespace::new("invalid")?.apply(&manifest::cluster("even", 2)).unwrap_err();
+    assert!(error.to_string().contains("replicas must be 1, 3, 5 or 7"), "{error}");
     Ok(())
 }

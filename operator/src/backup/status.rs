@@ -1,6 +1,4 @@
-//! Composes and writes the status of a KvBackup.
-
-pub mod events;
+//! Composes and writes the status of a KvBackup, and derives events from its changes.
 
 use std::time::Duration;
 
@@ -8,6 +6,7 @@ use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kube::{
     Api, ResourceExt,
     api::{Patch, PatchParams},
+    runtime::events::EventType,
 };
 use kvfleet_crds::{
     GROUP, KvBackup, KvBackupStatus, KvCluster, VERSION,
@@ -21,6 +20,9 @@ use crate::{
     error::{Error, chain},
     runtime::context::Context,
 };
+
+/// Reasons that need no attention.
+const NORMAL_REASONS: [Reason; 4] = [Reason::UP_TO_DATE, Reason::FIRST_FULL, Reason::SUSPENDED, Reason::DRILL_PASSED];
 
 /// The state of the agent that the operator has requested.
 pub enum Activity {
@@ -119,6 +121,51 @@ pub async fn write(context: &Context, backup: &KvBackup, status: &KvBackupStatus
         .await
         .map(drop)
         .map_err(Error::kubernetes(format!("write the status of KvBackup {namespace}/{name}")))
+}
+
+pub struct BackupEvent {
+    pub type_: EventType,
+    pub reason: String,
+    pub action: &'static str,
+    pub note: String,
+}
+
+/// Returns an event for a new reason of Current, for a task that keeps failing, for a drill that has ended, and for an overdue one.
+pub fn events(old: &KvBackupStatus, new: &KvBackupStatus) -> Vec<BackupEvent> {
+    let changed =
+        |type_| find(&new.conditions, type_).filter(|now| find(&old.conditions, type_).is_none_or(|was| was.reason != now.reason));
+    let mut events = Vec::new();
+    // Every new agent is silent until its pod has started.
+    let is_first = find(&old.conditions, ConditionType::CURRENT).is_none();
+    let current = changed(ConditionType::CURRENT).filter(|current| !is_first || current.reason != Reason::AGENT_SILENT.as_str());
+    events.extend(current.map(|current| event(&current.reason, "Backup", current.message.clone())));
+    let failing = changed(ConditionType::HEALTHY).filter(|healthy| healthy.reason == Reason::TASK_FAILING.as_str());
+    events.extend(failing.map(|failing| event(&failing.reason, "Backup", failing.message.clone())));
+    let overdue = changed(ConditionType::VERIFIED).filter(|verified| verified.reason == Reason::DRILL_OVERDUE.as_str());
+    events.extend(overdue.map(|overdue| event(&overdue.reason, "Drill", overdue.message.clone())));
+    if new.drills.finished > old.drills.finished {
+        let (reason, note) = match (&new.drills.failure, new.last_drill.as_ref().and_then(|drill| drill.records)) {
+            (Some(failure), _) => (Reason::DRILL_FAILED, failure.message.clone()),
+            (None, Some(records)) => (Reason::DRILL_PASSED, format!("the drill restored {records} records")),
+            (None, None) => (Reason::DRILL_PASSED, "the drill passed".to_owned()),
+        };
+        events.push(event(reason.as_str(), "Drill", note));
+    }
+    events
+}
+
+pub fn chain_restarted(message: String) -> BackupEvent {
+    event("ChainRestarted", "Backup", message)
+}
+
+fn event(reason: &str, action: &'static str, note: String) -> BackupEvent {
+    let is_normal = NORMAL_REASONS.iter().any(|normal| normal.as_str() == reason);
+    BackupEvent {
+        type_: if is_normal { EventType::Normal } else { EventType::Warning },
+        reason: reason.to_owned(),
+        action,
+        note,
+    }
 }
 
 #[cfg(test)]

@@ -2,28 +2,29 @@
 //!
 //! The steps treat each shard as if it were the only one. Cluster-wide objects are handled with shard 0.
 
-mod count;
-
 use std::sync::Arc;
 
 use futures::future::join_all;
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
-use kube::Api;
+use kube::{Api, ResourceExt};
+use kvfleet_api::admin::LEVEL_SHARDS;
 use kvfleet_crds::{
     KvCluster, KvClusterStatus,
     cluster::Formation,
     conditions::{ConditionType, is_true},
+    names::ClusterNames,
 };
 
 use super::{
     apply::apply,
     initial_restore,
     objects::build,
-    observe::{Observed, SiblingShard, claims, fetch::fetch},
+    observe::{Claim, Observed, SiblingShard, claims, fetch::fetch, members::primary},
     outcome::Outcome,
-    plan::rollout::is_rolling,
+    plan::{Step, rollout::is_rolling},
     reconcile_state::ReconcileState,
     runnable::or_last_good,
+    shard::MAX_SHARDS,
     status::{
         events,
         merge::{ShardPart, merge},
@@ -76,7 +77,7 @@ impl Shards {
     /// [`Error::Kubernetes`] if the status cannot be written. A shard's own error is in its outcome, and stops no other shard.
     pub async fn reconcile(&mut self, context: &Context, cluster: &Arc<KvCluster>) -> Result<Vec<ShardResult>, Error> {
         let before = self.status(cluster);
-        let count = count::running(cluster, &before, &context.caches.claims(&key(&**cluster)));
+        let count = running_count(cluster, &before, &context.caches.claims(&key(&**cluster)));
         let mut shards = self.fetch(context, cluster, count).await;
         let restores = context.caches.restores_of(&key(&**cluster)).unwrap_or_default();
         let initial_restore = shards.first_mut().and_then(|first| {
@@ -152,7 +153,7 @@ async fn reconcile_shard(
     outcome.error = outcome
         .error
         .take()
-        .or_else(|| count::mismatch(&observed, outcome.step.as_ref(), count));
+        .or_else(|| count_mismatch(&observed, outcome.step.as_ref(), count));
     let status = report(context, &mut observed, &mut outcome, state).await;
     ShardResult { observed, outcome, status }
 }
@@ -189,6 +190,66 @@ fn is_added(observed: &Observed) -> bool {
             Formation::Intended => true,
             Formation::Formed => false,
         }
+}
+
+/// Returns the number of shards to run. A shard that may hold tenants always runs: otherwise its tenants would be recreated, empty, on
+/// another.
+///
+/// Shards are added only once the members of shard 0 can forward requests. Older members would reject the tenants of other shards.
+fn running_count(cluster: &KvCluster, status: &KvClusterStatus, claims: &[Claim]) -> u32 {
+    let forwards = status.shards.first().is_some_and(|first| first.level >= Some(LEVEL_SHARDS));
+    let allowed = if forwards { desired_count(cluster) } else { 1 };
+    let recorded = status.shards.iter().map(|shard| shard.index);
+    let highest = recorded.chain(last_with_data(cluster, status, claims)).max();
+    allowed.max(highest.unwrap_or(0).saturating_add(1)).min(MAX_SHARDS)
+}
+
+fn desired_count(cluster: &KvCluster) -> u32 {
+    u32::try_from(cluster.spec.shards).unwrap_or(1)
+}
+
+/// A recreated KvCluster has no status, and may request fewer shards than its volumes hold.
+fn last_with_data(cluster: &KvCluster, status: &KvClusterStatus, claims: &[Claim]) -> Option<u32> {
+    if cluster.spec.storage.is_in_memory() {
+        return None;
+    }
+    let names = ClusterNames::new(cluster.name_any());
+    let shard_of = |claim: &Claim| claims::shard_of(&names, &claim.name_any());
+    let formed = || claims.iter().filter(|claim| claims::is_formed(claim));
+    let first_shard_id = || claims::cluster_of(formed().find(|claim| shard_of(claim) == Some(0))?);
+    let id = status.cluster_id.as_deref().or_else(first_shard_id)?;
+    formed()
+        .filter(|claim| claims::cluster_of(claim) == Some(id))
+        .filter_map(shard_of)
+        .max()
+}
+
+/// Returns an error if the number of running shards differs from the spec. The first surplus shard reports it, or the last running one if
+/// there are too few.
+fn count_mismatch(observed: &Observed, step: Option<&Step>, running: u32) -> Option<Error> {
+    let desired = desired_count(&observed.cluster);
+    let invalid = |problem| Some(Error::InvalidSpec { field: "shards", problem });
+    if observed.shard == desired {
+        return invalid(format!(
+            "the volumes hold {running} shards, not {desired}; all of them run, so that no tenant loses its data: set it to {running}"
+        ));
+    }
+    // A rollout in progress may bring the required feature level.
+    let is_idle = step.is_some_and(|step| step.is_done() || *step == Step::MarkFormed);
+    if running >= desired || observed.shard + 1 != running || !is_idle {
+        return None;
+    }
+    let needs = format!("{desired} shards need feature level {LEVEL_SHARDS}");
+    match primary(observed).and_then(|(leader, _)| leader.report.as_ref()) {
+        Some(leader) if leader.supported_levels.highest < LEVEL_SHARDS => invalid(format!(
+            "{needs}, which kvnode {} does not support: set spec.image to a newer one",
+            leader.version
+        )),
+        Some(leader) if leader.level < Some(LEVEL_SHARDS) && observed.cluster.spec.maintenance.hold_level => {
+            invalid(format!("{needs}: set maintenance.holdLevel to false"))
+        }
+        _ => Some(Error::Pending(format!("{needs}: the others are added when shard 0 has reached it"))),
+    }
 }
 
 #[cfg(test)]

@@ -10,18 +10,23 @@ mod maintenance;
 mod members;
 pub mod merge;
 mod rebuild;
-mod role_label;
 mod volumes;
 pub mod write;
 
 use std::time::{Duration, Instant};
 
-use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
+use k8s_openapi::{api::core::v1::Pod, apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
+use kube::{
+    Api,
+    api::{Patch, PatchParams},
+};
 use kvfleet_crds::{
     KvClusterStatus,
     cluster::{Formation, ShardStatus, TlsMode},
     conditions::{ConditionType, is_true, transition},
+    names::{LABEL_ROLE, MANAGER, ROLE_PRIMARY},
 };
+use serde_json::json;
 
 use self::conditions::ConditionInputs;
 use super::{
@@ -37,7 +42,7 @@ use super::{
     shard::shard,
     window,
 };
-use crate::runtime::context::Context;
+use crate::{error::Error, runtime::context::Context};
 
 /// Minimum interval between updates of the storage usage.
 const USAGE_UPDATE_INTERVAL: Duration = Duration::from_secs(30);
@@ -133,7 +138,7 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
 pub async fn report(context: &Context, observed: &mut Observed, outcome: &mut Outcome, state: &mut ReconcileState) -> KvClusterStatus {
     // A step may have recorded the formation in the meantime.
     observed.status = state.status(&observed.cluster);
-    let labelled = role_label::update(context, observed).await;
+    let labelled = update_role_label(context, observed).await;
     outcome.error = outcome.error.take().or(labelled.err());
     if outcome.step == Some(Step::MarkFormed) {
         state.formed_at = Some(Instant::now());
@@ -167,9 +172,36 @@ fn compose_with_grace(observed: &Observed, outcome: &mut Outcome, state: &mut Re
     status
 }
 
+/// Moves the role label to the primary's pod. Does nothing while no primary is known.
+///
+/// The label is only a hint for users and for the `<cluster>-primary` Service: Raft handles failover.
+async fn update_role_label(context: &Context, observed: &Observed) -> Result<(), Error> {
+    let Some((leader, _)) = primary(observed) else {
+        return Ok(());
+    };
+    let namespace = observed.namespace();
+    let api: Api<Pod> = Api::namespaced(context.client.clone(), &namespace);
+    for member in &observed.members {
+        let Some(info) = &member.pod_info else { continue };
+        let is_primary = member.pod == leader.pod;
+        if info.labelled_primary == is_primary {
+            continue;
+        }
+        let role = is_primary.then_some(ROLE_PRIMARY);
+        // A merge patch removes the label whichever field manager set it. Server-side apply would not.
+        let patch = Patch::Merge(json!({ "metadata": { "uid": info.uid, "labels": { LABEL_ROLE: role } } }));
+        match api.patch_metadata(&member.pod, &PatchParams::apply(MANAGER), &patch).await {
+            Ok(_) => {}
+            // The pod was deleted or replaced. Its watch event triggers the next reconcile.
+            Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) || status.message.contains("metadata.uid") => {}
+            Err(error) => return Err(Error::kubernetes(format!("label Pod {namespace}/{}", member.pod))(error)),
+        }
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests;
 
 #[cfg(test)]
-#[path = "status/maintenance/tests.rs"]
 mod maintenance_tests;

@@ -2,8 +2,6 @@
 //!
 //! kube's retries are disabled, because they would run below the Lease guard and could outlive the Lease.
 
-mod nesting;
-
 use std::{
     task::{Context, Poll},
     time::Duration,
@@ -26,6 +24,9 @@ const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Applies to one page of a list. It equals the API server's own limit, because a selector may have to scan every pod of a large cluster.
 const LIST_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// Objects and arrays at this level are emptied. No field that the operator reads is nearly as deep.
+const MAX_DEPTH: usize = 64;
+
 /// The purpose of a client, which determines its timeouts.
 #[derive(Clone)]
 pub enum Purpose {
@@ -46,14 +47,14 @@ pub fn build(mut config: kube::Config, purpose: &Purpose, metrics: &Metrics) -> 
     });
     Ok(ClientBuilder::try_from(config)?
         .with_layer(&layer)
-        .with_layer(&MapResponseLayer::new(nesting::limit_depth))
+        .with_layer(&MapResponseLayer::new(limit_depth))
         .build())
 }
 
 /// Builds a client for a command that holds no Lease, with kube's default retries and timeouts.
 pub fn for_command(config: kube::Config) -> Result<Client, kube::Error> {
     Ok(ClientBuilder::try_from(config)?
-        .with_layer(&MapResponseLayer::new(nesting::limit_depth))
+        .with_layer(&MapResponseLayer::new(limit_depth))
         .build())
 }
 
@@ -136,10 +137,48 @@ fn buffer_body(future: ResponseFuture) -> ResponseFuture {
     collected.boxed()
 }
 
+/// Blanks deeply nested JSON, to stay within the 128-level limit of `serde_json`. Any writer of an object can nest its `managedFields`
+/// deeper than that, and one such object would break the list and watch of its whole kind.
+///
+/// Processes the body chunk by chunk, so it also works on a watch.
+fn limit_depth(response: Response<Box<DynBody>>) -> Response<Box<DynBody>> {
+    let mut scanner = Scanner::default();
+    response
+        .map(|body| -> Box<DynBody> { Box::new(body.map_frame(move |frame| frame.map_data(|chunk| scanner.blank(chunk.into()).into()))) })
+}
+
+#[derive(Default)]
+struct Scanner {
+    depth: usize,
+    in_string: bool,
+    is_escaped: bool,
+}
+
+impl Scanner {
+    fn blank(&mut self, mut chunk: Vec<u8>) -> Vec<u8> {
+        for byte in &mut chunk {
+            let before = self.depth;
+            match *byte {
+                _ if self.is_escaped => self.is_escaped = false,
+                b'\\' => self.is_escaped = true,
+                b'"' => self.in_string = !self.in_string,
+                b'{' | b'[' if !self.in_string => self.depth += 1,
+                b'}' | b']' if !self.in_string => self.depth = before.saturating_sub(1),
+                _ => {}
+            }
+            if before >= MAX_DEPTH && self.depth >= MAX_DEPTH {
+                *byte = b' ';
+            }
+        }
+        chunk
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
 
+    use serde_json::{Value, json};
     use tokio::{
         io::{AsyncReadExt, AsyncWriteExt},
         net::TcpListener,
@@ -197,6 +236,25 @@ mod tests {
     async fn missing_or_incomplete_response_times_out() {
         for response in ["", "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\n{"] {
             failing_write(Purpose::Lease(Duration::from_millis(600)), response).await;
+        }
+    }
+
+    #[test]
+    fn only_deep_values_are_blanked_for_any_chunk_size() {
+        let object = |levels| {
+            let deep = (0..levels).fold(json!({}), |inner, _| json!({ "k:\"}": inner }));
+            json!({ "a": format!("\"{}\\", "{".repeat(200)), "deep": deep, "z": [1] })
+        };
+        let text = object(200).to_string();
+        serde_json::from_str::<Value>(&text).unwrap_err();
+        for size in [1, 7, text.len()] {
+            let mut scanner = Scanner::default();
+            let read: Vec<u8> = text
+                .as_bytes()
+                .chunks(size)
+                .flat_map(|chunk| scanner.blank(chunk.to_vec()))
+                .collect();
+            assert_eq!(serde_json::from_slice::<Value>(&read).unwrap(), object(MAX_DEPTH - 2));
         }
     }
 }

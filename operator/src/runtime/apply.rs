@@ -19,7 +19,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
 use self::adoption::{adopt, controller, is_orphan_of};
-use super::context::{Context, applied::ObjectId};
+use super::context::{Context, ObjectId};
 use crate::error::{Error, ErrorKind};
 
 /// Holds the hash of the last applied state. Without it, a field that was removed from the desired state would stay in the object

@@ -3,7 +3,6 @@
 //! There is one set of watches per watched namespace, or one for all namespaces. Changes are sent to [`triggers`]. Secrets are not
 //! cached: they are read on demand.
 
-mod nodes;
 mod optional;
 pub mod packed;
 pub mod scope;

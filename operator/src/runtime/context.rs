@@ -1,12 +1,11 @@
 //! The [`Context`] shared by all controllers: the Lease-guarded client, caches, admin clients and event recorder.
 
-pub mod applied;
 pub mod events;
 pub mod signed_tenants;
 pub mod terminating;
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeSet, HashMap},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -16,7 +15,6 @@ use kvfleet_api::access::{Holder, TenantAccess};
 use kvfleet_crds::KvCluster;
 
 use self::{
-    applied::AppliedCache,
     events::{EventData, Recorder},
     signed_tenants::SignedTenants,
     terminating::TerminatingNamespaces,
@@ -151,6 +149,47 @@ impl Subscribers for Context {
     fn notify(&self, cluster: &Key) {
         self.secrets.record_change(cluster);
         self.triggers.cluster(reference(cluster));
+    }
+}
+
+/// The hash of the desired state and the resource version of each up-to-date object.
+/// With them, [`crate::runtime::apply`] neither reads nor writes an unchanged object again.
+#[derive(Debug, Default)]
+pub struct AppliedCache {
+    entries: Locked<HashMap<ObjectId, AppliedEntry>>,
+}
+
+/// An object's kind, namespace and name.
+pub type ObjectId = (String, String, String);
+
+#[derive(Debug)]
+struct AppliedEntry {
+    hash: String,
+    version: String,
+}
+
+impl AppliedCache {
+    /// Whether this resource version is known to match the desired state with this hash.
+    pub fn is_current(&self, key: &ObjectId, hash: &str, version: Option<&str>) -> bool {
+        let entries = self.entries.lock();
+        entries
+            .get(key)
+            .is_some_and(|entries| entries.hash == hash && Some(entries.version.as_str()) == version)
+    }
+
+    /// Records that the object matches `hash`. Kinds that are not cached are skipped, because there is no version to compare with later.
+    pub fn record(&self, key: ObjectId, hash: String, version: Option<String>) {
+        let Some(version) = version.filter(|_| Caches::is_cached_kind(&key.0)) else {
+            return;
+        };
+        let mut entries = self.entries.lock();
+        entries.insert(key, AppliedEntry { hash, version });
+    }
+
+    /// Drops the entries of deleted objects.
+    pub fn retain_cached(&self, caches: &Caches) {
+        let mut entries = self.entries.lock();
+        entries.retain(|(kind, namespace, name), _| caches.version(kind, &(namespace.clone(), name.clone())).is_some());
     }
 }
 

@@ -1,9 +1,8 @@
 //! The controller loop. It queues the keys of changed objects and runs a [`Reconciler`] on each, with the object's in-memory state. Every
-//! reconcile is reported to the watchdog, and failures follow the [`retry`] policy.
+//! reconcile is reported to the watchdog, and failures are retried after a [`backoff`].
 
 pub mod object_state;
 pub mod queue;
-pub mod retry;
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -29,11 +28,14 @@ use super::{
     metrics::controller::ControllerMetrics,
     watchdog::{CachedObject, ReconcileTracker},
 };
-use crate::error::{Error, chain};
+use crate::error::{Error, ErrorKind, chain};
 
 /// Timers that expire within this window share one wakeup. When the operator is idle, a wakeup costs as much as the work itself.
 const TIMER_SLACK: Duration = Duration::from_millis(50);
 const LIST_POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Number of consecutive failures for which a retryable error is logged only at debug level, and a conflict is retried without backoff.
+const QUIET_FAILURES: u32 = 5;
 
 /// A custom resource whose status has an `observedGeneration`.
 pub trait Reconcilable: Resource<DynamicType = ()> + Clone + Send + Sync + 'static {
@@ -234,8 +236,40 @@ impl<R: Reconciler> Controller<R> {
             );
             return terminating::PAUSE;
         }
-        retry::log(R::KIND, &key, error, state.failures);
-        retry::backoff(error, state.failures).min(self.reconciler.max_backoff(object, &state.data))
+        log_failure(R::KIND, &key, error, state.failures);
+        backoff(error, state.failures).min(self.reconciler.max_backoff(object, &state.data))
+    }
+}
+
+/// Returns the delay before the next attempt.
+pub fn backoff(error: &Error, failures: u32) -> Duration {
+    match error.kind() {
+        ErrorKind::Conflict if failures < QUIET_FAILURES => Duration::from_millis(50),
+        ErrorKind::Conflict | ErrorKind::Transient => Duration::from_millis(100)
+            .saturating_mul(1 << failures.min(7))
+            .min(Duration::from_secs(10)),
+        ErrorKind::Pending => Duration::from_secs(2),
+        ErrorKind::Permanent => Duration::from_secs(15),
+    }
+}
+
+fn log_failure(kind: &str, key: &Key, error: &Error, failures: u32) {
+    // Log a persistent error with decreasing frequency. The status always shows it.
+    if failures > QUIET_FAILURES && !failures.is_power_of_two() {
+        return;
+    }
+    let (namespace, name) = key;
+    let error_kind = error.kind();
+    let error = chain(error);
+    match error_kind {
+        ErrorKind::Permanent => tracing::warn!(kind, namespace, name, error, "user action required"),
+        ErrorKind::Conflict | ErrorKind::Transient if failures < QUIET_FAILURES => {
+            tracing::debug!(kind, namespace, name, error, "retrying")
+        }
+        ErrorKind::Pending if failures < QUIET_FAILURES => tracing::debug!(kind, namespace, name, error, "waiting"),
+        ErrorKind::Conflict | ErrorKind::Transient | ErrorKind::Pending => {
+            tracing::warn!(kind, namespace, name, failures, error, "not reconciled yet")
+        }
     }
 }
 

@@ -1,21 +1,22 @@
 //! The operator's Prometheus metrics. They use controller-runtime's names where those exist, so that existing dashboards work.
 
-pub mod conditions;
 pub mod controller;
 
-use std::sync::Arc;
+use std::{fmt, sync::Arc};
 
 use hyper::{Method, StatusCode};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::{Resource, runtime::reflector::Store};
 use kvfleet_process_metrics::ProcessMetrics;
 use prometheus_client::{
     collector::Collector,
-    encoding::prometheus_text,
-    metrics::{counter::Counter, family::Family, gauge::Gauge},
+    encoding::{DescriptorEncoder, prometheus_text},
+    metrics::{MetricType, counter::Counter, family::Family, gauge::Gauge},
     registry::Registry,
 };
 
 use self::controller::{ControllerFamilies, ControllerMetrics};
-use super::{locked::Locked, watchdog::WatchdogReport};
+use super::{caches::typed::TypedCache, key::key, locked::Locked, watchdog::WatchdogReport};
 
 type Labels = Vec<(&'static str, String)>;
 
@@ -105,6 +106,49 @@ fn report_registry(report: &WatchdogReport, lease: &str) -> Registry {
     );
     operator.register("latest_seconds", "Delay of the most overdue object, 0 if none is late", max_late);
     registry
+}
+
+/// Exports the conditions of each object of a kind. They are read from the cache on each scrape, so a deleted object leaves no series.
+#[derive(Debug)]
+pub struct ConditionsCollector<K: Resource<DynamicType = ()> + 'static> {
+    metric: &'static str,
+    stores: Vec<Store<K>>,
+    conditions: fn(&K) -> Option<&[Condition]>,
+}
+
+impl<K: Resource<DynamicType = ()> + Clone> ConditionsCollector<K> {
+    pub fn new(metric: &'static str, caches: Vec<TypedCache<K>>, conditions: fn(&K) -> Option<&[Condition]>) -> Box<Self> {
+        let stores = caches.into_iter().map(|cache| cache.store).collect();
+        Box::new(ConditionsCollector {
+            metric,
+            stores,
+            conditions,
+        })
+    }
+}
+
+impl<K: Resource<DynamicType = ()> + Clone + fmt::Debug + Send + Sync> Collector for ConditionsCollector<K> {
+    fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
+        let help = format!("1 for each condition of a {}, with its present status and reason.", K::kind(&()));
+        let mut family = encoder.encode_descriptor(self.metric, &help, None, MetricType::Gauge)?;
+        for object in self.stores.iter().flat_map(Store::state) {
+            let (namespace, name) = key(&*object);
+            for condition in (self.conditions)(&object).unwrap_or_default() {
+                let labels = [
+                    ("namespace", namespace.as_str()),
+                    ("name", &name),
+                    ("type", &condition.type_),
+                    ("status", &condition.status),
+                    ("reason", &condition.reason),
+                ];
+                // A manually edited status must not corrupt the whole scrape.
+                if !labels.iter().any(|(_, value)| value.contains(['"', '\\', '\n'])) {
+                    family.encode_family(&labels)?.encode_gauge(&1_i64)?;
+                }
+            }
+        }
+        Ok(())
+    }
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::{
     convergence::converged,
-    harness::{Fleet, faults::Fault},
+    harness::{Fleet, proxy::Fault},
     objects::{POD, TENANT},
     params::{enforces_limits, env_or, seeded_rng},
     run::TestRun,

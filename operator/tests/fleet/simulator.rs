@@ -9,11 +9,11 @@ mod kubelet;
 pub mod readiness;
 mod release_0_1;
 pub mod state;
-mod storage;
 
 use std::{
     collections::{HashMap, HashSet},
     sync::{Arc, Mutex},
+    time::Duration,
 };
 
 use futures::StreamExt;
@@ -26,7 +26,7 @@ use kube::{
         watcher::{self, Event},
     },
 };
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use self::state::{SharedState, SimState};
 use crate::{
@@ -36,6 +36,8 @@ use crate::{
 
 /// Label of objects that the simulator ignores.
 pub const FOREIGN: &str = "foreign";
+
+const REQUESTED_SIZE: &str = "/spec/resources/requests/storage";
 
 pub struct Simulator {
     rest: RestClient,
@@ -111,7 +113,7 @@ impl Simulator {
                     object.clone(),
                 ));
             } else if is_new && kind == PVC {
-                tokio::spawn(storage::provision(self.rest.clone(), shared.clone(), object.clone()));
+                tokio::spawn(provision(self.rest.clone(), shared.clone(), object.clone()));
             }
             if object.is_deleted() {
                 state.on_deleted(kind, &object);
@@ -138,4 +140,24 @@ fn to_json(mut object: DynamicObject) -> Value {
     object.metadata.managed_fields = None;
     object.data["metadata"] = serde_json::to_value(object.metadata).unwrap();
     object.data
+}
+
+/// Simulated provisioner and resizer: binds a PVC and gives it the requested size. An expansion to a size in `Ti` never completes.
+async fn provision(rest: RestClient, shared: SharedState, claim: Value) {
+    let path = format!("{}/status", PVC.path(claim.text("/metadata/namespace"), claim.name()));
+    let requested = |state: &SimState| state.current(PVC, &claim).map(|claim| claim.at(REQUESTED_SIZE).clone());
+    let (mut changes, mut handled) = (shared.subscribe(), Value::Null);
+    loop {
+        let size = requested(&changes.wait_for(|state| requested(state).as_ref() != Some(&handled)).await.unwrap());
+        let Some(size) = size else { return };
+        if size.text("").ends_with("Ti") {
+            handled = size;
+            continue;
+        }
+        let bound = json!({ "metadata": { "uid": claim.uid() }, "status": { "phase": "Bound", "capacity": { "storage": size } } });
+        match rest.merge(&path, &bound).await {
+            Ok(_) => handled = size,
+            Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
+        }
+    }
 }

@@ -19,7 +19,6 @@ use serde_json::json;
 
 use crate::{env::TestEnv, time_limit};
 
-mod runtime;
 mod volumes;
 
 impl TestEnv {

@@ -8,7 +8,7 @@ mod cluster;
 mod env;
 mod invalid_manifests;
 mod policies;
-mod restart;
+mod runtime;
 mod status;
 mod tenants;
 #[path = "../../../tests/faults/src/time_limit.rs"]

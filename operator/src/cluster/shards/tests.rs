@@ -93,14 +93,14 @@ fn shards_are_added_only_once_members_can_forward() {
     shard.status = part(0, true).status;
     for (level, expected) in [(None, 1), (Some(LEVEL_SHARDS - 1), 1), (Some(LEVEL_SHARDS), 3)] {
         shard.status.shards[0].level = level;
-        assert_eq!(count::running(&shard.cluster, &shard.status, &[]), expected);
+        assert_eq!(running_count(&shard.cluster, &shard.status, &[]), expected);
     }
     let mut older = fixtures::report(0, Role::Primary);
     older.supported_levels.highest = LEVEL_SHARDS - 1;
     shard.members[0].report = Some(older);
-    let actual = count::mismatch(&shard, Some(&Step::Converged), 1).unwrap().to_string();
+    let actual = count_mismatch(&shard, Some(&Step::Converged), 1).unwrap().to_string();
     assert!(actual.contains("set spec.image"), "{actual}");
-    assert!(count::mismatch(&shard, Some(&Step::Converged), 3).is_none());
+    assert!(count_mismatch(&shard, Some(&Step::Converged), 3).is_none());
 }
 
 #[test]
@@ -113,9 +113,9 @@ fn recreated_cluster_runs_every_shard_with_data() {
         claim("data-prod-s3-0", Some("other"), true),
         claim("data-prod-s4-0-copy", Some("own"), true),
     ];
-    assert_eq!(count::running(&shard.cluster, &shard.status, &claims), 2);
+    assert_eq!(running_count(&shard.cluster, &shard.status, &claims), 2);
     shard.shard = 1;
-    let actual = count::mismatch(&shard, None, 2).unwrap().to_string();
+    let actual = count_mismatch(&shard, None, 2).unwrap().to_string();
     assert!(actual.contains("set it to 2"), "{actual}");
 }
 

@@ -6,13 +6,17 @@ use std::{fmt::Debug, sync::Arc};
 use k8s_openapi::api::{
     apps::v1::StatefulSet,
     core::v1::{
-        ConfigMap, Container, PersistentVolumeClaim, PersistentVolumeClaimSpec, PersistentVolumeClaimStatus, Pod, PodCondition, PodSpec,
-        PodStatus, Service, ServiceAccount,
+        ConfigMap, Container, Node, PersistentVolumeClaim, PersistentVolumeClaimSpec, PersistentVolumeClaimStatus, Pod, PodCondition,
+        PodSpec, PodStatus, Service, ServiceAccount,
     },
     networking::v1::NetworkPolicy,
     policy::v1::PodDisruptionBudget,
 };
-use kube::{Api, Client, Resource, api::PartialObjectMeta, runtime::reflector::ObjectRef};
+use kube::{
+    Api, Client, Resource,
+    api::{ObjectMeta, PartialObjectMeta},
+    runtime::reflector::ObjectRef,
+};
 use kvfleet_crds::{
     KvBackup, KvCluster, KvRestore, Tenant,
     names::{LABEL_APPLICATION, LABEL_INSTANCE, LABEL_MANAGED_BY, LAST_APPLIED, MANAGER, NODE_APPLICATION},
@@ -20,13 +24,12 @@ use kvfleet_crds::{
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
-    nodes::CordonedNodes,
     optional::open_optional,
     packed::PackedCache,
     scope::Scope,
     tenants::{self, TenantIndex, cluster_of},
     triggers::{ClusterChange, Triggers},
-    typed::{Presence, TypedCache, WatchTask},
+    typed::{Presence, TypedCache, WatchTask, open_cache},
     unreadable::open_tolerant,
     watch,
     workloads::{Dependents, WorkloadCaches},
@@ -229,4 +232,30 @@ fn trim_claim(claim: &mut PersistentVolumeClaim) {
         conditions: status.conditions,
         ..PersistentVolumeClaimStatus::default()
     });
+}
+
+/// The names of cordoned nodes. The API server filters the watch, so other nodes cost nothing.
+///
+/// Changes trigger no reconcile, because every cluster is polled. With `watchNamespaces` the operator may not watch nodes, and the cache is
+/// empty.
+pub struct CordonedNodes(Option<TypedCache<PartialObjectMeta<Node>>>);
+
+impl CordonedNodes {
+    pub(super) fn open(client: &Client, scope: &Scope, watches: &mut Vec<WatchTask>) -> Self {
+        let config = watch::config().fields("spec.unschedulable=true");
+        CordonedNodes((*scope == Scope::All).then(|| open_cache(Api::all(client.clone()), config, trim_node, watches, |_, _| {})))
+    }
+
+    pub(super) fn contains(&self, node: &str) -> bool {
+        self.0
+            .as_ref()
+            .is_some_and(|nodes| nodes.store.get(&ObjectRef::new(node)).is_some())
+    }
+}
+
+fn trim_node(node: &mut PartialObjectMeta<Node>) {
+    node.metadata = ObjectMeta {
+        name: node.metadata.name.take(),
+        ..ObjectMeta::default()
+    };
 }

@@ -1,0 +1,259 @@
+//! Upgrades the chart, operator and members from the release in `KVFLEET_RELEASE` to this version: `make test-upgrade-cluster`.
+//!
+//! This is a separate test binary because it replaces the operator and the CRDs.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use kvfleet_e2e::{
+    chart, manifest,
+    namespace::{Namespace, TIMEOUT},
+    probe::{Credentials, Probe, UNTIL_ENDED},
+    time_limit, wait,
+};
+use serde_json::json;
+
+/// Each namespace holds this KvCluster and the Tenant `acme`.
+const CLUSTER: &str = "kvcluster/store";
+const MEMBERS: &str = "app.kubernetes.io/name=kvnode";
+const FULL_STOP_RELEASE: &str = "0.1.0";
+const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/kvfleet");
+/// Omits `rateLimit`, which the CRDs of 0.1.0 reject.
+const TENANT: &str = "apiVersion: kvfleet.dev/v1alpha1\nkind: Tenant\nmetadata: {name: acme}\nspec: {clusterRef: {name: store}}\n";
+
+#[test]
+fn a_release_is_upgraded() -> Result<()> {
+    let release = std::env::var("KVFLEET_RELEASE").context("KVFLEET_RELEASE names no release: run `make test-upgrade-cluster`")?;
+    // Dropped last, so that a failing test prints the log of the operator that failed.
+    let _restore = chart::RestoreGuard;
+    install(&release)?;
+    match release.as_str() {
+        FULL_STOP_RELEASE => upgrade_with_full_stop(),
+        _ => upgrade_and_roll_back(&release),
+    }
+}
+
+/// Installs the chart of a release, with the images that `dev/images/build release` has tagged with its version.
+fn install(release: &str) -> Result<()> {
+    let source = format!("{}/release-{}", env!("CARGO_TARGET_TMPDIR"), std::process::id());
+    chart::script("dev/source-before", &[release, &source, "charts"])?;
+    let (path, tags) = (
+        format!("{source}/charts/kvfleet"),
+        format!("--set-string=image.tag={release},node.image.tag={release}"),
+    );
+    let options = ["--install", "--create-namespace", "--reset-values", "--force-conflicts"];
+    chart::helm(&[&["upgrade", "kvfleet", &path, &tags][..], &options].concat())?;
+    std::fs::remove_dir_all(source)?;
+    chart::await_rollout()
+}
+
+/// Returns the pod uids and the restart counts of all members.
+fn pod_restarts(namespace: &Namespace) -> Result<[String; 2]> {
+    let field = |field| namespace.field_of_pods(MEMBERS, field);
+    Ok([field(".metadata.uid")?, field(".status.containerStatuses[0].restartCount")?])
+}
+
+/// Replaces the operator. Checks that the new one applies a KvCluster and a Tenant edit without restarting a member or changing a token.
+fn change_operator(namespaces: &[&Namespace], round: u32, change: impl FnOnce() -> Result<()>) -> Result<()> {
+    let state = |namespace: &Namespace| anyhow::Ok((pod_restarts(namespace)?, Credentials::of(namespace, "acme")?.token));
+    let before: Vec<_> = namespaces.iter().map(|namespace| state(namespace)).collect();
+    change()?;
+    for (namespace, before) in namespaces.iter().zip(before) {
+        // Ready for a generation that the previous operator never saw shows that the new one has converged.
+        namespace.patch(CLUSTER, &json!({"spec": {"limits": {"scanItems": 500 + round}}}).to_string())?;
+        namespace.patch("tenant/acme", &json!({"spec": {"quota": {"keys": 900_000 + round}}}).to_string())?;
+        namespace.ready(CLUSTER)?;
+        namespace.ready("tenant/acme")?;
+        assert_eq!(state(namespace)?, before?, "{}, round {round}", namespace.name);
+    }
+    Ok(())
+}
+
+fn set_tag(namespace: &Namespace, tag: &str) -> Result<()> {
+    namespace.patch(CLUSTER, &json!({"spec": {"image": {"tag": tag}}}).to_string())
+}
+
+fn all_run_image(namespace: &Namespace, replicas: usize, tag: &str) -> Result<bool> {
+    let images = vec![format!("localhost/kvfleet-node:{tag}"); replicas].join(" ");
+    Ok(namespace.field_of_pods(MEMBERS, ".spec.containers[0].image")? == images)
+}
+
+/// Waits until all members run the image and the cluster is Ready.
+fn await_image(namespace: &Namespace, replicas: usize, tag: &str) -> Result<()> {
+    wait::until_true(&format!("{} runs {tag} and is Ready", namespace.name), TIMEOUT * 2, || {
+        Ok(all_run_image(namespace, replicas, tag)? && namespace.condition(CLUSTER, "Ready", "True")?)
+    })
+    .map(drop)
+}
+
+fn set_member_images(tags: &[(&Namespace, &str)]) -> Result<()> {
+    tags.iter().try_for_each(|(namespace, tag)| set_tag(namespace, tag))?;
+    tags.iter().try_for_each(|(namespace, tag)| await_image(namespace, 3, tag))
+}
+
+/// A rolling upgrade and rollback under write load. Two clusters take the steps in different orders, so that each operator version manages
+/// members of each version.
+fn upgrade_and_roll_back(release: &str) -> Result<()> {
+    let start = Instant::now();
+    let log_step = |step: &str| println!("{:>4} s: {step}", start.elapsed().as_secs());
+    let (operator_first, members_first) = (Namespace::new("operator-first")?, Namespace::new("members-first")?);
+    let both = [&operator_first, &members_first];
+    for namespace in both {
+        namespace.apply(&manifest::store("store", 3, ""))?;
+    }
+    let mut loads = Vec::new();
+    for namespace in both {
+        let probe = Probe::start(namespace)?;
+        await_image(namespace, 3, release)?;
+        // Set after formation, so that the group first reaches the highest feature level of its version, like a cluster in production.
+        namespace.patch(CLUSTER, r#"{"spec":{"maintenance":{"holdLevel":true}}}"#)?;
+        namespace.ready(CLUSTER)?;
+        namespace.ready("tenant/acme")?;
+        loads.push(probe.load(&Credentials::of(namespace, "acme")?, "upgrade", 1, UNTIL_ENDED)?);
+    }
+    log_step("the release serves");
+
+    set_member_images(&[(&members_first, "dev")])?;
+    log_step("new members under the old operator");
+    change_operator(&both, 1, || chart::install(&[]))?;
+    await_image(&operator_first, 3, release)?;
+    log_step("the new operator has restarted no member");
+    set_member_images(&[(&operator_first, "dev"), (&members_first, release)])?;
+    log_step("members upgraded, and members rolled back, under the new operator");
+    change_operator(&both, 2, || {
+        chart::helm(&["rollback", "kvfleet", "--force-conflicts"])?;
+        chart::await_rollout()
+    })?;
+    assert!(chart::helm(&["get", "manifest", "kvfleet"])?.contains(&format!("kvfleet-operator:{release}")));
+    log_step("the chart is rolled back, and the old operator has restarted no member");
+
+    for load in &mut loads {
+        load.end();
+    }
+    for load in loads {
+        let report = load.report()?;
+        log_step(&format!("{report:?}"));
+        report.assert_consistent();
+        let gap = Duration::from_secs_f64(report.largest_gap_ms / 1e3);
+        time_limit::check("largest gap between acknowledged writes", gap, Duration::from_secs(10));
+    }
+    Ok(())
+}
+
+/// A client that keeps its first token and remembers each acknowledged record.
+struct Application<'a> {
+    probe: Probe<'a>,
+    credentials: Credentials,
+    /// Key, value and ETag.
+    records: Vec<(String, String, String)>,
+}
+
+impl<'a> Application<'a> {
+    fn start(namespace: &'a Namespace) -> Result<Self> {
+        namespace.ready("tenant/acme")?;
+        Ok(Application {
+            probe: Probe::start(namespace)?,
+            credentials: Credentials::of(namespace, "acme")?,
+            records: Vec::new(),
+        })
+    }
+
+    /// Writes eight records. Some values exceed 1,024 bytes, so that the migration stores them separately from their header.
+    fn write(&mut self, prefix: &str) -> Result<()> {
+        for number in 0..8 {
+            let key = format!("{prefix}-{number}");
+            let value = key.repeat(1 + 60 * number);
+            // A Service may lag behind the readiness of its pods.
+            let (etag, _) = wait::until(&format!("{key} is written"), TIMEOUT, || {
+                let response = self.probe.key(&self.credentials, "PUT", &key, &["--body", &value])?;
+                ensure!(matches!(response.status, 201 | 204), "{response:?}");
+                Ok(response.headers.get("etag").cloned())
+            })?;
+            self.records.push((key, value, etag));
+        }
+        Ok(())
+    }
+
+    fn assert_all_readable(&self) -> Result<()> {
+        for (key, value, etag) in &self.records {
+            let (response, _) = wait::until(&format!("{key} is read"), TIMEOUT, || {
+                Ok(Some(self.probe.key(&self.credentials, "GET", key, &[])?).filter(|response| response.status != 503))
+            })?;
+            assert_eq!(
+                (response.status, &response.body, response.headers.get("etag")),
+                (200, value, Some(etag)),
+                "{key}"
+            );
+        }
+        Ok(())
+    }
+}
+
+/// The upgrade from 0.1.0, which stops all members: a three-member cluster hibernates, and a single member restarts.
+fn upgrade_with_full_stop() -> Result<()> {
+    let start = Instant::now();
+    let log_step = |step: &str| println!("{:>4} s: {step}", start.elapsed().as_secs());
+    let (three, single) = (Namespace::new("stop-all")?, Namespace::new("single")?);
+    for (namespace, replicas) in [(&three, 3), (&single, 1)] {
+        namespace.apply(&manifest::cluster("store", replicas))?;
+        namespace.apply(TENANT)?;
+    }
+    await_image(&three, 3, FULL_STOP_RELEASE)?;
+    await_image(&single, 1, FULL_STOP_RELEASE)?;
+    let (mut three_app, mut single_app) = (Application::start(&three)?, Application::start(&single)?);
+    three_app.write("released")?;
+    single_app.write("released")?;
+    let voters = three.voters("store")?;
+    log_step("the release serves");
+
+    change_operator(&[&three, &single], 1, || {
+        let tags = "--set=image.tag=dev,node.image.tag=dev";
+        chart::helm(&["upgrade", "kvfleet", CHART, "--reuse-values", "--force-conflicts", tags])?;
+        chart::await_rollout()
+    })?;
+    log_step("the new operator applies edits, and has restarted no member");
+
+    let before = pod_restarts(&three)?;
+    three.patch(CLUSTER, r#"{"spec":{"podLabels":{"restarted":"yes"}}}"#)?;
+    await_image(&three, 3, FULL_STOP_RELEASE)?;
+    assert!(pod_restarts(&three)?[0].split(' ').all(|uid| !before[0].contains(uid)));
+    three_app.write("managed")?;
+    log_step("the members are restarted on their own image");
+
+    assert_new_image_is_held_back(&three)?;
+    three_app.write("held")?;
+    log_step("the new image is held back");
+
+    three.patch(CLUSTER, r#"{"spec":{"maintenance":{"hibernated":true}}}"#)?;
+    set_tag(&single, "dev")?;
+    three.await_reason(CLUSTER, "Progressing", "Hibernated", TIMEOUT)?;
+    assert_eq!(three.field_of_pods(MEMBERS, ".metadata.name")?, "");
+    three.patch(CLUSTER, r#"{"spec":{"maintenance":{"hibernated":false}}}"#)?;
+    for (namespace, replicas, application) in [(&three, 3, &mut three_app), (&single, 1, &mut single_app)] {
+        await_image(namespace, replicas, "dev")?;
+        namespace.ready("tenant/acme")?;
+        application.write("migrated")?;
+        application.assert_all_readable()?;
+        assert_eq!(Credentials::of(namespace, "acme")?.token, application.credentials.token);
+    }
+    assert_eq!(three.voters("store")?, voters);
+    log_step("the members are migrated, and the first token reads every record");
+    Ok(())
+}
+
+/// Checks that status and an event explain the upgrade steps, and that a deleted pod is recreated with the release's image.
+fn assert_new_image_is_held_back(namespace: &Namespace) -> Result<()> {
+    let before = pod_restarts(namespace)?;
+    set_tag(namespace, "dev")?;
+    namespace.await_reason(CLUSTER, "Ready", "StopRequired", TIMEOUT)?;
+    wait::until_true("an event lists the upgrade steps", TIMEOUT, || {
+        let events = namespace.kubectl(&["get", "events", "--field-selector=reason=StopRequired"])?;
+        Ok(events.contains("spec.maintenance.hibernated"))
+    })?;
+    assert_eq!(pod_restarts(namespace)?, before);
+    namespace.kubectl(&["delete", "pod", "store-s0-1"])?;
+    namespace.await_field("pod/store-s0-1", ".status.containerStatuses[0].ready", "true")?;
+    assert!(all_run_image(namespace, 3, FULL_STOP_RELEASE)?);
+    Ok(())
+}

@@ -5,7 +5,6 @@
 //! number of records.
 
 mod entry;
-mod fingerprints;
 mod full;
 mod increments;
 mod plan;
@@ -20,18 +19,17 @@ use std::sync::Arc;
 use kvfleet_api::backup::{ControlLine, TenantSettings};
 use tokio::{sync::mpsc, task::JoinHandle};
 
-pub use self::{
-    fingerprints::Fingerprints,
-    plan::{ChainId, Keep, MergePlan},
-    runs::TempSpace,
-    state::{Batch, MergeOptions, MergeSummary, Tombstones},
-    stream::{Outline, Source},
-};
 use self::{
     full::FullReader,
     increments::Split,
     state::Destination,
     stream::{blocking, joined},
+};
+pub use self::{
+    plan::{ChainId, Keep, MergePlan},
+    runs::TempSpace,
+    state::{Batch, Fingerprints, MergeOptions, MergeSummary, Tombstones},
+    stream::{Outline, Source},
 };
 use crate::{
     catalog::{Chain, TimelineIndex},

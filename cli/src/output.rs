@@ -1,6 +1,5 @@
 //! Writes results to stdout, and errors, notes, questions and progress to stderr.
 
-mod key;
 mod text;
 
 use std::{
@@ -13,9 +12,9 @@ use std::{
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 
-pub use self::{
-    key::{is_invisible, key, key_for_stdout, quoted},
-    text::{COLUMN_GAP, age, alternatives, bytes, count, escape, escape_json, escape_lines, names, table, table_with_gap, whole_seconds},
+pub use self::text::{
+    COLUMN_GAP, age, alternatives, bytes, count, escape, escape_json, escape_lines, is_invisible, key, key_for_stdout, names, quoted,
+    table, table_with_gap, whole_seconds,
 };
 use crate::error::{Error, ErrorKind, Result};
 

@@ -1,7 +1,6 @@
 //! Commands that read and write the records of a tenant.
 
 mod delete;
-mod denial;
 mod export;
 mod flags;
 mod get;
@@ -15,7 +14,17 @@ mod update;
 mod usage;
 mod watch;
 
-use crate::{context::Context, error::Result};
+use kvfleet_api::{
+    Code,
+    access::{Permissions, Scope},
+};
+
+use crate::{
+    connect::TenantConnection,
+    context::Context,
+    error::{Error, Result},
+    output,
+};
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
@@ -87,6 +96,39 @@ pub async fn run(command: Command, context: &Context) -> Result<()> {
     };
     match result {
         Ok(()) => Ok(()),
-        Err(error) => Err(Box::pin(denial::explain(tenant.explain(error), &tenant)).await),
+        Err(error) => Err(Box::pin(explain_denial(tenant.explain(error), &tenant)).await),
+    }
+}
+
+const GENERAL_ADVICE: &str = "; `kubectl kv whoami` shows the token's rules";
+
+/// Adds the readable and writable prefixes to a `scope-missing` error, unless they cannot be fetched.
+async fn explain_denial(mut error: Error, tenant: &TenantConnection) -> Error {
+    if error.has_code(Code::ScopeMissing)
+        && let Ok(client) = tenant.client().await
+        && let Ok(caller) = client.caller().await
+        && !caller.permissions.rules.is_empty()
+    {
+        let [read, write] = [Scope::Read, Scope::Write].map(|scope| covered_keys(&caller.permissions, scope));
+        error.message = format!(
+            "{}; you may read {read}, and write {write}",
+            error.message.replace(GENERAL_ADVICE, "")
+        );
+    }
+    error
+}
+
+fn covered_keys(permissions: &Permissions, scope: Scope) -> String {
+    let rules = permissions.rules.iter().filter(|rule| rule.scopes.contains(&scope));
+    let mut prefixes: Vec<_> = rules.map(|rule| rule.prefix.as_str()).collect();
+    prefixes.sort_unstable();
+    prefixes.dedup_by(|longer, shorter| longer.starts_with(*shorter));
+    match prefixes.as_slice() {
+        [] => "no keys".to_owned(),
+        [""] => "all keys".to_owned(),
+        _ => format!(
+            "the prefix {}",
+            prefixes.into_iter().map(output::quoted).collect::<Vec<_>>().join(" or ")
+        ),
     }
 }

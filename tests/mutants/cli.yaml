@@ -34,7 +34,7 @@ file: cli/src/connect/retry.rs
 find: "start.elapsed() * 2 >"
 replace: "start.elapsed() / 100 >"
 prepare: [[make, programs]]
-check: [dev/pytest, cli/tests/local/test_request_outcomes.py, -k, keeps_its_outcome]
+check: [dev/pytest, cli/tests/local/test_connect.py, -k, keeps_its_outcome]
 ---
 name: a-restart-succeeds-with-old-pods
 proves: kubectl kv restart reports success only when every pod was created after the request

@@ -6,14 +6,16 @@ use futures::TryStreamExt;
 use kvfleet_api::backup::Position;
 
 use super::{
-    scrub,
     session::Session,
     summary::{self, last_point},
     ticks::Tick,
 };
 use crate::{
-    error::Result,
-    repository::names::{DAMAGE_DIRECTORY, TenantKey},
+    error::{Error, Result},
+    repository::{
+        PartRef, manifest,
+        names::{DAMAGE_DIRECTORY, Object, TenantKey},
+    },
 };
 
 const AUDIT_INTERVAL: Duration = Duration::from_secs(3_600);
@@ -27,7 +29,7 @@ pub(super) async fn run(session: Arc<Session>) {
     let interval = AUDIT_INTERVAL.min(context.options.full_every / 2).max(context.interval());
     let (mut audited, mut known) = (Tick::now(), session.progress().damage_markers.clone());
     let sample = std::mem::take(&mut session.progress().unscrubbed);
-    let mut is_due = Box::pin(scrub::run(&session, sample)).await;
+    let mut is_due = Box::pin(scrub(&session, sample)).await;
     loop {
         let mut result = Ok(());
         if is_due || session.progress().is_audited {
@@ -90,4 +92,61 @@ async fn audit(session: &Session) -> Result<()> {
         }
     }
     Ok(())
+}
+
+const MAX_SCRUB_BYTES: usize = 64 << 20;
+const MAX_SCRUB_OBJECTS: usize = 256;
+
+/// Verifies a random sample of the chains that an agent resumes, which is all of a small backup. The agent has no key, so an encrypted
+/// increment, whose checksum is inside it, is left to the drills.
+///
+/// Marks the damaged objects among the manifests and parts in `sample`. Returns whether there are any.
+async fn scrub(session: &Session, mut sample: Vec<PartRef>) -> bool {
+    let (mut bytes, mut has_damage) = (0, false);
+    let _slot = session.context.limits.scrubs.acquire().await;
+    for _ in 0..MAX_SCRUB_OBJECTS {
+        let Some(part) = sample.pop().filter(|_| bytes < MAX_SCRUB_BYTES) else {
+            break;
+        };
+        let marked = match verify(session, part, &mut sample).await {
+            Ok(size) => {
+                bytes += size;
+                continue;
+            }
+            Err(error) => mark(session, error).await,
+        };
+        // The other tasks report an unreachable repository.
+        if let Err(error) = marked {
+            tracing::warn!("cannot verify the chains of shard {}: {error}", session.timeline.shard);
+            break;
+        }
+        has_damage = true;
+    }
+    has_damage
+}
+
+async fn mark(session: &Session, error: Error) -> Result<()> {
+    let object = error
+        .object
+        .as_deref()
+        .and_then(|name| session.timeline.object(name))
+        .ok_or(error)?;
+    session
+        .repository
+        .mark(&session.timeline.name(&Object::Damaged(Box::new(object))))
+        .await
+}
+
+/// Returns the size of the object. The parts of a manifest are added to `sample`.
+async fn verify(session: &Session, part: PartRef, sample: &mut Vec<PartRef>) -> Result<usize> {
+    if part.name.ends_with(".json") {
+        let mut parts = manifest::parts(&session.repository, &part.name).await?;
+        fastrand::shuffle(&mut parts);
+        sample.extend(parts);
+        return Ok(0);
+    }
+    let content = session.repository.get(&part.name).await?;
+    let size = content.len();
+    let verified = tokio::task::spawn_blocking(move || part.verify(content)).await;
+    verified.map_err(|error| Error::internal(error.to_string()))?.map(|()| size)
 }

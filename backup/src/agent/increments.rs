@@ -4,7 +4,12 @@ use std::{sync::Arc, time::Duration};
 
 use kvfleet_api::backup::{Begin, IncrementRequest, OmissionReason, Position};
 
-use super::{increment_size::IncrementSize, limits::Slots, session::Session, tenants, ticks::Tick};
+use super::{
+    limits::{IncrementSize, Slots},
+    session::Session,
+    tenants,
+    ticks::Tick,
+};
 use crate::{
     clock,
     error::Result,

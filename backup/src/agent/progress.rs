@@ -10,7 +10,7 @@ use std::{
 
 use kvfleet_api::backup::{Begin, Position};
 
-use super::{increment_size::IncrementSize, problem::Problem, ticks::Tick};
+use super::{limits::IncrementSize, problem::Problem, ticks::Tick};
 use crate::repository::{
     PartRef,
     names::{Moment, TenantKey},

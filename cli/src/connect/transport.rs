@@ -4,7 +4,6 @@ mod connector;
 mod credential;
 mod exec;
 mod failure;
-mod oidc;
 mod route;
 mod tls;
 

@@ -1,7 +1,6 @@
 //! The fixed list of edits, and the steps of their dialogs. The server keeps no state between steps: the form holds the draft.
 
 mod dialog;
-mod diff;
 mod draft;
 
 use kvfleet_api::{Code, header};

@@ -2,10 +2,12 @@
 
 mod fit;
 mod frame;
-mod keyboard;
 mod layout;
 
-use std::time::Duration;
+use std::{
+    io::{self, IsTerminal, Read},
+    time::Duration,
+};
 
 use self::{
     fit::FittedPage,
@@ -60,7 +62,7 @@ pub async fn run(args: &Args, context: &Context) -> Result<()> {
         // The keyboard is set up before the first frame is drawn.
         biased;
         () = interrupted => Ok(()),
-        () = keyboard::quit(), if is_live => Ok(()),
+        () = quit_key(), if is_live => Ok(()),
         result = Box::pin(endless) => result,
     }
 }
@@ -113,6 +115,59 @@ async fn draw_live(frames: &mut Frames<'_>, mut frame: Frame, output: Output) ->
         match frames.next().await {
             Ok(next) => frame = next,
             Err(error) => failure = Some(error),
+        }
+    }
+}
+
+/// Completes when the user types `q`, and never without a terminal. Dropping the future restores the terminal's mode.
+async fn quit_key() {
+    if io::stdin().is_terminal() {
+        #[cfg(unix)]
+        let Some(_mode) = unix::SingleKeys::enable() else {
+            return std::future::pending().await;
+        };
+        let read = || {
+            io::stdin()
+                .lock()
+                .bytes()
+                .map_while(io::Result::ok)
+                .any(|key| matches!(key, b'q' | b'Q'))
+        };
+        if tokio::task::spawn_blocking(read).await.unwrap_or(false) {
+            return;
+        }
+    }
+    std::future::pending().await
+}
+
+#[cfg(unix)]
+mod unix {
+    use std::io::stdin;
+
+    use nix::{
+        sys::termios::{LocalFlags, SetArg, SpecialCharacterIndices, Termios, tcgetattr, tcsetattr},
+        unistd::{getpgrp, tcgetpgrp},
+    };
+
+    /// Turns off line buffering and echo while it exists. Ctrl-C still sends its signal.
+    pub struct SingleKeys(Termios);
+
+    impl SingleKeys {
+        /// Returns `None` in a background job, which the terminal would stop.
+        pub fn enable() -> Option<Self> {
+            let original = tcgetattr(stdin()).ok().filter(|_| tcgetpgrp(stdin()) == Ok(getpgrp()))?;
+            let mut mode = original.clone();
+            mode.local_flags.remove(LocalFlags::ICANON | LocalFlags::ECHO);
+            *mode.control_chars.get_mut(SpecialCharacterIndices::VMIN as usize)? = 1;
+            tcsetattr(stdin(), SetArg::TCSANOW, &mode).ok()?;
+            Some(SingleKeys(original))
+        }
+    }
+
+    impl Drop for SingleKeys {
+        fn drop(&mut self) {
+            // It fails only if the terminal has gone.
+            let _ = tcsetattr(stdin(), SetArg::TCSANOW, &self.0);
         }
     }
 }

@@ -1,15 +1,18 @@
-"""status, members and top through the admin ports of bare processes."""
+"""status, members, top and failover through the admin ports of bare processes."""
 
 import contextlib
+import itertools
 import json
 import shutil
 import signal
 
+import pexpect
 import pytest
 from harness.group import STABLE_LEADER, Group
-from harness.programs import repeatedly, wait_for
+from harness.programs import TIMEOUT, repeatedly, wait_for
 
 FAST = ("--interval", "300ms")
+LONG = "checkout-" * 6 + "eu"
 
 
 def await_json(command, arguments, condition):
@@ -177,3 +180,97 @@ def test_member_logs_no_key_value_or_credential(tmp_path):
         wait_for("the last request in the log", lambda: "route-not-found" in log.read_text())
         for secret in ("planted", str(list(b"planted"))[1:-1], group.token(grant="admin")):
             assert secret not in log.read_text()
+
+
+@pytest.fixture(scope="module")
+def long_names(tmp_path_factory):
+    group = Group(tmp_path_factory.mktemp("top"), [{"name": "acme"}, {"name": LONG}], flags=["--tenant-metrics=5"])
+    group.members[0].name = "payments-production-europe-s0-0"
+    with group:
+        yield group
+
+
+@pytest.fixture
+def admin(long_names):
+    return long_names.admin_flags()
+
+
+@pytest.mark.parametrize("columns", [60, 80])
+def test_top_fits_the_terminal(command, admin, columns):
+    program, *rest = command.line(["top", *admin, "--once", "--interval=300ms"])
+    options = {"env": command.with_env(NO_COLOR=1).environment, "encoding": "utf-8", "timeout": TIMEOUT}
+    text = pexpect.spawn(program, rest, dimensions=(24, columns), **options).read()
+    assert max(map(len, text.splitlines())) < columns, text
+    assert all(part in text for part in ("-s0-0 ", "-eu ", "P99", "MEMORY", "KEYS")), text
+    assert columns == 80 or "A wider terminal also shows USED" in text
+
+
+@pytest.mark.parametrize("stop", [lambda top: top.send("xq"), lambda top: top.kill(signal.SIGTERM)], ids=["q", "SIGTERM"])
+def test_top_quits_and_restores_the_terminal(command, admin, stop):
+    top = command.on_terminal("top", *admin, "--interval=1h")
+    top.expect("MEMBER")
+    assert not top.getecho()
+    stop(top)
+    top.expect_exact("\x1b[?1049l")
+    assert (top.wait(), top.getecho()) == (0, True)
+
+
+def test_tenant_flag_selects_one_tenant(command, admin):
+    for arguments in [("status",), ("top", "--interval=300ms")]:
+        assert [one["name"] for one in command(*arguments, *admin, "-t", "acme", "-o", "json").json()["tenants"]] == ["acme"]
+    assert "choose one of acme, " in command("status", *admin, "-t", "acne", code=3).stderr
+
+
+def test_member_id_is_spelled_as_in_the_admin_api(command, long_names, admin):
+    reported = long_names.admin("GET", "members").json()["id"]
+    assert command("members", *admin, "-o", "json").json()["items"][0]["id"] == reported
+    assert all(reported in command(name, *admin).text.split() for name in ("status", "members"))
+
+
+def hand_over(command, *arguments):
+    """Repeats a failover that is refused, because a member of an overloaded machine can be behind for a moment."""
+
+    def attempt():
+        result = command("failover", "-o", "json", *arguments, code=None)
+        assert result.code in (0, 4), result.stderr
+        return result.code == 0 and result.json()
+
+    return wait_for("a failover", attempt)
+
+
+def test_primary_moves_under_writes_and_no_acknowledged_write_is_lost(command, tmp_path):
+    numbers, acknowledged = itertools.count(), []
+
+    def write():
+        number = next(numbers)
+        if group.request("PUT", f"keys/k{number}", content=str(number)).is_success:
+            acknowledged.append(number)
+
+    with Group(tmp_path / "group", size=3, flags=[STABLE_LEADER]) as group:
+        with repeatedly(write):
+            for target in [*group.followers(), None]:
+                written = len(acknowledged)
+                wait_for("writes", lambda written=written: len(acknowledged) > written + 5)
+                moved = hand_over(command, *group.admin_flags(), *(["--to", target.name] if target else []))
+                assert moved["previousPrimary"] != moved["primary"] == group.leader().name
+                assert target is None or moved["primary"] == target.name
+        for number in acknowledged:
+            assert group.request("GET", f"keys/k{number}").text == str(number)
+
+
+def test_impossible_failover_is_explained_and_keeps_the_primary(command, tmp_path):
+    with Group(tmp_path / "group", size=3, flags=[STABLE_LEADER]) as group:
+        leader, (first, second) = group.leader(), group.followers()
+        assert "already the primary" in command("failover", *group.admin_flags(), "--to", leader.name).text
+        assert "one of a, b, c" in command("failover", *group.admin_flags(), "--to", "z", code=3).stderr
+        assert "shard 4" in command("failover", *group.admin_flags(), "--shard", 4, code=3).stderr
+        assert f"the primary is {leader.name}" in command("failover", *group.admin_flags([first]), code=2).stderr
+        assert group.leader() is leader
+
+        first.kill()
+        assert f"{first.name} has not responded" in command("failover", *group.admin_flags(), "--to", first.name, code=4).stderr
+        assert hand_over(command, *group.admin_flags())["primary"] == second.name == group.leader().name
+
+
+def test_single_member_cannot_hand_over(command, group):
+    assert "a is the only member" in command("failover", *group.admin_flags(), code=4).stderr

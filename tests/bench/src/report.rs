@@ -1,7 +1,6 @@
 //! The benchmark report, as JSON (`target/bench.json`) and as Markdown tables.
 
 mod comparison;
-mod ratios;
 
 use std::{
     collections::BTreeMap,
@@ -130,7 +129,7 @@ impl fmt::Display for SuiteReport {
             write_comparisons(formatter, title, comparisons)?;
             loads.extend(comparisons.iter().map(|(clients, comparison)| (operation, *clients, comparison)));
         }
-        if let Some(table) = ratios::table(loads.into_iter()) {
+        if let Some(table) = comparison::ratio_table(loads.into_iter()) {
             writeln!(formatter, "{table}")?;
         }
         for (system, rate) in &self.creates {

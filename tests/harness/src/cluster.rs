@@ -1,19 +1,13 @@
 //! A cluster of `kvnode` processes on free loopback ports, in a temporary directory. It does not require root.
 
-mod binary;
 mod member;
-mod metrics;
 
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 use tempfile::TempDir;
 
-pub use self::{
-    binary::Binary,
-    member::{Listen, Member, Port},
-    metrics::MemberMetrics,
-};
+pub use self::member::{Binary, Listen, Member, MemberMetrics, Port};
 use crate::group::GroupConfig;
 
 /// Rate limit in the `--tenants` file for tenants that are written to at full speed.

@@ -7,7 +7,6 @@
 mod cgroup;
 mod cleanup;
 mod clocks;
-mod container;
 mod membership;
 mod network;
 mod observe;
@@ -26,7 +25,6 @@ use std::{
 
 use anyhow::{Context, Result};
 pub use cgroup::MemoryCgroup;
-pub use container::confine;
 pub use kvfleet_api::record::Consistency;
 use kvfleet_client::{data::Client, without_trust};
 pub use network::Network;
@@ -35,7 +33,7 @@ pub use volume::Volume;
 
 pub use crate::cluster::{Binary, Port};
 use crate::{
-    cluster::{Cluster, HIGH_RATE_LIMIT, Listen},
+    cluster::{Cluster, HIGH_RATE_LIMIT, Listen, Member},
     wait::{self, TIMEOUT},
 };
 
@@ -242,4 +240,14 @@ fn client_builder() -> Result<reqwest::ClientBuilder> {
         .no_proxy()
         .tcp_nodelay(true)
         .connect_timeout(Duration::from_secs(1)))
+}
+
+/// Limits a member of a plain cluster to `bytes` of memory and one CPU, as a container does. Drop the cgroup after the process.
+/// Requires root.
+pub fn confine(member: &mut Member, bytes: u64, cpu: usize) -> Result<MemoryCgroup> {
+    cleanup::remove_orphan_cgroups();
+    let cgroup = MemoryCgroup::new(&format!("{}{:x}-{}", cleanup::PREFIX, std::process::id(), member.name), bytes)?;
+    let taskset = ["taskset", "--cpu-list", &cpu.to_string()].map(str::to_owned);
+    member.wrapper = [&tool::kill_with_parent()[..], &cgroup.wrapper(), &taskset].concat();
+    Ok(cgroup)
 }

@@ -1,13 +1,20 @@
 //! Obtains the token or the client certificate of the kubeconfig's user.
 
-use std::time::Duration;
+use std::{
+    process::{Command, Stdio},
+    time::Duration,
+};
 
-use base64::{Engine, engine::general_purpose::STANDARD};
+use base64::{
+    Engine,
+    engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD},
+};
 use hyper::header::HeaderValue;
 use k8s_openapi::jiff::Timestamp;
 use rustls::sign::CertifiedKey;
+use serde_json::Value;
 
-use super::{exec, oidc, tls};
+use super::{exec, tls};
 use crate::{
     connect::kubeconfig::{
         Selection, non_empty,
@@ -40,7 +47,7 @@ impl CredentialSource {
     pub fn of(user: &User) -> Self {
         match &user.provider {
             _ if user.has_authorization() => CredentialSource::Entry,
-            Some(provider) if provider.name == "oidc" && oidc::has_kubectl() => CredentialSource::Oidc,
+            Some(provider) if provider.name == "oidc" && exec::find_program("kubectl").is_some() => CredentialSource::Oidc,
             Some(_) => CredentialSource::Provider,
             None if user.exec.is_some() && !user.has_certificate() => CredentialSource::Exec,
             None => CredentialSource::Entry,
@@ -63,7 +70,7 @@ impl CredentialSource {
                 credential.map_err(|error| error.context(format_args!("credential plugin {}", plugin.command)))
             }
             (CredentialSource::Oidc, _) => {
-                let (token, expires) = oidc::id_token(selection)?;
+                let (token, expires) = oidc_token(selection)?;
                 Ok(Credential {
                     authorization: Some(bearer(&token)?),
                     identity: identity_of(&selection.user)?,
@@ -115,4 +122,39 @@ fn sensitive(text: &str) -> Option<HeaderValue> {
     let mut value = HeaderValue::from_str(text).ok()?;
     value.set_sensitive(true);
     Some(value)
+}
+
+/// kubectl refreshes a token in its last 10 s, so this must be less.
+const OIDC_EXPIRY_MARGIN_SECONDS: f64 = 5.0;
+
+/// Returns a valid ID token of `auth-provider: oidc`, and the time to replace it.
+///
+/// An issuer may accept a refresh token only once, so its successor has to be stored in the kubeconfig. kubectl owns that file and its
+/// lock, and therefore does the refresh.
+fn oidc_token(selection: &Selection) -> Result<(String, Timestamp)> {
+    if let Some(token) = valid_oidc_token(&selection.user) {
+        return Ok(token);
+    }
+    let mut kubectl = Command::new("kubectl");
+    kubectl
+        .args(["get", "--raw=/version", "--request-timeout=30s"])
+        .args(&selection.kubectl_arguments);
+    // The request itself may fail after the refresh.
+    let output = kubectl.stdin(Stdio::null()).output();
+    let output = output.map_err(|error| Error::usage(format!("cannot run kubectl to refresh the OIDC token: {error}")))?;
+    valid_oidc_token(&selection.stored_user()?).ok_or_else(|| {
+        // The issuer's response, which kubectl prints, may quote the refresh token.
+        let remedy = "log in again, or run `kubectl version` to see the cause";
+        Error::usage(format!(
+            "the OIDC id-token has expired, and kubectl did not refresh it ({}); {remedy}",
+            output.status
+        ))
+    })
+}
+
+fn valid_oidc_token(user: &User) -> Option<(String, Timestamp)> {
+    let token = user.provider.as_ref()?.config.get("id-token")?.clone()?;
+    let claims: Value = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?).ok()?;
+    let expires = Timestamp::from_second((claims.get("exp")?.as_f64()? - OIDC_EXPIRY_MARGIN_SECONDS) as i64).unwrap_or(Timestamp::MAX);
+    (expires > Timestamp::now()).then_some((token, expires))
 }

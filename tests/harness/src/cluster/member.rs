@@ -1,4 +1,4 @@
-//! One member of a cluster: its settings, its log, and its process while it runs.
+//! One member of a cluster: its binary, settings and log, and its process and metrics while it runs.
 
 use std::{
     fs,
@@ -9,7 +9,6 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 
-use super::binary::Binary;
 use crate::{
     http, ports,
     process::{self, Process},
@@ -169,5 +168,88 @@ impl Member {
 
     pub fn log_tail(&self) -> String {
         process::tail(&self.log)
+    }
+}
+
+/// A `kvnode` binary, with arguments in addition to those that all members get.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Binary {
+    pub path: PathBuf,
+    pub arguments: Vec<String>,
+}
+
+impl Binary {
+    /// Returns the `kvnode` under test: `KVNODE_BIN`, or the one that cargo built with this test.
+    pub fn under_test() -> Result<Self> {
+        if let Some(configured) = std::env::var_os("KVNODE_BIN") {
+            return Self::from_path(&PathBuf::from(configured)).context("KVNODE_BIN");
+        }
+        let exe = std::env::current_exe()?;
+        let mut candidates = exe.ancestors().skip(1).take(2).map(|directory| directory.join("kvnode"));
+        let path = candidates
+            .find(|path| path.is_file())
+            .context("kvnode is not built: run `cargo build -p kvfleet-node --bin kvnode`, or set KVNODE_BIN")?;
+        Self::from_path(&path)
+    }
+
+    /// Returns the binary at `path`, which must exist.
+    pub fn from_path(path: &Path) -> Result<Self> {
+        ensure!(path.is_file(), "{} is not a file", path.display());
+        Ok(Binary {
+            path: path.canonicalize()?,
+            arguments: Vec::new(),
+        })
+    }
+
+    /// Appends arguments.
+    #[must_use]
+    pub fn with_args<S: AsRef<str>>(mut self, arguments: impl IntoIterator<Item = S>) -> Self {
+        let extra = arguments.into_iter().map(|argument| argument.as_ref().to_owned());
+        self.arguments.extend(extra);
+        self
+    }
+}
+
+/// Selected values from a member's `/metrics`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct MemberMetrics {
+    pub term: u64,
+    /// Whether the member considers itself the leader.
+    pub is_leader: bool,
+    pub ready: bool,
+    /// Whether the member has stopped serving because its data may be damaged.
+    pub quarantined: bool,
+    /// Last log index on the member's disk.
+    pub last_log_index: u64,
+    pub applied_index: u64,
+    pub purged_index: u64,
+    /// Number of snapshots sent to other members.
+    pub snapshots_sent: u64,
+    /// A log index, and the low 53 bits of the state digest after that entry.
+    pub digest: (u64, u64),
+}
+
+impl MemberMetrics {
+    /// Scrapes a metrics port, and blocks meanwhile.
+    pub fn scrape(address: SocketAddr) -> Result<Self> {
+        Ok(Self::parse(&http::get(address, "/metrics")?))
+    }
+
+    pub(crate) fn parse(text: &str) -> Self {
+        let metric = |name: &str| {
+            let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+            line.and_then(|value| value.trim().parse::<u64>().ok()).unwrap_or(0)
+        };
+        MemberMetrics {
+            term: metric("kvfleet_raft_term"),
+            is_leader: metric("kvfleet_raft_is_leader") == 1,
+            ready: metric("kvfleet_ready") == 1,
+            quarantined: metric("kvfleet_quarantined") == 1,
+            last_log_index: metric("kvfleet_raft_last_log_index"),
+            applied_index: metric("kvfleet_raft_applied_index"),
+            purged_index: metric("kvfleet_raft_purged_index"),
+            snapshots_sent: metric("kvfleet_snapshots_sent_total"),
+            digest: (metric("kvfleet_state_digest_index"), metric("kvfleet_state_digest")),
+        }
     }
 }

@@ -16,7 +16,6 @@ mod admin_port;
 mod blank;
 mod data_port;
 mod disk_monitor;
-mod disk_usage;
 mod draining;
 mod error;
 mod joining;

@@ -24,7 +24,6 @@
 //! Write path: [`Wal`] → `state` (readers' view and queue) → `writer` (one thread) → `record` → `segment` → [`Disk`]. At start, `recovery`
 //! reads the whole log.
 
-mod codec;
 mod disk;
 mod entry;
 mod entry_table;

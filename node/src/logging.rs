@@ -3,7 +3,6 @@
 //! The format and initial level come from the configuration, and later levels from the replicated settings. Logging never blocks: if
 //! standard error is not drained, lines are dropped and counted. Record values, metadata and tokens must never be logged.
 
-mod config;
 mod queue;
 mod sampler;
 
@@ -13,8 +12,7 @@ use std::{
     time::Duration,
 };
 
-pub use config::{LogFormat, LogLevel, LoggingConfig};
-pub use sampler::LogSampler;
+use clap::ValueEnum;
 use tracing_subscriber::{
     Registry,
     filter::{LevelFilter, Targets},
@@ -25,6 +23,8 @@ use tracing_subscriber::{
 };
 
 use self::queue::LogQueue;
+
+pub use sampler::LogSampler;
 
 /// Maximum wait for final output at exit. The log's reader may be stalled, or writing to a hung disk.
 pub const FLUSH_TIMEOUT: Duration = Duration::from_millis(200);
@@ -106,6 +106,45 @@ fn filter(level: LogLevel) -> Targets {
         LogLevel::Error => (LevelFilter::ERROR, LevelFilter::OFF),
     };
     Targets::new().with_default(default).with_target("openraft", openraft)
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LoggingConfig {
+    pub level: LogLevel,
+    pub format: LogFormat,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum LogLevel {
+    Trace,
+    Debug,
+    Info,
+    Warn,
+    Error,
+}
+
+impl std::str::FromStr for LogLevel {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        <Self as ValueEnum>::from_str(text, false).map_err(|_| "must be trace, debug, info, warn or error".to_owned())
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum LogFormat {
+    /// One JSON object per line.
+    Json,
+    /// Human-readable text.
+    Text,
+}
+
+impl std::str::FromStr for LogFormat {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        <Self as ValueEnum>::from_str(text, false).map_err(|_| "must be json or text".to_owned())
+    }
 }
 
 #[cfg(test)]

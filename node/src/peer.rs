@@ -29,7 +29,6 @@ mod service;
 mod session;
 #[cfg(all(test, tokio_unstable))]
 pub(crate) mod simulated;
-mod states;
 #[cfg(test)]
 mod tests;
 mod tls_dialer;
@@ -38,6 +37,7 @@ mod transport;
 pub use clock::ShardClock;
 pub use compression::Traffic;
 pub(crate) use connection::PendingResponse;
+pub use context::PeerStates;
 pub use disk_space::DiskSpace;
 pub use error::{CallError, PeerRefusal};
 pub use frame::{MAX_FRAME_BYTES, RpcMethod};
@@ -47,5 +47,4 @@ pub use link::PeerAddress;
 pub use local_member::{PeerInfo, TransportSettings};
 pub use service::{IncomingConnection, PeerRequest, PeerService, Responder};
 pub(crate) use session::LOG_STREAM;
-pub use states::PeerStates;
 pub use transport::{Transport, TransportError};

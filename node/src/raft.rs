@@ -36,8 +36,8 @@ pub use leadership::{disk_stall::Stall, status::GroupStatus};
 pub use logged_entry::{LoggedEntry, membership_payload};
 pub use membership::{
     client::{ContactError, join, release},
+    form::force_single_voter,
     join::JoinTokenVerifier,
-    rebuild::force_single_voter,
 };
 pub use read::point::ReadPoint;
 pub use remote_history::{HistoryQuery, HistoryStart};

@@ -96,7 +96,7 @@ proves: a member without a leader does not report that there are no changes
 file: node/src/app/feed.rs
 find: "if age <= MAX_STALENESS.max("
 replace: "if age.min(MAX_STALENESS) <= MAX_STALENESS.max("
-check: [cargo, test, --locked, -p, kvfleet-node, --test, process, --, "feeds::member_without_leader_closes_its_feeds"]
+check: [cargo, test, --locked, -p, kvfleet-node, --test, process, --, "reads::member_without_leader_closes_its_feeds"]
 ---
 name: a-token-opens-a-neighbour
 proves: a credential gives access only to its own tenant

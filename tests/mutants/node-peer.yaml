@@ -119,7 +119,7 @@ proves: a connection to the source address of a hello is used only if the expect
 file: node/src/peer/tls_dialer.rs
 find: ".await.ok().filter(Established::reaches_target),"
 replace: .await.ok(),
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "peer::tests::stale_names"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "peer::tests::hellos"]
 ---
 name: time-stands-still
 proves: shard time that is ahead of the clocks slows down but does not stop

@@ -37,7 +37,7 @@ replace: |2-
       }
       match core.raft.get_read_log_id(option).await {
 prepare: [[cargo, build, --locked, -p, kvfleet-node, --bin, kvnode]]
-check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, "frozen::a_leader_that_was_stopped_serves_no_stale_read"]
+check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, "pauses::a_leader_that_was_stopped_serves_no_stale_read"]
 environment: {KVFLEET_FREEZES: "40"}
 minutes: 10
 ---
@@ -132,7 +132,7 @@ proves: a read on a follower waits until the read index is applied there
 file: node/src/raft/read/linearizable.rs
 find: core.views.wait_applied(index)
 replace: core.views.wait_applied(index.min(0))
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::linearizable_reads"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::consistency"]
 ---
 name: followers-that-pause-together-exit
 proves: followers whose disks pause together neither leave the Service nor exit, although the leader has no call that hangs
@@ -154,7 +154,7 @@ proves: one tenant's writes that wait at the leader are bounded, whichever membe
 file: node/src/raft/write/forward_budget.rs
 find: ".try_acquire(tenant, cost.bytes.saturating_add(COMMAND_OVERHEAD))"
 replace: ".try_acquire(tenant, 0)"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::forward_budget"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::rate_limits::only_the_tenant"]
 ---
 name: late-writes-are-proposed
 proves: a write whose deadline passed while it waited is not applied, and never proposed

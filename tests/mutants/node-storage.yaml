@@ -54,7 +54,7 @@ proves: entries appended after an interrupted migration are kept
 file: node/src/migration/new_log.rs
 find: "        if exists(&self.old)? {\n            return Ok(());"
 replace: "        if exists(&self.old)? || exists(&self.new)? {\n            return Ok(());"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "migration::tests::crashes"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "migration::tests::failures"]
 ---
 name: an-old-reader-sees-later-batches
 proves: freeing disk space moves only the readers of the last batch to a newer snapshot
@@ -93,7 +93,7 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "migration::tests::f
 ---
 name: rows-of-an-older-format-are-read
 proves: a directory of an older format is refused before anything in it is touched
-file: node/src/storage/format.rs
+file: node/src/storage/open_keyspaces.rs
 find: "found if found < FORMAT => Err(StoreError::OlderFormat { found }),"
 replace: "found if found < FORMAT => Ok(true),"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::crash"]

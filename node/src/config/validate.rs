@@ -1,6 +1,5 @@
 //! Parses the raw settings into a [`Config`], validating each field and the constraints between fields.
 
-mod memory;
 mod network;
 mod storage;
 mod timing;
@@ -8,9 +7,8 @@ mod timing;
 use kvfleet_api::access::TlsMode;
 
 use self::{
-    memory::parse_memory_limit,
     network::{addresses, check_ports, otlp},
-    storage::{data_in_memory, is_memory, single_node_data},
+    storage::{data_in_memory, is_memory, parse_memory_limit, single_node_data},
     timing::{parse_disk_timeout, parse_drain_delay, parse_retention, raft_timing},
 };
 use super::{

@@ -1,10 +1,19 @@
 //! Registers the metrics of an open or quarantined member with the metrics port.
 
-use std::sync::Arc;
+use std::{
+    io,
+    path::PathBuf,
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 
-use super::{disk_monitor::DiskSpace, disk_usage::DiskUsage};
+use super::disk_monitor::DiskSpace;
 use crate::{
     admin::AdminContext,
+    data_dir::DataDir,
     http::{PortTls, relay::Relay},
     peer::Transport,
     runtime::memory,
@@ -67,4 +76,58 @@ fn state_metrics(quarantined: bool, ready: bool, usage: &DiskUsage) -> Vec<Metri
             memory::limit().unwrap_or(0),
         ),
     ]
+}
+
+/// Costs 0.1% of a core with ten thousand files.
+const MEASURE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The last measured size of the data directory, in bytes. A background thread measures it, so that a scrape neither walks thousands of
+/// files nor blocks on a stalled disk. The thread exits some time after the last clone is dropped.
+#[derive(Clone)]
+pub(super) struct DiskUsage(Arc<AtomicU64>);
+
+impl DiskUsage {
+    /// Starts the thread. The size is 0 until the first measurement completes.
+    pub(super) fn start(directory: PathBuf) -> io::Result<DiskUsage> {
+        let gauge = Arc::new(AtomicU64::new(0));
+        let weak = Arc::downgrade(&gauge);
+        std::thread::Builder::new().name("disk-used".to_owned()).spawn(move || {
+            while measure(&weak, &directory) {
+                std::thread::sleep(MEASURE_INTERVAL);
+            }
+        })?;
+        Ok(DiskUsage(gauge))
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+/// Updates the gauge. Returns false if it has been dropped.
+fn measure(gauge: &Weak<AtomicU64>, directory: &std::path::Path) -> bool {
+    let bytes = DataDir::used_bytes(directory);
+    gauge.upgrade().is_some_and(|gauge| {
+        gauge.store(bytes, Ordering::Relaxed);
+        true
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn usage_tracks_directory_until_dropped() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let gauge = Arc::new(AtomicU64::new(1));
+        let weak = Arc::downgrade(&gauge);
+        assert!(measure(&weak, directory.path()));
+        assert_eq!(gauge.load(Ordering::Relaxed), 0);
+        std::fs::write(directory.path().join("file"), vec![1; 100_000]).expect("a file");
+        assert!(measure(&weak, directory.path()));
+        assert!(gauge.load(Ordering::Relaxed) >= 100_000);
+        drop(gauge);
+        assert!(!measure(&weak, directory.path()));
+    }
 }

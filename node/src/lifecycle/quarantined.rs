@@ -13,9 +13,8 @@ use tokio::{sync::mpsc, time::Instant};
 
 use super::{
     admin_port,
-    disk_usage::DiskUsage,
     error::{LifecycleError, with_sources},
-    metrics,
+    metrics::{self, DiskUsage},
     process::Process,
     signals::Signals,
 };

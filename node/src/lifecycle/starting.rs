@@ -10,10 +10,10 @@ use tokio::{sync::Mutex, task::JoinSet};
 use super::{
     admin_port, data_port,
     disk_monitor::{DiskMonitor, DiskSpace},
-    disk_usage::DiskUsage,
     error::LifecycleError,
     joining::{self, Joiner},
-    memory_limit, metrics,
+    memory_limit,
+    metrics::{self, DiskUsage},
     open_member::OpenMember,
     process::Process,
     provisioning,

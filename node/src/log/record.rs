@@ -5,10 +5,7 @@
 
 use bytes::Bytes;
 
-use super::{
-    codec::{FieldReader, put_log_id, put_optional_log_id, put_vote},
-    entry::{Entry, LogId, Vote},
-};
+use super::entry::{Entry, FieldReader, LogId, Vote, put_log_id, put_optional_log_id, put_vote};
 
 /// Bytes before the body.
 pub(super) const HEADER_BYTES: usize = 17;

@@ -5,9 +5,8 @@
 
 use std::sync::Arc;
 
-use super::codec::{FieldReader, put_optional_log_id, put_optional_vote};
 use super::disk::File;
-use super::entry::{LogId, Vote};
+use super::entry::{FieldReader, LogId, Vote, put_optional_log_id, put_optional_vote};
 use super::record::{Record, Salt};
 
 /// Offset of the first record.

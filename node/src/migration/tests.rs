@@ -1,7 +1,6 @@
 //! Tests on the data directory that release 0.1.0 wrote for `tests/compat/0.1.0`.
 
 mod conversion;
-mod crashes;
 mod failures;
 
 use std::{

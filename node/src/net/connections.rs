@@ -1,4 +1,4 @@
-//! Per-port connection limits and load shedding.
+//! Listening sockets, with per-port connection limits and load shedding.
 //!
 //! Each accepted connection gets a [`ConnectionSlot`]. The module is independent of the protocol: the server reports when a request starts
 //! and when its response is ready, and the stream shows whether the client reads.
@@ -8,16 +8,21 @@
 //! `activity`). A request only updates a few atomics. All connections are scanned only when the port is full.
 
 mod activity;
-mod bind;
 mod limiter;
 mod throttle;
 mod tracked;
 
-use std::{io, os::fd::AsFd, time::Duration};
+use std::{
+    io,
+    net::{Ipv4Addr, SocketAddr, SocketAddrV6},
+    os::fd::AsFd,
+    time::Duration,
+};
+
+use tokio::net::{TcpListener, TcpSocket};
 
 pub use activity::ConnectionActivity;
 pub(crate) use activity::WRITE_TIMEOUT;
-pub(crate) use bind::bind;
 pub use limiter::{ConnectionLimiter, ConnectionSlot, ConnectionStats};
 pub(crate) use throttle::{Allowance, RefusalThrottle};
 pub(crate) use tracked::{StreamedBody, TrackedStream};
@@ -41,4 +46,54 @@ pub(crate) fn configure_listener(listener: impl AsFd) -> io::Result<()> {
     sockopt::set_tcp_keepintvl(listener, KEEPALIVE_INTERVAL)?;
     sockopt::set_tcp_user_timeout(listener, u32::try_from(USER_TIMEOUT.as_millis()).unwrap_or(u32::MAX))?;
     Ok(())
+}
+
+/// Listens on `host:port`. `[::]` listens on both IPv6 and IPv4, or on IPv4 alone if the kernel has no IPv6.
+pub(crate) async fn bind(address: String) -> io::Result<TcpListener> {
+    match address.parse::<SocketAddrV6>() {
+        Ok(wildcard) if wildcard.ip().is_unspecified() => or_ipv4(dual_stack(wildcard), wildcard.port()).await,
+        _ => TcpListener::bind(address).await,
+    }
+}
+
+fn dual_stack(address: SocketAddrV6) -> io::Result<TcpListener> {
+    let socket = TcpSocket::new_v6()?;
+    // Override `net.ipv6.bindv6only`.
+    rustix::net::sockopt::set_ipv6_v6only(&socket, false)?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(SocketAddr::V6(address))?;
+    socket.listen(1_024)
+}
+
+/// Falls back to IPv4, unless the port is in use: half of the clients would then reach the other process.
+async fn or_ipv4(bound: io::Result<TcpListener>, port: u16) -> io::Result<TcpListener> {
+    match bound {
+        Err(error) if error.kind() != io::ErrorKind::AddrInUse => TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await,
+        bound => bound,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{Ipv6Addr, TcpStream};
+
+    use rustix::io::Errno;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn wildcard_accepts_every_available_address_family() {
+        let listener = bind("[::]:0".to_owned()).await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
+        let has_ipv6 = std::net::TcpListener::bind("[::1]:0").is_ok();
+        assert_eq!(TcpStream::connect((Ipv6Addr::LOCALHOST, port)).is_ok(), has_ipv6);
+    }
+
+    #[tokio::test]
+    async fn falls_back_to_ipv4_unless_the_port_is_in_use() {
+        let listener = or_ipv4(Err(Errno::AFNOSUPPORT.into()), 0).await.unwrap();
+        assert!(listener.local_addr().unwrap().is_ipv4());
+        assert!(or_ipv4(Err(Errno::ADDRINUSE.into()), 0).await.is_err());
+    }
 }

@@ -1,9 +1,7 @@
 //! Protocol compatibility tests. A real transport talks over loopback sockets to a scripted peer.
 
 mod frames;
-mod golden_frames;
 mod hellos;
-mod stale_names;
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 

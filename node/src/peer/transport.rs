@@ -22,6 +22,7 @@ use super::{
     clock::ShardClock,
     compression::Traffic,
     connection::PendingResponse,
+    context::PeerStates,
     disk_space::DiskSpace,
     error::{CallError, PeerRefusal},
     frame::{self, RpcMethod},
@@ -31,7 +32,6 @@ use super::{
     listener,
     local_member::{LocalMember, PeerInfo, TransportSettings},
     service::PeerService,
-    states::PeerStates,
     tls_dialer::TlsDialer,
 };
 use crate::{

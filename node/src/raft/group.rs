@@ -23,8 +23,7 @@ use super::{
     read::{
         freshness::Freshness,
         linearizable::ReadQueues,
-        local::{local_read, wait_revision},
-        point::ReadPoint,
+        point::{ReadPoint, local_read, wait_revision},
         readiness::readiness,
     },
     remote_history::HistoryQuery,

@@ -12,7 +12,6 @@ pub(super) mod form;
 pub(super) mod forward;
 pub(super) mod join;
 mod progress;
-pub(super) mod rebuild;
 pub(super) mod removal;
 pub(super) mod replacement;
 pub(super) mod report;

@@ -3,6 +3,5 @@
 pub(super) mod expiry;
 pub(super) mod freshness;
 pub(super) mod linearizable;
-pub(super) mod local;
 pub(super) mod point;
 pub(super) mod readiness;

@@ -2,7 +2,6 @@
 //! directories. Tests wait for conditions, with a timeout, instead of sleeping.
 
 mod accounts;
-pub(super) mod assertions;
 mod batching;
 pub(super) mod commands;
 mod consistency;
@@ -13,10 +12,7 @@ mod failover;
 mod faulty_disk;
 mod feature_levels;
 mod formation;
-mod forward_budget;
 mod latency;
-mod leadership_transfer;
-mod linearizable_reads;
 mod log_retention;
 mod membership_changes;
 mod peer_rejection;
@@ -30,3 +26,19 @@ mod storage_suite;
 mod test_cluster;
 mod threads;
 mod workload;
+
+use std::fmt::Debug;
+
+use crate::raft::{MembershipError, MembershipRefusal};
+
+/// Asserts the reason and message of a refused membership change.
+#[track_caller]
+pub(crate) fn assert_refused<T: Debug>(result: Result<T, MembershipError>, expected: MembershipRefusal, fragments: &[&str]) {
+    let Err(MembershipError::Refused { refusal, detail }) = result else {
+        panic!("{result:?}")
+    };
+    assert_eq!(refusal, expected, "{detail}");
+    for fragment in fragments {
+        assert!(detail.contains(fragment), "`{fragment}` is not in: {detail}");
+    }
+}

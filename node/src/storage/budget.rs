@@ -1,4 +1,6 @@
-//! Divides a volume among log, memtables, history and reserve. Each gets a fixed fraction, up to a maximum.
+//! Measures a volume, and divides it among log, memtables, history and reserve. Each gets a fixed fraction, up to a maximum.
+
+use std::{io, path::Path};
 
 use kvfleet_api::admin::MIN_FILE_SYSTEM_BYTES;
 
@@ -65,6 +67,32 @@ impl VolumeBudget {
     }
 }
 
+/// Size and free space of a file system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FsSpace {
+    /// Size in bytes.
+    pub total: u64,
+    /// Bytes available to an unprivileged process.
+    pub free: u64,
+}
+
+/// Measures the file system that contains `path`. Blocks for as long as the disk is stalled.
+pub fn fs_space(path: &Path) -> io::Result<FsSpace> {
+    let stats = rustix::fs::statvfs(path)?;
+    Ok(FsSpace {
+        total: stats.f_blocks.saturating_mul(stats.f_frsize),
+        free: stats.f_bavail.saturating_mul(stats.f_frsize),
+    })
+}
+
+/// Returns the size of the file system that contains `path`, if it keeps its files in memory. A tmpfs without a size limit has size 0.
+pub fn tmpfs_bytes(path: &Path) -> Option<u64> {
+    const TMPFS_MAGIC: i128 = 0x0102_1994;
+    // The type of the field differs between platforms.
+    let is_tmpfs = i128::from(rustix::fs::statfs(path).ok()?.f_type) == TMPFS_MAGIC;
+    fs_space(path).ok().filter(|_| is_tmpfs).map(|space| space.total)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -93,5 +121,22 @@ mod tests {
     #[test]
     fn file_system_too_small_for_the_journal_is_all_reserve() {
         assert_eq!(VolumeBudget::new(Some(55 * MIB)).reserve_bytes(|| 0), 55 * MIB);
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn only_a_tmpfs_counts_as_memory() {
+        let shm = Path::new("/dev/shm");
+        assert_eq!(tmpfs_bytes(shm), Some(fs_space(shm).expect("a file system").total));
+        assert_eq!(tmpfs_bytes(Path::new("/proc")), None);
+    }
+
+    #[test]
+    fn free_space_does_not_exceed_total() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let stats = fs_space(directory.path()).expect("a file system");
+        assert!(stats.total > 0 && stats.free <= stats.total, "{stats:?}");
+        let error = fs_space(&directory.path().join("absent")).expect_err("no such path");
+        assert_eq!(error.kind(), std::io::ErrorKind::NotFound);
     }
 }

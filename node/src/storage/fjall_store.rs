@@ -13,10 +13,10 @@ use fjall::{AbstractTree as _, PersistMode, Readable};
 use lsm_tree::Guard as _;
 
 use super::{
+    budget::{FsSpace, fs_space},
     engine::{BatchSnapshot, Engine},
     error::StoreError,
     flush_monitor::FlushMonitor,
-    free_space::{FsSpace, fs_space},
     io_tracker::IoTracker,
     keyspace::Keyspace,
     open_keyspaces::OpenKeyspaces,

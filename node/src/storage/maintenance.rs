@@ -16,7 +16,10 @@ use std::{
 
 use self::{flusher::Flusher, reclaimer::Reclaimer};
 use super::{
-    budget::VolumeBudget, engine::Engine, flush_monitor::FlushMonitor, free_space::fs_space, keyspace::MEMTABLE_BYTES,
+    budget::{VolumeBudget, fs_space},
+    engine::Engine,
+    flush_monitor::FlushMonitor,
+    keyspace::MEMTABLE_BYTES,
     reclaim::CompactionLimits,
 };
 use crate::runtime::memory::MemoryBudget;

@@ -10,7 +10,6 @@ use fjall::{AbstractTree as _, Database, KeyspaceCreateOptions, KvSeparationOpti
 
 use super::{
     error::StoreError,
-    format,
     keyspace::{Keyspace, PerKeyspace},
 };
 
@@ -60,8 +59,8 @@ impl OpenKeyspaces {
             let open = database.keyspace(keyspace.name(), || options(keyspace));
             let handle = open.map_err(StoreError::open(directory))?;
             if keyspace == Keyspace::Meta {
-                let row = handle.get(format::FORMAT_KEY).map_err(StoreError::read(keyspace))?;
-                format::check(row.as_deref())?;
+                let row = handle.get(FORMAT_KEY).map_err(StoreError::read(keyspace))?;
+                check_format(row.as_deref())?;
             }
             Ok::<_, StoreError>(handle)
         })?;
@@ -112,6 +111,30 @@ fn options(keyspace: Keyspace) -> KeyspaceCreateOptions {
         .expect_point_read_hits(true);
     let separated = |from| KvSeparationOptions::default().separation_threshold(from);
     base.with_kv_separation(options.blob_threshold.map(separated))
+}
+
+/// The format that this release reads and writes. Raise it for layout changes that older releases cannot read, but not for a new field or
+/// keyspace.
+pub const FORMAT: u64 = 2;
+
+/// Key of the format number in `meta`. The value is a plain `u64` without a leading format byte.
+pub const FORMAT_KEY: &[u8] = b"format";
+
+/// Checks the value of the format row. Returns true if the format is supported, and false if the row is missing. It is checked before
+/// any other keyspace is opened, so that a store of another format is not modified.
+///
+/// # Errors
+/// [`StoreError::OlderFormat`], [`StoreError::NewerFormat`], [`StoreError::Damaged`].
+pub fn check_format(row: Option<&[u8]>) -> Result<bool, StoreError> {
+    let Some(row) = row else { return Ok(false) };
+    let damaged = |reason| StoreError::damaged(Keyspace::Meta, reason);
+    let bytes = <[u8; 8]>::try_from(row).map_err(|_| damaged("the format is not eight bytes"))?;
+    match u64::from_be_bytes(bytes) {
+        0 => Err(damaged("format 0 was never written")),
+        FORMAT => Ok(true),
+        found if found < FORMAT => Err(StoreError::OlderFormat { found }),
+        found => Err(StoreError::NewerFormat { found, supported: FORMAT }),
+    }
 }
 
 #[cfg(test)]

@@ -1,10 +1,10 @@
-//! Traits that define the contract between the state machine and a storage engine.
+//! Traits that define the contract between the state machine and a storage engine, and a reader that reports to an `IoTracker`.
 
 use std::{ops::Bound, sync::Arc};
 
 use bytes::Bytes;
 
-use super::{error::StoreError, free_space::FsSpace, io_tracker::IoTracker, keyspace::Keyspace};
+use super::{budget::FsSpace, error::StoreError, io_tracker::IoTracker, keyspace::Keyspace};
 
 /// A key and its value.
 pub type Row = (Bytes, Bytes);
@@ -170,4 +170,26 @@ pub trait BulkLoader: Send {
 
     /// Makes all rows durable, and returns the generation to pass to [`StoreManager::open`]. Blocks.
     fn finish(self: Box<Self>) -> Result<u64, StoreError>;
+}
+
+/// Tracks every read that can block. Only the tracker's own thread may use it.
+pub(crate) struct TrackedReader {
+    pub(crate) reader: Arc<dyn Reader>,
+    pub(crate) tracker: Arc<IoTracker>,
+}
+
+impl Reader for TrackedReader {
+    fn get(&self, keyspace: Keyspace, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        self.tracker.track(|| self.reader.get(keyspace, key))
+    }
+
+    fn get_cached(&self, keyspace: Keyspace, key: &[u8]) -> Option<Option<Bytes>> {
+        self.reader.get_cached(keyspace, key)
+    }
+
+    fn range(&self, keyspace: Keyspace, range: KeyRange, direction: Direction) -> Rows {
+        let tracker = Arc::clone(&self.tracker);
+        let mut rows = tracker.track(|| self.reader.range(keyspace, range, direction));
+        Box::new(std::iter::from_fn(move || tracker.track(|| rows.next())))
+    }
 }

@@ -13,14 +13,12 @@ mod observation;
 mod requests;
 mod sample;
 mod server;
-mod sources;
 mod tenants;
 
 pub use kvfleet_process_metrics::resident_bytes;
-pub use member::MemberMetrics;
+pub use member::{MemberMetrics, MetricSources};
 pub use observation::Observation;
 pub use requests::RequestMetrics;
 pub use sample::MetricSample;
 pub(crate) use server::render;
 pub use server::{exposition, registry, router};
-pub use sources::MetricSources;

@@ -1,11 +1,11 @@
-//! Tests read and write consistency on three processes, through every member and while members are down.
+//! Tests the consistency of reads, writes and feeds on three processes, through every member and while members are down.
 
 use std::time::{Duration, Instant};
 
 use kvfleet_local_cluster::wait::Progress;
 
 use crate::{
-    harness::Cluster,
+    harness::{Cluster, Port},
     http::{LONG_DEADLINE, Response},
     member::eventually,
     time_limit,
@@ -214,4 +214,47 @@ fn in_flight_requests_complete_when_leader_is_killed() {
 #[test]
 fn in_flight_requests_complete_when_leader_is_paused() {
     check_leader_loss("STOP");
+}
+
+#[test]
+fn member_without_leader_closes_its_feeds() {
+    let mut cluster = Cluster::start();
+    cluster.write_until_acknowledged(&[0], "before");
+    assert_eq!(cluster.value(0, "before"), "before");
+    let (acme, port) = (cluster.acme.clone(), cluster.address(0, Port::Data));
+    let ndjson = [("accept", "application/x-ndjson")];
+    let subscribe = || {
+        let acme = acme.clone();
+        std::thread::spawn(move || acme.request(port, "GET", "changes", &ndjson, b""))
+    };
+    let mut stream = subscribe();
+    eventually("an open feed", || {
+        // A stall can leave the member without a leader too early.
+        if stream.is_finished() {
+            stream = subscribe();
+        }
+        (cluster.metrics(0).metric("kvfleet_feeds") == 1).then_some(())
+    });
+    cluster.kill(1);
+    cluster.kill(2);
+
+    let poll = |path: &str| acme.request(port, "GET", path, &[], b"").expect("a response");
+    let refused = eventually("a refused poll", || {
+        Some(poll("changes?timeout=1s")).filter(|poll| !matches!(poll.status, 200 | 504))
+    });
+    refused.assert_refused(503, "no-leader");
+    for path in ["changes", "changes?initial=true"] {
+        let reopened = acme.request(port, "GET", path, &ndjson, b"").expect("a response");
+        reopened.assert_refused(503, "no-leader");
+    }
+    assert_eq!(
+        poll("changes?since=0").json()["changes"][0]["key"],
+        "before",
+        "applied changes are still served"
+    );
+    let text = stream.join().expect("no panic").expect("a stream that ends").text();
+    assert!(text.contains(r#""type":"end""#) && text.contains("no-leader"), "{text}");
+
+    cluster.spawn(1, &[]);
+    eventually("a served poll", || (poll("changes?timeout=0s").status == 200).then_some(()));
 }

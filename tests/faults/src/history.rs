@@ -6,7 +6,6 @@
 mod load;
 mod record;
 mod recorder;
-mod revisions;
 mod verify;
 
 pub use load::{KeyMode, Load, OpMix, Workload, parse_read, read_all};

@@ -9,17 +9,15 @@
 //! write whose value was observed took effect before the response that contained it.
 
 mod model;
-mod prepare;
 mod search;
-mod shrink;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 
+use search::{SearchOutcome, UnobservedWrites};
+
 pub use model::{Condition, Operation, Request, Response, Value};
-use prepare::UnobservedWrites;
-use search::SearchOutcome;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
@@ -62,7 +60,7 @@ pub fn check(operations: &[Operation]) -> Verdict {
             SearchOutcome::Illegal => {
                 return Verdict::Illegal(Counterexample {
                     key: key.to_owned(),
-                    operations: shrink::shrink(operations),
+                    operations: shrink(operations),
                 });
             }
             SearchOutcome::Undecided => return Verdict::Undecided { key: key.to_owned() },
@@ -74,8 +72,48 @@ pub fn check(operations: &[Operation]) -> Verdict {
 /// Checks the operations of one key, sorted by invocation time. The first pass assumes that unobserved writes without a response never took
 /// effect, which explains most histories and keeps the search small. They are included only if that pass fails.
 fn check_key(operations: &[Operation]) -> SearchOutcome {
-    match search::search(&prepare::prepare(operations, UnobservedWrites::Dropped)) {
+    match search::search(&search::prepare(operations, UnobservedWrites::Dropped)) {
         SearchOutcome::Linearizable => SearchOutcome::Linearizable,
-        SearchOutcome::Illegal | SearchOutcome::Undecided => search::search(&prepare::prepare(operations, UnobservedWrites::Kept)),
+        SearchOutcome::Illegal | SearchOutcome::Undecided => search::search(&search::prepare(operations, UnobservedWrites::Kept)),
     }
+}
+
+/// Shrinks an illegal history of one key, sorted by invocation time. Removes only what cannot change the meaning of the rest: operations
+/// after the first violation, and reads.
+fn shrink(mut operations: Vec<Operation>) -> Vec<Operation> {
+    let mut times: Vec<u64> = operations.iter().map(|operation| operation.completed).collect();
+    times.sort_unstable();
+    // Every extension of an illegal history is illegal, so a binary search finds the first violation.
+    let first = times.partition_point(|time| check_key(&prefix_at(&operations, *time)) != SearchOutcome::Illegal);
+    if let Some(time) = times.get(first) {
+        operations = prefix_at(&operations, *time);
+    }
+    for index in (0..operations.len()).rev() {
+        let without: Vec<Operation> = operations
+            .iter()
+            .enumerate()
+            .filter(|(other, operation)| *other != index || operation.request != Request::Get)
+            .map(|(_, operation)| operation.clone())
+            .collect();
+        if without.len() < operations.len() && check_key(&without) == SearchOutcome::Illegal {
+            operations = without;
+        }
+    }
+    operations
+}
+
+/// Returns the history as of `time`. Operations that were still in flight have an unknown response.
+fn prefix_at(operations: &[Operation], time: u64) -> Vec<Operation> {
+    let truncate = |operation: &Operation| {
+        let mut operation = operation.clone();
+        if operation.completed > time {
+            operation.response = Response::Unknown;
+        }
+        operation
+    };
+    operations
+        .iter()
+        .filter(|operation| operation.invoked <= time)
+        .map(truncate)
+        .collect()
 }

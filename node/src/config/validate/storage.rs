@@ -1,8 +1,13 @@
-//! Validates the storage engine and the data directory.
+//! Validates the storage engine, the data directory and the memory limit.
 
 use std::path::PathBuf;
 
-use crate::config::{arguments::RawValue, error::ConfigError, validated::DataLocation, value};
+use kvfleet_units::quantity;
+
+use crate::{
+    config::{arguments::RawValue, error::ConfigError, validated::DataLocation, value},
+    runtime::memory::MIN_LIMIT,
+};
 
 pub(super) fn is_memory(text: &str) -> Result<bool, String> {
     match text.trim() {
@@ -29,5 +34,64 @@ pub(super) fn data_in_memory(data_dir: Option<RawValue>) -> Result<DataLocation,
             with: "engine",
             reason: "the memory engine does not use a data directory; remove one of the two settings",
         }),
+    }
+}
+
+pub(super) fn parse_memory_limit(text: &str) -> Result<u64, String> {
+    let bytes = value::quantity(&as_quantity(text))?;
+    if bytes < MIN_LIMIT {
+        return Err(format!(
+            "must be at least {}, which a member needs for the largest request and its smallest caches",
+            quantity::format(MIN_LIMIT)
+        ));
+    }
+    Ok(bytes)
+}
+
+/// Rewrites the spellings of other tools, such as `2g`, `512 MB` and `1GiB`, as a Kubernetes quantity.
+fn as_quantity(text: &str) -> String {
+    let number = text.trim_end_matches(|character: char| character.is_ascii_alphabetic());
+    let unit = text.strip_prefix(number).unwrap_or_default().to_ascii_uppercase();
+    let unit = match unit.strip_suffix('B').unwrap_or(&unit) {
+        "K" => "k".to_owned(),
+        unit => unit.replace('I', "i"),
+    };
+    format!("{}{unit}", number.trim_end())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn common_spellings_are_accepted() {
+        for (spellings, bytes) in [
+            (
+                &["1Gi", "1GiB", "1 GiB", "1gi", "1024Mi", "1048576KiB", "1073741824", "1073741824 B"][..],
+                1 << 30,
+            ),
+            (
+                &["1.5G", "1.5g", "1.5 GB", "1500m", "1500mb", "1500000K", "15e8"][..],
+                1_500_000_000,
+            ),
+        ] {
+            for text in spellings {
+                assert_eq!(parse_memory_limit(text), Ok(bytes), "{text}");
+            }
+        }
+        for text in ["", "much", "-1Gi", "50%", "1 Gi B", "1Gigs", "１Gi"] {
+            assert!(parse_memory_limit(text).unwrap_err().starts_with("is not a quantity"), "{text}");
+        }
+    }
+
+    #[test]
+    fn small_limit_is_refused_with_the_smallest_that_works() {
+        for text in ["0", "512", "256Mi", "320M", "335544319"] {
+            assert!(
+                parse_memory_limit(text).unwrap_err().starts_with("must be at least 320Mi,"),
+                "{text}"
+            );
+        }
+        assert_eq!(parse_memory_limit("320Mi"), Ok(MIN_LIMIT));
     }
 }

@@ -15,7 +15,6 @@ pub(crate) mod fuzzing;
 #[cfg(test)]
 mod golden;
 mod history;
-mod membership;
 mod membership_calls;
 mod payload;
 mod replacement;
@@ -30,10 +29,9 @@ pub(crate) use calls::{ForwardRequest, ProposeAttempt, ReadIndex, ReadIndexReque
 pub(crate) use evict::{EvictRequest, EvictResponse};
 pub(crate) use fields::{RpcBody, TenantUsage, Throttled, WireError};
 pub(crate) use history::{HistoryRequest, HistoryResponse};
-pub(crate) use membership::{decode_membership, encode_membership};
 pub use membership_calls::MemberChange;
 pub(crate) use membership_calls::{ChangeResponse, CommittedMembership, MembershipRequest};
-pub(crate) use payload::{decode_payload, encode_payload};
+pub(crate) use payload::{decode_membership, decode_payload, encode_membership, encode_payload};
 pub(crate) use replacement::JoinMessage;
 pub use replacement::{JoinCredential, JoinRequest, JoinResponse, ReleaseRequest, ReleaseResponse};
 pub(crate) use snapshot::{CheckpointsResponse, SnapshotRequest, SnapshotResponse, SnapshotStep};

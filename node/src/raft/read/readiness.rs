@@ -2,7 +2,7 @@
 
 use kvfleet_api::admin::Role;
 
-use super::{freshness::Freshness, local::local_read};
+use super::{freshness::Freshness, point::local_read};
 use crate::raft::core::Core;
 use crate::raft::leadership::{disk_stall::SLOW_STALL, leader_health::LeaderHealth, status::GroupStatus};
 

@@ -1,4 +1,4 @@
-//! Tests the loss of the leader or of the quorum.
+//! Tests changes of leadership: the loss of the leader or of the quorum, and leadership transfer.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -6,10 +6,13 @@ use tokio::time::Instant;
 
 use super::{
     commands::put,
-    test_cluster::{TIMEOUT, TestCluster, get, is_put, is_unknown, read},
-    workload::{Workload, WriteAttempt, acknowledged},
+    test_cluster::{TIMEOUT, TestCluster, deadline, get, is_put, is_unknown, read},
+    workload::{Workload, WriteAttempt, acknowledged, all_acknowledged},
 };
-use crate::{raft::Barrier, time_limit};
+use crate::{
+    raft::{Barrier, Group, TransferError},
+    time_limit,
+};
 
 /// Returns the longest interval without an acknowledged write.
 fn longest_gap(writes: &[WriteAttempt]) -> Duration {
@@ -142,4 +145,59 @@ async fn in_flight_reads_complete_when_leader_is_lost() {
         let longest = readers.finish().await.into_iter().flatten().max().unwrap();
         time_limit::check(&format!("{barrier:?}: slowest read"), longest, Duration::from_secs(10));
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn transfer_needs_no_election_timeout_and_fails_no_write() {
+    let cluster = TestCluster::formed(3).await;
+    cluster.disable_election_timers(&[0, 1, 2]);
+    for _ in 0..3 {
+        let leader = cluster.leader().await;
+        let writers = cluster.spawn_writers(&[0, 1, 2], "w");
+        let started = Instant::now();
+        cluster.group(leader).transfer_leadership(deadline()).await.unwrap();
+        let elapsed = started.elapsed();
+        let next = cluster.leader().await;
+        assert_ne!(next, leader);
+        cluster.put(leader, "moved", "on").await;
+        all_acknowledged(writers.finish().await);
+        // An election waits for the lease (600 ms) and then up to 600 ms more.
+        time_limit::check("leadership transfer", elapsed, Duration::from_millis(900));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn transfer_is_noop_on_follower_and_fails_on_single_member() {
+    let (cluster, _, [follower, _]) = TestCluster::with_leader().await;
+    let term = cluster.group(follower).status().term;
+    assert_eq!(cluster.group(follower).transfer_leadership(deadline()).await, Ok(()));
+    assert_eq!(cluster.group(follower).status().term, term);
+
+    drop(cluster);
+    let single = TestCluster::formed(1).await;
+    assert_eq!(
+        single.group(0).transfer_leadership(deadline()).await,
+        Err(TransferError::NoOtherVoter)
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn transfer_times_out_without_a_reachable_voter() {
+    let (mut cluster, leader, others) = TestCluster::with_leader().await;
+    for idx in others {
+        cluster.stop(idx).await;
+    }
+    let min_silence = Duration::from_millis(600);
+    let started = Instant::now();
+    // Once both followers have missed two heartbeats there is no transfer target, so the deadline passes.
+    let is_isolated = |group: &Group| group.status().last_heartbeat_age.is_none_or(|age| age > min_silence);
+    cluster.wait_for(leader, "isolated", is_isolated).await;
+    let short_deadline = Instant::now() + Duration::from_millis(200);
+    let result = cluster.group(leader).transfer_leadership(short_deadline).await;
+    assert_eq!(result, Err(TransferError::Deadline));
+    time_limit::check("transfer without a successor", started.elapsed(), Duration::from_secs(20));
+    for idx in others {
+        cluster.start(idx).await;
+    }
+    cluster.put(leader, "k", "v").await;
 }

@@ -3,7 +3,7 @@
 use kvfleet_api::admin::Settings;
 
 use super::{
-    assertions::assert_refused,
+    assert_refused,
     snapshots::purge,
     test_cluster::{TIMEOUT, TestCluster, deadline},
 };

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use kvfleet_api::admin::MemberInfo;
 
 use super::{
-    assertions::assert_refused,
+    assert_refused,
     commands::put,
     faulty_disk::DiskMode,
     snapshots::wait_received,

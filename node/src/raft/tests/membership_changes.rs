@@ -9,7 +9,7 @@ use kvfleet_api::admin::{MemberState, Role};
 use tokio::time::Instant;
 
 use super::{
-    assertions::assert_refused,
+    assert_refused,
     test_cluster::{TestCluster, deadline},
     workload::acknowledged,
 };

@@ -13,7 +13,7 @@ use tokio::{
 };
 
 use super::{
-    assertions::assert_refused,
+    assert_refused,
     test_cluster::{CLUSTER, MEMBER, TestCluster, deadline, transport_settings, write_certificates},
 };
 use crate::{

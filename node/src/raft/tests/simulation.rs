@@ -15,7 +15,6 @@ mod history;
 mod invariants;
 mod member;
 mod store;
-mod trace;
 mod world;
 
 use std::{collections::BTreeMap, time::Duration};

@@ -1,11 +1,11 @@
-//! A collector whose source of metrics changes with the member's lifecycle.
+//! Metrics that are read on demand, by the Prometheus registry and by other exporters. Their source changes with the member's lifecycle.
 
 use std::sync::Arc;
 
 use prometheus_client::{collector::Collector, encoding::DescriptorEncoder};
 
-use super::sample::MetricSample;
-use crate::locked::Locked;
+use super::{components, sample::MetricSample};
+use crate::{locked::Locked, net::connections::ConnectionLimiter};
 
 type Source = Arc<dyn Fn() -> Vec<MetricSample> + Send + Sync>;
 
@@ -34,5 +34,20 @@ impl std::fmt::Debug for MemberMetrics {
 impl Collector for MemberMetrics {
     fn encode(&self, mut encoder: DescriptorEncoder) -> Result<(), std::fmt::Error> {
         self.read().iter().try_for_each(|metric| metric.encode(&mut encoder))
+    }
+}
+
+/// The sources of the `kvfleet_*` metrics, except those of requests.
+pub struct MetricSources {
+    /// The connections of each port.
+    pub ports: Vec<Arc<ConnectionLimiter>>,
+    /// The metrics of the member's components.
+    pub member: MemberMetrics,
+}
+
+impl MetricSources {
+    /// Reads the current values.
+    pub fn read(&self) -> Vec<MetricSample> {
+        [components::ports(&self.ports), self.member.read()].concat()
     }
 }

@@ -5,7 +5,6 @@
 //! the same interleaving. The requirements are those of the fault tests (CONTRIBUTING.md).
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 
-mod downgrade;
 mod migration;
 mod previous_release;
 mod rolling;

@@ -7,7 +7,7 @@ use kvfleet_api::admin::MemberAddress;
 
 use super::{
     fields::{LogIdField, RpcBody, WireError, WireResult, decode_message, encode_message},
-    membership::{MemberField, decode_membership, encode_membership},
+    payload::{MemberField, decode_membership, encode_membership},
     reply::{ReplyCodec, RpcReply},
 };
 use crate::raft::engine::types::{LogId, Membership};

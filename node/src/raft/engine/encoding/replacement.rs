@@ -4,7 +4,7 @@ use kvfleet_api::admin::MemberAddress;
 
 use super::{
     fields::{WireError, WireResult},
-    membership::MemberField,
+    payload::MemberField,
     reply::{ReplyCodec, RpcReply},
 };
 use crate::peer::PeerAddress;

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use super::*;
-use crate::raft::{membership::progress::PeerProgress, tests::assertions::assert_refused};
+use crate::raft::{membership::progress::PeerProgress, tests::assert_refused};
 
 const LIVENESS_TIMEOUT: Duration = Duration::from_millis(1_800);
 

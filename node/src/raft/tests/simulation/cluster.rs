@@ -15,8 +15,7 @@ use super::{
     history::Totals,
     invariants::{self, FinalStatus},
     member::{SimMember, id, name},
-    trace::Trace,
-    world::World,
+    world::{Trace, World},
 };
 use crate::{log::fake::FlushMode, runtime::simulated::SimProcess};
 

@@ -15,7 +15,6 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-pub use link::{ShardAddresses, derive_addresses};
 use axum::{
     body::Body,
     extract::Request,
@@ -25,6 +24,7 @@ use axum::{
 pub use directory::{Location, Searcher};
 use hyper::body::Body as _;
 use kvfleet_api::{Code, error::Outcome};
+pub use link::{ShardAddresses, derive_addresses};
 use tokio::{sync::watch, time::Instant};
 
 use self::{

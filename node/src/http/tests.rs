@@ -3,12 +3,12 @@
 
 mod access;
 mod accounts;
-mod errors;
 mod batches;
 mod bodies;
 mod credentials;
 mod docs;
 mod encodings;
+mod errors;
 mod expiry;
 mod export;
 mod feeds;

@@ -1,12 +1,12 @@
 //! Strict parsing of JSON bodies. An unknown, missing or mistyped field is rejected with a JSON pointer to it.
 
-mod encoding;
 mod embed;
+mod encoding;
 mod object;
 
+pub(crate) use embed::{OneLine, embeds_verbatim, is_interoperable, to_line};
 pub(crate) use encoding::{Transcoder, strip_bom, to_utf8};
 use kvfleet_api::Code;
-pub(crate) use embed::{OneLine, embeds_verbatim, is_interoperable, to_line};
 pub(crate) use object::{Object, ObjectDeserializer};
 use serde::Deserialize;
 use serde_path_to_error::{Path, Segment};

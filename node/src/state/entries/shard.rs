@@ -11,10 +11,7 @@ use super::{
 use crate::state::{
     batch::Batch,
     level::Level,
-    rows::{
-        keys,
-        meta::{encode_number, encode_settings, encode_tokens},
-    },
+    rows::{keys, meta},
 };
 
 /// Resets the fields that need [`Level::FULL_API`]. Members of an earlier release omit them from their rows, and all members must store the
@@ -46,7 +43,7 @@ pub(crate) fn put_settings(batch: &mut Batch, settings: Settings) -> Result<Resp
     if stored.revision == 0 || stored.settings != settings {
         let revision = batch.next_revision();
         batch.tables.settings = Arc::new(SettingsStatus { revision, settings });
-        let row = encode_settings(&batch.tables.settings);
+        let row = meta::encode_settings(&batch.tables.settings);
         batch.put_meta(keys::SETTINGS, row);
     }
     Ok(Response::Settings(Box::new(SettingsStatus::clone(&batch.tables.settings))))
@@ -63,7 +60,7 @@ pub(crate) fn spend_join_token(batch: &mut Batch, now_ms: u64, token: u64, membe
     let tokens = Arc::make_mut(&mut batch.tables.tokens);
     tokens.retain(|_, (_, expires_ms)| expires_ms.saturating_add(JOIN_TOKEN_RETENTION_MS) > now_ms);
     tokens.insert(token, (member, expires_at_ms));
-    let row = encode_tokens(tokens);
+    let row = meta::encode_tokens(tokens);
     batch.put_meta(keys::TOKENS, row);
     Response::TokenSpent { member }
 }
@@ -79,6 +76,6 @@ pub(crate) fn raise_level(batch: &mut Batch, level: Level) -> Result<Response, A
         return Err(Refusal::LevelSkipped { level: current }.into());
     }
     batch.tables.level = batch.tables.max_level.ensure_supports(level)?;
-    batch.put_meta(keys::LEVEL, encode_number(level.0.into()));
+    batch.put_meta(keys::LEVEL, meta::encode_number(level.0.into()));
     Ok(Response::Level(level))
 }

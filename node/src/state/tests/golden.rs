@@ -2,8 +2,8 @@
 //! different versions, so changing one requires a new format byte and a decoder for the old format.
 
 mod access;
-mod transfers;
 mod tenants;
+mod transfers;
 
 use kvfleet_api::{
     admin::{Settings, SettingsStatus},

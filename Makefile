@@ -34,7 +34,7 @@ help:
 	@$(call describe,test t integration smoke faults upgrade test-all bench,Test)
 	@$(call describe,cli images push,Package)
 	@$(call describe,cluster-up cluster-down,Local cluster)
-	@echo 'FULL=yes runs all cases of a test target. OPTIMIZE=yes puts release builds into the images. make help-all lists every target.'
+	@echo 'FULL=yes runs all cases of a test target. OPTIMIZE=yes puts release builds into the images. make help-all lists the other targets.'
 help-all:
 	@$(call describe_file,Makefile,Build and run)
 	@$(call describe_file,dev/make/test.mk,Test)
@@ -51,7 +51,7 @@ demo-local: ## run three members without Kubernetes or root: write a key, kill t
 
 build: ## compile everything (dev profile)
 	dev/cargo build --all-targets
-programs:
+programs: ## build the four binaries (dev profile)
 	dev/cargo build --bin kvnode --bin kvfleet-operator --bin kvbackup --bin kubectl-kv
 run: ## run a single member with a demo tenant, and print a curl command to try
 	@dev/cargo run kvnode --dev

@@ -1,9 +1,10 @@
 # The benchmarks: `make bench NAME=x` runs benchmark-x.
 BENCHMARKS := $(shell sed -nE 's/^benchmark-([a-z-]+):.*/\1/p' dev/make/bench.mk | sort -u)
-# Some systems set NAME in the environment.
-BENCHMARK := $(or $(if $(filter command,$(origin NAME)),$(NAME)),suite)
-bench: $(addprefix benchmark-,$(filter $(BENCHMARKS),$(BENCHMARK))) ## compare kvfleet with etcd and Redis (NAME=…: another benchmark of make help-all)
-	@:$(if $(filter-out $(BENCHMARKS),$(BENCHMARK)),$(error NAME is "$(NAME)": use one of $(BENCHMARKS)))
+# Some systems set NAME in the environment to the host name.
+BENCHMARK := $(or $(if $(filter command,$(origin NAME)),$(NAME),$(filter $(BENCHMARKS),$(NAME))),suite)
+bench: $(if $(filter-out $(BENCHMARKS),$(BENCHMARK)),unknown-benchmark,$(BENCHMARK:%=benchmark-%)) ## compare kvfleet with etcd and Redis (NAME=…: another benchmark of make help-all)
+unknown-benchmark:
+	$(error NAME is "$(NAME)": use one of $(BENCHMARKS))
 benchmark-%: export override OPTIMIZE = yes
 kvbench:
 	$(RELEASE) -p kvfleet-node --bin kvnode

@@ -205,10 +205,10 @@ test-nodes: ## test pod spreading, a drain and a lost node under load, on a temp
 	  WORKERS=3 $(MAKE) CLUSTER=$$CLUSTER cluster-up images load install probe && \
 	  dev/cluster/run $(TEST) --test nodes -- --nocapture
 
-probe:
+probe: ## build and load the image of the e2e tests' client
 	@dev/images/build probe
 	@dev/cluster/load localhost/kvfleet-probe:dev
-s3:
+s3: ## build and load the image of the e2e tests' S3 server
 	@dev/images/build s3
 	@dev/cluster/load localhost/kvfleet-s3:dev
 

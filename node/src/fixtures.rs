@@ -43,7 +43,7 @@ pub(crate) fn assert_golden_file<'s>(path: &str, samples: impl Iterator<Item = (
         std::fs::write(&path, &found).unwrap();
     }
     let expected = std::fs::read_to_string(path).unwrap_or_default();
-    assert_eq!(found, expected, "KVNODE_BLESS=1 cargo test -p kvfleet-node --lib golden");
+    assert_eq!(found, expected, "KVNODE_BLESS=1 dev/cargo test --lib golden");
 }
 
 /// Returns a limit on requests, without one on bytes.

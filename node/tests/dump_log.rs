@@ -168,7 +168,7 @@ fn every_entry_kind_matches_golden_output() {
     assert_eq!(
         lines,
         std::fs::read_to_string(golden).unwrap(),
-        "KVNODE_BLESS=1 cargo test -p kvfleet-node --test dump_log"
+        "KVNODE_BLESS=1 dev/cargo test --test dump_log"
     );
     // Values are printed only on request.
     let (hidden, _) = dump(directory.path(), 0..=u64::MAX, false);

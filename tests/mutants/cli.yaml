@@ -2,7 +2,7 @@ name: a-command-retries-with-a-new-idempotency-key
 proves: a command whose response is lost changes a record only once
 file: cli/src/records/update/request.rs
 find: 'format!("\"{id}\"")'
-replace: "random_id()?"
+replace: "random_id().unwrap()"
 prepare: [[make, programs]]
 check: [dev/pytest, cli/tests/local/test_updates.py, -k, lost_response]
 ---

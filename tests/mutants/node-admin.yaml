@@ -31,14 +31,14 @@ proves: a tombstone without a revision reaches the backup
 file: node/src/admin/copy/increment.rs
 find: 'view.tombstones_since(tenant, self.from.time_ms)'
 replace: 'view.tombstones_since(tenant, self.from.time_ms + 1)'
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "admin::copy::tests::model::every_point_equals_the_state_in_histories_0"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "admin::copy::tests::model::every_point_equals_the_state_in_random_histories"]
 ---
 name: an-increment-skips-a-key
 proves: an increment has every key that changed
 file: node/src/admin/copy/increment.rs
 find: 'for key in keys.keys() {'
 replace: 'for key in keys.keys().filter(|key| key.as_ref() != "a/2") {'
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "admin::copy::tests::model::every_point_equals_the_state_in_histories_0"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "admin::copy::tests::model::every_point_equals_the_state_in_random_histories"]
 ---
 name: member-forgets-the-epoch
 proves: a member keeps the epoch across a restart

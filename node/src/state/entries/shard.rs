@@ -8,11 +8,9 @@ use super::{
     refusal::{ApplyError, Refusal},
     response::Response,
 };
-use crate::state::{
-    batch::Batch,
-    level::Level,
-    rows::{keys, meta},
-};
+use crate::state::batch::Batch;
+use crate::state::level::Level;
+use crate::state::rows::{keys, meta};
 
 /// Resets the fields that need [`Level::FULL_API`]. Members of an earlier release omit them from their rows, and all members must store the
 /// same row.

@@ -933,7 +933,7 @@ spec:
                       rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('10ms')) && n <= int(duration('60s')))
                   scanBytes:
                     default: 1Mi
-                    description: The maximum size of a scan page, from 1Ki to 8Mi. Default 1Mi.
+                    description: The maximum size of a scan page if the request sets no `max_bytes`, from 1Ki to 8Mi. Default 1Mi.
                     maxLength: 32
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
@@ -955,7 +955,7 @@ spec:
                 default:
                   format: json
                   level: info
-                description: The members' logs on standard output.
+                description: The members' logs on standard error.
                 properties:
                   format:
                     default: json
@@ -1215,7 +1215,7 @@ spec:
                     description: |-
                       Whether to create a NetworkPolicy. Default true.
 
-                      It opens the peer and admin ports only to members and the operator, and lets members connect only to each other, DNS and the `otlp` collector.
+                      It opens the peer port only to members, and the admin port also to the operator and to backup and restore pods. Members may connect only to each other, DNS and the `otlp` collector.
                     type: boolean
                   metricsFrom:
                     description: 'Sources allowed on the metrics port, as `from` in a NetworkPolicy. Default: the cluster''s namespace.'

@@ -315,7 +315,7 @@ proves: the feed reports the expiry of a record that is overwritten before it is
 file: node/src/state/batch/records.rs
 find: "old.is_expired(self.tables.clock_ms)"
 replace: "old.is_expired(0)"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::feeds::write_over_an_expired_record"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::ttl::write_over_an_unswept_record"]
 ---
 name: an-unsupported-level-is-applied
 proves: a member applies no entry that raises the feature level above what its binary supports

@@ -106,7 +106,13 @@ async fn tenant_access_mode_is_enforced() {
     };
     set_access(Access::ReadOnly).await;
     assert_eq!(client.put("a", "2").await.error(), (403, Code::TenantReadOnly));
-    assert_eq!(client.run("DELETE keys/a").await.error(), (403, Code::TenantReadOnly));
+    // The state machine would refuse a delete too, but admission does so before it becomes a log entry.
+    let entries = || client.member.app.latest_view().applied().unwrap().index;
+    let before = entries();
+    for _ in 0..20 {
+        assert_eq!(client.run("DELETE keys/a").await.error(), (403, Code::TenantReadOnly));
+    }
+    assert!(entries() < before + 20, "only background tasks add entries");
     assert_eq!(client.get("a").await.body, "1");
     set_access(Access::Suspended).await;
     for request in ["GET keys/a", "GET keys/a?consistency=any", "PUT keys/a", "GET usage"] {

@@ -53,8 +53,9 @@ async fn feed_text(client: &Client, query: &str, accept: &str) -> String {
     let response = Arc::clone(&client.port).handle(request).await;
     assert_eq!(response.status(), 200);
     let (mut body, mut text) = (response.into_body(), String::new());
+    let deadline = tokio::time::Instant::now() + TEST_TIMEOUT;
     while !text.contains("last\"") {
-        let frame = tokio::time::timeout(TEST_TIMEOUT, body.frame()).await.unwrap();
+        let frame = tokio::time::timeout_at(deadline, body.frame()).await.unwrap();
         let chunk = frame.unwrap().unwrap().into_data().unwrap();
         let chunk = std::str::from_utf8(&chunk).unwrap();
         if !chunk.contains("\"type\":\"bookmark\"") {

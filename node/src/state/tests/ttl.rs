@@ -142,3 +142,12 @@ fn simultaneous_expiries_are_swept_in_steps() {
         "nothing is left behind"
     );
 }
+
+#[test]
+fn write_over_an_unswept_record_reports_its_expiry() {
+    let mut shard = TestShard::with_tenant(TenantLimits::default());
+    shard.run(put_with("a", "old", Ttl::For(1_000), Condition::None));
+    shard.advance(1_000);
+    shard.put("a", "new");
+    assert_eq!(shard.view().change_counts().get(ChangeKind::Expire), 1);
+}

@@ -47,8 +47,13 @@ fn lost_node_does_not_fail_the_rollout() {
         let mut sim = Simulator::running(3);
         sim.set_tag("2");
         sim.lose_node(2);
-        sim.run(1 + delay);
+        while !sim.lost_nodes.is_empty() {
+            sim.run(1);
+        }
+        sim.run(delay);
         (0..20).for_each(|_| sim.tick());
+        sim.run(1);
+        assert_eq!(sim.status.shards[0].rollout.as_ref().unwrap().stuck, None, "delay {delay}");
         sim.converge();
         assert_eq!(sim.tags(), ["2"; 3], "{}", sim.ready_text());
     }

@@ -192,9 +192,7 @@ replace: |2-
           let answer = self.call(RpcMethod::Vote, request.encode(), &option, RPCTypes::Vote).await;
           
           answer.map(|_: VoteResponse<Types>| VoteResponse::new(request.vote, None, true))
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, --nocapture, "raft::tests::simulation::no_seed_breaks_an_invariant"]
-environment: {SEEDS: "300"}
-minutes: 40
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, candidate_whose_votes_are_refused]
 ---
 name: responses-of-an-entry-are-mixed-up
 proves: each write of an entry gets its own response

@@ -144,6 +144,24 @@ async fn is_replaced_in_one_term(size: usize) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn candidate_whose_votes_are_refused_does_not_lead() {
+    let proxied = ProxiedCluster::formed().await;
+    let (cluster, [behind, voter]) = (&proxied.cluster, proxied.followers);
+    proxied.set(behind, ProxyMode::Hold);
+    cluster.put(proxied.leader, "k", "new").await;
+    let may_vote = |group: &Group| !group.parts.core.may_have_granted_lease();
+    cluster.wait_for(voter, "past its start", may_vote).await;
+    // Skip the pre-vote, which would stop this candidate first.
+    let raft = &cluster.group(behind).parts.core.raft;
+    raft.trigger().elect(false).await.unwrap();
+    cluster
+        .wait_for(behind, "a candidate", |group| group.status().term > proxied.term)
+        .await;
+    let leads = raft.wait(Some(CAMPAIGN)).state(openraft::ServerState::Leader, "leads").await;
+    assert!(leads.is_err(), "it leads without an acknowledged write");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn survivor_with_the_longer_log_wins_despite_its_higher_id() {
     let mut proxied = ProxiedCluster::formed().await;
     let (leader, [behind, ahead]) = (proxied.leader, proxied.followers);

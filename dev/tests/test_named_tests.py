@@ -23,10 +23,16 @@ ROW = "| 1 | read | works | [page](page.md) | `reads`, `a.rs` |\n"
 )
 def test_named_tests(tmp_path, features, threat, expected):
     subprocess.run(["git", "init", "--quiet", tmp_path], check=True)
-    (tmp_path / "tests").mkdir()
+    (tmp_path / "tests").mkdir(exist_ok=True)
     (tmp_path / "tests/features.md").write_text(features)
     (tmp_path / "SECURITY.md").write_text(f"## Threats and their tests\n| threat | defence | tests |\n| theft | lock | {threat} |\n")
     (tmp_path / "a.rs").write_text("fn reads() {}")
     result = subprocess.run([Path(__file__).parents[1] / "lint/named-tests", tmp_path], check=False, capture_output=True, text=True)
     assert (result.stdout + result.stderr).startswith(expected)
     assert result.returncode == expected.startswith("error")
+
+
+def test_stale_filter_of_a_mutant_is_named(tmp_path):
+    (tmp_path / "tests/mutants").mkdir(parents=True)
+    (tmp_path / "tests/mutants/a.yaml").write_text('check: [cargo, test, --, --nocapture, "a::read", gone]')
+    test_named_tests(tmp_path, ROW, "`reads`", "error: tests/mutants/a.yaml: no test matches gone")

@@ -1,5 +1,6 @@
 //! State shared by all components of a member: settings, openraft, the log, the transport, views, leadership and failure status.
 
+pub(super) mod commit_gate;
 pub(super) mod data_faults;
 pub(super) mod follower_lease;
 pub(super) mod leader;
@@ -14,14 +15,14 @@ use std::{
     },
 };
 
-use openraft::async_runtime::watch::WatchReceiver as _;
+use openraft::{RaftMetrics, async_runtime::watch::WatchReceiver as _};
 use tokio::{
     sync::watch,
     task::{AbortHandle, JoinHandle},
     time::Instant,
 };
 
-use self::{data_faults::DataFaults, follower_lease::FollowerLease, leader::Leadership, silence::SilenceCounter};
+use self::{commit_gate::CommitGate, data_faults::DataFaults, follower_lease::FollowerLease, leader::Leadership, silence::SilenceCounter};
 use super::{
     engine::{state_machine::StateMachine, types::Types},
     settings::GroupSettings,
@@ -43,6 +44,7 @@ pub(crate) struct Core {
     pub(super) wal: Wal,
     pub(super) transport: Transport,
     pub(super) views: Views,
+    pub(super) commits: CommitGate,
     pub(super) rates: RateLimiter,
     pub(super) scheduler: Scheduler,
     pub(super) recency: ReadRecency,
@@ -67,7 +69,7 @@ impl Core {
         started: Instant,
         wal: Wal,
         transport: Transport,
-        views: Views,
+        commits: CommitGate,
         faults: Arc<DataFaults>,
     ) -> Self {
         Core {
@@ -77,7 +79,8 @@ impl Core {
             raft,
             wal,
             transport,
-            views,
+            views: commits.views().clone(),
+            commits,
             rates: RateLimiter::new(),
             scheduler: Scheduler::for_this_process(),
             recency: ReadRecency::default(),
@@ -190,8 +193,19 @@ impl Core {
 
     /// Marks the member as recovered once the group has committed everything that its log held at startup. Until then a local read could
     /// return older data than one served before the restart.
+    ///
+    /// openraft's `wait_for_recovery` waits for the current end of the log instead, which a paced commit index never reaches under load.
     pub(super) async fn watch_recovery(self: Arc<Self>) {
-        if self.raft.wait_for_recovery(None).await.is_ok() {
+        let last_at_start = self.wal.last().map(|last| last.index);
+        // A new leader may shorten the log.
+        let covers_log = |metrics: &RaftMetrics<Types>| {
+            let last = last_at_start.min(metrics.last_log_index);
+            metrics.cluster_committed.is_some_and(|committed| Some(committed.index) >= last)
+        };
+        if let Ok(metrics) = self.raft.wait(None).metrics(covers_log, "the commit index covers the log").await
+            && let Some(committed) = metrics.cluster_committed
+            && self.views.wait_applied(committed.index).await.is_ok()
+        {
             self.recovered.store(true, Ordering::Release);
         }
     }

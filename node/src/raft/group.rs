@@ -7,7 +7,7 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use tokio::{sync::watch, time::Instant};
 
 use super::{
-    core::{Core, Raft, data_faults::DataFaults, leader::Leadership},
+    core::{Core, Raft, commit_gate::CommitGate, data_faults::DataFaults, leader::Leadership},
     engine::{
         encoding::{Barrier, MemberChange},
         log_store::LogStore,
@@ -101,8 +101,10 @@ impl Group {
         let (machine, exit) = applying.map_err(|source| StartError::Apply { source })?;
         let freshness = Arc::new(Freshness::new());
         let retention = Arc::new(LogRetention::new(machine.persisted()));
+        let commits = CommitGate::new(views);
         let network = RaftNetwork::new(
             transport.clone(),
+            commits.clone(),
             Arc::clone(&freshness),
             Arc::clone(&retention),
             Arc::clone(&transfers),
@@ -119,7 +121,7 @@ impl Group {
         let _ = raft.with_raft_state(|_| ()).await;
         freshness.set_metrics(raft.metrics());
 
-        let core = Core::new(settings, raft, started, wal, transport, views, faults);
+        let core = Core::new(settings, raft, started, wal, transport, commits, faults);
         let parts = Arc::new(GroupParts::new(core, progress, exit, freshness, retention, transfers));
         let core = &parts.core;
         core.track_tasks([
@@ -291,6 +293,7 @@ impl Group {
     /// Waits until every voter has applied `revision`, so that local reads see it on all of them. The write stays committed if this times
     /// out.
     pub async fn wait_all_applied(&self, revision: u64, deadline: Instant) -> Result<(), NotFullyApplied> {
+        self.reads.expedite();
         wait_for_all(&self.parts.core, revision, deadline).await
     }
 
@@ -389,6 +392,9 @@ impl Group {
 
     /// Waits until this member has applied `revision`.
     pub async fn wait_revision(&self, revision: u64, deadline: Instant) -> Result<(), ReadError> {
+        if self.parts.core.views.peek().revision() < revision {
+            self.reads.expedite();
+        }
         wait_revision(&self.parts.core, revision, deadline).await
     }
 }

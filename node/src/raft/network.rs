@@ -3,6 +3,7 @@
 //! openraft creates one client per purpose: replication, heartbeats, and short-lived ones for votes. Entries are pipelined on the log lane.
 //! Everything else uses the control lane, where it never waits behind a large message.
 
+mod commit_pacer;
 mod pipeline;
 
 use std::{
@@ -31,12 +32,16 @@ use openraft::{
 };
 use tokio::time::Instant;
 
-use self::pipeline::{Follower, Pipeline, SentAppend};
+use self::{
+    commit_pacer::CommitPacer,
+    pipeline::{Follower, Pipeline, SentAppend},
+};
 use super::{
+    core::commit_gate::CommitGate,
     engine::{
         encoding::{AppendRequest, AppendResponse, RpcBody, WireError},
         snapshot::{Snapshot, SnapshotContents},
-        types::{Member, Types, Vote},
+        types::{LogId, Member, Types, Vote},
     },
     maintenance::purge_log::LogRetention,
     read::freshness::{Freshness, LastTick},
@@ -59,6 +64,7 @@ pub(super) struct RaftNetwork(Arc<Shared>);
 struct Shared {
     transport: Transport,
     streams: AtomicU64,
+    commits: CommitGate,
     freshness: Arc<Freshness>,
     retention: Arc<LogRetention>,
     /// The latest tick received from each follower, shared by all clients of that follower.
@@ -69,12 +75,14 @@ struct Shared {
 impl RaftNetwork {
     pub(super) fn new(
         transport: Transport,
+        commits: CommitGate,
         freshness: Arc<Freshness>,
         retention: Arc<LogRetention>,
         transfers: Arc<SnapshotTransfers>,
     ) -> Self {
         RaftNetwork(Arc::new(Shared {
             transport,
+            commits,
             freshness,
             retention,
             last_ticks: Locked::default(),
@@ -116,7 +124,8 @@ pub(super) struct Client {
 }
 
 impl Client {
-    fn encode_append(&self, stream: Option<u64>, request: AppendEntriesRequest<Types>) -> Bytes {
+    fn encode_append(&self, stream: Option<u64>, mut request: AppendEntriesRequest<Types>) -> Bytes {
+        request.leader_commit = self.shared.commits.limit(request.leader_commit);
         let append = AppendRequest {
             stream,
             commit: self.shared.freshness.commit_info(&self.last_tick),
@@ -187,7 +196,11 @@ impl RaftNetworkV2<Types> for Client {
             return stream_append_sequential(self, input, option);
         }
         let id = self.shared.streams.fetch_add(1, Ordering::Relaxed);
-        let pipeline = Pipeline::new(AppendStream { client: self, id }, input);
+        let pipeline = Pipeline::new(
+            AppendStream { client: self, id },
+            input,
+            CommitPacer::new(self.shared.commits.awaited()),
+        );
         let responses = stream::unfold(Some(pipeline), |pipeline| async move {
             let mut pipeline = pipeline?;
             let item = pipeline.next().await?;
@@ -251,6 +264,14 @@ struct AppendStream<'s> {
 impl<'s> Follower<'s> for AppendStream<'s> {
     fn send(&self, request: AppendEntriesRequest<Types>) -> BoxFuture<'s, Result<SentAppend<'s>, Error>> {
         self.append(request).boxed()
+    }
+
+    fn limit(&self, committed: Option<LogId>) -> Option<LogId> {
+        self.client.shared.commits.limit(committed)
+    }
+
+    fn wait_allowed(&self, index: u64) -> BoxFuture<'s, ()> {
+        self.client.shared.commits.wait_allowed(index).boxed()
     }
 }
 

@@ -127,6 +127,7 @@ async fn dispatch(
             let throttled = charge_reads(core, &rpc.usage);
             let read = tokio::time::timeout_at(deadline_after(rpc.timeout_ms), read_index(core, rpc.barrier()));
             let result = read.await.unwrap_or(ReadIndex::Retry);
+            core.commits.expedite();
             Some(ReadIndexResponse { result, throttled }.encode())
         }
         RpcMethod::Membership => Some(match MembershipRequest::decode(body)? {

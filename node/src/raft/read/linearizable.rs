@@ -94,6 +94,16 @@ impl ReadQueues {
         };
         read_point(&self.core, get_index, deadline).await
     }
+
+    /// Makes the leader send its commit index now, because a request is about to wait for a follower.
+    pub(crate) fn expedite(&self) {
+        if self.core.leadership.borrow().is_leader {
+            return self.core.commits.expedite();
+        }
+        // The leader does so for every follower that requests a read index. The queue is closed only if the group has stopped.
+        let (reply, _) = oneshot::channel();
+        let _ = self.lease.send(PendingRead { payer: None, reply });
+    }
 }
 
 /// A linearizable read for the group's own tasks. Bypasses the queues of tenant reads.
@@ -145,11 +155,17 @@ pub(crate) async fn read_index(core: &Core, barrier: Barrier) -> ReadIndex {
     let option = LinearizerOption::new(Some(max_age), core.silence.allows_heartbeats());
     match core.raft.get_read_log_id(option).await {
         Ok((read, _)) => ReadIndex::At {
-            index: read.index(),
+            index: applied_in_term(core, read.log_id().leader_id.term).unwrap_or(read.index()),
             stamp_ms,
         },
         Err(_) => ReadIndex::Retry,
     }
+}
+
+/// The applied index, once it belongs to this leader's term. Until then a predecessor may have acknowledged later entries.
+fn applied_in_term(core: &Core, term: u64) -> Option<u64> {
+    let applied = core.views.peek().applied()?;
+    (applied.term == term).then_some(applied.index)
 }
 
 /// Repeatedly fetches one read index for all waiting reads.

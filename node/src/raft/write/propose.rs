@@ -127,13 +127,18 @@ impl WriteRouter {
             return ProposeAttempt::Done(Err(ProposeError::TooLarge));
         }
         let weight = prepared.payer().map_or(1, |tenant| self.core.views.peek().weight(tenant));
-        match self.queue.push(prepared.clone(), weight, deadline).await {
+        let attempt = match self.queue.push(prepared.clone(), weight, deadline).await {
             // The proposer responds to every queued command by its deadline.
             Ok(receiver) => receiver
                 .await
                 .unwrap_or(ProposeAttempt::Done(Err(ProposeError::NoLeader { outcome: Outcome::Unknown }))),
             Err(attempt) => attempt,
+        };
+        // A revocation or a new limit should take effect on all members at once.
+        if prepared.payer().is_none() {
+            self.core.commits.expedite();
         }
+        attempt
     }
 
     async fn forward(&self, prepared: &PreparedCommand, cost: ForwardCost, leader: u64, deadline: Instant) -> ProposeAttempt {

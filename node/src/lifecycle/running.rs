@@ -21,6 +21,8 @@ use crate::{
 
 /// Maximum wait for this member to apply the tenant configurations that it proposed.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Minimum interval between checks of the log level. Otherwise every applied batch would wake the main thread.
+const LOG_LEVEL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) enum Exit {
     Shutdown,
@@ -60,6 +62,7 @@ async fn sync_log_level(views: &Views, level: &LevelHandle, configured: LogLevel
             tracing::info!(log_level = ?desired, "the log level has changed");
             current = desired;
         }
+        tokio::time::sleep(LOG_LEVEL_INTERVAL).await;
         if applied.changed().await.is_err() {
             return;
         }

@@ -22,7 +22,7 @@ pub struct WalOptions {
     pub cache_bytes: usize,
     /// Size at which a group is closed. Further requests go into the next group.
     pub group_bytes: usize,
-    /// Idle time after which a mark or commit index is flushed without waiting for the next group.
+    /// Idle time after which a mark is flushed without waiting for the next group.
     pub idle_flush: Duration,
     /// Retry interval while the disk is full.
     pub space_retry: Duration,

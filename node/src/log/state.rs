@@ -85,6 +85,8 @@ pub(super) struct WalState {
     pub(super) table: EntryTable,
     pub(super) queue: VecDeque<WriteRequest>,
     pub(super) phase: Phase,
+    /// Whether the writer waits without a timer. Otherwise it finds a new commit index by itself.
+    pub(super) is_writer_parked: bool,
     pub(super) segments: BTreeMap<u64, Arc<dyn File>>,
     /// The newest entries: always a suffix of the table.
     cache: VecDeque<Entry>,
@@ -165,6 +167,7 @@ impl WalState {
             table,
             queue: VecDeque::new(),
             phase: Phase::Running,
+            is_writer_parked: false,
             segments,
             cache: VecDeque::new(),
             cache_bytes: 0,

@@ -39,8 +39,7 @@ impl Writer {
         let stop = loop {
             let shared = Arc::clone(&self.shared);
             let work = self.ready_action(&mut shared.lock());
-            let deferred = self.has_deferred(&shared.lock());
-            let idle = shared.options.idle_flush;
+            let delay = self.begin_wait(&mut shared.lock());
             let outcome = match work {
                 Some(WriterAction::Write(requests)) => {
                     tokio::time::sleep(latency()).await;
@@ -49,13 +48,15 @@ impl Writer {
                 Some(WriterAction::Flush) => self.flush(),
                 Some(WriterAction::Close) => break self.flush(),
                 Some(WriterAction::Abort) => break Ok(()),
-                None if deferred => match tokio::time::timeout(idle, shared.notify.notified()).await {
-                    Ok(()) => continue,
-                    Err(_) => self.flush(),
-                },
                 None => {
-                    shared.notify.notified().await;
-                    continue;
+                    let Some(delay) = delay else {
+                        shared.notify.notified().await;
+                        continue;
+                    };
+                    match tokio::time::timeout(delay, shared.notify.notified()).await {
+                        Ok(()) => continue,
+                        Err(_) => self.flush(),
+                    }
                 }
             };
             if let Err(stop) = outcome {

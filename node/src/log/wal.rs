@@ -122,8 +122,13 @@ impl Wal {
     /// Records the commit index. It becomes durable with the next group or after a short idle time, so after a crash [`Wal::committed`] may
     /// return an older value.
     pub fn save_committed(&self, committed: Option<LogId>) {
-        self.inner.shared.lock().meta.committed = committed;
-        self.inner.shared.wake_writer();
+        let mut state = self.inner.shared.lock();
+        state.meta.committed = committed;
+        let is_parked = std::mem::take(&mut state.is_writer_parked);
+        drop(state);
+        if is_parked {
+            self.inner.shared.wake_writer();
+        }
     }
 
     /// Discards the entries after `last_kept`, or all entries for `None`. Readers stop seeing them when this returns.

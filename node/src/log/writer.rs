@@ -8,7 +8,7 @@ use std::{
     io, mem,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{Arc, atomic::Ordering},
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use super::{
@@ -19,6 +19,9 @@ use super::{
     spares::{SparePool, is_exhausted},
     state::{LogChange, Phase, Shared, WalState, WriteCallback, WriteRequest, clone_error},
 };
+
+/// A commit index alone waits this many times longer than a mark. Losing it costs nothing, because the leader sends it again.
+const COMMIT_DELAY_FACTOR: u32 = 20;
 
 /// The writer's state. It reflects what is on disk, whereas readers also see queued changes.
 pub(super) struct Writer {
@@ -138,11 +141,11 @@ impl Writer {
                 return action;
             }
             let message = "the lock is never poisoned";
-            if !self.has_deferred(&state) {
+            let Some(delay) = self.begin_wait(&mut state) else {
                 state = self.shared.wake.wait(state).expect(message);
                 continue;
-            }
-            let deadline = *flush_at.get_or_insert_with(|| Instant::now() + self.shared.options.idle_flush);
+            };
+            let deadline = *flush_at.get_or_insert_with(|| Instant::now() + delay);
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 return WriterAction::Flush;
@@ -163,9 +166,11 @@ impl Writer {
         }
     }
 
-    /// Whether a mark or a commit index is waiting for the next group or the idle flush.
-    pub(super) fn has_deferred(&self, state: &WalState) -> bool {
-        self.unflushed || commit_to_write(&self.meta, state).is_some()
+    /// Returns the idle time after which a deferred mark or commit index is flushed. If there is neither, marks the writer as parked.
+    pub(super) fn begin_wait(&self, state: &mut WalState) -> Option<Duration> {
+        state.is_writer_parked = !self.unflushed && commit_to_write(&self.meta, state).is_none();
+        let factor = if self.unflushed { 1 } else { COMMIT_DELAY_FACTOR };
+        (!state.is_writer_parked).then(|| self.shared.options.idle_flush * factor)
     }
 
     fn drain(&self, state: &mut WalState) -> VecDeque<WriteRequest> {

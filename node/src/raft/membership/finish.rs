@@ -1,50 +1,49 @@
 //! Finishes a joint consensus change that a previous leader left halfway. The learner of an unfinished replacement stays, harmlessly, until
 //! the replacement is requested again.
 
-use std::{collections::BTreeSet, fmt::Display, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use openraft::{ChangeMembers, async_runtime::watch::WatchReceiver as _, type_config::alias::WatchReceiverOf};
 
 use super::runner::ChangeRunner;
 use crate::raft::engine::types::Types;
 
-/// Delay after a failed attempt, for example while the leader's lease has lapsed.
+/// Delay between attempts, for example while the leader's lease has lapsed.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Leaves a committed joint configuration whenever this member leads and runs no change of its own. Runs until openraft stops.
+/// Leaves a committed joint configuration whenever this member leads and runs no change of its own. Runs until the group stops.
 pub(crate) async fn finish_changes(changes: Arc<ChangeRunner>) {
     let core = &changes.core;
-    attempt_on_change(core.raft.metrics(), |current| {
+    // Unlike the full metrics, these do not change with each entry.
+    attempt_on_change(core.raft.server_metrics(), |current| {
         let half_done = current.membership_config.get_joint_config().len() > 1
             && current.membership_config.log_id() == current.committed_membership_config.log_id();
         let changes = &changes;
-        async move {
-            if !(half_done && core.leadership.borrow().is_leader && changes.is_idle()) {
-                return Ok(());
+        half_done.then_some(async move {
+            if core.leadership.borrow().is_leader && changes.is_idle() {
+                tracing::info!("finishing a membership change that another leader started");
+                // An empty change makes openraft leave the joint configuration.
+                let no_op = ChangeMembers::AddVoterIds(BTreeSet::new());
+                if let Err(error) = core.raft.change_membership(no_op, false).await {
+                    tracing::info!(%error, "the membership change could not be finished; retrying");
+                }
             }
-            tracing::info!("finishing a membership change that another leader started");
-            // An empty change makes openraft leave the joint configuration.
-            let no_op = ChangeMembers::AddVoterIds(BTreeSet::new());
-            core.raft.change_membership(no_op, false).await.map(drop)
-        }
+        })
     })
     .await;
 }
 
-/// Runs `attempt` now and after each change of `metrics`, until their sender is dropped. They are locked while `attempt` creates
-/// its future, but not while that runs.
-async fn attempt_on_change<T: Send + Sync, E: Display, F: Future<Output = Result<(), E>>>(
+/// Runs attempts for as long as `attempt` returns one, and then waits for `metrics` to change or their sender to be dropped.
+async fn attempt_on_change<T: Send + Sync, F: Future<Output = ()>>(
     mut metrics: WatchReceiverOf<Types, T>,
-    mut attempt: impl FnMut(&T) -> F,
+    mut attempt: impl FnMut(&T) -> Option<F>,
 ) {
     loop {
-        let result = attempt(&metrics.borrow_and_update());
-        if let Err(error) = result.await {
-            tracing::info!(%error, "the membership change could not be finished; retrying");
-            // openraft publishes its metrics after every call, even a failed one, so waiting for them is no delay.
+        let next = attempt(&metrics.borrow_and_update());
+        if let Some(next) = next {
+            next.await;
             tokio::time::sleep(RETRY_DELAY).await;
-        }
-        if metrics.changed().await.is_err() {
+        } else if metrics.changed().await.is_err() {
             return;
         }
     }
@@ -64,13 +63,7 @@ mod tests {
         let (start, mut attempts) = (Instant::now(), Vec::new());
         attempt_on_change(metrics, |()| {
             attempts.push(start.elapsed());
-            let sender = senders.pop();
-            async move {
-                if let Some(sender) = sender {
-                    sender.send(()).unwrap();
-                }
-                Err("the lease has lapsed")
-            }
+            senders.pop().map(|sender| async move { sender.send(()).unwrap() })
         })
         .await;
         assert_eq!(attempts, [Duration::ZERO, RETRY_DELAY, 2 * RETRY_DELAY]);

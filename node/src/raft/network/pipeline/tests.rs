@@ -1,4 +1,3 @@
-
 //! Each test plays both openraft and the follower.
 
 use std::time::Duration;

@@ -63,6 +63,8 @@ pub enum RpcMethod {
     Evict,
     /// Reads stored record changes.
     History,
+    /// Returns the member's current term.
+    Term,
     /// The code of a method from a newer version.
     Unknown(u8),
 }
@@ -86,6 +88,7 @@ impl RpcMethod {
             RpcMethod::Checkpoints => 9,
             RpcMethod::Evict => 14,
             RpcMethod::History => 15,
+            RpcMethod::Term => 16,
             RpcMethod::Unknown(code) => code,
         }
     }
@@ -108,6 +111,7 @@ impl RpcMethod {
             9 => RpcMethod::Checkpoints,
             14 => RpcMethod::Evict,
             15 => RpcMethod::History,
+            16 => RpcMethod::Term,
             _ => RpcMethod::Unknown(code),
         }
     }

@@ -13,7 +13,7 @@ use super::{
         raise_level::LevelRaiser,
     },
     membership::{join::JoinHandler, runner::ChangeRunner},
-    read::{expiry::TimeRecorder, freshness::Freshness},
+    read::{expiry::TimeRecorder, freshness::Freshness, term_check::TermCheck},
     remote_history::RemoteHistory,
     snapshot::transfers::SnapshotTransfers,
     write::propose::WriteRouter,
@@ -28,6 +28,8 @@ pub(super) struct GroupParts {
     pub(super) health: Arc<LeaderHealth>,
     pub(super) writes: Arc<WriteRouter>,
     pub(super) freshness: Arc<Freshness>,
+    /// For the reads of followers.
+    pub(super) terms: TermCheck,
     pub(super) time: TimeRecorder,
     pub(super) changes: Arc<ChangeRunner>,
     pub(super) joins: JoinHandler,
@@ -55,6 +57,7 @@ impl GroupParts {
         let changes = Arc::new(ChangeRunner::new(Arc::clone(&core)));
         GroupParts {
             status: Arc::new(StatusWatch::new(Arc::clone(&core))),
+            terms: TermCheck::default(),
             time: TimeRecorder::new(Arc::clone(&core), Arc::clone(&writes)),
             joins: JoinHandler::new(Arc::clone(&writes), Arc::clone(&changes)),
             log_purger: Arc::new(LogPurger::new(Arc::clone(&core), Arc::clone(&retention), Arc::clone(&transfers))),

@@ -5,3 +5,4 @@ pub(super) mod freshness;
 pub(super) mod linearizable;
 pub(super) mod point;
 pub(super) mod readiness;
+pub(super) mod term_check;

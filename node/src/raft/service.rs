@@ -12,7 +12,7 @@ use super::{
     engine::{
         encoding::{
             AppendRequest, AppendResponse, EvictRequest, ForwardRequest, HistoryRequest, JoinMessage, MembershipRequest, ReadIndex,
-            ReadIndexRequest, ReadIndexResponse, ReleaseRequest, RpcBody, WaitRequest, WaitResponse, WireError,
+            ReadIndexRequest, ReadIndexResponse, ReleaseRequest, RpcBody, TermResponse, WaitRequest, WaitResponse, WireError,
         },
         types::Types,
     },
@@ -22,7 +22,10 @@ use super::{
     },
     membership::{removal::committed_membership, replacement::release},
     parts::GroupParts,
-    read::linearizable::{charge_reads, read_index},
+    read::{
+        linearizable::{charge_reads, read_index},
+        term_check::own_term,
+    },
     snapshot::receive::receive,
     write::{forward_budget::ForwardCost, prepared::PreparedCommand, wait_for_all::has_applied},
 };
@@ -55,6 +58,10 @@ impl PeerService for RaftService {
             // The queue is bounded by each connection's byte limit. Without a receiver the reply is dropped, which notifies the caller.
             let _ = self.snapshots.send((request, reply));
             return;
+        }
+        if request.method == RpcMethod::Term {
+            let term = own_term(&self.parts.core);
+            return reply.send(TermResponse { term }.encode());
         }
         let parts = Arc::clone(&self.parts);
         runtime::spawn(async move {
@@ -125,7 +132,7 @@ async fn dispatch(
                 return Ok(Some(ReadIndex::Retry.encode()));
             }
             let throttled = charge_reads(core, &rpc.usage);
-            let read = tokio::time::timeout_at(deadline_after(rpc.timeout_ms), read_index(core, rpc.barrier()));
+            let read = tokio::time::timeout_at(deadline_after(rpc.timeout_ms), read_index(core, &parts.terms, rpc.barrier()));
             let result = read.await.unwrap_or(ReadIndex::Retry);
             core.commits.expedite();
             Some(ReadIndexResponse { result, throttled }.encode())
@@ -150,8 +157,8 @@ async fn dispatch(
         }
         RpcMethod::History => Some(parts.remote_history.serve(HistoryRequest::decode(body)?).await.encode()),
         RpcMethod::Evict => Some(parts.evictor.serve(EvictRequest::decode(body)?).await.encode()),
-        // The session handles these, except snapshots, which `serve` has queued.
-        RpcMethod::Snapshot | RpcMethod::Ping | RpcMethod::Identify | RpcMethod::Unknown(_) => None,
+        // `serve` or the session handles these.
+        RpcMethod::Snapshot | RpcMethod::Term | RpcMethod::Ping | RpcMethod::Identify | RpcMethod::Unknown(_) => None,
     })
 }
 

@@ -25,7 +25,9 @@ use bytes::Bytes;
 
 pub(crate) use append::{AppendRequest, AppendResponse, CommitInfo};
 pub use calls::Barrier;
-pub(crate) use calls::{ForwardRequest, ProposeAttempt, ReadIndex, ReadIndexRequest, ReadIndexResponse, WaitRequest, WaitResponse};
+pub(crate) use calls::{
+    ForwardRequest, ProposeAttempt, ReadIndex, ReadIndexRequest, ReadIndexResponse, TermResponse, WaitRequest, WaitResponse,
+};
 pub(crate) use evict::{EvictRequest, EvictResponse};
 pub(crate) use fields::{RpcBody, TenantUsage, Throttled, WireError};
 pub(crate) use history::{HistoryRequest, HistoryResponse};
@@ -62,6 +64,7 @@ bodies!(
     ReadIndexRequest,
     WaitRequest,
     WaitResponse,
+    TermResponse,
     CheckpointsResponse,
     ReleaseRequest,
     JoinMessage

@@ -13,7 +13,7 @@ use crate::raft::engine::{
     encoding::{Barrier, ReadIndex, ReleaseRequest, ReleaseResponse},
     types::{LogId, Types, members},
 };
-use crate::raft::read::linearizable::read_index;
+use crate::raft::read::linearizable::heartbeat_read_index;
 
 /// With fewer voters a lost copy cannot be spared.
 const MIN_VOTERS: usize = 3;
@@ -27,7 +27,7 @@ pub(crate) async fn release(core: &Core, sender: u64, request: ReleaseRequest) -
     }
     // A deposed leader must not allow any member to set its data aside.
     let deadline = Instant::now() + core.settings.grace();
-    let read = tokio::time::timeout_at(deadline, read_index(core, Barrier::Quorum)).await;
+    let read = tokio::time::timeout_at(deadline, heartbeat_read_index(core, Barrier::Quorum)).await;
     if !matches!(read, Ok(ReadIndex::At { .. })) {
         return ReleaseResponse::NotLeader(None);
     }

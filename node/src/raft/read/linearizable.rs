@@ -1,7 +1,8 @@
 //! Linearizable reads, which see every write acknowledged before they started.
 //!
 //! The leader either confirms its leadership with a quorum (ReadIndex) or trusts its lease. It trusts the lease for half the shortest time in
-//! which a quorum votes for no other member, and then needs a quorum again. A follower requests the read index from the leader.
+//! which a quorum votes for no other member, and then needs a quorum again. The read index is its applied index (see
+//! `core::commit_gate`), which a follower requests from it.
 //!
 //! One request per barrier type is in flight at a time. Reads that arrive meanwhile share the next one, so there is one request per round
 //! trip for any number of readers. They cannot share the one in flight, whose index may predate them.
@@ -26,7 +27,10 @@ use tokio::{
     time::Instant,
 };
 
-use super::point::{ReadPoint, check_reads};
+use super::{
+    point::{ReadPoint, check_reads},
+    term_check::TermCheck,
+};
 use crate::{
     limits::rate::{PartialGrant, RateExceeded},
     peer::{Lane, RpcMethod},
@@ -108,7 +112,7 @@ impl ReadQueues {
 
 /// A linearizable read for the group's own tasks. Bypasses the queues of tenant reads.
 pub(crate) async fn internal_read(core: &Core, deadline: Instant) -> Result<ReadPoint, ReadError> {
-    let get_index = || async { Ok(fetch_read_index(core, Barrier::Quorum, &[]).await.result) };
+    let get_index = || async { Ok(fetch_read_index(core, &TermCheck::default(), Barrier::Quorum, &[]).await.result) };
     read_point(core, get_index, deadline).await
 }
 
@@ -146,7 +150,19 @@ where
 /// On the leader: takes the timestamp first, then confirms leadership. Every member that acknowledges the round receives the timestamp with
 /// it, so no later leader uses a lower one. With a lease no member receives it, so an expired record may briefly reappear after a leader
 /// change.
-pub(crate) async fn read_index(core: &Core, barrier: Barrier) -> ReadIndex {
+pub(crate) async fn read_index(core: &Core, terms: &TermCheck, barrier: Barrier) -> ReadIndex {
+    let stamp_ms = core.transport.clock().timestamp();
+    if barrier == Barrier::Quorum
+        && let Some(term) = terms.confirm(core).await
+        && let Some(index) = applied_in_term(core, term)
+    {
+        return ReadIndex::At { index, stamp_ms };
+    }
+    heartbeat_read_index(core, barrier).await
+}
+
+/// Like `read_index`, with openraft's lease and heartbeats, which work in every configuration and with every release.
+pub(crate) async fn heartbeat_read_index(core: &Core, barrier: Barrier) -> ReadIndex {
     let stamp_ms = core.transport.clock().timestamp();
     let max_age = match barrier {
         Barrier::Quorum => Duration::ZERO,
@@ -170,6 +186,7 @@ fn applied_in_term(core: &Core, term: u64) -> Option<u64> {
 
 /// Repeatedly fetches one read index for all waiting reads.
 async fn run_batches(core: Arc<Core>, barrier: Barrier, mut pending: mpsc::UnboundedReceiver<PendingRead>) {
+    let terms = TermCheck::default();
     while let Some(first) = pending.recv().await {
         let mut readers = vec![first];
         // Let all ready requests join this batch. The leader's threads respond faster than readers can enqueue, and a small round costs as
@@ -180,7 +197,7 @@ async fn run_batches(core: Arc<Core>, barrier: Barrier, mut pending: mpsc::Unbou
         {
             readers.push(next);
         }
-        let ReadIndexResponse { result, throttled } = fetch_read_index(&core, barrier, &readers).await;
+        let ReadIndexResponse { result, throttled } = fetch_read_index(&core, &terms, barrier, &readers).await;
         let mut throttled = allowances(&core, throttled);
         for PendingRead { payer, reply: reader } in readers {
             let refused = payer.and_then(|payer| throttled.get_mut(&payer)).and_then(Allowance::take_one);
@@ -249,7 +266,7 @@ pub(crate) fn charge_reads(core: &Core, usage: &[TenantUsage]) -> Vec<Throttled>
     usage.iter().filter_map(throttle).collect()
 }
 
-async fn fetch_read_index(core: &Core, barrier: Barrier, readers: &[PendingRead]) -> ReadIndexResponse {
+async fn fetch_read_index(core: &Core, terms: &TermCheck, barrier: Barrier, readers: &[PendingRead]) -> ReadIndexResponse {
     let unthrottled = |response| ReadIndexResponse {
         result: response,
         throttled: Vec::new(),
@@ -259,7 +276,7 @@ async fn fetch_read_index(core: &Core, barrier: Barrier, readers: &[PendingRead]
     if current.is_leader {
         return tokio::select! {
             biased;
-            response = read_index(core, barrier) => unthrottled(response),
+            response = read_index(core, terms, barrier) => unthrottled(response),
             () = wait_until(&mut leadership, |latest| *latest != current) => unthrottled(ReadIndex::Retry),
         };
     }

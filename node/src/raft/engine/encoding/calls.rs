@@ -241,6 +241,12 @@ pub(crate) struct WaitResponse {
     pub(crate) applied: bool,
 }
 
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct TermResponse {
+    #[prost(uint64, tag = "1")]
+    pub(crate) term: u64,
+}
+
 /// The leader's result for a linearizable read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReadIndex {

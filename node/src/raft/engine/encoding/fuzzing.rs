@@ -6,7 +6,7 @@ use openraft::raft::{TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
 use super::{
     AppendRequest, AppendResponse, ChangeResponse, CheckpointsResponse, CommittedMembership, EvictRequest, EvictResponse, ForwardRequest,
     JoinMessage, JoinResponse, MembershipRequest, ProposeAttempt, ReadIndex, ReadIndexRequest, ReadIndexResponse, ReleaseRequest,
-    ReleaseResponse, RpcBody, SnapshotRequest, SnapshotResponse, WaitRequest, WaitResponse, decode_payload, encode_payload,
+    ReleaseResponse, RpcBody, SnapshotRequest, SnapshotResponse, TermResponse, WaitRequest, WaitResponse, decode_payload, encode_payload,
 };
 use crate::raft::{engine::types::Types, logged_entry::LoggedEntry};
 
@@ -29,6 +29,7 @@ fn call(bytes: &[u8]) {
         body::<ReadIndexResponse>,
         body::<WaitRequest>,
         body::<WaitResponse>,
+        body::<TermResponse>,
         body::<EvictRequest>,
         body::<EvictResponse>,
         body::<MembershipRequest>,

@@ -1,5 +1,5 @@
-//! LZ4 compression of frame bodies, and traffic counters. A body is compressed if it is long and shrinks. A claimed length is checked
-//! before any memory is allocated for it.
+//! LZ4 compression of frame bodies, and traffic counters. A body is compressed if it is long and shrinks by an eighth. A claimed length is
+//! checked before any memory is allocated for it.
 //!
 //! A compressed body is the raw length (u32) followed by an LZ4 block. A bit in each frame header marks it, so either end may stop
 //! compressing at any time.
@@ -116,7 +116,7 @@ impl Compressor {
 
     /// Checks whether compressing this body would stall the Raft thread.
     pub(super) fn should_offload(&self, raw: &Bytes) -> bool {
-        self.min_bytes != 0 && raw.len() >= self.min_bytes.max(OFFLOAD_BYTES)
+        self.min_bytes != 0 && raw.len() >= self.min_bytes.max(OFFLOAD_BYTES) && self.skip.load(Ordering::Relaxed) == 0
     }
 
     fn should_skip(&self) -> bool {
@@ -175,7 +175,8 @@ pub(super) fn compress_block(raw: &[u8]) -> Option<Bytes> {
     length.copy_from_slice(&u32::try_from(raw.len()).ok()?.to_be_bytes());
     let used = block::compress_into(raw, rest).ok()?;
     bytes.truncate(PREFIX_BYTES + used);
-    if bytes.len() >= raw.len() {
+    // A smaller gain is not worth the receiver's time, nor that of the next attempts.
+    if bytes.len() >= raw.len() - raw.len() / 8 {
         return None;
     }
     // Queues account for the length, not the capacity.

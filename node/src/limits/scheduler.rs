@@ -76,6 +76,16 @@ impl Scheduler {
         self.active_account(tenant);
     }
 
+    /// Counts work that competes with this member's tenants as one more tenant: a restore, or contention that the leader has reported.
+    pub fn mark_other_activity(&self) {
+        // Tenant ids start at 1.
+        self.mark_active(TenantId(0));
+    }
+
+    pub fn active_tenants(&self) -> usize {
+        self.active.load(Relaxed) as usize
+    }
+
     /// Whether several tenants are active.
     pub fn is_contended(&self) -> bool {
         self.active.load(Relaxed) > 1

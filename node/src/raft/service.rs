@@ -11,8 +11,8 @@ use super::{
     core::Raft,
     engine::{
         encoding::{
-            AppendRequest, AppendResponse, EvictRequest, ForwardRequest, HistoryRequest, JoinMessage, MembershipRequest, ReadIndex,
-            ReadIndexRequest, ReadIndexResponse, ReleaseRequest, RpcBody, TermResponse, WaitRequest, WaitResponse, WireError,
+            AppendRequest, AppendResponse, EvictRequest, ForwardRequest, ForwardResponse, HistoryRequest, JoinMessage, MembershipRequest,
+            ReadIndex, ReadIndexRequest, ReadIndexResponse, ReleaseRequest, RpcBody, TermResponse, WaitRequest, WaitResponse, WireError,
         },
         types::Types,
     },
@@ -124,7 +124,9 @@ async fn dispatch(
                 requests: rpc.requests,
             };
             let deadline = deadline_after(rpc.timeout_ms);
-            Some(parts.writes.propose_forwarded(prepared, command, cost, deadline).await.encode())
+            let attempt = parts.writes.propose_forwarded(prepared, command, cost, deadline).await;
+            let contended = core.scheduler.is_contended();
+            Some(ForwardResponse { attempt, contended }.encode())
         }
         RpcMethod::ReadIndex => {
             let rpc = ReadIndexRequest::decode(body)?;

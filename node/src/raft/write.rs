@@ -4,9 +4,9 @@
 //! On the leader, commands wait in a queue, from which one task batches them into log entries. Each write keeps its own deadline and its
 //! own response.
 
-mod entry_budget;
 pub(super) mod forward_budget;
 mod in_flight;
+mod pacer;
 pub(super) mod prepared;
 pub(super) mod propose;
 mod proposer;
@@ -14,3 +14,4 @@ mod queue;
 #[cfg(test)]
 mod tests;
 pub(super) mod wait_for_all;
+pub(super) mod writers;

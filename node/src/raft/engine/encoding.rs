@@ -26,7 +26,8 @@ use bytes::Bytes;
 pub(crate) use append::{AppendRequest, AppendResponse, CommitInfo};
 pub use calls::Barrier;
 pub(crate) use calls::{
-    ForwardRequest, ProposeAttempt, ReadIndex, ReadIndexRequest, ReadIndexResponse, TermResponse, WaitRequest, WaitResponse,
+    ForwardRequest, ForwardResponse, ProposeAttempt, ReadIndex, ReadIndexRequest, ReadIndexResponse, TermResponse, WaitRequest,
+    WaitResponse,
 };
 pub(crate) use evict::{EvictRequest, EvictResponse};
 pub(crate) use fields::{RpcBody, TenantUsage, Throttled, WireError};

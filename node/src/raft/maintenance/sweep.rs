@@ -11,7 +11,7 @@ use crate::{
     raft::{
         core::Core,
         evict::Evictor,
-        write::{forward_budget::ForwardCost, propose::WriteRouter},
+        write::{forward_budget::ForwardCost, propose::WriteRouter, writers::Contention},
     },
     runtime,
     state::{Command, EntryId, Response, TenantId, View, WorkLimit, transfers::TransferCommand},
@@ -25,11 +25,8 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 /// writes for half of the time.
 const MAX_COOLDOWN: Duration = Duration::from_millis(200);
 
-/// The size of a command while tenants compete, because their requests wait for it.
-const SMALL_STEP: WorkLimit = WorkLimit {
-    rows: WorkLimit::STEP.rows / 4,
-    bytes: WorkLimit::STEP.bytes / 4,
-};
+/// The size of a command while a light tenant is active, because its writes wait for it.
+const SMALL_STEP: WorkLimit = WorkLimit { rows: 64, bytes: 64 << 10 };
 
 /// Other work is checked at least this often, however long the sweep interval is. The table of remembered requests is bounded, and entries
 /// that are not removed in time would block new ones.
@@ -220,10 +217,9 @@ pub(crate) async fn sweep(core: Arc<Core>, writes: Arc<WriteRouter>, evictor: Ar
         let interval = Duration::from_millis(view.settings().sweep_interval_ms).max(MIN_INTERVAL);
         let due = expiries.sweep_due(&view, now_ms, interval).await;
         let task = scheduler.next(due.is_some_and(|due| due <= now_ms), scheduler.next_reap(&view, now_ms));
-        let limit = if core.scheduler.is_contended() {
-            SMALL_STEP
-        } else {
-            WorkLimit::STEP
+        let limit = match writes.contention() {
+            Contention::None | Contention::HeavyOnly => WorkLimit::STEP,
+            Contention::WithLight => SMALL_STEP,
         };
         let command = match task {
             Some(task) => task.command(&view, &evictor, limit).await,

@@ -17,7 +17,7 @@ use openraft::{errors::ClientWriteError, raft::ClientWriteResult};
 use tokio::{sync::oneshot, time::Instant};
 
 use super::{
-    entry_budget::EntryBudget,
+    pacer::EntryTiming,
     queue::{QueuedCommand, Responder},
 };
 use crate::raft::core::leader::Leadership;
@@ -36,8 +36,6 @@ pub(super) struct InFlight {
     /// may never be resolved.
     pub(super) active: usize,
     pub(super) active_bytes: usize,
-    /// Follows the latency of the completed entries.
-    pub(super) budget: EntryBudget,
 }
 
 struct Batch {
@@ -97,41 +95,37 @@ impl InFlight {
         self.active_bytes += bytes;
     }
 
-    /// Waits for openraft's next result and sends each write its response. Returns immediately if nothing is in flight, so check
-    /// `is_empty`.
-    pub(super) async fn complete_next(&mut self) {
-        if let Some((id, result)) = self.pending.next().await {
-            self.complete(id, result);
-        }
+    /// Waits for openraft's next result and sends each write its response. Returns the entry's timing if it was applied.
+    /// Returns immediately if nothing is in flight, so check `is_empty`.
+    pub(super) async fn complete_next(&mut self) -> Option<EntryTiming> {
+        let (id, result) = self.pending.next().await?;
+        self.complete(id, result)
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.pending.is_empty()
     }
 
-    fn complete(&mut self, id: u64, result: WriteResult) {
-        let Some(Batch {
+    fn complete(&mut self, id: u64, result: WriteResult) -> Option<EntryTiming> {
+        let Batch {
             grace_until,
             writes,
             bytes,
             cost,
             proposed_at,
             ..
-        }) = self.batches.remove(&id)
-        else {
-            return;
-        };
+        } = self.batches.remove(&id)?;
         if grace_until.is_none() {
             self.active -= 1;
             self.active_bytes -= bytes;
         }
         let failure = match result {
             Ok(Ok(written)) => {
-                self.budget.record(cost, proposed_at.elapsed());
+                let latency = proposed_at.elapsed();
                 for (write, response) in writes.into_iter().zip(written.data.0) {
                     write.send(ProposeAttempt::Done(Ok(response)));
                 }
-                return;
+                return Some(EntryTiming { cost, latency });
             }
             Ok(Err(ClientWriteError::ForwardToLeader(_))) => None,
             // The entry was overwritten here, but another leader may still commit a copy of it.
@@ -147,6 +141,7 @@ impl InFlight {
                     .map_or(ProposeAttempt::NotProposed, |error| ProposeAttempt::Done(Err(error))),
             );
         }
+        None
     }
 
     /// Starts the grace period of batches whose leadership or quorum is lost. Returns its end if any batch was newly affected.

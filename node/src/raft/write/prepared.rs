@@ -7,11 +7,13 @@ use bytes::Bytes;
 use super::forward_budget::payer;
 use crate::state::{Command, DecodeError, Operation, Proposal, TenantId, codec::entry, transfers::TransferCommand};
 
-/// Estimated time to log, replicate and apply one record, and one byte.
+/// Estimated time to log, replicate and apply one record, and one byte. A command costs the larger of the two totals.
 const RECORD_COST: Duration = Duration::from_micros(10);
-const BYTE_NANOS: u64 = 4;
+const BYTE_NANOS: u64 = 10;
+/// The cost of 64 records, or of about 64 KiB.
+pub(super) const SLICE_COST: Duration = RECORD_COST.saturating_mul(64);
 /// The records that a write with an entry of its own is assumed to touch.
-const EXCLUSIVE_RECORDS: usize = 100;
+const EXCLUSIVE_RECORDS: usize = 32;
 
 /// An encoded command without a timestamp. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -60,7 +62,7 @@ impl PreparedCommand {
     /// The estimated time to log, replicate and apply the command.
     pub(super) fn cost(&self) -> Duration {
         let records = u32::try_from(self.shared_records().unwrap_or(EXCLUSIVE_RECORDS)).unwrap_or(u32::MAX);
-        RECORD_COST * records + Duration::from_nanos(self.bytes.len() as u64 * BYTE_NANOS)
+        (RECORD_COST * records).max(Duration::from_nanos(self.bytes.len() as u64 * BYTE_NANOS))
     }
 
     /// Whether this is a tenant's write.

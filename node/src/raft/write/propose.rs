@@ -10,6 +10,7 @@ use super::{
     prepared::PreparedCommand,
     proposer::Proposer,
     queue::ProposalQueue,
+    writers::{Contention, Writers},
 };
 use crate::{
     peer::{CallError, Lane, RpcMethod},
@@ -19,7 +20,7 @@ use crate::{
             leader::{wait_for_change, wait_until},
             rate_limit::{charge, sync_rate_limit},
         },
-        engine::encoding::{ForwardRequest, ProposeAttempt, RpcBody},
+        engine::encoding::{ForwardRequest, ForwardResponse, ProposeAttempt, RpcBody},
         error::{MAX_COMMAND_BYTES, ProposeError},
         leadership::leader_health::LeaderHealth,
     },
@@ -30,6 +31,7 @@ pub(crate) struct WriteRouter {
     core: Arc<Core>,
     health: Arc<LeaderHealth>,
     queue: Arc<ProposalQueue>,
+    writers: Arc<Writers>,
     budget: ForwardBudget,
 }
 
@@ -39,13 +41,18 @@ impl WriteRouter {
             core,
             health,
             queue: Arc::new(ProposalQueue::new()),
+            writers: Arc::default(),
             budget: ForwardBudget::default(),
         }
     }
 
     /// Returns the task that turns queued commands into entries until the group shuts down.
     pub(crate) fn proposer(&self) -> impl Future<Output = ()> + use<> {
-        Proposer::new(Arc::clone(&self.core), Arc::clone(&self.queue)).run()
+        Proposer::new(Arc::clone(&self.core), Arc::clone(&self.queue), Arc::clone(&self.writers)).run()
+    }
+
+    pub(crate) fn contention(&self) -> Contention {
+        self.writers.contention(&self.core.scheduler)
     }
 
     #[cfg(test)]
@@ -127,7 +134,8 @@ impl WriteRouter {
             return ProposeAttempt::Done(Err(ProposeError::TooLarge));
         }
         let weight = prepared.payer().map_or(1, |tenant| self.core.views.peek().weight(tenant));
-        let attempt = match self.queue.push(prepared.clone(), weight, deadline).await {
+        let priority = self.writers.classify(&self.core.scheduler, prepared);
+        let attempt = match self.queue.push(prepared.clone(), priority, weight, deadline).await {
             // The proposer responds to every queued command by its deadline.
             Ok(receiver) => receiver
                 .await
@@ -179,9 +187,15 @@ impl WriteRouter {
         };
         let outcome = Outcome::Unknown;
         match response {
-            Some(Ok(body)) => ProposeAttempt::decode(body).unwrap_or_else(|error| {
-                ProposeAttempt::Done(Err(ProposeError::Failed(format!("cannot decode the leader's response: {error}"))))
-            }),
+            Some(Ok(body)) => match ForwardResponse::decode(body) {
+                Ok(ForwardResponse { attempt, contended }) => {
+                    if contended {
+                        self.core.scheduler.mark_other_activity();
+                    }
+                    attempt
+                }
+                Err(error) => ProposeAttempt::Done(Err(ProposeError::Failed(format!("cannot decode the leader's response: {error}")))),
+            },
             Some(Err(CallError::Refused { .. } | CallError::OtherShard { .. } | CallError::Unreachable { .. })) => {
                 ProposeAttempt::NotProposed
             }

@@ -1,7 +1,7 @@
 //! The task that batches queued commands into log entries and proposes them to openraft.
 //!
-//! It adds no delay. With nothing in flight, a command is proposed immediately. Otherwise commands accumulate, so the busier the shard, the
-//! more writes share an entry, a flush, an append and a response.
+//! With nothing in flight, a command is proposed immediately. Otherwise commands accumulate, so the busier the shard, the more writes share
+//! an entry, a flush, an append and a response. While tenants compete, one entry of each priority is in flight, and bulk entries are paced.
 
 use std::{sync::Arc, time::Duration};
 
@@ -11,8 +11,10 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::{
     in_flight::InFlight,
+    pacer::Pacer,
     prepared,
     queue::{EntryLimit, ProposalQueue, QueuedCommand, respond_all, timed_out},
+    writers::{Contention, Priority, Writers},
 };
 use crate::{
     raft::{
@@ -33,36 +35,33 @@ const MAX_IN_FLIGHT: usize = 4;
 const MIN_PIPELINE_BYTES: usize = 256 << 10;
 /// Limit on entries in flight below the feature level that allows batching.
 const MAX_IN_FLIGHT_UNBATCHED: usize = 1024;
+/// Entries hold this many slices while only heavy writers compete, because they need fairness more than low latency.
+const HEAVY_ONLY_SLICES: u32 = 4;
 /// Timer duration while there is no deadline to check.
 const IDLE_SLEEP: Duration = Duration::from_secs(3600);
 
 pub(super) struct Proposer {
     core: Arc<Core>,
     queue: Arc<ProposalQueue>,
+    writers: Arc<Writers>,
 }
 
 impl Proposer {
-    pub(super) fn new(core: Arc<Core>, queue: Arc<ProposalQueue>) -> Self {
-        Proposer { core, queue }
+    pub(super) fn new(core: Arc<Core>, queue: Arc<ProposalQueue>, writers: Arc<Writers>) -> Self {
+        Proposer { core, queue, writers }
     }
 
     /// Runs until the group shuts down.
     pub(super) async fn run(self) {
         let _guard = CloseOnDrop(&self.queue);
         let mut leadership = self.core.leadership.subscribe();
-        let mut in_flight = InFlight::default();
+        let (mut light, mut bulk, mut pacer) = (InFlight::default(), InFlight::default(), Pacer::default());
         let mut timer = std::pin::pin!(sleep_until(Instant::now() + IDLE_SLEEP));
         loop {
-            loop {
-                let limit = self.entry_limit(&in_flight);
-                if !in_flight.has_capacity(limit) {
-                    break;
-                }
-                let batch = self.queue.take(Instant::now(), limit);
-                if batch.is_empty() {
-                    break;
-                }
-                self.propose(batch, &mut in_flight).await;
+            let (limit, paused_until) = (self.entry_limit(&pacer), pacer.paused_until());
+            self.fill(Priority::Light, limit, &mut light).await;
+            if paused_until.is_none() {
+                self.fill(Priority::Bulk, limit, &mut bulk).await;
             }
             let next = self.queue.next_check().unwrap_or_else(|| Instant::now() + IDLE_SLEEP);
             // Never postpone the timer: that would cost a registration per entry.
@@ -71,18 +70,26 @@ impl Proposer {
             }
             tokio::select! {
                 biased;
-                () = in_flight.complete_next(), if !in_flight.is_empty() => {}
+                entry = light.complete_next(), if !light.is_empty() => entry.into_iter().for_each(|entry| pacer.record(entry)),
+                entry = bulk.complete_next(), if !bulk.is_empty() => {
+                    if let Some(entry) = entry {
+                        pacer.record(entry);
+                        pacer.pause_after(entry, self.pause_factor());
+                    }
+                }
+                () = sleep_until(paused_until.unwrap_or(next)), if paused_until.is_some() => {}
                 // The sender lives in the core.
                 _ = leadership.changed() => {
                     let now = *leadership.borrow_and_update();
                     if !now.is_leader {
                         self.queue.reject_all();
                     }
-                    self.update_leadership(now, &mut in_flight);
+                    self.update_leadership(now, &mut light);
+                    self.update_leadership(now, &mut bulk);
                 }
                 () = timer.as_mut() => {
                     let now = Instant::now();
-                    let next_deadline = in_flight.expire(now);
+                    let next_deadline = light.expire(now).into_iter().chain(bulk.expire(now)).min();
                     self.queue.expire(now, next_deadline);
                 }
                 () = self.queue.notified() => {}
@@ -96,13 +103,31 @@ impl Proposer {
         }
     }
 
-    fn entry_limit(&self, in_flight: &InFlight) -> EntryLimit {
-        if !self.supports_batching() {
-            EntryLimit::OneCommand
-        } else if self.core.scheduler.is_contended() {
-            EntryLimit::Cost(in_flight.budget.next())
-        } else {
-            EntryLimit::Full
+    /// Proposes as many entries of one priority as may be in flight.
+    async fn fill(&self, priority: Priority, limit: EntryLimit, in_flight: &mut InFlight) {
+        while in_flight.has_capacity(limit) {
+            let batch = self.queue.take(priority, Instant::now(), limit);
+            if batch.is_empty() {
+                return;
+            }
+            self.propose(batch, in_flight).await;
+        }
+    }
+
+    fn entry_limit(&self, pacer: &Pacer) -> EntryLimit {
+        match self.writers.contention(&self.core.scheduler) {
+            _ if !self.supports_batching() => EntryLimit::OneCommand,
+            Contention::None => EntryLimit::Full,
+            Contention::HeavyOnly => EntryLimit::Cost(HEAVY_ONLY_SLICES * pacer.slice()),
+            Contention::WithLight => EntryLimit::Cost(pacer.slice()),
+        }
+    }
+
+    /// The length of the pause after a bulk entry, relative to the time that the entry took.
+    fn pause_factor(&self) -> u32 {
+        match self.writers.contention(&self.core.scheduler) {
+            Contention::None | Contention::HeavyOnly => 0,
+            Contention::WithLight => 1,
         }
     }
 

@@ -1,6 +1,6 @@
 //! The leader's bounded queue of commands that wait to be proposed. It hands them to the proposer in batches of one log entry each.
 //!
-//! Writes are served in weighted fair order by their cost, so a light tenant's write is next whatever others have queued. A tenant's large
+//! Each priority has a backlog of its own. Within it, writes are served in weighted fair order by their cost. A tenant's large
 //! writes are a flow of their own, which its small ones do not wait behind. Other commands alternate with the entries of writes, so those
 //! that sweep, suspend or delete a tenant never wait for a backlog.
 //!
@@ -14,7 +14,7 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use super::prepared::PreparedCommand;
+use super::{prepared::PreparedCommand, writers::Priority};
 use crate::{
     limits::fair_queue::FairQueue,
     locked::Locked,
@@ -112,15 +112,21 @@ pub(crate) struct ProposalQueue {
 
 #[derive(Default)]
 struct State {
+    backlogs: [Backlog; 2],
+    /// The time of the proposer's next deadline check. `None` if there is no deadline.
+    next_check: Option<Instant>,
+    is_closed: bool,
+}
+
+/// The commands of one priority.
+#[derive(Default)]
+struct Backlog {
     writes: FairQueue<Flow, QueuedCommand>,
     others: VecDeque<QueuedCommand>,
     /// Whether the last batch consisted of writes.
     took_writes: bool,
     /// The proposer is waiting for a command.
     is_idle: bool,
-    /// The time of the proposer's next deadline check. `None` if there is no deadline.
-    next_check: Option<Instant>,
-    is_closed: bool,
 }
 
 impl ProposalQueue {
@@ -139,6 +145,7 @@ impl ProposalQueue {
     pub(super) async fn push(
         &self,
         prepared: PreparedCommand,
+        priority: Priority,
         weight: u32,
         deadline: Instant,
     ) -> Result<oneshot::Receiver<ProposeAttempt>, ProposeAttempt> {
@@ -159,15 +166,15 @@ impl ProposalQueue {
             responder: Responder::new(sender),
             permits: count,
         };
-        if self.state.lock().enqueue(queued, weight) {
+        if self.state.lock().enqueue(queued, priority, weight) {
             self.wakeup.notify_one();
         }
         Ok(receiver)
     }
 
     /// Takes the commands of the next entry. Returns none if the queue is empty.
-    pub(super) fn take(&self, now: Instant, limit: EntryLimit) -> Vec<QueuedCommand> {
-        let (batch, expired) = self.state.lock().take(now, limit);
+    pub(super) fn take(&self, priority: Priority, now: Instant, limit: EntryLimit) -> Vec<QueuedCommand> {
+        let (batch, expired) = priority.select(self.state.lock().backlogs.each_mut()).take(now, limit);
         self.release(&batch);
         self.release(&expired);
         respond_all(expired, timed_out);
@@ -176,7 +183,7 @@ impl ProposalQueue {
 
     /// Fails all queued commands as not proposed, so that their callers can retry on the leader.
     pub(super) fn reject_all(&self) {
-        let drained = self.state.lock().drain();
+        let drained = self.state.lock().remove_if(|_| true);
         self.release(&drained);
     }
 
@@ -227,11 +234,12 @@ impl State {
     /// Whether a write may be queued without capacity. The connection limit bounds the total of these.
     fn is_guaranteed(&self, prepared: &PreparedCommand) -> bool {
         let guaranteed = by_class(prepared, [GUARANTEED_WRITES, 0, 0]);
-        self.writes.flow(flow(prepared)).take(guaranteed).count() < guaranteed
+        let queued = self.backlogs.iter().flat_map(|backlog| backlog.writes.flow(flow(prepared)));
+        queued.take(guaranteed).count() < guaranteed
     }
 
     /// Returns whether the proposer must be woken.
-    fn enqueue(&mut self, queued: QueuedCommand, weight: u32) -> bool {
+    fn enqueue(&mut self, queued: QueuedCommand, priority: Priority, weight: u32) -> bool {
         if self.is_closed {
             return false;
         }
@@ -239,14 +247,38 @@ impl State {
         if sooner {
             self.next_check = Some(queued.deadline);
         }
+        let backlog = priority.select(self.backlogs.each_mut());
         if queued.prepared.is_write() {
-            self.writes.push(flow(&queued.prepared), queued.prepared.cost(), weight, queued);
+            backlog.writes.push(flow(&queued.prepared), queued.prepared.cost(), weight, queued);
         } else {
-            self.others.push_back(queued);
+            backlog.others.push_back(queued);
         }
-        std::mem::take(&mut self.is_idle) || sooner
+        std::mem::take(&mut backlog.is_idle) || sooner
     }
 
+    fn remove_if(&mut self, matches: impl Fn(&QueuedCommand) -> bool) -> Vec<QueuedCommand> {
+        let mut removed = Vec::new();
+        for Backlog { writes, others, .. } in &mut self.backlogs {
+            removed.extend(writes.remove_if(&matches));
+            let (matching, kept): (VecDeque<_>, _) = others.drain(..).partition(&matches);
+            removed.extend(matching);
+            *others = kept;
+        }
+        removed
+    }
+
+    fn expire(&mut self, now: Instant, next_deadline: Option<Instant>) -> Vec<QueuedCommand> {
+        let expired = self.remove_if(|queued| queued.deadline <= now);
+        let queued = self
+            .backlogs
+            .iter()
+            .flat_map(|backlog| backlog.writes.iter().chain(&backlog.others));
+        self.next_check = queued.map(|queued| queued.deadline).chain(next_deadline).min();
+        expired
+    }
+}
+
+impl Backlog {
     /// Takes the next batch. Also returns the expired and abandoned commands that it skipped.
     fn take(&mut self, now: Instant, limit: EntryLimit) -> (Vec<QueuedCommand>, Vec<QueuedCommand>) {
         let (mut batch, mut expired) = (Vec::new(), Vec::new());
@@ -287,23 +319,6 @@ impl State {
             }
         }
         batch
-    }
-
-    fn drain(&mut self) -> Vec<QueuedCommand> {
-        let mut drained = self.writes.remove_if(|_| true);
-        drained.extend(self.others.drain(..));
-        drained
-    }
-
-    fn expire(&mut self, now: Instant, next_deadline: Option<Instant>) -> Vec<QueuedCommand> {
-        let is_overdue = |queued: &QueuedCommand| queued.deadline <= now;
-        let mut expired = self.writes.remove_if(is_overdue);
-        let (overdue, others): (VecDeque<_>, _) = self.others.drain(..).partition(is_overdue);
-        expired.extend(overdue);
-        self.others = others;
-        let queued = self.writes.iter().chain(&self.others).map(|queued| queued.deadline);
-        self.next_check = queued.chain(next_deadline).min();
-        expired
     }
 }
 

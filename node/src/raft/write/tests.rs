@@ -10,8 +10,14 @@ use super::{
     prepared::PreparedCommand,
     propose::require_level,
     queue::{EntryLimit, MAX_ENTRY_BYTES, MAX_ENTRY_RECORDS, ProposalQueue, QueuedCommand},
+    writers::{
+        Contention,
+        Priority::{Bulk, Light},
+        Writers,
+    },
 };
 use crate::{
+    limits::scheduler::Scheduler,
     raft::{
         core::leader::Leadership,
         engine::encoding::ProposeAttempt,
@@ -34,19 +40,19 @@ fn deadline() -> Instant {
 }
 
 async fn push(queue: &ProposalQueue, prepared: PreparedCommand) -> oneshot::Receiver<ProposeAttempt> {
-    queue.push(prepared, 1, deadline()).await.unwrap()
+    queue.push(prepared, Bulk, 1, deadline()).await.unwrap()
 }
 
 /// Takes the next batch, with batching enabled.
 fn take(queue: &ProposalQueue) -> Vec<QueuedCommand> {
-    queue.take(Instant::now(), EntryLimit::Full)
+    queue.take(Bulk, Instant::now(), EntryLimit::Full)
 }
 
 /// Pushes commands until the queue is full.
 async fn push_all(queue: &ProposalQueue, all: impl IntoIterator<Item = PreparedCommand>) -> Vec<oneshot::Receiver<ProposeAttempt>> {
     let mut receivers = Vec::new();
     for prepared in all {
-        match tokio::time::timeout(Duration::ZERO, queue.push(prepared, 1, deadline())).await {
+        match tokio::time::timeout(Duration::ZERO, queue.push(prepared, Bulk, 1, deadline())).await {
             Ok(receiver) => receivers.push(receiver.unwrap()),
             Err(_) => break,
         }
@@ -88,8 +94,8 @@ async fn writes_are_batched_in_order_within_the_entry_limits() {
 async fn writes_are_not_batched_below_the_feature_level() {
     let queue = ProposalQueue::new();
     let _receivers = (push(&queue, put("a", 1)).await, push(&queue, put("b", 1)).await);
-    assert_eq!(queue.take(Instant::now(), EntryLimit::OneCommand).len(), 1);
-    assert_eq!(queue.take(Instant::now(), EntryLimit::OneCommand).len(), 1);
+    assert_eq!(queue.take(Bulk, Instant::now(), EntryLimit::OneCommand).len(), 1);
+    assert_eq!(queue.take(Bulk, Instant::now(), EntryLimit::OneCommand).len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -134,7 +140,7 @@ async fn multi_operation_writes_share_an_entry_up_to_the_record_limit() {
 async fn full_queue_of_large_writes_does_not_block_other_classes() {
     let queue = ProposalQueue::new();
     let _large = push_all(&queue, std::iter::repeat(put("k", 8 << 20))).await;
-    let mut more = Box::pin(queue.push(put("k", 8 << 20), 1, deadline()));
+    let mut more = Box::pin(queue.push(put("k", 8 << 20), Bulk, 1, deadline()));
     assert!(futures::poll!(&mut more).is_pending());
     let others = push_all(&queue, [put("small", 1), sweep()]).await;
     assert_eq!(others.len(), 2, "the other classes have capacity");
@@ -166,19 +172,19 @@ fn tenants(batch: &[QueuedCommand]) -> Vec<u32> {
 async fn light_tenants_write_is_next_and_does_not_share_an_entry_with_a_batch() {
     let queue = ProposalQueue::new();
     let _batches = push_all(&queue, vec![deletions_of(1, 1_000); 20]).await;
-    assert_eq!(tenants(&queue.take(Instant::now(), SLICE)), [1]);
+    assert_eq!(tenants(&queue.take(Bulk, Instant::now(), SLICE)), [1]);
     let _light = push(&queue, deletions_of(2, 1)).await;
-    assert_eq!([(); 2].map(|()| tenants(&queue.take(Instant::now(), SLICE))), [[2], [1]]);
+    assert_eq!([(); 2].map(|()| tenants(&queue.take(Bulk, Instant::now(), SLICE))), [[2], [1]]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn weights_divide_the_records_of_the_entries() {
     let (queue, mut receivers) = (ProposalQueue::new(), Vec::new());
     for _ in 0..2_000 {
-        receivers.push(queue.push(deletions_of(1, 10), 1, deadline()).await.unwrap());
-        receivers.push(queue.push(deletions_of(2, 1), 3, deadline()).await.unwrap());
+        receivers.push(queue.push(deletions_of(1, 10), Bulk, 1, deadline()).await.unwrap());
+        receivers.push(queue.push(deletions_of(2, 1), Bulk, 3, deadline()).await.unwrap());
     }
-    let taken: Vec<_> = (0..20).flat_map(|_| tenants(&queue.take(Instant::now(), SLICE))).collect();
+    let taken: Vec<_> = (0..20).flat_map(|_| tenants(&queue.take(Bulk, Instant::now(), SLICE))).collect();
     let writes = |tenant| taken.iter().filter(|taken| **taken == tenant).count();
     let records = [10 * writes(1), writes(2)];
     assert!(records[0] + records[1] <= 2_000, "an entry has at most 100 records: {records:?}");
@@ -199,7 +205,7 @@ async fn tenant_that_fills_the_queue_does_not_keep_another_out() {
 async fn a_write_whose_deadline_has_passed_is_not_proposed() {
     let queue = ProposalQueue::new();
     let late = queue
-        .push(put("late", 1), 1, Instant::now() + Duration::from_secs(1))
+        .push(put("late", 1), Bulk, 1, Instant::now() + Duration::from_secs(1))
         .await
         .unwrap();
     let _in_time = push(&queue, put("in time", 2)).await;
@@ -215,7 +221,7 @@ async fn deadlines_expire_while_nothing_is_taken() {
     let mut queued = Vec::new();
     for seconds in [3, 1, 2] {
         let deadline = started + Duration::from_secs(seconds);
-        queued.push(queue.push(put("k", 1), 1, deadline).await.unwrap());
+        queued.push(queue.push(put("k", 1), Bulk, 1, deadline).await.unwrap());
     }
     assert_eq!(queue.next_check(), Some(started + Duration::from_secs(1)));
     tokio::time::advance(Duration::from_secs(1)).await;
@@ -237,9 +243,11 @@ async fn push_to_a_full_queue_waits_for_capacity_or_the_deadline() {
     let queue = ProposalQueue::new();
     let receivers = push_all(&queue, std::iter::repeat(put("k", 1 << 20))).await;
     assert!((16..64).contains(&receivers.len()), "{} MiB wait", receivers.len());
-    let refused = queue.push(put("k", 1 << 20), 1, Instant::now() + Duration::from_secs(1)).await;
+    let refused = queue
+        .push(put("k", 1 << 20), Bulk, 1, Instant::now() + Duration::from_secs(1))
+        .await;
     assert!(is_timed_out(&refused.unwrap_err()));
-    let (taken, pushed) = tokio::join!(async { take(&queue) }, queue.push(put("k", 1 << 20), 1, deadline()));
+    let (taken, pushed) = tokio::join!(async { take(&queue) }, queue.push(put("k", 1 << 20), Bulk, 1, deadline()));
     assert_eq!((taken.len(), pushed.is_ok()), (1, true));
 }
 
@@ -249,7 +257,7 @@ async fn closed_queue_reports_commands_as_not_proposed() {
     let receiver = push(&queue, put("a", 1)).await;
     queue.close();
     assert!(matches!(receiver.await.unwrap(), ProposeAttempt::NotProposed));
-    let refused = queue.push(put("b", 1), 1, deadline()).await;
+    let refused = queue.push(put("b", 1), Bulk, 1, deadline()).await;
     assert!(matches!(refused, Err(ProposeAttempt::NotProposed)));
 }
 
@@ -309,4 +317,27 @@ fn command_that_needs_a_higher_level_is_rejected() {
     assert_eq!(require_level(Level(2), Level(2)), Ok(()));
     let refused = require_level(Level(3), Level(2)).unwrap_err().to_string();
     assert!(refused.contains("needs feature level 3, and the shard is at level 2"), "{refused}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn writer_is_heavy_only_beside_others_and_above_its_share() {
+    let (writers, scheduler) = (Writers::default(), Scheduler::for_this_process());
+    let write = |tenant, records| {
+        scheduler.mark_active(TenantId(tenant));
+        (
+            writers.classify(&scheduler, &deletions_of(tenant, records)),
+            writers.contention(&scheduler),
+        )
+    };
+    assert_eq!(write(1, 1_000), (Bulk, Contention::None));
+    assert_eq!(write(2, 200), (Light, Contention::WithLight));
+    for _ in 0..200 {
+        tokio::time::advance(Duration::from_millis(10)).await;
+        assert_eq!(write(1, 1_000), (Bulk, Contention::WithLight));
+        assert_eq!(write(2, 10), (Light, Contention::WithLight));
+    }
+    assert_eq!(write(2, 1), (Bulk, Contention::HeavyOnly));
+    assert_eq!(writers.classify(&scheduler, &sweep()), Light);
+    tokio::time::advance(Duration::from_secs(1)).await;
+    assert_eq!(write(1, 200), (Light, Contention::WithLight));
 }

@@ -115,7 +115,7 @@ impl ReplyCodec for TransferLeaderResponse<Types> {
     }
 }
 
-/// A command for the leader to timestamp and propose. The response is a [`ProposeAttempt`].
+/// A command for the leader to timestamp and propose. The response is a [`ForwardResponse`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct ForwardRequest {
     #[prost(uint32, tag = "1")]
@@ -199,6 +199,26 @@ impl ReplyCodec for ProposeAttempt {
             10 => Err(ProposeError::RateLimited(from_micros(reply.number))),
             _ => return reply.unknown("forward response"),
         }))
+    }
+}
+
+pub(crate) struct ForwardResponse {
+    pub(crate) attempt: ProposeAttempt,
+    /// Whether tenants compete on the leader. The sender then divides bulk writes, even if it serves only one tenant.
+    pub(crate) contended: bool,
+}
+
+impl ReplyCodec for ForwardResponse {
+    fn to_reply(&self) -> RpcReply {
+        RpcReply {
+            contended: self.contended,
+            ..self.attempt.to_reply()
+        }
+    }
+
+    fn from_reply(reply: RpcReply) -> WireResult<Self> {
+        let contended = reply.contended;
+        ProposeAttempt::from_reply(reply).map(|attempt| ForwardResponse { attempt, contended })
     }
 }
 

@@ -37,6 +37,8 @@ pub(crate) struct RpcReply {
     pub(super) member: Option<PeerAddress>,
     #[prost(message, repeated, tag = "11")]
     pub(super) throttled: Vec<Throttled>,
+    #[prost(bool, tag = "12")]
+    pub(super) contended: bool,
 }
 
 impl RpcReply {

@@ -29,13 +29,8 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::network::pipe
 name: a-leader-reads-without-a-quorum-check
 proves: the tests detect a stale read from a stopped and replaced leader that skips the quorum check
 file: node/src/raft/read/linearizable.rs
-find: |2-
-      match core.raft.get_read_log_id(option).await {
-replace: |2-
-      if let Some(applied) = core.views.latest().applied() {
-          return ReadIndex::At { index: applied.index, stamp_ms };
-      }
-      match core.raft.get_read_log_id(option).await {
+find: "terms.confirm(core).await"
+replace: "terms.confirm(core).now_or_never().flatten().or(core.views.peek().applied().map(|applied| applied.term))"
 prepare: [[cargo, build, --locked, -p, kvfleet-node, --bin, kvnode]]
 check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, "pauses::a_leader_that_was_stopped_serves_no_stale_read"]
 environment: {KVFLEET_FREEZES: "40"}
@@ -245,3 +240,59 @@ file: node/src/raft/membership/finish.rs
 find: "tokio::time::sleep(RETRY_DELAY).await;"
 replace: "let _ = RETRY_DELAY;"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::membership::finish"]
+---
+name: followers-apply-ahead-of-the-leader
+proves: no member shows an entry beyond the read index, which is the leader's applied index
+file: node/src/raft/network.rs
+find: "request.leader_commit = self.shared.commits.limit(request.leader_commit);"
+replace: "request.leader_commit = request.leader_commit.take();"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::read_index::entry_that"]
+---
+name: a-new-leader-reads-at-its-applied-index
+proves: a leader uses its applied index for reads only once it has applied an entry of its term
+file: node/src/raft/read/linearizable.rs
+find: "(applied.term == term)"
+replace: "(applied.term <= term)"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::simulation::no_seed"]
+---
+name: a-higher-term-confirms-the-leader
+proves: a voter with a higher term does not confirm a read
+file: node/src/raft/read/term_check.rs
+find: "(response.term <= term)"
+replace: "(response.term <= term + 1)"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::read_index::term_check"]
+---
+name: half-of-the-voters-confirm-the-leader
+proves: a read needs a majority, also of an even number of voters
+file: node/src/raft/read/term_check.rs
+find: "peers.len().div_ceil(2)"
+replace: "peers.len() / 2"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::read_index::term_check"]
+---
+name: a-leader-ignores-its-own-vote
+proves: a leader that has voted for a successor does not count itself for a read
+file: node/src/raft/read/term_check.rs
+find: "own_term(core) != term"
+replace: "own_term(core) < term"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::read_index::term_check"]
+---
+name: a-joint-configuration-is-checked-as-one
+proves: a read in a joint configuration is not confirmed by one of its majorities
+file: node/src/raft/read/term_check.rs
+find: "let [voters] ="
+replace: "let [voters, ..] ="
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::read::term_check"]
+---
+name: a-withheld-commit-index-is-never-sent
+proves: an idle follower learns the commit index without waiting for a heartbeat
+file: node/src/raft/network/commit_pacer.rs
+find: "reset(now + NOTICE_INTERVAL)"
+replace: "reset(now + NOTICE_INTERVAL * 100)"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::network::pipeline"]
+---
+name: light-writes-queue-with-heavy-ones
+proves: a light tenant's write goes ahead of a heavy tenant's backlog
+file: node/src/raft/write/writers.rs
+find: "        if *covered_at > now + LIGHT_BURST {"
+replace: "        if *covered_at >= now {"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::batching::light_writer"]

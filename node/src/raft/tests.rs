@@ -18,6 +18,7 @@ mod membership_changes;
 mod peer_rejection;
 mod range_deletes;
 mod rate_limits;
+mod read_index;
 mod remote_history;
 #[cfg(tokio_unstable)]
 mod simulation;

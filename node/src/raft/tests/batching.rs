@@ -3,12 +3,13 @@
 use futures::future::join_all;
 
 use super::{
-    commands::{put, put_if},
+    commands::{put, put_if, put_tenant},
     test_cluster::{TestCluster, deadline},
 };
 use crate::{
+    fixtures::new_put,
     raft::Group,
-    state::{Condition, Level, OpResponse, PutResult, Response, Ttl},
+    state::{Command, Condition, Level, OpResponse, Operation, PutResult, Response, TenantId, Ttl},
 };
 
 /// A follower that catches up flushes each message before it responds, so its flushes count the messages.
@@ -81,4 +82,39 @@ async fn exactly_one_concurrent_create_succeeds() {
     assert_eq!(created.count(), 1);
     let refused = responses.iter().filter(|response| matches!(response, Err(Response::Refused(_))));
     assert_eq!(refused.count(), 99);
+}
+
+/// With one worker, all writes are queued before the proposer runs.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn light_writer_goes_ahead_of_a_heavy_one() {
+    let cluster = TestCluster::formed(1).await;
+    let group = cluster.group(0).clone();
+    group.propose(put_tenant("light", 1), deadline()).await.unwrap();
+    let mut writes = vec![put("k", &"v".repeat(300_000)); 3];
+    writes.push(Command::single(TenantId(2), Operation::Put(new_put("k", "v"))));
+    let responses = tokio::spawn(async move {
+        (1..=2).for_each(|tenant| group.scheduler().mark_active(TenantId(tenant)));
+        join_all(writes.into_iter().map(|write| group.propose(write, deadline()))).await
+    });
+    let responses = responses.await.unwrap().into_iter().map(Result::unwrap);
+    let mut revisions: Vec<_> = responses
+        .map(|response| response.single_result().unwrap().revision().unwrap())
+        .collect();
+    revisions.rotate_right(1);
+    assert!(revisions.is_sorted(), "{revisions:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_learns_that_tenants_compete_on_the_leader() {
+    let (cluster, leader, [follower, _]) = TestCluster::with_leader().await;
+    cluster.disable_election_timers(&[0, 1, 2]);
+    cluster.put(follower, "k", "v").await;
+    assert_eq!(cluster.group(follower).scheduler().active_tenants(), 0);
+    let limit = deadline();
+    // Activity expires after a second.
+    while cluster.group(follower).scheduler().active_tenants() == 0 {
+        assert!(tokio::time::Instant::now() < limit, "the follower was not told");
+        (1..=2).for_each(|tenant| cluster.group(leader).scheduler().mark_active(TenantId(tenant)));
+        cluster.put(follower, "k", "v").await;
+    }
 }

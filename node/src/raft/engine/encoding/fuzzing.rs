@@ -5,7 +5,7 @@ use openraft::raft::{TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
 
 use super::{
     AppendRequest, AppendResponse, ChangeResponse, CheckpointsResponse, CommittedMembership, EvictRequest, EvictResponse, ForwardRequest,
-    JoinMessage, JoinResponse, MembershipRequest, ProposeAttempt, ReadIndex, ReadIndexRequest, ReadIndexResponse, ReleaseRequest,
+    ForwardResponse, JoinMessage, JoinResponse, MembershipRequest, ReadIndex, ReadIndexRequest, ReadIndexResponse, ReleaseRequest,
     ReleaseResponse, RpcBody, SnapshotRequest, SnapshotResponse, TermResponse, WaitRequest, WaitResponse, decode_payload, encode_payload,
 };
 use crate::raft::{engine::types::Types, logged_entry::LoggedEntry};
@@ -23,7 +23,7 @@ fn call(bytes: &[u8]) {
         body::<TransferLeaderRequest<Types>>,
         body::<TransferLeaderResponse<Types>>,
         body::<ForwardRequest>,
-        body::<ProposeAttempt>,
+        body::<ForwardResponse>,
         body::<ReadIndexRequest>,
         body::<ReadIndex>,
         body::<ReadIndexResponse>,

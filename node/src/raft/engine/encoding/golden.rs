@@ -337,6 +337,16 @@ fn all() -> Vec<Sample> {
         replacements(),
         snapshots(),
         evictions(),
+        vec![
+            sample("term", TermResponse { term: 3 }),
+            sample(
+                "forward answer contended",
+                ForwardResponse {
+                    attempt: ProposeAttempt::NotProposed,
+                    contended: true,
+                },
+            ),
+        ],
     ]
     .concat()
 }

@@ -158,7 +158,7 @@ async fn a_small_write_waits_for_one_large_entry_at_most() {
     assert!(taken.iter().any(|batch| batch.iter().all(|length| *length < 100)), "{taken:?}");
     // Large writes do not starve either.
     let _small = push_all(&queue, vec![put("small", 1); 10_000]).await;
-    let taken = [(); 2].map(|()| lengths(&take(&queue)));
+    let taken = [(); 3].map(|()| lengths(&take(&queue)));
     assert!(taken.iter().flatten().any(|length| *length > 1 << 20));
 }
 

@@ -204,10 +204,10 @@ mod tests {
         unblock.send(()).unwrap();
         assert!(queue.flush(Duration::from_secs(30)));
         let read = String::from_utf8(read.lock().unwrap().clone()).unwrap();
-        let expected: String = (0..MAX_LINES + 100 - usize::try_from(lost).unwrap())
-            .map(|number| format!("{number}\n"))
-            .collect();
-        assert_eq!(read, expected, "accepted lines are written complete and in order");
+        let expected: String = (0..MAX_LINES).map(|number| format!("{number}\n")).collect();
+        assert!(read.starts_with(&expected), "accepted lines are written complete and in order");
+        // Which later line was accepted depends on when the writer thread took the first one.
+        assert_eq!(read.matches('\n').count(), MAX_LINES + 100 - usize::try_from(lost).unwrap());
     }
 
     #[test]

@@ -19,6 +19,18 @@ async fn exhaust_memory(client: &Client) -> Share {
     share.unwrap()
 }
 
+/// Sends a GET that should wait for its short timeout and fail with `expected`. Repeats it if a stall made an earlier step time out.
+async fn blocked_get(client: &Client, path: &str, expected: Code) -> TestResponse {
+    let started = Instant::now();
+    loop {
+        let response = Box::pin(client.call("GET", path, &[("kv-timeout", "200ms")], "")).await;
+        let (_, code) = response.error();
+        if code == expected || !matches!(code, Code::NoLeader | Code::DeadlineExceeded) || started.elapsed() > TEST_TIMEOUT {
+            return response;
+        }
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tenant_out_of_memory_does_not_block_others() {
     let client = Client::new().await;
@@ -28,7 +40,7 @@ async fn tenant_out_of_memory_does_not_block_others() {
     assert_eq!(client.put("small", "1").await.status, 201);
     let held = exhaust_memory(&client).await;
 
-    let get = |path| client.call("GET", path, &[("kv-timeout", "200ms")], "");
+    let get = |path| blocked_get(&client, path, Code::Overloaded);
     let put = client.call("PUT", "keys/more", &[], large.clone());
     let (value, enveloped, page, put) = tokio::join!(get("keys/large"), get("keys/large?view=item"), get("keys"), put);
     for (refused, outcome) in [(value, None), (enveloped, None), (page, None), (put, Some(Outcome::NotApplied))] {
@@ -80,7 +92,7 @@ async fn scans_of_one_tenant_leave_permits_for_others() {
     let other = client.other_tenant().await;
     let permits = client.member.app.take_all_scan_slots(TenantId(1));
     assert!(!permits.is_empty());
-    let refused = client.call("GET", "keys", &[("kv-timeout", "100ms")], "").await;
+    let refused = blocked_get(&client, "keys", Code::DeadlineExceeded).await;
     assert_eq!(refused.error(), (504, Code::DeadlineExceeded));
     assert_eq!(other.run("GET keys").await.status, 200);
     drop(permits);

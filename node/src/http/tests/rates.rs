@@ -39,8 +39,8 @@ fn rate_param(response: &TestResponse, header: &str, parameter: &str) -> u64 {
 async fn requests_above_the_rate_are_refused_and_other_tenants_are_served() {
     let client = rate_limited(SLOW).await;
     let other = client.other_tenant().await;
-    assert_eq!(client.put("a", "1").await.status, 201);
     let started = Instant::now();
+    assert_eq!(client.put("a", "1").await.status, 201);
     let mut served = 1;
     while client.get("a").await.status == 200 {
         served += 1;
@@ -101,11 +101,14 @@ async fn request_counts_once_and_writes_report_the_remaining_quota() {
     let client = rate_limited(SLOW).await;
     let json = [("content-type", "application/json")];
     let mut remaining = 20;
+    let started = Instant::now();
     let mut assert_counted = |response: &TestResponse| {
         assert!(response.status.is_success(), "{:?}", response.body);
         let now = rate_param(response, "ratelimit", "r");
         assert!(now + 1 >= remaining, "{now} of {remaining}");
-        assert!(now < 20 && rate_param(response, "ratelimit-policy", "q") == 20);
+        // The bucket regains one request per second, also while a write is in progress.
+        assert!(now < 20 + started.elapsed().as_secs(), "{now}");
+        assert_eq!(rate_param(response, "ratelimit-policy", "q"), 20);
         remaining = now;
     };
     assert_counted(&client.call("PUT", "keys/a", &json, "{\"n\":1}").await);
@@ -134,7 +137,9 @@ async fn invalid_token_does_not_consume_the_rate() {
         assert_eq!(old.put("a", "1").await.error(), (401, Code::TokenInvalid));
         assert_eq!(old.get("a").await.error(), (401, Code::TokenInvalid));
     }
-    assert_eq!(rate_param(&client.put("a", "1").await, "ratelimit", "r"), 19);
+    let started = Instant::now();
+    let remaining = rate_param(&client.put("a", "1").await, "ratelimit", "r");
+    assert!((19..=19 + started.elapsed().as_secs()).contains(&remaining), "{remaining}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

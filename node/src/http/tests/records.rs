@@ -136,8 +136,13 @@ async fn record_expires() {
     };
     let client = Client::with_limits(limits).await;
     assert!(client.put("kept", "1").await.header("kv-expires").is_some(), "by default");
+    let before_ms = client.member.app.now_ms();
     assert_eq!(client.put("brief?ttl=1s", "1").await.status, 201);
-    assert_eq!(client.get("brief").await.status, 200);
+    let status = client.get("brief").await.status;
+    assert!(
+        status == 200 || client.member.app.now_ms() >= before_ms + 1_000,
+        "{status} before the expiry"
+    );
     client.wait_expired("brief").await;
     // Once expired, the record is absent for every operation.
     let scan = client.run("GET keys?keys_only=true").await.json();

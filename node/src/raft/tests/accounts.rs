@@ -12,7 +12,7 @@ use crate::{
 const TENANT: TenantId = TenantId(1);
 
 async fn with_accounts() -> (TestCluster, usize, [usize; 2]) {
-    let (cluster, leader, followers) = TestCluster::with_leader().await;
+    let (cluster, leader, followers) = TestCluster::with_stable_leader().await;
     for idx in cluster.running() {
         let is_raised = |group: &Group| group.parts.core.views.latest().level() >= Level::ACCESS;
         cluster.wait_for(idx, "at the access level", is_raised).await;

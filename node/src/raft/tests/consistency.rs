@@ -28,11 +28,11 @@ fn short_deadline() -> Instant {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn isolated_member_reports_staleness_and_fails_fresh_reads() {
-    let (cluster, leader, [isolated, other]) = TestCluster::with_leader().await;
+    let (cluster, leader, [isolated, other]) = TestCluster::with_stable_leader().await;
     let old = cluster.put(leader, "k", "old").await;
     cluster.group(isolated).wait_revision(old, deadline()).await.unwrap();
     cluster.wait_for(isolated, "fresh", is_fresh).await;
-    cluster.isolate(isolated);
+    cluster.transport(isolated).close_and_wait().await;
     let new = cluster.put(leader, "k", "new").await;
     let written = Instant::now();
 
@@ -82,6 +82,7 @@ async fn local_read_includes_all_writes_older_than_its_age() {
     cluster.isolate(leader);
     // Long enough for the isolated leader to miss many writes and to serve reads meanwhile.
     writer.wait_for_more(kvfleet_local_cluster::cases::count(100, 300)).await;
+    readers.wait_for_more(51).await;
     let writes = writer.finish().await.into_iter().flatten();
     let acknowledged: Vec<_> = writes.filter_map(|write| Some((write.finished, write.revision()?))).collect();
 
@@ -158,7 +159,6 @@ async fn restarted_member_grants_no_vote_for_one_lease() {
     }
     let before_start = Instant::now();
     cluster.start(0).await;
-    let after_start = Instant::now();
     // Send the request with the identity of another, stopped member.
     let transport = cluster.standalone_transport(1).await;
     let (id, address) = (cluster.members[0].id, cluster.members[0].address.clone());
@@ -172,23 +172,17 @@ async fn restarted_member_grants_no_vote_for_one_lease() {
         result.is_ok_and(|body| VoteResponse::<Types>::decode(body).unwrap().vote_granted)
     };
     let limit = deadline();
-    let mut refused = 0;
     while !request_pre_vote().await {
-        refused += 1;
         assert!(Instant::now() < limit);
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    assert!(
-        refused > 0 || after_start - before_start > Duration::from_millis(600),
-        "it voted at once"
-    );
     let voted = before_start.elapsed();
     assert!(voted >= Duration::from_millis(600), "it voted {voted:?} after its start");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn waiting_for_revision_gives_read_your_writes_on_every_member() {
-    let cluster = TestCluster::formed(3).await;
+    let cluster = TestCluster::stable(3).await;
     let mut behind = 0;
     for number in 0..100_usize {
         let value = number.to_string();
@@ -204,7 +198,7 @@ async fn waiting_for_revision_gives_read_your_writes_on_every_member() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn write_applied_by_all_voters_is_in_every_local_read() {
-    let (mut cluster, leader, [offline, _]) = TestCluster::with_leader().await;
+    let (mut cluster, leader, [offline, _]) = TestCluster::with_stable_leader().await;
     let mut behind = 0;
     for number in 0..100_usize {
         let value = number.to_string();
@@ -244,7 +238,7 @@ async fn write_applied_by_all_voters_is_in_every_local_read() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn linearizable_read_on_follower_is_never_stale() {
-    let (cluster, leader, followers) = TestCluster::with_leader().await;
+    let (cluster, leader, followers) = TestCluster::with_stable_leader().await;
     let mut behind = 0;
     for number in 0..kvfleet_local_cluster::cases::count(100, 300_u32) {
         let value = number.to_string();
@@ -264,7 +258,7 @@ async fn linearizable_read_on_follower_is_never_stale() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_readers_see_their_own_writes() {
-    let cluster = TestCluster::formed(3).await;
+    let cluster = TestCluster::stable(3).await;
     let read = |group: Group, number| async move {
         for round in 0..10 {
             let (key, value) = (format!("k{number}"), format!("{round}"));

@@ -12,7 +12,7 @@ use tokio::{
 
 use super::{
     commands::put_tenant,
-    test_cluster::{TestCluster, deadline, get, read},
+    test_cluster::{ELECTION_TIMEOUT, STABLE_ELECTION_TIMEOUT, TIMEOUT, TestCluster, deadline, get, read},
     workload::{Workload, all_acknowledged},
 };
 use crate::{
@@ -51,7 +51,11 @@ struct ProxiedCluster {
 
 impl ProxiedCluster {
     async fn formed() -> Self {
-        let cluster = TestCluster::blank(3).await;
+        ProxiedCluster::formed_with(ELECTION_TIMEOUT).await
+    }
+
+    async fn formed_with(election_timeout: Duration) -> Self {
+        let cluster = TestCluster::blank_with([LevelSupport::ALL; 3], election_timeout).await;
         let (mut members, mut proxies) = (cluster.addresses(), Vec::new());
         for member in &mut members {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -95,8 +99,10 @@ async fn forward(mut client: TcpStream, target: String, mut mode: watch::Receive
             return;
         }
         tokio::select! {
-            _ = &mut copy, if current == ProxyMode::Forward => return,
+            // A new mode applies to the bytes that arrived after it was set.
+            biased;
             changed = mode.changed() => if changed.is_err() { return },
+            _ = &mut copy, if current == ProxyMode::Forward => return,
         }
     }
 }
@@ -172,6 +178,14 @@ async fn survivor_with_the_longer_log_wins_despite_its_higher_id() {
     proxied.cluster.isolate(leader);
     proxied.set(behind, ProxyMode::Forward);
     proxied.cluster.stop(leader).await;
+    let id = proxied.cluster.members[ahead].id;
+    let waiting = proxied.cluster.group(ahead).parts.core.raft.wait(Some(TIMEOUT));
+    waiting
+        .metrics(|now| now.vote.leader_id.voted_for == id, "a candidate")
+        .await
+        .unwrap();
+    // The early election has started. If its vote requests time out during a stall, only the timer repeats them.
+    proxied.cluster.enable_election_timers(&[ahead]);
     assert_eq!(proxied.cluster.leader().await, ahead);
     assert_eq!(proxied.cluster.get(behind, "k").await.as_deref(), Some("new"));
 }
@@ -224,7 +238,8 @@ async fn leader_that_reconnects_has_the_full_lease_again() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn follower_votes_only_after_its_own_loss_and_the_short_lease() {
-    let proxied = ProxiedCluster::formed().await;
+    // A stall must not end the full lease.
+    let proxied = ProxiedCluster::formed_with(STABLE_ELECTION_TIMEOUT).await;
     let (cluster, [candidate, voter]) = (&proxied.cluster, proxied.followers);
     // This address bypasses the proxy.
     let (id, address) = (cluster.members[voter].id, cluster.members[voter].address.clone());
@@ -249,7 +264,7 @@ async fn follower_votes_only_after_its_own_loss_and_the_short_lease() {
         sleep(Duration::from_millis(5)).await;
     }
     let voted = cut.elapsed();
-    assert!(voted >= Duration::from_millis(300), "it voted {voted:?} after the cut");
+    assert!(voted >= STABLE_ELECTION_TIMEOUT / 3, "it voted {voted:?} after the cut");
 }
 
 /// The leader keeps running without its connections, as behind a firewall that resets them.
@@ -272,6 +287,8 @@ async fn live_leader_stops_lease_reads_long_before_it_is_replaced() {
         .wait_for(followers[0], "in a new term", |group| group.status().term > term)
         .await;
     let voted = before_cut.elapsed();
+    // The early election has started. If its vote requests time out during a stall, only the timer repeats them.
+    cluster.enable_election_timers(&followers);
     let next = cluster.leader_of(&followers).await;
     cluster.put(next, "k", "new").await;
     assert_eq!(cluster.group(leader).status().role, Some(Role::Primary));
@@ -304,9 +321,7 @@ async fn leader_of_an_earlier_release_keeps_the_full_lease() {
     cluster.isolate(0);
     sleep(CAMPAIGN).await;
     assert_eq!([1, 2].map(|idx| cluster.group(idx).status().term), [term; 2]);
-    for idx in [1, 2] {
-        cluster.group(idx).parts.core.raft.runtime_config().elect(true);
-    }
+    cluster.enable_election_timers(&[1, 2]);
     let next = cluster.leader_of(&[1, 2]).await;
     cluster.put(next, "k", "new").await;
 }

@@ -1,10 +1,12 @@
 //! Tests that the leader picks eviction victims in LRU order, including reads served by other members.
 
+use std::sync::Arc;
+
 use kvfleet_api::tenant::Eviction;
 
 use super::{
     commands::{put, put_tenant},
-    test_cluster::{TIMEOUT, TestCluster, deadline},
+    test_cluster::{TestCluster, deadline},
 };
 use crate::{
     raft::Group,
@@ -13,9 +15,9 @@ use crate::{
 
 const TENANT: TenantId = TenantId(1);
 
-/// Forms a group whose tenant `t` is a cache filled by `a`, `b` and `c`. Also returns the leader and a follower.
-async fn full_cache() -> (TestCluster, usize, usize) {
-    let (cluster, leader, [other, _]) = TestCluster::with_leader().await;
+/// Forms a group whose tenant `t` is a cache filled by `a`, `b` and `c`. Also returns the leader and the followers.
+async fn full_cache() -> (TestCluster, usize, [usize; 2]) {
+    let (cluster, leader, followers) = TestCluster::with_stable_leader().await;
     // A new leader would not know the reads that were reported to this one.
     cluster.disable_election_timers(&[0, 1, 2]);
     let has_level = |group: &Group| group.parts.core.views.peek().level() >= Level::FULL_API;
@@ -24,7 +26,7 @@ async fn full_cache() -> (TestCluster, usize, usize) {
     for key in ["a", "b", "c"] {
         cluster.group(leader).propose(put(key, "v"), deadline()).await.unwrap();
     }
-    (cluster, leader, other)
+    (cluster, leader, followers)
 }
 
 async fn set_quota(group: &Group, generation: u64, quota_keys: u64) {
@@ -43,7 +45,8 @@ async fn read(group: &Group, key: &str) {
     group.record_read(TENANT, key, view.revision());
 }
 
-/// Returns the key that one more record would evict.
+/// Returns the key that one more record would evict. Do not poll it: after `MAX_SHARING_WRITES` calls, the result depends on when
+/// the reservations of earlier calls expire.
 async fn next_victim(group: &Group) -> String {
     let needed = Capacity { records: 1, bytes: 2 };
     let victims = group.victims(TENANT, needed, vec!["d".to_owned()], deadline()).await.unwrap();
@@ -52,17 +55,26 @@ async fn next_victim(group: &Group) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn key_read_only_on_a_follower_is_not_evicted() {
-    let (cluster, leader, other) = full_cache().await;
+    let (cluster, leader, [querying, other]) = full_cache().await;
+    // Stop this follower's background reports. One could take the read below, and reach the leader after the query.
+    let revision = cluster.group(querying).read_barrier(deadline()).await.unwrap().view.revision();
+    cluster.group(querying).parts.core.abort_tasks();
+    let is_stopped = |group: &Group| Arc::strong_count(&group.parts.evictor) == 1;
+    cluster.wait_for(querying, "without background reports", is_stopped).await;
+
     assert_eq!(next_victim(cluster.group(leader)).await, "a");
     assert_eq!(next_victim(cluster.group(other)).await, "a", "the follower queries the leader");
     // A follower's query for victims reports its recent reads at once.
-    read(cluster.group(other), "a").await;
-    assert_eq!(next_victim(cluster.group(other)).await, "b");
+    cluster.group(querying).record_read(TENANT, "a", revision);
+    assert_eq!(next_victim(cluster.group(querying)).await, "b");
     assert_eq!(next_victim(cluster.group(leader)).await, "b");
-    // Without such a query, it reports them in the background.
-    read(cluster.group(other), "b").await;
-    let reported = async { while next_victim(cluster.group(leader)).await != "c" {} };
-    tokio::time::timeout(TIMEOUT, reported).await.unwrap();
+    // Without such a query, it reports them in the background. A report that times out is not resent, so the read is repeated.
+    let is_reported = |group: &Group| {
+        cluster.group(other).record_read(TENANT, "b", revision);
+        group.parts.core.recency.last_read(TENANT, "b").is_some()
+    };
+    cluster.wait_for(leader, "aware of the read", is_reported).await;
+    assert_eq!(next_victim(cluster.group(leader)).await, "c");
     let Command::Write(mut write) = put("d", "v") else { unreachable!() };
     write.victims = vec![next_victim(cluster.group(other)).await];
     cluster.group(other).propose(Command::Write(write), deadline()).await.unwrap();

@@ -149,7 +149,7 @@ async fn in_flight_reads_complete_when_leader_is_lost() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn transfer_needs_no_election_timeout_and_fails_no_write() {
-    let cluster = TestCluster::formed(3).await;
+    let cluster = TestCluster::stable(3).await;
     cluster.disable_election_timers(&[0, 1, 2]);
     for _ in 0..3 {
         let leader = cluster.leader().await;
@@ -161,20 +161,19 @@ async fn transfer_needs_no_election_timeout_and_fails_no_write() {
         assert_ne!(next, leader);
         cluster.put(leader, "moved", "on").await;
         all_acknowledged(writers.finish().await);
-        // An election waits for the lease (600 ms) and then up to 600 ms more.
         time_limit::check("leadership transfer", elapsed, Duration::from_millis(900));
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn transfer_is_noop_on_follower_and_fails_on_single_member() {
-    let (cluster, _, [follower, _]) = TestCluster::with_leader().await;
+    let (cluster, _, [follower, _]) = TestCluster::with_stable_leader().await;
     let term = cluster.group(follower).status().term;
     assert_eq!(cluster.group(follower).transfer_leadership(deadline()).await, Ok(()));
     assert_eq!(cluster.group(follower).status().term, term);
 
     drop(cluster);
-    let single = TestCluster::formed(1).await;
+    let single = TestCluster::stable(1).await;
     assert_eq!(
         single.group(0).transfer_leadership(deadline()).await,
         Err(TransferError::NoOtherVoter)

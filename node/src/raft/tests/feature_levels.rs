@@ -94,7 +94,7 @@ async fn leader_other_than(cluster: &TestCluster, other: usize) -> usize {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn level_rises_when_all_members_support_it() {
-    let mut cluster = TestCluster::formed_with([LevelSupport::ALL, LevelSupport::ALL, OLD_BINARY]).await;
+    let mut cluster = TestCluster::stable_with([LevelSupport::ALL, LevelSupport::ALL, OLD_BINARY]).await;
     leader_other_than(&cluster, 2).await;
     wait_until_held(&cluster, "m3 supports up to level 1").await;
     wait_for_level(&cluster, Level(1)).await;
@@ -154,7 +154,7 @@ async fn learner_that_lacks_the_level_is_refused() {
 /// The member stops before it modifies a row, fails the same way after a restart, and recovers with a newer binary.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn member_stops_when_group_exceeds_its_level() {
-    let mut cluster = TestCluster::formed_with([HOLDING, HOLDING, OLD_BINARY]).await;
+    let mut cluster = TestCluster::stable_with([HOLDING, HOLDING, OLD_BINARY]).await;
     let leader = leader_other_than(&cluster, 2).await;
     let revision = cluster.put(leader, "before", "v").await;
     cluster.group(2).wait_revision(revision, deadline()).await.unwrap();
@@ -182,7 +182,7 @@ async fn member_stops_when_group_exceeds_its_level() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn member_rejects_snapshot_of_unsupported_level() {
-    let mut cluster = TestCluster::formed_with([HOLDING, HOLDING, OLD_BINARY]).await;
+    let mut cluster = TestCluster::stable_with([HOLDING, HOLDING, OLD_BINARY]).await;
     let leader = leader_other_than(&cluster, 2).await;
     cluster.stop(2).await;
     force_raise(&cluster, leader).await;

@@ -134,7 +134,7 @@ async fn invalid_timing_settings_are_rejected() {
 /// One `fdatasync` per write would limit the throughput of the whole service.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_writes_share_flushes() {
-    let (cluster, leader, _) = TestCluster::with_leader().await;
+    let (cluster, leader, _) = TestCluster::with_stable_leader().await;
     let before = cluster.log_metrics(leader);
     let write = |group: Group, number| async move {
         for round in 0..8 {

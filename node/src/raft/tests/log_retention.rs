@@ -92,7 +92,7 @@ async fn log_stays_small_when_one_key_is_overwritten() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn offline_follower_needs_no_snapshot_after_leader_change() {
     let writes: u64 = kvfleet_local_cluster::cases::count(2_000, 12_000);
-    let (mut cluster, leader, [offline, _]) = TestCluster::with_leader().await;
+    let (mut cluster, leader, [offline, _]) = TestCluster::with_stable_leader().await;
     set_purge_policy(&cluster, PurgePolicy::FAST);
     cluster.stop(offline).await;
     let before = cluster.group(leader).status().last_log_index.unwrap();
@@ -136,7 +136,7 @@ async fn offline_follower_needs_no_snapshot_after_leader_change() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn log_retained_for_offline_member_is_bounded() {
-    let (mut cluster, leader, [offline, _]) = TestCluster::with_leader().await;
+    let (mut cluster, leader, [offline, _]) = TestCluster::with_stable_leader().await;
     set_purge_policy(&cluster, retain_up_to(8 * VALUE_BYTES));
     cluster.stop(offline).await;
     overwrite(&cluster, leader, 0..6).await;
@@ -158,7 +158,7 @@ async fn log_retained_for_offline_member_is_bounded() {
 /// openraft does not purge entries that one of the leader's append streams has not passed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn slow_follower_does_not_block_leader_purge() {
-    let (cluster, leader, [slow, _]) = TestCluster::with_leader().await;
+    let (cluster, leader, [slow, _]) = TestCluster::with_stable_leader().await;
     cluster.faults(slow).set(DiskMode::Slow);
     set_purge_policy(&cluster, retain_up_to(16 * VALUE_BYTES));
     let targets = [0, 1, 2, 3].map(|writer| (cluster.group(leader).clone(), writer));
@@ -186,7 +186,7 @@ async fn slow_follower_does_not_block_leader_purge() {
 /// Otherwise, under steady load, the entries after each snapshot would be purged before the receiver could get them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn log_after_in_flight_snapshot_is_retained() {
-    let (mut cluster, leader, [offline, _]) = TestCluster::with_leader().await;
+    let (mut cluster, leader, [offline, _]) = TestCluster::with_stable_leader().await;
     set_purge_policy(&cluster, retain_up_to(8 * VALUE_BYTES));
     cluster.stop(offline).await;
     overwrite(&cluster, leader, 0..20).await;
@@ -215,7 +215,7 @@ fn member_info(cluster: &TestCluster, leader: usize, idx: usize) -> MemberInfo {
 /// A promoted learner counts towards the quorum at once, so writes that need it would wait for those bytes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn learner_lagging_by_few_large_entries_is_not_promoted() {
-    let mut cluster = TestCluster::formed(1).await;
+    let mut cluster = TestCluster::stable(1).await;
     let joiner = cluster.add_blank().await;
     cluster.change(0, MemberChange::AddLearner(cluster.learner(joiner))).await;
     cluster
@@ -228,6 +228,9 @@ async fn learner_lagging_by_few_large_entries_is_not_promoted() {
     for n in 0..6 {
         cluster.put(0, "k", &value(1_000_000, n)).await;
     }
+    // The leader publishes its metrics after it responds.
+    let is_behind = |_: &Group| member_info(&cluster, 0, joiner).lag >= Some(6);
+    cluster.wait_for(0, "reporting the learner's lag", is_behind).await;
     let info = member_info(&cluster, 0, joiner);
     assert!(!info.caught_up, "{info:?}");
     assert!((6..1_000).contains(&info.lag.unwrap()), "{info:?}");

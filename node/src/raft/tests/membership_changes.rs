@@ -49,7 +49,7 @@ async fn wait_for_voters(cluster: &TestCluster, idx: usize, indexes: &[usize]) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn group_grows_and_shrinks_under_load_without_losing_writes() {
-    let mut cluster = TestCluster::formed(1).await;
+    let mut cluster = TestCluster::stable(1).await;
     let writers = cluster.spawn_writers(&[0], "all along");
     for size in 2..=5_usize {
         let idx = cluster.add_blank().await;
@@ -75,7 +75,7 @@ async fn group_grows_and_shrinks_under_load_without_losing_writes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lost_voter_is_replaced_at_the_same_address() {
-    let (mut cluster, third, [lost, follower]) = TestCluster::with_leader().await;
+    let (mut cluster, third, [lost, follower]) = TestCluster::with_stable_leader().await;
     let writers = cluster.spawn_writers(&[follower], "w");
     cluster.stop(lost).await;
     let new = cluster.add_replacement(lost).await;
@@ -202,7 +202,7 @@ async fn unsafe_changes_are_refused() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_change_is_refused_and_names_the_running_one() {
-    let (mut cluster, leader, [old, third]) = TestCluster::with_leader().await;
+    let (mut cluster, leader, [old, third]) = TestCluster::with_stable_leader().await;
     // The learner is added and then stopped, so the replacement blocks.
     let new = cluster.add_blank().await;
     cluster.change(third, MemberChange::AddLearner(cluster.learner(new))).await;
@@ -255,14 +255,16 @@ async fn concurrent_change_is_refused_and_names_the_running_one() {
         other => panic!("{other:?}"),
     }
     assert_eq!(cluster.group(leader).running_change(), None);
-    assert_eq!(cluster.group(leader).status().members.len(), 3);
+    cluster
+        .wait_for(leader, "without the learner", |group| group.status().members.len() == 3)
+        .await;
 }
 
 /// Simulates a leader that fails between the two steps of a membership change.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_completes_an_abandoned_joint_configuration() {
     use crate::raft::engine::types::{Member, Membership};
-    let (cluster, leader, [_, third]) = TestCluster::with_leader().await;
+    let (cluster, leader, [_, third]) = TestCluster::with_stable_leader().await;
     let remaining = [leader, third];
     let nodes: BTreeMap<u64, Member> = cluster.addresses().iter().map(|member| (member.id, member.into())).collect();
     let joint = Membership::new(vec![ids(&cluster, &[0, 1, 2]), ids(&cluster, &remaining)], nodes).unwrap();

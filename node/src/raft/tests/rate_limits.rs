@@ -22,7 +22,7 @@ const LOW_RATE: RateLimit = request_rate(10, BURST);
 
 /// Forms a group whose tenant `t` has this rate limit. Also returns the leader.
 async fn cluster_with_limit(rate: RateLimit) -> (TestCluster, usize) {
-    let (cluster, leader, _) = TestCluster::with_leader().await;
+    let (cluster, leader, _) = TestCluster::with_stable_leader().await;
     for idx in 0..3 {
         let has_level = |group: &Group| group.parts.core.views.peek().level() >= Level::FULL_API;
         cluster.wait_for(idx, "at a level that enforces rate limits", has_level).await;
@@ -145,7 +145,7 @@ const WRITE_BYTES: u64 = 20 << 20;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_the_tenant_over_its_forward_budget_is_rejected() {
-    let (cluster, leader, followers) = TestCluster::with_leader().await;
+    let (cluster, leader, followers) = TestCluster::with_stable_leader().await;
     let holds_over = |bytes: u64| move |group: &Group| group.parts.writes.forwarded_bytes() > bytes;
     let forward = |idx: usize, command: Command| {
         let group = cluster.group(idx).clone();

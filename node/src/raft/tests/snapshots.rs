@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     raft::{Group, MemberChange},
-    state::{TenantId, rows::keys},
+    state::{Level, TenantId, rows::keys},
     storage::{Keyspace, RowWrite, Store as _},
 };
 
@@ -38,9 +38,20 @@ async fn wait_applied(cluster: &TestCluster, idx: usize, index: Option<u64>) {
         .await;
 }
 
+/// Waits until all members have applied the same entry, and the leader has no more feature level entries to add.
+async fn wait_settled(cluster: &TestCluster) {
+    let is_settled = |_: &Group| {
+        let views = [0, 1, 2].map(|idx| cluster.group(idx).parts.core.views.latest());
+        views
+            .iter()
+            .all(|view| view.level() == Level::NEWEST && view.applied() == views[0].applied())
+    };
+    cluster.wait_for(0, "at the same entry as its peers", is_settled).await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn follower_behind_purged_log_gets_snapshot_while_writes_continue() {
-    let (mut cluster, leader, [offline, _]) = TestCluster::with_leader().await;
+    let (mut cluster, leader, [offline, _]) = TestCluster::with_stable_leader().await;
     let mut written = cluster.put_many(50).await;
     cluster.stop(offline).await;
     for n in 0..200 {
@@ -97,7 +108,7 @@ async fn purge_and_restart_lose_no_data() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn all_members_have_identical_state() {
-    let cluster = TestCluster::formed(3).await;
+    let cluster = TestCluster::stable(3).await;
     let write = |group: Group, idx| async move {
         for n in 0..kvfleet_local_cluster::cases::count(60, 300) {
             let key = format!("k{}", (n * 7919 + idx) % 97);
@@ -105,10 +116,9 @@ async fn all_members_have_identical_state() {
         }
     };
     cluster.run_clients(3, write).await;
-    let last = cluster.group(0).parts.core.raft.metrics().borrow_watched().last_log_index;
+    wait_settled(&cluster).await;
     let mut digests = Vec::new();
     for idx in 0..3 {
-        wait_applied(&cluster, idx, last).await;
         let parts = &cluster.group(idx).parts;
         parts.digests.compare_once().await;
         assert_eq!(cluster.group(idx).damage(), None);
@@ -125,7 +135,7 @@ async fn all_members_have_identical_state() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn new_member_gets_a_snapshot() {
-    let (mut cluster, leader, _) = TestCluster::with_leader().await;
+    let (mut cluster, leader, _) = TestCluster::with_stable_leader().await;
     let written = cluster.put_many(100).await;
     let purged = purge(cluster.group(leader)).await;
     let joiner = cluster.add_blank().await;
@@ -176,14 +186,12 @@ async fn scrub_detects_corrupt_row_and_stops_member() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn member_with_minority_digest_stops() {
-    let (mut cluster, _, [damaged, _]) = TestCluster::with_leader().await;
+    let (mut cluster, _, [damaged, _]) = TestCluster::with_stable_leader().await;
     cluster.put(0, "k", "value").await;
+    wait_settled(&cluster).await;
     // The rows themselves stay consistent, so only a comparison with peers detects this.
     damage(&mut cluster, damaged, Keyspace::Meta, keys::DIGEST.to_vec()).await;
-    let last = cluster.group(damaged).parts.core.raft.metrics().borrow_watched().last_log_index;
-    for idx in 0..3 {
-        wait_applied(&cluster, idx, last).await;
-    }
+    wait_settled(&cluster).await;
     for idx in 0..3 {
         cluster.group(idx).parts.digests.compare_once().await;
     }

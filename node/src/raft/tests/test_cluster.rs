@@ -31,6 +31,10 @@ pub(super) const MEMBER: Identity = Identity {
 };
 /// Generous timeout for operations that take milliseconds on an idle machine.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
+/// Election timeout of tests that wait for a failover or for a lease to expire.
+pub(super) const ELECTION_TIMEOUT: Duration = Duration::from_millis(900);
+/// Election timeout of a stable group. Its leases last 4 s, and its vote requests time out after 2 s.
+pub(super) const STABLE_ELECTION_TIMEOUT: Duration = Duration::from_secs(6);
 
 pub(super) fn deadline() -> Instant {
     Instant::now() + TIMEOUT
@@ -42,6 +46,7 @@ static RUNNING_CLUSTERS: Semaphore = Semaphore::const_new(4);
 pub(super) struct TestCluster {
     directory: TempDir,
     authority: Authority,
+    election_timeout: Duration,
     pub(super) members: Vec<TestMember>,
     _permit: SemaphorePermit<'static>,
 }
@@ -71,15 +76,16 @@ pub(super) struct TestMember {
 impl TestCluster {
     /// Starts `count` blank members.
     pub(super) async fn blank(count: usize) -> Self {
-        TestCluster::blank_with(vec![LevelSupport::ALL; count]).await
+        TestCluster::blank_with(vec![LevelSupport::ALL; count], ELECTION_TIMEOUT).await
     }
 
     /// Starts one blank member for each item of `levels`.
-    async fn blank_with(levels: impl IntoIterator<Item = LevelSupport>) -> Self {
+    pub(super) async fn blank_with(levels: impl IntoIterator<Item = LevelSupport>, election_timeout: Duration) -> Self {
         let mut cluster = TestCluster {
             _permit: RUNNING_CLUSTERS.acquire().await.unwrap(),
             directory: tempfile::tempdir().unwrap(),
             authority: Authority::create(CLUSTER, None).unwrap(),
+            election_timeout,
             members: Vec::new(),
         };
         for levels in levels {
@@ -95,21 +101,47 @@ impl TestCluster {
 
     /// Like `formed`, with the given level support per member.
     pub(super) async fn formed_with(levels: impl IntoIterator<Item = LevelSupport>) -> Self {
-        let cluster = TestCluster::blank_with(levels).await;
+        TestCluster::form(levels, ELECTION_TIMEOUT).await
+    }
+
+    /// Like `formed`, but the group keeps its leader and its leases during a stall. A failover takes seconds.
+    pub(super) async fn stable(count: usize) -> Self {
+        TestCluster::stable_with(vec![LevelSupport::ALL; count]).await
+    }
+
+    /// Like `stable`, with the given level support per member.
+    pub(super) async fn stable_with(levels: impl IntoIterator<Item = LevelSupport>) -> Self {
+        TestCluster::form(levels, STABLE_ELECTION_TIMEOUT).await
+    }
+
+    async fn form(levels: impl IntoIterator<Item = LevelSupport>, election_timeout: Duration) -> Self {
+        let cluster = TestCluster::blank_with(levels, election_timeout).await;
         cluster.group(0).initialize(cluster.addresses()).await.unwrap();
         for idx in 0..cluster.members.len() {
             cluster.wait_ready(idx).await;
         }
         let result = cluster.group(0).propose(put_tenant("t", 1), deadline()).await.unwrap();
         assert!(matches!(result, Response::Tenant(_)), "{result:?}");
+        for idx in cluster.running() {
+            let has_tenant = |group: &Group| group.parts.core.views.latest().tenant("t").is_some();
+            cluster.wait_for(idx, "aware of the tenant", has_tenant).await;
+        }
         cluster
     }
 
     /// Forms a group of three. Also returns the indexes of the leader and the followers.
     pub(super) async fn with_leader() -> (Self, usize, [usize; 2]) {
-        let cluster = TestCluster::formed(3).await;
-        let leader = cluster.leader().await;
-        (cluster, leader, [1, 2].map(|next| (leader + next) % 3))
+        TestCluster::formed(3).await.into_roles().await
+    }
+
+    /// Like `with_leader`, for a [stable](TestCluster::stable) group.
+    pub(super) async fn with_stable_leader() -> (Self, usize, [usize; 2]) {
+        TestCluster::stable(3).await.into_roles().await
+    }
+
+    async fn into_roles(self) -> (Self, usize, [usize; 2]) {
+        let leader = self.leader().await;
+        (self, leader, [1, 2].map(|next| (leader + next) % 3))
     }
 
     /// Starts another blank member, and returns its index.
@@ -195,6 +227,7 @@ impl TestCluster {
         let (wal, machine, views) = opened.await.unwrap();
         let settings = GroupSettings {
             max_batch: member.max_batch,
+            election_timeout: self.election_timeout,
             ..group_settings(member.id, &member.name, &member.address)
         };
         match Group::start(settings, wal.clone(), machine, views, transport.clone()).await {
@@ -275,6 +308,12 @@ impl TestCluster {
     pub(super) fn disable_election_timers(&self, members: &[usize]) {
         for idx in members {
             self.group(*idx).parts.core.raft.runtime_config().elect(false);
+        }
+    }
+
+    pub(super) fn enable_election_timers(&self, members: &[usize]) {
+        for idx in members {
+            self.group(*idx).parts.core.raft.runtime_config().elect(true);
         }
     }
 
@@ -405,7 +444,7 @@ pub(super) fn group_settings(id: u64, name: &str, address: &str) -> GroupSetting
         name: name.to_owned(),
         peer_advertise: address.to_owned(),
         heartbeat_interval: Duration::from_millis(75),
-        election_timeout: Duration::from_millis(900),
+        election_timeout: ELECTION_TIMEOUT,
         max_batch: 4096,
     }
 }

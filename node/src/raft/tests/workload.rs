@@ -26,7 +26,7 @@ pub(super) struct Workload<T> {
 }
 
 impl<T: Send + 'static> Workload<T> {
-    /// Starts one client per target. Each calls `operation` with its target and the iteration number.
+    /// Starts one client per target. Each calls `operation` with its target and the iteration number, at least once.
     pub(super) fn start<C, F>(targets: impl IntoIterator<Item = C>, operation: impl Fn(C, usize) -> F + Clone + Send + 'static) -> Self
     where
         C: Clone + Send + 'static,
@@ -39,10 +39,12 @@ impl<T: Send + 'static> Workload<T> {
             counts.push(Arc::clone(&count));
             clients.push(tokio::spawn(async move {
                 let mut results = Vec::new();
-                while !*stopped.borrow() {
+                let mut is_stopped = false;
+                while !is_stopped {
                     let next = operation(targets.clone(), results.len()).await;
                     results.push(next);
                     count.store(results.len(), Ordering::Relaxed);
+                    is_stopped = *stopped.borrow();
                 }
                 results
             }));

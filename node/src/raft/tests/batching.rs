@@ -45,7 +45,7 @@ async fn max_batch_limits_entries_per_message() {
 /// Each write gets its own response, whichever entry holds it and whichever member received it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn batched_writes_each_get_their_own_response() {
-    let (cluster, leader, _) = TestCluster::with_leader().await;
+    let (cluster, leader, _) = TestCluster::with_stable_leader().await;
     let has_level = |group: &Group| group.parts.core.views.peek().level() >= Level::MULTI_WRITE;
     cluster.wait_for(leader, "at a level that batches writes", has_level).await;
     let entries = || cluster.group(leader).status().last_log_index.unwrap();
@@ -106,7 +106,7 @@ async fn light_writer_goes_ahead_of_a_heavy_one() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn follower_learns_that_tenants_compete_on_the_leader() {
-    let (cluster, leader, [follower, _]) = TestCluster::with_leader().await;
+    let (cluster, leader, [follower, _]) = TestCluster::with_stable_leader().await;
     cluster.disable_election_timers(&[0, 1, 2]);
     cluster.put(follower, "k", "v").await;
     assert_eq!(cluster.group(follower).scheduler().active_tenants(), 0);

@@ -57,7 +57,7 @@ fn is_no_space(result: &Result<Response, ProposeError>) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn quorum_without_space_rejects_only_writes_that_add_data() {
-    let (cluster, leader, others) = TestCluster::with_leader().await;
+    let (cluster, leader, others) = TestCluster::with_stable_leader().await;
     cluster.put(leader, "k", "v").await;
 
     cluster.set_free_space(others[0], 0);
@@ -93,7 +93,7 @@ async fn quorum_without_space_rejects_only_writes_that_add_data() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_member_without_space_transfers_leadership() {
-    let (cluster, leader, _) = TestCluster::with_leader().await;
+    let (cluster, leader, _) = TestCluster::with_stable_leader().await;
     cluster.set_free_space(leader, 0);
     let next = cluster.wait_for_other_leader(leader).await;
     cluster.put(leader, "through the full member", "v").await;
@@ -207,7 +207,7 @@ async fn failed_flush_stops_the_member() {
 /// A member with a skewed clock must not assign the timestamps that expiry depends on, and leadership must not keep moving because of it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn skewed_leader_transfers_once_to_member_with_correct_clock() {
-    let (cluster, leader, others) = TestCluster::with_leader().await;
+    let (cluster, leader, others) = TestCluster::with_stable_leader().await;
     // One follower is skewed too, so it is not eligible as successor.
     cluster.transport(leader).clock().set_offset(-5_000);
     cluster.transport(others[0]).clock().set_offset(4_000);

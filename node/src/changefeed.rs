@@ -5,13 +5,13 @@
 //! member stores what it applies.
 //!
 //! **Write order.** A batch is written to the segment file, then its rows are written to the store, and only then are both visible to
-//! readers.
+//! readers. The store commits the rows later, so the files are usually ahead of it.
 //!
 //! | crash point | state at the next start | recovery |
 //! |---|---|---|
 //! | before the file write | neither is written | the log replays the batch |
-//! | between file and store | changes beyond the state's revision | they are truncated, and written again when the log replays the batch |
-//! | after the store write | both are written | none needed |
+//! | before the store's commit | changes beyond the state's revision | truncated, and written again when the log replays the batch |
+//! | after the store's commit | both are written | none needed |
 //!
 //! A killed process therefore leaves no gap and no unapplied change. A power failure may lose the tail of the file, the store, or both. The
 //! file is flushed before the store ([`Machine::persist`](crate::state::Machine::persist)), but the store's rows may reach the disk earlier

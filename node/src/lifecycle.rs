@@ -33,7 +33,6 @@ mod signals;
 mod starting;
 mod stores;
 mod temp_dir;
-mod write_back;
 
 use std::time::Duration;
 

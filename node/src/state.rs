@@ -5,8 +5,8 @@
 //! and all configuration arrives through the log. This module must not depend on clocks, randomness, sockets, openraft, axum or free disk
 //! space.
 //!
-//! Batches are not fsynced individually. Each batch includes `applied`, so after a power loss the rows and `applied` roll back together and
-//! the log replays the rest. The log may drop entries only after [`Machine::persist`].
+//! Batches reach the disk in the background. Each includes `applied`, so after a crash the rows and `applied` roll back together and the
+//! log replays the rest. The log may drop entries only after [`Machine::persist`].
 
 pub mod access;
 pub mod accounts;

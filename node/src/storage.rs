@@ -6,6 +6,7 @@
 
 mod budget;
 mod bulk_load;
+mod commit_status;
 mod durable;
 mod engine;
 mod error;
@@ -15,13 +16,16 @@ mod generations;
 mod io_tracker;
 mod keyspace;
 mod maintenance;
+mod merge;
 mod open_keyspaces;
 mod reclaim;
 mod row_cache;
 mod store;
 mod tree_usage;
+mod write_back;
 
 pub use budget::{FsSpace, VolumeBudget, fs_space, tmpfs_bytes};
+pub use commit_status::CommitStatus;
 pub use error::{StoreError, is_full};
 pub use fjall_store::FjallStore;
 pub use flush_monitor::{FlushMonitor, FlushMonitorGuard, FlushStats};
@@ -29,6 +33,9 @@ pub use generations::FjallStoreManager;
 pub use io_tracker::{IoTracker, PendingIo};
 pub use keyspace::{Keyspace, PerKeyspace};
 pub use maintenance::{Maintenance, MaintenanceGuard};
+pub(crate) use merge::merge_rows;
 pub use open_keyspaces::{FORMAT, FORMAT_KEY, check_format};
 pub(crate) use store::TrackedReader;
-pub use store::{BulkLoader, Direction, KeyRange, Reader, ReopeningReader, Row, RowWrite, Rows, Store, StoreManager};
+pub use store::{BulkLoader, Direction, FlushRequest, KeyRange, Reader, ReopeningReader, Row, RowWrite, Rows, Store, StoreManager};
+#[cfg(test)]
+pub(crate) use write_back::CommitStage;

@@ -8,8 +8,8 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "changefeed::tests::
 name: a-change-is-published-before-its-commit
 proves: the feed publishes no uncommitted change
 file: node/src/changefeed/writer.rs
-find: if changes.after != revision {
-replace: if changes.after < revision {
+find: self.prepared = Some((changes, end));
+replace: self.prepared = Some((changes, end)); self.publish();
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "changefeed::tests::uncommitted_changes_are_discarded"]
 ---
 name: a-feed-takes-the-event-of-another-key
@@ -55,3 +55,10 @@ file: node/src/changefeed/events.rs
 find: "tenant: self.tenant,"
 replace: "tenant: TenantId(self.tenant.0.min(1)),"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "changefeed::events::tests::event_is_found_only"]
+---
+name: history-is-compacted-before-the-commit
+proves: a kill before the commit of the store loses no history
+file: node/src/changefeed/compactor.rs
+find: "while !is_committed() && !self.is_stopped() {"
+replace: "while !is_committed() && self.max_bytes == 0 {"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "changefeed::tests::segments_are_not_compacted"]

@@ -296,3 +296,17 @@ file: node/src/raft/write/writers.rs
 find: "        if *covered_at > now + LIGHT_BURST {"
 replace: "        if *covered_at >= now {"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::batching::light_writer"]
+---
+name: persisted-end-advances-early
+proves: the log is purged only up to entries that the store has flushed
+file: node/src/state/machine.rs
+find: "on_durable: Box::new(move || on_durable(view)),"
+replace: "on_durable: { on_durable(view); Box::new(|| ()) },"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::engine::state_machine::tests::persisted_end"]
+---
+name: a-hung-commit-is-no-stall
+proves: a disk that hangs under a commit thread is reported
+file: node/src/raft/engine/state_machine/progress.rs
+find: "self.timers.iter()"
+replace: "self.timers.iter().take(1)"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::engine::state_machine::tests::hanging_commit"]

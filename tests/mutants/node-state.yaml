@@ -473,3 +473,10 @@ file: node/src/state/entries/command.rs
 find: '=> Level::WEIGHT,'
 replace: '=> Level::ACCESS,'
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::weight"]
+---
+name: a-kill-undoes-a-revocation
+proves: a restarted member does not accept a credential whose revocation it had applied
+file: node/src/state/machine.rs
+find: "!finished.access.changed.is_empty() || "
+replace: ""
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::crash::kill_rolls_back"]

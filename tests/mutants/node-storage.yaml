@@ -14,9 +14,9 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "storage::maintenanc
 ---
 name: a-long-scan-keeps-later-writes-in-memory
 proves: the memory of a snapshot transfer or a scrub does not grow with the writes during it
-file: node/src/storage/fjall_store.rs
-find: "let snapshot = self.snapshot.load();"
-replace: "let snapshot = self.snapshot.load(); std::mem::forget(self.snapshot.load_full());"
+file: node/src/storage/write_back/reader.rs
+find: "tree.iter(snapshot.seqno(), None);"
+replace: "tree.iter(snapshot.seqno(), None); std::mem::forget(self.rows.stack());"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "storage::fjall_store"]
 ---
 name: a-lost-old-log-is-migrated
@@ -66,8 +66,8 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "storage::maintenanc
 name: back-pressure-is-a-stall
 proves: a write that is on disk and waits for the engine is not reported as a hung disk
 file: node/src/storage/io_tracker.rs
-find: "is_some_and(|is_written| is_written())"
-replace: "is_some_and(|is_written| is_written() && id == 0)"
+find: "is_some_and(|is_exempt| is_exempt())"
+replace: "is_some_and(|is_exempt| is_exempt() && id == 0)"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "storage::io_tracker"]
 ---
 name: damaged-old-rows-get-a-valid-digest
@@ -111,3 +111,45 @@ file: node/src/storage/flush_monitor.rs
 find: "        *current = stall;"
 replace: "        *current = stall.filter(|_| false);"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "storage::flush_monitor"]
+---
+name: a-layer-shows-later-batches
+proves: a reader sees no batch that was added to its layer later
+file: node/src/storage/write_back/layer.rs
+find: "if self.newest.0 <= batch {"
+replace: "if self.newest.0 <= batch + 1 {"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "storage::write_back::tests::readers_keep"]
+---
+name: a-failed-commit-is-dropped
+proves: the rows of a failed commit are written again after a full disk
+file: node/src/storage/write_back/queue.rs
+find: "|stack| stack.snapshot = snapshot"
+replace: "|stack| (stack.sealed, stack.snapshot) = (None, snapshot)"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::disk_full"]
+---
+name: layers-grow-without-limit
+proves: apply waits while the uncommitted rows are at their memory limit
+file: node/src/storage/write_back/queue.rs
+find: "state.pending_bytes() < MAX_PENDING_BYTES"
+replace: "state.pending_bytes() < usize::MAX"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "storage::write_back::tests::writer_waits"]
+---
+name: layers-hide-a-lost-commit
+proves: a store that has lost a commit in a reopen is reported as damaged
+file: node/src/storage/write_back/committer.rs
+find: "is_stored &= "
+replace: "is_stored |= "
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "storage::write_back::tests::commit_that_is_lost"]
+---
+name: a-starved-commit-is-a-stall
+proves: a commit that waits for a CPU is not reported as a hung disk
+file: node/src/storage/write_back/committer.rs
+find: "starts_with('R')"
+replace: "starts_with('Z')"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "storage::write_back::tests::commit_that_needs"]
+---
+name: a-failed-flush-is-durable
+proves: the log is not purged after a failed flush
+file: node/src/storage/write_back/committer.rs
+find: "let is_durable = outcome.is_ok();"
+replace: "let is_durable = !matches!(outcome, Err(StoreError::Write { .. }));"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::engine::state_machine::tests::persisted_end"]

@@ -3,33 +3,39 @@
 
 use std::{
     io,
-    path::{Path, PathBuf},
+    path::PathBuf,
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, AtomicU64, Ordering},
         mpsc,
     },
     thread::JoinHandle,
+    time::Duration,
 };
 
 use super::{
     feeds::FeedState,
+    files::sync_directory,
     footer::{Extent, Footer, Position},
     frame::{self, FrameHeader},
     index::{CompactionTask, Rewrite},
     segment::{Frame, Segment},
 };
-use crate::state::TenantId;
+use crate::{state::TenantId, storage::CommitStatus};
 
 const WRITE_CHUNK_BYTES: usize = 256 << 10;
 /// Bytes between flushes. The Raft log shares the disk and would stall behind one large flush.
 const FLUSH_INTERVAL_BYTES: u64 = 4 << 20;
+/// The active segment is flushed each time it has grown by this much. That shortens the flush of the store, which holds up commits.
+pub(super) const EARLY_FLUSH_BYTES: u64 = 16 << 20;
+const COMMIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A handle to the compaction thread. Dropping it stops and joins the thread.
 pub(super) struct Compactor {
     wake: Option<mpsc::SyncSender<()>>,
     stop: Arc<AtomicBool>,
     retention_ms: Arc<AtomicU64>,
+    commits: Arc<OnceLock<Arc<CommitStatus>>>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -39,6 +45,7 @@ struct Worker {
     segment_bytes: u64,
     max_bytes: u64,
     retention_ms: Arc<AtomicU64>,
+    commits: Arc<OnceLock<Arc<CommitStatus>>>,
     stop: Arc<AtomicBool>,
 }
 
@@ -47,7 +54,9 @@ impl Compactor {
     pub(super) fn start(shared: Arc<FeedState>, directory: PathBuf, segment_bytes: u64, max_bytes: u64) -> io::Result<Compactor> {
         let (wake, woken) = mpsc::sync_channel(1);
         let (stop, retention_ms) = (Arc::<AtomicBool>::default(), Arc::new(AtomicU64::new(u64::MAX)));
+        let commits = Arc::default();
         let worker = Worker {
+            commits: Arc::clone(&commits),
             shared,
             directory,
             segment_bytes,
@@ -56,17 +65,23 @@ impl Compactor {
             stop: Arc::clone(&stop),
         };
         let run = move || {
+            crate::runtime::lower_priority();
             while woken.recv().is_ok() {
-                while !worker.is_stopped() && worker.run_task() {}
+                worker.run_round();
             }
         };
         let thread = std::thread::Builder::new().name("history".to_owned()).spawn(run)?;
         Ok(Compactor {
             wake: Some(wake),
+            commits,
             stop,
             retention_ms,
             thread: Some(thread),
         })
+    }
+
+    pub(super) fn set_commit_status(&self, status: Arc<CommitStatus>) {
+        self.commits.get_or_init(|| status);
     }
 
     /// Wakes the thread to check for tasks.
@@ -95,11 +110,26 @@ impl Worker {
         self.stop.load(Ordering::Relaxed)
     }
 
+    /// Waits until the store has committed the current revision, and runs the tasks up to there.
+    fn run_round(&self) {
+        let files = &self.shared.files;
+        let revision = files.index().end();
+        if let Some(is_committed) = self.commits.get().map(|commits| commits.barrier()) {
+            while !is_committed() && !self.is_stopped() {
+                std::thread::sleep(COMMIT_POLL_INTERVAL);
+            }
+        }
+        while !self.is_stopped() && self.run_task(revision) {}
+        if !self.is_stopped() && files.index().active().is_some_and(|active| active.end() >= EARLY_FLUSH_BYTES) {
+            files.flush(&self.directory);
+        }
+    }
+
     /// Runs the next task. Returns false if there is none.
-    fn run_task(&self) -> bool {
+    fn run_task(&self, committed: u64) -> bool {
         let files = &self.shared.files;
         let retention_ms = self.retention_ms.load(Ordering::Relaxed);
-        let task = files.index().next_task(self.segment_bytes, self.max_bytes, retention_ms);
+        let task = files.index().next_task(committed, self.segment_bytes, self.max_bytes, retention_ms);
         match task {
             None => return false,
             Some(CompactionTask::WriteFooter(segment, footer)) => match segment.write_footer(&footer) {
@@ -140,11 +170,6 @@ impl Worker {
         rewrite.old.iter().skip(1).for_each(|old| old.remove());
         Ok(())
     }
-}
-
-/// Makes the directory's entries durable.
-pub(super) fn sync_directory(directory: &Path) -> io::Result<()> {
-    std::fs::File::open(directory)?.sync_all()
 }
 
 /// Copies live changes into a new segment.

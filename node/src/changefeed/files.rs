@@ -2,6 +2,7 @@
 
 use std::{
     io,
+    path::Path,
     sync::{
         Arc, MutexGuard,
         atomic::{AtomicU64, Ordering},
@@ -51,6 +52,19 @@ impl SegmentFiles {
     pub(super) fn clear(&self) {
         let dropped = self.index().remove_all();
         delete_files(&dropped);
+    }
+
+    /// Makes all segments in `directory` durable, or discards them if that fails. Blocks.
+    pub(super) fn flush(&self, directory: &Path) {
+        let segments = self.index().segments_around(0);
+        let Some(last) = segments.last() else { return };
+        if let Err(error) = segments
+            .iter()
+            .try_for_each(|segment| segment.flush())
+            .and_then(|()| sync_directory(directory))
+        {
+            self.discard_damaged(last, Some(&error));
+        }
     }
 
     pub(super) fn record_loss(&self) {
@@ -121,13 +135,18 @@ impl SegmentFiles {
             tracing::warn!(
                 error = error.map(|error| error as &dyn std::error::Error),
                 after = segment.first.revision,
-                "cannot read a history segment; dropping history up to and including it"
+                "cannot read or write a history segment; dropping history up to and including it"
             );
             self.record_loss();
             delete_files(&dropped);
         }
         Compacted { oldest }
     }
+}
+
+/// Makes the directory's entries durable.
+pub(super) fn sync_directory(directory: &Path) -> io::Result<()> {
+    std::fs::File::open(directory)?.sync_all()
 }
 
 /// Call this without the index lock: deleting a large file is slow, and the apply thread may be waiting for the lock.

@@ -154,7 +154,7 @@ impl SegmentIndex {
         self.entries.back().map(|entry| &entry.segment)
     }
 
-    /// Records that the store has reached `position`.
+    /// Records that the state has reached `position`.
     pub(super) fn advance(&mut self, position: Position) {
         self.end = position.revision;
         if let Some(last) = self.entries.back_mut() {
@@ -182,21 +182,9 @@ impl SegmentIndex {
         }
     }
 
-    /// Reverts `record_write` for a batch that the store did not commit.
-    pub(super) fn undo_write(&mut self, tenant: TenantId, bytes: u64) {
-        let (Some(entry), Some(history)) = (self.entries.back_mut(), self.tenants.get_mut(&tenant)) else {
-            return;
-        };
-        if let Some(extent) = history
-            .extents
-            .back_mut()
-            .filter(|extent| extent.segment_start == entry.segment.first.revision)
-        {
-            extent.bytes = extent.bytes.saturating_sub(bytes);
-            extent.last = extent.last.min(entry.through);
-            history.bytes = history.bytes.saturating_sub(bytes);
-            entry.live = entry.live.saturating_sub(bytes);
-        }
+    /// Returns the last applied revision.
+    pub(super) fn end(&self) -> u64 {
+        self.end
     }
 
     /// Returns the bytes of a tenant's changes that are visible to readers.
@@ -392,8 +380,12 @@ impl TenantHistory {
 impl SegmentIndex {
     /// Returns the next compaction task, if any. `segment_bytes` is the target size of a segment and `max_bytes` the limit for all
     /// segments.
-    pub(super) fn next_task(&self, segment_bytes: u64, max_bytes: u64, retention_ms: u64) -> Option<CompactionTask> {
-        let sealed = self.entries.len().saturating_sub(1);
+    ///
+    /// A crash rolls the state back to revision `committed` or later. Recovery cannot truncate a segment that has gaps, so later
+    /// segments must wait.
+    pub(super) fn next_task(&self, committed: u64, segment_bytes: u64, max_bytes: u64, retention_ms: u64) -> Option<CompactionTask> {
+        let stable = self.entries.partition_point(|entry| entry.through.revision <= committed);
+        let sealed = stable.min(self.entries.len().saturating_sub(1));
         let find = |is_due: fn(&Entry) -> bool| self.entries.iter().take(sealed).position(is_due);
         if let Some(index) = find(|entry| !entry.deleted.is_empty()).or_else(|| find(Entry::is_half_dead)) {
             return Some(CompactionTask::Rewrite(self.plan_rewrite(index, 1)));

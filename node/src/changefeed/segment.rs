@@ -49,6 +49,10 @@ pub(super) struct Segment {
     pub(super) first: Boundary,
     /// The offset up to which frames are visible to readers.
     end: AtomicU64,
+    /// Number of writes, counting the initial contents as one.
+    writes: AtomicU64,
+    /// Number of those that are durable.
+    flushed: AtomicU64,
     /// A sparse index of batch boundaries, filled in as the segment is read.
     boundaries: Locked<Vec<Boundary>>,
 }
@@ -141,6 +145,8 @@ impl Segment {
             file,
             first,
             end: AtomicU64::new(FILE_HEADER_BYTES),
+            writes: AtomicU64::new(1),
+            flushed: AtomicU64::new(0),
             boundaries: Locked::default(),
         }
     }
@@ -156,7 +162,9 @@ impl Segment {
     }
 
     pub(super) fn write(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        self.file.write_all_at(bytes, offset)
+        self.file.write_all_at(bytes, offset)?;
+        self.writes.fetch_add(1, Ordering::Release);
+        Ok(())
     }
 
     /// Discards everything after the published end.
@@ -165,7 +173,12 @@ impl Segment {
     }
 
     pub(super) fn flush(&self) -> io::Result<()> {
-        self.file.sync_data()
+        let writes = self.writes.load(Ordering::Acquire);
+        if self.flushed.load(Ordering::Acquire) < writes {
+            self.file.sync_data()?;
+            self.flushed.fetch_max(writes, Ordering::Release);
+        }
+        Ok(())
     }
 
     /// Appends the footer and flushes. Nothing may be written afterwards.

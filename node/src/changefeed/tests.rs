@@ -11,7 +11,10 @@ use std::{
 use bytes::Bytes;
 
 use super::{page::CacheRead, *};
-use crate::state::{Change, ChangeBatch, ChangeKind, ChangeSink, TenantId};
+use crate::{
+    state::{Change, ChangeBatch, ChangeKind, ChangeSink, TenantId},
+    storage::{FjallStore, Store as _},
+};
 
 const ACME: TenantId = TenantId(1);
 const OTHER: TenantId = TenantId(2);
@@ -95,9 +98,8 @@ impl Fixture {
 
     /// Applies a batch as the state machine would.
     fn apply(&mut self, changes: ChangeBatch) {
-        let after = changes.after;
         self.writer().prepare(changes);
-        self.writer().commit(after);
+        self.writer().publish();
     }
 
     /// Reopens history with the store at `revision`.
@@ -202,24 +204,52 @@ fn changes_survive_a_restart() {
 fn uncommitted_changes_are_discarded() {
     let mut fixture = Fixture::new(LIMITS);
     fixture.apply(batch(ACME, 0, 2, 5));
-    // The disk was full, and the store is reopened without the batch.
     fixture.writer().prepare(batch(ACME, 2, 9, 3_000));
     assert_eq!(
         fixture.revisions(ACME, 0, ALL),
         Ok(vec![1, 2]),
-        "changes are invisible until the store commits them"
+        "changes are invisible until they are published"
     );
-    fixture.writer().commit(2);
+    fixture.restart(2);
     fixture.apply(batch(OTHER, 2, 3, 5));
     assert_eq!(fixture.revisions(ACME, 0, ALL), Ok(vec![1, 2]));
-    // The process is killed between the file write and the store write.
-    fixture.writer().prepare(batch(ACME, 3, 5, 5));
+    // The process is killed between the file write and the store's commit.
+    fixture.apply(batch(ACME, 3, 5, 5));
     fixture.restart(3);
     assert_eq!(fixture.revisions(ACME, 0, ALL), Ok(vec![1, 2]));
     fixture.apply(batch(ACME, 3, 4, 5));
     fixture.restart(4);
     assert_eq!(fixture.revisions(ACME, 0, ALL), Ok(vec![1, 2, 4]));
     assert_eq!(fixture.revisions(OTHER, 0, ALL), Ok(vec![3]));
+}
+
+#[test]
+fn segments_are_not_compacted_before_the_store_commits_them() {
+    let (directory, status) = (tempfile::tempdir().unwrap(), Arc::default());
+    let mut store = FjallStore::open(directory.path()).unwrap();
+    let _control = store.control();
+    store.set_commit_status(&status);
+    let mut fixture = Fixture::new(HistoryLimits { bytes: 1 << 20, ..LIMITS });
+    fixture.writer().set_commit_status(status);
+    fixture.policy.bytes.store(1, Ordering::Relaxed);
+    fixture.apply(batch(OTHER, 0, 1, 5));
+    // Most of the first segment is dropped, while the store stays at revision 1.
+    store.write(Vec::new());
+    (1..5).for_each(|before| fixture.apply(batch(ACME, before, before + 1, 70_000)));
+    let has_task = |committed| {
+        fixture
+            .feeds
+            .0
+            .files
+            .index()
+            .next_task(committed, 64 << 10, 1 << 20, u64::MAX)
+            .is_some()
+    };
+    // Gives a faulty compactor the time to run.
+    std::thread::sleep(Duration::from_millis(200));
+    assert_eq!([1, 2].map(has_task), [false, true]);
+    fixture.restart(1);
+    assert_eq!(fixture.revisions(OTHER, 0, ALL), Ok(vec![1]));
 }
 
 /// After a power failure the file may end anywhere, and the store's rows may be on disk without their changes.
@@ -343,7 +373,7 @@ fn failed_write_does_not_end_cached_feeds() {
     fixture.writer().reset(1, 1_000);
     let mut subscriber = fixture.feeds.subscribe(ACME, 100).unwrap();
     fixture.apply(batch(ACME, 1, 3, 5));
-    fixture.writer().flush();
+    fixture.writer().flusher()();
     let CacheRead::Page(page) = subscriber.read_cached("", 1, ALL) else {
         panic!("expected a cache hit")
     };
@@ -484,10 +514,6 @@ fn history_is_trimmed_to_the_retained_bytes() {
     let used = fixture.feeds.used(ACME);
     assert!((300_000..420_000).contains(&used), "{used}");
     assert_eq!(fixture.feeds.used(OTHER), 0);
-    // An uncommitted batch is not counted.
-    fixture.writer().prepare(batch(ACME, 41, 42, 40_000));
-    fixture.writer().commit(41);
-    assert_eq!(fixture.feeds.used(ACME), used);
 }
 
 /// A rewritten segment records its gaps. One that was not rewritten still holds its dropped changes after a restart.

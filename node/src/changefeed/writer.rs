@@ -1,4 +1,4 @@
-//! Writes history on the apply thread: appends each batch to the active segment, and publishes it once the store has committed it. Errors
+//! Writes history on the apply thread: appends each batch to the active segment, and publishes it after the view that includes it. Errors
 //! are not propagated. A failed write discards all segments, and reads of them fail.
 
 use std::{
@@ -10,7 +10,7 @@ use std::{
 
 use super::{
     cache::HasFiles,
-    compactor::{Compactor, sync_directory},
+    compactor::{Compactor, EARLY_FLUSH_BYTES},
     feeds::{FeedState, Feeds},
     files::delete_files,
     footer::Position,
@@ -19,7 +19,10 @@ use super::{
     retention::RetentionPolicy,
     segment::Segment,
 };
-use crate::state::{ChangeBatch, ChangeSink, TenantId};
+use crate::{
+    state::{ChangeBatch, ChangeSink, TenantId},
+    storage::CommitStatus,
+};
 
 /// Delay before the next attempt after a failed write.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -54,11 +57,9 @@ pub struct HistoryWriter {
     compactor: Option<Compactor>,
     /// The active segment, or `None` after a failure.
     segment: Option<Arc<Segment>>,
-    /// Segments written since the last flush.
-    unflushed: Vec<Arc<Segment>>,
-    /// The batch that the store has not committed yet, and the end offset of its frames.
+    /// The batch that is not published yet, and the end offset of its frames.
     prepared: Option<(ChangeBatch, Option<u64>)>,
-    /// The position that the store has reached.
+    /// The position that the state has reached.
     applied: Position,
     failed_at: Option<Instant>,
     buffer: Vec<u8>,
@@ -90,7 +91,6 @@ pub fn open(
         policy,
         compactor,
         segment: None,
-        unflushed: Vec::new(),
         prepared: None,
         applied: Position { revision, time_ms },
         failed_at: None,
@@ -154,14 +154,12 @@ impl HistoryWriter {
 
     fn drop_files(&mut self) {
         self.segment = None;
-        self.unflushed.clear();
         self.shared.files.clear();
     }
 
     fn add_segment(&mut self, after: Position) -> io::Result<()> {
         let segment = Arc::new(Segment::create(&self.directory, after)?);
         self.shared.files.index().add(Arc::clone(&segment));
-        self.unflushed.push(Arc::clone(&segment));
         self.segment = Some(segment);
         self.failed_at = None;
         Ok(())
@@ -280,6 +278,12 @@ fn by_tenant(changes: &ChangeBatch) -> impl Iterator<Item = (TenantId, u64, Posi
 }
 
 impl ChangeSink for HistoryWriter {
+    fn set_commit_status(&mut self, status: Arc<CommitStatus>) {
+        if let Some(compactor) = &self.compactor {
+            compactor.set_commit_status(status);
+        }
+    }
+
     fn prepare(&mut self, changes: ChangeBatch) {
         // Every change has its own revision, so this batch is empty.
         if changes.before == changes.after {
@@ -290,28 +294,18 @@ impl ChangeSink for HistoryWriter {
         self.prepared = Some((changes, end));
     }
 
-    fn commit(&mut self, revision: u64) {
+    fn publish(&mut self) {
         let Some((changes, end)) = self.prepared.take() else { return };
-        if changes.after != revision {
-            // The store did not commit the batch. Truncate it, or its tail could remain after a shorter batch.
-            if end.is_some() {
-                let mut index = self.shared.files.index();
-                by_tenant(&changes).for_each(|(tenant, bytes, _)| index.undo_write(tenant, bytes));
-            }
-            if let Some(Err(error)) = self.segment.as_ref().map(|segment| segment.truncate()) {
-                self.handle_error(&error);
-            }
-            return;
-        }
         self.applied = Position {
-            revision,
+            revision: changes.after,
             time_ms: changes.time_ms,
         };
         self.shared.files.index().advance(self.applied);
         if let (Some(segment), Some(end)) = (&self.segment, end) {
+            let needs_flush = segment.end() / EARLY_FLUSH_BYTES < end / EARLY_FLUSH_BYTES;
             segment.publish(end);
-            if self.unflushed.last().is_none_or(|last| !Arc::ptr_eq(last, segment)) {
-                self.unflushed.push(Arc::clone(segment));
+            if needs_flush {
+                self.wake();
             }
         }
         let deleted = changes.deleted_tenants.clone();
@@ -334,16 +328,9 @@ impl ChangeSink for HistoryWriter {
         self.shared.cache().reset(self.applied);
     }
 
-    fn flush(&mut self) {
-        let unflushed = std::mem::take(&mut self.unflushed);
-        if unflushed.is_empty() {
-            return;
-        }
-        let synced = sync_directory(&self.directory);
-        let flushed = unflushed.iter().try_fold((), |(), segment| segment.flush()).and(synced);
-        if let Err(error) = flushed {
-            self.handle_error(&error);
-        }
+    fn flusher(&self) -> Box<dyn FnOnce() + Send> {
+        let (shared, directory) = (Arc::clone(&self.shared), self.directory.clone());
+        Box::new(move || shared.files.flush(&directory))
     }
 }
 

@@ -20,7 +20,6 @@ use super::{
     quarantined::Quarantined,
     rebuild, stores,
     temp_dir::TempDataDir,
-    write_back,
 };
 use crate::{
     admin,
@@ -187,7 +186,6 @@ async fn open_locked(
     // Background tasks, aborted at shutdown.
     let mut tasks = JoinSet::new();
     tasks.spawn(joining::persist_members(member.group.clone(), data_dir.path().to_owned()));
-    tasks.spawn(write_back::run(member.log.clone(), [data_dir.state_dir(), data_dir.history_dir()]));
     let joiner = Joiner {
         group: member.group.clone(),
         transport: transport.clone(),

@@ -190,6 +190,8 @@ impl Shared {
     }
 
     fn run(&self) {
+        // The writer never waits for this thread: without a spare, it zeroes a small segment itself.
+        crate::runtime::lower_priority();
         loop {
             let mut queue = self.lock();
             let retired = loop {

@@ -12,6 +12,7 @@ use super::{
     rows::record::{Header, Record, ValueLocation},
     tenants::TenantId,
 };
+use crate::storage::CommitStatus;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChangeKind {
@@ -101,11 +102,14 @@ pub struct ChangeBatch {
 
 /// Receiver of change events. It runs on the apply thread, must not fail, and must not block for longer than the store does.
 pub trait ChangeSink: Send {
+    /// Passes in the progress of the store, before the first batch. A crash rolls the state back to its last commit.
+    fn set_commit_status(&mut self, _status: Arc<CommitStatus>) {}
+
     /// Stages changes that are about to be written to the store. Readers must not see them yet.
     fn prepare(&mut self, changes: ChangeBatch);
 
-    /// Commits the prepared changes up to `revision`, which the store has reached. Those prepared beyond it were not applied.
-    fn commit(&mut self, revision: u64);
+    /// Shows the prepared changes to readers.
+    fn publish(&mut self);
 
     /// Wakes the tenant's subscribers, so that they check their access against the latest view.
     fn wake_subscribers(&mut self, tenant: TenantId);
@@ -113,8 +117,8 @@ pub trait ChangeSink: Send {
     /// Restarts at this revision and time after the whole state was replaced. The changes that led to the new state are unknown.
     fn reset(&mut self, revision: u64, time_ms: u64);
 
-    /// Makes committed changes durable. Called just before the store is persisted.
-    fn flush(&mut self);
+    /// Returns a function that makes all changes durable that are prepared when it runs. It runs just before the store is flushed.
+    fn flusher(&self) -> Box<dyn FnOnce() + Send>;
 }
 
 /// Number of changes per kind that this member has applied since it started.

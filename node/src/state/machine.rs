@@ -1,6 +1,6 @@
 //! Applies committed entries in batches.
 //!
-//! A dedicated thread owns the machine, separate from the log and heartbeat threads, because a store write may stall for 100 ms. Crash
+//! A dedicated thread owns the machine, separate from the log and heartbeat threads, because a store call may stall for 100 ms. Crash
 //! safety and read consistency depend on the order of apply: write all rows and `applied` in one batch, publish the view, then return the
 //! responses.
 
@@ -24,7 +24,10 @@ use super::{
     },
     view::View,
 };
-use crate::storage::{FORMAT, FsSpace, IoTracker, Keyspace, ReopeningReader, RowWrite, Store, StoreError, StoreManager, TrackedReader};
+use crate::storage::{
+    CommitStatus, FORMAT, FlushRequest, FsSpace, IoTracker, Keyspace, ReopeningReader, RowWrite, Store, StoreError, StoreManager,
+    TrackedReader,
+};
 
 /// The state machine on top of a store.
 pub struct Machine<S: Store> {
@@ -33,11 +36,8 @@ pub struct Machine<S: Store> {
     view: View,
     publisher: Publisher,
     calls: Arc<IoTracker>,
-    /// Bytes written since the last flush.
-    unflushed_bytes: u64,
+    commits: Arc<CommitStatus>,
     failed: bool,
-    /// The last entry and the responses of a batch whose write failed. Its rows may have reached the disk anyway.
-    unconfirmed: Option<(EntryId, Vec<Response>)>,
     sink: Option<Box<dyn ChangeSink>>,
 }
 
@@ -62,28 +62,28 @@ impl<S: Store> Machine<S> {
                 keyspace: Keyspace::Meta,
                 key: keys::FORMAT.to_vec(),
                 value: Some(format),
-            }])?;
+            }]);
             store.persist()?;
         }
-        let calls = Arc::default();
-        store.set_io_tracker(&calls);
+        let commits = Arc::default();
+        store.set_commit_status(&commits);
         let view = View::load(store.reader(), max_level)?;
-        let (publisher, views) = Publisher::new(view.clone());
+        let (publisher, views) = Publisher::new(view.clone(), Arc::clone(&commits));
         let machine = Machine {
             store,
             view,
             publisher,
-            calls,
-            unflushed_bytes: 0,
+            calls: Arc::default(),
+            commits,
             failed: false,
-            unconfirmed: None,
             sink: None,
         };
         Ok((machine, views))
     }
 
     /// Sends all further record changes to `sink`, which must be at the same revision as the state.
-    pub fn set_change_sink(&mut self, sink: Box<dyn ChangeSink>) {
+    pub fn set_change_sink(&mut self, mut sink: Box<dyn ChangeSink>) {
+        sink.set_commit_status(Arc::clone(&self.commits));
         self.sink = Some(sink);
     }
 
@@ -123,28 +123,12 @@ impl<S: Store> Machine<S> {
     /// # Errors
     /// After a store error nothing of the batch is visible and the machine accepts no more entries, so the member must restart.
     pub fn apply_next_batch(&mut self, entries: &mut VecDeque<CommittedEntry>) -> Result<Vec<Response>, StoreError> {
-        if self.failed {
-            return Err(StoreError::Failed);
-        }
-        let outcome = self.apply_batch(entries);
-        self.failed = outcome.is_err();
-        outcome
+        self.unless_failed(|machine| machine.apply_batch(entries))
     }
 
     fn apply_batch(&mut self, entries: &mut VecDeque<CommittedEntry>) -> Result<Vec<Response>, StoreError> {
-        if let Some((last_id, responses)) = self.unconfirmed.take()
-            && self.view.applied == Some(last_id)
-            && let Some(last) = entries.iter().position(|entry| entry.id == last_id)
-            && entries
-                .iter()
-                .take(last + 1)
-                .map(|entry| entry.body.response_count())
-                .sum::<usize>()
-                == responses.len()
-        {
-            entries.drain(..=last);
-            return Ok(responses);
-        }
+        // Not tracked: the commit threads report whether they wait for the disk.
+        self.store.reserve()?;
         let reader = TrackedReader {
             reader: Arc::clone(&self.view.reader),
             tracker: Arc::clone(&self.calls),
@@ -182,13 +166,7 @@ impl<S: Store> Machine<S> {
             return Ok(responses);
         };
         let mut finished = batch.finish(last, membership.as_ref());
-        let bytes = finished
-            .writes
-            .iter()
-            .map(|row| row.key.len() + row.value.as_ref().map_or(0, Bytes::len));
-        self.unflushed_bytes += bytes.sum::<usize>() as u64;
         finished.tables.change_counts.add(&finished.changes);
-        let (calls, store) = (&self.calls, &mut self.store);
         // Prepare the changes before writing the rows. A crash in between leaves extra changes, which are truncated, but never loses any.
         if let Some(sink) = &mut self.sink {
             let changes = ChangeBatch {
@@ -198,11 +176,12 @@ impl<S: Store> Machine<S> {
                 changes: finished.changes,
                 deleted_tenants: finished.deleted_tenants,
             };
-            calls.track(|| sink.prepare(changes));
+            self.calls.track(|| sink.prepare(changes));
         }
-        if let Err(error) = calls.track(|| store.write(finished.writes)) {
-            self.unconfirmed = Some((last, responses));
-            return Err(error);
+        self.store.write(finished.writes);
+        // A restarted member uses these before it has caught up. For example, it would accept a revoked token again.
+        if !finished.access.changed.is_empty() || membership.is_some() || finished.tables.level != self.view.level() {
+            self.store.commit();
         }
         self.publish(View {
             applied,
@@ -210,7 +189,10 @@ impl<S: Store> Machine<S> {
             tables: finished.tables,
             reader: self.store.reader(),
         });
-        self.commit_changes();
+        // After the view, so that a notified subscriber finds the change there and can check its access to it.
+        if let Some(sink) = &mut self.sink {
+            self.calls.track(|| sink.publish());
+        }
         self.report(finished.access);
         Ok(responses)
     }
@@ -238,17 +220,9 @@ impl<S: Store> Machine<S> {
         self.publisher.publish(self.view.clone());
     }
 
-    /// Call after publishing the view, so that a notified subscriber finds the change there and can check its access to it.
-    fn commit_changes(&mut self) {
-        if let Some(sink) = &mut self.sink {
-            let revision = self.view.revision();
-            self.calls.track(|| sink.commit(revision));
-        }
-    }
-
-    /// Returns the tracker of the machine's store calls.
-    pub fn calls(&self) -> Arc<IoTracker> {
-        Arc::clone(&self.calls)
+    /// Returns the trackers of the machine's own store calls and of the store's commits.
+    pub fn calls(&self) -> [Arc<IoTracker>; 2] {
+        [Arc::clone(&self.calls), self.commits.calls()]
     }
 
     pub fn views(&self) -> Views {
@@ -271,8 +245,7 @@ impl<S: Store> Machine<S> {
             return Err(StoreError::Failed);
         }
         let stores = self.store.manager().ok_or(StoreError::NotReplaceable)?;
-        let mut store = stores.open(set)?;
-        store.set_io_tracker(&self.calls);
+        let store = stores.open(set)?;
         let reader = store.reader();
         let invalid = |reason: String| StoreError::BadSnapshot { reason };
         if meta::check_format(reader.as_ref())? {
@@ -288,8 +261,8 @@ impl<S: Store> Machine<S> {
             return Err(error);
         }
         std::mem::replace(&mut self.store, store).retire();
+        self.store.set_commit_status(&self.commits);
         view.tables.change_counts = self.view.tables.change_counts;
-        self.unconfirmed = None;
         self.publish(view);
         if let Some(sink) = &mut self.sink {
             sink.reset(self.view.revision(), self.view.clock_ms());
@@ -300,42 +273,47 @@ impl<S: Store> Machine<S> {
     /// Makes everything applied so far durable. The log may drop entries only up to the value of [`Machine::applied`] before the call.
     /// After an error the machine accepts no more entries. Blocks.
     pub fn persist(&mut self) -> Result<(), StoreError> {
+        self.unless_failed(|machine| machine.store.persist_after(machine.change_flusher()))
+    }
+
+    /// Like [`Machine::persist`], but entries can be applied meanwhile. `on_durable` gets the current view once that is durable. If it is
+    /// dropped instead, call [`Machine::persist`], which reports the cause.
+    pub fn start_persist(&mut self, on_durable: impl FnOnce(Arc<View>) + Send + 'static) -> Result<(), StoreError> {
+        let view = Arc::new(self.view.clone());
+        let request = FlushRequest {
+            before_sync: self.change_flusher(),
+            on_durable: Box::new(move || on_durable(view)),
+        };
+        self.unless_failed(|machine| machine.store.start_persist(request))
+    }
+
+    /// The changes are flushed first: a power loss must not leave rows without their changes.
+    fn change_flusher(&self) -> Box<dyn FnOnce() + Send> {
+        match &self.sink {
+            Some(sink) => sink.flusher(),
+            None => Box::new(|| ()),
+        }
+    }
+
+    /// Runs `operation` unless an earlier one has failed.
+    fn unless_failed<T>(&mut self, operation: impl FnOnce(&mut Self) -> Result<T, StoreError>) -> Result<T, StoreError> {
         if self.failed {
             return Err(StoreError::Failed);
         }
-        let (calls, store, sink) = (&self.calls, &mut self.store, &mut self.sink);
-        // The change history is about as large as the rows.
-        let copies = if sink.is_some() { 2 } else { 1 };
-        let outcome = calls.track_flush(copies * std::mem::take(&mut self.unflushed_bytes), || {
-            // Flush the changes first: a power loss must not leave rows without their changes.
-            if let Some(sink) = sink {
-                sink.flush();
-            }
-            store.persist()
-        });
+        let outcome = operation(self);
         self.failed = outcome.is_err();
         outcome
     }
 
-    /// Reopens the store after a batch failed on a full disk. The caller must then resubmit the batch. It is applied again or, if its rows
-    /// reached the disk anyway, only its responses are returned. Meanwhile reads fail with [`StoreError::Reopening`]. Blocks.
+    /// Reopens the store after it failed on a full disk. The state does not change. Meanwhile reads fail with [`StoreError::Reopening`].
+    /// Blocks.
     ///
     /// # Errors
-    /// Retry if [`StoreError::is_locked`] or [`StoreError::is_full`] holds. [`StoreError::Damaged`] if the rows match neither the failed
-    /// batch nor the previous one.
+    /// Retry if [`StoreError::is_locked`] or [`StoreError::is_full`] holds. [`StoreError::Damaged`] if committed rows are missing.
     pub fn reopen(&mut self) -> Result<(), StoreError> {
         self.publish(self.view.with_reader(|_| Arc::new(ReopeningReader)));
         self.store.reopen()?;
-        let mut view = View::load(self.store.reader(), self.max_level())?;
-        let (applied, before) = (view.applied, self.view.applied);
-        let unconfirmed = self.unconfirmed.as_ref().map(|(last_id, _)| *last_id);
-        if applied != before && (applied.is_none() || applied != unconfirmed) {
-            let reason = format!("applied is {applied:?} after reopening the store, but was {before:?}");
-            return Err(StoreError::damaged(Keyspace::Meta, reason));
-        }
-        view.tables.change_counts = self.view.tables.change_counts;
-        self.publish(view);
-        self.commit_changes();
+        self.publish(self.view.with_reader(|_| self.store.reader()));
         self.failed = false;
         Ok(())
     }

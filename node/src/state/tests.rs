@@ -35,7 +35,7 @@ use tempfile::TempDir;
 use super::{batch::Batch, rows::keys, snapshot::Origin, *};
 use crate::{
     fixtures::{config, limits, new_put},
-    storage::{self, Direction, FjallStore, KeyRange, Keyspace, Reader, Store, StoreError},
+    storage::{self, CommitStage, Direction, FjallStore, KeyRange, Keyspace, Reader, Store, StoreError},
 };
 
 /// Initial clock value in Unix milliseconds, large enough that no subtraction underflows.
@@ -80,12 +80,18 @@ impl TestShard {
         TestShard { now_ms, ..shard }
     }
 
+    /// Reopens the state machine without its uncommitted batches, as after a kill.
+    fn crash(mut self) -> Self {
+        self.machine.store_mut().control().fill_disk_at(CommitStage::BeforeWrite);
+        self.reopen()
+    }
+
     /// Reopens the state machine after overwriting or removing a row directly in the store.
     fn with_damaged_row(self, keyspace: Keyspace, key: Vec<u8>, value: Option<Vec<u8>>) -> Self {
         let directory = self.close();
         let mut store = FjallStore::open(directory.path()).unwrap();
         let value = value.map(Bytes::from);
-        store.write(vec![storage::RowWrite { keyspace, key, value }]).unwrap();
+        store.write(vec![storage::RowWrite { keyspace, key, value }]);
         drop(store);
         TestShard::open(directory)
     }
@@ -193,10 +199,10 @@ struct HookedStore<W, R> {
 
 impl<W, R> Store for HookedStore<W, R>
 where
-    W: FnMut(&mut FjallStore, Vec<storage::RowWrite>) -> Result<(), StoreError> + Send + 'static,
+    W: FnMut(&mut FjallStore, Vec<storage::RowWrite>) + Send + 'static,
     R: Fn(Arc<dyn Reader>) -> Arc<dyn Reader> + Send + 'static,
 {
-    fn write(&mut self, batch: Vec<storage::RowWrite>) -> Result<(), StoreError> {
+    fn write(&mut self, batch: Vec<storage::RowWrite>) {
         (self.write)(&mut self.store, batch)
     }
     fn reader(&self) -> Arc<dyn Reader> {

@@ -37,7 +37,7 @@ const UNUSED_KEY: &[u8] = &[0xff];
 pub(super) type BatchSnapshot = Arc<ArcSwap<Snapshot>>;
 
 /// The database with its keyspaces.
-pub(super) struct Engine {
+pub(crate) struct Engine {
     /// Locked while a batch is committed.
     latest: Locked<BatchSnapshot>,
     pub(super) database: Database,
@@ -77,6 +77,9 @@ impl Engine {
     /// Commits `batch` and returns the snapshot after it.
     pub(super) fn commit(&self, batch: OwnedWriteBatch) -> fjall::Result<BatchSnapshot> {
         let mut latest = self.latest.lock();
+        if batch.is_empty() {
+            return Ok(Arc::clone(&latest));
+        }
         batch.commit()?;
         *latest = Arc::new(ArcSwap::from_pointee(self.database.snapshot()));
         Ok(Arc::clone(&latest))

@@ -5,23 +5,21 @@
 
 use std::{
     path::{Path, PathBuf},
-    sync::{Arc, atomic::Ordering},
+    sync::Arc,
 };
 
-use bytes::Bytes;
-use fjall::{AbstractTree as _, PersistMode, Readable};
-use lsm_tree::Guard as _;
+use fjall::PersistMode;
 
 use super::{
     budget::{FsSpace, fs_space},
-    engine::{BatchSnapshot, Engine},
+    commit_status::CommitStatus,
+    engine::Engine,
     error::StoreError,
     flush_monitor::FlushMonitor,
-    io_tracker::IoTracker,
     keyspace::Keyspace,
-    open_keyspaces::OpenKeyspaces,
     row_cache::RowCache,
-    store::{Direction, KeyRange, Reader, ReopeningReader, Row, RowWrite, Rows, Store, StoreManager},
+    store::{FlushRequest, Reader, ReopeningReader, RowWrite, Store, StoreManager},
+    write_back::{CommitQueue, CommitThreads, LayeredReader},
 };
 use crate::runtime::memory::MemoryBudget;
 
@@ -31,16 +29,14 @@ pub struct FjallStore {
     opened: Option<OpenDatabase>,
     directory: PathBuf,
     manager: Option<Arc<dyn StoreManager<Store = FjallStore>>>,
-    tracker: Arc<IoTracker>,
+    queue: Arc<CommitQueue>,
     monitor: FlushMonitor,
 }
 
 struct OpenDatabase {
-    snapshot: BatchSnapshot,
+    threads: CommitThreads,
     engine: Arc<Engine>,
     cache: Arc<RowCache>,
-    /// Number of the last batch, which versions the cached rows.
-    batch: u64,
 }
 
 impl FjallStore {
@@ -51,26 +47,27 @@ impl FjallStore {
     /// [`StoreError::Open`] if another process holds the directory or its files are damaged, [`StoreError::Persist`] if the fsync fails.
     pub fn open(directory: &Path) -> Result<Self, StoreError> {
         let mut store = FjallStore {
-            opened: Some(OpenDatabase::new(directory)?),
+            opened: None,
             directory: directory.to_owned(),
             manager: None,
-            tracker: Arc::default(),
+            queue: Arc::default(),
             monitor: FlushMonitor::default(),
         };
-        store.attach_monitor();
-        store.persist()?;
+        store.reopen()?;
         Ok(store)
     }
 
     /// Makes the store one of `manager`'s generations, which share `monitor`.
-    pub(super) fn with_manager(self, manager: Arc<dyn StoreManager<Store = FjallStore>>, monitor: FlushMonitor) -> Self {
-        let store = FjallStore {
-            monitor,
-            manager: Some(manager),
-            ..self
-        };
-        store.attach_monitor();
-        store
+    pub(super) fn with_manager(mut self, manager: Arc<dyn StoreManager<Store = FjallStore>>, monitor: FlushMonitor) -> Self {
+        (self.monitor, self.manager) = (monitor, Some(manager));
+        self.attach_monitor();
+        self
+    }
+
+    /// Stops the periodic commits.
+    #[cfg(test)]
+    pub(crate) fn control(&self) -> super::write_back::CommitControl {
+        super::write_back::CommitControl::hold(&self.queue)
     }
 
     /// Returns the monitor of this store and of any store that replaces it.
@@ -97,100 +94,70 @@ impl FjallStore {
     }
 }
 
-impl OpenDatabase {
-    fn new(directory: &Path) -> Result<Self, StoreError> {
-        let engine = Arc::new(Engine::open(directory)?);
-        Ok(OpenDatabase {
-            snapshot: engine.latest(),
-            engine,
-            cache: Arc::new(RowCache::new(MemoryBudget::current().row_cache)),
-            batch: 0,
-        })
-    }
-
-    /// Disk space that deleting `key` will free, approximately: the row and its tombstone.
-    fn deleted_bytes(&self, keyspace: Keyspace, key: &[u8]) -> u64 {
-        let options = keyspace.options();
-        let cached = options.cached.then(|| self.cache.get(keyspace, key, self.batch)).flatten();
-        let value = match cached {
-            Some(row) => row.map_or(0, |row| row.len() as u64),
-            // Reads only the index. The next read of the row reports any error.
-            None if options.has_large_rows() => self.engine.keyspaces.get(keyspace).size_of(key).ok().flatten().map_or(0, u64::from),
-            None => 0,
-        };
-        2 * key.len() as u64 + value
+impl Drop for FjallStore {
+    fn drop(&mut self) {
+        if let Some(Err(error)) = self.opened.take().map(|opened| opened.threads.close()) {
+            tracing::warn!(%error, "the last batches were not committed; the log replays them at the next start");
+        }
     }
 }
 
 impl Store for FjallStore {
-    fn write(&mut self, batch: Vec<RowWrite>) -> Result<(), StoreError> {
-        let rows = batch.len();
-        let opened = self.opened.as_mut().ok_or(StoreError::Reopening)?;
-        let engine = &opened.engine;
-        // `Buffer` writes the batch to the operating system, so it survives a process crash without an fsync per batch.
-        let mut pending = engine.database.batch().durability(Some(PersistMode::Buffer));
-        let (mut written, mut deleted) = (0, Vec::new());
-        for RowWrite { keyspace, key, value } in &batch {
-            let tree = engine.keyspaces.get(*keyspace);
-            written += key.len() + value.as_ref().map_or(0, Bytes::len);
-            match value {
-                Some(value) => pending.insert(tree, key.as_slice(), value.as_ref()),
-                None => {
-                    deleted.push((*keyspace, opened.deleted_bytes(*keyspace, key)));
-                    pending.remove(tree, key.as_slice());
-                }
-            }
-        }
-        // fjall makes a batch visible once it is in the journal. After that, `commit` only waits for lagging flushes or compactions, which
-        // can take many seconds.
-        let (before, visible) = (engine.database.visible_seqno(), engine.database.clone());
-        let committed = self
-            .tracker
-            .track_until(move || visible.visible_seqno() > before, || engine.commit(pending));
-        opened.snapshot = committed.map_err(|source| StoreError::Write { rows, source })?;
-        engine.written_bytes.fetch_add(written as u64, Ordering::Relaxed);
-        for (keyspace, bytes) in deleted {
-            engine.deleted_bytes.get(keyspace).fetch_add(bytes, Ordering::Relaxed);
-        }
-        let OpenDatabase { cache, batch: number, .. } = opened;
-        *number += 1;
+    fn reserve(&mut self) -> Result<(), StoreError> {
+        self.opened()?;
+        self.queue.reserve()
+    }
+
+    fn write(&mut self, batch: Vec<RowWrite>) {
+        let cache = self.opened.as_ref().map(|opened| &*opened.cache);
+        let number = self.queue.push(&batch, cache);
+        let Some(cache) = cache else { return };
         for RowWrite { keyspace, key, value } in batch.iter().filter(|write| write.keyspace.options().cached) {
-            cache.on_write(*keyspace, key, value.as_ref(), *number);
+            cache.on_write(*keyspace, key, value.as_ref(), number);
         }
-        Ok(())
     }
 
     fn reader(&self) -> Arc<dyn Reader> {
         match &self.opened {
-            Some(opened) => Arc::new(FjallReader {
-                snapshot: Arc::clone(&opened.snapshot),
+            Some(opened) => Arc::new(LayeredReader {
+                rows: self.queue.latest(),
                 keyspaces: Arc::clone(&opened.engine.keyspaces),
                 cache: Arc::clone(&opened.cache),
-                batch: opened.batch,
             }),
             None => Arc::new(ReopeningReader),
         }
     }
 
-    fn persist(&mut self) -> Result<(), StoreError> {
-        let persisted = self.opened()?.engine.database.persist(PersistMode::SyncAll);
-        persisted.map_err(|source| StoreError::Persist { source })
+    fn commit(&mut self) {
+        if self.opened.is_some() {
+            self.queue.commit();
+        }
     }
 
-    fn set_io_tracker(&mut self, tracker: &Arc<IoTracker>) {
-        self.tracker = Arc::clone(tracker);
+    fn persist(&mut self) -> Result<(), StoreError> {
+        self.persist_after(Box::new(|| ()))
+    }
+
+    fn start_persist(&mut self, request: FlushRequest) -> Result<(), StoreError> {
+        self.opened()?;
+        self.queue.request_flush(request)
+    }
+
+    fn set_commit_status(&mut self, status: &Arc<CommitStatus>) {
+        self.queue.set_status(status);
     }
 
     fn reopen(&mut self) -> Result<(), StoreError> {
         // Close first, because fjall's directory lock also excludes this process.
         self.opened = None;
-        self.opened = Some(OpenDatabase::new(&self.directory)?);
+        let engine = Arc::new(Engine::open(&self.directory)?);
+        let threads = CommitThreads::start(&self.queue, &engine)?;
+        let persisted = engine.database.persist(PersistMode::SyncAll);
+        persisted.map_err(|source| StoreError::Persist { source })?;
+        let cache = Arc::new(RowCache::new(MemoryBudget::current().row_cache));
+        self.opened = Some(OpenDatabase { threads, engine, cache });
         self.attach_monitor();
-        let persisted = self.persist();
-        if persisted.is_err() {
-            self.opened = None;
-        }
-        persisted
+        Ok(())
     }
 
     fn space(&self) -> Option<FsSpace> {
@@ -206,83 +173,21 @@ impl Store for FjallStore {
         self.manager.clone()
     }
 
-    fn retire(self) {
-        if let Some(opened) = &self.opened {
+    fn retire(mut self) {
+        if let Some(opened) = self.opened.take() {
             opened.engine.keyspaces.retire();
             // A slow reader would otherwise keep this cache in memory while the next store fills its own.
             opened.cache.close();
         }
+        self.queue.abandon();
     }
-}
-
-/// Snapshot of the database between two batches.
-struct FjallReader {
-    snapshot: BatchSnapshot,
-    keyspaces: Arc<OpenKeyspaces>,
-    cache: Arc<RowCache>,
-    /// Number of the last batch in the snapshot.
-    batch: u64,
-}
-
-impl Reader for FjallReader {
-    fn get(&self, keyspace: Keyspace, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        if let Some(cached) = self.get_cached(keyspace, key) {
-            return Ok(cached);
-        }
-        let found = self.snapshot.load().get(self.keyspaces.get(keyspace), key);
-        let row = found.map_err(StoreError::read(keyspace))?.map(Bytes::from_owner);
-        if keyspace.options().cached {
-            self.cache.on_read(keyspace, key, row.as_ref(), self.batch);
-        }
-        Ok(row)
-    }
-
-    fn get_cached(&self, keyspace: Keyspace, key: &[u8]) -> Option<Option<Bytes>> {
-        if keyspace.options().cached {
-            self.cache.get(keyspace, key, self.batch)
-        } else {
-            None
-        }
-    }
-
-    fn range(&self, keyspace: Keyspace, range: KeyRange, direction: Direction) -> Rows {
-        if range.is_empty() {
-            return Box::new(std::iter::empty());
-        }
-        let rows = self.snapshot.load().range(self.keyspaces.get(keyspace), (range.start, range.end));
-        // The iterator may outlive its reader, so it must keep the files alive itself.
-        let open = Arc::clone(&self.keyspaces);
-        let row = move |guard| {
-            let _open = &open;
-            row(keyspace, guard)
-        };
-        match direction {
-            Direction::Ascending => Box::new(rows.map(row)),
-            Direction::Descending => Box::new(rows.rev().map(row)),
-        }
-    }
-
-    // While a snapshot is open, fjall keeps every later version of each tree, with its memtables. The tree's own iterator holds only the
-    // version that it reads.
-    fn scan(&self, keyspace: Keyspace) -> Rows {
-        let snapshot = self.snapshot.load();
-        let rows = self.keyspaces.get(keyspace).tree.iter(snapshot.seqno(), None);
-        let open = Arc::clone(&self.keyspaces);
-        Box::new(rows.map(move |guard| {
-            let _open = &open;
-            let (key, value) = guard.into_inner().map_err(|error| StoreError::read(keyspace)(error.into()))?;
-            Ok((Bytes::from_owner(key), Bytes::from_owner(value)))
-        }))
-    }
-}
-
-fn row(keyspace: Keyspace, guard: fjall::Guard) -> Result<Row, StoreError> {
-    let (key, value) = guard.into_inner().map_err(StoreError::read(keyspace))?;
-    Ok((Bytes::from_owner(key), Bytes::from_owner(value)))
 }
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+    use fjall::AbstractTree as _;
+
     use super::*;
     use crate::storage::engine::WORKER_THREADS;
 
@@ -312,7 +217,8 @@ mod tests {
             let tree = store.tree(keyspace).unwrap().clone();
             let write = |store: &mut FjallStore, key: u8, byte: u8| {
                 let (key, value) = (vec![key], Some(Bytes::from(vec![byte; VALUE_BYTES])));
-                store.write(vec![RowWrite { keyspace, key, value }]).unwrap();
+                store.write(vec![RowWrite { keyspace, key, value }]);
+                store.commit();
             };
             // One row is in a table, and one in the memtable.
             write(&mut store, 0, 0);

@@ -276,7 +276,8 @@ mod tests {
             value: Some(bytes::Bytes::from(vec![7; 4_096])),
         };
         let before = monitor.sample().unwrap();
-        store.write((0..100).map(|number| write(&format!("{number}"))).collect()).unwrap();
+        store.write((0..100).map(|number| write(&format!("{number}"))).collect());
+        store.commit();
         let after = monitor.sample().unwrap();
         let bytes = |sample: &Sample| sample.memtables.iter().map(|memtable| memtable.bytes).sum::<u64>();
         assert!(bytes(&after) >= bytes(&before) + 409_600, "{before:?}, {after:?}");

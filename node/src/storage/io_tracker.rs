@@ -11,16 +11,16 @@ use crate::locked::Locked;
 /// Flush throughput of the slowest supported disk. It determines the extra time that a large flush may take.
 const MIN_FLUSH_BYTES_PER_SECOND: u64 = 16 << 20;
 
-/// Returns whether the rows of the current write are on disk.
-type IsWritten = Box<dyn Fn() -> bool + Send>;
+/// Returns whether the current operation waits for something other than the disk.
+type IsExempt = Box<dyn Fn() -> bool + Send>;
 
-/// Tracks the store operations of one thread, at the cost of two atomic stores each. It reads no clock: the observer measures time.
+/// Tracks the store operations that run one at a time, with two atomic stores each. It reads no clock: the observer measures time.
 #[derive(Default)]
 pub struct IoTracker {
     /// Odd while an operation is in progress.
     count: AtomicU64,
     extra_ms: AtomicU64,
-    is_written: Locked<Option<IsWritten>>,
+    is_exempt: Locked<Option<IsExempt>>,
 }
 
 /// A store operation in progress.
@@ -35,7 +35,7 @@ pub struct PendingIo {
 impl IoTracker {
     /// Runs `operation` and tracks it.
     pub fn track<T>(&self, operation: impl FnOnce() -> T) -> T {
-        // Only one thread writes the counter.
+        // Only one thread at a time writes the counter.
         let count = self.count.load(Ordering::Relaxed);
         self.count.store(count + 1, Ordering::Relaxed);
         let outcome = operation();
@@ -51,19 +51,18 @@ impl IoTracker {
         outcome
     }
 
-    /// Runs `write` inside a tracked operation, which stops counting as pending once `is_written` returns true. The rows are then on disk,
-    /// and any further wait is back-pressure from the engine's background threads. Other threads call `is_written`, so it must not block.
-    pub(super) fn track_until<T>(&self, is_written: impl Fn() -> bool + Send + 'static, write: impl FnOnce() -> T) -> T {
-        *self.is_written.lock() = Some(Box::new(is_written));
-        let outcome = write();
-        *self.is_written.lock() = None;
+    /// Tracks `write`, which does not count as pending while `is_exempt` returns true. Other threads call that, so it must not block.
+    pub(super) fn track_unless<T>(&self, is_exempt: impl Fn() -> bool + Send + 'static, write: impl FnOnce() -> T) -> T {
+        *self.is_exempt.lock() = Some(Box::new(is_exempt));
+        let outcome = self.track(write);
+        *self.is_exempt.lock() = None;
         outcome
     }
 
     /// Returns the operation that is currently waiting for the disk, if any.
     pub fn pending(&self) -> Option<PendingIo> {
         let id = self.count.load(Ordering::Relaxed);
-        if id.is_multiple_of(2) || self.is_written.lock().as_ref().is_some_and(|is_written| is_written()) {
+        if id.is_multiple_of(2) || self.is_exempt.lock().as_ref().is_some_and(|is_exempt| is_exempt()) {
             return None;
         }
         let extra_time = Duration::from_millis(self.extra_ms.load(Ordering::Relaxed));
@@ -97,18 +96,16 @@ mod tests {
     fn back_pressure_after_a_write_is_not_pending_io() {
         let tracker = IoTracker::default();
         let on_disk = Arc::new(AtomicBool::new(false));
-        let is_written = {
+        let is_exempt = {
             let on_disk = Arc::clone(&on_disk);
             move || on_disk.load(Ordering::Relaxed)
         };
-        tracker.track(|| {
-            tracker.track_until(is_written, || {
-                assert!(tracker.pending().is_some());
-                on_disk.store(true, Ordering::Relaxed);
-                assert_eq!(tracker.pending(), None);
-            });
-            assert!(tracker.pending().is_some(), "the operation is pending again after the write");
+        tracker.track_unless(is_exempt, || {
+            assert!(tracker.pending().is_some());
+            on_disk.store(true, Ordering::Relaxed);
+            assert_eq!(tracker.pending(), None);
         });
+        assert!(tracker.track(|| tracker.pending().is_some()), "the next operation is pending");
     }
 
     #[test]

@@ -116,6 +116,12 @@ impl<T> PerKeyspace<T> {
     }
 }
 
+impl<T: Default> Default for PerKeyspace<T> {
+    fn default() -> Self {
+        PerKeyspace::new(|_| T::default())
+    }
+}
+
 impl<T> IntoIterator for PerKeyspace<T> {
     type Item = (Keyspace, T);
     type IntoIter = std::iter::Zip<std::array::IntoIter<Keyspace, { Keyspace::ALL.len() }>, std::vec::IntoIter<T>>;

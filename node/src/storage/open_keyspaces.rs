@@ -46,7 +46,7 @@ impl Drop for DatabaseDir {
     }
 }
 
-pub(super) struct OpenKeyspaces {
+pub(crate) struct OpenKeyspaces {
     handles: PerKeyspace<fjall::Keyspace>,
     // Declared last, so that it is dropped after the files are closed.
     dir: DatabaseDir,

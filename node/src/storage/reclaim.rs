@@ -145,7 +145,7 @@ impl Compactor<'_> {
                 if (self.limits)().is_none() {
                     return Ok(());
                 }
-                // The copies must not fill the flush queue, which would hold up the apply thread.
+                // The copies must not fill the flush queue, which would hold up commits.
                 if self.engine.is_flushing(self.keyspace) {
                     self.flush()?;
                 }

@@ -70,7 +70,7 @@ struct Shard {
 }
 
 /// Row cache shared by all keyspaces that enable caching.
-pub(super) struct RowCache {
+pub(crate) struct RowCache {
     shards: Vec<Locked<Shard>>,
     hasher: RandomState,
 }
@@ -111,7 +111,7 @@ impl RowCache {
         }
     }
 
-    /// Caches a row that `batch` wrote. Must be called after the batch is committed, and before any reader sees it.
+    /// Caches a row that `batch` wrote. Must be called before any reader sees the batch.
     pub(super) fn on_write(&self, keyspace: Keyspace, key: &[u8], row: Option<&Bytes>, batch: u64) {
         let lookup = KeyRef { keyspace, key };
         let mut shard = self.shard(lookup);

@@ -1,10 +1,13 @@
 //! Traits that define the contract between the state machine and a storage engine, and a reader that reports to an `IoTracker`.
 
-use std::{ops::Bound, sync::Arc};
+use std::{
+    ops::Bound,
+    sync::{Arc, mpsc},
+};
 
 use bytes::Bytes;
 
-use super::{budget::FsSpace, error::StoreError, io_tracker::IoTracker, keyspace::Keyspace};
+use super::{budget::FsSpace, commit_status::CommitStatus, error::StoreError, io_tracker::IoTracker, keyspace::Keyspace};
 
 /// A key and its value.
 pub type Row = (Bytes, Bytes);
@@ -87,16 +90,33 @@ impl Reader for ReopeningReader {
     }
 }
 
-/// Storage of one state machine. Owned by the apply thread; every method blocks.
+/// The callbacks of [`Store::start_persist`]. They may run on another thread.
+pub struct FlushRequest {
+    /// Runs just before the rows are flushed. No further batch is committed in between.
+    pub before_sync: Box<dyn FnOnce() + Send>,
+    /// Runs once the rows are durable. It is dropped instead if the flush fails, or if the store is closed first.
+    pub on_durable: Box<dyn FnOnce() + Send>,
+}
+
+/// Storage of one state machine. Owned by the apply thread; every method may block.
 pub trait Store: Send + 'static {
-    /// Writes a batch atomically. It survives a process crash, but not a power loss (see [`Store::persist`]).
+    /// Waits until the store can take another batch. Call it before each [`Store::write`].
     ///
     /// # Errors
-    /// After [`StoreError::Write`], the store accepts no more batches and must be reopened.
-    fn write(&mut self, batch: Vec<RowWrite>) -> Result<(), StoreError>;
+    /// Reports a failed commit or flush of earlier batches. The store keeps them in memory, and must be reopened.
+    fn reserve(&mut self) -> Result<(), StoreError> {
+        Ok(())
+    }
+
+    /// Writes a batch atomically. New readers see it at once. It survives a process crash once it is committed (see [`CommitStatus`]), and
+    /// a power loss after [`Store::persist`].
+    fn write(&mut self, batch: Vec<RowWrite>);
 
     /// Returns a snapshot of the current rows. Only the writing thread may call this, between batches.
     fn reader(&self) -> Arc<dyn Reader>;
+
+    /// Waits until all batches are committed, or a commit has failed. [`Store::reserve`] reports the failure.
+    fn commit(&mut self) {}
 
     /// Makes all earlier writes durable.
     ///
@@ -104,12 +124,26 @@ pub trait Store: Send + 'static {
     /// After [`StoreError::Persist`], the state on disk is unknown: stop serving and recover.
     fn persist(&mut self) -> Result<(), StoreError>;
 
-    /// Passes in the owner's tracker. A store whose writes can wait for background threads after the rows are on disk reports this with
-    /// `IoTracker::track_until`.
-    fn set_io_tracker(&mut self, _tracker: &Arc<IoTracker>) {}
+    /// Like [`Store::persist`], but may return before the flush has finished. [`Store::reserve`] reports a later failure.
+    fn start_persist(&mut self, request: FlushRequest) -> Result<(), StoreError> {
+        (request.before_sync)();
+        self.persist().map(|()| (request.on_durable)())
+    }
+
+    /// Calls [`Store::start_persist`] and waits for the result.
+    fn persist_after(&mut self, before_sync: Box<dyn FnOnce() + Send>) -> Result<(), StoreError> {
+        let (done, durable) = mpsc::channel();
+        // The receiver outlives the request.
+        let on_durable = Box::new(move || done.send(()).unwrap_or_default());
+        self.start_persist(FlushRequest { before_sync, on_durable })?;
+        durable.recv().or_else(|_| self.reserve().and(Err(StoreError::Failed)))
+    }
+
+    /// Passes in the status to which a store with commit threads reports. All batches must be committed.
+    fn set_commit_status(&mut self, _status: &Arc<CommitStatus>) {}
 
     /// Closes and reopens the files, which an engine may require after a full disk. Existing readers keep working, and hold the files until
-    /// they are dropped.
+    /// they are dropped. Uncommitted batches are written again, so the rows do not change.
     ///
     /// # Errors
     /// After an error, the store is unusable until a later reopen succeeds. The error is [`StoreError::is_locked`] while a reader holds the
@@ -134,7 +168,7 @@ pub trait Store: Send + 'static {
         None
     }
 
-    /// Marks the store as replaced. Its files are removed once the last reader is dropped.
+    /// Marks the store as replaced, and commits no further batch. Its files are removed once the last reader is dropped.
     fn retire(self)
     where
         Self: Sized,

@@ -35,3 +35,4 @@ mod tls;
 mod tls_client;
 mod transfers;
 mod unauthenticated;
+mod write_back;

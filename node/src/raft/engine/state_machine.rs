@@ -1,7 +1,7 @@
 //! openraft's state machine, and the thread that applies committed entries. A snapshot is just the published view, so taking one is free
 //! and pauses no writer.
 //!
-//! Applying has a dedicated OS thread: a write to the store may stall for hundreds of milliseconds, and must not delay heartbeats or the
+//! Applying has a dedicated OS thread: a call to the store may stall for hundreds of milliseconds, and must not delay heartbeats or the
 //! log.
 //!
 //! openraft delivers an entry as soon as a quorum has it, which need not include this member. The entry is applied only once it is durable
@@ -58,6 +58,8 @@ type Done<T> = oneshot::Sender<io::Result<T>>;
 enum Work {
     /// Applies entries and returns one response per write.
     Apply(Vec<Entry>, Done<Vec<Response>>),
+    /// Like `Persist`, but later jobs do not wait for it. The sender is dropped if the flush fails in the background.
+    StartPersist(Done<Arc<View>>),
     /// Makes the applied state durable and returns its view.
     Persist(Done<Arc<View>>),
     /// Replaces the state with a snapshot.
@@ -138,6 +140,16 @@ async fn run<S: Store>(
                     on_error(error);
                 }
                 reply(done, outcome)
+            }
+            Work::StartPersist(done) => {
+                let started = machine.start_persist(|view| {
+                    reply(done, Ok(view));
+                });
+                let recovered = started.or_else(|error| full_disk::recover(&mut machine, error, progress, &mut backoff));
+                if let Err(error) = &recovered {
+                    tracing::error!(error = error as &dyn std::error::Error, "cannot flush the state machine");
+                }
+                recovered.is_err()
             }
             Work::Persist(done) => {
                 let outcome = full_disk::persist(&mut machine, progress, &mut backoff);
@@ -285,9 +297,14 @@ impl RaftSnapshotBuilder<Types> for Builder {
     type SnapshotData = SnapshotContents;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
-        let view = submit(&self.work, Work::Persist).await?;
-        self.persisted
-            .send_replace(view.applied().map_or(0, |applied| applied.index.saturating_add(1)));
+        let view = match submit(&self.work, Work::StartPersist).await {
+            Ok(view) => view,
+            // The apply thread waits for disk space, or reports the cause.
+            Err(_) => submit(&self.work, Work::Persist).await?,
+        };
+        let end = view.applied().map_or(0, |applied| applied.index.saturating_add(1));
+        // A later snapshot may have been installed meanwhile.
+        self.persisted.send_modify(|persisted| *persisted = end.max(*persisted));
         let empty = Arc::clone(&view);
         Ok(snapshot::from_view(view)?.unwrap_or_else(|| Snapshot {
             meta: SnapshotMeta::default(),

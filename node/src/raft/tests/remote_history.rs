@@ -47,7 +47,7 @@ fn write_history(group: &Group, home: &std::path::Path, begin: u64, end: u64) ->
             changes: vec![change],
             deleted_tenants: Vec::new(),
         });
-        writer.commit(revision);
+        writer.publish();
     }
     (writer, feeds)
 }

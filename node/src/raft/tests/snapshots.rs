@@ -160,7 +160,7 @@ async fn damage(cluster: &mut TestCluster, idx: usize, keyspace: Keyspace, key: 
         key,
         value: Some(value.into()),
     };
-    store.write(vec![write]).unwrap();
+    store.write(vec![write]);
     store.persist().unwrap();
     drop(store);
     cluster.start_ready(idx).await;

@@ -1,15 +1,10 @@
-//! The pending rows of a batch, layered over the store. Later entries read the writes of earlier ones through it, because a fjall batch
-//! cannot be read back.
+//! The pending rows of a batch, layered over the store. Later entries read the writes of earlier ones through it.
 
-use std::{
-    collections::{BTreeMap, btree_map},
-    iter::Peekable,
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 
-use crate::storage::{Direction, KeyRange, Keyspace, PerKeyspace, Reader, Row, RowWrite, Rows, StoreError};
+use crate::storage::{Direction, KeyRange, Keyspace, PerKeyspace, Reader, Row, RowWrite, StoreError, merge_rows};
 
 type PendingRows = BTreeMap<Vec<u8>, Option<Bytes>>;
 
@@ -90,16 +85,18 @@ impl Overlay {
     }
 
     /// Iterates over a key range in ascending order.
-    pub(crate) fn range(&self, keyspace: Keyspace, range: KeyRange) -> Merged<'_> {
+    pub(crate) fn range(&self, keyspace: Keyspace, range: KeyRange) -> impl Iterator<Item = Result<Row, StoreError>> {
         let pending = if range.is_empty() {
             BTreeMap::range(self.changes.get(keyspace), ..=vec![])
         } else {
             self.changes.get(keyspace).range((range.start.clone(), range.end.clone()))
         };
-        Merged {
-            pending: pending.peekable(),
-            base: self.base.range(keyspace, range, Direction::Ascending).peekable(),
-        }
+        let pending = pending.map(|(key, value)| (Bytes::copy_from_slice(key), value.clone()));
+        merge_rows(
+            pending,
+            self.base.range(keyspace, range, Direction::Ascending),
+            Direction::Ascending,
+        )
     }
 
     /// Returns the writes, sorted by keyspace and key.
@@ -108,37 +105,5 @@ impl Overlay {
             .into_iter()
             .flat_map(|(keyspace, changes)| changes.into_iter().map(move |(key, value)| RowWrite { keyspace, key, value }))
             .collect()
-    }
-}
-
-/// Merges two ascending iterators. For equal keys the pending row wins.
-pub(crate) struct Merged<'a> {
-    pending: Peekable<btree_map::Range<'a, Vec<u8>, Option<Bytes>>>,
-    base: Peekable<Rows>,
-}
-
-impl Iterator for Merged<'_> {
-    type Item = Result<Row, StoreError>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        loop {
-            let Some((key, _)) = self.pending.peek() else {
-                return self.base.next();
-            };
-            let order = match self.base.peek() {
-                None => std::cmp::Ordering::Greater,
-                Some(Err(_)) => return self.base.next(),
-                Some(Ok((stored, _))) => stored.as_ref().cmp(key.as_slice()),
-            };
-            if order == std::cmp::Ordering::Less {
-                return self.base.next();
-            }
-            if order == std::cmp::Ordering::Equal {
-                self.base.next();
-            }
-            if let Some((key, Some(value))) = self.pending.next() {
-                return Some(Ok((Bytes::copy_from_slice(key), value.clone())));
-            }
-        }
     }
 }

@@ -140,21 +140,29 @@ fn replay_diverges_without_applied_in_the_batch() {
 }
 
 #[test]
-fn failed_batch_is_invisible_and_stops_the_machine() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut writes_left = 2;
-    let store = HookedStore {
-        store: FjallStore::open(directory.path()).unwrap(),
-        write: move |store: &mut FjallStore, batch| {
-            if writes_left == 0 {
-                return Err(StoreError::Failed);
-            }
-            writes_left -= 1;
-            store.write(batch)
-        },
-        read: |reader: Arc<dyn Reader>| reader,
+fn kill_rolls_back_records_but_not_access_membership_or_level() {
+    let raise = Command::RaiseLevel { level: Level(2) };
+    let [record, access, level] = [put("k", "v"), delete_tenant("acme", "uid-1"), raise].map(|command| entry(2, START, command));
+    let membership = CommittedEntry {
+        id: record.id,
+        body: EntryBody::Membership(Bytes::from_static(b"voters")),
     };
-    let mut shard = TestShard::from_store(store, directory);
+    for (entry, applied) in [(record, 1), (access, 2), (level, 2), (membership, 2)] {
+        let mut shard = TestShard::with_tenant(TenantLimits::default());
+        shard.machine.store_mut().control().commit();
+        shard.machine.apply(vec![entry.clone()]).unwrap();
+        assert_eq!(shard.crash().index, applied, "{entry:?}");
+    }
+}
+
+#[test]
+fn failed_batch_is_invisible_and_stops_the_machine() {
+    let mut shard = TestShard::new();
+    shard
+        .machine
+        .store_mut()
+        .control()
+        .at(CommitStage::BeforeWrite, || Err(fjall::Error::Poisoned));
     shard.run(put_tenant("acme", TenantLimits::default()));
     let next = || vec![entry(2, START, put("k", "v"))];
     assert!(shard.machine.apply(next()).is_err());
@@ -191,7 +199,7 @@ fn newer_format_is_refused_with_its_version() {
         key: keys::FORMAT.to_vec(),
         value: Some(Bytes::copy_from_slice(&3_u64.to_be_bytes())),
     };
-    store.write(vec![format]).unwrap();
+    store.write(vec![format]);
     let reason = "the state store has format 3, this program knows up to 2: start a newer kvnode";
     let error = Machine::open(store).err().unwrap();
     assert_eq!(error.to_string(), reason);

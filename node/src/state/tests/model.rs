@@ -354,6 +354,7 @@ fn run_model(rng: &mut Rng) {
         ..Model::default()
     };
     let mut time_ms = START;
+    let (mut control, mut uncommitted) = (shard.machine.store_mut().control(), Vec::new());
     for round in 0..150 {
         let view = shard.view();
         let mut entries = Vec::new();
@@ -373,9 +374,18 @@ fn run_model(rng: &mut Rng) {
             expected,
             "round {round}: {entries:?}"
         );
+        uncommitted.extend(entries.into_iter().zip(expected));
+        if rng.u8(..5) == 0 {
+            control.commit();
+            uncommitted.clear();
+        }
         if round % 50 == 49 {
             shard.view().scrub().unwrap();
-            shard = shard.reopen();
+            shard = shard.crash();
+            control = shard.machine.store_mut().control();
+            let (entries, expected): (Vec<_>, Vec<_>) = uncommitted.iter().cloned().unzip();
+            shard.index += entries.len() as u64;
+            assert_eq!(shard.machine.apply(entries).unwrap(), expected, "replay in round {round}");
         }
         // A reader's clock may be ahead of the log's.
         let now = model.clock + rng.u64(..800);

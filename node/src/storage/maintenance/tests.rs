@@ -29,7 +29,8 @@ fn write(store: &mut FjallStore, keyspace: Keyspace, numbers: impl Iterator<Item
         key: key(number),
         value: value.clone(),
     };
-    store.write(numbers.map(row).collect()).unwrap();
+    store.write(numbers.map(row).collect());
+    store.commit();
 }
 
 fn flush(store: &FjallStore, keyspace: Keyspace) {

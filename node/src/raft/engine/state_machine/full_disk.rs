@@ -1,7 +1,7 @@
-//! Retries a batch that fails because the disk is full or the process is out of file descriptors. Both conditions are transient. Free space
+//! Recovers a store that fails because the disk is full or the process has no file descriptors. Both conditions are transient. Free space
 //! is checked before a command is proposed, never here: the result of applying must not depend on this member's disk.
 //!
-//! After a failed write the storage engine accepts nothing until it is reopened. It is reopened in place, while the process keeps voting,
+//! After a failed commit the storage engine accepts nothing until it is reopened. It is reopened in place, while the process keeps voting,
 //! appending to its log and serving its last view. Reopening has to wait until readers have released the files.
 
 use std::{
@@ -79,8 +79,7 @@ pub(crate) fn apply<S: Store>(
     let mut inputs = VecDeque::new();
     while applied < entries.len() {
         if inputs.is_empty() {
-            // Decode the entries that are not applied yet, initially or after a full disk. An entry is never partly applied: its rows and
-            // its index are written in one batch.
+            // Also runs after a failure, because a read that lacks a file descriptor fails in the middle of a batch.
             inputs = decode_prefix(entries.iter().skip(applied))?;
         }
         let pending = inputs.len();
@@ -90,11 +89,10 @@ pub(crate) fn apply<S: Store>(
                 responses.append(&mut chunk);
                 applied += pending - inputs.len();
             }
-            Err(error) if is_out_of_space(machine, &error, backoff) => {
-                wait_and_reopen(machine, &error, progress, backoff)?;
+            Err(error) => {
+                recover(machine, error, progress, backoff)?;
                 inputs.clear();
             }
-            Err(error) => return Err(io::Error::other(error)),
         }
     }
     Ok(responses)
@@ -116,23 +114,24 @@ fn decode_prefix<'e>(entries: impl Iterator<Item = &'e Entry>) -> io::Result<Vec
 
 /// Makes the applied state durable, waiting for disk space as long as necessary. Fails like [`apply`].
 pub(crate) fn persist<S: Store>(machine: &mut Machine<S>, progress: &ApplyProgress, backoff: &mut ReopenBackoff) -> io::Result<()> {
-    loop {
-        match machine.persist() {
-            Ok(()) => return Ok(()),
-            Err(error) if is_out_of_space(machine, &error, backoff) => wait_and_reopen(machine, &error, progress, backoff)?,
-            Err(error) => return Err(io::Error::other(error)),
-        }
+    while let Err(error) = machine.persist() {
+        recover(machine, error, progress, backoff)?;
     }
+    Ok(())
 }
 
-fn wait_and_reopen<S: Store>(
+/// Waits for disk space and reopens the store, if a full disk has caused `error`. Fails like [`apply`].
+pub(crate) fn recover<S: Store>(
     machine: &mut Machine<S>,
-    error: &StoreError,
+    error: StoreError,
     progress: &ApplyProgress,
     backoff: &mut ReopenBackoff,
 ) -> io::Result<()> {
+    if !is_out_of_space(machine, &error, backoff) {
+        return Err(io::Error::other(error));
+    }
     tracing::warn!(
-        error = error as &dyn std::error::Error,
+        error = &error as &dyn std::error::Error,
         "the state machine waits for disk space, or for a file descriptor; reads continue"
     );
     progress.set_waiting_for_space(true);

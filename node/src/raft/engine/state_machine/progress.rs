@@ -1,5 +1,5 @@
-//! Exposes the apply thread's activity: the duration of its current store call, and whether it waits for disk space. Also interrupts that
-//! wait on shutdown.
+//! Exposes the duration of the current store calls of the apply and commit threads, and whether the apply thread waits for disk space. Also
+//! interrupts that wait on shutdown.
 //!
 //! Stalls are measured per store call, not per batch: only a single call that does not return indicates a hung disk.
 
@@ -18,10 +18,7 @@ use crate::{locked::Locked, storage::IoTracker};
 /// Shared between the apply thread and its group.
 #[derive(Debug)]
 pub(crate) struct ApplyProgress {
-    calls: Arc<IoTracker>,
-    /// The number of the last store call observed in progress, and when it was first observed. Polled at least ten times a second, so a
-    /// stall is underestimated by at most that interval.
-    observed: Locked<Option<(u64, Instant)>>,
+    timers: [CallTimer; 2],
     waiting: AtomicBool,
     closing: Locked<bool>,
     closed: Condvar,
@@ -30,15 +27,17 @@ pub(crate) struct ApplyProgress {
 #[cfg(test)]
 impl Default for ApplyProgress {
     fn default() -> Self {
-        ApplyProgress::new(Arc::default())
+        ApplyProgress::new(Default::default())
     }
 }
 
 impl ApplyProgress {
-    pub(crate) fn new(calls: Arc<IoTracker>) -> Self {
+    pub(crate) fn new(calls: [Arc<IoTracker>; 2]) -> Self {
         ApplyProgress {
-            calls,
-            observed: Locked::new(None),
+            timers: calls.map(|calls| CallTimer {
+                calls,
+                observed: Locked::new(None),
+            }),
             waiting: AtomicBool::new(false),
             closing: Locked::new(false),
             closed: Condvar::new(),
@@ -49,16 +48,9 @@ impl ApplyProgress {
         self.waiting.store(waiting, Ordering::Relaxed);
     }
 
-    /// The time that the current store call has waited for the disk. `None` between calls and while waiting for space.
+    /// The longest time that a current store call has waited for the disk. `None` between calls and while waiting for space.
     pub(crate) fn stalled_for(&self) -> Option<Duration> {
-        let mut observed = self.observed.lock();
-        let Some(call) = self.calls.pending() else {
-            *observed = None;
-            return None;
-        };
-        let same_call = observed.filter(|(number, _)| *number == call.id);
-        let (_, since) = *observed.insert(same_call.unwrap_or_else(|| (call.id, Instant::now())));
-        Some(since.elapsed().saturating_sub(call.extra_time))
+        self.timers.iter().filter_map(CallTimer::stalled_for).max()
     }
 
     pub(crate) fn is_waiting_for_space(&self) -> bool {
@@ -76,5 +68,26 @@ impl ApplyProgress {
         let waited = self.closed.wait_timeout_while(self.closing.lock(), duration, |closing| !*closing);
         let (closing, _) = waited.unwrap_or_else(PoisonError::into_inner);
         !*closing
+    }
+}
+
+#[derive(Debug)]
+struct CallTimer {
+    calls: Arc<IoTracker>,
+    /// The number of the last store call observed in progress, and when it was first observed. Polled at least ten times a second, so a
+    /// stall is underestimated by at most that interval.
+    observed: Locked<Option<(u64, Instant)>>,
+}
+
+impl CallTimer {
+    fn stalled_for(&self) -> Option<Duration> {
+        let mut observed = self.observed.lock();
+        let Some(call) = self.calls.pending() else {
+            *observed = None;
+            return None;
+        };
+        let same_call = observed.filter(|(number, _)| *number == call.id);
+        let (_, since) = *observed.insert(same_call.unwrap_or_else(|| (call.id, Instant::now())));
+        Some(since.elapsed().saturating_sub(call.extra_time))
     }
 }

@@ -10,6 +10,8 @@ use std::{
 };
 
 use bytes::Bytes;
+use kvfleet_local_cluster::wait;
+use openraft::storage::{RaftSnapshotBuilder as _, RaftStateMachine as _};
 
 use super::{
     full_disk::{self, ReopenBackoff},
@@ -22,14 +24,13 @@ use crate::{
         tests::commands::{self, put_tenant},
     },
     state::{Command, Machine, OpResponse, Proposal, Response, Views, codec},
-    storage::{Direction, FjallStore, IoTracker, KeyRange, Keyspace, Reader, RowWrite, Rows, Store, StoreError},
+    storage::{CommitStage, Direction, FjallStore, KeyRange, Keyspace, Reader, RowWrite, Rows, Store, StoreError},
 };
 
-/// A store that delays every call and can fail one write.
+/// A store that delays every read and can reject one batch.
 struct SlowStore {
     store: FjallStore,
     read_delay: Duration,
-    write_delay: Duration,
     /// Number of writes that succeed before one fails.
     fail_after: Option<u32>,
 }
@@ -47,19 +48,21 @@ impl Reader for SlowReader {
 }
 
 impl Store for SlowStore {
-    fn write(&mut self, batch: Vec<RowWrite>) -> Result<(), StoreError> {
-        std::thread::sleep(self.write_delay);
+    fn write(&mut self, batch: Vec<RowWrite>) {
+        self.store.write(batch);
+    }
+    fn reserve(&mut self) -> Result<(), StoreError> {
         match self.fail_after {
             Some(0) => {
                 self.fail_after = None;
                 Err(StoreError::Write {
-                    rows: batch.len(),
+                    rows: 1,
                     source: fjall::Error::Io(ErrorKind::StorageFull.into()),
                 })
             }
             remaining => {
                 self.fail_after = remaining.map(|remaining| remaining - 1);
-                self.store.write(batch)
+                self.store.reserve()
             }
         }
     }
@@ -68,9 +71,6 @@ impl Store for SlowStore {
     }
     fn persist(&mut self) -> Result<(), StoreError> {
         self.store.persist()
-    }
-    fn set_io_tracker(&mut self, calls: &Arc<IoTracker>) {
-        self.store.set_io_tracker(calls);
     }
     fn reopen(&mut self) -> Result<(), StoreError> {
         self.store.reopen()
@@ -120,7 +120,6 @@ impl Fixture {
         let (machine, views) = Machine::open(SlowStore {
             store: FjallStore::open(directory.path()).unwrap(),
             read_delay: Duration::ZERO,
-            write_delay: Duration::ZERO,
             fail_after: None,
         })
         .unwrap();
@@ -141,10 +140,9 @@ impl Fixture {
 }
 
 /// Applies `entries` puts on a slow store. Returns the total duration and the longest stall observed.
-fn measure_stall(read_delay: Duration, write_delay: Duration, entries: u64) -> (Duration, Duration) {
+fn measure_stall(read_delay: Duration, entries: u64) -> (Duration, Duration) {
     let mut fixture = Fixture::new();
-    let store = fixture.machine.store_mut();
-    (store.read_delay, store.write_delay) = (read_delay, write_delay);
+    fixture.machine.store_mut().read_delay = read_delay;
     // Apply once, so that the machine picks up the slow reader.
     fixture.apply(&[entry(2, put("k", 1))]);
 
@@ -171,23 +169,66 @@ fn measure_stall(read_delay: Duration, write_delay: Duration, entries: u64) -> (
 
 #[test]
 fn long_batch_of_short_calls_is_not_a_stall() {
-    let (took, stall) = measure_stall(Duration::from_millis(20), Duration::ZERO, 75);
+    let (took, stall) = measure_stall(Duration::from_millis(20), 75);
     assert!(took > Duration::from_millis(1_400), "the batch took {took:?}");
     assert!(stall < took / 2, "a batch that took {took:?} was reported as a stall of {stall:?}");
 }
 
 #[test]
 fn hanging_store_call_is_a_stall() {
-    let (_, read) = measure_stall(Duration::from_millis(600), Duration::ZERO, 1);
+    let (_, read) = measure_stall(Duration::from_millis(600), 1);
     assert!(
         read > Duration::from_millis(400),
         "a read of 600 ms was reported as a stall of {read:?}"
     );
-    let (_, write) = measure_stall(Duration::ZERO, Duration::from_millis(600), 1);
-    assert!(
-        write > Duration::from_millis(400),
-        "a write of 600 ms was reported as a stall of {write:?}"
+}
+
+#[test]
+fn hanging_commit_is_a_stall() {
+    let directory = tempfile::tempdir().unwrap();
+    let (mut machine, _) = Machine::open(FjallStore::open(directory.path()).unwrap()).unwrap();
+    let (progress, control) = (ApplyProgress::new(machine.calls()), machine.store_mut().control());
+    let _pause = control.pause_at(CommitStage::BeforeWrite);
+    machine.apply(vec![super::input::input(&entry(1, put("k", 1))).unwrap()]).unwrap();
+    control.start_commit();
+    wait::blocking(wait::TIMEOUT, || progress.stalled_for().filter(|stall| stall.as_millis() > 50)).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn persisted_end_advances_only_after_a_successful_flush() {
+    let directory = tempfile::tempdir().unwrap();
+    let (mut machine, _) = Machine::open(FjallStore::open(directory.path()).unwrap()).unwrap();
+    let (control, durable) = (
+        machine.store_mut().control(),
+        tokio::sync::watch::Sender::new(super::DurableEnd::Below(9)),
     );
+    let (mut machine, exit) = super::start(machine, durable.subscribe(), Arc::default(), |_| {}).unwrap();
+    let entries = |index| futures::stream::iter([Ok((entry(index, put("k", 1)), None))]);
+    machine.apply(entries(0)).await.unwrap();
+
+    let (paused, resume) = control.pause_at(CommitStage::BeforeSync);
+    let mut builder = machine.get_snapshot_builder().await;
+    let flush = tokio::spawn(async move { builder.build_snapshot().await.map(drop) });
+    paused.recv().unwrap();
+    machine.apply(entries(1)).await.unwrap();
+    assert_eq!(*machine.persisted().borrow(), 0);
+    drop(resume);
+    flush.await.unwrap().unwrap();
+    assert_eq!(
+        *machine.persisted().borrow(),
+        1,
+        "the entry that was applied during the flush is not durable"
+    );
+
+    control.fill_disk_at(CommitStage::BeforeWrite);
+    machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
+    assert_eq!(*machine.persisted().borrow(), 2, "the store was reopened");
+
+    machine.apply(entries(2)).await.unwrap();
+    control.at(CommitStage::BeforeSync, || Err(fjall::Error::Io(ErrorKind::Other.into())));
+    assert!(machine.get_snapshot_builder().await.build_snapshot().await.is_err());
+    assert_eq!(*machine.persisted().borrow(), 2);
+    assert!(exit.await.unwrap().is_err());
 }
 
 /// Applies puts while one store write fails with a full disk. Returns the views and the revisions of the puts.

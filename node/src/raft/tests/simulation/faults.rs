@@ -126,7 +126,7 @@ impl Faults {
         }
     }
 
-    /// Kills a member. With `power_loss`, it also loses a random part of its unflushed writes.
+    /// Kills a member. With `power_loss`, it also loses a random part of its unflushed log.
     fn crash(&mut self, cluster: &mut Cluster<'_>, rng: &mut Rng, idx: usize, until: u64, power_loss: bool) {
         if !cluster.is_up(idx) {
             return;
@@ -140,8 +140,8 @@ impl Faults {
         cluster.crash(idx);
         if power_loss {
             cluster.members[idx].disk.power_cycle(rng);
-            cluster.members[idx].store.power_cycle(rng);
         }
+        cluster.members[idx].store.crash(rng);
         cluster.trace(format!(
             "m{idx} ({}) {}",
             id(idx),

@@ -1,5 +1,5 @@
-//! An in-memory store with fjall's crash behavior: batches are atomic, a killed process loses nothing, and a power loss rolls back to a
-//! batch boundary at or after the last persisted one.
+//! An in-memory store with fjall's crash behavior: batches are atomic, and a kill or power loss rolls back to a batch boundary at or
+//! after the last persisted one.
 
 use std::{
     collections::BTreeMap,
@@ -32,8 +32,8 @@ impl MemoryStore {
         self.0.lock().unwrap()
     }
 
-    /// Simulates a power loss.
-    pub(super) fn power_cycle(&self, rng: &mut Rng) {
+    /// Simulates a kill or a power loss.
+    pub(super) fn crash(&self, rng: &mut Rng) {
         let mut versions = self.versions();
         let kept = versions.last - rng.u64(..versions.last - versions.persisted + 1);
         versions.last = kept;
@@ -62,7 +62,7 @@ fn value_at(history: &[(u64, Option<Bytes>)], version: u64) -> Option<Bytes> {
 }
 
 impl Store for MemoryStore {
-    fn write(&mut self, batch: Vec<RowWrite>) -> Result<(), StoreError> {
+    fn write(&mut self, batch: Vec<RowWrite>) {
         let mut versions = self.versions();
         versions.last += 1;
         let version = versions.last;
@@ -73,7 +73,6 @@ impl Store for MemoryStore {
                 _ => history.push((version, value)),
             }
         }
-        Ok(())
     }
 
     fn reader(&self) -> Arc<dyn Reader> {

@@ -100,9 +100,11 @@ impl ChangeSink for WakeSink {
         self.0.send(tenant).unwrap();
     }
     fn prepare(&mut self, _: ChangeBatch) {}
-    fn commit(&mut self, _: u64) {}
+    fn publish(&mut self) {}
     fn reset(&mut self, _: u64, _: u64) {}
-    fn flush(&mut self) {}
+    fn flusher(&self) -> Box<dyn FnOnce() + Send> {
+        Box::new(|| ())
+    }
 }
 
 #[test]

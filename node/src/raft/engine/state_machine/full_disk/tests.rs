@@ -14,7 +14,7 @@ use crate::{
 /// Enough free space to reopen the store, although the disk counts as nearly full.
 const MIN_FREE_BYTES: u64 = 32 << 20;
 
-/// A store whose next `failures` writes fail with the error from `source`.
+/// A store whose next `failures` batches fail with the error from `source`.
 struct FailingStore {
     store: FjallStore,
     failures: u32,
@@ -23,13 +23,16 @@ struct FailingStore {
 }
 
 impl Store for FailingStore {
-    fn write(&mut self, batch: Vec<RowWrite>) -> Result<(), StoreError> {
+    fn write(&mut self, batch: Vec<RowWrite>) {
+        self.store.write(batch);
+    }
+    fn reserve(&mut self) -> Result<(), StoreError> {
         match self.failures.checked_sub(1) {
-            None => self.store.write(batch),
+            None => self.store.reserve(),
             Some(remaining) => {
                 self.failures = remaining;
                 Err(StoreError::Write {
-                    rows: batch.len(),
+                    rows: 1,
                     source: (self.source)(),
                 })
             }

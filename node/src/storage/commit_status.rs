@@ -1,0 +1,37 @@
+//! The progress of the commit threads, for other threads to read without a lock.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, AtomicU64, Ordering},
+};
+
+use super::io_tracker::IoTracker;
+
+/// Shared by a store and the stores that replace it.
+#[derive(Debug, Default)]
+pub struct CommitStatus {
+    /// Number of batches written.
+    pub(super) written: AtomicU64,
+    /// Number of those that are committed, or that a snapshot has replaced.
+    pub(super) committed: AtomicU64,
+    pub(super) is_behind: AtomicBool,
+    pub(super) calls: Arc<IoTracker>,
+}
+
+impl CommitStatus {
+    /// Whether uncommitted rows take at least half of the memory at which writes wait.
+    pub fn is_behind(&self) -> bool {
+        self.is_behind.load(Ordering::Relaxed)
+    }
+
+    /// Returns a function that tells whether all batches written before this call would survive a process crash.
+    pub fn barrier(&self) -> impl Fn() -> bool {
+        let written = self.written.load(Ordering::Acquire);
+        move || self.committed.load(Ordering::Acquire) >= written
+    }
+
+    /// Returns the tracker of commits and flushes.
+    pub fn calls(&self) -> Arc<IoTracker> {
+        Arc::clone(&self.calls)
+    }
+}

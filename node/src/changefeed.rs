@@ -4,8 +4,8 @@
 //! tenant's changes after a revision: from memory while it keeps up, and from segment files when it lags. History is not replicated; each
 //! member stores what it applies.
 //!
-//! **Write order.** A batch is written to the segment file, then its rows are written to the store, and only then are both visible to
-//! readers. The store commits the rows later, so the files are usually ahead of it.
+//! **Write order.** A batch is appended to the segment, then its rows are written to the store, and only then are both visible to
+//! readers. Small appends are buffered, but reach the file before the store commits their rows.
 //!
 //! | crash point | state at the next start | recovery |
 //! |---|---|---|

@@ -62,3 +62,10 @@ file: node/src/changefeed/compactor.rs
 find: "while !is_committed() && !self.is_stopped() {"
 replace: "while !is_committed() && self.max_bytes == 0 {"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "changefeed::tests::segments_are_not_compacted"]
+---
+name: rows-are-committed-before-their-history
+proves: a kill leaves no committed row whose change is missing from the history
+file: node/src/storage/write_back/committer.rs
+find: "hook();"
+replace: "let _ = hook;"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "changefeed::tests::buffered_changes"]

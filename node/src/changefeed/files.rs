@@ -54,6 +54,16 @@ impl SegmentFiles {
         delete_files(&dropped);
     }
 
+    /// Writes all buffered appends to their files, so that they survive a process crash. Discards a segment if that fails. Blocks.
+    pub(super) fn write_buffered(&self) {
+        let segments = self.index().segments_around(0);
+        for segment in segments {
+            if let Err(error) = segment.write_buffered() {
+                self.discard_damaged(&segment, Some(&error));
+            }
+        }
+    }
+
     /// Makes all segments in `directory` durable, or discards them if that fails. Blocks.
     pub(super) fn flush(&self, directory: &Path) {
         let segments = self.index().segments_around(0);

@@ -69,7 +69,7 @@ impl FrameHeader {
         })
     }
 
-    fn encode(&self, out: &mut Vec<u8>) {
+    fn encode(&self, mut out: impl BufMut) {
         let mut fields = [0_u8; HEADER_BYTES - size_of::<u32>()];
         let mut header = fields.as_mut_slice();
         header.put_u32(self.crc);
@@ -88,7 +88,7 @@ impl FrameHeader {
         header.put_u64(self.revision);
         header.put_u64(self.time_ms);
         out.put_u32(crc32c::crc32c(&fields));
-        out.extend_from_slice(&fields);
+        out.put_slice(&fields);
     }
 
     pub(super) fn position(&self) -> Position {
@@ -175,7 +175,7 @@ pub(crate) fn decode_batch(mut bytes: Bytes) -> Option<ChangeBatch> {
 
 /// Appends an existing frame unchanged.
 pub(super) fn write_frame(header: &FrameHeader, body: &[u8], out: &mut Vec<u8>) {
-    header.encode(out);
+    header.encode(&mut *out);
     out.extend_from_slice(body);
 }
 
@@ -193,7 +193,7 @@ pub(super) fn write_mark(before: u64, end: Position, out: &mut Vec<u8>) {
         time_ms: end.time_ms,
         crc: crc32c::crc32c(&before),
     };
-    mark.encode(out);
+    mark.encode(&mut *out);
     out.extend_from_slice(&before);
 }
 
@@ -202,8 +202,16 @@ pub(super) fn write<E>(changes: &ChangeBatch, buffer: &mut Vec<u8>, mut write: i
     buffer.clear();
     for change in &changes.changes {
         let value = change.value.as_deref().unwrap_or_default();
-        let crc = crc32c::crc32c(change.key.as_bytes());
-        let crc = crc32c::crc32c_append(crc32c::crc32c_append(crc, &change.header), value);
+        let start = buffer.len();
+        buffer.extend_from_slice(&[0; HEADER_BYTES]);
+        buffer.extend_from_slice(change.key.as_bytes());
+        buffer.extend_from_slice(&change.header);
+        let (reserved, body) = buffer.split_at_mut(start).1.split_at_mut(HEADER_BYTES);
+        // Checksumming the copy takes one call for most changes.
+        let crc = change
+            .value
+            .iter()
+            .fold(crc32c::crc32c(body), |crc, value| crc32c::crc32c_append(crc, value));
         // Keys are at most 2,048 bytes long, and values 8 MiB.
         let length = |bytes: &[u8]| u32::try_from(bytes.len()).unwrap_or(u32::MAX);
         let header = FrameHeader {
@@ -217,9 +225,7 @@ pub(super) fn write<E>(changes: &ChangeBatch, buffer: &mut Vec<u8>, mut write: i
             time_ms: change.time_ms,
             crc,
         };
-        header.encode(buffer);
-        buffer.extend_from_slice(change.key.as_bytes());
-        buffer.extend_from_slice(&change.header);
+        header.encode(reserved);
         if value.len() <= MAX_COPY_BYTES {
             buffer.extend_from_slice(value);
         }

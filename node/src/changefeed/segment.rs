@@ -23,6 +23,8 @@ pub(super) const FILE_HEADER_BYTES: u64 = 32;
 /// Minimum distance between two indexed batch boundaries.
 const SEEK_INTERVAL_BYTES: u64 = 64 << 10;
 const READ_BUFFER_BYTES: usize = 32 << 10;
+/// Appends are buffered up to this size, which saves a system call per batch.
+const WRITE_BUFFER_BYTES: usize = 32 << 10;
 
 /// A boundary between two batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,6 +55,8 @@ pub(super) struct Segment {
     writes: AtomicU64,
     /// Number of those that are durable.
     flushed: AtomicU64,
+    /// Appended bytes that are not in the file yet, and their offset.
+    buffered: Locked<(Vec<u8>, u64)>,
     /// A sparse index of batch boundaries, filled in as the segment is read.
     boundaries: Locked<Vec<Boundary>>,
 }
@@ -147,6 +151,7 @@ impl Segment {
             end: AtomicU64::new(FILE_HEADER_BYTES),
             writes: AtomicU64::new(1),
             flushed: AtomicU64::new(0),
+            buffered: Locked::default(),
             boundaries: Locked::default(),
         }
     }
@@ -167,12 +172,40 @@ impl Segment {
         Ok(())
     }
 
+    /// Like [`Segment::write`], but may buffer the bytes until they are read or flushed. `offset` must be the end of the previous append.
+    pub(super) fn append(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
+        if bytes.len() >= WRITE_BUFFER_BYTES {
+            return self.write_buffered().and_then(|()| self.write(bytes, offset));
+        }
+        let is_full = {
+            let (buffer, start) = &mut *self.buffered.lock();
+            if buffer.is_empty() {
+                *start = offset;
+                buffer.reserve(2 * WRITE_BUFFER_BYTES);
+            }
+            buffer.extend_from_slice(bytes);
+            buffer.len() >= WRITE_BUFFER_BYTES
+        };
+        if is_full { self.write_buffered() } else { Ok(()) }
+    }
+
+    /// Writes the buffered bytes to the file. They stay buffered after an error.
+    pub(super) fn write_buffered(&self) -> io::Result<()> {
+        let (buffer, start) = &mut *self.buffered.lock();
+        if !buffer.is_empty() {
+            self.write(buffer, *start)?;
+            *buffer = Vec::new();
+        }
+        Ok(())
+    }
+
     /// Discards everything after the published end.
     pub(super) fn truncate(&self) -> io::Result<()> {
         self.file.set_len(self.end())
     }
 
     pub(super) fn flush(&self) -> io::Result<()> {
+        self.write_buffered()?;
         let writes = self.writes.load(Ordering::Acquire);
         if self.flushed.load(Ordering::Acquire) < writes {
             self.file.sync_data()?;
@@ -183,6 +216,7 @@ impl Segment {
 
     /// Appends the footer and flushes. Nothing may be written afterwards.
     pub(super) fn write_footer(&self, footer: &Footer) -> io::Result<()> {
+        self.write_buffered()?;
         let end = self.end();
         self.write(&footer.encode(end), end)?;
         self.flush()
@@ -221,7 +255,7 @@ impl Segment {
             file: BufReader::with_capacity(
                 READ_BUFFER_BYTES,
                 OffsetReader {
-                    file: &self.file,
+                    segment: self,
                     offset: from.offset,
                 },
             ),
@@ -316,13 +350,14 @@ impl Cursor<'_> {
 
 /// Reads a shared file at an independent offset.
 struct OffsetReader<'f> {
-    file: &'f File,
+    segment: &'f Segment,
     offset: u64,
 }
 
 impl Read for OffsetReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let length = self.file.read_at(buffer, self.offset)?;
+        self.segment.write_buffered()?;
+        let length = self.segment.file.read_at(buffer, self.offset)?;
         self.offset += length as u64;
         Ok(length)
     }

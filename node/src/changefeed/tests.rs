@@ -100,6 +100,7 @@ impl Fixture {
     fn apply(&mut self, changes: ChangeBatch) {
         self.writer().prepare(changes);
         self.writer().publish();
+        self.feeds.0.files.write_buffered();
     }
 
     /// Reopens history with the store at `revision`.
@@ -250,6 +251,25 @@ fn segments_are_not_compacted_before_the_store_commits_them() {
     assert_eq!([1, 2].map(has_task), [false, true]);
     fixture.restart(1);
     assert_eq!(fixture.revisions(OTHER, 0, ALL), Ok(vec![1]));
+}
+
+#[test]
+fn buffered_changes_reach_the_file_before_a_read_and_before_their_rows() {
+    let (directory, status) = (tempfile::tempdir().unwrap(), Arc::default());
+    let (mut store, mut fixture) = (FjallStore::open(directory.path()).unwrap(), Fixture::new(LIMITS));
+    store.set_commit_status(&status);
+    fixture.writer().set_commit_status(status);
+    fixture.writer().prepare(batch(ACME, 0, 1, 5));
+    fixture.writer().publish();
+    assert_eq!(fixture.revisions(ACME, 0, ALL), Ok(vec![1]));
+    fixture.writer().prepare(batch(ACME, 1, 2, 2_000));
+    assert!(!fixture.contains_bytes(&[b'v'; 2_000]));
+    let control = store.control();
+    let (paused, _resume) = control.pause_at(crate::storage::CommitStage::BeforeWrite);
+    store.write(Vec::new());
+    control.start_commit();
+    paused.recv().unwrap();
+    assert!(fixture.contains_bytes(&[b'v'; 2_000]));
 }
 
 /// After a power failure the file may end anywhere, and the store's rows may be on disk without their changes.

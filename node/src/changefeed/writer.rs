@@ -192,7 +192,7 @@ impl HistoryWriter {
         let segment = Arc::clone(self.segment.as_ref()?);
         let mut end = segment.end();
         let written = frame::write(changes, &mut self.buffer, |chunk| {
-            segment.write(chunk, end)?;
+            segment.append(chunk, end)?;
             end += chunk.len() as u64;
             Ok(())
         });
@@ -279,6 +279,12 @@ fn by_tenant(changes: &ChangeBatch) -> impl Iterator<Item = (TenantId, u64, Posi
 
 impl ChangeSink for HistoryWriter {
     fn set_commit_status(&mut self, status: Arc<CommitStatus>) {
+        let shared = Arc::downgrade(&self.shared);
+        status.set_before_commit(move || {
+            if let Some(shared) = shared.upgrade() {
+                shared.files.write_buffered();
+            }
+        });
         if let Some(compactor) = &self.compactor {
             compactor.set_commit_status(status);
         }
@@ -336,6 +342,7 @@ impl ChangeSink for HistoryWriter {
 
 impl Drop for HistoryWriter {
     fn drop(&mut self) {
+        self.shared.files.write_buffered();
         self.shared.cache().close();
     }
 }

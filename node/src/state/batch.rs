@@ -53,6 +53,8 @@ pub(super) struct Batch {
     victims: Victims,
     /// The cost of the current write so far.
     cost: WriteCost,
+    /// Scratch space for the row key of a record that is read.
+    lookup_key: Vec<u8>,
 }
 
 /// Events that the machine reports once the batch is stored.
@@ -124,6 +126,7 @@ impl Batch {
             savepoints: Savepoints::default(),
             victims: Victims::default(),
             cost: WriteCost::default(),
+            lookup_key: Vec::with_capacity(64),
         }
     }
 

@@ -33,7 +33,7 @@ use crate::storage::{
 pub struct Machine<S: Store> {
     store: S,
     /// The most recently published view.
-    view: View,
+    view: Arc<View>,
     publisher: Publisher,
     calls: Arc<IoTracker>,
     commits: Arc<CommitStatus>,
@@ -67,8 +67,8 @@ impl<S: Store> Machine<S> {
         }
         let commits = Arc::default();
         store.set_commit_status(&commits);
-        let view = View::load(store.reader(), max_level)?;
-        let (publisher, views) = Publisher::new(view.clone(), Arc::clone(&commits));
+        let view = Arc::new(View::load(store.reader(), max_level)?);
+        let (publisher, views) = Publisher::new(Arc::clone(&view), Arc::clone(&commits));
         let machine = Machine {
             store,
             view,
@@ -216,8 +216,8 @@ impl<S: Store> Machine<S> {
     }
 
     fn publish(&mut self, view: View) {
-        self.view = view;
-        self.publisher.publish(self.view.clone());
+        self.view = Arc::new(view);
+        self.publisher.publish(Arc::clone(&self.view));
     }
 
     /// Returns the trackers of the machine's own store calls and of the store's commits.
@@ -279,7 +279,7 @@ impl<S: Store> Machine<S> {
     /// Like [`Machine::persist`], but entries can be applied meanwhile. `on_durable` gets the current view once that is durable. If it is
     /// dropped instead, call [`Machine::persist`], which reports the cause.
     pub fn start_persist(&mut self, on_durable: impl FnOnce(Arc<View>) + Send + 'static) -> Result<(), StoreError> {
-        let view = Arc::new(self.view.clone());
+        let view = Arc::clone(&self.view);
         let request = FlushRequest {
             before_sync: self.change_flusher(),
             on_durable: Box::new(move || on_durable(view)),

@@ -75,10 +75,10 @@ pub(super) struct Publisher {
 }
 
 impl Publisher {
-    pub(super) fn new(view: View, commits: Arc<CommitStatus>) -> (Self, Views) {
+    pub(super) fn new(view: Arc<View>, commits: Arc<CommitStatus>) -> (Self, Views) {
         let publisher = Publisher {
             applied: watch::Sender::new(view.applied().map(|applied| applied.index)),
-            latest: Arc::new(ArcSwap::from_pointee(view)),
+            latest: Arc::new(ArcSwap::new(view)),
             waiters: Arc::default(),
             commits,
         };
@@ -96,9 +96,9 @@ impl Publisher {
     }
 
     /// Stores the view before notifying, so that a woken reader finds it.
-    pub(super) fn publish(&self, view: View) {
+    pub(super) fn publish(&self, view: Arc<View>) {
         let (index, revision) = (view.applied().map(|applied| applied.index), view.revision());
-        self.latest.store(Arc::new(view));
+        self.latest.store(view);
         self.applied.send_replace(index);
         if let Some(index) = index {
             self.waiters.index.notify(index);

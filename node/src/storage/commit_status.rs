@@ -1,4 +1,4 @@
-//! The progress of the commit threads, for other threads to read without a lock.
+//! The progress of the commit threads, and the hook that runs before each commit.
 
 use std::sync::{
     Arc,
@@ -6,9 +6,12 @@ use std::sync::{
 };
 
 use super::io_tracker::IoTracker;
+use crate::locked::Locked;
+
+type Hook = Box<dyn Fn() + Send>;
 
 /// Shared by a store and the stores that replace it.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct CommitStatus {
     /// Number of batches written.
     pub(super) written: AtomicU64,
@@ -16,6 +19,7 @@ pub struct CommitStatus {
     pub(super) committed: AtomicU64,
     pub(super) is_behind: AtomicBool,
     pub(super) calls: Arc<IoTracker>,
+    pub(super) before_commit: Locked<Option<Hook>>,
 }
 
 impl CommitStatus {
@@ -28,6 +32,11 @@ impl CommitStatus {
     pub fn barrier(&self) -> impl Fn() -> bool {
         let written = self.written.load(Ordering::Acquire);
         move || self.committed.load(Ordering::Acquire) >= written
+    }
+
+    /// Sets a function that runs before each commit, once its batches are fixed.
+    pub fn set_before_commit(&self, hook: impl Fn() + Send + 'static) {
+        *self.before_commit.lock() = Some(Box::new(hook));
     }
 
     /// Returns the tracker of commits and flushes.

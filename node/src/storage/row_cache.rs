@@ -11,6 +11,7 @@ use std::{
 
 use bytes::Bytes;
 use quick_cache::{Equivalent, Weighter, unsync::Cache};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::keyspace::Keyspace;
 use crate::locked::Locked;
@@ -72,7 +73,8 @@ struct Shard {
 /// Row cache shared by all keyspaces that enable caching.
 pub(crate) struct RowCache {
     shards: Vec<Locked<Shard>>,
-    hasher: RandomState,
+    /// Random, so that clients cannot predict the shard of a key.
+    seed: u64,
 }
 
 impl RowCache {
@@ -86,7 +88,7 @@ impl RowCache {
         };
         RowCache {
             shards: (0..shards).map(|_| Locked::new(shard())).collect(),
-            hasher: RandomState::new(),
+            seed: RandomState::new().hash_one(0_u8),
         }
     }
 
@@ -130,7 +132,7 @@ impl RowCache {
     }
 
     fn shard(&self, lookup: KeyRef<'_>) -> MutexGuard<'_, Shard> {
-        let index = self.hasher.hash_one(lookup) as usize % self.shards.len();
+        let index = xxh3_64_with_seed(lookup.key, self.seed) as usize % self.shards.len();
         let shard = self.shards.get(index).expect("the remainder is below the number of shards");
         shard.lock()
     }

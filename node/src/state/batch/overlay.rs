@@ -101,9 +101,10 @@ impl Overlay {
 
     /// Returns the writes, sorted by keyspace and key.
     pub(crate) fn into_batch(self) -> Vec<RowWrite> {
-        self.changes
-            .into_iter()
-            .flat_map(|(keyspace, changes)| changes.into_iter().map(move |(key, value)| RowWrite { keyspace, key, value }))
-            .collect()
+        let mut writes = Vec::with_capacity(Keyspace::ALL.iter().map(|keyspace| self.changes.get(*keyspace).len()).sum());
+        for (keyspace, changes) in self.changes {
+            writes.extend(changes.into_iter().map(|(key, value)| RowWrite { keyspace, key, value }));
+        }
+        writes
     }
 }

@@ -47,21 +47,21 @@ impl Batch {
 
     /// Returns the header at `key` even if a range delete hides it. For code that removes records.
     pub(crate) fn raw_record(&mut self, tenant: TenantId, key: &str) -> Result<Option<StoredHeader>, StoreError> {
-        let row = self.rows.get(Keyspace::Records, &keys::record(tenant, key))?;
+        keys::record_into(&mut self.lookup_key, tenant, key);
+        let row = self.rows.get(Keyspace::Records, &self.lookup_key)?;
         self.touch(1, row.as_ref().map_or(0, |row| row.len() as u64));
         row.map(StoredHeader::decode).transpose()
     }
 
     /// Writes a record that replaces `old`, the result of [`Batch::record`]. The new record must not be expired.
     pub(crate) fn put_record(&mut self, tenant: TenantId, key: &str, old: Option<&StoredHeader>, new: &Record) {
-        let row = keys::record(tenant, key);
         self.remove_elements(tenant, old);
         let separate = new.is_separate().then(|| new.value.clone());
         if let Some(value) = &separate {
             self.touch(0, value.len() as u64);
-            self.rows.put(Keyspace::Values, row, value.clone());
+            self.rows.put(Keyspace::Values, keys::record(tenant, key), value.clone());
         } else {
-            self.remove_value(&row, old);
+            self.remove_value(tenant, key, old);
         }
         self.write_header(tenant, key, old, &new.header, separate);
     }
@@ -156,7 +156,7 @@ impl Batch {
         self.unaccount(tenant, key, old);
         let row = keys::record(tenant, key);
         self.tables.digest.replace(Keyspace::Records, &row, Some(&old.row), None);
-        self.remove_value(&row, Some(old));
+        self.remove_value(tenant, key, Some(old));
         self.remove_elements(tenant, Some(old));
         self.rows.delete(Keyspace::Records, row);
         if let Some(timestamp_ms) = timestamp_ms {
@@ -166,9 +166,9 @@ impl Batch {
     }
 
     /// Deletes the separately stored value, if the header has one. Needs no read.
-    fn remove_value(&mut self, row: &[u8], old: Option<&StoredHeader>) {
+    fn remove_value(&mut self, tenant: TenantId, key: &str, old: Option<&StoredHeader>) {
         if old.is_some_and(|old| old.is_separate()) {
-            self.rows.delete(Keyspace::Values, row.to_vec());
+            self.rows.delete(Keyspace::Values, keys::record(tenant, key));
         }
     }
 

@@ -156,6 +156,13 @@ pub fn record(tenant: TenantId, key: &str) -> Vec<u8> {
     [tenant.0.to_be_bytes().as_slice(), key.as_bytes()].concat()
 }
 
+/// Like [`record`], but reuses `buffer`.
+pub fn record_into(buffer: &mut Vec<u8>, tenant: TenantId, key: &str) {
+    buffer.clear();
+    buffer.extend_from_slice(&tenant.0.to_be_bytes());
+    buffer.extend_from_slice(key.as_bytes());
+}
+
 /// Parses a key built by [`record`].
 pub fn parse_record(key: &[u8]) -> Result<(TenantId, &str), StoreError> {
     or_damaged(Keyspace::Records, tenant_and_key(key))

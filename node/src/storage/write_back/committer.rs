@@ -126,7 +126,12 @@ impl Committer {
         // take many seconds.
         let (before, database) = (self.engine.database.visible_seqno(), self.engine.database.clone());
         let is_exempt = move || database.visible_seqno() > before || stat.as_deref().is_some_and(is_runnable);
-        let written = calls.track_unless(is_exempt, || self.write(&job.layer));
+        let written = calls.track_unless(is_exempt, || {
+            if let Some(hook) = &*job.status.before_commit.lock() {
+                hook();
+            }
+            self.write(&job.layer)
+        });
         let mut outcome = written.map(|snapshot| self.queue.set_committed(&job.layer, snapshot));
         drop(job.layer);
         let (before_sync, on_durable): (Vec<_>, Vec<_>) =

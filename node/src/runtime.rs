@@ -16,4 +16,4 @@ pub(crate) use machine::{blocking, run_on_raft, spawn, thread, wall_ms};
 #[cfg(all(test, tokio_unstable))]
 pub(crate) use simulated::{blocking, run_on_raft, spawn, thread, wall_ms};
 pub use threads::Runtimes;
-pub(crate) use threads::lower_priority;
+pub(crate) use threads::{lower_priority, lower_priority_of};

@@ -154,6 +154,8 @@ impl Store for FjallStore {
         let threads = CommitThreads::start(&self.queue, &engine)?;
         let persisted = engine.database.persist(PersistMode::SyncAll);
         persisted.map_err(|source| StoreError::Persist { source })?;
+        // The workers could inherit the priority, but recovery would then run at it too.
+        crate::runtime::lower_priority_of("fjall:worker");
         let cache = Arc::new(RowCache::new(MemoryBudget::current().row_cache));
         self.opened = Some(OpenDatabase { threads, engine, cache });
         self.attach_monitor();

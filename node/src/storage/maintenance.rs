@@ -82,7 +82,9 @@ impl Maintenance {
         })?;
         let (this, stopped) = (self.clone(), Arc::clone(&guard.0));
         let mut reclaimer = Reclaimer::new(Instant::now());
+        let first_run = std::sync::Once::new();
         self.spawn("store-reclaimer", &guard, move |engine| {
+            first_run.call_once(crate::runtime::lower_priority);
             let limits = || this.limits(engine).filter(|_| !stopped.load(Ordering::Relaxed));
             reclaimer.run(engine, &limits, Instant::now()).map(|()| INTERVAL)
         })?;

@@ -12,6 +12,7 @@ pub(crate) mod fuzzing;
 mod issued;
 mod key_requests;
 mod key_status;
+mod last_token;
 mod password;
 mod rejected;
 #[cfg(test)]
@@ -25,7 +26,7 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
-use axum::http::{HeaderMap, header};
+use axum::http::{HeaderMap, HeaderValue, header};
 use files::Files;
 use kvfleet_api::{
     access::{AccessReport, InvalidField, IssuerKeySet, TlsMode},
@@ -40,6 +41,7 @@ use crate::{locked::Locked, state::accounts::TokenHash};
 pub use credential::{AuthError, CachedRow, ClaimedTenant, Credential, CredentialKind, IssuedToken, Purpose, unix_seconds};
 pub use files::KeysError;
 pub use issued::{SignedPair, TokenSigner, TokenTemplate, hash_token, random_u128, random_uuid};
+pub use last_token::LastToken;
 pub(crate) use password::is_supported_hash;
 pub use password::{HasherBusy, Lane, PasswordHasher};
 pub use trust::Trust;
@@ -139,7 +141,7 @@ impl Authenticator {
 
     /// Verifies the request's token.
     pub fn authenticate(&self, headers: &HeaderMap) -> Result<Arc<Credential>, AuthError> {
-        let token = bearer_token(headers)?;
+        let token = bearer_token(authorization_header(headers)?)?;
         if token.len() > MAX_TOKEN_BYTES {
             return Err(AuthError::Invalid(
                 "it exceeds 16 KiB; have its issuer include fewer claims or groups",
@@ -157,6 +159,15 @@ impl Authenticator {
         };
         credential.check_current()?;
         Ok(credential)
+    }
+
+    /// Like [`Authenticator::authenticate`], but faster if the request repeats the `last` token of its connection.
+    pub fn authenticate_with(&self, headers: &HeaderMap, last: &LastToken) -> Result<Arc<Credential>, AuthError> {
+        let header = authorization_header(headers)?.as_bytes();
+        match last.get(header) {
+            Some(known) if !known.is_outdated() && known.check_current().is_ok() => Ok(known),
+            _ => self.authenticate(headers).inspect(|credential| last.set(header, credential)),
+        }
     }
 
     /// Waits while the request's token fails with [`AuthError::UnknownIssuerKey`], if the operator may deliver the key.
@@ -222,13 +233,18 @@ impl Inner {
     }
 }
 
-/// Extracts the token from the request's only `Authorization` header. The scheme is case-insensitive (RFC 9110, 11.1).
-fn bearer_token(headers: &HeaderMap) -> Result<&str, AuthError> {
+/// Returns the request's only `Authorization` header.
+fn authorization_header(headers: &HeaderMap) -> Result<&HeaderValue, AuthError> {
     let mut values = headers.get_all(header::AUTHORIZATION).iter();
     let value = values.next().ok_or(AuthError::Missing)?;
     if values.next().is_some() {
         return Err(AuthError::Invalid("there is more than one Authorization header"));
     }
+    Ok(value)
+}
+
+/// Extracts the token. The scheme is case-insensitive (RFC 9110, 11.1).
+fn bearer_token(value: &HeaderValue) -> Result<&str, AuthError> {
     let value = value.to_str().map_err(|_| AuthError::Invalid("the header is not ASCII text"))?;
     let (scheme, token) = value.split_once(' ').unwrap_or((value, ""));
     let token = token.trim();

@@ -6,6 +6,7 @@
 //! Paths are matched as sent, because axum's router would normalize them: a key keeps its double slashes, dot segments and trailing
 //! slashes, and `%2F` in it is a slash. So a single handler takes every request, and `route` lists the resources.
 
+mod connection;
 mod handle;
 mod port;
 pub mod relay;

@@ -1,6 +1,7 @@
 //! HTTP conventions shared by all ports: problem documents, JSON bodies, record envelopes, times and content negotiation.
 
 pub(crate) mod accept;
+pub(crate) mod header_value;
 pub(crate) mod item;
 pub(crate) mod json;
 pub(crate) mod legacy_client;

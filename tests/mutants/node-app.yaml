@@ -134,6 +134,20 @@ find: "Operation::Pop(_) => READ_AND_WRITE"
 replace: "Operation::Pop(_) => WRITE"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::matrix::no_credential_exceeds_its_rules_on"]
 ---
+name: an-admission-outlives-its-key
+proves: a token whose key is removed during an upload does not write
+file: node/src/app/admission.rs
+find: " && self.principal.credential().check_current().is_ok()"
+replace: ""
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::request_cost::put_is_refused"]
+---
+name: an-admission-outlives-its-view
+proves: a request is admitted again after any log entry
+file: node/src/app/admission.rs
+find: "self.applied == view.applied()"
+replace: "self.applied.is_some() == view.applied().is_some()"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::grants::write_is_refused"]
+---
 name: an-else-branch-is-not-checked
 proves: both branches of a transaction need permission
 file: node/src/app/action.rs

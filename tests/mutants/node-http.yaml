@@ -12,6 +12,20 @@ find: 'if state.open.is_empty() {'
 replace: 'if state.open.len() < 2 {'
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http2::tests::connection_is_idle"]
 ---
+name: a-connection-accepts-any-token
+proves: a connection reuses a credential only for the same token
+file: node/src/auth/last_token.rs
+find: "bits | (one ^ other)"
+replace: "bits & (one ^ other)"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "auth::tests::connection_remembers"]
+---
+name: a-connection-loses-a-wakeup
+proves: a connection that is woken during its last poll is polled again
+file: node/src/http/server/polling.rs
+find: "context.waker().wake_by_ref();\n        Poll::Pending"
+replace: "Poll::Pending"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::server::polling"]
+---
 name: a-cut-off-http2-body-is-complete
 proves: the body of a reset HTTP/2 stream is never taken for the whole value
 file: node/src/http/server/http2/request_body.rs
@@ -92,6 +106,20 @@ file: node/src/http/server/request_body.rs
 find: "while discarded <= MAX_DISCARD_BYTES"
 replace: "while discarded <= 4 * MAX_DISCARD_BYTES"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::server::tests::body_that_cannot"]
+---
+name: a-remembered-token-never-expires
+proves: the token that a connection remembers still expires
+file: node/src/auth.rs
+find: " && known.check_current().is_ok()"
+replace: ""
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "auth::tests::remembered_token"]
+---
+name: a-response-has-the-headers-of-a-request
+proves: a reused header map keeps nothing of another request
+file: node/src/http/response/spare_headers.rs
+find: "headers.clear();"
+replace: "headers.remove(\"host\");"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::request_cost::response_has"]
 ---
 name: a-response-releases-its-memory-too-early
 proves: the memory of a large response is counted until the response is written to the socket

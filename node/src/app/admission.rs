@@ -24,7 +24,7 @@ use crate::{
     auth::{CachedRow, Credential, CredentialKind},
     limits::rate::RateScope,
     protocol::problem::Failure,
-    state::{Level, Refusal, Tenant, View, access::Permissions},
+    state::{EntryId, Level, Refusal, Tenant, View, access::Permissions},
 };
 
 /// Path segment that stands for the token's own tenant.
@@ -40,6 +40,8 @@ pub struct Admission {
     estimate: CostEstimate,
     /// Whether the feature level guarantees that all members enforce rate limits.
     is_rate_limited: bool,
+    /// The last entry of the view that admitted the request.
+    applied: Option<EntryId>,
 }
 
 /// The identity and permissions of an admitted caller.
@@ -69,6 +71,11 @@ impl Admission {
 
     pub fn estimate(&self) -> CostEstimate {
         self.estimate
+    }
+
+    /// Whether admitting the same action in `view` is certain to give this result again. A token or a grant can lapse without a log entry.
+    pub(super) fn holds_in(&self, view: &View) -> bool {
+        self.applied == view.applied() && !self.principal.depends_on_grants() && self.principal.credential().check_current().is_ok()
     }
 
     /// Describes the caller. Fails if its grant has expired since the admission.
@@ -259,6 +266,7 @@ fn admit(view: &View, principal: &Principal, row: Option<Arc<CachedRow>>, action
             row,
             estimate: action.estimate(),
             is_rate_limited: view.level() >= Level::FULL_API,
+            applied: view.applied(),
         }),
     }
 }

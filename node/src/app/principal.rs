@@ -87,6 +87,10 @@ impl Principal {
         matches!(self.credential.kind, CredentialKind::Own { .. })
     }
 
+    pub(super) fn depends_on_grants(&self) -> bool {
+        matches!(self.credential.kind, CredentialKind::Grant { .. } | CredentialKind::External(_))
+    }
+
     /// Returns the cached row of an issued token, if it still describes `view`.
     pub(super) fn cached_row(&self, view: &View) -> Option<Arc<CachedRow>> {
         let row = self.issued()?.row.load_full()?;
@@ -99,9 +103,8 @@ impl Principal {
     /// Whether no newer view can reverse a denial with this code.
     pub(super) fn is_denial_final(&self, code: Code) -> bool {
         let is_revoked = |token: &IssuedToken| matches!(token.row.load().as_deref(), Some(CachedRow::Revoked));
-        let depends_on_grants = matches!(self.credential.kind, CredentialKind::Grant { .. } | CredentialKind::External(_));
         match code {
-            Code::TenantForbidden | Code::ScopeMissing => !depends_on_grants,
+            Code::TenantForbidden | Code::ScopeMissing => !self.depends_on_grants(),
             Code::TokenInvalid | Code::TokenExpired => self.credential.check_current().is_err() || self.issued().is_some_and(is_revoked),
             _ => false,
         }

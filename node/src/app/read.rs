@@ -411,17 +411,17 @@ impl App {
         };
         // Apply the rate limit before anything slow. If the latest view does not admit the request, it is counted once a newer view has.
         let mut uncounted = count_as == CountAs::Request;
-        let mut payer = None;
+        let (mut payer, mut early) = (None, None);
         if (uncounted && scope == RateScope::Leader) || min_revision.is_some() {
-            let admission = match self.admit_cached(principal, action) {
+            early = match self.admit_cached(principal, action) {
                 Ok(admission) => Some(admission),
                 Err(denial) if principal.is_denial_final(denial.0.code) => return Err(denial),
                 // A revoked token must not take its tenant's wait slots.
                 Err(_) if min_revision.is_some() => Some(Box::pin(self.admit_part(principal, *action, deadline)).await?),
                 Err(_) => None,
             };
-            if let Some(admission) = admission.filter(|_| uncounted) {
-                self.count_request(&admission, scope)?;
+            if let Some(admission) = early.as_ref().filter(|_| uncounted) {
+                self.count_request(admission, scope)?;
                 payer = Some(admission.tenant().id);
                 uncounted = false;
             }
@@ -439,6 +439,9 @@ impl App {
             && point.age.is_none_or(|age| age > bound)
         {
             return Err(failure::too_stale(bound, point.age));
+        }
+        if let Some(admission) = early.filter(|admission| admission.holds_in(&point.view)) {
+            return Ok((admission, point));
         }
         let freshness = match consistency {
             Consistency::Linearizable => Freshness::UpToDate,

@@ -39,7 +39,7 @@ pub(crate) fn check_sizes(tenant: &Tenant, key: &str, metadata: &[(String, Strin
 }
 
 impl App {
-    /// Writes one record.
+    /// Writes one record. `admission` must be for a put of its key.
     ///
     /// # Errors
     /// Fails if the state machine refuses the write, or if the shard does not respond in time. The problem states the outcome.
@@ -51,9 +51,14 @@ impl App {
             return put_result(Box::pin(self.write_one(admission, Operation::Put(put), deadline)).await?);
         }
         // The credential may have been revoked during the upload.
-        let action = Action::new(&tenant.name, Verb::Put, Keys::One(&put.key), 0);
-        self.admit_part(admission.principal(), action, deadline).await?;
-        self.check_quota(tenant, &put, deadline).await?;
+        if !admission.holds_in(&self.views.peek()) {
+            let action = Action::new(&tenant.name, Verb::Put, Keys::One(&put.key), 0);
+            self.admit_part(admission.principal(), action, deadline).await?;
+        }
+        // A failed condition takes precedence over the quota, and only the state machine can evaluate it.
+        if put.condition == Condition::None && self.views.peek().check_quota(tenant, bytes).is_err() {
+            Box::pin(self.check_quota(tenant, &put, deadline)).await?;
+        }
         let write = || Write::single(tenant.id, Operation::Put(put.clone()));
         let outcome = self
             .propose_with_retries(CountAs::Request, tenant, write, bytes, None, deadline)
@@ -82,22 +87,18 @@ impl App {
             (Ack::Quorum, _) => return Ok(()),
             (Ack::All, Some(revision)) => revision,
             (Ack::All, None) => {
-                let point = self.group.read_barrier(deadline).await;
+                let point = Box::pin(self.group.read_barrier(deadline)).await;
                 point.map_err(|error| failure::outcome_unknown(error.into()))?.view.revision()
             }
         };
-        let applied = self.group.wait_all_applied(revision, deadline).await;
+        let applied = Box::pin(self.group.wait_all_applied(revision, deadline)).await;
         applied.map_err(|error| failure::ack_all_timeout(revision, error))
     }
 
-    /// Keeps a tenant at its quota from filling the log with writes that will be refused. This is free while the write fits. Otherwise it
-    /// reads the record to be replaced, and does a read barrier before rejecting.
+    /// Keeps a tenant at its quota from filling the log with writes that will be refused. Reads the record to be replaced, and
+    /// does a read barrier before rejecting.
     async fn check_quota(&self, tenant: &Tenant, put: &Put, deadline: Instant) -> Result<(), Failure> {
         let latest = self.views.latest();
-        // A failed condition takes precedence over the quota, and only the state machine can evaluate it.
-        if put.condition != Condition::None || latest.check_quota(tenant, put.charge()).is_ok() {
-            return Ok(());
-        }
         let now_ms = latest.clock_ms();
         if let Ok(Ok(())) = precheck_quota(&self.pools, latest, now_ms, tenant, put, deadline).await {
             return Ok(());

@@ -80,6 +80,8 @@ struct Fixture {
     directory: tempfile::TempDir,
     signer: Signer,
     auth: Authenticator,
+    /// All checks of a test share one connection.
+    last: LastToken,
 }
 
 impl Fixture {
@@ -89,7 +91,12 @@ impl Fixture {
         let path = directory.path().join("jwks.json");
         write_keys(&path, &[&signer]);
         let auth = Authenticator::open(&path, directory.path(), CLUSTER).unwrap();
-        Fixture { directory, signer, auth }
+        Fixture {
+            directory,
+            signer,
+            auth,
+            last: LastToken::default(),
+        }
     }
 
     fn check(&self, token: &str) -> Result<Claims, AuthError> {
@@ -97,7 +104,7 @@ impl Fixture {
     }
 
     fn check_headers(&self, headers: &HeaderMap) -> Result<Claims, AuthError> {
-        match &self.auth.authenticate(headers)?.kind {
+        match &self.auth.authenticate_with(headers, &self.last)?.kind {
             CredentialKind::Own { claims, .. } => Ok(claims.clone()),
             other => panic!("{other:?}"),
         }
@@ -266,4 +273,30 @@ fn unusable_key_set_reports_the_cause() {
     assert!(error(r#"{"keys":[{"kty":"RSA","crv":"Ed25519","kid":"k","x":"AAAA"}]}"#).contains("key `k`"));
     std::fs::remove_file(&path).unwrap();
     assert!(files::read_cluster_keys(&path).err().unwrap().to_string().contains("cannot read"));
+}
+
+#[tokio::test]
+async fn connection_remembers_only_the_exact_token() {
+    let fixture = Fixture::new();
+    let [token, other] = [1, 2].map(|tid| fixture.signer.token(&Claims { tid, ..claims() }));
+    assert_eq!(fixture.check(&other).unwrap().tid, 2);
+    assert_eq!(fixture.check(&token).unwrap().tid, 1);
+    assert!(fixture.last.get(format!("Bearer {token}").as_bytes()).is_some());
+    assert!(fixture.check(&token[..token.len() - 4]).is_err());
+    assert!(fixture.check(&format!("{token}AAAA")).is_err());
+}
+
+#[tokio::test]
+async fn remembered_token_ends_with_its_expiry_or_its_key() {
+    let fixture = Fixture::new();
+    let expired = Claims { exp: Some(1), ..claims() };
+    let (token, credential) = (fixture.signer.token(&expired), Credential::from_claims(expired));
+    fixture.last.set(format!("Bearer {token}").as_bytes(), &credential);
+    assert_eq!(fixture.check(&token), Err(AuthError::Expired));
+
+    let token = fixture.signer.token(&claims());
+    assert!(fixture.check(&token).is_ok());
+    write_keys(&fixture.directory.path().join("jwks.json"), &[&Signer::new("another")]);
+    assert!(fixture.auth.report().errors.is_empty());
+    assert!(fixture.check(&token).is_err());
 }

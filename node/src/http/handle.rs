@@ -11,10 +11,12 @@ use axum::{
     http::{Method, StatusCode, header},
     response::{IntoResponse, Response},
 };
+use futures::{FutureExt, future::BoxFuture};
 use hyper::body::Body as _;
 use kvfleet_api::{Code, error::ExtendedCode, path};
 
 use super::{
+    connection::{Connection, PerConnection},
     port::DataPort,
     request::{context::RequestContext, headers},
     resource::{
@@ -36,21 +38,35 @@ use crate::{
 };
 
 impl DataPort {
+    /// Returns the handler for the port's server. Its future is boxed, because the server moves it several times.
+    pub fn handler(self: Arc<Self>) -> impl Fn(Request) -> BoxFuture<'static, Response> + Clone + Send + Sync + 'static {
+        let connection = PerConnection::default();
+        move |request| Arc::clone(&self).respond(connection.get(), request).boxed()
+    }
+
+    /// Handles a request as the only one of its connection.
+    #[cfg(test)]
+    pub(crate) fn handle(self: Arc<Self>, request: Request) -> BoxFuture<'static, Response> {
+        self.handler()(request)
+    }
+
     /// Handles any request. No router runs before this: the path is parsed once, here.
-    pub async fn handle(self: Arc<Self>, request: Request) -> Response {
+    async fn respond(self: Arc<Self>, connection: Arc<Connection>, request: Request) -> Response {
         let start = Instant::now();
         let method = RequestMetrics::method_label(request.method());
-        let route = Route::parse(request.uri().path());
+        // The clone shares its bytes, and lets the route borrow them while a handler changes the context.
+        let uri = request.uri().clone();
+        let route = Route::parse(uri.path());
         let (label, tenant) = route
             .as_ref()
-            .map_or(("unmatched", String::new()), |route| (route.label(), route.tenant.clone()));
+            .map_or(("unmatched", "".into()), |route| (route.label(), route.tenant.clone()));
 
         let mut ctx = RequestContext::new(self, request);
         let mut scheduled = Scheduled::default();
         let outcome = match check_head(&ctx).and(route) {
             Ok(route) => {
                 if !route.is_public()
-                    && let Some(verified) = ctx.authenticate()
+                    && let Some(verified) = ctx.authenticate(&connection.last_token)
                 {
                     Box::pin(ctx.bind_external(verified, &route.tenant)).await;
                 }
@@ -114,7 +130,7 @@ impl DataPort {
                 ids,
                 method,
                 route: label,
-                tenant: tenant.clone(),
+                tenant: tenant.to_string(),
                 status: observation.status,
                 code: code.map(Code::as_str),
                 elapsed: observation.elapsed,
@@ -123,6 +139,7 @@ impl DataPort {
         if let Some(code) = code {
             log_failure(&ctx, &tenant, code, extended, observation);
         }
+        response::spare_headers::recycle(ctx.head.headers);
         scheduled.finish(ctx.body.received(), response)
     }
 }
@@ -176,44 +193,46 @@ fn check_head(ctx: &RequestContext) -> Result<(), Failure> {
     headers::check_write(&ctx.head.method, ctx.headers())
 }
 
-async fn dispatch(ctx: &mut RequestContext, route: Route) -> Result<Response<Body>, Failure> {
+async fn dispatch(ctx: &mut RequestContext, route: Route<'_>) -> Result<Response<Body>, Failure> {
     let Route { resource, tenant } = route;
     let method = ctx.head.method.clone();
     let is_read = matches!(method, Method::GET | Method::HEAD);
-    // Everything but a single-record read is boxed: hyper moves this whole future for every request, so it must stay small.
+    // Everything but a single-record read is boxed: this future is allocated and copied for every request, so it must stay small.
     match resource {
-        Resource::ErrorPage(code) if is_read => error_pages::read(ctx, &code),
+        Resource::ErrorPage(code) if is_read => error_pages::read(ctx, code),
         Resource::OpenApi if is_read => openapi::read(ctx),
-        Resource::Docs(path) if is_read => swagger::read(ctx, &path),
+        Resource::Docs(path) if is_read => swagger::read(ctx, path),
         Resource::Whoami if is_read => Box::pin(whoami::whoami(ctx)).await,
         Resource::Account(resource) => {
             let outcome = Box::pin(accounts::dispatch(ctx, &tenant, resource)).await;
             outcome.unwrap_or_else(|| Err(method_not_allowed(ctx)))
         }
-        Resource::Usage if is_read => Box::pin(usage::usage(ctx, tenant)).await,
-        Resource::Changes if is_read => Box::pin(changes::changes(ctx, tenant)).await,
-        Resource::Keys if is_read && ctx.query_count("key") == 0 => Box::pin(scan::scan(ctx, tenant)).await,
-        Resource::Keys if is_read && ctx.query_count("key") > 1 => Box::pin(get_many::from_query(ctx, tenant)).await,
-        Resource::Keys if method == Method::POST => Box::pin(create::create(ctx, tenant)).await,
-        Resource::Keys if method == Method::DELETE && ctx.query_count("key") == 0 => Box::pin(delete_range::delete(ctx, tenant)).await,
-        Resource::Deletion(revision) if is_read => Box::pin(delete_range::progress(ctx, tenant, &revision)).await,
-        Resource::Counter(path_key) if method == Method::POST => Box::pin(counter::add(ctx, tenant, path_key)).await,
-        Resource::List(path_key) if method == Method::POST => Box::pin(list::change(ctx, tenant, path_key)).await,
-        Resource::Export if is_read => Box::pin(export::export(ctx, tenant)).await,
-        Resource::Import if method == Method::POST => Box::pin(import::import(ctx, tenant)).await,
-        Resource::Batch if method == Method::POST => Box::pin(batch::batch(ctx, tenant)).await,
-        Resource::BatchGet if method == Method::POST => Box::pin(get_many::from_body(ctx, tenant)).await,
-        Resource::Transaction if method == Method::POST => Box::pin(batch::transaction(ctx, tenant)).await,
+        Resource::Usage if is_read => Box::pin(usage::usage(ctx, tenant.into_owned())).await,
+        Resource::Changes if is_read => Box::pin(changes::changes(ctx, tenant.into_owned())).await,
+        Resource::Keys if is_read && ctx.query_count("key") == 0 => Box::pin(scan::scan(ctx, tenant.into_owned())).await,
+        Resource::Keys if is_read && ctx.query_count("key") > 1 => Box::pin(get_many::from_query(ctx, tenant.into_owned())).await,
+        Resource::Keys if method == Method::POST => Box::pin(create::create(ctx, tenant.into_owned())).await,
+        Resource::Keys if method == Method::DELETE && ctx.query_count("key") == 0 => {
+            Box::pin(delete_range::delete(ctx, tenant.into_owned())).await
+        }
+        Resource::Deletion(revision) if is_read => Box::pin(delete_range::progress(ctx, tenant.into_owned(), revision)).await,
+        Resource::Counter(path_key) if method == Method::POST => Box::pin(counter::add(ctx, tenant.into_owned(), path_key)).await,
+        Resource::List(path_key) if method == Method::POST => Box::pin(list::change(ctx, tenant.into_owned(), path_key)).await,
+        Resource::Export if is_read => Box::pin(export::export(ctx, tenant.into_owned())).await,
+        Resource::Import if method == Method::POST => Box::pin(import::import(ctx, tenant.into_owned())).await,
+        Resource::Batch if method == Method::POST => Box::pin(batch::batch(ctx, tenant.into_owned())).await,
+        Resource::BatchGet if method == Method::POST => Box::pin(get_many::from_body(ctx, tenant.into_owned())).await,
+        Resource::Transaction if method == Method::POST => Box::pin(batch::transaction(ctx, tenant.into_owned())).await,
         Resource::Keys | Resource::Key(_) => {
             let path_key = match resource {
                 Resource::Key(raw) => Some(raw),
                 _ => None,
             };
             match method {
-                Method::GET | Method::HEAD => get::get(ctx, tenant, path_key).await,
-                Method::PUT => Box::pin(put::put(ctx, tenant, path_key)).await,
-                Method::PATCH => Box::pin(patch::patch(ctx, tenant, path_key)).await,
-                Method::DELETE => Box::pin(delete::delete(ctx, tenant, path_key)).await,
+                Method::GET | Method::HEAD => get::get(ctx, &tenant, path_key).await,
+                Method::PUT => Box::pin(put::put(ctx, &tenant, path_key)).await,
+                Method::PATCH => Box::pin(patch::patch(ctx, tenant.into_owned(), path_key)).await,
+                Method::DELETE => Box::pin(delete::delete(ctx, tenant.into_owned(), path_key)).await,
                 _ => Err(method_not_allowed(ctx)),
             }
         }

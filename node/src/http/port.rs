@@ -11,7 +11,7 @@ use crate::{
     telemetry::{metrics::RequestMetrics, otlp::SpanSender},
 };
 
-/// State of the data port. [`DataPort::handle`] serves a request.
+/// State of the data port. [`DataPort::handler`] serves its requests.
 pub struct DataPort {
     pub app: App,
     pub auth: Authenticator,

@@ -7,3 +7,4 @@ pub(super) mod headers;
 pub(super) mod page;
 pub(super) mod problem;
 pub(super) mod rate;
+pub(super) mod spare_headers;

@@ -1,5 +1,7 @@
 //! Maps a raw path to a tenant and a resource. Keys stay percent-encoded; methods and queries are handled later.
 
+use std::borrow::Cow;
+
 use kvfleet_api::{Code, path};
 
 use super::request::key;
@@ -8,15 +10,15 @@ use crate::protocol::problem::Failure;
 const MAX_TENANT_NAME_BYTES: usize = 63;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Resource {
+pub(super) enum Resource<'a> {
     /// `/keys/{key}`, with the key as sent.
-    Key(String),
+    Key(&'a str),
     /// `/keys`.
     Keys,
     /// `/counters/{key}`, or `/counters` with the key in the query.
-    Counter(Option<String>),
+    Counter(Option<&'a str>),
     /// `/lists/{key}`, or `/lists` with the key in the query.
-    List(Option<String>),
+    List(Option<&'a str>),
     /// `/export`.
     Export,
     /// `/import`.
@@ -28,7 +30,7 @@ pub(super) enum Resource {
     /// `/txn`.
     Transaction,
     /// `/deletions/{revision}`, with the revision as sent.
-    Deletion(String),
+    Deletion(&'a str),
     /// `/changes`.
     Changes,
     /// `/usage`.
@@ -39,9 +41,9 @@ pub(super) enum Resource {
     /// `/api/v1/openapi.json`.
     OpenApi,
     /// `/api/v1/docs/errors/{code}`.
-    ErrorPage(String),
+    ErrorPage(&'a str),
     /// `/api/v1/docs/swagger/{file}` and the paths that redirect there. Holds the part after `/docs`.
-    Docs(String),
+    Docs(&'a str),
 }
 
 /// A resource for tokens, users, sessions or the audit trail.
@@ -62,15 +64,15 @@ pub(super) enum AccountResource {
 
 /// A resource and the tenant in its path, which is empty if the path has none.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Route {
-    pub(super) resource: Resource,
-    pub(super) tenant: String,
+pub(super) struct Route<'a> {
+    pub(super) resource: Resource<'a>,
+    pub(super) tenant: Cow<'a, str>,
 }
 
-impl Route {
-    pub(super) fn parse(raw: &str) -> Result<Self, Failure> {
+impl<'a> Route<'a> {
+    pub(super) fn parse(raw: &'a str) -> Result<Self, Failure> {
         let route = |resource| {
-            let tenant = String::new();
+            let tenant = Cow::default();
             Ok(Route { resource, tenant })
         };
         let rest = raw.strip_prefix(path::ROOT).ok_or_else(not_found)?;
@@ -90,10 +92,10 @@ impl Route {
             }));
         }
         if let Some(code) = rest.strip_prefix("docs/errors/") {
-            return route(Resource::ErrorPage(code.to_owned()));
+            return route(Resource::ErrorPage(code));
         }
         if let Some(path) = rest.strip_prefix("docs").filter(|path| path.is_empty() || path.starts_with('/')) {
-            return route(Resource::Docs(path.to_owned()));
+            return route(Resource::Docs(path));
         }
         let (tenant, rest) = rest
             .strip_prefix("tenants/")
@@ -114,12 +116,12 @@ impl Route {
             "users" => Resource::Account(AccountResource::Users),
             "audit" => Resource::Account(AccountResource::Audit),
             _ => match rest.split_once('/') {
-                Some(("keys", key)) => Resource::Key(key.to_owned()),
-                Some(("counters", key)) => Resource::Counter(Some(key.to_owned())),
-                Some(("lists", key)) => Resource::List(Some(key.to_owned())),
-                Some(("tokens", id)) => Resource::Account(AccountResource::Token(key::decode(id).unwrap_or_default())),
-                Some(("users", name)) => Resource::Account(AccountResource::User(key::decode(name).unwrap_or_default())),
-                Some(("deletions", revision)) => Resource::Deletion(revision.to_owned()),
+                Some(("keys", key)) => Resource::Key(key),
+                Some(("counters", key)) => Resource::Counter(Some(key)),
+                Some(("lists", key)) => Resource::List(Some(key)),
+                Some(("tokens", id)) => Resource::Account(AccountResource::Token(key::decode(id).unwrap_or_default().into_owned())),
+                Some(("users", name)) => Resource::Account(AccountResource::User(key::decode(name).unwrap_or_default().into_owned())),
+                Some(("deletions", revision)) => Resource::Deletion(revision),
                 _ => return Err(not_found()),
             },
         };

@@ -8,6 +8,7 @@ mod head;
 mod http2;
 mod idle;
 mod plain;
+mod polling;
 mod refusal;
 mod request_body;
 mod shutdown;
@@ -81,7 +82,7 @@ impl ServerAborter {
     }
 }
 
-/// Starts serving `listener` with `handler`. `limiter` bounds the connections.
+/// Starts serving `listener` with a clone of `handler` for each connection. `limiter` bounds the connections.
 pub fn serve<A, F>(listener: TcpListener, limiter: Arc<ConnectionLimiter>, handler: A) -> Server
 where
     A: Fn(Request<Body>) -> F + Clone + Send + Sync + 'static,
@@ -366,11 +367,19 @@ async fn serve_requests<S, A, F>(
         .header_read_timeout(HEAD_TIMEOUT)
         .max_buf_size(MAX_HEAD_BYTES)
         .serve_connection(TokioIo::new(socket), service);
+    let interrupted = Box::pin(async {
+        tokio::select! {
+            () = watchdog(slot.activity()) => Shutdown::Immediate,
+            () = Shutdown::Graceful.reached(&mut stopped) => Shutdown::Graceful,
+        }
+    });
     // Clients may disconnect at any time, so connection errors are not logged.
     tokio::select! {
-        _ = &mut conn => {}
-        () = watchdog(slot.activity()) => return,
-        () = Shutdown::Graceful.reached(&mut stopped) => {
+        _ = polling::repolling(&mut conn) => {}
+        stage = polling::when_woken(interrupted) => {
+            if stage == Shutdown::Immediate {
+                return;
+            }
             std::pin::Pin::new(&mut conn).graceful_shutdown();
             tokio::select! {
                 _ = &mut conn => {}

@@ -25,6 +25,7 @@ mod rates;
 mod reads;
 mod records;
 mod representations;
+mod request_cost;
 mod restores;
 mod server;
 mod shards;

@@ -62,7 +62,7 @@ pub(super) fn open(process: &Process, member: &AdminContext, feeds: Feeds) -> Re
         name: HeaderValue::try_from(&process.config.name).ok(),
         spans: process.spans.clone(),
     });
-    let handler = move |request| Arc::clone(&port).handle(request);
+    let handler = port.handler();
     let tls = PortTls::new(tls, data_tls);
     Ok((http::serve_with_tls(listener, limiter, Some(Arc::clone(&tls)), handler), relay, tls))
 }

@@ -198,13 +198,17 @@ impl RequestBody {
         wait_slot: &mut Option<Share>,
     ) -> Result<Option<Bytes>, Failure> {
         loop {
+            // hyper delivers the end only when the connection is polled again. Waiting for that would take a slot and two timers.
+            if self.body.is_end_stream() {
+                return Ok(None);
+            }
             let result = match self.body.frame().now_or_never() {
                 Some(frame) => Ok(Ok(frame)),
                 None => {
                     if wait_slot.is_none() {
                         *wait_slot = memory.map(TenantMemory::wait_slot).transpose()?;
                     }
-                    timeout_at(deadline, timeout(chunk_timeout, self.body.frame())).await
+                    Box::pin(timeout_at(deadline, timeout(chunk_timeout, self.body.frame()))).await
                 }
             };
             match result {
@@ -303,7 +307,7 @@ impl BodyBuffer {
     async fn reserve(&mut self, bytes: u64, memory: Option<TenantMemory<'_>>) -> Result<(), Failure> {
         match memory {
             Some(memory) if bytes > UNTRACKED_BYTES || self.decoder_bytes > 0 => {
-                memory.reserve(&mut self.share, bytes + self.decoder_bytes).await
+                Box::pin(memory.reserve(&mut self.share, bytes + self.decoder_bytes)).await
             }
             _ => Ok(()),
         }

@@ -92,7 +92,7 @@ pub(in crate::http) fn for_write(headers: &HeaderMap) -> Result<WriteConditions,
         Some(Tags::Any) => add("If-None-Match", Condition::Absent)?,
         Some(Tags::Listed(tags)) => none_of.extend(tags.iter().filter_map(|tag| tag.revision).filter(|revision| *revision != 0)),
     }
-    if let Some(text) = headers::text(headers, &HeaderName::from_static(kv::IF_REVISION))? {
+    if let Some(text) = headers::text(headers, &const { HeaderName::from_static(kv::IF_REVISION) })? {
         let detail = "must be a revision in decimal digits; 0 = the record must be absent";
         let revision: u64 = text.parse().map_err(|_| reject::parameter("KV-If-Revision", detail))?;
         let condition = match revision {

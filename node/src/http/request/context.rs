@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     app::{CountAs, Principal, ReadInfo, ReadOptions, unauthenticated},
-    auth::{AuthError, Credential},
+    auth::{AuthError, Credential, LastToken},
     http::{
         port::DataPort,
         relay::{Destination, Forwarded},
@@ -85,8 +85,8 @@ impl RequestContext {
 
     /// Verifies the request's token. A failure is reported by [`RequestContext::principal`], so that a public resource can ignore it.
     /// Returns the result for a ServiceAccount or OIDC token, which needs [`RequestContext::bind_external`] next.
-    pub(in crate::http) fn authenticate(&mut self) -> Option<Result<Arc<Credential>, AuthError>> {
-        let verified = self.port.auth.authenticate(self.headers());
+    pub(in crate::http) fn authenticate(&mut self, last: &LastToken) -> Option<Result<Arc<Credential>, AuthError>> {
+        let verified = self.port.auth.authenticate_with(self.headers(), last);
         self.caller = match &verified {
             Ok(credential) => caller::by_token(&self.port, &self.head, credential).map(Ok),
             Err(AuthError::UnknownIssuerKey) => None,
@@ -165,7 +165,7 @@ impl RequestContext {
 
     /// The deadline from `KV-Timeout`, or else from the cluster's default.
     pub(in crate::http) fn deadline(&self) -> Result<Instant, Failure> {
-        let requested = headers::text(self.headers(), &HeaderName::from_static(kv::TIMEOUT))?;
+        let requested = headers::text(self.headers(), &const { HeaderName::from_static(kv::TIMEOUT) })?;
         let parse = |text| expiry::duration(text).ok_or_else(|| reject::parameter("KV-Timeout", "write a duration such as 500ms or 2s"));
         self.port.app.deadline(requested.map(parse).transpose()?)
     }

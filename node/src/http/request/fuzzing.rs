@@ -52,7 +52,7 @@ fn head(bytes: &[u8]) {
     let headers: HeaderMap = lines.filter_map(header).collect();
     if let Some(key) = key_of(&target) {
         assert!(!key.is_empty() && !key.contains('\0'));
-        let location = Uri::try_from(key::location("acme", &key)).unwrap();
+        let location = Uri::try_from(key::location("acme", &key).as_bytes()).unwrap();
         assert_eq!(key_of(&location).as_ref(), Some(&key), "{location} is another record");
     }
     if let Ok(mut query) = Query::parse(target.query()) {
@@ -104,7 +104,7 @@ fn header(line: &[u8]) -> Option<(HeaderName, HeaderValue)> {
 fn key_of(target: &Uri) -> Option<String> {
     let mut query = Query::parse(target.query()).ok()?;
     match Route::parse(target.path()).ok()?.resource {
-        Resource::Key(raw) => key::parse(Some(&raw), &mut query).ok(),
+        Resource::Key(raw) => key::parse(Some(raw), &mut query).ok(),
         Resource::Keys => key::parse(None, &mut query).ok(),
         _ => None,
     }

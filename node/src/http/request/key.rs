@@ -1,5 +1,8 @@
 //! Parses keys from the path or the query, and builds `Location`. The tenant's limit on key length is checked later.
 
+use std::borrow::Cow;
+
+use axum::http::HeaderValue;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use kvfleet_api::{Code, path::TENANTS};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
@@ -8,7 +11,7 @@ use super::{
     query::{Query, has_valid_escapes},
     reject,
 };
-use crate::protocol::problem::Failure;
+use crate::protocol::{header_value, problem::Failure};
 
 /// Everything but RFC 3986's unreserved characters and `/`.
 const PATH_ESCAPES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b'/');
@@ -18,11 +21,16 @@ const MAX_PERCENT_ENCODED: usize = 3 << 10;
 
 /// Parses the key of a single-record request, from the path or from `key=`. With `key_encoding=base64url` it is base64url.
 pub(in crate::http) fn parse(path_key: Option<&str>, query: &mut Query) -> Result<String, Failure> {
+    parse_borrowed(path_key, query).map(Cow::into_owned)
+}
+
+/// Like [`parse`], but borrows a key in the path that needs no decoding.
+pub(in crate::http) fn parse_borrowed<'a>(path_key: Option<&'a str>, query: &mut Query) -> Result<Cow<'a, str>, Failure> {
     let in_query = query.take("key")?;
     let encoding = query.take("key_encoding")?;
     let text = match (path_key, in_query) {
         (Some(raw), None) => decode(raw)?,
-        (None, Some(key)) => key,
+        (None, Some(key)) => key.into(),
         (Some(_), Some(_)) => return Err(reject::parameter("key", "the path already names a key; omit key=")),
         (None, None) => {
             let detail = "this request needs a key: put it after /keys/, or pass it as key=";
@@ -36,17 +44,19 @@ pub(in crate::http) fn parse(path_key: Option<&str>, query: &mut Query) -> Resul
 pub(in crate::http) fn parse_all(query: &mut Query) -> Result<Vec<String>, Failure> {
     let encoding = query.take("key_encoding")?;
     let in_query = query.take_all("key").into_iter();
-    in_query.map(|text| apply_encoding(text, encoding.as_deref())).collect()
+    in_query
+        .map(|text| apply_encoding(text.into(), encoding.as_deref()).map(Cow::into_owned))
+        .collect()
 }
 
-fn apply_encoding(text: String, encoding: Option<&str>) -> Result<String, Failure> {
+fn apply_encoding<'a>(text: Cow<'a, str>, encoding: Option<&str>) -> Result<Cow<'a, str>, Failure> {
     let key = match encoding {
         None => text,
         Some("base64url") => {
             let bytes = URL_SAFE_NO_PAD
                 .decode(text.trim_end_matches('='))
                 .map_err(|_| invalid("the key is not valid base64url, which key_encoding requires"))?;
-            String::from_utf8(bytes).map_err(|_| invalid("the key must be UTF-8"))?
+            String::from_utf8(bytes).map_err(|_| invalid("the key must be UTF-8"))?.into()
         }
         Some(_) => return Err(reject::parameter("key_encoding", "the only encoding is base64url")),
     };
@@ -54,7 +64,7 @@ fn apply_encoding(text: String, encoding: Option<&str>) -> Result<String, Failur
 }
 
 /// Checks the rules that apply to the keys of all tenants.
-fn check(key: String) -> Result<String, Failure> {
+fn check(key: Cow<'_, str>) -> Result<Cow<'_, str>, Failure> {
     if key.is_empty() {
         return Err(invalid("the key is empty; it must have at least one character"));
     }
@@ -65,30 +75,30 @@ fn check(key: String) -> Result<String, Failure> {
 }
 
 /// Percent-decodes once. `+` stays as it is, because this is a path and not a form.
-pub(in crate::http) fn decode(raw: &str) -> Result<String, Failure> {
+pub(in crate::http) fn decode(raw: &str) -> Result<Cow<'_, str>, Failure> {
+    if !raw.contains('%') {
+        return Ok(raw.into());
+    }
     if !has_valid_escapes(raw) {
         return Err(invalid(
             "a `%` in the path must be followed by two hexadecimal digits; `%` itself is %25",
         ));
     }
-    let decoded = percent_decode_str(raw)
-        .decode_utf8()
-        .map_err(|_| invalid("the key must be UTF-8"))?;
-    Ok(decoded.into_owned())
+    percent_decode_str(raw).decode_utf8().map_err(|_| invalid("the key must be UTF-8"))
 }
 
 /// The record's URL for `Location`.
-pub(in crate::http) fn location(tenant: &str, key: &str) -> String {
+pub(in crate::http) fn location(tenant: &str, key: &str) -> HeaderValue {
     // A client's URL library would resolve dot segments; in a query they stay.
-    let suffix = if key.split('/').any(|segment| matches!(segment, "." | "..")) {
-        format!("?key={}", utf8_percent_encode(key, NON_ALPHANUMERIC))
+    let (separator, encoded) = if key.split('/').any(|segment| matches!(segment, "." | "..")) {
+        ("?key=", Cow::from(utf8_percent_encode(key, NON_ALPHANUMERIC)))
     } else {
-        format!("/{}", utf8_percent_encode(key, PATH_ESCAPES))
+        ("/", Cow::from(utf8_percent_encode(key, PATH_ESCAPES)))
     };
-    if suffix.len() > MAX_PERCENT_ENCODED {
-        return format!("{TENANTS}{tenant}/keys/{}?key_encoding=base64url", URL_SAFE_NO_PAD.encode(key));
+    if separator.len() + encoded.len() > MAX_PERCENT_ENCODED {
+        return header_value::concat(&[TENANTS, tenant, "/keys/", &URL_SAFE_NO_PAD.encode(key), "?key_encoding=base64url"]);
     }
-    format!("{TENANTS}{tenant}/keys{suffix}")
+    header_value::concat(&[TENANTS, tenant, "/keys", separator, &encoded])
 }
 
 fn invalid(detail: &str) -> Failure {
@@ -151,10 +161,13 @@ mod tests {
     fn location_round_trips() {
         for text in ["a", "a/b", "a b", "ü%", "a//b/", "?#", "+"] {
             let location = location("acme", text);
-            let raw = location.strip_prefix("/api/v1/tenants/acme/keys/").unwrap();
+            let raw = location.to_str().unwrap().strip_prefix("/api/v1/tenants/acme/keys/").unwrap();
             assert_eq!(decode(raw).unwrap(), text);
         }
         let dotted = location("acme", "a/../b");
-        assert_eq!(key(None, dotted.split_once('?').unwrap().1).as_deref(), Ok("a/../b"));
+        assert_eq!(
+            key(None, dotted.to_str().unwrap().split_once('?').unwrap().1).as_deref(),
+            Ok("a/../b")
+        );
     }
 }

@@ -1,6 +1,8 @@
 //! Determines the kind of a value from `KV-Kind`, or else from `Content-Type`, and validates the value against it. A value is never
 //! changed, except for the text encoding of JSON and lists.
 
+use std::borrow::Cow;
+
 use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
 use kvfleet_api::{Code, header as kv};
 use serde::de::IgnoredAny;
@@ -52,7 +54,7 @@ impl DeclaredKind {
             let detail = "a write takes the value itself, not an envelope";
             return Err(reject::field(Code::UnsupportedMediaType, "Content-Type", detail));
         }
-        let kind = match headers::text(headers, &HeaderName::from_static(kv::KIND))? {
+        let kind = match headers::text(headers, &const { HeaderName::from_static(kv::KIND) })? {
             None => kind_for_media(&media),
             Some(name) => Kind::parse(name).ok_or_else(|| reject::parameter("KV-Kind", "must be string, json, bytes, counter or list"))?,
         };
@@ -151,8 +153,12 @@ pub(in crate::http) fn valid_kinds(value: &[u8]) -> Vec<Kind> {
 }
 
 /// The media type in lower case, without parameters.
-pub(in crate::http) fn media_type(text: &str) -> String {
-    text.split(';').next().unwrap_or_default().trim().to_ascii_lowercase()
+pub(in crate::http) fn media_type(text: &str) -> Cow<'_, str> {
+    let mut media = Cow::from(text.split(';').next().unwrap_or_default().trim());
+    if media.bytes().any(|byte| byte.is_ascii_uppercase()) {
+        media.to_mut().make_ascii_lowercase();
+    }
+    media
 }
 
 fn kind_for_media(media: &str) -> Kind {

@@ -37,7 +37,7 @@ pub(in crate::http) fn from_headers(headers: &HeaderMap) -> Result<Vec<(String, 
 /// Adds the entries of `KV-Metadata`, a JSON object. It passes proxies that drop header names with `_` or `.`.
 fn add_object(headers: &HeaderMap, metadata: &mut Vec<(String, String)>) -> Result<(), Failure> {
     let reject = |detail: String| reject::parameter("KV-Metadata", detail);
-    for value in headers.get_all(kv::METADATA) {
+    for value in headers.get_all(const { HeaderName::from_static(kv::METADATA) }) {
         let mut json = serde_json::Deserializer::from_slice(value.as_bytes());
         let object = match (string_map(&mut json), json.end()) {
             (Ok(Some(object)), Ok(())) => object,

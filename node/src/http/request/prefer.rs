@@ -1,7 +1,7 @@
 //! Parses the `return` preference of `Prefer` (RFC 7240). Unknown preferences are ignored, as the RFC requires. Applied ones are confirmed
 //! in `Preference-Applied`.
 
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, HeaderName};
 
 /// The content of the response to a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,7 +15,10 @@ pub(in crate::http) enum PreferReturn {
 impl PreferReturn {
     /// Returns the client's first valid preference, if any.
     pub(in crate::http) fn parse(headers: &HeaderMap) -> Option<Self> {
-        let values = headers.get_all("prefer").into_iter().filter_map(|value| value.to_str().ok());
+        let values = headers
+            .get_all(const { HeaderName::from_static("prefer") })
+            .into_iter()
+            .filter_map(|value| value.to_str().ok());
         values.flat_map(|value| value.split([',', ';'])).find_map(|preference| {
             let (name, value) = preference.split_once('=')?;
             if !name.trim().eq_ignore_ascii_case("return") {
@@ -56,7 +59,7 @@ mod tests {
             ("return=everything", None),
             ("return", None),
         ] {
-            let headers = [(HeaderName::from_static("prefer"), HeaderValue::from_static(value))];
+            let headers = [(const { HeaderName::from_static("prefer") }, HeaderValue::from_static(value))];
             assert_eq!(PreferReturn::parse(&headers.into_iter().collect()), expected, "{value}");
         }
     }

@@ -17,9 +17,9 @@ use crate::{
 /// Ample for four numbers and a time.
 const MAX_BODY_BYTES: u64 = 4 << 10;
 
-pub(in crate::http) async fn add(ctx: &mut RequestContext, tenant: String, path_key: Option<String>) -> Result<Response, Failure> {
+pub(in crate::http) async fn add(ctx: &mut RequestContext, tenant: String, path_key: Option<&str>) -> Result<Response, Failure> {
     let limit = |_: &_| (MAX_BODY_BYTES, json::invalid("", "too long for this endpoint"));
-    let request = JsonWrite::read(ctx, &tenant, path_key.as_deref(), limit).await?;
+    let request = JsonWrite::read(ctx, &tenant, path_key, limit).await?;
     let raw: RawAdd<'_> = json::parse(&request.body.value)?;
     let operation = raw.into_operation(request.key.clone(), request.condition, ctx.port.app.now_ms())?;
     let result = request.execute(ctx, operation).await?;

@@ -1,9 +1,6 @@
 //! `POST /keys`: creates a record from an envelope. Returns 201 with its `Location`, or 409 if the key exists.
 
-use axum::{
-    http::{HeaderValue, header},
-    response::Response,
-};
+use axum::{http::header, response::Response};
 use kvfleet_api::header as kv;
 
 use super::write_response::build_idempotent;
@@ -53,7 +50,7 @@ pub(in crate::http) async fn create(ctx: &mut RequestContext, tenant: String) ->
     }
     let operation = operation.with_timestamp(timestamp_ms);
     let location = key::location(&admission.tenant().name, operation.key());
-    let (tenant_name, written_key) = (admission.tenant().name.clone(), operation.key().to_owned());
+    let written_key = operation.key().to_owned();
     let deadline = ctx.deadline()?;
     let returns_record = PreferReturn::parse(ctx.headers()) == Some(PreferReturn::Representation);
     let ids = ctx.request_ids(&body, Payload::JSON, returns_record)?;
@@ -66,9 +63,16 @@ pub(in crate::http) async fn create(ctx: &mut RequestContext, tenant: String) ->
     ctx.port.app.wait_for_ack(ack, result.revision(), deadline).await?;
     drop((body, share));
 
-    let mut response = build_idempotent(ctx, &principal, tenant_name, written_key, &result, PreferReturn::Minimal, deadline).await?;
-    if let Ok(location) = HeaderValue::try_from(location) {
-        response.headers_mut().insert(header::LOCATION, location);
-    }
+    let mut response = build_idempotent(
+        ctx,
+        &principal,
+        &admission.tenant().name,
+        &written_key,
+        &result,
+        PreferReturn::Minimal,
+        deadline,
+    )
+    .await?;
+    response.headers_mut().insert(header::LOCATION, location);
     Ok(response)
 }

@@ -13,10 +13,10 @@ use crate::{
     state::{Delete, Operation},
 };
 
-pub(in crate::http) async fn delete(ctx: &mut RequestContext, tenant: String, path_key: Option<String>) -> Result<Response, Failure> {
+pub(in crate::http) async fn delete(ctx: &mut RequestContext, tenant: String, path_key: Option<&str>) -> Result<Response, Failure> {
     let principal = ctx.principal()?;
     let mut query = ctx.query()?;
-    let key = key::parse(path_key.as_deref(), &mut query)?;
+    let key = key::parse(path_key, &mut query)?;
     let timestamp_ms = timestamp::from_query(&mut query)?;
     let ack = ctx.ack(&mut query)?;
     query.finish()?;

@@ -18,21 +18,22 @@ use crate::{
         response::{
             body,
             headers::{VARY_BY_FORMAT, etag, set_expiry},
+            spare_headers,
         },
     },
     limits::fair_share::Share,
     protocol::{
-        accept,
+        accept, header_value,
         item::{self, Detail},
         problem::Failure,
     },
     state::Record,
 };
 
-pub(in crate::http) async fn get(ctx: &mut RequestContext, tenant: String, path_key: Option<String>) -> Result<Response, Failure> {
+pub(in crate::http) async fn get(ctx: &mut RequestContext, tenant: &str, path_key: Option<&str>) -> Result<Response, Failure> {
     let principal = ctx.principal()?;
     let mut query = ctx.query()?;
-    let key = key::parse(path_key.as_deref(), &mut query)?;
+    let key = key::parse_borrowed(path_key, &mut query)?;
     let options = ctx.read_options(&mut query)?;
     let view = Representation::parse(query.take("view")?.as_deref())?;
     query.finish()?;
@@ -46,7 +47,7 @@ pub(in crate::http) async fn get(ctx: &mut RequestContext, tenant: String, path_
         ReadVerdict::Send => record.value.len() as u64,
         ReadVerdict::Failed | ReadVerdict::NotModified => 0,
     };
-    let lookup = ctx.port.app.get(&principal, &tenant, &key, options, deadline, response_bytes);
+    let lookup = ctx.port.app.get(&principal, tenant, &key, options, deadline, response_bytes);
     let found = lookup.await?;
     ctx.record_read(&found.info);
     let now_ms = found.info.now_ms;
@@ -61,7 +62,7 @@ pub(in crate::http) async fn get(ctx: &mut RequestContext, tenant: String, path_
         ReadVerdict::NotModified => StatusCode::NOT_MODIFIED.into_response(),
         // Only a large envelope is encoded on another thread. For a small one, the handoff would cost more than the work.
         ReadVerdict::Send if envelope && found.share.is_some() => {
-            let record = record.clone();
+            let (key, record) = (key.to_string(), record.clone());
             let write = move || item::encode(&key, &record, now_ms);
             let json = Box::pin(ctx.port.app.run_blocking(&found.admission, deadline, write)).await?;
             body::with_type(kind::ITEM_TYPE, body::from_bytes(json, found.share))
@@ -87,20 +88,16 @@ pub(in crate::http) async fn get(ctx: &mut RequestContext, tenant: String, path_
 pub(super) async fn read_back(
     ctx: &mut RequestContext,
     principal: &Principal,
-    tenant: String,
-    key: String,
+    tenant: &str,
+    key: &str,
     revision: u64,
     deadline: Instant,
 ) -> Result<Response, Failure> {
-    let length = |record: &Record, now_ms: u64| item::encoded_len(&key, record, now_ms, Detail::Full);
-    let found = ctx
-        .port
-        .app
-        .get_written(principal, &tenant, &key, revision, deadline, length)
-        .await?;
+    let length = |record: &Record, now_ms: u64| item::encoded_len(key, record, now_ms, Detail::Full);
+    let found = ctx.port.app.get_written(principal, tenant, key, revision, deadline, length).await?;
     ctx.tenant = Some(found.info.tenant);
     let record = found.record.ok_or_else(key_not_found)?;
-    let json = item::encode(&key, &record, found.info.now_ms);
+    let json = item::encode(key, &record, found.info.now_ms);
     let mut response = body::with_type("application/json", body::from_bytes(json, found.share));
     let headers = response.headers_mut();
     headers.insert(header::ETAG, etag(record.revision));
@@ -119,8 +116,12 @@ static SANDBOX: HeaderValue = HeaderValue::from_static("default-src 'none'; sand
 fn value_response(record: &Record, share: Option<Share>) -> Response {
     let mut response = Response::new(body::from_bytes(record.value.clone(), share));
     let headers = response.headers_mut();
+    *headers = spare_headers::take();
     headers.reserve(HEADER_CAPACITY);
-    let stored = record.content_type.as_deref().and_then(|stored| HeaderValue::try_from(stored).ok());
+    let stored = record
+        .content_type
+        .as_deref()
+        .and_then(|stored| header_value::try_concat(&[stored]));
     let content_type = stored.unwrap_or_else(|| HeaderValue::from_static(kind::default_type(record.kind)));
     headers.insert(header::CONTENT_TYPE, content_type);
     headers.insert(header::X_CONTENT_TYPE_OPTIONS, const { HeaderValue::from_static("nosniff") });

@@ -18,9 +18,9 @@ use crate::{
 /// Bytes of a body besides the elements.
 const BODY_OVERHEAD: u64 = 4 << 10;
 
-pub(in crate::http) async fn change(ctx: &mut RequestContext, tenant: String, path_key: Option<String>) -> Result<Response, Failure> {
+pub(in crate::http) async fn change(ctx: &mut RequestContext, tenant: String, path_key: Option<&str>) -> Result<Response, Failure> {
     let limit = |limits: &TenantLimits| (list_text_limit(limits) + BODY_OVERHEAD, value_too_large(limits.max_value_size));
-    let request = JsonWrite::read(ctx, &tenant, path_key.as_deref(), limit).await?;
+    let request = JsonWrite::read(ctx, &tenant, path_key, limit).await?;
     let value = &request.body.value;
     let raw: RawListChange<'_> = json::parse(value)?;
     let operation = raw.into_operation(value, request.key.clone(), request.condition, ctx.port.app.now_ms())?;

@@ -26,10 +26,10 @@ use crate::{
     state::{Kind, NewValue, Operation, Update},
 };
 
-pub(in crate::http) async fn patch(ctx: &mut RequestContext, tenant: String, path_key: Option<String>) -> Result<Response, Failure> {
+pub(in crate::http) async fn patch(ctx: &mut RequestContext, tenant: String, path_key: Option<&str>) -> Result<Response, Failure> {
     let principal = ctx.principal()?;
     let mut query = ctx.query()?;
-    let key = key::parse(path_key.as_deref(), &mut query)?;
+    let key = key::parse(path_key, &mut query)?;
     let ttl = expiry::from_query(&mut query, || ctx.port.app.now_ms())?;
     let timestamp_ms = timestamp::from_query(&mut query)?;
     let ack = ctx.ack(&mut query)?;
@@ -52,7 +52,7 @@ pub(in crate::http) async fn patch(ctx: &mut RequestContext, tenant: String, pat
     let memory = ctx.port.app.memory(&admission);
     let BufferedBody { value, share } = ctx.body.read(limit, Some(memory), || value_too_large(limit)).await?;
     let deadline = ctx.deadline()?;
-    let media = declared.content_type.as_deref().map(media_type).unwrap_or_default();
+    let media = declared.content_type.as_deref().map(media_type).unwrap_or_default().into_owned();
     let value = match media.as_str() {
         "application/merge-patch+json" | "application/json-patch+json" => json::to_utf8(value)?,
         _ => declared.decode(value)?,
@@ -139,8 +139,8 @@ pub(in crate::http) async fn patch(ctx: &mut RequestContext, tenant: String, pat
     };
     ctx.port.app.wait_for_ack(ack, result.revision(), deadline).await?;
     drop(share);
-    let tenant_name = admission.tenant().name.clone();
-    build_idempotent(ctx, &principal, tenant_name, key, &result, PreferReturn::Representation, deadline).await
+    let tenant_name = &admission.tenant().name;
+    build_idempotent(ctx, &principal, tenant_name, &key, &result, PreferReturn::Representation, deadline).await
 }
 
 fn to_failure(error: PatchError) -> Failure {

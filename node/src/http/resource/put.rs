@@ -1,9 +1,6 @@
 //! `PUT /keys/{key}`: returns 201 if it creates the record, and 204 if it replaces one.
 
-use axum::{
-    http::{HeaderValue, header},
-    response::Response,
-};
+use axum::{http::header, response::Response};
 use kvfleet_api::header as kv;
 
 use super::write_response;
@@ -24,10 +21,10 @@ use crate::{
 };
 
 /// Validates and admits the request from its head alone, so that the body of a rejected request is never read.
-pub(in crate::http) async fn put(ctx: &mut RequestContext, tenant: String, path_key: Option<String>) -> Result<Response, Failure> {
+pub(in crate::http) async fn put(ctx: &mut RequestContext, tenant: &str, path_key: Option<&str>) -> Result<Response, Failure> {
     let principal = ctx.principal()?;
     let mut query = ctx.query()?;
-    let key = key::parse(path_key.as_deref(), &mut query)?;
+    let key = key::parse_borrowed(path_key, &mut query)?;
     let ttl = expiry::from_query(&mut query, || ctx.port.app.now_ms())?;
     let timestamp_ms = timestamp::from_query(&mut query)?;
     let ack = ctx.ack(&mut query)?;
@@ -42,7 +39,7 @@ pub(in crate::http) async fn put(ctx: &mut RequestContext, tenant: String, path_
     let metadata = metadata::from_headers(ctx.headers())?;
     let deadline = ctx.deadline()?;
 
-    let action = Action::new(&tenant, Verb::Put, Keys::One(&key), ctx.body.declared_len());
+    let action = Action::new(tenant, Verb::Put, Keys::One(&key), ctx.body.declared_len());
     let admission = ctx.port.app.admit(&principal, action, deadline).await?;
     let tenant = admission.tenant();
     check_sizes(tenant, &key, &metadata)?;
@@ -58,10 +55,8 @@ pub(in crate::http) async fn put(ctx: &mut RequestContext, tenant: String, path_
     kind::check(declared.kind, &value)?;
 
     let DeclaredKind { kind, content_type } = declared;
-    let location = key::location(&tenant.name, &key);
-    let (tenant_name, written_key) = (tenant.name.clone(), key.clone());
     let put = Put {
-        key,
+        key: key.to_string(),
         value,
         kind,
         content_type,
@@ -81,9 +76,7 @@ pub(in crate::http) async fn put(ctx: &mut RequestContext, tenant: String, path_
     ctx.port.app.wait_for_ack(ack, Some(written.revision), deadline).await?;
     drop(share);
 
-    let mut response = write_response::build(ctx, &principal, tenant_name, written_key, &written, PreferReturn::Minimal, deadline).await;
-    if let Ok(location) = HeaderValue::try_from(location) {
-        response.headers_mut().insert(header::LOCATION, location);
-    }
+    let mut response = write_response::build(ctx, &principal, &tenant.name, &key, &written, PreferReturn::Minimal, deadline).await;
+    response.headers_mut().insert(header::LOCATION, key::location(&tenant.name, &key));
     Ok(response)
 }

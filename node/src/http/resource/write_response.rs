@@ -13,7 +13,7 @@ use crate::{
     app::{Action, App, Keys, Principal, Verb, unexpected},
     http::{
         request::{context::RequestContext, prefer::PreferReturn},
-        response::{body, headers::set_written},
+        response::{body, headers::set_written, spare_headers},
     },
     protocol::{item, problem::Failure},
     state::{OpResponse, PutResult},
@@ -23,8 +23,8 @@ use crate::{
 pub(super) async fn build(
     ctx: &mut RequestContext,
     principal: &Principal,
-    tenant: String,
-    key: String,
+    tenant: &str,
+    key: &str,
     written: &PutResult,
     default: PreferReturn,
     deadline: Instant,
@@ -43,8 +43,8 @@ pub(super) async fn build(
 pub(super) async fn build_idempotent(
     ctx: &mut RequestContext,
     principal: &Principal,
-    tenant: String,
-    key: String,
+    tenant: &str,
+    key: &str,
     result: &OpResponse,
     default: PreferReturn,
     deadline: Instant,
@@ -56,8 +56,8 @@ pub(super) async fn build_idempotent(
     let app = ctx.port.app.clone();
     let item = match (PreferReturn::parse(ctx.headers()).unwrap_or(default), result.record()) {
         (PreferReturn::Minimal, _) => None,
-        (PreferReturn::Representation, Some(record)) if may_read(&app, principal, &tenant, &key, deadline).await => {
-            let json = item::encode(&key, &record, record.updated_at_ms);
+        (PreferReturn::Representation, Some(record)) if may_read(&app, principal, tenant, key, deadline).await => {
+            let json = item::encode(key, &record, record.updated_at_ms);
             let mut response = body::with_type("application/json", json.into());
             set_written(&written, response.headers_mut());
             Some(response)
@@ -86,6 +86,7 @@ fn with_item(ctx: &RequestContext, item: Option<Response>, written: &PutResult) 
     };
     let mut response = item.unwrap_or_else(|| {
         let mut response = StatusCode::NO_CONTENT.into_response();
+        *response.headers_mut() = spare_headers::take();
         set_written(written, response.headers_mut());
         response
     });

@@ -87,7 +87,7 @@ fn is_compressible(response: &Response) -> bool {
         media.starts_with("text/")
             || ["+json", "+xml"].iter().any(|suffix| media.ends_with(suffix))
             || matches!(
-                media.as_str(),
+                &*media,
                 "application/json" | "application/xml" | "application/javascript" | "application/yaml" | "application/x-ndjson"
             )
     })

@@ -6,7 +6,11 @@ use axum::{
 };
 use kvfleet_api::{header as kv, path};
 
-use crate::{http::request::context::RequestContext, protocol::time, state::PutResult};
+use crate::{
+    http::request::context::RequestContext,
+    protocol::{header_value, time},
+    state::PutResult,
+};
 
 /// `Vary` of a response that has several formats. Any other successful read varies only by its content coding.
 pub(in crate::http) const VARY_BY_FORMAT: &str = "accept, accept-encoding";
@@ -45,25 +49,28 @@ pub(in crate::http) fn limit_metadata(headers: &mut HeaderMap) {
     for name in &metadata {
         headers.remove(name);
     }
-    headers.insert(HeaderName::from_static(kv::METADATA_OMITTED), metadata.len().into());
+    headers.insert(const { HeaderName::from_static(kv::METADATA_OMITTED) }, metadata.len().into());
 }
 
 /// A record's strong entity tag, which is its revision.
 pub(in crate::http) fn etag(revision: u64) -> HeaderValue {
-    HeaderValue::try_from(format!("\"{revision}\"")).unwrap_or(HeaderValue::from_static("\"\""))
+    header_value::concat(&["\"", itoa::Buffer::new().format(revision), "\""])
 }
 
 /// Sets `KV-Expires` if the record expires.
 pub(in crate::http) fn set_expiry(expires_at_ms: Option<u64>, headers: &mut HeaderMap) {
     if let Some(Ok(expiry)) = expires_at_ms.map(|expiry| HeaderValue::try_from(time::format(expiry))) {
-        headers.insert(HeaderName::from_static(kv::EXPIRES), expiry);
+        headers.insert(const { HeaderName::from_static(kv::EXPIRES) }, expiry);
     }
 }
 
 /// Sets the entity tag, revision and expiry of a written record.
 pub(in crate::http) fn set_written(written: &PutResult, headers: &mut HeaderMap) {
     headers.insert(header::ETAG, etag(written.revision));
-    headers.insert(HeaderName::from_static(kv::REVISION), written.revision.into());
+    headers.insert(
+        const { HeaderName::from_static(kv::REVISION) },
+        header_value::number(written.revision),
+    );
     set_expiry(written.expires_at_ms, headers);
 }
 
@@ -81,12 +88,12 @@ pub(in crate::http) fn set_details(ctx: &RequestContext, response: &mut Response
     if let Some(revision) = ctx.revision {
         headers
             .entry(const { HeaderName::from_static(kv::REVISION) })
-            .or_insert_with(|| revision.into());
+            .or_insert_with(|| header_value::number(revision));
     }
     if let Some(Some(age)) = ctx.local_read {
         // Rounded up, because it is an upper bound.
         let age = u64::try_from(age.as_micros().div_ceil(1_000)).unwrap_or(u64::MAX);
-        headers.insert(const { HeaderName::from_static(kv::STALENESS_MS) }, age.into());
+        headers.insert(const { HeaderName::from_static(kv::STALENESS_MS) }, header_value::number(age));
     }
 }
 

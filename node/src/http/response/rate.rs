@@ -1,17 +1,15 @@
 //! Charges a request's bytes to its tenant's rate limit, and sets `RateLimit`, `RateLimit-Policy` (draft-ietf-httpapi-ratelimit-headers-10)
 //! and `Retry-After`. Reads get these headers only with a 429, because every header has a cost.
 
-use std::{fmt::Write, time::Duration};
+use std::time::Duration;
 
 use axum::{
     http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header},
     response::Response,
 };
+use itoa::Buffer;
 
-use crate::{
-    http::request::context::RequestContext,
-    limits::rate::{BucketStatus, RateStatus},
-};
+use crate::{http::request::context::RequestContext, limits::rate::RateStatus, protocol::header_value};
 
 /// Charges the bytes of the request and the response, and sets the rate limit headers on writes and on a 429. `sent_bytes` is the size
 /// before compression.
@@ -55,24 +53,33 @@ fn set_headers(rate_status: &RateStatus, headers: &mut HeaderMap) {
     // does not bound the requests per second.
     let quota = limit.burst.max(limit.requests_per_second);
     let window = quota.div_ceil(limit.requests_per_second.max(1));
-    let mut policy = format!("\"requests\";q={quota};w={window}");
-    let mut remaining = format!("\"requests\";{}", parameters(*requests));
+    let mut policy = item(r#""requests";q="#, quota, ";w=", window);
+    let mut remaining = item(r#""requests";r="#, requests.remaining, ";t=", ceil_seconds(requests.reset_in));
     if let (Some(rate), Some(bytes)) = (limit.bytes_per_second, bytes) {
-        // Writing to a string cannot fail.
-        let _ = write!(policy, ", \"bytes\";q={rate};w=1;qu=\"content-bytes\"");
-        let _ = write!(remaining, ", \"bytes\";{}", parameters(*bytes));
+        policy = append(&policy, &item(r#""bytes";q="#, rate, ";w=", 1), r#";qu="content-bytes""#);
+        remaining = append(
+            &remaining,
+            &item(r#""bytes";r="#, bytes.remaining, ";t=", ceil_seconds(bytes.reset_in)),
+            "",
+        );
     }
-    let mut add = |name, value: String| {
-        if let Ok(value) = HeaderValue::try_from(value) {
-            headers.insert(name, value);
-        }
-    };
-    add(const { HeaderName::from_static("ratelimit-policy") }, policy);
-    add(const { HeaderName::from_static("ratelimit") }, remaining);
+    headers.insert(const { HeaderName::from_static("ratelimit-policy") }, policy);
+    headers.insert(const { HeaderName::from_static("ratelimit") }, remaining);
 }
 
-fn parameters(BucketStatus { remaining, reset_in }: BucketStatus) -> String {
-    format!("r={remaining};t={}", ceil_seconds(reset_in))
+/// Formats a list item with an amount and a time, each after its label.
+fn item(amount_label: &str, amount: u64, time_label: &str, seconds: u64) -> HeaderValue {
+    header_value::concat(&[
+        amount_label,
+        Buffer::new().format(amount),
+        time_label,
+        Buffer::new().format(seconds),
+    ])
+}
+
+fn append(list: &HeaderValue, item: &HeaderValue, parameters: &str) -> HeaderValue {
+    let [list, item] = [list, item].map(|value| value.to_str().unwrap_or_default());
+    header_value::concat(&[list, ", ", item, parameters])
 }
 
 /// Rounds up, so that a client that waits this long is not early.

@@ -39,7 +39,7 @@ impl BodyState {
     /// Wraps the body of a new request. Also returns a [`BodyReturn`], unless discarding the body could not keep the connection.
     pub(super) fn track(self: &Arc<Self>, request: Request<Incoming>) -> (Request<Body>, Option<BodyReturn>) {
         if request.body().is_end_stream() {
-            return (request.map(Body::new), None);
+            return (request.map(|_| Body::empty()), None);
         }
         self.is_unread.store(true, Ordering::Release);
         // With `Expect: 100-continue`, reading the body would ask the client to send it.

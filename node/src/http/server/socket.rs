@@ -33,6 +33,8 @@ pub(super) const DRAIN_TIMEOUT: Duration = Duration::from_secs(75);
 const MIN_BYTES_PER_SECOND: u64 = 128 << 10;
 /// The delay per MiB after a 429, so that a tenant cannot take unlimited bandwidth with rejected requests.
 pub(super) const RATE_LIMITED_MS_PER_MIB: u64 = 100;
+/// A response up to this size is copied into one buffer, because `send` skips the file layer that `writev` passes through.
+const MAX_JOINED_BYTES: usize = 2 << 10;
 
 pub(super) struct Socket<S> {
     stream: S,
@@ -139,12 +141,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Socket<S> {
     }
 
     fn poll_write_vectored(mut self: Pin<&mut Self>, context: &mut Context<'_>, slices: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
-        if let [bytes] = slices
-            && self.withhold(bytes)
-        {
-            return Poll::Ready(Ok(bytes.len()));
-        }
-        let written = Pin::new(&mut self.stream).poll_write_vectored(context, slices);
+        let written = match slices {
+            [bytes] => return self.poll_write(context, bytes),
+            [head, body] if head.len() + body.len() <= MAX_JOINED_BYTES => {
+                let mut joined = [MaybeUninit::uninit(); MAX_JOINED_BYTES];
+                let mut joined = ReadBuf::uninit(&mut joined);
+                joined.put_slice(head);
+                joined.put_slice(body);
+                Pin::new(&mut self.stream).poll_write(context, joined.filled())
+            }
+            _ => Pin::new(&mut self.stream).poll_write_vectored(context, slices),
+        };
         self.discard_if_blocked(written, context)
     }
 

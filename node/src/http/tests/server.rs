@@ -28,9 +28,7 @@ impl TestServer {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let port = Arc::clone(&client.port);
-        let server = serve(listener, ConnectionLimiter::new("data", 64), move |request| {
-            Arc::clone(&port).handle(request)
-        });
+        let server = serve(listener, ConnectionLimiter::new("data", 64), port.handler());
         TestServer { client, server, address }
     }
 

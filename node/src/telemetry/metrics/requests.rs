@@ -1,8 +1,8 @@
 //! Request metrics of the data port, by route, method and outcome.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use kvfleet_api::Code;
+use kvfleet_api::{Code, path};
 use opentelemetry::{KeyValue, metrics as otel};
 use prometheus_client::{
     encoding::EncodeLabelSet,
@@ -19,11 +19,16 @@ use crate::logging::LogSampler;
 const REQUESTS_HELP: &str = "Requests completed on the data port";
 const DURATION_HELP: &str = "Time from the request headers to the response headers on the data port";
 
+/// The most frequent outcomes of a request for one record. Their series are looked up only once.
+const FREQUENT: [(u16, &str); 3] = [(200, "GET"), (201, "PUT"), (204, "PUT")];
+
 /// Request counter and latency histogram. Clones share them. Recording allocates only for a new combination of labels.
 #[derive(Clone, Debug)]
 pub struct RequestMetrics {
     total: Family<CountLabels, Counter>,
     latency: Family<LatencyLabels, Histogram, fn() -> Histogram>,
+    /// The series of [`FREQUENT`], each from its first request on.
+    frequent: Arc<[OnceLock<(Counter, Histogram)>; FREQUENT.len()]>,
     /// One per error code, in the order of [`Code::ALL`].
     log_samplers: Arc<[LogSampler]>,
     otlp: Option<OtlpInstruments>,
@@ -56,6 +61,7 @@ impl Default for RequestMetrics {
         RequestMetrics {
             total: Family::default(),
             latency: Family::new_with_constructor(latency_histogram),
+            frequent: Arc::default(),
             log_samplers: Code::ALL.iter().map(|_| LogSampler::new()).collect(),
             otlp: None,
             tenants: TenantMetrics::default(),
@@ -85,9 +91,18 @@ impl RequestMetrics {
             status: observation.status,
             code: observation.code.map_or("", Code::as_str),
         };
-        self.total.get_or_create(&labels).inc();
         let elapsed = observation.elapsed.as_secs_f64();
-        self.latency.get_or_create(&LatencyLabels { route, method }).observe(elapsed);
+        let look_up = || {
+            let total = self.total.get_or_create(&labels).clone();
+            (total, self.latency.get_or_create(&LatencyLabels { route, method }).clone())
+        };
+        let mut frequent = FREQUENT.iter().zip(self.frequent.iter());
+        let (total, latency) = match frequent.find(|(outcome, _)| **outcome == (labels.status, method) && route == path::KEY) {
+            Some((_, series)) => series.get_or_init(look_up),
+            None => &look_up(),
+        };
+        total.inc();
+        latency.observe(elapsed);
         if let Some(otlp) = &self.otlp {
             let (route, method) = (KeyValue::new("route", route), KeyValue::new("method", method));
             otlp.latency.record(elapsed, &[route.clone(), method.clone()]);

@@ -93,7 +93,7 @@ pub(super) fn check_media_type(headers: &HeaderMap) -> Result<(), Failure> {
         return Ok(());
     };
     let code = Code::UnsupportedMediaType;
-    match media.as_str() {
+    match &*media {
         media if MEDIA_TYPES.contains(&media) => Ok(()),
         "text/csv" | "text/tab-separated-values" => Err(Format::Csv.failure(code).pointer("Content-Type")),
         "application/gzip" | "application/x-gzip" | "application/zstd" => {

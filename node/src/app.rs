@@ -18,8 +18,10 @@ mod propose;
 mod range;
 mod read;
 mod read_tracking;
+mod reap;
 mod restored;
 mod service;
+mod sliced;
 mod sweep;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -42,5 +44,6 @@ pub use propose::WriteOutcome;
 pub use range::RangeDeleteResult;
 pub use read::{CountAs, GetResult, KeysRequest, PageLimits, PageResult, ReadInfo, ReadOptions, ScanRequest};
 pub use service::App;
+pub use sliced::{SlicedOutcome, Slicing};
 pub use throttle::StreamThrottle;
 pub(crate) use write::{check_sizes, put_result};

@@ -5,3 +5,4 @@ pub mod fair_queue;
 pub mod fair_share;
 pub mod rate;
 pub mod scheduler;
+pub mod slicer;

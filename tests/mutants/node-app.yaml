@@ -1,7 +1,7 @@
 name: a-batch-is-admitted-without-its-keys
 proves: every key of a write is checked once its body is parsed
 file: node/src/app/operations.rs
-find: "Keys::Write(&write)"
+find: "Keys::Write(write)"
 replace: "Keys::InBody"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::matrix::no_credential_exceeds_its_rules_on"]
 ---
@@ -54,6 +54,13 @@ find: ".is_some() && options.consistency == Consistency::Linearizable {"
 replace: ".is_some() && options.consistency == Consistency::Leader {"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::expiry"]
 ---
+name: a-partial-batch-is-not-applied
+proves: a failure after the first slice has an unknown outcome
+file: node/src/app/sliced.rs
+find: "prefix.iter().any(Result::is_ok)"
+replace: "prefix.iter().any(Result::is_err)"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::slices::failure_after"]
+---
 name: a-patch-overwrites-a-concurrent-write
 proves: a patch is computed again if the record changed after it was read
 file: node/src/app/operations.rs
@@ -90,6 +97,20 @@ file: node/src/app/feed.rs
 find: "self.check_access().await?;"
 replace: "if page.changes.is_empty() { self.check_access().await?; }"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::shared_feeds::shared_events_stay_within"]
+---
+name: a-slice-ends-its-range-delete
+proves: a range delete hides its records until the last slice
+file: node/src/app/reap.rs
+find: "hidden.keys.first().or(hidden.next.as_ref()).cloned()"
+replace: "hidden.next.clone()"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::slices::sliced_range"]
+---
+name: a-slice-evicts-its-own-batch
+proves: no slice evicts a record that its batch names
+file: node/src/app/sliced.rs
+find: "&slice, whole,"
+replace: "&slice, &slice,"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::slices::slice_evicts"]
 ---
 name: a-stale-member-reports-no-changes
 proves: a member without a leader does not report that there are no changes
@@ -161,6 +182,13 @@ file: node/src/app/principal.rs
 find: "unix_seconds() < expiry"
 replace: "unix_seconds() < expiry + 3_600"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::grants::grant_edits"]
+---
+name: an-idempotent-batch-is-sliced
+proves: a batch with an idempotency key is one log entry
+file: node/src/app/sliced.rs
+find: "write.request.is_none() && "
+replace: ""
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::slices::indivisible"]
 ---
 name: an-old-token-uses-up-the-rate
 proves: a token that is no longer valid does not consume its tenant's rate limit
@@ -239,6 +267,13 @@ file: node/src/app/accounts/users.rs
 find: "self.account_limits.record_failure(attempt);"
 replace: ""
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::accounts::wrong_tenant"]
+---
+name: slices-outlast-their-deadline
+proves: slices grow before their write would time out
+file: node/src/limits/slicer.rs
+find: ".max(needed)"
+replace: ".max(needed.min(1))"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "limits::slicer"]
 ---
 name: the-scheduler-ignores-weights
 proves: heavy tenants get CPU time in proportion to their weights

@@ -218,6 +218,13 @@ find: "if self.in_stream || self.streams == 0 {"
 replace: if self.streams == 0 {
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::bodies::hostile"]
 ---
+name: an-atomic-batch-is-sliced
+proves: an atomic batch is one log entry
+file: node/src/http/resource/batch.rs
+find: "if parsed.atomic {"
+replace: "if has_else {"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::slices::indivisible"]
+---
 name: an-import-window-is-not-charged
 proves: the zstd window of an import counts against its tenant's memory
 file: node/src/http/request/lines.rs

@@ -24,11 +24,13 @@ pub(super) struct Eviction<'a> {
 }
 
 impl App {
-    /// Chooses the first victims for a write that needs `bytes`. Returns `None` if the write cannot add data.
+    /// Chooses the first victims for a write that needs `bytes`. Returns `None` if the write cannot add data. The write is all
+    /// or a slice of `whole`, whose keys are never chosen.
     pub(super) async fn plan_eviction<'a>(
         &self,
         tenant: &Tenant,
-        write: &'a Write,
+        write: &Write,
+        whole: &'a Write,
         bytes: u64,
         deadline: Instant,
     ) -> Result<Option<Eviction<'a>>, Failure> {
@@ -46,7 +48,7 @@ impl App {
             self.sweep_for_quota(tenant, bytes, deadline).await?;
         }
         let mut eviction = Eviction {
-            write,
+            write: whole,
             needed,
             victims: None,
         };

@@ -1,6 +1,4 @@
 //! Writes other than a plain put or delete: updates, counters, patches, batches and transactions.
-//!
-//! All operations of a write go into one log entry.
 
 use bytes::Bytes;
 use kvfleet_api::Code;
@@ -18,7 +16,10 @@ use super::{
 };
 use crate::{
     protocol::problem::Failure,
-    state::{Condition, Kind, NewValue, OpOutcome, OpResponse, Operation, Record, Refusal, RequestId, Response, Ttl, Update, Write},
+    raft::ForwardCost,
+    state::{
+        Condition, Kind, NewValue, OpOutcome, OpResponse, Operation, Record, Refusal, RequestId, Response, Tenant, Ttl, Update, Write,
+    },
 };
 
 /// Maximum attempts of a patch that conflicts with concurrent writes.
@@ -44,37 +45,44 @@ pub struct PatchOptions {
 }
 
 impl App {
-    /// Executes all operations of a write in one log entry.
-    ///
-    /// # Errors
-    /// Fails if the tenant does not accept writes, or if the shard does not respond in time. The problem states the outcome.
-    pub async fn write(&self, admission: &Admission, write: Write, deadline: Instant) -> Result<WriteOutcome, Failure> {
-        self.write_as(CountAs::Request, admission, write, deadline).await
-    }
-
-    /// Executes a write. Only the first proposal counts as `count_as`, so the leader counts a request once.
-    async fn write_as(&self, count_as: CountAs, admission: &Admission, write: Write, deadline: Instant) -> Result<WriteOutcome, Failure> {
+    /// Authorises the keys of a write. Returns its refusal if it exceeds the tenant's size limits.
+    pub(super) async fn check_write(
+        &self,
+        admission: &Admission,
+        write: &Write,
+        deadline: Instant,
+    ) -> Result<Option<WriteOutcome>, Failure> {
         let tenant = admission.tenant();
         // Only now are all keys known. This also catches a credential that was revoked during the upload.
-        let action = Action::new(&tenant.name, Verb::Put, Keys::Write(&write), 0);
+        let action = Action::new(&tenant.name, Verb::Put, Keys::Write(write), 0);
         self.admit_part(admission.principal(), action, deadline).await?;
+        let oversized = write.find_oversized(&tenant.config.limits);
+        Ok(oversized.map(|(part, refusal)| WriteOutcome::Refused { part, refusal }))
+    }
+
+    /// Executes `write` in one log entry. It is all or a slice of `whole`, which has passed [`App::check_write`].
+    pub(super) async fn execute(
+        &self,
+        cost: ForwardCost,
+        tenant: &Tenant,
+        write: &Write,
+        whole: &Write,
+        deadline: Instant,
+    ) -> Result<WriteOutcome, Failure> {
         let charge = |operations: &[Operation]| operations.iter().map(Operation::charge).sum::<u64>();
         let else_charge = write.otherwise.as_ref().map_or(0, |otherwise| charge(&otherwise.operations));
         let charge = charge(&write.operations).max(else_charge);
-        if let Some((part, refusal)) = write.find_oversized(&tenant.config.limits) {
-            return Ok(WriteOutcome::Refused { part, refusal });
-        }
         let mut eviction = None;
         if tenant.config.limits.evicts() {
-            eviction = Box::pin(self.plan_eviction(tenant, &write, charge, deadline)).await?;
+            eviction = Box::pin(self.plan_eviction(tenant, write, whole, charge, deadline)).await?;
             if eviction.is_none() {
-                return self.propose_write(count_as, write, deadline).await;
+                return self.propose_write(cost, write.clone(), deadline).await;
             }
         } else if !write.all_or_nothing && write.operations.len() > 1 && self.needs_sweep(tenant, charge) {
             // A non-atomic batch may be partly applied and then cannot be retried, so sweep first if expired records use up the quota.
             self.sweeper.sweep(tenant.id, deadline).await.map_err(failure::not_applied)?;
         }
-        self.propose_with_retries(count_as, tenant, || write.clone(), charge, eviction.as_mut(), deadline)
+        self.propose_with_retries(cost, tenant, || write.clone(), charge, eviction.as_mut(), deadline)
             .await
     }
 
@@ -105,6 +113,10 @@ impl App {
         request: Option<RequestId>,
         deadline: Instant,
     ) -> Result<OpOutcome, Failure> {
+        let cost = match count_as {
+            CountAs::Request => ForwardCost::request(operation.charge()),
+            CountAs::Part => ForwardCost::part(operation.charge()),
+        };
         let write = Write {
             request: request.map(Box::new),
             ..Write::single(admission.tenant().id, operation)
@@ -116,9 +128,11 @@ impl App {
                 failure
             }
         };
-        self.write_as(count_as, admission, write, deadline)
-            .await
-            .map_err(at_key)?
+        if let Some(refused) = self.check_write(admission, &write, deadline).await.map_err(at_key)? {
+            return refused.into_single();
+        }
+        self.execute(cost, admission.tenant(), &write, &write, deadline)
+            .await?
             .into_single()
     }
 

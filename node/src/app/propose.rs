@@ -4,11 +4,11 @@
 use kvfleet_api::Code;
 use tokio::time::Instant;
 
-use super::{eviction::Eviction, failure, read::CountAs, service::App, sweep::SweepResult};
+use super::{eviction::Eviction, failure, service::App, sweep::SweepResult};
 use crate::{
     protocol::problem::Failure,
-    raft,
-    state::{Command, OpOutcome, Operation, Refusal, Response, Tenant, Write, WritePart},
+    raft::ForwardCost,
+    state::{Command, OpOutcome, Refusal, Response, Tenant, Write, WritePart},
 };
 
 /// Maximum proposals of a write that exceeds its tenant's quota. Between attempts, expired records are swept until the write should fit, so
@@ -34,7 +34,7 @@ impl App {
     /// `eviction` more victims are chosen.
     pub(super) async fn propose_with_retries(
         &self,
-        mut count_as: CountAs,
+        mut cost: ForwardCost,
         tenant: &Tenant,
         build: impl Fn() -> Write,
         charge: u64,
@@ -44,9 +44,9 @@ impl App {
         for _ in 0..MAX_ATTEMPTS {
             let mut write = build();
             write.victims = eviction.as_ref().and_then(|eviction| eviction.victims.clone()).unwrap_or_default();
-            let outcome = self.propose_write(count_as, write, deadline).await?;
+            let outcome = self.propose_write(cost, write, deadline).await?;
             // The leader counts the request once, however often it is proposed.
-            count_as = CountAs::Part;
+            cost.requests = 0;
             // Expired records may be using up the quota. The leader's background sweep would come too late for this request.
             let mut swept = None;
             if outcome.is_refused_for(Refusal::waits_for_sweep) {
@@ -62,7 +62,7 @@ impl App {
                 (None, None) => return Ok(outcome),
                 (None, Some(SweepResult::Progress)) => {}
                 // Other writes may have freed space, so try one last time.
-                (None, Some(SweepResult::NoneLeft)) => return Box::pin(self.propose_write(count_as, build(), deadline)).await,
+                (None, Some(SweepResult::NoneLeft)) => return Box::pin(self.propose_write(cost, build(), deadline)).await,
                 (None, Some(SweepResult::Inconclusive)) => break,
             }
         }
@@ -73,12 +73,7 @@ impl App {
         Err(failure::not_applied(Failure::new(Code::Overloaded, detail)))
     }
 
-    pub(super) async fn propose_write(&self, count_as: CountAs, write: Write, deadline: Instant) -> Result<WriteOutcome, Failure> {
-        let bytes = write.all_operations().map(Operation::charge).sum();
-        let cost = match count_as {
-            CountAs::Request => raft::ForwardCost::request(bytes),
-            CountAs::Part => raft::ForwardCost::part(bytes),
-        };
+    pub(super) async fn propose_write(&self, cost: ForwardCost, write: Write, deadline: Instant) -> Result<WriteOutcome, Failure> {
         WriteOutcome::from_response(self.group.propose_with_cost(Command::Write(write), cost, deadline).await?)
     }
 

@@ -1,9 +1,9 @@
 //! Range deletes: deletes all records under a prefix, and reports the progress of their removal.
 //!
-//! The first log entry only hides the records. A small range is removed by a second entry before the response is sent. A large one is left
+//! The first log entry only hides the records. A small range is removed by more entries before the response is sent. A large one is left
 //! to the leader's maintenance tasks (`raft`).
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use tokio::time::Instant;
 
@@ -14,6 +14,7 @@ use super::{
     failure,
     principal::Principal,
     read::{ReadInfo, ReadOptions},
+    reap::reap,
     restored::check_storage_id,
     service::App,
 };
@@ -23,8 +24,10 @@ use crate::{
     state::{Command, RangeBacklog, RangeProgress, Response, Tenant, TenantId},
 };
 
-/// Maximum number of records removed before responding. That entry costs as much as a batch of this many deletions.
+/// Maximum number of records removed before responding. That costs as much as a batch of this many deletions.
 const MAX_INLINE_REAP: usize = 1_000;
+/// After this time the leader removes the records too, and may finish first. Their number is then unknown.
+const INLINE_REAP_TIME: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RangeDeleteResult {
@@ -79,18 +82,14 @@ impl App {
     /// Removes the records that a range delete hides and returns their number. Returns `None` if the removal is left to the leader, because
     /// there are too many or it failed.
     async fn reap_small_range(&self, tenant: TenantId, revision: u64, deadline: Instant) -> Option<u64> {
+        let finish_by = Instant::now() + INLINE_REAP_TIME;
         let view = self.group.read_barrier(deadline).await.ok()?.view;
         let read = move || view.hidden_keys(tenant, Some(revision), MAX_INLINE_REAP);
         let hidden = blocking(&self.pools.scans, tenant, deadline, read).await.ok()??;
         if hidden.next.is_some() {
             return None;
         }
-        let cost = raft::ForwardCost::part(hidden.bytes());
-        let removed = self
-            .group
-            .propose_with_cost(Command::reap_range(tenant, hidden), cost, deadline)
-            .await;
-        match removed {
+        match reap(&self.group, tenant, hidden, finish_by, deadline).await {
             Ok(Response::RangeDeleted(RangeProgress { deleted, more: false, .. })) => Some(deleted),
             _ => None,
         }

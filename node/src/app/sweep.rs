@@ -22,6 +22,7 @@ use tokio::{
 use super::{
     blocking::{ReadPools, acquire_slot, blocking, read_in_slot},
     failure,
+    reap::reap,
 };
 use crate::{
     locked::Locked,
@@ -32,6 +33,9 @@ use crate::{
 
 /// Number of per-tenant entries above which idle ones are dropped. Each takes about 100 bytes.
 const MAX_IDLE_FLIGHTS: usize = 1_000;
+
+/// Time over which the slices of one step may be spread.
+const REAP_STEP_TIME: std::time::Duration = std::time::Duration::from_millis(100);
 
 /// The result of one sweep of a tenant's records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,7 +107,11 @@ impl Sweeper {
             keys,
             bytes: WorkLimit::STEP.bytes,
         };
-        self.propose(sweep, bytes, deadline).await
+        Self::progress(
+            self.group
+                .propose_with_cost(sweep, raft::ForwardCost::part(bytes), deadline)
+                .await?,
+        )
     }
 
     /// Removes some of the records that the tenant's oldest range delete hides.
@@ -114,16 +122,13 @@ impl Sweeper {
         })
         .await?;
         let Some(hidden) = hidden else { return Ok(SweepResult::Progress) };
-        let bytes = hidden.bytes();
-        self.propose(Command::reap_range(tenant, hidden), bytes, deadline).await
+        // The write may need many such steps before its deadline.
+        let finish_by = Instant::now() + REAP_STEP_TIME;
+        Self::progress(reap(&self.group, tenant, hidden, finish_by, deadline).await?)
     }
 
-    async fn propose(&self, command: Command, bytes: u64, deadline: Instant) -> Result<SweepResult, Failure> {
-        match self
-            .group
-            .propose_with_cost(command, raft::ForwardCost::part(bytes), deadline)
-            .await?
-        {
+    fn progress(response: Response) -> Result<SweepResult, Failure> {
+        match response {
             Response::Swept { .. } | Response::RangeDeleted(_) => Ok(SweepResult::Progress),
             other => Err(failure::unexpected_response(&other)),
         }

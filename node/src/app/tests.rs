@@ -117,6 +117,19 @@ impl TestMember {
         self.app.group.propose(command, Instant::now() + TEST_TIMEOUT).await.unwrap()
     }
 
+    /// Keeps two tenants active until the test ends. On a runtime with one thread, no delay lets them expire.
+    pub(crate) fn keep_contended(&self) {
+        let group = self.app.group.clone();
+        let mark = move || (1..=2).for_each(|tenant| group.scheduler().mark_active(TenantId(tenant)));
+        mark();
+        tokio::spawn(async move {
+            loop {
+                mark();
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        });
+    }
+
     /// Shuts down the Raft group. The port keeps serving.
     pub(crate) async fn stop(&self) {
         self.app.group.shutdown().await;

@@ -10,8 +10,8 @@ use super::{
     action::{Action, Keys},
     failure,
     principal::Principal,
-    propose::WriteOutcome,
     service::App,
+    sliced::{SlicedOutcome, Slicing},
 };
 use crate::{
     limits::rate::RateScope,
@@ -81,15 +81,16 @@ impl<'a> StreamThrottle<'a> {
             .map(drop)
     }
 
-    /// Checks access again and executes the write of the current part. Fails like [`App::admit`] and [`App::write`].
-    pub async fn write(&mut self, write: Write) -> Result<WriteOutcome, Failure> {
+    /// Checks access again and executes the write of the current part. Fails like [`App::admit`].
+    pub async fn write(&mut self, write: Write, slicing: Slicing) -> Result<SlicedOutcome, Failure> {
         loop {
             let deadline = self.app.deadline(None)?;
             let admission = self.app.admit_part(self.principal, self.action, deadline).await?;
-            match self.app.write(&admission, write.clone(), deadline).await {
+            let outcome = self.app.write(&admission, write.clone(), slicing, deadline).await;
+            match &outcome.rest {
                 // The leader also counts requests from other members. It rejects before applying anything, so a retry is safe.
                 Err(Failure(problem)) if problem.code == Code::RateLimited && self.parts > 1 => self.acquire().await?,
-                outcome => return outcome,
+                _ => return Ok(outcome),
             }
         }
     }

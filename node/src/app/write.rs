@@ -61,7 +61,7 @@ impl App {
         }
         let write = || Write::single(tenant.id, Operation::Put(put.clone()));
         let outcome = self
-            .propose_with_retries(CountAs::Request, tenant, write, bytes, None, deadline)
+            .propose_with_retries(raft::ForwardCost::request(bytes), tenant, write, bytes, None, deadline)
             .await?;
         put_result(outcome.into_single()?)
     }

@@ -30,6 +30,7 @@ mod restores;
 mod server;
 mod shards;
 mod shared_feeds;
+mod slices;
 mod tenant_metrics;
 mod timestamps;
 mod tls_client;

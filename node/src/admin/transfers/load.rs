@@ -24,6 +24,7 @@ use tokio::{
 use super::{entries, propose::propose};
 use crate::{
     admin::{context::AdminContext, failure},
+    limits::slicer::{LOADS, Slicer, count_within},
     protocol::problem::Failure,
     runtime,
     state::{
@@ -82,11 +83,22 @@ impl Loader {
         let (parsed, _permit) = parsed.map_err(|_| failure::internal("the request could not be parsed; try again"))?;
         let parsed = parsed?;
         let count = parsed.len() as u64;
-        for entries in split(parsed) {
+        let (scheduler, mut remaining) = (member.group.scheduler(), parsed.into_iter());
+        let mut slicer = Slicer::new(scheduler, member.deadline());
+        // An empty load is proposed too, because it keeps its transfer from timing out.
+        loop {
+            scheduler.mark_active(LOADS);
+            let is_first = remaining.len() as u64 == count;
+            let length = next_len(&mut slicer, remaining.as_slice());
+            let entries = remaining.by_ref().take(length).collect();
             let _proposing = self.proposing.lock().await;
-            propose(member, TransferCommand::Load { storage_id, entries }).await?;
+            match propose(member, TransferCommand::Load { storage_id, entries }).await {
+                Err(failure) if !is_first && failure.0.outcome.is_some() => return Err(failure.outcome(Outcome::Unknown)),
+                Err(failure) => return Err(failure),
+                Ok(_) if remaining.as_slice().is_empty() => return Ok(Loaded { entries: count }),
+                Ok(_) => {}
+            }
         }
-        Ok(Loaded { entries: count })
     }
 }
 
@@ -123,35 +135,28 @@ fn incomplete() -> Failure {
     Failure::new(Code::DeadlineExceeded, detail).outcome(Outcome::NotApplied)
 }
 
-/// Groups entries by [`ENTRY_LIMIT`]. Returns at least one group, because an empty load keeps its transfer from timing out.
-fn split(entries: Vec<LoadEntry>) -> Vec<Vec<LoadEntry>> {
-    let (mut groups, mut group, mut bytes) = (Vec::new(), Vec::new(), 0);
-    for entry in entries {
-        let cost = entry.cost();
-        if !group.is_empty() && (group.len() >= ENTRY_LIMIT.rows as usize || bytes + cost > ENTRY_LIMIT.bytes) {
-            groups.push(std::mem::take(&mut group));
-            bytes = 0;
-        }
-        bytes += cost;
-        group.push(entry);
-    }
-    groups.push(group);
-    groups
+/// Returns the number of `entries` that go into the next log entry.
+fn next_len(slicer: &mut Slicer<'_>, entries: &[LoadEntry]) -> usize {
+    let sizes = entries.iter().map(LoadEntry::cost);
+    slicer.next_len(sizes.clone()).min(count_within(ENTRY_LIMIT, sizes))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::transfers::samples::record;
+    use crate::{limits::scheduler::Scheduler, state::transfers::samples::record};
 
-    #[test]
-    fn log_entries_are_bounded_by_records_and_bytes() {
-        let lengths = |sizes: &[usize]| {
-            let entries = sizes.iter().map(|size| record("k", &"v".repeat(*size), 1));
-            split(entries.collect()).iter().map(Vec::len).collect::<Vec<_>>()
+    #[tokio::test(start_paused = true)]
+    async fn log_entries_are_bounded_by_records_and_bytes() {
+        let scheduler = Scheduler::for_this_process();
+        let length = |sizes: &[usize]| {
+            let entries: Vec<_> = sizes.iter().map(|size| record("k", &"v".repeat(*size), 1)).collect();
+            next_len(&mut Slicer::new(&scheduler, tokio::time::Instant::now() + BODY_TIMEOUT), &entries)
         };
-        assert_eq!(lengths(&[]), [0]);
-        assert_eq!(lengths(&[1; 1_001]), [500, 500, 1]);
-        assert_eq!(lengths(&[1, 1 << 20, 100 << 10, 100 << 10, 100 << 10]), [1, 1, 2, 1]);
+        let loads: [&[usize]; 5] = [&[], &[1; 501], &[1, 1 << 20], &[1 << 20, 1], &[100 << 10; 3]];
+        scheduler.mark_active(LOADS);
+        assert_eq!(loads.map(length), [0, 500, 1, 1, 2]);
+        scheduler.mark_active(TenantId(1));
+        assert_eq!(loads.map(length), [0, 64, 1, 1, 1]);
     }
 }

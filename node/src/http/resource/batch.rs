@@ -1,10 +1,11 @@
-//! `POST /batch` and `POST /txn`: several operations in one log entry. A batch is atomic unless it sets `"atomic": false`. A transaction
+//! `POST /batch` and `POST /txn`: several operations in one request. A batch is atomic unless it sets `"atomic": false`. A transaction
 //! atomically runs one of two lists, selected by its conditions.
 
 use std::collections::BTreeSet;
 
 use axum::{http::StatusCode, response::Response};
 use bytes::Bytes;
+use futures::FutureExt;
 use kvfleet_api::{
     batch::{BatchResponse, OperationResult, TransactionResponse},
     header as kv,
@@ -13,7 +14,7 @@ use kvfleet_api::{
 use serde::Deserialize;
 
 use crate::{
-    app::{self, Action, Keys, Verb, batch_too_large, key_exists, sweep_incomplete},
+    app::{self, Action, Keys, Slicing, Verb, batch_too_large, key_exists, sweep_incomplete},
     http::{
         request::{
             body::BufferedBody,
@@ -187,9 +188,11 @@ async fn execute(
     // Restart the deadline: the time of the upload does not count against it.
     let deadline = ctx.deadline()?;
     let app = &ctx.port.app;
+    let slicing = if parsed.atomic { Slicing::Forbidden } else { Slicing::Allowed };
     let propose = |write, request: Option<RequestId>| {
         let request = request.map(Box::new);
-        app.write(&admission, Write { request, ..write }, deadline)
+        app.write(&admission, Write { request, ..write }, slicing, deadline)
+            .map(|outcome| outcome.rest)
     };
     let outcome = ids.submit(write, propose).await?;
     if let app::WriteOutcome::Applied { results: outcomes, .. } = &outcome {

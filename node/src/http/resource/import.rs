@@ -1,17 +1,17 @@
 //! `POST /import`: writes the records of an NDJSON body in the format of `GET /export`.
 //!
-//! Up to 500 lines form one batch, which is a single write, and the response reports how far the import got. Each batch costs the tenant
-//! one request even if it writes nothing; otherwise a few compressed bytes could cause unbounded work.
+//! Up to 500 lines form one batch, which is written whole or in slices. The response reports how far the import got. Each batch costs
+//! the tenant one request even if it writes nothing; otherwise a few compressed bytes could cause unbounded work.
 
 mod format;
 
 use axum::response::Response;
 use bytes::Bytes;
-use kvfleet_api::Code;
+use kvfleet_api::{Code, error::Outcome};
 use serde::Serialize;
 
 use crate::{
-    app::{self, Action, App, Keys, StreamThrottle, Verb, WriteOutcome, value_too_large},
+    app::{self, Action, App, Keys, SlicedOutcome, Slicing, StreamThrottle, Verb, WriteOutcome, value_too_large},
     http::{
         request::{context::RequestContext, expiry, headers, lines::LineReader, operations::import_line::ImportLine, reject},
         response::body,
@@ -181,9 +181,21 @@ impl ImportBatch {
         conflict: OnConflict,
         summary: &mut ImportSummary,
     ) -> Result<(), Failure> {
+        // A repeated import would conflict with its own slices.
+        let slicing = if conflict == OnConflict::Fail {
+            Slicing::Forbidden
+        } else {
+            Slicing::Allowed
+        };
         while let Some(first) = self.records.first().map(|record| record.line) {
-            let outcome = pacer.write(self.command(tenant, conflict)).await;
-            let (part, refusal) = match outcome.map_err(|failure| at_line(failure, first, summary))? {
+            let outcome = pacer.write(self.command(tenant, conflict), slicing).await;
+            let SlicedOutcome { prefix, rest } = outcome.map_err(|failure| at_line(failure, first, summary))?;
+            let (written, tallied) = (prefix.len(), self.tally(prefix, summary));
+            self.records.drain(..written);
+            let first = self.records.first().map_or(first, |record| record.line);
+            let rest = rest.map_err(|failure| at_line(failure, first, summary))?;
+            tallied?;
+            let (part, refusal) = match rest {
                 WriteOutcome::Applied { results: outcomes, .. } => return self.tally(outcomes, summary),
                 WriteOutcome::Refused { part, refusal } => (part, refusal),
             };
@@ -256,6 +268,9 @@ fn at_line(Failure(mut problem): Failure, line: u64, summary: &ImportSummary) ->
         "line {line}: {}; before that, {imported} records were imported and {skipped} skipped",
         problem.detail
     );
+    if *imported > 0 {
+        problem.outcome = problem.outcome.map(|_| Outcome::Unknown);
+    }
     if matches!(problem.code, Code::InvalidBody | Code::InvalidKey | Code::InvalidTtl) {
         // A pointer without a leading slash names a header, not a field of the line.
         let pointer = problem.pointer.unwrap_or_default();

@@ -14,6 +14,7 @@ mod fenced;
 mod formation;
 mod members;
 mod membership;
+mod pacer;
 mod quarantined;
 mod rebuild;
 mod router;

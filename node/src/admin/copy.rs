@@ -24,7 +24,7 @@ use self::{
     increment::{Increment, IncrementLimits},
     lines::LineWriter,
 };
-use super::{context::AdminContext, copier::CopyClass};
+use super::{context::AdminContext, copier::CopyClass, pacer::Pacer};
 use crate::{
     protocol::{json, problem::Failure},
     raft::{ProposeError, ReadPoint},
@@ -37,6 +37,8 @@ const ENTRIES_TIMEOUT: Duration = Duration::from_secs(60);
 const FINGERPRINT_TIMEOUT: Duration = Duration::from_secs(600);
 /// A page ends with the entry that brings it to this size.
 const PAGE_BYTES: u64 = 4 << 20;
+/// Scans are paced for this long after the last log entry.
+const RECENT_WRITE_MS: u64 = 1_000;
 
 pub(super) async fn tenants(State(member): State<AdminContext>) -> Result<Json<ShardTenants>, Failure> {
     let ReadPoint { view, now_ms, .. } = read_point(&member).await?;
@@ -68,8 +70,16 @@ pub(super) async fn full(State(member): State<AdminContext>, body: Bytes) -> Res
     let slot = member.copier.acquire(CopyClass::Scan).await?;
     let point = read_point(&member).await?;
     let tenant = point.view.tenant_by_id(TenantId(tenant)).ok_or(CopyError::UnknownTenant(tenant))?;
+    let pacer = pacer(&member, ENTRIES_TIMEOUT);
     stream::respond(&member.copier, slot, ENTRIES_TIMEOUT, move |output| {
-        page::write(&point, &tenant, after.as_deref(), PAGE_BYTES, &mut LineWriter::new(output))
+        page::write(
+            &point,
+            &tenant,
+            after.as_deref(),
+            PAGE_BYTES,
+            || pacer.checkpoint(),
+            &mut LineWriter::new(output),
+        )
     })
     .await
 }
@@ -79,6 +89,7 @@ pub(super) async fn increment(State(member): State<AdminContext>, body: Bytes) -
     let slot = member.copier.acquire(CopyClass::Increment).await?;
     let point = read_point(&member).await?;
     let (feeds, views) = (member.copier.feeds.clone(), member.views.clone());
+    let pacer = pacer(&member, FINGERPRINT_TIMEOUT);
     stream::respond(&member.copier, slot, ENTRIES_TIMEOUT, move |output| {
         let mut increment = Increment::collect(&point, &feeds, &views, &request, IncrementLimits::DEFAULT)?;
         let mut lines = LineWriter::new(output);
@@ -86,7 +97,11 @@ pub(super) async fn increment(State(member): State<AdminContext>, body: Bytes) -
         if !request.fingerprints.is_empty() {
             crate::runtime::lower_priority();
             lines.output().extend_deadline(FINGERPRINT_TIMEOUT);
-            let is_needed = lines.output().watch();
+            let is_open = lines.output().watch();
+            let is_needed = || {
+                pacer.checkpoint();
+                is_open()
+            };
             increment.write_fingerprints(&request.fingerprints, &is_needed, &mut lines)?;
         }
         lines.end(None)
@@ -107,13 +122,25 @@ pub(super) async fn fingerprint(State(member): State<AdminContext>, body: Bytes)
     }
     let (sender, result) = oneshot::channel();
     let deadline = Instant::now() + FINGERPRINT_TIMEOUT;
+    let pacer = pacer(&member, FINGERPRINT_TIMEOUT);
     slot.spawn(move || {
-        let found = view.fingerprint(id, outlive_ms, &|| !sender.is_closed() && Instant::now() < deadline);
+        let found = view.fingerprint(id, outlive_ms, &|| {
+            pacer.checkpoint();
+            !sender.is_closed() && Instant::now() < deadline
+        });
         // The client may have disconnected.
         let _ = sender.send(found);
     })?;
     let found = result.await.unwrap_or(Ok(None)).map_err(CopyError::Store)?;
     Ok(Json(found.ok_or(CopyError::Interrupted)?))
+}
+
+/// Paces a scan while this member serves requests or replicates writes.
+fn pacer(member: &AdminContext, timeout: Duration) -> Pacer<impl Fn() -> bool + use<>> {
+    let (group, views) = (member.group.clone(), member.views.clone());
+    Pacer::new(timeout, move || {
+        group.scheduler().has_active_tenant() || group.now_ms().saturating_sub(views.peek().clock_ms()) < RECENT_WRITE_MS
+    })
 }
 
 fn parse<T: DeserializeOwned>(body: Bytes) -> Result<T, Failure> {

@@ -1,12 +1,23 @@
 //! The state that the data port keeps for each connection.
 
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
 
 use crate::auth::LastToken;
 
 #[derive(Default)]
 pub(super) struct Connection {
     pub(super) last_token: LastToken,
+    is_charged: AtomicBool,
+}
+
+impl Connection {
+    /// Returns true once, for the request whose tenant pays for opening and closing the connection.
+    pub(super) fn take_charge(&self) -> bool {
+        !self.is_charged.swap(true, Ordering::Relaxed)
+    }
 }
 
 /// Holds a [`Connection`] in the handler, which the server clones once for each connection. A clone starts with new state.

@@ -70,7 +70,7 @@ impl DataPort {
                 {
                     Box::pin(ctx.bind_external(verified, &route.tenant)).await;
                 }
-                scheduled = Scheduled::begin(&ctx);
+                scheduled = Scheduled::begin(&ctx, &connection);
                 scheduled.run(pin!(dispatch(&mut ctx, route))).await
             }
             Err(failure) => Err(failure),

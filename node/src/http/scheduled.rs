@@ -10,7 +10,7 @@ use axum::{body::Body, response::Response};
 use bytes::Bytes;
 use hyper::body::{Body as _, Frame, SizeHint};
 
-use super::request::context::RequestContext;
+use super::{connection::Connection, request::context::RequestContext};
 use crate::limits::scheduler::Work;
 
 /// The scheduling of one request. A request without a tenant on this shard is not scheduled.
@@ -19,8 +19,14 @@ pub(super) struct Scheduled(Option<Work>);
 
 impl Scheduled {
     /// Starts scheduling a request whose caller has been identified.
-    pub(super) fn begin(ctx: &RequestContext) -> Self {
-        Scheduled(ctx.local_principal().map(|principal| ctx.port.app.begin_work(principal)))
+    pub(super) fn begin(ctx: &RequestContext, connection: &Connection) -> Self {
+        let work = ctx.local_principal().map(|principal| ctx.port.app.begin_work(principal));
+        if let Some(work) = &work
+            && connection.take_charge()
+        {
+            work.charge_connection();
+        }
+        Scheduled(work)
     }
 
     /// Runs a part of the handler.

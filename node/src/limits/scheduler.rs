@@ -91,6 +91,10 @@ impl Scheduler {
         self.active.load(Relaxed) > 1
     }
 
+    pub fn has_active_tenant(&self) -> bool {
+        self.active.load(Relaxed) > 0
+    }
+
     pub fn stats(&self) -> SchedulerStats {
         let accounts = self.accounts.read();
         SchedulerStats {

@@ -16,6 +16,7 @@ pub(super) fn write(
     tenant: &Tenant,
     after: Option<&str>,
     page_bytes: u64,
+    before_entry: impl Fn(),
     lines: &mut LineWriter<impl Write>,
 ) -> Result<(), CopyError> {
     let (view, position) = (&point.view, point.view.position());
@@ -35,6 +36,7 @@ pub(super) fn write(
     lines.control(&ControlLine::Tenant(section))?;
     let mut written = Ok(());
     let next = view.visit_keys(tenant.id, after, |key, state| {
+        before_entry();
         written = lines.entry(key, state, point.now_ms);
         written.is_ok() && lines.bytes() < page_bytes
     })?;

@@ -60,10 +60,11 @@ struct Line<'l> {
 }
 
 /// Parses all lines, skipping blank ones. An error names its line. Takes CPU time in proportion to the body.
-pub(super) fn parse(body: Bytes) -> Result<Vec<LoadEntry>, Failure> {
+pub(super) fn parse(body: Bytes, before_line: impl Fn()) -> Result<Vec<LoadEntry>, Failure> {
     let body = json::to_utf8(body)?;
     let mut entries = Vec::new();
     for (number, line) in (1_u64..).zip(body.split(|byte| *byte == b'\n')) {
+        before_line();
         if line.trim_ascii().is_empty() {
             continue;
         }
@@ -235,7 +236,10 @@ mod tests {
             timestamp_ms: Some(3_000),
         };
         let separate = Bytes::new();
-        assert_eq!(parse(line(fields).into()).unwrap()[0].row, LoadedRow::Record { header, separate });
+        assert_eq!(
+            parse(line(fields).into(), || ()).unwrap()[0].row,
+            LoadedRow::Record { header, separate }
+        );
     }
 
     #[test]
@@ -244,7 +248,7 @@ mod tests {
         let deep = format!("{}{}", "[".repeat(200), "]".repeat(200));
         for value in ["null", r#"{"a": 1.50}"#, "1e400", &deep] {
             let text = line(json!({"kind": "json", "value": "@"})).replace("\"@\"", value);
-            let LoadedRow::Record { header, .. } = parse(text.into()).unwrap().remove(0).row else {
+            let LoadedRow::Record { header, .. } = parse(text.into(), || ()).unwrap().remove(0).row else {
                 panic!()
             };
             assert_eq!(header.value, ValueLocation::Inline(value.to_owned().into()));
@@ -254,9 +258,12 @@ mod tests {
     #[test]
     fn byte_order_mark_crlf_and_blank_lines_are_accepted() {
         let (record, tombstone) = (line(json!({})), r#"{"key":"t","tombstone":{"timestampMs":1,"sinceMs":2}}"#);
-        let clean = parse(format!("{record}\n{tombstone}").into()).unwrap();
+        let clean = parse(format!("{record}\n{tombstone}").into(), || ()).unwrap();
         assert_eq!(clean.len(), 2);
-        assert_eq!(parse(format!("\u{feff}{record}\r\n\r\n {tombstone} \r\n").into()).unwrap(), clean);
+        assert_eq!(
+            parse(format!("\u{feff}{record}\r\n\r\n {tombstone} \r\n").into(), || ()).unwrap(),
+            clean
+        );
     }
 
     #[test]
@@ -288,7 +295,7 @@ mod tests {
             (json!({"tombstone": {"timestampMs": 1, "sinceMs": 2}}), "/tombstone"),
         ];
         for (fields, pointer) in cases {
-            let Failure(problem) = parse(format!("{}\n\n{}\n", line(json!({})), line(fields)).into()).unwrap_err();
+            let Failure(problem) = parse(format!("{}\n\n{}\n", line(json!({})), line(fields)).into(), || ()).unwrap_err();
             assert_eq!(
                 (problem.status, problem.pointer.as_deref()),
                 (400, Some(pointer)),
@@ -302,6 +309,6 @@ mod tests {
     #[test]
     fn number_of_entries_is_bounded() {
         let body = "{\"key\":\"t\",\"tombstone\":{\"timestampMs\":1,\"sinceMs\":2}}\n".repeat(MAX_ENTRIES + 1);
-        assert_eq!(parse(body.into()).unwrap_err().0.code, Code::BatchTooLarge);
+        assert_eq!(parse(body.into(), || ()).unwrap_err().0.code, Code::BatchTooLarge);
     }
 }

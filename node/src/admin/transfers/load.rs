@@ -18,12 +18,12 @@ use kvfleet_api::{
 };
 use tokio::{
     sync::{Mutex, Semaphore},
-    time::{timeout, timeout_at},
+    time::{Instant, timeout, timeout_at},
 };
 
 use super::{entries, propose::propose};
 use crate::{
-    admin::{context::AdminContext, failure},
+    admin::{context::AdminContext, failure, pacer::Pacer},
     limits::slicer::{LOADS, Slicer, count_within},
     protocol::problem::Failure,
     runtime,
@@ -78,8 +78,10 @@ impl Loader {
         };
         let body = timeout(BODY_TIMEOUT, read(body, declared.unwrap_or(0))).await;
         let body = body.map_err(|_| incomplete())??;
+        let group = member.group.clone();
+        let pacer = Pacer::new(member.deadline() - Instant::now(), move || group.scheduler().is_contended());
         // The thread holds the permit, because it keeps the memory even if the caller disconnects.
-        let parsed = runtime::blocking(move || (entries::parse(body), permit)).await;
+        let parsed = runtime::blocking(move || (entries::parse(body, || pacer.checkpoint()), permit)).await;
         let (parsed, _permit) = parsed.map_err(|_| failure::internal("the request could not be parsed; try again"))?;
         let parsed = parsed?;
         let count = parsed.len() as u64;
@@ -151,7 +153,7 @@ mod tests {
         let scheduler = Scheduler::for_this_process();
         let length = |sizes: &[usize]| {
             let entries: Vec<_> = sizes.iter().map(|size| record("k", &"v".repeat(*size), 1)).collect();
-            next_len(&mut Slicer::new(&scheduler, tokio::time::Instant::now() + BODY_TIMEOUT), &entries)
+            next_len(&mut Slicer::new(&scheduler, Instant::now() + BODY_TIMEOUT), &entries)
         };
         let loads: [&[usize]; 5] = [&[], &[1; 501], &[1, 1 << 20], &[1 << 20, 1], &[100 << 10; 3]];
         scheduler.mark_active(LOADS);

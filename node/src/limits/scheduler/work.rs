@@ -30,6 +30,8 @@ use super::{
 const LONG_WORK_BYTES: usize = 64 << 10;
 /// Estimated cost of reading a request and writing its response, which happens outside the handler.
 const REQUEST_COST: Duration = Duration::from_micros(15);
+/// Estimated cost of accepting and closing a connection.
+const CONNECTION_COST: Duration = Duration::from_micros(60);
 /// Estimated cost per byte of a request body, which is also logged, replicated and applied.
 const RECEIVED_BYTE_NANOS: u64 = 4;
 const SENT_BYTE_NANOS: u64 = 1;
@@ -101,6 +103,11 @@ impl Work {
     pub fn finish_handler(&mut self, received_bytes: u64) {
         self.reservation = None;
         self.charge(REQUEST_COST + Duration::from_nanos(received_bytes.saturating_mul(RECEIVED_BYTE_NANOS)));
+    }
+
+    /// Charges the cost of a new connection.
+    pub fn charge_connection(&self) {
+        self.charge(CONNECTION_COST);
     }
 
     /// Charges the cost of writing response bytes to the socket.

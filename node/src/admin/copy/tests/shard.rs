@@ -143,7 +143,7 @@ impl Shard {
     }
 
     pub(super) fn page(&self, tenant: &Tenant, after: Option<&str>, page_bytes: u64) -> Stream {
-        Stream::record(|lines| page::write(&self.point(), tenant, after, page_bytes, lines)).unwrap()
+        Stream::record(|lines| page::write(&self.point(), tenant, after, page_bytes, || (), lines)).unwrap()
     }
 }
 

@@ -23,7 +23,7 @@ const CONTINUOUS_STEPS: usize = 20;
 pub(super) fn run(cluster: &mut Cluster, kvbackup: &Kvbackup, rounds: usize) -> Result<()> {
     // A new writer starts a new timeline, and therefore a full copy.
     let full = |round| kvbackup.agent(&["--once", &format!("--writer=round-{round}")]);
-    compare("a full copy", cluster, rounds, usize::MAX, full)?;
+    compare("a full copy (target: at most 2)", cluster, rounds, usize::MAX, full)?;
     let last_writer = format!("--writer=round-{}", rounds.saturating_sub(1));
     compare("a continuous backup", cluster, rounds, CONTINUOUS_STEPS, |_| {
         kvbackup.agent(&[&last_writer])

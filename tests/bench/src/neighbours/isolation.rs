@@ -147,6 +147,7 @@ impl Run<'_> {
         let observed = observe(&mut self.testbed, &mut incidents);
         self.report.neighbours.push(NeighbourRow {
             title: load.title,
+            targets: load.targets,
             light,
             neighbour,
             incidents,

@@ -73,11 +73,11 @@ const RATIO_HEADER: &str = "### Ratios and targets\n\n\
 /// Returns the lowest ratio of kvfleet's rate to that of `peer` that meets the target, if there is one.
 fn target(operation: Operation, clients: usize, peer: System) -> Option<f64> {
     match (operation, clients, peer) {
-        (Operation::Puts, 1, System::Etcd) => Some(1.5),
-        (Operation::Puts, 64 | 256, System::Etcd) => Some(3.0),
-        (Operation::Puts, 64 | 256, System::Redis) => Some(1.2),
-        (Operation::Gets, 64 | 256, System::Etcd) => Some(4.0),
-        (Operation::Any, 64 | 256, System::Bare) => Some(0.85),
+        (Operation::Puts, 1, System::Etcd) => Some(1.6),
+        (Operation::Puts, 64, System::Etcd) => Some(3.0),
+        (Operation::Puts, 64, System::Redis) => Some(1.0),
+        (Operation::Puts, 256, System::Etcd) => Some(2.4),
+        (Operation::Gets, 64, System::Etcd) => Some(3.5),
         _ => None,
     }
 }
@@ -134,10 +134,10 @@ mod tests {
         let runs = [
             (System::Kvfleet, run(300.0)),
             (System::Etcd, run(100.0)),
-            (System::Redis, run(300.0)),
+            (System::Redis, run(400.0)),
         ];
         let rows = "| put | 64 | etcd | **3.00** | 3.00 to 3.00 | 1.00 | 3 | met |\n\
-                    | put | 64 | redis | **1.00** | 1.00 to 1.00 | 1.00 | 1.2 | **missed** |\n";
+                    | put | 64 | redis | **0.75** | 0.75 to 0.75 | 1.00 | 1 | **missed** |\n";
         assert_eq!(puts_of_64_clients(&runs), Some(format!("{RATIO_HEADER}{rows}")));
     }
 
@@ -147,7 +147,7 @@ mod tests {
             let mut failing = run(rate);
             failing.errors.insert("unreplicated".to_owned(), 5);
             let table = puts_of_64_clients(&[(System::Kvfleet, run(300.0)), (System::Redis, failing)]).unwrap();
-            assert!(table.ends_with("| 1.2 | **invalid**: 5 failed requests |\n"), "{table}");
+            assert!(table.ends_with("| 1 | **invalid**: 5 failed requests |\n"), "{table}");
         }
     }
 

@@ -21,6 +21,12 @@ const OCTETS: &str = "Content-Type: application/octet-stream\r\n";
 /// Number of errors by description.
 pub(super) type ErrorCounts = BTreeMap<String, u64>;
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum BatchMode {
+    Atomic,
+    NonAtomic,
+}
+
 /// A tenant, and the member that receives its requests.
 #[derive(Clone)]
 pub(super) struct TenantClient {
@@ -53,9 +59,10 @@ impl TenantClient {
     }
 
     /// Builds a batch that puts [`VALUE_BYTES`] of text under each of the keys.
-    pub(super) fn batch(&self, prefix: &str, numbers: Range<usize>) -> Vec<u8> {
+    pub(super) fn batch(&self, prefix: &str, numbers: Range<usize>, mode: BatchMode) -> Vec<u8> {
         let puts = numbers.map(|number| format!(r#"{{"op":"put","key":"{}","value":"{}"}}"#, key(prefix, number), text(VALUE_BYTES)));
-        let body = format!(r#"{{"ops":[{}]}}"#, puts.collect::<Vec<_>>().join(","));
+        let atomic = mode == BatchMode::Atomic;
+        let body = format!(r#"{{"atomic":{atomic},"ops":[{}]}}"#, puts.collect::<Vec<_>>().join(","));
         self.request("POST", "batch", JSON, body.as_bytes())
     }
 }

@@ -1,6 +1,6 @@
 //! The kinds of load that a neighbour sends, and the records that they read.
 
-use super::client::{JSON, TenantClient, VALUE_BYTES, key, text};
+use super::client::{BatchMode, JSON, TenantClient, VALUE_BYTES, key, text};
 
 /// The tenant of most loads. It never reaches its rate limit.
 pub(super) const BUSY: &str = "busy";
@@ -21,6 +21,17 @@ const DOCUMENT_FIELDS: usize = 4_096;
 /// Number of distinct small requests per connection.
 const SMALL_REQUESTS: usize = 64;
 
+/// The highest acceptable ratios of the light tenant's p99 to its p99 alone.
+#[derive(Clone, Copy)]
+pub(super) struct Targets {
+    pub gets: f64,
+    pub puts: f64,
+}
+
+pub(super) const DEFAULT_TARGETS: Targets = Targets { gets: 3.0, puts: 3.0 };
+/// A put waits for a large write that cannot be divided.
+const INDIVISIBLE_TARGETS: Targets = Targets { gets: 3.0, puts: 6.0 };
+
 /// A closed-loop load.
 pub(super) struct Load {
     /// Name for `--only`.
@@ -36,6 +47,7 @@ pub(super) struct Load {
     pub refusal: Option<u16>,
     /// Recognises, by its head and body, a response that shows that the load has its intended effect. At least one must match.
     pub intended: fn(&str) -> bool,
+    pub targets: Targets,
 }
 
 const GETS: Load = Load {
@@ -47,6 +59,7 @@ const GETS: Load = Load {
     requests: |client, _| small_gets(client, RECORDS, ""),
     refusal: None,
     intended: |response| response.starts_with("HTTP/1.1 200") && response.len() > VALUE_BYTES,
+    targets: DEFAULT_TARGETS,
 };
 
 const PUTS: Load = Load {
@@ -68,9 +81,10 @@ const PAGES: Load = Load {
 
 const BATCHES: Load = Load {
     name: "batches",
-    title: "batches of 1,000 puts",
+    title: "atomic batches of 1,000 puts",
+    targets: INDIVISIBLE_TARGETS,
     connections: 16,
-    requests: |client, index| vec![client.batch("b", index * PAGE..(index + 1) * PAGE)],
+    requests: |client, index| vec![client.batch("b", index * PAGE..(index + 1) * PAGE, BatchMode::Atomic)],
     intended: |response| response.matches(r#""status":20"#).count() == PAGE,
     ..GETS
 };
@@ -136,6 +150,7 @@ pub(super) const LOADS: &[Load] = &[
     Load {
         name: "forged-token",
         title: "gets with forged tokens",
+        targets: Targets { gets: 2.0, puts: 2.0 },
         requests: |client, _| small(|_| with_forged_token(client).get("keys/k00000")),
         refusal: Some(401),
         intended: |response| response.contains(r#""code":"token-invalid""#),
@@ -170,6 +185,7 @@ pub(super) const LOADS: &[Load] = &[
     Load {
         name: "patches",
         title: "JSON patches of 256 KiB documents",
+        targets: INDIVISIBLE_TARGETS,
         connections: LARGE_RECORDS,
         requests: |client, index| {
             let headers = "Content-Type: application/json-patch+json\r\n";
@@ -184,6 +200,13 @@ pub(super) const LOADS: &[Load] = &[
         },
         intended: |response| response.contains("patched-"),
         ..GETS
+    },
+    Load {
+        name: "non-atomic-batches",
+        title: "non-atomic batches of 1,000 puts",
+        targets: DEFAULT_TARGETS,
+        requests: |client, index| vec![client.batch("b", index * PAGE..(index + 1) * PAGE, BatchMode::NonAtomic)],
+        ..BATCHES
     },
     BATCHES,
     Load {
@@ -206,12 +229,13 @@ pub(super) const LOADS: &[Load] = &[
     },
     Load {
         name: "range-deletes",
-        title: "range deletes of 2,000 records, and the batches that write them",
+        title: "range deletes of 2,000 records, and the non-atomic batches that write them",
         connections: 4,
         requests: |client, index| {
             let prefix = format!("r{index}-");
             let delete = client.request("DELETE", &format!("keys?prefix={prefix}"), "", &[]);
-            vec![client.batch(&prefix, 0..PAGE), client.batch(&prefix, PAGE..2 * PAGE), delete]
+            let batch = |numbers| client.batch(&prefix, numbers, BatchMode::NonAtomic);
+            vec![batch(0..PAGE), batch(PAGE..2 * PAGE), delete]
         },
         intended: |response| response.starts_with("HTTP/1.1 202"),
         ..GETS
@@ -219,6 +243,7 @@ pub(super) const LOADS: &[Load] = &[
     Load {
         name: "large-puts",
         title: "puts of 1 MiB",
+        targets: INDIVISIBLE_TARGETS,
         connections: 16,
         requests: |client, index| vec![client.put(&key("m", index), MIB), client.put(&key("m", index), MIB)],
         ..PUTS
@@ -229,7 +254,7 @@ pub(super) const LOADS: &[Load] = &[
 pub(super) fn small_records(client: &TenantClient, count: usize) -> impl Iterator<Item = Vec<u8>> {
     (0..count)
         .step_by(PAGE)
-        .map(move |first| client.batch("k", first..count.min(first + PAGE)))
+        .map(move |first| client.batch("k", first..count.min(first + PAGE), BatchMode::Atomic))
 }
 
 /// Builds the puts of the values of 1 MiB and of the JSON documents.

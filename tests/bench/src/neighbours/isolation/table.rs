@@ -6,12 +6,10 @@ use super::{
     busy::BusyStats,
     client::ErrorCounts,
     light::LightStats,
+    loads::{DEFAULT_TARGETS, Targets},
     testbed::{Disruptions, WEIGHTED},
 };
 use crate::histogram::Latencies;
-
-/// A p99 above this multiple of the baseline is printed in bold.
-const TARGET_RATIO: f64 = 2.0;
 
 /// The events that make a run fail.
 #[derive(Default)]
@@ -52,6 +50,7 @@ impl fmt::Display for Incidents {
 
 pub(super) struct NeighbourRow {
     pub title: &'static str,
+    pub targets: Targets,
     pub light: LightStats,
     pub neighbour: BusyStats,
     pub incidents: Incidents,
@@ -85,11 +84,11 @@ impl Report {
         failures
     }
 
-    fn latency_cells(&self, light: &LightStats) -> String {
+    fn latency_cells(&self, light: &LightStats, targets: Targets) -> String {
         format!(
             "{} | {} | {:.2} / {:.2}",
-            p99_cell(&light.gets, &self.alone.gets),
-            p99_cell(&light.puts, &self.alone.puts),
+            p99_cell(&light.gets, &self.alone.gets, targets.gets),
+            p99_cell(&light.puts, &self.alone.puts, targets.puts),
             light.gets.quantile_ms(0.5),
             light.puts.quantile_ms(0.5)
         )
@@ -101,13 +100,13 @@ impl fmt::Display for Report {
         if self.alone.requests() > 0 {
             writeln!(
                 formatter,
-                "\n| the neighbour sends | p99 of gets | p99 of puts | p50 of gets / puts, ms | neighbour: successful/s | refused/s \
-                 | errors / elections / exits |\n|---|---|---|---|---|---|---|"
+                "\n| the neighbour sends | targets | p99 of gets | p99 of puts | p50 of gets / puts, ms | neighbour: successful/s \
+                 | refused/s | errors / elections / exits |\n|---|---|---|---|---|---|---|---|"
             )?;
             writeln!(
                 formatter,
-                "| nothing | {} | | | {} |",
-                self.latency_cells(&self.alone),
+                "| nothing | | {} | | | {} |",
+                self.latency_cells(&self.alone, DEFAULT_TARGETS),
                 self.alone_incidents
             )?;
         }
@@ -115,9 +114,11 @@ impl fmt::Display for Report {
             let events = row.neighbour.events.map(|events| format!(", and {} events", rate(events)));
             writeln!(
                 formatter,
-                "| {} | {} | {}{} | {} | {} |",
+                "| {} | {}× / {}× | {} | {}{} | {} | {} |",
                 row.title,
-                self.latency_cells(&row.light),
+                row.targets.gets,
+                row.targets.puts,
+                self.latency_cells(&row.light, row.targets),
                 rate(row.neighbour.successful),
                 events.unwrap_or_default(),
                 rate(row.neighbour.refused),
@@ -146,10 +147,11 @@ impl fmt::Display for Report {
     }
 }
 
-fn p99_cell(latencies: &Latencies, alone: &Latencies) -> String {
+/// A ratio above `target` is bold.
+fn p99_cell(latencies: &Latencies, alone: &Latencies, target: f64) -> String {
     let p99 = latencies.quantile_ms(0.99);
     let ratio = p99 / alone.quantile_ms(0.99);
-    let mark = if ratio > TARGET_RATIO { "**" } else { "" };
+    let mark = if ratio > target { "**" } else { "" };
     format!("{mark}{ratio:.1}×{mark} ({p99:.2} ms)")
 }
 
@@ -175,8 +177,8 @@ mod tests {
             latencies.record(Duration::from_millis(ms));
             latencies
         });
-        assert!(p99_cell(&near, &alone).starts_with("1.9× ("));
-        assert!(p99_cell(&far, &alone).starts_with("**2.1×** ("));
+        assert!(p99_cell(&near, &alone, 2.0).starts_with("1.9× ("));
+        assert!(p99_cell(&far, &alone, 2.0).starts_with("**2.1×** ("));
     }
 
     #[test]

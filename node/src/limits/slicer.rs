@@ -3,13 +3,10 @@
 use tokio::time::Instant;
 
 use super::scheduler::Scheduler;
-use crate::state::{TenantId, WorkLimit};
+use crate::state::WorkLimit;
 
 /// Limit on a slice. A larger record gets its own.
 pub const SLICE_LIMIT: WorkLimit = WorkLimit { rows: 64, bytes: 64 << 10 };
-
-/// The loads of all restores count as this tenant, so that they compete with a single active one. Real ids start at 1.
-pub const LOADS: TenantId = TenantId(0);
 
 /// Sizes the slices of one write, which are proposed one after the other.
 pub struct Slicer<'a> {
@@ -57,6 +54,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::state::TenantId;
 
     /// Returns the lengths of the slices within a timeout of 4 s, if each takes `slice_ms`.
     async fn lengths(tenants: u32, mut sizes: &[u64], slice_ms: u64) -> Vec<usize> {

@@ -24,7 +24,7 @@ use tokio::{
 use super::{entries, propose::propose};
 use crate::{
     admin::{context::AdminContext, failure, pacer::Pacer},
-    limits::slicer::{LOADS, Slicer, count_within},
+    limits::slicer::{Slicer, count_within},
     protocol::problem::Failure,
     runtime,
     state::{
@@ -89,7 +89,7 @@ impl Loader {
         let mut slicer = Slicer::new(scheduler, member.deadline());
         // An empty load is proposed too, because it keeps its transfer from timing out.
         loop {
-            scheduler.mark_active(LOADS);
+            scheduler.mark_other_activity();
             let is_first = remaining.len() as u64 == count;
             let length = next_len(&mut slicer, remaining.as_slice());
             let entries = remaining.by_ref().take(length).collect();
@@ -156,7 +156,7 @@ mod tests {
             next_len(&mut Slicer::new(&scheduler, Instant::now() + BODY_TIMEOUT), &entries)
         };
         let loads: [&[usize]; 5] = [&[], &[1; 501], &[1, 1 << 20], &[1 << 20, 1], &[100 << 10; 3]];
-        scheduler.mark_active(LOADS);
+        scheduler.mark_other_activity();
         assert_eq!(loads.map(length), [0, 500, 1, 1, 2]);
         scheduler.mark_active(TenantId(1));
         assert_eq!(loads.map(length), [0, 64, 1, 1, 1]);

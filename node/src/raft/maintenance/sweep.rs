@@ -8,6 +8,7 @@ use std::{sync::Arc, time::Duration};
 use tokio::time::Instant;
 
 use crate::{
+    limits::slicer::SLICE_LIMIT,
     raft::{
         core::Core,
         evict::Evictor,
@@ -24,9 +25,6 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 /// After each command the task sleeps as long as the command took, up to this limit. That leaves the log and the apply threads to client
 /// writes for half of the time.
 const MAX_COOLDOWN: Duration = Duration::from_millis(200);
-
-/// The size of a command while a light tenant is active, because its writes wait for it.
-const SMALL_STEP: WorkLimit = WorkLimit { rows: 64, bytes: 64 << 10 };
 
 /// Other work is checked at least this often, however long the sweep interval is. The table of remembered requests is bounded, and entries
 /// that are not removed in time would block new ones.
@@ -219,7 +217,7 @@ pub(crate) async fn sweep(core: Arc<Core>, writes: Arc<WriteRouter>, evictor: Ar
         let task = scheduler.next(due.is_some_and(|due| due <= now_ms), scheduler.next_reap(&view, now_ms));
         let limit = match writes.contention() {
             Contention::None | Contention::HeavyOnly => WorkLimit::STEP,
-            Contention::WithLight => SMALL_STEP,
+            Contention::WithLight => SLICE_LIMIT,
         };
         let command = match task {
             Some(task) => task.command(&view, &evictor, limit).await,

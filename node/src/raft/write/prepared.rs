@@ -5,13 +5,14 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::forward_budget::payer;
+use crate::limits::slicer::SLICE_LIMIT;
 use crate::state::{Command, DecodeError, Operation, Proposal, TenantId, codec::entry, transfers::TransferCommand};
 
 /// Estimated time to log, replicate and apply one record, and one byte. A command costs the larger of the two totals.
 const RECORD_COST: Duration = Duration::from_micros(10);
 const BYTE_NANOS: u64 = 10;
 /// The cost of 64 records, or of about 64 KiB.
-pub(super) const SLICE_COST: Duration = RECORD_COST.saturating_mul(64);
+pub(super) const SLICE_COST: Duration = RECORD_COST.saturating_mul(SLICE_LIMIT.rows);
 /// The records that a write with an entry of its own is assumed to touch.
 const EXCLUSIVE_RECORDS: usize = 32;
 

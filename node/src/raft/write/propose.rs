@@ -74,7 +74,7 @@ impl WriteRouter {
             let current = *leadership.borrow_and_update();
             let attempt = match current.leader {
                 Some(_) if current.is_leader => self.propose_as_leader(&prepared, &command, deadline).await,
-                Some(leader) if leader != self.core.settings.id => self.forward(&prepared, cost, leader, deadline).await,
+                Some(leader) if leader != self.core.settings.id => Box::pin(self.forward(&prepared, cost, leader, deadline)).await,
                 Some(_) | None => ProposeAttempt::NotProposed,
             };
             if let ProposeAttempt::Done(result) = attempt {
@@ -110,6 +110,9 @@ impl WriteRouter {
         // Only the leader raises the level, after it has queried every member.
         if matches!(command, Command::RaiseLevel { .. }) {
             return ProposeAttempt::Done(Err(ProposeError::Failed("only the leader raises the level".to_owned())));
+        }
+        if let Some(tenant) = prepared.payer() {
+            self.core.scheduler.mark_active(tenant);
         }
         if cost.requests > 0
             && let Some(tenant) = payer(&command)

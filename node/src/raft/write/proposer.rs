@@ -37,6 +37,7 @@ const MIN_PIPELINE_BYTES: usize = 256 << 10;
 const MAX_IN_FLIGHT_UNBATCHED: usize = 1024;
 /// Entries hold this many slices while only heavy writers compete, because they need fairness more than low latency.
 const HEAVY_ONLY_SLICES: u32 = 4;
+const PAUSE_FACTOR: u32 = 1;
 /// Timer duration while there is no deadline to check.
 const IDLE_SLEEP: Duration = Duration::from_secs(3600);
 
@@ -127,7 +128,8 @@ impl Proposer {
     fn pause_factor(&self) -> u32 {
         match self.writers.contention(&self.core.scheduler) {
             Contention::None | Contention::HeavyOnly => 0,
-            Contention::WithLight => 1,
+            Contention::WithLight if self.core.views.is_commit_behind() => 2 * PAUSE_FACTOR,
+            Contention::WithLight => PAUSE_FACTOR,
         }
     }
 

@@ -248,13 +248,6 @@ find: "request.leader_commit = self.shared.commits.limit(request.leader_commit);
 replace: "request.leader_commit = request.leader_commit.take();"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::read_index::entry_that"]
 ---
-name: a-new-leader-reads-at-its-applied-index
-proves: a leader uses its applied index for reads only once it has applied an entry of its term
-file: node/src/raft/read/linearizable.rs
-find: "(applied.term == term)"
-replace: "(applied.term <= term)"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::simulation::no_seed"]
----
 name: a-higher-term-confirms-the-leader
 proves: a voter with a higher term does not confirm a read
 file: node/src/raft/read/term_check.rs
@@ -310,3 +303,24 @@ file: node/src/raft/engine/state_machine/progress.rs
 find: "self.timers.iter()"
 replace: "self.timers.iter().take(1)"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::engine::state_machine::tests::hanging_commit"]
+---
+name: a-new-leader-reads-at-its-applied-index
+proves: a leader uses its applied index for reads only once it has applied an entry of its term
+file: node/src/raft/core/commit_gate.rs
+find: "(applied.term == term)"
+replace: "(applied.term <= term)"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::core::commit_gate"]
+---
+name: reads-miss-what-a-new-leader-announced
+proves: the read index covers the entries that a new leader announced before it applied them
+file: node/src/raft/core/commit_gate.rs
+find: "fetch_max(id.index, SeqCst)"
+replace: "fetch_min(id.index, SeqCst)"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::core::commit_gate"]
+---
+name: a-busy-follower-reports-false-staleness
+proves: a follower that is rarely read reports its true staleness under continuous writes
+file: node/src/raft/read/freshness.rs
+find: "coverage.complete_at(applied);"
+replace: "coverage.complete_at(applied.min(1));"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::read::freshness"]

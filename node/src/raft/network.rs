@@ -39,7 +39,7 @@ use self::{
 use super::{
     core::commit_gate::CommitGate,
     engine::{
-        encoding::{AppendRequest, AppendResponse, RpcBody, WireError},
+        encoding::{AppendRequest, AppendResponse, CommitInfo, RpcBody, WireError},
         snapshot::{Snapshot, SnapshotContents},
         types::{LogId, Member, Types, Vote},
     },
@@ -126,9 +126,15 @@ pub(super) struct Client {
 impl Client {
     fn encode_append(&self, stream: Option<u64>, mut request: AppendEntriesRequest<Types>) -> Bytes {
         request.leader_commit = self.shared.commits.limit(request.leader_commit);
+        let commit = self.shared.freshness.commit_info(&self.last_tick);
+        // No write beyond the read index was acknowledged, so a follower that lacks those entries is not stale.
+        let acknowledged = self.shared.commits.read_index(request.vote.leader_id.term);
         let append = AppendRequest {
             stream,
-            commit: self.shared.freshness.commit_info(&self.last_tick),
+            commit: commit.map(|commit| CommitInfo {
+                index: acknowledged.unwrap_or(commit.index),
+                ..commit
+            }),
             first_needed: self.shared.retention.first_needed(),
             request,
         };

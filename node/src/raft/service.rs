@@ -188,7 +188,8 @@ async fn record_append(parts: &GroupParts, rpc: &AppendRequest, reply: &Responde
     parts.retention.advance(rpc.first_needed);
     parts.health.disk.record_append(rpc.request.vote.leader_id.voted_for);
     if let Some(commit) = rpc.commit {
-        parts.freshness.record(commit);
+        let applied = parts.core.views.peek().applied();
+        parts.freshness.record(commit, applied.map(|applied| applied.index));
     }
     parts.core.follower_lease.renew(rpc.request.vote, reply).await;
 }

@@ -90,7 +90,7 @@ impl Freshness {
     }
 
     /// Records commit information from the leader.
-    pub(crate) fn record(&self, commit: CommitInfo) {
+    pub(crate) fn record(&self, commit: CommitInfo, applied: Option<u64>) {
         let now = Instant::now();
         let since = Duration::from_micros(self.tick().wrapping_sub(commit.tick));
         let age = since.saturating_add(Duration::from_micros(commit.age_us.into()));
@@ -98,7 +98,12 @@ impl Freshness {
         if since <= now.saturating_duration_since(self.origin)
             && let Some(as_of) = now.checked_sub(age)
         {
-            self.coverage.lock().insert(commit.index, as_of);
+            let mut coverage = self.coverage.lock();
+            // Without reads, nothing else would free the slots for newer indexes.
+            if let Some(applied) = applied {
+                coverage.complete_at(applied);
+            }
+            coverage.insert(commit.index, as_of);
         }
     }
 
@@ -156,4 +161,20 @@ impl Coverage {
 
 fn micros(duration: Duration) -> u64 {
     u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn first_read_after_many_appends_has_the_age_of_the_applied_entry() {
+        let freshness = Freshness::new();
+        for index in 1..=1_000_u64 {
+            tokio::time::advance(Duration::from_millis(1)).await;
+            let tick = freshness.tick();
+            freshness.record(CommitInfo { tick, index, age_us: 0 }, index.checked_sub(5));
+        }
+        assert_eq!(freshness.age(Some(995)), Some(Duration::from_millis(5)));
+    }
 }

@@ -154,7 +154,7 @@ pub(crate) async fn read_index(core: &Core, terms: &TermCheck, barrier: Barrier)
     let stamp_ms = core.transport.clock().timestamp();
     if barrier == Barrier::Quorum
         && let Some(term) = terms.confirm(core).await
-        && let Some(index) = applied_in_term(core, term)
+        && let Some(index) = core.commits.read_index(term)
     {
         return ReadIndex::At { index, stamp_ms };
     }
@@ -171,17 +171,11 @@ pub(crate) async fn heartbeat_read_index(core: &Core, barrier: Barrier) -> ReadI
     let option = LinearizerOption::new(Some(max_age), core.silence.allows_heartbeats());
     match core.raft.get_read_log_id(option).await {
         Ok((read, _)) => ReadIndex::At {
-            index: applied_in_term(core, read.log_id().leader_id.term).unwrap_or(read.index()),
+            index: core.commits.read_index(read.log_id().leader_id.term).unwrap_or(read.index()),
             stamp_ms,
         },
         Err(_) => ReadIndex::Retry,
     }
-}
-
-/// The applied index, once it belongs to this leader's term. Until then a predecessor may have acknowledged later entries.
-fn applied_in_term(core: &Core, term: u64) -> Option<u64> {
-    let applied = core.views.peek().applied()?;
-    (applied.term == term).then_some(applied.index)
 }
 
 /// Repeatedly fetches one read index for all waiting reads.

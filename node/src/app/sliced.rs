@@ -93,12 +93,11 @@ fn has_bounded_cost(operation: &Operation) -> bool {
     }
 }
 
-/// Clients take any status below 500 to mean that nothing was applied.
+/// Most error codes, such as `draining`, promise that nothing was applied. Released clients expect an unknown outcome with this one.
 fn partly_applied(Failure(cause): Failure) -> Failure {
-    let code = if cause.status < 500 { Code::Overloaded } else { cause.code };
     let detail = format!(
         "the first operations were applied, so read the records before a retry; the rest failed: {}",
         cause.detail
     );
-    failure::outcome_unknown(Failure::new(code, detail))
+    failure::outcome_unknown(Failure::new(Code::DeadlineExceeded, detail))
 }

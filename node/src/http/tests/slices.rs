@@ -111,7 +111,7 @@ async fn failure_after_a_slice_has_an_unknown_outcome() {
         };
         client.member.tenant("acme", 3, read_only).await;
         let problem = request.await.problem();
-        assert_eq!((problem.status, problem.outcome), (503, Some(Outcome::Unknown)), "{problem:?}");
+        assert_eq!((problem.status, problem.outcome), (504, Some(Outcome::Unknown)), "{problem:?}");
         let (_, keys) = client.with_claims(|_| {}).usage().await;
         assert!((64..400).contains(&keys), "{keys}");
         assert!(

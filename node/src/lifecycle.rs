@@ -17,6 +17,7 @@ mod blank;
 mod data_port;
 mod disk_monitor;
 mod draining;
+mod early_flush;
 mod error;
 mod joining;
 mod memory_limit;

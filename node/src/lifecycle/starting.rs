@@ -10,6 +10,7 @@ use tokio::{sync::Mutex, task::JoinSet};
 use super::{
     admin_port, data_port,
     disk_monitor::{DiskMonitor, DiskSpace},
+    early_flush,
     error::LifecycleError,
     joining::{self, Joiner},
     memory_limit,
@@ -186,6 +187,7 @@ async fn open_locked(
     // Background tasks, aborted at shutdown.
     let mut tasks = JoinSet::new();
     tasks.spawn(joining::persist_members(member.group.clone(), data_dir.path().to_owned()));
+    tasks.spawn(early_flush::run(member.log.clone(), [data_dir.state_dir(), data_dir.history_dir()]));
     let joiner = Joiner {
         group: member.group.clone(),
         transport: transport.clone(),

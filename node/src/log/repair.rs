@@ -10,7 +10,7 @@ use super::segment::{self, DATA_OFFSET};
 /// would walk all of the folio's blocks, once in the write and again in the flush.
 const CHUNK_BYTES: usize = 4 << 10;
 /// Zeroing flushes at this interval, to keep the device queue short for concurrent log writes.
-const FLUSH_INTERVAL_BYTES: u64 = 4 << 20;
+const FLUSH_INTERVAL_BYTES: u64 = 512 << 10;
 
 /// Overwrites `from..until` with zeros and flushes them.
 pub(super) fn zero(file: &dyn File, from: u64, until: u64) -> io::Result<()> {

@@ -152,7 +152,7 @@ impl State {
     }
 
     fn seal(&mut self) -> Arc<Layer> {
-        if self.is_urgent() {
+        if self.open_bytes >= URGENT_BYTES {
             self.urgent_until = Some(Instant::now() + URGENT_PERIOD);
         }
         let layer = Arc::clone(&self.latest.stack().open);

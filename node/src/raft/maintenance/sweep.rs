@@ -26,6 +26,12 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 /// writes for half of the time.
 const MAX_COOLDOWN: Duration = Duration::from_millis(200);
 
+/// The size of a command while a light tenant is active, because its writes wait for it. Removed bytes cost less than written ones.
+const SMALL_STEP: WorkLimit = WorkLimit {
+    bytes: 8 * SLICE_LIMIT.bytes,
+    ..SLICE_LIMIT
+};
+
 /// Other work is checked at least this often, however long the sweep interval is. The table of remembered requests is bounded, and entries
 /// that are not removed in time would block new ones.
 const MAX_SLEEP: Duration = Duration::from_secs(10);
@@ -217,7 +223,7 @@ pub(crate) async fn sweep(core: Arc<Core>, writes: Arc<WriteRouter>, evictor: Ar
         let task = scheduler.next(due.is_some_and(|due| due <= now_ms), scheduler.next_reap(&view, now_ms));
         let limit = match writes.contention() {
             Contention::None | Contention::HeavyOnly => WorkLimit::STEP,
-            Contention::WithLight => SLICE_LIMIT,
+            Contention::WithLight => SMALL_STEP,
         };
         let command = match task {
             Some(task) => task.command(&view, &evictor, limit).await,

@@ -13,6 +13,8 @@ const RECORD_COST: Duration = Duration::from_micros(10);
 const BYTE_NANOS: u64 = 10;
 /// The cost of 64 records, or of about 64 KiB.
 pub(super) const SLICE_COST: Duration = RECORD_COST.saturating_mul(SLICE_LIMIT.rows);
+/// A command costs at least as much as this many records, for its request and its response.
+const MIN_RECORDS: u32 = 2;
 /// The records that a write with an entry of its own is assumed to touch.
 const EXCLUSIVE_RECORDS: usize = 32;
 
@@ -63,7 +65,7 @@ impl PreparedCommand {
     /// The estimated time to log, replicate and apply the command.
     pub(super) fn cost(&self) -> Duration {
         let records = u32::try_from(self.shared_records().unwrap_or(EXCLUSIVE_RECORDS)).unwrap_or(u32::MAX);
-        (RECORD_COST * records).max(Duration::from_nanos(self.bytes.len() as u64 * BYTE_NANOS))
+        (RECORD_COST * records.max(MIN_RECORDS)).max(Duration::from_nanos(self.bytes.len() as u64 * BYTE_NANOS))
     }
 
     /// Whether this is a tenant's write.

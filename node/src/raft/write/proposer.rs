@@ -37,7 +37,8 @@ const MIN_PIPELINE_BYTES: usize = 256 << 10;
 const MAX_IN_FLIGHT_UNBATCHED: usize = 1024;
 /// Entries hold this many slices while only heavy writers compete, because they need fairness more than low latency.
 const HEAVY_ONLY_SLICES: u32 = 4;
-const PAUSE_FACTOR: u32 = 1;
+/// An entry's latency covers about a third of its work. Parsing precedes it, and the followers' apply and all commits follow it.
+const PAUSE_FACTOR: u32 = 3;
 /// Timer duration while there is no deadline to check.
 const IDLE_SLEEP: Duration = Duration::from_secs(3600);
 
@@ -60,8 +61,10 @@ impl Proposer {
         let mut timer = std::pin::pin!(sleep_until(Instant::now() + IDLE_SLEEP));
         loop {
             let (limit, paused_until) = (self.entry_limit(&pacer), pacer.paused_until());
+            // A bulk entry lets the light one in flight finish, but not the next, which could starve it.
+            let may_start_bulk = paused_until.is_none() && light.has_capacity(limit);
             self.fill(Priority::Light, limit, &mut light).await;
-            if paused_until.is_none() {
+            if may_start_bulk {
                 self.fill(Priority::Bulk, limit, &mut bulk).await;
             }
             let next = self.queue.next_check().unwrap_or_else(|| Instant::now() + IDLE_SLEEP);

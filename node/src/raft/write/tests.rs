@@ -182,11 +182,11 @@ async fn weights_divide_the_records_of_the_entries() {
     let (queue, mut receivers) = (ProposalQueue::new(), Vec::new());
     for _ in 0..2_000 {
         receivers.push(queue.push(deletions_of(1, 10), Bulk, 1, deadline()).await.unwrap());
-        receivers.push(queue.push(deletions_of(2, 1), Bulk, 3, deadline()).await.unwrap());
+        receivers.push(queue.push(deletions_of(2, 2), Bulk, 3, deadline()).await.unwrap());
     }
     let taken: Vec<_> = (0..20).flat_map(|_| tenants(&queue.take(Bulk, Instant::now(), SLICE))).collect();
     let writes = |tenant| taken.iter().filter(|taken| **taken == tenant).count();
-    let records = [10 * writes(1), writes(2)];
+    let records = [10 * writes(1), 2 * writes(2)];
     assert!(records[0] + records[1] <= 2_000, "an entry has at most 100 records: {records:?}");
     assert!((2.7..3.3).contains(&(records[1] as f64 / records[0] as f64)), "{records:?}");
 }

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use super::prepared::PreparedCommand;
 use crate::{limits::scheduler::Scheduler, locked::Locked, state::TenantId};
 
-/// A light writer's cost is at most one in this many parts of the time: 1,000 small records or 1 MB per second.
+/// A light writer's cost is at most one in this many parts of the time: 500 requests, 1,000 records or 1 MB per second.
 const LIGHT_SHARE_DIVISOR: u32 = 100;
 /// How far a light writer may be ahead of its share.
 const LIGHT_BURST: Duration = Duration::from_millis(200);

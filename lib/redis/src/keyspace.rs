@@ -1,0 +1,73 @@
+//! The interface between the data commands and a tenant's records.
+
+use bytes::Bytes;
+
+use crate::value::{Type, Value};
+
+/// The reason why a command has no result.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Error {
+    /// An error reply, such as `ERR syntax error`. The command has changed nothing.
+    Reply(String),
+    /// The keyspace has refused an access and knows why. It discards the changes of the whole command, transaction or script.
+    Aborted,
+}
+
+/// The attributes of a key that are known without reading its value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KeyInfo {
+    pub value_type: Type,
+    /// Unix milliseconds.
+    pub expires_at_ms: Option<u64>,
+}
+
+/// The expiry of a key whose value is replaced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Expiry {
+    /// None, unless the tenant has a default TTL.
+    Default,
+    /// That of the existing key, or else the default. The record's metadata is kept too.
+    Keep,
+    /// Unix milliseconds. A time that is not in the future deletes the key.
+    At(u64),
+}
+
+/// The selected database, as one command sees it. Every method authorises its keys.
+pub trait Keyspace {
+    /// The time in Unix milliseconds, which stands still during a transaction or script.
+    fn now_ms(&self) -> u64;
+
+    fn random(&mut self) -> u64;
+
+    fn info(&mut self, key: &[u8]) -> Result<Option<KeyInfo>, Error>;
+
+    /// Fails with `WRONGTYPE` if the record is malformed.
+    fn get(&mut self, key: &[u8]) -> Result<Option<&Value>, Error>;
+
+    /// Marks an existing collection as changed, so call it only for a change. A collection that is left empty is deleted.
+    fn modify(&mut self, key: &[u8]) -> Result<Option<&mut Value>, Error>;
+
+    /// Replaces a key of any type. Reads it only for [`Expiry::Keep`].
+    fn set(&mut self, key: &[u8], value: Value, expiry: Expiry) -> Result<(), Error>;
+
+    /// Changes the expiry of an existing key. A time that is not in the future deletes it.
+    fn expire(&mut self, key: &[u8], at_ms: Option<u64>) -> Result<(), Error>;
+
+    /// Returns whether the key existed.
+    fn delete(&mut self, key: &[u8]) -> Result<bool, Error>;
+
+    /// Moves an existing key, with its expiry, to a different one.
+    fn rename(&mut self, from: &[u8], to: &[u8]) -> Result<(), Error>;
+
+    /// Returns the next cursor, or 0 at the end, and about `count` keys that match the glob `pattern`. Without a count it returns all.
+    fn scan(&mut self, cursor: u64, pattern: &[u8], count: Option<usize>) -> Result<(u64, Vec<(Bytes, Type)>), Error>;
+
+    /// Counts the keys.
+    fn size(&mut self) -> Result<u64, Error>;
+
+    /// Sends a message once the changes are committed, and returns the number of its recipients.
+    fn publish(&mut self, channel: &Bytes, message: &Bytes) -> Result<u64, Error>;
+
+    /// Accounts for a loop over `elements` elements, before it runs. Fails if the command has run for too long.
+    fn spend(&mut self, elements: usize) -> Result<(), Error>;
+}

@@ -29,10 +29,14 @@ class Kvnode:
         self.name, self.log, self.host, self.process = name, log, host, None
         self.data, self.health, self.metrics, self.admin, self.peer = ports or free_ports(5)
         self.url = f"http://{host}:{self.data}"
+        #: The Redis port, if the member has one.
+        self.redis = None
 
     def listen_settings(self):
         """Omits the peer port, which only the member of a cluster has."""
         ports = {"listen": self.data, "health-listen": self.health, "metrics-listen": self.metrics, "admin-listen": self.admin}
+        if self.redis is not None:
+            ports["redis-listen"] = self.redis
         return {name: f"{self.host}:{port}" for name, port in ports.items()}
 
     def start(self, command, **options):
@@ -75,13 +79,16 @@ class Group:
     """A context manager. `tenants` has the entries of `kvnode --tenants`, and `program` is the command that starts kvnode.
 
     Each tenant also gets an admin grant named `grant`, unless that is None. The group then works with the kvnode of every release.
+    With `redis`, each member has a Redis port.
     """
 
-    def __init__(self, directory, tenants=({"name": "acme"},), size=1, flags=(), grant="admin", program=None):
+    def __init__(self, directory, tenants=({"name": "acme"},), size=1, flags=(), grant="admin", program=None, redis=False):
         self.directory, self.flags, self.certs = directory, flags, directory / "certs"
         self.grant, self.program = grant, program or [built("kvnode")]
         self.tenants = [{**one, "grants": [{"name": grant, "admin": True}, *one.get("grants", [])]} if grant else one for one in tenants]
         self.members = [Kvnode(name, directory / f"{name}.log") for name in "abcde"[:size]]
+        for member in self.members if redis else ():
+            (member.redis,) = free_ports(1)
         self.http = httpx.Client(trust_env=False, timeout=TIMEOUT)
 
     def __enter__(self):

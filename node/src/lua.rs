@@ -1,0 +1,20 @@
+//! Runs the Lua scripts of the Redis port in sandboxed child processes.
+//!
+//! Lua 5.1 is not memory-safe and cannot be interrupted inside a pattern match, so the member treats each child as untrusted.
+//! `pool`, `sandbox` and `process` run in the member, `frame` and `script` on both sides, and the other modules in the child.
+
+mod cjson;
+mod confinement;
+mod convert;
+mod frame;
+mod interpreter;
+mod library;
+mod parent;
+mod pool;
+mod process;
+mod sandbox;
+mod script;
+
+pub use interpreter::run_child;
+pub use pool::Sandboxes;
+pub use script::{Script, ScriptError, sha1_hex};

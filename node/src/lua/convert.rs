@@ -1,0 +1,111 @@
+//! Converts between replies and Lua values, by the rules of Redis 7.0.
+
+use bytes::Bytes;
+use kvfleet_redis::{number::format_double, reply::Reply};
+use mlua::{Error, Lua, LuaString, Result, Table, Value};
+
+use super::frame::{Budget, MAX_DEPTH, TOO_LARGE};
+
+/// Converts the RESP2 form of a reply.
+pub(super) fn to_lua(lua: &Lua, reply: &Reply) -> Result<Value> {
+    let list = |length, items: &mut dyn Iterator<Item = &Reply>| {
+        let table = lua.create_table_with_capacity(length, 0)?;
+        for (index, item) in items.enumerate() {
+            table.raw_set(index + 1, to_lua(lua, item)?)?;
+        }
+        Ok(Value::Table(table))
+    };
+    let field = |name, text| lua.create_table_from([(name, lua.create_string(text)?)]).map(Value::Table);
+    match reply {
+        Reply::Nil | Reply::NilArray => Ok(Value::Boolean(false)),
+        Reply::Integer(number) => Ok(Value::Number(*number as f64)),
+        Reply::Double(number) => lua.create_string(format_double(*number)).map(Value::String),
+        Reply::Bulk(text) | Reply::Verbatim(text) => lua.create_string(text).map(Value::String),
+        Reply::Status(text) => field("ok", text),
+        Reply::Error(text) => field("err", text),
+        Reply::Array(items) | Reply::Set(items) | Reply::Push(items) => list(items.len(), &mut items.iter()),
+        Reply::Map(pairs) | Reply::Pairs(pairs) => list(2 * pairs.len(), &mut pairs.iter().flat_map(|(key, value)| [key, value])),
+    }
+}
+
+/// Converts the arguments of `redis.call`. Returns `None` if one is neither a string nor a number.
+pub(super) fn to_command(arguments: &[Value]) -> Result<Option<Reply>> {
+    let mut budget = Budget::new();
+    let words = arguments.iter().map(|argument| match argument {
+        Value::String(text) => Ok(Some(Reply::Bulk(copy(text, &mut budget)?))),
+        other => Ok(number(other).map(|number| Reply::bulk(format_double(number)))),
+    });
+    Ok(words.collect::<Result<Option<_>>>()?.map(Reply::Array))
+}
+
+/// Converts the result of a script. Runs no metamethod.
+pub(super) fn to_reply(value: &Value) -> Result<Reply> {
+    value_reply(value, 0, &mut Budget::new())
+}
+
+pub(super) fn number(value: &Value) -> Option<f64> {
+    match value {
+        Value::Integer(number) => Some(*number as f64),
+        Value::Number(number) => Some(*number),
+        _ => None,
+    }
+}
+
+fn value_reply(value: &Value, depth: usize, budget: &mut Budget) -> Result<Reply> {
+    charge(budget, size_of::<Reply>())?;
+    Ok(match value {
+        Value::Boolean(true) => Reply::Integer(1),
+        Value::String(text) => Reply::Bulk(copy(text, budget)?),
+        Value::Table(_) if depth == MAX_DEPTH => Reply::error("ERR reached lua stack limit"),
+        Value::Table(table) => table_reply(table, depth + 1, budget)?,
+        other => number(other).map_or(Reply::Nil, |number| Reply::Integer(number as i64)),
+    })
+}
+
+fn table_reply(table: &Table, depth: usize, budget: &mut Budget) -> Result<Reply> {
+    if let Value::String(text) = table.raw_get("err")? {
+        return copy(&text, budget).map(Reply::Error);
+    }
+    if let Value::String(text) = table.raw_get("ok")? {
+        return copy(&text, budget).map(Reply::Status);
+    }
+    if let Some(number) = number(&table.raw_get("double")?) {
+        return Ok(Reply::Double(number));
+    }
+    if let Value::String(text) = table.raw_get("big_number")? {
+        return copy(&text, budget).map(Reply::Bulk);
+    }
+    if let Value::Table(verbatim) = table.raw_get("verbatim_string")?
+        && let Value::String(text) = verbatim.raw_get("string")?
+    {
+        return copy(&text, budget).map(Reply::Verbatim);
+    }
+    let mut item = |value: Value| value_reply(&value, depth, budget);
+    if let Value::Table(map) = table.raw_get("map")? {
+        let pairs = map.pairs().map(|pair| pair.and_then(|(key, value)| Ok((item(key)?, item(value)?))));
+        return pairs.collect::<Result<_>>().map(Reply::Map);
+    }
+    if let Value::Table(set) = table.raw_get("set")? {
+        return set
+            .pairs::<Value, Value>()
+            .map(|pair| item(pair?.0))
+            .collect::<Result<_>>()
+            .map(Reply::Set);
+    }
+    table
+        .sequence_values()
+        .map(|value| item(value?))
+        .collect::<Result<_>>()
+        .map(Reply::Array)
+}
+
+fn copy(text: &LuaString, budget: &mut Budget) -> Result<Bytes> {
+    let text = text.as_bytes();
+    charge(budget, text.len())?;
+    Ok(Bytes::copy_from_slice(&text))
+}
+
+/// A table can refer to one value many times, so the limit of Lua's heap does not bound its conversion.
+fn charge(budget: &mut Budget, bytes: usize) -> Result<()> {
+    budget.charge(bytes).ok_or_else(|| Error::runtime(TOO_LARGE))
+}

@@ -1,0 +1,176 @@
+//! Assigns the member's children to tenants.
+
+use std::{
+    sync::{Condvar, Mutex, MutexGuard, PoisonError},
+    time::Instant,
+};
+
+use bytes::Bytes;
+use kvfleet_redis::reply::Reply;
+
+use super::{
+    sandbox::Sandbox,
+    script::{Script, ScriptError},
+};
+
+const MAX_CHILDREN: usize = 8;
+
+/// The member's child processes: at most one per tenant, and eight in all. Callers wait for one in order of arrival.
+#[derive(Default)]
+pub struct Sandboxes {
+    state: Mutex<State>,
+    changed: Condvar,
+}
+
+#[derive(Default)]
+struct State {
+    /// Children with their tenants, the least recently used first.
+    idle: Vec<(u64, Sandbox)>,
+    /// Tenants that hold a lease.
+    running: Vec<u64>,
+    /// Ticket and tenant of each blocked thread, in order of arrival.
+    waiting: Vec<(u64, u64)>,
+    last_ticket: u64,
+}
+
+impl State {
+    fn next_ticket(&self) -> Option<u64> {
+        let (ticket, _) = self.waiting.iter().find(|(_, tenant)| !self.running.contains(tenant))?;
+        (self.running.len() < MAX_CHILDREN).then_some(*ticket)
+    }
+
+    fn take_idle(&mut self, tenant: u64) -> Option<Sandbox> {
+        let position = self.idle.iter().position(|(owner, _)| *owner == tenant)?;
+        Some(self.idle.remove(position).1)
+    }
+}
+
+impl Sandboxes {
+    /// Checks that the script compiles. Blocks until `deadline` at most.
+    pub fn compile(&self, tenant: u64, script: &Script, deadline: Instant) -> Result<(), ScriptError> {
+        self.with_sandbox(tenant, deadline, |sandbox| sandbox.compile(script))
+    }
+
+    /// Runs the script, and passes each of its commands to `call`. A Lua error is an error reply. Blocks until `deadline` at most.
+    pub fn run(
+        &self,
+        tenant: u64,
+        script: &Script,
+        keys: &[Bytes],
+        arguments: &[Bytes],
+        deadline: Instant,
+        call: &mut dyn FnMut(Vec<Bytes>) -> Option<Reply>,
+    ) -> Result<Reply, ScriptError> {
+        self.with_sandbox(tenant, deadline, |sandbox| sandbox.run(script, keys, arguments, call))
+    }
+
+    /// Ends the tenant's child if it is idle. Does not block.
+    pub fn release(&self, tenant: u64) {
+        self.lock().take_idle(tenant);
+    }
+
+    fn with_sandbox<T>(
+        &self,
+        tenant: u64,
+        deadline: Instant,
+        mut work: impl FnMut(&mut Sandbox) -> Result<T, ScriptError>,
+    ) -> Result<T, ScriptError> {
+        let mut lease = self.acquire(tenant, deadline).ok_or(ScriptError::Busy)?;
+        loop {
+            let reused = lease.sandbox.is_some();
+            let mut sandbox = lease.sandbox.take().map_or_else(Sandbox::start, Ok)?;
+            sandbox.begin(deadline);
+            let result = work(&mut sandbox);
+            if reused && sandbox.ended_while_idle() {
+                continue;
+            }
+            if matches!(result, Ok(_) | Err(ScriptError::Compile(_))) && !sandbox.has_low_priority() {
+                lease.sandbox = Some(sandbox);
+            }
+            return result;
+        }
+    }
+
+    fn acquire(&self, tenant: u64, deadline: Instant) -> Option<Lease<'_>> {
+        let timeout = deadline.checked_duration_since(Instant::now())?;
+        let mut state = self.lock();
+        state.last_ticket += 1;
+        let ticket = state.last_ticket;
+        state.waiting.push((ticket, tenant));
+        let waited = self
+            .changed
+            .wait_timeout_while(state, timeout, |state| state.next_ticket() != Some(ticket));
+        let (mut state, wait) = waited.unwrap_or_else(PoisonError::into_inner);
+        state.waiting.retain(|(other, _)| *other != ticket);
+        self.notify(&state);
+        if wait.timed_out() {
+            return None;
+        }
+        state.running.push(tenant);
+        let sandbox = state.take_idle(tenant);
+        if state.running.len() + state.idle.len() > MAX_CHILDREN {
+            state.idle.remove(0);
+        }
+        Some(Lease {
+            pool: self,
+            tenant,
+            sandbox,
+        })
+    }
+
+    fn notify(&self, state: &State) {
+        // A notification is a system call even if no thread waits.
+        if !state.waiting.is_empty() {
+            self.changed.notify_all();
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A tenant's right to run one child. Dropping it returns the child to the pool.
+struct Lease<'a> {
+    pool: &'a Sandboxes,
+    tenant: u64,
+    sandbox: Option<Sandbox>,
+}
+
+impl Drop for Lease<'_> {
+    fn drop(&mut self) {
+        let mut state = self.pool.lock();
+        state.running.retain(|tenant| *tenant != self.tenant);
+        state.idle.extend(self.sandbox.take().map(|sandbox| (self.tenant, sandbox)));
+        self.pool.notify(&state);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{thread, time::Duration};
+
+    use super::*;
+
+    #[test]
+    fn free_slot_goes_to_the_first_waiter_whose_tenant_has_none() {
+        let pool = Sandboxes::default();
+        let acquire = |tenant, milliseconds| pool.acquire(tenant, Instant::now() + Duration::from_millis(milliseconds));
+        let mut leases: Vec<_> = (0..8).map(|tenant| acquire(tenant, 60_000).unwrap()).collect();
+        assert!(acquire(8, 1).is_none());
+        let order = Mutex::new(Vec::new());
+        let run = |tenant| drop(acquire(tenant, 60_000).inspect(|_| order.lock().unwrap().push(tenant)));
+        thread::scope(|scope| {
+            for (earlier, tenant) in [0, 10, 9, 11].into_iter().enumerate() {
+                let waiter = scope.spawn(move || run(tenant));
+                while pool.lock().waiting.len() <= earlier && !waiter.is_finished() {
+                    thread::sleep(Duration::from_millis(1));
+                }
+            }
+            leases.pop();
+            run(7);
+            leases.clear();
+        });
+        assert_eq!(*order.lock().unwrap(), [10, 9, 11, 7, 0]);
+    }
+}

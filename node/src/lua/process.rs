@@ -1,0 +1,100 @@
+//! Starts, measures, kills and reaps child processes.
+
+use std::{
+    fs, io,
+    os::{
+        fd::OwnedFd,
+        unix::{net::UnixStream, process::CommandExt},
+    },
+    process::{Child, Command, Stdio},
+    sync::{
+        Mutex, PoisonError,
+        mpsc::{self, Sender},
+    },
+    thread,
+    time::Duration,
+};
+
+use rustix::process::{Pid, Signal, getpriority_process, kill_process, setpriority_process};
+
+/// Added to the nice value of a slow script. Beside busy processes, an unoptimized build would miss its deadlines with more than 1.
+const NICE: i32 = if cfg!(debug_assertions) { 1 } else { 10 };
+
+type Job = Box<dyn FnOnce() + Send>;
+
+/// Returns the queue of the thread that starts and reaps all children. It holds at most two jobs per slot of the pool.
+///
+/// The kernel sends the parent-death signal when the *thread* that started a child exits, so this thread never does.
+fn supervisor() -> io::Result<Sender<Job>> {
+    static QUEUE: Mutex<Option<Sender<Job>>> = Mutex::new(None);
+    let mut queue = QUEUE.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(sender) = &*queue {
+        return Ok(sender.clone());
+    }
+    let (sender, jobs) = mpsc::channel::<Job>();
+    thread::Builder::new()
+        .name("lua-supervisor".to_owned())
+        .spawn(move || jobs.into_iter().for_each(|job| job()))?;
+    Ok(queue.insert(sender).clone())
+}
+
+/// A running `kvnode lua`. Dropping it kills the process without blocking.
+pub(super) struct ChildProcess {
+    pid: Pid,
+    child: Option<Child>,
+    supervisor: Sender<Job>,
+}
+
+impl ChildProcess {
+    pub(super) fn start(input: UnixStream, output: UnixStream) -> io::Result<Self> {
+        // This path names the running executable even after its file was replaced.
+        let mut command = Command::new("/proc/self/exe");
+        // In its own process group, the child does not receive the terminal's Ctrl-C while the member drains.
+        command.arg0("kvnode").arg("lua").process_group(0).env_clear();
+        // By default the allocator maps 1 GiB before `main`, which the child's data limit could not take back.
+        command.env("MIMALLOC_ARENA_RESERVE", "64MiB");
+        command
+            .stdin(OwnedFd::from(input))
+            .stdout(OwnedFd::from(output))
+            .stderr(Stdio::null());
+        let supervisor = supervisor()?;
+        let (sender, started) = mpsc::channel();
+        // The receiver outlives the job, and reports a job that was dropped.
+        let _ = supervisor.send(Box::new(move || drop(sender.send(command.spawn()))));
+        let child = started.recv().map_err(io::Error::other)??;
+        Ok(Self {
+            pid: Pid::from_child(&child),
+            child: Some(child),
+            supervisor,
+        })
+    }
+
+    /// Returns the CPU time used so far, or `None` if `/proc` hides the process.
+    pub(super) fn cpu_time(&self) -> Option<Duration> {
+        let read = |file| fs::read_to_string(format!("/proc/{}/{file}", self.pid.as_raw_nonzero())).ok();
+        let nanoseconds = read("schedstat").and_then(|text| text.split(' ').next()?.parse().ok());
+        if let Some(nanoseconds @ 1..) = nanoseconds {
+            return Some(Duration::from_nanos(nanoseconds));
+        }
+        // A kernel without scheduler statistics still reports user and system time, in ticks of 10 ms.
+        let stat = read("stat")?;
+        let fields = stat.rsplit_once(") ")?.1.split(' ').skip(11).take(2);
+        fields.map(|ticks| Some(Duration::from_millis(ticks.parse().ok()?) * 10)).sum()
+    }
+
+    /// Lowers the priority. An unprivileged member cannot raise it again.
+    pub(super) fn lower_priority(&self) {
+        // On failure the script keeps its priority, and the CPU limit still ends it.
+        let _ = getpriority_process(Some(self.pid)).and_then(|nice| setpriority_process(Some(self.pid), nice + NICE));
+    }
+}
+
+impl Drop for ChildProcess {
+    fn drop(&mut self) {
+        // Killing and waiting fail only if the process is gone, and the supervisor never exits.
+        let _ = kill_process(self.pid, Signal::KILL);
+        if let Some(mut child) = self.child.take() {
+            let _ = self.supervisor.send(Box::new(move || drop(child.wait())));
+        }
+    }
+}

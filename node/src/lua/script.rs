@@ -1,0 +1,34 @@
+//! A script, its digest and the ways in which it can fail.
+
+use bytes::Bytes;
+use kvfleet_redis::reply::Reply;
+use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
+
+/// A Lua script.
+#[derive(Clone, Debug)]
+pub struct Script {
+    /// [`sha1_hex`] of the source. A child caches compiled scripts by it.
+    pub sha: String,
+    /// Source text. Bytecode does not compile.
+    pub source: Bytes,
+}
+
+/// Why a script has no reply. The caller discards its writes.
+#[derive(Debug)]
+pub enum ScriptError {
+    /// The source does not compile. Holds the error reply.
+    Compile(Reply),
+    /// The function that runs the script's commands returned `None`.
+    Aborted,
+    /// No child was available by the deadline.
+    Busy,
+    /// The script exceeded a limit, or its child failed. The message has no error code.
+    Failed(String),
+}
+
+/// Returns the SHA-1 digest in lower-case hexadecimal digits.
+pub fn sha1_hex(bytes: &[u8]) -> String {
+    let digest = digest(&SHA1_FOR_LEGACY_USE_ONLY, bytes);
+    let digits = digest.as_ref().iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect()
+}

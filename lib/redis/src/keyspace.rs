@@ -13,6 +13,21 @@ pub enum Error {
     Aborted,
 }
 
+impl Error {
+    pub fn wrong_type() -> Error {
+        Error::Reply("WRONGTYPE Operation against a key holding the wrong kind of value".to_owned())
+    }
+
+    /// An error reply with the generic code `ERR`.
+    pub fn new(message: impl std::fmt::Display) -> Error {
+        Error::Reply(format!("ERR {message}"))
+    }
+
+    pub fn syntax() -> Error {
+        Error::new("syntax error")
+    }
+}
+
 /// The attributes of a key that are known without reading its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyInfo {

@@ -1,2 +1,11 @@
 //! The parts of the Redis port that need no I/O: the wire protocol, the data commands, and the mapping of values to records.
 #![allow(missing_docs, reason = "not a public library")]
+
+pub mod command;
+pub mod escape;
+pub mod glob;
+pub mod keyspace;
+pub mod number;
+pub mod reply;
+pub mod request;
+pub mod value;

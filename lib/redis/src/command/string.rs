@@ -1,0 +1,201 @@
+//! String commands.
+
+use bytes::Bytes;
+
+use super::arguments::{TimeFormat, exactly, index_range, is, pairs, split};
+use super::collection::bounded_array;
+use super::key::remove_expiry;
+use crate::keyspace::{Error, Expiry, Keyspace};
+use crate::number::{add_floats, add_integers, parse_integer};
+use crate::reply::Reply;
+use crate::value::{Type, Value};
+
+/// Copying this many bytes costs about as much as visiting one element of a collection.
+const BYTES_PER_ELEMENT: usize = 64;
+
+fn read(db: &mut dyn Keyspace, key: &[u8]) -> Result<Option<Bytes>, Error> {
+    match db.get(key)? {
+        None => Ok(None),
+        Some(Value::String(bytes)) => Ok(Some(bytes.clone())),
+        Some(Value::Counter(number)) => Ok(Some(number.to_string().into())),
+        Some(_) => Err(Error::wrong_type()),
+    }
+}
+
+/// The options of SET and GETEX.
+#[derive(Default)]
+struct Options<'a> {
+    /// Set by XX and NX.
+    must_exist: Option<bool>,
+    get: bool,
+    keep_ttl: bool,
+    persist: bool,
+    expiry: Option<(TimeFormat, &'a Bytes)>,
+}
+
+impl<'a> Options<'a> {
+    fn parse(arguments: &'a [Bytes]) -> Result<Self, Error> {
+        use TimeFormat::{Millis, Seconds, UnixMillis, UnixSeconds};
+        let formats = [("EX", Seconds), ("PX", Millis), ("EXAT", UnixSeconds), ("PXAT", UnixMillis)];
+        let (mut options, mut words) = (Options::default(), arguments.iter());
+        while let Some(word) = words.next() {
+            match formats.into_iter().find(|(name, _)| is(word, name)) {
+                Some((_, format)) if options.expiry.is_none_or(|(earlier, _)| earlier == format) => {
+                    options.expiry = Some((format, words.next().ok_or_else(Error::syntax)?));
+                }
+                _ if is(word, "NX") && options.must_exist != Some(true) => options.must_exist = Some(false),
+                _ if is(word, "XX") && options.must_exist != Some(false) => options.must_exist = Some(true),
+                _ if is(word, "GET") => options.get = true,
+                _ if is(word, "KEEPTTL") => options.keep_ttl = true,
+                _ if is(word, "PERSIST") => options.persist = true,
+                _ => return Err(Error::syntax()),
+            }
+        }
+        if options.expiry.is_some() && (options.keep_ttl || options.persist) {
+            return Err(Error::syntax());
+        }
+        Ok(options)
+    }
+}
+
+pub(super) fn get(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
+    let [key] = exactly(arguments)?;
+    read(db, key).map(Reply::optional)
+}
+
+pub(super) fn set(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
+    let ([key, value], options) = split(arguments)?;
+    let options = Options::parse(options)?;
+    let expiry = match options.expiry {
+        Some((format, time)) => Expiry::At(format.parse(time, 1, db.now_ms(), "set")?),
+        None if options.persist => return Err(Error::syntax()),
+        None if options.keep_ttl => Expiry::Keep,
+        None => Expiry::Default,
+    };
+    let old = options.get.then(|| read(db, key).map(Reply::optional)).transpose()?;
+    if let Some(must_exist) = options.must_exist
+        && db.info(key)?.is_some() != must_exist
+    {
+        return Ok(old.unwrap_or(Reply::Nil));
+    }
+    db.set(key, Value::String(value.clone()), expiry)?;
+    Ok(old.unwrap_or(Reply::OK))
+}
+
+pub(super) fn setex(db: &mut dyn Keyspace, arguments: &[Bytes], format: TimeFormat, command: &str) -> Result<Reply, Error> {
+    let [key, time, value] = exactly(arguments)?;
+    let at_ms = format.parse(time, 1, db.now_ms(), command)?;
+    db.set(key, Value::String(value.clone()), Expiry::At(at_ms))?;
+    Ok(Reply::OK)
+}
+
+pub(super) fn getset(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
+    let [key, value] = exactly(arguments)?;
+    let old = read(db, key)?;
+    db.set(key, Value::String(value.clone()), Expiry::Default)?;
+    Ok(Reply::optional(old))
+}
+
+pub(super) fn getdel(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
+    let [key] = exactly(arguments)?;
+    let Some(value) = read(db, key)? else { return Ok(Reply::Nil) };
+    db.delete(key)?;
+    Ok(Reply::Bulk(value))
+}
+
+pub(super) fn getex(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
+    let ([key], options) = split(arguments)?;
+    let options = Options::parse(options)?;
+    if options.must_exist.is_some() || options.get || options.keep_ttl {
+        return Err(Error::syntax());
+    }
+    let Some(value) = read(db, key)? else { return Ok(Reply::Nil) };
+    if let Some((format, time)) = options.expiry {
+        db.expire(key, Some(format.parse(time, 1, db.now_ms(), "getex")?))?;
+    } else if options.persist {
+        remove_expiry(db, key)?;
+    }
+    Ok(Reply::Bulk(value))
+}
+
+pub(super) fn mget(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
+    bounded_array(arguments.iter().map(|key| {
+        db.spend(1)?;
+        match db.info(key)? {
+            Some(info) if info.value_type == Type::String => read(db, key).map(Reply::optional),
+            _ => Ok(Reply::Nil),
+        }
+    }))
+}
+
+pub(super) fn mset(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
+    for [key, value] in pairs(arguments, "mset")? {
+        db.spend(1)?;
+        db.set(key, Value::String(value.clone()), Expiry::Default)?;
+    }
+    Ok(Reply::OK)
+}
+
+pub(super) fn msetnx(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
+    for [key, _] in pairs(arguments, "msetnx")? {
+        db.spend(1)?;
+        if db.info(key)?.is_some() {
+            return Ok(Reply::Integer(0));
+        }
+    }
+    mset(db, arguments).map(|_| Reply::Integer(1))
+}
+
+/// INCR and INCRBY with a `sign` of 1, and DECR and DECRBY with -1.
+pub(super) fn increment(db: &mut dyn Keyspace, arguments: &[Bytes], sign: i64) -> Result<Reply, Error> {
+    let ([key], amount) = split(arguments)?;
+    let amount = amount.first().map_or(Ok(1), |amount| parse_integer(amount))?;
+    let amount = amount.checked_mul(sign).ok_or_else(|| Error::new("decrement would overflow"))?;
+    let current = match db.get(key)? {
+        None => 0,
+        Some(Value::Counter(number)) => *number,
+        Some(Value::String(digits)) => parse_integer(digits)?,
+        Some(_) => return Err(Error::wrong_type()),
+    };
+    let sum = add_integers(current, amount)?;
+    db.set(key, Value::Counter(sum), Expiry::Keep)?;
+    Ok(Reply::Integer(sum))
+}
+
+pub(super) fn incrbyfloat(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
+    let [key, amount] = exactly(arguments)?;
+    let sum = Bytes::from(add_floats(read(db, key)?.as_deref().unwrap_or(b"0"), amount)?);
+    db.set(key, Value::String(sum.clone()), Expiry::Keep)?;
+    Ok(Reply::Bulk(sum))
+}
+
+pub(super) fn append(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
+    let [key, suffix] = exactly(arguments)?;
+    let old = match read(db, key)? {
+        Some(old) if suffix.is_empty() => return Ok(Reply::count(old.len())),
+        old => old.unwrap_or_default(),
+    };
+    let length = old.len() + suffix.len();
+    db.spend(length / BYTES_PER_ELEMENT)?;
+    db.set(key, Value::String([old.as_ref(), suffix].concat().into()), Expiry::Keep)?;
+    Ok(Reply::count(length))
+}
+
+pub(super) fn strlen(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
+    let [key] = exactly(arguments)?;
+    Ok(Reply::count(read(db, key)?.map_or(0, |value| value.len())))
+}
+
+pub(super) fn getrange(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
+    let [key, start, stop] = exactly(arguments)?;
+    let (start, stop) = (parse_integer(start)?, parse_integer(stop)?);
+    let value = read(db, key)?.unwrap_or_default();
+    if start < 0 && start > stop {
+        return Ok(Reply::bulk(""));
+    }
+    // Unlike in LRANGE, an end before the first byte selects that byte.
+    let range = index_range(start, stop.max(-(value.len() as i64)), value.len());
+    db.spend(range.len() / BYTES_PER_ELEMENT)?;
+    // A slice would hold more memory than the reply accounts for.
+    Ok(Reply::bulk(value.slice(range).to_vec()))
+}

@@ -1,0 +1,257 @@
+//! The table that drives dispatch, arity checks, authorisation, COMMAND and the reference page.
+
+use std::sync::LazyLock;
+
+use bytes::Bytes;
+
+use super::arguments::TimeFormat::{Millis, Seconds, UnixMillis, UnixSeconds};
+use super::arguments::{MAX_QUOTED_BYTES, excerpt, is, wrong_arity};
+use super::collection::{Hash, Set, bounded_array, length, read_member, read_members};
+use super::sorted_range::{By, Order::Ascending, Order::Descending};
+use super::spec::Access::{self, Modify, Read, Write};
+use super::spec::{Command, DataHandler, Handler, Server};
+use super::{hash, key, list, scan, server, set, sorted_range, sorted_set, string};
+use crate::keyspace::{Error, Keyspace};
+use crate::reply::Reply;
+use crate::value::{End::Head, End::Tail, List, SortedSet};
+
+const NO_KEYS: [i8; 3] = [0, 0, 0];
+const ONE_KEY: [i8; 3] = [1, 1, 1];
+const TWO_KEYS: [i8; 3] = [1, 2, 1];
+const ALL_KEYS: [i8; 3] = [1, -1, 1];
+const KEY_VALUE_PAIRS: [i8; 3] = [1, -1, 2];
+const KEYS_AND_TIMEOUT: [i8; 3] = [1, -2, 1];
+
+#[rustfmt::skip]
+pub(super) static GROUPS: &[(&str, &[Command])] = &[
+    ("Connection and server", &[
+        node("AUTH", -2, Access::None, NO_KEYS, Server::Auth),
+        node("HELLO", -1, Access::None, NO_KEYS, Server::Hello),
+        node("SELECT", 2, Access::None, NO_KEYS, Server::Select),
+        node("QUIT", -1, Access::None, NO_KEYS, Server::Quit),
+        node("RESET", 1, Access::None, NO_KEYS, Server::Reset),
+        node("INFO", -1, Access::None, NO_KEYS, Server::Info),
+        node("CLIENT", -2, Access::None, NO_KEYS, Server::Client),
+        data("PING", -1, Access::None, NO_KEYS, server::ping),
+        data("ECHO", 2, Access::None, NO_KEYS, server::ping),
+        data("TIME", 1, Access::None, NO_KEYS, server::time),
+        data("COMMAND", -1, Access::None, NO_KEYS, describe),
+    ]),
+    ("Keys", &[
+        data("DEL", -2, Write, ALL_KEYS, key::del),
+        data("UNLINK", -2, Write, ALL_KEYS, key::del),
+        data("EXISTS", -2, Read, ALL_KEYS, key::exists),
+        data("TOUCH", -2, Read, ALL_KEYS, key::exists),
+        data("TYPE", 2, Read, ONE_KEY, key::value_type),
+        data("RENAME", 3, Modify, TWO_KEYS, key::rename),
+        data("RENAMENX", 3, Modify, TWO_KEYS, key::renamenx),
+        data("EXPIRE", -3, Write, ONE_KEY, |db, args| key::expire(db, args, Seconds, "expire")),
+        data("PEXPIRE", -3, Write, ONE_KEY, |db, args| key::expire(db, args, Millis, "pexpire")),
+        data("EXPIREAT", -3, Write, ONE_KEY, |db, args| key::expire(db, args, UnixSeconds, "expireat")),
+        data("PEXPIREAT", -3, Write, ONE_KEY, |db, args| key::expire(db, args, UnixMillis, "pexpireat")),
+        data("TTL", 2, Read, ONE_KEY, |db, args| key::ttl(db, args, Seconds)),
+        data("PTTL", 2, Read, ONE_KEY, |db, args| key::ttl(db, args, Millis)),
+        data("EXPIRETIME", 2, Read, ONE_KEY, |db, args| key::ttl(db, args, UnixSeconds)),
+        data("PEXPIRETIME", 2, Read, ONE_KEY, |db, args| key::ttl(db, args, UnixMillis)),
+        data("PERSIST", 2, Write, ONE_KEY, key::persist),
+        data("KEYS", 2, Read, NO_KEYS, scan::keys),
+        data("SCAN", -2, Read, NO_KEYS, scan::scan),
+        data("DBSIZE", 1, Read, NO_KEYS, server::dbsize),
+        node("FLUSHDB", -1, Write, NO_KEYS, Server::FlushDb),
+        node("FLUSHALL", -1, Write, NO_KEYS, Server::FlushAll),
+    ]),
+    ("Strings", &[
+        data("GET", 2, Read, ONE_KEY, string::get),
+        data("SET", -3, Write, ONE_KEY, string::set),
+        data("SETNX", 3, Write, ONE_KEY, string::msetnx),
+        data("SETEX", 4, Write, ONE_KEY, |db, args| string::setex(db, args, Seconds, "setex")),
+        data("PSETEX", 4, Write, ONE_KEY, |db, args| string::setex(db, args, Millis, "psetex")),
+        data("GETSET", 3, Modify, ONE_KEY, string::getset),
+        data("GETDEL", 2, Modify, ONE_KEY, string::getdel),
+        data("GETEX", -2, Modify, ONE_KEY, string::getex),
+        data("MGET", -2, Read, ALL_KEYS, string::mget),
+        data("MSET", -3, Write, KEY_VALUE_PAIRS, string::mset),
+        data("MSETNX", -3, Write, KEY_VALUE_PAIRS, string::msetnx),
+        data("INCR", 2, Modify, ONE_KEY, |db, args| string::increment(db, args, 1)),
+        data("INCRBY", 3, Modify, ONE_KEY, |db, args| string::increment(db, args, 1)),
+        data("DECR", 2, Modify, ONE_KEY, |db, args| string::increment(db, args, -1)),
+        data("DECRBY", 3, Modify, ONE_KEY, |db, args| string::increment(db, args, -1)),
+        data("INCRBYFLOAT", 3, Modify, ONE_KEY, string::incrbyfloat),
+        data("APPEND", 3, Modify, ONE_KEY, string::append),
+        data("STRLEN", 2, Read, ONE_KEY, string::strlen),
+        data("GETRANGE", 4, Read, ONE_KEY, string::getrange),
+    ]),
+    ("Hashes", &[
+        data("HSET", -4, Modify, ONE_KEY, hash::hset),
+        data("HMSET", -4, Modify, ONE_KEY, hash::hmset),
+        data("HSETNX", 4, Modify, ONE_KEY, hash::hsetnx),
+        data("HGET", 3, Read, ONE_KEY, |db, args| read_member(db, args, hash::value)),
+        data("HMGET", -3, Read, ONE_KEY, |db, args| read_members(db, args, hash::value)),
+        data("HGETALL", 2, Read, ONE_KEY, hash::hgetall),
+        data("HDEL", -3, Modify, ONE_KEY, hash::hdel),
+        data("HEXISTS", 3, Read, ONE_KEY, |db, args| read_member(db, args, hash::exists)),
+        data("HSTRLEN", 3, Read, ONE_KEY, |db, args| read_member(db, args, hash::value_length)),
+        data("HLEN", 2, Read, ONE_KEY, length::<Hash>),
+        data("HKEYS", 2, Read, ONE_KEY, hash::hkeys),
+        data("HVALS", 2, Read, ONE_KEY, hash::hvals),
+        data("HINCRBY", 4, Modify, ONE_KEY, hash::hincrby),
+        data("HINCRBYFLOAT", 4, Modify, ONE_KEY, hash::hincrbyfloat),
+        data("HSCAN", -3, Read, ONE_KEY, scan::hscan),
+    ]),
+    ("Sets", &[
+        data("SADD", -3, Modify, ONE_KEY, set::sadd),
+        data("SREM", -3, Modify, ONE_KEY, set::srem),
+        data("SMEMBERS", 2, Read, ONE_KEY, set::smembers),
+        data("SISMEMBER", 3, Read, ONE_KEY, |db, args| read_member(db, args, set::contains)),
+        data("SMISMEMBER", -3, Read, ONE_KEY, |db, args| read_members(db, args, set::contains)),
+        data("SCARD", 2, Read, ONE_KEY, length::<Set>),
+        data("SPOP", -2, Modify, ONE_KEY, set::spop),
+        data("SRANDMEMBER", -2, Read, ONE_KEY, set::srandmember),
+        data("SMOVE", 4, Modify, TWO_KEYS, set::smove),
+        data("SUNION", -2, Read, ALL_KEYS, set::sunion),
+        data("SINTER", -2, Read, ALL_KEYS, set::sinter),
+        data("SDIFF", -2, Read, ALL_KEYS, set::sdiff),
+        data("SSCAN", -3, Read, ONE_KEY, scan::sscan),
+    ]),
+    ("Sorted sets", &[
+        data("ZADD", -4, Modify, ONE_KEY, sorted_set::zadd),
+        data("ZINCRBY", 4, Modify, ONE_KEY, sorted_set::zincrby),
+        data("ZREM", -3, Modify, ONE_KEY, sorted_set::zrem),
+        data("ZSCORE", 3, Read, ONE_KEY, |db, args| read_member(db, args, sorted_set::score)),
+        data("ZMSCORE", -3, Read, ONE_KEY, |db, args| read_members(db, args, sorted_set::score)),
+        data("ZCARD", 2, Read, ONE_KEY, length::<SortedSet>),
+        data("ZCOUNT", 4, Read, ONE_KEY, |db, args| sorted_range::count(db, args, By::Score)),
+        data("ZLEXCOUNT", 4, Read, ONE_KEY, |db, args| sorted_range::count(db, args, By::Lex)),
+        data("ZRANK", 3, Read, ONE_KEY, |db, args| sorted_set::rank(db, args, Ascending)),
+        data("ZREVRANK", 3, Read, ONE_KEY, |db, args| sorted_set::rank(db, args, Descending)),
+        data("ZRANGE", -4, Read, ONE_KEY, |db, args| sorted_range::range(db, args, None)),
+        data("ZREVRANGE", -4, Read, ONE_KEY, |db, args| sorted_range::range(db, args, Some((By::Rank, Descending)))),
+        data("ZRANGEBYSCORE", -4, Read, ONE_KEY, |db, args| sorted_range::range(db, args, Some((By::Score, Ascending)))),
+        data("ZREVRANGEBYSCORE", -4, Read, ONE_KEY, |db, args| sorted_range::range(db, args, Some((By::Score, Descending)))),
+        data("ZRANGEBYLEX", -4, Read, ONE_KEY, |db, args| sorted_range::range(db, args, Some((By::Lex, Ascending)))),
+        data("ZREVRANGEBYLEX", -4, Read, ONE_KEY, |db, args| sorted_range::range(db, args, Some((By::Lex, Descending)))),
+        data("ZREMRANGEBYRANK", 4, Modify, ONE_KEY, |db, args| sorted_range::remove(db, args, By::Rank)),
+        data("ZREMRANGEBYSCORE", 4, Modify, ONE_KEY, |db, args| sorted_range::remove(db, args, By::Score)),
+        data("ZREMRANGEBYLEX", 4, Modify, ONE_KEY, |db, args| sorted_range::remove(db, args, By::Lex)),
+        data("ZPOPMIN", -2, Modify, ONE_KEY, |db, args| sorted_range::pop(db, args, Ascending)),
+        data("ZPOPMAX", -2, Modify, ONE_KEY, |db, args| sorted_range::pop(db, args, Descending)),
+        data("ZSCAN", -3, Read, ONE_KEY, scan::zscan),
+    ]),
+    ("Lists", &[
+        data("LPUSH", -3, Write, ONE_KEY, |db, args| list::push(db, args, Head)),
+        data("RPUSH", -3, Write, ONE_KEY, |db, args| list::push(db, args, Tail)),
+        data("LPUSHX", -3, Write, ONE_KEY, |db, args| list::push_existing(db, args, Head)),
+        data("RPUSHX", -3, Write, ONE_KEY, |db, args| list::push_existing(db, args, Tail)),
+        data("LPOP", -2, Modify, ONE_KEY, |db, args| list::pop(db, args, Head, "lpop")),
+        data("RPOP", -2, Modify, ONE_KEY, |db, args| list::pop(db, args, Tail, "rpop")),
+        data("BLPOP", -3, Modify, KEYS_AND_TIMEOUT, |db, args| list::blocking_pop(db, args, Head)),
+        data("BRPOP", -3, Modify, KEYS_AND_TIMEOUT, |db, args| list::blocking_pop(db, args, Tail)),
+        data("LMOVE", 5, Modify, TWO_KEYS, list::lmove),
+        data("BLMOVE", 6, Modify, TWO_KEYS, list::lmove),
+        data("RPOPLPUSH", 3, Modify, TWO_KEYS, list::lmove),
+        data("BRPOPLPUSH", 4, Modify, TWO_KEYS, list::lmove),
+        data("LLEN", 2, Read, ONE_KEY, length::<List>),
+        data("LINDEX", 3, Read, ONE_KEY, list::lindex),
+        data("LRANGE", 4, Read, ONE_KEY, list::lrange),
+        data("LSET", 4, Modify, ONE_KEY, list::lset),
+        data("LINSERT", 5, Modify, ONE_KEY, list::linsert),
+        data("LREM", 4, Modify, ONE_KEY, list::lrem),
+        data("LTRIM", 4, Modify, ONE_KEY, list::ltrim),
+    ]),
+    ("Transactions", &[
+        node("MULTI", 1, Access::None, NO_KEYS, Server::Multi),
+        node("EXEC", 1, Access::None, NO_KEYS, Server::Exec),
+        node("DISCARD", 1, Access::None, NO_KEYS, Server::Discard),
+        node("WATCH", -2, Read, ALL_KEYS, Server::Watch),
+        node("UNWATCH", 1, Access::None, NO_KEYS, Server::Unwatch),
+    ]),
+    ("Scripts", &[
+        node("EVAL", -3, Access::None, NO_KEYS, Server::Eval),
+        node("EVALSHA", -3, Access::None, NO_KEYS, Server::EvalSha),
+        node("SCRIPT", -2, Access::None, NO_KEYS, Server::Script),
+    ]),
+    ("Pub/sub", &[
+        data("PUBLISH", 3, Write, NO_KEYS, server::publish),
+        node("SUBSCRIBE", -2, Access::None, NO_KEYS, Server::Subscribe),
+        node("UNSUBSCRIBE", -1, Access::None, NO_KEYS, Server::Unsubscribe),
+        node("PSUBSCRIBE", -2, Access::None, NO_KEYS, Server::PSubscribe),
+        node("PUNSUBSCRIBE", -1, Access::None, NO_KEYS, Server::PUnsubscribe),
+    ]),
+];
+
+const fn data(name: &'static str, arity: i8, access: Access, keys: [i8; 3], handler: DataHandler) -> Command {
+    Command {
+        name,
+        handler: Handler::Data(handler),
+        arity,
+        access,
+        keys,
+    }
+}
+
+const fn node(name: &'static str, arity: i8, access: Access, keys: [i8; 3], handler: Server) -> Command {
+    Command {
+        name,
+        handler: Handler::Server(handler),
+        arity,
+        access,
+        keys,
+    }
+}
+
+/// The commands, sorted by their packed names.
+static INDEX: LazyLock<Vec<(u128, &Command)>> = LazyLock::new(|| {
+    let commands = GROUPS.iter().flat_map(|(_, commands)| *commands);
+    let mut index: Vec<_> = commands.map(|command| (pack(command.name.as_bytes()), command)).collect();
+    index.sort_unstable_by_key(|(name, _)| *name);
+    index
+});
+
+/// Packs the first 16 bytes of a name, in upper case, so that a lookup compares integers.
+fn pack(name: &[u8]) -> u128 {
+    let bytes = name.iter().take(16).map(u8::to_ascii_uppercase);
+    bytes.fold(0, |packed, byte| packed << 8 | u128::from(byte))
+}
+
+fn find(name: &[u8]) -> Option<&'static Command> {
+    let (_, command) = INDEX.get(INDEX.binary_search_by_key(&pack(name), |(name, _)| *name).ok()?)?;
+    is(name, command.name).then_some(command)
+}
+
+/// Finds a command by its first word. Fails with the error reply for an unknown command or a wrong number of arguments.
+pub fn lookup(command: &[Bytes]) -> Result<&'static Command, String> {
+    let (name, arguments) = command.split_first().ok_or("ERR empty command")?;
+    let found = find(name).ok_or_else(|| unknown_command(name, arguments))?;
+    let words = usize::from(found.arity.unsigned_abs());
+    if command.len() < words || (found.arity > 0 && command.len() > words) {
+        return Err(wrong_arity(&found.name.to_ascii_lowercase()));
+    }
+    Ok(found)
+}
+
+fn unknown_command(name: &[u8], arguments: &[Bytes]) -> String {
+    let mut quoted = String::new();
+    for argument in arguments {
+        if quoted.len() >= MAX_QUOTED_BYTES {
+            break;
+        }
+        quoted += &format!("'{}' ", excerpt(argument, MAX_QUOTED_BYTES - quoted.len()));
+    }
+    let name = excerpt(name, MAX_QUOTED_BYTES);
+    format!("ERR unknown command '{name}', with args beginning with: {quoted}")
+}
+
+/// COMMAND. There is no DOCS: after the error, redis-cli uses its built-in help.
+fn describe(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
+    db.spend(INDEX.len() + arguments.len())?;
+    match arguments {
+        [word] if is(word, "COUNT") => Ok(Reply::count(INDEX.len())),
+        [word, ..] if is(word, "COUNT") => Err(Error::Reply(wrong_arity("command|count"))),
+        [word, ..] if !is(word, "INFO") => {
+            let word = excerpt(word, MAX_QUOTED_BYTES);
+            Err(Error::new(format_args!("unknown subcommand '{word}'. Use COUNT or INFO.")))
+        }
+        [] | [_] => Ok(Reply::Array(INDEX.iter().map(|(_, command)| command.describe()).collect())),
+        [_, names @ ..] => bounded_array(names.iter().map(|name| Ok(find(name).map_or(Reply::Nil, Command::describe)))),
+    }
+}

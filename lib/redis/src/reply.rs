@@ -1,0 +1,130 @@
+//! Replies, and their encoding in RESP2 and RESP3.
+
+use bytes::Bytes;
+
+use crate::number::format_double;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Protocol {
+    Resp2,
+    Resp3,
+}
+
+/// A reply in either protocol. Its methods recurse, so the code that builds one must bound its depth.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Reply {
+    Status(Bytes),
+    /// The code and the message, without the leading `-`.
+    Error(Bytes),
+    Integer(i64),
+    Bulk(Bytes),
+    Nil,
+    NilArray,
+    Double(f64),
+    /// Plain text, without the format prefix.
+    Verbatim(Bytes),
+    Array(Vec<Reply>),
+    Set(Vec<Reply>),
+    Push(Vec<Reply>),
+    Map(Vec<(Reply, Reply)>),
+    /// A flat array in RESP2, and an array of pairs in RESP3.
+    Pairs(Vec<(Reply, Reply)>),
+}
+
+impl Reply {
+    pub const OK: Reply = Reply::status("OK");
+
+    pub const fn status(text: &'static str) -> Reply {
+        Reply::Status(Bytes::from_static(text.as_bytes()))
+    }
+
+    pub fn error(text: impl Into<String>) -> Reply {
+        Reply::Error(text.into().into())
+    }
+
+    pub fn bulk(bytes: impl Into<Bytes>) -> Reply {
+        Reply::Bulk(bytes.into())
+    }
+
+    pub fn count(count: usize) -> Reply {
+        Reply::Integer(count.try_into().unwrap_or(i64::MAX))
+    }
+
+    pub(crate) fn flag(condition: bool) -> Reply {
+        Reply::Integer(condition.into())
+    }
+
+    pub(crate) fn optional(bytes: Option<Bytes>) -> Reply {
+        bytes.map_or(Reply::Nil, Reply::Bulk)
+    }
+
+    /// Appends the encoding to `out`.
+    pub fn encode(&self, protocol: Protocol, out: &mut Vec<u8>) {
+        let is_resp3 = protocol == Protocol::Resp3;
+        match self {
+            Reply::Status(text) => write_line(b'+', text, out),
+            Reply::Error(text) => write_line(b'-', text, out),
+            Reply::Integer(number) => write_number(b':', *number, out),
+            Reply::Nil | Reply::NilArray if is_resp3 => out.extend_from_slice(b"_\r\n"),
+            Reply::Nil => out.extend_from_slice(b"$-1\r\n"),
+            Reply::NilArray => out.extend_from_slice(b"*-1\r\n"),
+            Reply::Double(number) if is_resp3 => write_line(b',', format_double(*number).as_bytes(), out),
+            Reply::Double(number) => write_blob(b'$', format_double(*number).as_bytes(), out),
+            Reply::Verbatim(text) if is_resp3 => write_blob(b'=', &[b"txt:", text.as_ref()].concat(), out),
+            Reply::Bulk(bytes) | Reply::Verbatim(bytes) => write_blob(b'$', bytes, out),
+            Reply::Array(items) | Reply::Set(items) | Reply::Push(items) => {
+                let marker = match self {
+                    Reply::Set(_) if is_resp3 => b'~',
+                    Reply::Push(_) if is_resp3 => b'>',
+                    _ => b'*',
+                };
+                write_number(marker, items.len(), out);
+                items.iter().for_each(|item| item.encode(protocol, out));
+            }
+            Reply::Map(pairs) | Reply::Pairs(pairs) => {
+                let (marker, length, pair_header) = match self {
+                    _ if !is_resp3 => (b'*', pairs.len() * 2, ""),
+                    Reply::Map(_) => (b'%', pairs.len(), ""),
+                    _ => (b'*', pairs.len(), "*2\r\n"),
+                };
+                write_number(marker, length, out);
+                for (first, second) in pairs {
+                    out.extend_from_slice(pair_header.as_bytes());
+                    first.encode(protocol, out);
+                    second.encode(protocol, out);
+                }
+            }
+        }
+    }
+
+    /// An upper bound, in bytes, of both its memory and its encoding.
+    pub fn size(&self) -> usize {
+        let content = match self {
+            Reply::Status(bytes) | Reply::Error(bytes) | Reply::Bulk(bytes) | Reply::Verbatim(bytes) => bytes.len(),
+            Reply::Integer(_) | Reply::Nil | Reply::NilArray | Reply::Double(_) => 0,
+            Reply::Array(items) | Reply::Set(items) | Reply::Push(items) => items.iter().map(Reply::size).sum(),
+            Reply::Map(pairs) | Reply::Pairs(pairs) => pairs.iter().map(|(first, second)| first.size() + second.size()).sum(),
+        };
+        size_of::<Reply>() + content
+    }
+}
+
+/// Replaces line breaks, because errors quote arguments, which could otherwise forge a reply.
+fn write_line(marker: u8, text: &[u8], out: &mut Vec<u8>) {
+    out.push(marker);
+    out.extend(text.iter().map(|&byte| if matches!(byte, b'\r' | b'\n') { b' ' } else { byte }));
+    out.extend_from_slice(b"\r\n");
+}
+
+pub(crate) fn write_number(marker: u8, number: impl itoa::Integer, out: &mut Vec<u8>) {
+    out.push(marker);
+    out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
+    out.extend_from_slice(b"\r\n");
+}
+
+pub(crate) fn write_blob(marker: u8, bytes: &[u8], out: &mut Vec<u8>) {
+    write_number(marker, bytes.len(), out);
+    out.reserve(bytes.len() + 2);
+    out.extend_from_slice(bytes);
+    out.extend_from_slice(b"\r\n");
+}

@@ -16,3 +16,6 @@ mod table;
 
 pub use self::spec::{Access, Blocking, Command, Handler, Server};
 pub use self::table::lookup;
+
+#[cfg(test)]
+mod tests;

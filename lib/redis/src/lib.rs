@@ -9,3 +9,6 @@ pub mod number;
 pub mod reply;
 pub mod request;
 pub mod value;
+
+#[cfg(test)]
+mod tests;

@@ -1,5 +1,7 @@
 //! Sorted set commands that name their members.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 
 use super::arguments::{exactly, flags, split};
@@ -28,23 +30,28 @@ pub(super) fn zadd(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, 
         return Err(Error::new("INCR option supports a single increment-element pair"));
     }
     let scores: Vec<f64> = pairs.iter().map(|[score, _]| parse_float(score)).collect::<Result<_, _>>()?;
-    let (mut count, mut last_score) = (0, Reply::Nil);
+    db.spend(pairs.len())?;
+    let set = SortedSet::read(db, key)?;
+    let (mut changes, mut count, mut last_score) = (BTreeMap::new(), 0, Reply::Nil);
     for ([_, member], score) in pairs.iter().zip(scores) {
-        db.spend(1)?;
-        let old = SortedSet::read(db, key)?.score(member);
+        let old = changes.get(member).copied().or_else(|| set.score(member));
         let new = old.filter(|_| incr).map_or(score, |old| old + score);
         if old.map_or(xx, |old| nx || (gt && new <= old) || (lt && new >= old)) {
             continue;
         }
-        // Only INCR can cause this. It has a single pair, so nothing has changed yet.
         if new.is_nan() {
             return Err(Error::new("resulting score is not a number (NaN)"));
         }
         if old != Some(new) {
-            SortedSet::update(db, key, |set| set.insert(member.clone(), new))?;
+            changes.insert(member.clone(), new);
             count += i64::from(ch || old.is_none());
         }
         last_score = Reply::Double(new);
+    }
+    if !changes.is_empty() {
+        SortedSet::update(db, key, |set| {
+            changes.into_iter().for_each(|(member, score)| set.insert(member, score))
+        })?;
     }
     Ok(if incr { last_score } else { Reply::Integer(count) })
 }

@@ -1,0 +1,63 @@
+//! Checks the table, and generates its reference page. `tests/redis/test_compare.py` tests the commands.
+
+use bytes::Bytes;
+
+use super::table::GROUPS;
+use super::{Access, lookup};
+
+const INTRODUCTION: &str = "# Redis commands
+
+<!-- Generated from lib/redis/src/command/table.rs. -->
+
+The [Redis port](../api/redis.md) serves these commands of Redis 7.0. Any other command is an error.
+
+The scope is the access that a credential needs to the command's keys. `SET` with `GET` needs read and write. Each command in a transaction
+or script needs its own scope. Channels are authorised like keys, and subscribing needs read.
+
+| group | scope | commands |
+|---|---|---|
+";
+
+#[test]
+fn command_reference_is_up_to_date() {
+    let mut page = INTRODUCTION.to_owned();
+    for (group, commands) in GROUPS {
+        for (access, scope) in [
+            (Access::None, ""),
+            (Access::Read, "read"),
+            (Access::Write, "write"),
+            (Access::Modify, "read and write"),
+        ] {
+            let commands = commands.iter().filter(|command| command.access == access);
+            let names: Vec<_> = commands.map(|command| command.name).collect();
+            if !names.is_empty() {
+                page += &format!("| {group} | {scope} | `{}` |\n", names.join("`, `"));
+            }
+        }
+    }
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/redis-commands.md");
+    if std::env::var_os("KVNODE_BLESS").is_some() {
+        std::fs::write(path, &page).unwrap();
+    }
+    assert!(
+        std::fs::read_to_string(path).unwrap() == page,
+        "docs/reference/redis-commands.md is out of date: run `KVNODE_BLESS=1 make t T=command_reference`"
+    );
+}
+
+#[test]
+fn every_command_is_found_by_its_whole_name_only() {
+    for command in GROUPS.iter().flat_map(|(_, commands)| *commands) {
+        let find = |name: String| lookup(&vec![name.into(); command.arity.unsigned_abs().into()]).map(|found| found.name);
+        assert_eq!(find(command.name.to_lowercase()), Ok(command.name));
+        assert!(find(format!("\0{}", command.name)).is_err() && find(format!("{}_", command.name)).is_err());
+    }
+}
+
+#[test]
+fn set_needs_read_access_only_to_return_the_old_value() {
+    for (line, access) in [("SET get get NX", Access::Write), ("SET k v NX get", Access::Modify)] {
+        let words: Vec<_> = line.split(' ').map(Bytes::from).collect();
+        assert_eq!(lookup(&words).unwrap().access(&words[1..]), access);
+    }
+}

@@ -4,6 +4,9 @@ import pytest
 from harness.group import STABLE_LEADER
 from harness.redis_group import RedisGroup
 
+# These need Node.js, Go and Maven, and run only if their directory is named.
+collect_ignore = ["libraries"]
+
 
 @pytest.fixture(scope="session")
 def group(tmp_path_factory):

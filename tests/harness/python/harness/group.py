@@ -165,6 +165,9 @@ class Group:
             member.wait_for(f"member {member.name}", lambda member=member: self.serves(member))
 
     def serves(self, member):
+        # Readiness includes the feature level that Redis commands need.
+        if member.redis and not self.readiness(member).is_success:
+            return False
         return (self.request("GET", "tokens", member=member) if self.grant else self.readiness(member)).is_success
 
     def readiness(self, member):

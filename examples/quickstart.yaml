@@ -3,7 +3,7 @@
 #   kubectl apply -f examples/quickstart.yaml
 #   kubectl wait --for=condition=Ready kvcluster/demo tenant/acme --timeout=60s
 #
-# The operator then writes the Secret acme-kv-credentials with the tenant's name, its URL and its token.
+# The operator then writes the Secret acme-kv-credentials with the tenant's name, its URL, its token, and redisUrl for Redis clients.
 apiVersion: kvfleet.dev/v1alpha1
 kind: KvCluster
 metadata:
@@ -12,6 +12,8 @@ spec:
   replicas: 3
   storage:
     size: 1Gi
+  redis:
+    enabled: true
 ---
 apiVersion: kvfleet.dev/v1alpha1
 kind: Tenant

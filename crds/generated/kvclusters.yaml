@@ -1123,7 +1123,7 @@ spec:
                 description: Network access to the members, if the network enforces NetworkPolicies.
                 properties:
                   dataFrom:
-                    description: 'Sources allowed on the data port, as `from` in a NetworkPolicy. Default: the namespaces that may hold Tenants, or any address if `service.type` is not ClusterIP.'
+                    description: 'Sources allowed on the data and Redis ports, as `from` in a NetworkPolicy. Default: the namespaces that may hold Tenants, or any address if `service.type` is not ClusterIP.'
                     items:
                       description: NetworkPolicyPeer describes a peer to allow traffic to/from. Only certain combinations of fields are allowed
                       properties:
@@ -1616,6 +1616,21 @@ spec:
                 required:
                 - acknowledgeDataLoss
                 - survivors
+                type: object
+              redis:
+                description: 'The Redis protocol. A change restarts the members, one at a time. Default: off.'
+                properties:
+                  enabled:
+                    default: false
+                    description: |-
+                      Whether members serve Redis clients on port 6379, and each Secret with a token has `redisUrl`. Default false.
+
+                      The port shares `service`, `tls` and `networkPolicy.dataFrom` with the data port. It needs members of 0.4.0 or newer.
+                    type: boolean
+                  scripts:
+                    default: true
+                    description: Whether Redis clients may run Lua scripts, which most libraries for locks and rate limits need. Default true.
+                    type: boolean
                 type: object
               replicas:
                 default: 3

@@ -13,6 +13,7 @@ mod network_policy;
 mod otlp;
 mod pods;
 mod rebuild;
+mod redis;
 mod rollout;
 mod service;
 mod status;
@@ -38,6 +39,7 @@ pub use otlp::Otlp;
 pub(crate) use pods::resource_rules;
 pub use pods::{MAX_CORES, MAX_LIMIT_CORES, MIN_LIMIT_MIB, Resources, Spread};
 pub use rebuild::{Rebuild, RebuildPhase, RebuildSource, RebuildStatus};
+pub use redis::Redis;
 pub use rollout::{KnownImage, RestartStatus, Rollout, StuckStatus, Template, Window, WindowStatus};
 pub use service::{ExternalTrafficPolicy, IpFamily, IpFamilyPolicy, Service, ServiceType};
 pub use status::{Formation, InitialRestoreStatus, KvClusterStatus, MemberRole, MemberStatus, ShardStatus, SigningKeyStatus, TrustStatus};
@@ -242,6 +244,10 @@ pub struct KvClusterSpec {
     /// TLS on the data port. A change takes effect without a restart. Default: plain HTTP.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub tls: Tls,
+
+    /// The Redis protocol. A change restarts the members, one at a time. Default: off.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub redis: Redis,
 
     /// Network access to the members, if the network enforces NetworkPolicies.
     #[serde(default)]

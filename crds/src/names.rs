@@ -70,6 +70,8 @@ pub const NAMESPACE_BINDING_TENANTS: &str = "kvfleet-tenants";
 
 /// The data port.
 pub const PORT_DATA: u16 = 8080;
+/// The Redis port, if `spec.redis` enables it.
+pub const PORT_REDIS: u16 = 6379;
 /// The health port.
 pub const PORT_HEALTH: u16 = 8081;
 /// The metrics port.

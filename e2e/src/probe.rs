@@ -250,6 +250,14 @@ impl<'a> Probe<'a> {
         serde_json::from_str(&self.namespace.kubectl(&arguments)?).context("kvprobe printed no response")
     }
 
+    /// Sends a Redis command, and returns its reply in RESP2. Fails if the password is rejected.
+    pub fn redis(&self, url: &str, command: &[&str]) -> Result<String> {
+        let arguments = [&["exec", "probe", "--", "/usr/local/bin/kvprobe", "redis", url], command].concat();
+        let replies = self.namespace.kubectl(&arguments)?;
+        let reply = replies.strip_prefix("+OK\r\n").and_then(|rest| rest.strip_suffix("\r\n+OK\r\n"));
+        Ok(reply.with_context(|| format!("unexpected replies: {replies:?}"))?.to_owned())
+    }
+
     /// Sends an authenticated request for a key.
     pub fn key(&self, credentials: &Credentials, method: &str, key: &str, extra: &[&str]) -> Result<HttpResponse> {
         self.tenant(credentials, method, &format!("keys/{key}"), extra)

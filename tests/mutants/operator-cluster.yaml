@@ -673,3 +673,17 @@ replace: |2-
       if undetermined.len() > input.slots.len() {
           return Step::Wait(format!("{problem}: waiting for a response from {}"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::plan::tests::"]
+---
+name: disabled-redis-restarts-members
+proves: spec.redis changes no pod while it is disabled
+file: operator/src/cluster/spec_hash.rs
+find: 'spec.redis.enabled.then_some(&spec.redis)'
+replace: 'spec.redis'
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, disabled_redis_changes_no_object]
+---
+name: redis-scripts-stay-on
+proves: redis.scripts false reaches the members
+file: operator/src/cluster/objects/pod.rs
+find: 'redis.scripts.to_string()'
+replace: 'redis.enabled.to_string()'
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, redis_is_passed_in_a_form]

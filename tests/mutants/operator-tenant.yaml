@@ -256,3 +256,10 @@ file: operator/src/tenant/validate/resolve.rs
 find: 'tenancy.ceilings.weight]'
 replace: 'None]'
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "weight_follows_the_defaults_and_ceilings"]
+---
+name: redis-url-ignores-required-tls
+proves: no client is told to send its token in plain text to a cluster that requires TLS
+file: operator/src/tenant/apply/objects.rs
+find: 'if scheme == "https"'
+replace: 'if scheme.is_empty()'
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, redis_url_has_the_token]

@@ -15,8 +15,8 @@ pub struct NetworkPolicy {
     #[serde(default = "enabled")]
     pub enabled: bool,
 
-    /// Sources allowed on the data port, as `from` in a NetworkPolicy. Default: the namespaces that may hold Tenants, or any address if
-    /// `service.type` is not ClusterIP.
+    /// Sources allowed on the data and Redis ports, as `from` in a NetworkPolicy. Default: the namespaces that may hold Tenants, or any
+    /// address if `service.type` is not ClusterIP.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub data_from: Vec<NetworkPolicyPeer>,

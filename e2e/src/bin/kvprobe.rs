@@ -2,6 +2,8 @@
 
 use std::{
     collections::BTreeMap,
+    io::Write,
+    net::TcpStream,
     path::PathBuf,
     time::{Duration, Instant},
 };
@@ -38,6 +40,13 @@ enum Command {
         /// Send a generated body of this many bytes.
         #[arg(long, conflicts_with = "body")]
         body_size: Option<usize>,
+    },
+    /// Sends AUTH, one Redis command and QUIT, and prints the replies in RESP2.
+    Redis {
+        /// `redis://USER:PASSWORD@HOST:PORT`.
+        url: reqwest::Url,
+        /// The command and its arguments.
+        command: Vec<String>,
     },
     /// Generates write load, reads everything back, and prints the report as JSON. Prints `started` once writes are being acknowledged.
     Load {
@@ -86,6 +95,7 @@ async fn main() -> Result<()> {
             body,
             body_size,
         } => http(&method, &url, &headers, body, body_size).await?,
+        Command::Redis { url, command } => redis(&url, &command)?,
         Command::Load {
             endpoint,
             token,
@@ -121,6 +131,23 @@ async fn wait_for_end(seconds: u64) {
         0 => drop(tokio::task::spawn_blocking(|| std::io::copy(&mut std::io::stdin(), &mut std::io::sink())).await),
         _ => tokio::time::sleep(Duration::from_secs(seconds)).await,
     }
+}
+
+fn redis(url: &reqwest::Url, command: &[String]) -> Result<()> {
+    let address = url.socket_addrs(|| None)?.pop().context("the host has no address")?;
+    let mut stream = TcpStream::connect_timeout(&address, Duration::from_secs(2))?;
+    stream.set_read_timeout(Some(Duration::from_secs(30)))?;
+    let auth = vec!["AUTH", url.username(), url.password().context("the URL has no password")?];
+    let mut request = Vec::new();
+    for words in [auth, command.iter().map(String::as_str).collect(), vec!["QUIT"]] {
+        write!(request, "*{}\r\n", words.len())?;
+        for word in words {
+            write!(request, "${}\r\n{word}\r\n", word.len())?;
+        }
+    }
+    stream.write_all(&request)?;
+    print!("{}", std::io::read_to_string(stream)?);
+    Ok(())
 }
 
 async fn http(method: &str, url: &str, headers: &[String], body: Option<String>, body_size: Option<usize>) -> Result<()> {

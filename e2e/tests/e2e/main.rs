@@ -11,6 +11,7 @@ mod limits;
 mod maintenance;
 mod memory;
 mod platform;
+mod redis;
 mod rollouts;
 mod scaling;
 mod status;

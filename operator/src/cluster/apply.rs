@@ -21,8 +21,10 @@ use super::{
     pki::{self, Origin, issuers::uses_service_accounts},
     plan::{input::PlanInput, next_steps},
     reconcile_state::ReconcileState,
-    runnable, stop_all,
-    validate::{Validated, check_tenancy, check_window, default_image},
+    runnable,
+    shard::shard,
+    stop_all,
+    validate::{Validated, check_redis, check_tenancy, check_window, default_image},
 };
 use crate::{error::Error, runtime::context::Context};
 
@@ -50,10 +52,10 @@ pub async fn apply(
         .or(runnable::check(&observed.cluster.spec).err())
         .or(check_tenancy(&observed.cluster.spec, &context.config).err())
         .or(check_window(&observed.cluster.spec, observed.now).err())
-        .or(outcome
-            .validated
-            .as_ref()
-            .and_then(|validated| validated.check_held_back(observed).err()));
+        .or(outcome.validated.as_ref().and_then(|validated| {
+            let redis = check_redis(&observed.cluster.spec, shard(&observed.status), &validated.image);
+            validated.check_held_back(observed).and(redis).err()
+        }));
     outcome
 }
 

@@ -65,6 +65,7 @@ fn pod_fields(spec: &KvClusterSpec) -> Value {
         "replication": spec.replication,
         "logFormat": spec.logging.format,
         "otlp": spec.otlp,
+        "redis": spec.redis.enabled.then_some(&spec.redis),
         "tenantMetrics": spec.monitoring.tenant_metrics,
     })
 }

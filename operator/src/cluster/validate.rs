@@ -7,7 +7,7 @@ use kube::ResourceExt;
 use kvfleet_api::admin::Settings;
 use kvfleet_crds::{
     KvCluster, KvClusterSpec,
-    cluster::{FromNamespaces, TlsMode, WhenDeleted},
+    cluster::{FromNamespaces, ShardStatus, TlsMode, WhenDeleted},
     names::ClusterNames,
     variant_name,
 };
@@ -24,6 +24,9 @@ use crate::{
     error::Error,
     runtime::apply::controller_of,
 };
+
+/// The feature level that the Redis port needs.
+const LEVEL_REDIS: u32 = 7;
 
 /// A KvCluster that can be built.
 #[derive(Clone, Debug)]
@@ -193,6 +196,25 @@ pub fn check_window(spec: &KvClusterSpec, now: Timestamp) -> Result<(), Error> {
                 window.schedule
             ),
         })
+}
+
+/// Fails if a shard that runs `image` is known not to serve Redis clients. Separate from [`validate`], because it still serves REST.
+pub fn check_redis(spec: &KvClusterSpec, shard: Option<&ShardStatus>, image: &str) -> Result<(), Error> {
+    let Some(shard) = shard.filter(|_| spec.redis.enabled) else {
+        return Ok(());
+    };
+    let mut images = shard.rollout.iter().flat_map(|rollout| &rollout.images);
+    let remedy = if images.any(|known| known.image == image && known.highest_level < LEVEL_REDIS) {
+        format!("set spec.image to a newer one than {image}")
+    } else if spec.maintenance.hold_level && shard.level.is_some_and(|level| level < LEVEL_REDIS) {
+        "set maintenance.holdLevel to false".to_owned()
+    } else {
+        return Ok(());
+    };
+    Err(Error::InvalidSpec {
+        field: "redis.enabled",
+        problem: format!("the Redis port needs feature level {LEVEL_REDIS}: {remedy}"),
+    })
 }
 
 fn milliseconds(field: &'static str, text: &str) -> Result<u64, Error> {

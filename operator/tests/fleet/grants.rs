@@ -265,7 +265,7 @@ async fn wait_for_states(run: &TestRun<'_>, expected: &[&str]) -> Result<()> {
     .await
 }
 
-fn entry(state: &SimState, secret: &str, key: &str) -> Option<String> {
+pub fn entry(state: &SimState, secret: &str, key: &str) -> Option<String> {
     let encoded = state.get(SECRET, secret)?["data"][key].as_str()?;
     String::from_utf8(BASE64_STANDARD.decode(encoded).ok()?).ok()
 }

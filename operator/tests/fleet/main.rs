@@ -26,6 +26,7 @@ mod objects;
 mod params;
 mod preview;
 mod random_edits;
+mod redis;
 mod release_0_1;
 mod resizing;
 mod restarts;

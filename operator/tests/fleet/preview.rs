@@ -41,6 +41,8 @@ async fn plan_prints_steps_without_applying_them() -> Result<()> {
             true,
             "transferring leadership",
         ),
+        ("{replicas: 5, storage: {size: 1Gi}, redis: {scripts: false}}", true, "no step"),
+        ("{replicas: 5, storage: {size: 1Gi}, redis: {enabled: true}}", true, "restarting"),
         // An omitted field reverts to its default.
         ("{storage: {size: 1Gi}}", true, "writing the StatefulSet: 3 pods"),
         ("{replicas: 2, storage: {size: 1Gi}}", false, "spec.replicas"),

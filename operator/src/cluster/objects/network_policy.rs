@@ -12,7 +12,7 @@ use k8s_openapi::{
 use kvfleet_crds::{
     KvClusterSpec,
     cluster::{FromNamespaces, Otlp, ServiceType},
-    names::{LABEL_APPLICATION, Labels, MANAGER, PORT_ADMIN, PORT_DATA, PORT_METRICS, PORT_PEER, with_label},
+    names::{LABEL_APPLICATION, Labels, MANAGER, PORT_ADMIN, PORT_DATA, PORT_METRICS, PORT_PEER, PORT_REDIS, with_label},
 };
 
 use super::metadata::{matching, metadata};
@@ -20,8 +20,6 @@ use crate::cluster::validate::Validated;
 
 /// The label that Kubernetes gives every namespace.
 const LABEL_NAMESPACE: &str = "kubernetes.io/metadata.name";
-/// Includes the data port, because a member forwards requests for the tenants of other shards.
-const MEMBER_PORTS: [u16; 3] = [PORT_PEER, PORT_ADMIN, PORT_DATA];
 /// OpenShift's DNS pods listen on 5353.
 const DNS_PORTS: [u16; 2] = [53, 5353];
 
@@ -30,6 +28,10 @@ pub(super) fn build(validated: &Validated) -> Option<NetworkPolicy> {
     if !policy.enabled {
         return None;
     }
+    let mut client_ports = vec![PORT_DATA];
+    client_ports.extend(validated.spec.redis.enabled.then_some(PORT_REDIS));
+    // A member forwards requests to other shards, and Redis connections also to its own leader.
+    let member_ports = [&[PORT_PEER, PORT_ADMIN], client_ports.as_slice()].concat();
     let members = vec![pods(matching(names.selector()))];
     let operator = operator(&validated.operator_namespace);
     let kvbackup = names.admin_client_selectors().map(|selector| pods(matching(selector)));
@@ -44,7 +46,7 @@ pub(super) fn build(validated: &Validated) -> Option<NetworkPolicy> {
     let egress = [
         NetworkPolicyEgressRule {
             to: Some(members.clone()),
-            ports: Some(ports("TCP", &MEMBER_PORTS)),
+            ports: Some(ports("TCP", &member_ports)),
         },
         dns(),
     ];
@@ -63,9 +65,9 @@ pub(super) fn build(validated: &Validated) -> Option<NetworkPolicy> {
             pod_selector: Some(matching(names.selector())),
             policy_types: Some(vec!["Ingress".to_owned(), "Egress".to_owned()]),
             ingress: Some(vec![
-                ingress(clients(&validated.spec), &[PORT_DATA]),
+                ingress(clients(&validated.spec), &client_ports),
                 ingress(Some(scrapers), &[PORT_METRICS]),
-                ingress(Some(members), &MEMBER_PORTS),
+                ingress(Some(members), &member_ports),
                 ingress(Some(vec![operator]), &[PORT_ADMIN]),
                 ingress(Some(kvbackup.into()), &[PORT_ADMIN]),
             ]),
@@ -74,7 +76,7 @@ pub(super) fn build(validated: &Validated) -> Option<NetworkPolicy> {
     })
 }
 
-/// Returns the peers that may reach the data port. `None` allows any address.
+/// Returns the peers that may reach the data and Redis ports. `None` allows any address.
 fn clients(spec: &KvClusterSpec) -> Option<Vec<NetworkPolicyPeer>> {
     if !spec.network_policy.data_from.is_empty() {
         return Some(spec.network_policy.data_from.clone());

@@ -9,7 +9,7 @@ use k8s_openapi::{
     },
     apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::ObjectMeta, util::intstr::IntOrString},
 };
-use kvfleet_crds::names::{ANNOTATION_SPEC_HASH, ClusterNames, PORT_ADMIN, PORT_DATA, PORT_HEALTH, PORT_METRICS, PORT_PEER};
+use kvfleet_crds::names::{ANNOTATION_SPEC_HASH, ClusterNames, PORT_ADMIN, PORT_DATA, PORT_HEALTH, PORT_METRICS, PORT_PEER, PORT_REDIS};
 
 use super::{
     config_map::{CONFIG_DIR, CONFIG_FILE, DATA_DIR, JWKS, JWT_DIR, TLS_DIR},
@@ -93,6 +93,11 @@ fn environment(validated: &Validated) -> Vec<EnvVar> {
     // Earlier releases ignore an unknown variable, but exit on an unknown key in the configuration file.
     let tenant_metrics = validated.spec.monitoring.tenant_metrics;
     variables.extend((tenant_metrics > 0).then(|| variable("KVNODE_TENANT_METRICS", tenant_metrics.to_string())));
+    let redis = &validated.spec.redis;
+    if redis.enabled {
+        variables.push(variable("KVNODE_REDIS_LISTEN", format!("[::]:{PORT_REDIS}")));
+        variables.push(variable("KVNODE_REDIS_SCRIPTS", redis.scripts.to_string()));
+    }
     variables
 }
 
@@ -103,6 +108,14 @@ fn container(validated: &Validated) -> Container {
         protocol: Some("TCP".to_owned()),
         ..ContainerPort::default()
     };
+    let mut ports = vec![
+        port("data", PORT_DATA),
+        port("health", PORT_HEALTH),
+        port("metrics", PORT_METRICS),
+        port("admin", PORT_ADMIN),
+        port("peer", PORT_PEER),
+    ];
+    ports.extend(validated.spec.redis.enabled.then(|| port("redis", PORT_REDIS)));
     let mount = |name: &str, path: &str, read_only: bool| VolumeMount {
         name: name.to_owned(),
         mount_path: path.to_owned(),
@@ -121,13 +134,7 @@ fn container(validated: &Validated) -> Container {
         image_pull_policy: Some(validated.image_pull_policy.clone()),
         args: Some(vec!["--config".to_owned(), format!("{CONFIG_DIR}/{}", CONFIG_FILE)]),
         env: Some(environment(validated)),
-        ports: Some(vec![
-            port("data", PORT_DATA),
-            port("health", PORT_HEALTH),
-            port("metrics", PORT_METRICS),
-            port("admin", PORT_ADMIN),
-            port("peer", PORT_PEER),
-        ]),
+        ports: Some(ports),
         startup_probe: Some(probe("/startupz", 1, STARTUP_SECONDS, 2)),
         readiness_probe: Some(probe("/readyz", 1, 2, 1)),
         liveness_probe: Some(probe("/livez", 10, 3, 5)),

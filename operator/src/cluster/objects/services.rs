@@ -6,7 +6,7 @@ use k8s_openapi::{
 };
 use kvfleet_crds::{
     cluster::{IpFamilyPolicy, TlsMode},
-    names::{Labels, PORT_ADMIN, PORT_DATA, PORT_PEER},
+    names::{Labels, PORT_ADMIN, PORT_DATA, PORT_PEER, PORT_REDIS},
     variant_name,
 };
 
@@ -63,12 +63,15 @@ fn data(validated: &Validated, name: String, selector: Labels) -> Service {
         TlsMode::Optional => "tcp",
         TlsMode::Required => "https",
     };
+    let mut ports = vec![port("data", PORT_DATA, protocol)];
+    // The target is a port name, so during a rollout only the pods that have the port get connections.
+    ports.extend(validated.spec.redis.enabled.then(|| port("redis", PORT_REDIS, "tcp")));
     Service {
         metadata: metadata(validated, name, validated.names.labels()),
         spec: Some(ServiceSpec {
             type_: Some("ClusterIP".to_owned()),
             selector: Some(selector),
-            ports: Some(vec![port("data", PORT_DATA, protocol)]),
+            ports: Some(ports),
             // Always set: if it were omitted, Kubernetes would keep the Service's previous policy.
             ip_family_policy: Some(variant_name(&service.ip_family_policy.unwrap_or(IpFamilyPolicy::SingleStack))),
             ip_families: (!service.ip_families.is_empty()).then(|| service.ip_families.iter().map(variant_name).collect()),

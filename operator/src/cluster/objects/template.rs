@@ -87,7 +87,7 @@ mod tests {
     #[test]
     fn only_pod_fields_are_restored() {
         let validated_with = |fields: &str| validate(&observed(&format!("{{storage: {{size: 1Gi}}, {fields}}}")), &config()).unwrap();
-        let pods = "nodeSelector: {disk: ssd}, replication: {maxBatch: 7}";
+        let pods = "nodeSelector: {disk: ssd}, replication: {maxBatch: 7}, redis: {enabled: true, scripts: false}";
         let mut good = record(&validated_with(pods));
         let edited = validated_with("replicas: 5, image: {tag: nope}, priorityClassName: nope");
         let restored = restore(&edited, &good).unwrap();

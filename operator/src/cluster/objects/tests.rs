@@ -91,6 +91,39 @@ fn tenant_metrics_are_passed_in_a_form_that_earlier_releases_ignore() {
     );
 }
 
+#[test]
+fn disabled_redis_changes_no_object() {
+    let built = |spec| serde_json::to_string(&build(&validated(spec))).unwrap();
+    assert_eq!(built("{storage: {size: 1Gi}, redis: {scripts: false}}"), built(SMALL));
+}
+
+#[test]
+fn redis_is_passed_in_a_form_that_earlier_releases_ignore() {
+    let plain = build(&validated(SMALL));
+    let mut hashes = std::collections::BTreeSet::from([plain.spec_hash]);
+    for scripts in [true, false] {
+        let spec = format!("{{storage: {{size: 1Gi}}, redis: {{enabled: true, scripts: {scripts}}}}}");
+        let built = build(&validated(&spec));
+        assert!(hashes.insert(built.spec_hash));
+        assert_eq!(built.config_map, plain.config_map);
+        let container = built.stateful_set.spec.unwrap().template.spec.unwrap().containers.remove(0);
+        let expected = serde_json::json!([
+            {"name": "KVNODE_REDIS_LISTEN", "value": "[::]:6379"},
+            {"name": "KVNODE_REDIS_SCRIPTS", "value": scripts.to_string()},
+        ]);
+        assert_eq!(serde_json::json!(container.env.unwrap()[2..]), expected);
+    }
+}
+
+#[test]
+fn redis_port_is_open_to_the_same_peers_as_the_data_port() {
+    let policy = |spec| serde_json::to_string(&build(&validated(spec)).network_policy).unwrap();
+    let [data, redis] = [8080, 6379].map(|port| format!(r#"{{"port":{port},"protocol":"TCP"}}"#));
+    let expected = policy(SMALL).replace(&data, &format!("{data},{redis}"));
+    assert_eq!(expected.matches(&redis).count(), 3, "from clients, from members and to members");
+    assert_eq!(policy("{storage: {size: 1Gi}, redis: {enabled: true}}"), expected);
+}
+
 /// Returns the image that validation selects when the pods run `image` and the status records `recorded`.
 fn image_for(spec: &str, recorded: Option<&str>, image: &str, ready: bool) -> String {
     let mut shard = observed(spec);

@@ -7,6 +7,7 @@ use crate::{
         plan::{Step, membership, restart, switchover},
         shard::shard,
         simulator::{Decision, Simulator},
+        validate::check_redis,
     },
     config::Config,
     error::Error,
@@ -28,6 +29,9 @@ pub(super) fn describe_steps(mut sim: Simulator, config: &Config) -> Result<Vec<
     if sim.cluster.spec.maintenance.paused {
         return Ok(vec!["stops here: maintenance.paused is true".to_owned()]);
     }
+    // Checked first, because the simulation assumes that a new image has the current feature level.
+    let image = sim.decide(config)?.validated.image;
+    let unsupported = check_redis(&sim.cluster.spec, shard(&sim.status), &image).err();
     let (mut lines, mut waiting, mut idle) = (Vec::new(), None, 0);
     for _ in 0..MAX_RECONCILES {
         let decision = sim.decide(config)?;
@@ -50,7 +54,7 @@ pub(super) fn describe_steps(mut sim: Simulator, config: &Config) -> Result<Vec<
         sim.execute(decision, usize::MAX);
         sim.tick();
     }
-    lines.extend(waiting);
+    lines.extend(waiting.or(unsupported.map(|error| format!("stops here: {error}"))));
     Ok(lines)
 }
 
@@ -130,5 +134,18 @@ mod tests {
         assert_eq!(steps(&sim), expected);
         sim.edit(|spec| spec.maintenance.fenced_members = vec!["prod-s0-1".to_owned()]);
         assert!(steps(&sim)[2].starts_with("stops here: the restart of members waits until prod-s0-1"));
+    }
+
+    #[test]
+    fn redis_needs_a_restart_and_its_feature_level() {
+        let mut sim = Simulator::running(3);
+        let last_step = |sim: &Simulator| describe_steps(sim.clone(), &config()).unwrap().pop().unwrap();
+        sim.edit(|spec| spec.redis.enabled = true);
+        assert!(last_step(&sim).contains("set spec.image to a newer one"), "{}", last_step(&sim));
+        sim.set_tag("2");
+        assert_eq!(last_step(&sim), "restarting prod-s0-0");
+        sim.edit(|spec| spec.maintenance.hold_level = true);
+        sim.status.shards[0].level = Some(6);
+        assert!(last_step(&sim).contains("set maintenance.holdLevel to false"));
     }
 }

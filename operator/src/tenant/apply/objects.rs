@@ -12,7 +12,7 @@ use kvfleet_api::access::TenantReport;
 use kvfleet_crds::{
     KvCluster,
     cluster::TlsMode,
-    names::{ANNOTATION_GRANT, LABEL_CLUSTER, LABEL_GRANT_OF, LABEL_MANAGED_BY, MANAGER, tenant_endpoint},
+    names::{ANNOTATION_GRANT, LABEL_CLUSTER, LABEL_GRANT_OF, LABEL_MANAGED_BY, MANAGER, PORT_REDIS, tenant_endpoint},
 };
 use kvfleet_identity::Signer;
 
@@ -59,6 +59,7 @@ impl SecretBuilder<'_> {
             ("endpoint", Some(self.connection.endpoint.clone())),
             ("tlsEndpoint", self.connection.tls_endpoint.clone()),
             ("ca.crt", self.connection.ca_bundle.clone()),
+            ("redisUrl", token.as_ref().and_then(|token| self.connection.redis_url(token))),
             ("token", token),
         ];
         let entry = |(key, value): (&str, Option<String>)| Some((key.to_owned(), ByteString(value?.into_bytes())));
@@ -87,10 +88,11 @@ pub struct Connection {
     pub tls_endpoint: Option<String>,
     /// Absent without TLS, and if the certificate's Secret has no CA.
     pub ca_bundle: Option<String>,
+    has_redis: bool,
 }
 
 impl Connection {
-    /// Derives the values from `status.tls` of the KvCluster.
+    /// Derives the values from `status.tls` and `spec.redis` of the KvCluster.
     pub fn of(names: &TenantNames, cluster: &KvCluster) -> Self {
         let tls = cluster.status.as_ref().and_then(|status| status.tls.as_ref());
         let tls = tls.filter(|tls| tls.mode != TlsMode::Off);
@@ -103,7 +105,16 @@ impl Connection {
                 .unwrap_or_else(|| names.endpoint.clone()),
             tls_endpoint,
             ca_bundle: tls.and_then(|tls| tls.ca_bundle.clone()),
+            has_redis: cluster.spec.redis.enabled,
         }
+    }
+
+    /// Uses the host of `endpoint`, and TLS if that does. A token has no character that a URL must encode.
+    fn redis_url(&self, token: &str) -> Option<String> {
+        let (scheme, address) = self.endpoint.split_once("://").filter(|_| self.has_redis)?;
+        let (host, _) = address.rsplit_once(':')?;
+        let scheme = if scheme == "https" { "rediss" } else { "redis" };
+        Some(format!("{scheme}://default:{token}@{host}:{PORT_REDIS}"))
     }
 }
 
@@ -194,6 +205,25 @@ mod tests {
             for secret in [builder.own(), builder.own_without_token(), builder.grant("ops", "keys").unwrap()] {
                 let actual = ["endpoint", "tlsEndpoint", "ca.crt"].map(|key| entry(&secret, key));
                 assert_eq!(actual.each_ref().map(Option::as_deref), expected, "{mode:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn redis_url_has_the_token_of_its_secret_and_follows_the_tls_mode() {
+        let (names, stored) = (names(), stored());
+        for (mode, scheme, host) in [
+            (TlsMode::Off, "redis", "prod.apps.svc"),
+            (TlsMode::Optional, "redis", "prod.apps.svc"),
+            (TlsMode::Required, "rediss", "kv.example.org"),
+        ] {
+            let mut cluster = fixtures::cluster("redis: {enabled: true}");
+            let tls = serde_json::json!({ "mode": mode, "endpoint": "https://kv.example.org:8080" });
+            cluster.status.get_or_insert_default().tls = serde_json::from_value(tls).unwrap();
+            let builder = builder(&names, &stored, &cluster);
+            for secret in [builder.own(), builder.own_without_token(), builder.grant("ops", "keys").unwrap()] {
+                let expected = entry(&secret, "token").map(|token| format!("{scheme}://default:{token}@{host}:6379"));
+                assert_eq!(entry(&secret, "redisUrl"), expected, "{mode:?}");
             }
         }
     }

@@ -35,6 +35,7 @@ struct ClusterSummary {
     cluster_id: Option<String>,
     /// The mode, the endpoint and the CA bundle, which go into Secrets.
     tls: Option<(TlsMode, Option<String>, Option<String>)>,
+    has_redis: bool,
     /// The names of the OIDC issuers.
     issuers: Vec<String>,
     /// The pending KvRestores, which placement may wait for.
@@ -102,6 +103,7 @@ impl ClusterSummary {
             tls: status
                 .and_then(|status| status.tls.as_ref())
                 .map(|tls| (tls.mode, tls.endpoint.clone(), tls.ca_bundle.clone())),
+            has_redis: cluster.is_some_and(|cluster| cluster.spec.redis.enabled),
             issuers: issuers.map(|issuer| issuer.name.clone()).collect(),
             restores: restores
                 .iter()

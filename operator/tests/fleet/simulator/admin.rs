@@ -2,7 +2,12 @@
 
 use hyper::http::request::Parts;
 use k8s_openapi::jiff::Timestamp;
-use kvfleet_api::{Code, Problem, access::TenantAccess, admin::LEVEL_SHARDS, backup::LEVEL_BACKUP};
+use kvfleet_api::{
+    Code, Problem,
+    access::{LEVEL_CLAIMS, TenantAccess},
+    admin::LEVEL_SHARDS,
+    backup::LEVEL_BACKUP,
+};
 use kvfleet_identity::fingerprint;
 use serde_json::{Value, json};
 
@@ -94,8 +99,10 @@ pub fn handle(state: &mut SimState, process: &SimProcess, head: &Parts, body: &V
 
 fn report(state: &SimState, process: &SimProcess) -> Value {
     let own_id = state.id_of(process);
-    let highest = |process| {
-        if access::is_supported(process) {
+    let highest = |process: &SimProcess| {
+        if process.version.starts_with("0.4.") {
+            LEVEL_CLAIMS
+        } else if access::is_supported(process) {
             LEVEL_BACKUP
         } else {
             LEVEL_SHARDS

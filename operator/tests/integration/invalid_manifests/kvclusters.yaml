@@ -1400,3 +1400,14 @@ spec:
     size: 1Gi
   maintenance:
     window: {schedule: nightly, duration: 2h}
+---
+# case: redis-as-a-boolean
+# expect: spec.redis
+apiVersion: kvfleet.dev/v1alpha1
+kind: KvCluster
+metadata:
+  name: demo
+spec:
+  storage:
+    size: 1Gi
+  redis: true

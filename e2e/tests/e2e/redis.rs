@@ -1,0 +1,48 @@
+//! The Redis port, as an application in the cluster uses it.
+
+use anyhow::{Result, ensure};
+use kvfleet_e2e::{
+    manifest,
+    namespace::{Namespace, TIMEOUT},
+    probe::{Credentials, Probe},
+    wait,
+};
+
+/// The script shows that the sandbox starts in a restricted pod.
+#[test]
+fn redis_url_runs_a_script_on_both_shards() -> Result<()> {
+    let namespace = Namespace::new("redis")?;
+    namespace.apply(&manifest::cluster_with("cache", 1, "  shards: 2\n  redis: {enabled: true}"))?;
+    let probe = Probe::start(&namespace)?;
+    namespace.ready("kvcluster/cache")?;
+    let service = format!("cache.{}.svc", namespace.name);
+    let mut shards = Vec::new();
+    for name in ["first", "second"] {
+        let tenant = format!("tenant/{name}");
+        namespace.apply(&manifest::tenant(name, "cache", ""))?;
+        namespace.ready(&tenant)?;
+        shards.push(namespace.field(&tenant, ".status.shard")?);
+        let url = &namespace.secret(&format!("{name}-kv-credentials"))?["redisUrl"];
+        assert!(url.ends_with(&format!("@{service}:6379")));
+
+        // One of the two pods must forward the connection to the other shard.
+        let address = |pod| namespace.pod_field(pod, ".status.podIP");
+        for (field, host) in [
+            ("service", service.clone()),
+            ("s0", address("cache-s0-0")?),
+            ("s1", address("cache-s1-0")?),
+        ] {
+            let script = "redis.call('HSET', KEYS[1], ARGV[1], ARGV[2]) return 7";
+            // A new Service takes seconds to reach kube-proxy, and a new shard to reach its feature level.
+            wait::until_true(&format!("{name} runs a script at {host}"), TIMEOUT, || {
+                let reply = probe.redis(&url.replace(&service, &host), &["EVAL", script, "1", "seen", field, name])?;
+                ensure!(reply == ":7", "{reply}");
+                Ok(true)
+            })?;
+        }
+        let stored = probe.key(&Credentials::of(&namespace, name)?, "GET", "seen", &[])?;
+        assert_eq!(stored.json()?, serde_json::json!({ "service": name, "s0": name, "s1": name }));
+    }
+    assert_ne!(shards[0], shards[1]);
+    Ok(())
+}

@@ -1,0 +1,68 @@
+//! Tests `spec.redis`: the ports, `redisUrl` in the Secrets, and members that are too old.
+
+use anyhow::Result;
+use serde_json::{Value, json};
+
+use crate::{
+    convergence::converged,
+    grants::entry,
+    harness::Fleet,
+    objects::{CLUSTER, JsonExt, NETWORK_POLICY, POD, SERVICE},
+    run::TestRun,
+    simulator::state::PROD,
+};
+
+#[tokio::test]
+async fn redis_ports_and_urls_follow_the_spec() -> Result<()> {
+    let fleet = Fleet::start().await?;
+    let run = TestRun::with_tenant(&fleet, 0).await?;
+    run.edit_tenant(json!({ "grants": [{ "name": "ops", "secretName": "ops", "admin": true }] }))
+        .await?;
+    run.edit_cluster(json!({ "image": { "tag": "0.3.0" }, "redis": { "enabled": true } }))
+        .await?;
+    run.wait_for_condition(CLUSTER, PROD, "Ready", "InvalidSpec", "set spec.image to a newer one")
+        .await?;
+    run.edit_cluster(json!({ "image": { "tag": "0.4.0" } })).await?;
+    wait_for_scheme(&run, Some("redis")).await?;
+
+    let token = entry(&run.state.borrow(), "ops", "token");
+    run.edit_tenant(json!({ "credentials": { "minGeneration": 5 } })).await?;
+    run.wait_for("the token is rotated", &|state| entry(state, "ops", "token") != token)
+        .await?;
+    wait_for_scheme(&run, Some("redis")).await?;
+
+    run.edit_cluster(json!({ "tls": { "mode": "Required", "caOverlap": "0s" } }))
+        .await?;
+    run.edit_tenant(json!({ "credentials": { "token": false } })).await?;
+    wait_for_scheme(&run, Some("rediss")).await?;
+    run.edit_cluster(json!({ "redis": null })).await?;
+    wait_for_scheme(&run, None).await
+}
+
+/// With `None`, waits until no object has the port or the URL.
+async fn wait_for_scheme(run: &TestRun<'_>, scheme: Option<&str>) -> Result<()> {
+    run.wait_until(&converged).await?;
+    run.wait_for(&format!("the Secrets have the scheme {scheme:?}"), &|state| {
+        ["acme-kv-credentials", "ops"].iter().all(|name| {
+            let url = |(scheme, token)| format!("{scheme}://default:{token}@prod.{}.svc:6379", run.namespace);
+            entry(state, name, "redisUrl") == scheme.zip(entry(state, name, "token")).map(url)
+        })
+    })
+    .await?;
+    let in_service = json!({ "name": "redis", "port": 6379, "targetPort": "redis", "protocol": "TCP", "appProtocol": "tcp" });
+    let in_pod = json!({ "name": "redis", "containerPort": 6379, "protocol": "TCP" });
+    let in_policy = json!({ "port": 6379, "protocol": "TCP" });
+    for (kind, name, ports, expected) in [
+        (SERVICE, PROD, "/spec/ports", &in_service),
+        (SERVICE, "prod-primary", "/spec/ports", &in_service),
+        (POD, "prod-s0-0", "/spec/containers/0/ports", &in_pod),
+        (NETWORK_POLICY, PROD, "/spec/ingress/0/ports", &in_policy),
+    ] {
+        let is_current = |object: &Value| object.items(ports).any(|port| port == expected) == scheme.is_some();
+        run.wait_for(&format!("{ports} of {name}"), &|state| {
+            state.get(kind, name).is_some_and(is_current)
+        })
+        .await?;
+    }
+    Ok(())
+}

@@ -56,12 +56,14 @@ pub fn escape_lines(text: &str) -> Cow<'_, str> {
     )
 }
 
-/// Escapes the control characters that JSON allows in a string. The document's value does not change.
+/// Escapes the control characters that JSON allows in a string, and those that stand for a Redis client's binary data, which have no
+/// glyphs. The document's value does not change.
 pub fn escape_json(json: &str) -> Cow<'_, str> {
     let write = |text: &mut String, character| {
         let _ = write!(text, "\\u{:04x}", u32::from(character));
     };
-    replace(json, |character| character > '~' && is_unsafe(character), write)
+    let is_escaped = |character| (character > '~' && is_unsafe(character)) || matches!(character, '\u{F700}'..='\u{F7FF}');
+    replace(json, is_escaped, write)
 }
 
 /// Aligns columns as kubectl does, and escapes every cell. An empty `header` is omitted.
@@ -198,6 +200,14 @@ mod tests {
         let escaped = escape_json(&json);
         assert!(!escaped.chars().any(is_unsafe), "{escaped:?}");
         assert_eq!(serde_json::from_str::<String>(&escaped).unwrap(), HOSTILE);
+    }
+
+    #[test]
+    fn binary_data_of_redis_is_visible_but_a_piped_key_is_unchanged() {
+        let text = kvfleet_redis::escape::escape(b"a\0\xff");
+        assert_eq!(escape_json(&text), r"a\uf700\uf7ff");
+        assert_eq!(key(&text), r#""a\u{f700}\u{f7ff}""#);
+        assert_eq!(escape_lines(&escape(&text)), text);
     }
 
     #[test]

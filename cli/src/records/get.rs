@@ -9,7 +9,7 @@ use super::flags::ReadFlags;
 use crate::{
     connect::TenantConnection,
     error::{Error, Result},
-    output::{Output, escape_lines, quoted},
+    output::{Output, escape_json, escape_lines, quoted},
 };
 
 #[derive(Debug, clap::Args)]
@@ -37,7 +37,7 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
         output.json_response(&body)
     } else if output.is_terminal() {
         let text = printable(&body);
-        output.text(text.strip_suffix('\n').unwrap_or(&text))
+        output.text(escape_json(text.strip_suffix('\n').unwrap_or(&text)))
     } else {
         output.raw(&body)
     }

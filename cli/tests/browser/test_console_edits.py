@@ -111,3 +111,19 @@ def test_stale_dialog_does_not_open(group, kv, open_console, interruption):
     if interruption == "key":
         button(page, "Edit").click()
         expect(page.locator("textarea")).to_have_value("second")
+
+
+def test_redis_hash_shows_its_binary_data_and_keeps_its_type_in_an_edit(group, kv, open_console):
+    media_type, value = "application/vnd.kv.hash+json", '{"id":"\uf7ac\uf700","name":"Ann"}'
+    put(group, "session", value, media_type)
+    page = open_console(kv, "--write", path=path_of("session"))
+    expect(page.get_by_text(media_type)).to_be_visible()
+    expect(page.locator("#value")).to_contain_text(r'"\uf7ac\uf700"')
+    button(page, "Edit").click()
+    expect(page.locator("textarea")).to_have_value(value)
+    page.locator("textarea").fill(value.replace("Ann", "Bob"))
+    button(page, "Review changes").click()
+    button(page, "Save").click()
+    expect(page.locator("#value")).to_contain_text("Bob")
+    stored = get(group, "session")
+    assert (stored.text, stored.headers["content-type"]) == (value.replace("Ann", "Bob"), media_type)

@@ -4,8 +4,10 @@ import socket
 
 import pytest
 from harness.cli.imports import counts, stored, ttl, values
+from harness.group import Group
 from harness.programs import TIMEOUT, free_ports, repeatedly
 from harness.servers import issue
+from redis import Redis as Client
 
 PASSWORD = "s3cret:p@ss"
 
@@ -57,22 +59,56 @@ def test_strings_lists_hashes_and_ttls_are_imported(kv, group, start):
     assert values(group, prefix="3/") == {"other": "1", "another": "2"}
 
 
+def contents(client):
+    """Returns the type and the value of each key, and whether it expires."""
+    readers = {
+        b"string": client.get,
+        b"list": lambda key: client.lrange(key, 0, -1),
+        b"hash": client.hgetall,
+        b"set": lambda key: set(client.smembers(key)),
+        b"zset": lambda key: client.zrange(key, 0, -1, withscores=True),
+    }
+    return {key: (client.type(key), readers[client.type(key)](key), client.ttl(key) > 0) for key in client.scan_iter()}
+
+
+def test_every_type_reads_back_equal_through_the_redis_port(command, start, tmp_path):
+    redis = start()
+    words = [b"", b"007", 'Zürich "\\', b"\0", b"\xff", "\uf7ff", "\uf703", b"\xe2\x82", b"\xac\xed\0\5", bytes(range(256))]
+    scores = ["-inf", "inf", 0, 0, 0.1, 1 / 3, -1e308, 2.5e-300, 2**53 + 2, 1798537777.123456]
+    with Group(tmp_path / "group", redis=True) as group:
+        kv = command.with_env(**group.env())
+        for database, flags in [(0, []), (3, ["--prefix=\uf703"])]:
+            with (
+                Client("127.0.0.1", redis.port, database) as source,
+                Client("127.0.0.1", group.members[0].redis, database, group.token()) as target,
+            ):
+                source.mset({word: word for word in words if word})
+                source.rpush(b"list\xff", *words, *words)
+                source.hset("hash", mapping=dict(zip(words, reversed(words), strict=True)))
+                source.sadd("set", *words)
+                source.sadd("numbers", *range(database, 600))
+                source.zadd("zset", dict(zip(words, scores, strict=True)))
+                source.expire("zset", 3600)
+                assert counts(kv("import", f"{redis.url}/{database}", *flags, "-ojson")) == (14, 0, 0)
+                assert contents(target) == contents(source)
+
+
 def test_unsupported_keys_stop_it_before_the_first_write(kv, group, start):
     redis = start()
     refused = {
-        "set": (("SADD", "a"), "type set"),
-        "zset": (("ZADD", 1, "a"), "type zset"),
-        "binary hash": (("HSET", b"\xff", "a"), "not UTF-8"),
-        "binary list": (("RPUSH", b"\xff"), "not UTF-8"),
+        "stream": (("XGROUP CREATE", "readers", "$", "MKSTREAM"), "type stream"),
+        "": (("SET", 1), "must not be empty"),
+        "large set": (("SADD", "x" * (9 << 20)), "maxValueSize"),
+        "large zset": (("ZADD", 1, "x" * (2 << 20)), "maxValueSize"),
+        "large when escaped": (("RPUSH", b"\xff" * (400 << 10)), "maxValueSize"),
         "large": (("SET", "x" * (2 << 20)), "maxValueSize"),
         "large hash": (("HSET", "a", "x" * (9 << 20)), "maxValueSize"),
         "long": (("RPUSH", *range(10_001)), "maxListLength"),
     }
-    redis(("SET", "good", 1), ("SET", b"\xfe", 1), *((name, key, *rest) for key, ((name, *rest), _) in refused.items()))
+    redis(("SET", "good", 1), *((*name.split(), key, *rest) for key, ((name, *rest), _) in refused.items()))
     assert counts(kv("import", redis.url, "-ojson", code=2)) == (0, 0, 8)
     assert values(group) == {}
     details = {line["key"]: line["detail"] for line in kv("import", redis.url, "--skip-invalid", "-ojson").json_lines()[:-1]}
-    assert "not UTF-8" in details.pop(r"\xfe")
     assert {key: refused[key][1] in detail for key, detail in details.items()} == dict.fromkeys(refused, True)
     assert values(group) == {"good": "1"}
 

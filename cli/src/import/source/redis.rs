@@ -5,13 +5,14 @@ mod server;
 
 use ::redis::{Value, cmd};
 use indicatif::ProgressBar;
+use kvfleet_redis::escape::record_key;
 
 pub use self::server::{RedisServer, TlsFiles};
 use self::{keys::Key, server::Session};
 use crate::{
     error::Result,
     import::{
-        record::{Position, Skip, text_key},
+        record::{Position, Skip},
         sink::Sink,
     },
     output::count,
@@ -44,16 +45,17 @@ impl RedisServer {
     }
 }
 
-/// Reports the names that are not text, or that SCAN has returned before, and returns the others.
+/// Reports the names that SCAN has returned before, and returns the others.
 fn distinct_keys(names: Vec<Vec<u8>>, number: &mut u64, sink: &mut Sink) -> Result<Vec<Key>> {
     let mut keys = Vec::new();
-    for name in names {
+    for bytes in names {
         *number += 1;
         let position = Position::Entry(*number);
-        match text_key(name) {
-            Ok(name) if sink.is_new(&name) => keys.push(Key { position, name }),
-            Ok(name) => sink.skip(position, &name, Skip::Repeated)?,
-            Err(invalid) => sink.refuse(position, invalid)?,
+        let name = record_key(0, &bytes);
+        if sink.is_new(&name) {
+            keys.push(Key { position, bytes, name });
+        } else {
+            sink.skip(position, &name, Skip::Repeated)?;
         }
     }
     Ok(keys)

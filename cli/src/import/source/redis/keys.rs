@@ -1,8 +1,8 @@
 //! Reads the keys of one page of a scan: their types, then their sizes, then their values in groups of bounded size.
 
-use std::collections::BTreeMap;
-
-use kvfleet_api::{record::Kind, tenant::bounds};
+use bytes::Bytes;
+use kvfleet_api::tenant::bounds;
+use kvfleet_redis::value::{self, Type};
 use redis::{Cmd, Value};
 
 use super::server::Session;
@@ -16,27 +16,22 @@ use crate::{
 
 /// The estimated size of the values that are requested at once.
 const MAX_GROUP_BYTES: u64 = 2 << 20;
-/// Redis needs less than this for an element of a list or a hash, in addition to its content.
+/// Redis needs less than this for an element of a collection, in addition to its content.
 const ELEMENT_OVERHEAD: u64 = 128;
 const CHANGED: &str = "the key changed its type during the scan; import again";
-const BINARY: &str = "an element or a field is not UTF-8, which lists and JSON require; encode it in Redis";
 
 pub struct Key {
     pub position: Position,
+    /// The key in Redis.
+    pub bytes: Vec<u8>,
+    /// The key of its record.
     pub name: String,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Type {
-    String,
-    List,
-    Hash,
 }
 
 impl Key {
     fn command(&self, words: &str) -> Cmd {
         let mut command = Cmd::new();
-        command.arg(words.split(' ').collect::<Vec<_>>()).arg(&self.name);
+        command.arg(words.split(' ').collect::<Vec<_>>()).arg(&self.bytes);
         command
     }
 
@@ -67,9 +62,11 @@ fn with_types(session: &mut Session<'_>, keys: Vec<Key>, sink: &mut Sink) -> Res
             "string" => typed.push((key, Type::String)),
             "list" => typed.push((key, Type::List)),
             "hash" => typed.push((key, Type::Hash)),
+            "set" => typed.push((key, Type::Set)),
+            "zset" => typed.push((key, Type::SortedSet)),
             "none" => sink.skip(key.position, &key.name, Skip::Vanished)?,
             other => key.refuse(
-                format_args!("the Redis type {other} is not supported, only string, list and hash"),
+                format_args!("the Redis type {other} is not supported, only string, list, hash, set and zset"),
                 sink,
             )?,
         }
@@ -86,6 +83,8 @@ fn with_sizes(session: &mut Session<'_>, keys: Vec<(Key, Type)>, sink: &mut Sink
             Type::String => vec![key.command("STRLEN")],
             Type::List => vec![key.command("LLEN"), memory],
             Type::Hash => vec![key.command("HLEN"), memory],
+            Type::Set => vec![key.command("SCARD"), memory],
+            Type::SortedSet => vec![key.command("ZCARD"), memory],
         }
     });
     let mut replies = session.pipeline(commands)?.into_iter();
@@ -95,7 +94,7 @@ fn with_sizes(session: &mut Session<'_>, keys: Vec<(Key, Type)>, sink: &mut Sink
         let (bytes, least) = match kind {
             Type::String => (length, length),
             // If MEMORY is not allowed, the value is requested by itself.
-            Type::List | Type::Hash => match session.convert::<u64>(replies.next()) {
+            _ => match session.convert::<u64>(replies.next()) {
                 Ok(Some(memory)) => (
                     memory + length * ELEMENT_OVERHEAD,
                     memory.saturating_sub(length * ELEMENT_OVERHEAD) / 4,
@@ -103,10 +102,16 @@ fn with_sizes(session: &mut Session<'_>, keys: Vec<(Key, Type)>, sink: &mut Sink
                 _ => (MAX_GROUP_BYTES, 0),
             },
         };
+        // The punctuation of one element in JSON.
+        let min_element_bytes = match kind {
+            Type::String | Type::List => 0,
+            Type::Set => 3,
+            Type::SortedSet => 4,
+            Type::Hash => 6,
+        };
         if kind == Type::List && length > limits.max_list_length {
             key.refuse(sink.rules.too_long(), sink)?;
-        } else if least > limits.max_value_size || (kind == Type::Hash && length * 6 > limits.max_value_size) {
-            // A field takes at least six bytes of JSON.
+        } else if least.max(length.saturating_mul(min_element_bytes)) > limits.max_value_size {
             key.refuse(sink.rules.too_large(), sink)?;
         } else {
             sized.push((key, kind, bytes));
@@ -121,6 +126,8 @@ fn read_values(session: &mut Session<'_>, keys: &[(Key, Type)], sink: &mut Sink)
             Type::String => key.command("GET"),
             Type::List => key.command("LRANGE").arg(0).arg(sink.rules.limits.max_list_length).clone(),
             Type::Hash => key.command("HGETALL"),
+            Type::Set => key.command("SMEMBERS"),
+            Type::SortedSet => key.command("ZRANGE").arg(0).arg(-1).arg("WITHSCORES").clone(),
         };
         [value, key.command("PTTL")]
     });
@@ -129,7 +136,7 @@ fn read_values(session: &mut Session<'_>, keys: &[(Key, Type)], sink: &mut Sink)
     for (_, kind) in keys {
         let parts: Option<Vec<Vec<u8>>> = match kind {
             Type::String => session.convert::<Option<Vec<u8>>>(replies.next())?.map(Vec::from_iter),
-            Type::List | Type::Hash => session.convert(replies.next())?,
+            _ => session.convert(replies.next())?,
         };
         values.push((parts, session.convert::<i64>(replies.next())?.unwrap_or(-2)));
     }
@@ -149,32 +156,37 @@ fn read_values(session: &mut Session<'_>, keys: &[(Key, Type)], sink: &mut Sink)
         let expiry = u64::try_from(ttl_ms).map_or(Expiry::Never, Expiry::For);
         match parts {
             None => key.refuse(CHANGED, sink)?,
-            // Redis deletes a list or a hash with its last element.
+            // Redis deletes a collection with its last element.
             Some(parts) if parts.is_empty() || ttl_ms == -2 => sink.skip(key.position, &key.name, Skip::Vanished)?,
             Some(_) if matches!(expiry, Expiry::For(..bounds::TTL_MIN_MS)) => sink.skip(key.position, &key.name, Skip::Expired)?,
             Some(_) if has_field_ttl => key.refuse("a field of the hash has its own TTL; remove that with HPERSIST", sink)?,
-            Some(parts) => match record(key.name.clone(), *kind, parts, expiry)? {
-                Some(record) => sink.distinct(key.position, &record)?,
-                None => key.refuse(BINARY, sink)?,
-            },
+            Some(parts) => sink.distinct(key.position, &record(key.name.clone(), *kind, parts, expiry)?)?,
         }
     }
     Ok(())
 }
 
-/// Returns `None` if a list or a hash is not text.
-fn record(key: String, kind: Type, mut parts: Vec<Vec<u8>>, expiry: Expiry) -> Result<Option<Record>> {
-    if kind == Type::String {
-        return Ok(Some(Record::untyped(key, parts.pop().unwrap_or_default(), expiry)));
-    }
-    let Ok(texts) = parts.into_iter().map(String::from_utf8).collect::<std::result::Result<Vec<_>, _>>() else {
-        return Ok(None);
+/// Builds the record that the Redis port reads as the same value.
+fn record(key: String, kind: Type, mut parts: Vec<Vec<u8>>, expiry: Expiry) -> Result<Record> {
+    let collection = match kind {
+        Type::String => return Ok(Record::untyped(key, parts.pop().unwrap_or_default(), expiry)),
+        Type::List => value::Value::List(parts.into_iter().map(Bytes::from).collect()),
+        Type::Set => value::Value::Set(parts.into_iter().map(Bytes::from).collect()),
+        Type::Hash => value::Value::Hash(pairs(parts).collect()),
+        Type::SortedSet => {
+            let parse = |score: &[u8]| str::from_utf8(score).ok()?.parse::<f64>().ok().filter(|score| !score.is_nan());
+            let members: Option<_> = pairs(parts).map(|(member, score)| Some((member, parse(&score)?))).collect();
+            value::Value::SortedSet(members.ok_or_else(|| Error::other("a reply has a score that is not a number"))?)
+        }
     };
-    let (kind, json) = if kind == Type::List {
-        (Kind::List, serde_json::to_vec(&texts))
-    } else {
-        let fields: BTreeMap<_, _> = texts.as_chunks().0.iter().map(|[name, value]| (name, value)).collect();
-        (Kind::Json, serde_json::to_vec(&fields))
-    };
-    Ok(Some(Record::new(key, kind, json.map_err(Error::other)?, expiry)))
+    let encoded = collection.encode();
+    Ok(Record {
+        content_type: encoded.content_type,
+        ..Record::new(key, encoded.kind, encoded.value.into(), expiry)
+    })
+}
+
+fn pairs(parts: Vec<Vec<u8>>) -> impl Iterator<Item = (Bytes, Bytes)> {
+    let mut parts = parts.into_iter().map(Bytes::from);
+    std::iter::from_fn(move || parts.next().zip(parts.next()))
 }

@@ -19,13 +19,13 @@ test: export KVFLEET_TEST_TIMEOUT ?= $(call unless_full,1800)
 test: ## run the script, unit, process, model, backup, client and command-line tests; needs no root or cluster
 	@dev/preflight rust python disk=10
 	@dev/steps python-packages+build-tests
-	@dev/in-memory dev/steps --keep-going test-libraries,test-processes+test-cli,test-clients+test-backups,test-model,test-scripts,test-doc
+	@dev/in-memory dev/steps --keep-going test-libraries,test-processes+test-cli,test-clients+test-backups,test-model,test-redis,test-scripts,test-doc
 test-all: export override FULL = yes
 test-all: ## run the tests of CI with all their cases, and the image, installation and e2e tests
 	@dev/preflight rust python interop fuzz faults api browser cluster disk=25
 	@dev/steps cluster-downloads
 	@dev/steps --keep-going test test-interop test-compat-clients test-compat-members fuzz test-simulation fault-cases upgrade-cases integration \
-	  test-cli-servers test-optimized
+	  test-cli-servers test-redis-libraries test-optimized
 test-optimized test-upgrade-cluster test-nodes: export override OPTIMIZE = yes
 test-optimized:
 	@dev/steps images
@@ -86,7 +86,7 @@ test-manifests:
 SMOKE_TESTS := keys::tenant_serves_put_get_and_delete limits::limits_are_enforced_and_editable \
 	failover::killed_primary_loses_no_writes rollouts::members_restart_on_request scaling::a_member_that_lost_its_volume_is_replaced \
 	access::pod_uses_tls_and_its_service_account_until_the_grant_is_removed \
-	guides::a_wrong_delete_is_undone_while_another_tenant_is_served \
+	redis::redis_url_runs_a_script_on_both_shards guides::a_wrong_delete_is_undone_while_another_tenant_is_served \
 	backups::drill_passes_and_a_stopped_backup_is_not_current
 smoke: programs ## run the main e2e tests on kind: create, limits, failover, rollout, lost volume, access, backup, restore, uninstall
 	@dev/steps smoke-cluster smoke-e2e smoke-uninstall
@@ -119,6 +119,10 @@ test-scale: fleet-programs ## measure the operator's memory, CPU, writes and lat
 test-model: programs ## compare every read of three members with a model (KVFLEET_SEED=0, KVFLEET_SEEDS=1; FULL=yes: for 10 min)
 	dev/cargo build --bin model-client
 	$(call if_full,KVFLEET_SECONDS=600) dev/pytest tests/model --capture=no
+test-redis: programs ## test the Redis port, also against a real Redis
+	dev/pytest tests/redis
+test-redis-libraries: programs ## test the Redis port with libraries from PyPI, npm, Go and Maven, also during a failover
+	dev/pytest tests/redis/libraries
 test-backups: programs ## test ambiguous restores, damaged objects and failing buckets
 	$(call if_full,KVFLEET_FLIPS=200 KVFLEET_STALL_SECONDS=60 KVFLEET_INCREMENTS=500000 KVFLEET_TENANTS=1000) dev/pytest tests/backups -k 'not test_clouds'
 

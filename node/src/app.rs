@@ -19,6 +19,7 @@ mod range;
 mod read;
 mod read_tracking;
 mod reap;
+mod redis;
 mod restored;
 mod service;
 mod sliced;
@@ -30,6 +31,7 @@ mod write;
 
 pub use accounts::{AccountCall, AccountOptions, AccountVerb, TokenRequest, UserChange};
 pub use action::{Action, CostEstimate, Keys, Verb};
+pub(crate) use admission::admit_blocking;
 pub use admission::{Admission, Identity, SELF_ALIAS};
 pub(crate) use failure::{
     batch_too_large, key_exists, key_not_found, precondition_failed, refusal as refused, sweep_incomplete, unauthenticated, unexpected,

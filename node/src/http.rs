@@ -20,7 +20,8 @@ mod server;
 mod tests;
 
 pub use port::DataPort;
-pub(crate) use server::watchdog;
+pub(crate) use request::caller::{Caller, by_grant};
 pub use server::{PortTls, Server, ServerAborter, serve, serve_with_tls};
+pub(crate) use server::{starts_with_tls, watchdog};
 #[cfg(any(test, fuzzing))]
 pub(crate) use {request::fuzzing, resource::accounts::fuzzing as account_fuzzing};

@@ -8,7 +8,7 @@ use kvfleet_node::{
     config::{Arguments, CertificateArguments, Config, DumpLogArguments, JoinTokenArguments, Subcommand},
     data_dir, dump_log,
     lifecycle::{self, Signals, with_sources},
-    logging, migration, panics,
+    logging, lua, migration, panics,
     runtime::Runtimes,
     standalone::{certificates, join_token},
 };
@@ -21,6 +21,9 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const USAGE_EXIT_CODE: u8 = 2;
 
 fn main() -> ExitCode {
+    if std::env::args_os().skip(1).eq(["lua"]) {
+        return lua::run_child();
+    }
     let signals = match Signals::install().context("cannot listen for SIGTERM") {
         Ok(signals) => signals,
         Err(error) => return fail(error.as_ref()),

@@ -11,6 +11,7 @@ mod engine;
 mod error;
 mod evict;
 mod group;
+mod leader_address;
 mod leadership;
 mod logged_entry;
 mod lru;

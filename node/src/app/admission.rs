@@ -232,6 +232,18 @@ impl App {
     }
 }
 
+/// Authorises an action in `view`. Blocks if the row of an issued token is not cached.
+pub(crate) fn admit_blocking(view: &View, principal: &Principal, action: &Action<'_>) -> Result<Admission, Failure> {
+    let mut row = principal.cached_row(view);
+    if let (None, Some(token)) = (&row, principal.issued())
+        && let Some(permissions) = view.credential(principal.claimed_id(), &token.id, &token.hash)?
+    {
+        let revocations = view.revocations(principal.claimed_id());
+        row = Some(Arc::new(CachedRow::Present { revocations, permissions }));
+    }
+    admit(view, principal, row, action)
+}
+
 pub(super) fn active_tenant(view: &View, name: &str) -> Option<Arc<Tenant>> {
     view.tenant(name).filter(|tenant| tenant.state == TenantState::Active)
 }

@@ -107,6 +107,10 @@ settings! {
         "Storage engine: file, or memory (single-node mode only), which loses the data when the process exits";
     listen: "listen", "KVNODE_LISTEN", "listen", "HOST:PORT", Some("[::]:8080"), Some("127.0.0.1:8080"),
         "Address of the data port, which serves the REST API";
+    redis_listen: "redis-listen", "KVNODE_REDIS_LISTEN", "redisListen", "HOST:PORT", None, None,
+        "Address of the Redis port, such as [::]:6379. Set it on every member. Off by default, except that --dev uses a free port";
+    redis_scripts: "redis-scripts", "KVNODE_REDIS_SCRIPTS", "redisScripts", "BOOL", Some("true"), Some("true"),
+        "Allow Lua scripts on the Redis port. They run in sandboxed child processes";
     health_listen: "health-listen", "KVNODE_HEALTH_LISTEN", "healthListen", "HOST:PORT", Some("[::]:8081"), Some("127.0.0.1:8081"),
         "Address of the health port, which serves /livez, /readyz and /startupz";
     metrics_listen: "metrics-listen", "KVNODE_METRICS_LISTEN", "metricsListen", "HOST:PORT", Some("[::]:9090"), Some("127.0.0.1:9090"),

@@ -35,6 +35,8 @@ pub(super) fn validate(merged: Merged, single_node: bool) -> Result<Config, Conf
         data_dir,
         engine,
         listen,
+        redis_listen,
+        redis_scripts,
         health_listen,
         metrics_listen,
         admin_listen,
@@ -102,7 +104,11 @@ pub(super) fn validate(merged: Merged, single_node: bool) -> Result<Config, Conf
         defaulted("metricsListen", metrics_listen)?,
         defaulted("adminListen", admin_listen)?,
     ];
-    check_ports(listeners.iter().chain(&peer_listen))?;
+    check_ports(listeners.iter().chain(&peer_listen).chain(&redis_listen))?;
+    // Not 6379, which a developer's own Redis may need.
+    let redis = redis_listen
+        .map(|raw| raw.text.trim().to_owned())
+        .or_else(|| dev.then(|| "127.0.0.1:0".to_owned()));
     let engine = defaulted("engine", engine)?;
     let in_memory = engine.parse(is_memory)?;
     let bootstrap = defaulted("bootstrap", bootstrap)?;
@@ -157,7 +163,8 @@ pub(super) fn validate(merged: Merged, single_node: bool) -> Result<Config, Conf
         mode,
         shard,
         name,
-        addresses: addresses(listeners, single_node, peer),
+        addresses: addresses(listeners, single_node, peer, redis),
+        redis_scripts: defaulted("redisScripts", redis_scripts)?.parse(value::boolean)?,
         raft,
         compress_above,
         memory_limit: memory_limit.map(|raw| raw.parse(parse_memory_limit)).transpose()?,

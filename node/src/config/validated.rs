@@ -18,6 +18,7 @@ pub struct Config {
     pub shard: u32,
     pub name: String,
     pub addresses: Addresses,
+    pub redis_scripts: bool,
     pub raft: RaftTiming,
     /// Minimum size in bytes at which peer messages are compressed. 0 disables compression.
     pub compress_above: u64,
@@ -146,6 +147,8 @@ pub struct Addresses {
     pub admin: String,
     /// `None` in single-node mode.
     pub peer: Option<PeerPort>,
+    /// `None` if the Redis port is off.
+    pub redis: Option<String>,
     /// The fields that were left at their defaults in single-node mode. These fall back to a free port if theirs is in use.
     pub movable: Vec<&'static str>,
 }

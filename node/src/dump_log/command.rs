@@ -217,6 +217,8 @@ enum ReadableTtl {
     For(u64),
     #[serde(rename = "untilMs")]
     Until(u64),
+    #[serde(rename = "atMs")]
+    At(u64),
 }
 
 /// JSON form of [`Condition`].

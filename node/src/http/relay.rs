@@ -61,6 +61,17 @@ pub struct Destination {
     share_key: TenantId,
 }
 
+impl Destination {
+    pub(crate) fn shard(self) -> u32 {
+        self.shard
+    }
+
+    /// Returns the share key for a pool that this shard's tenants use too. Their ids are small numbers.
+    pub(crate) fn foreign_key(self) -> TenantId {
+        TenantId(self.share_key.0 | 1 << 23)
+    }
+}
+
 /// Proxy to the other shards.
 pub struct Relay {
     shard: u32,
@@ -98,8 +109,19 @@ impl Relay {
     /// Tests whether a token with this `shard` claim is for this member's shard.
     ///
     /// An absent claim reads as 0. Release 0.1.0 wrote none on any shard, so a member that knows no other shard accepts it from a client.
-    pub fn is_own_shard(&self, claimed: u32, head: &Parts) -> bool {
-        claimed == self.shard || (claimed == 0 && self.links.is_none() && head.extensions.get::<Forwarded>().is_none())
+    pub fn is_own_shard(&self, claimed: u32, is_forwarded: impl FnOnce() -> bool) -> bool {
+        claimed == self.shard || (claimed == 0 && self.links.is_none() && !is_forwarded())
+    }
+
+    pub(crate) fn knows_other_shards(&self) -> bool {
+        self.links.is_some()
+    }
+
+    /// Returns the host of a member of `shard`, and a future that resolves when that member is lost.
+    pub(crate) async fn member_of(&self, shard: u32) -> Option<(std::net::IpAddr, impl Future<Output = ()> + Send + use<>)> {
+        let link = self.links.as_ref()?.get(shard).await?;
+        // The health check runs only while the link is held.
+        Some((link.address.ip(), async move { link.lost().await }))
     }
 
     pub fn metrics(&self) -> [MetricSample; 2] {

@@ -53,6 +53,7 @@ use request_body::{BodyReturn, BodyState};
 use shutdown::Shutdown;
 use socket::Socket;
 pub use tls::PortTls;
+pub(crate) use tls::starts_with_tls;
 use tls::{Peer, Preference};
 
 use crate::{

@@ -1,4 +1,4 @@
-//! Serves the data port on top of a running group.
+//! Serves the data port and the Redis port on top of a running group.
 
 use std::{path::Path, sync::Arc};
 
@@ -16,6 +16,7 @@ use crate::{
         relay::{self, Relay},
     },
     net::data_tls::DataTls,
+    redis::{self, RedisServer},
     runtime::descriptors::FdBudget,
 };
 
@@ -36,8 +37,10 @@ pub(super) fn load_access(
     ))
 }
 
+type Opened = (Server, Option<RedisServer>, Arc<Relay>, Arc<PortTls>);
+
 /// Starts serving. The listener, its connections and all requests run on the tenant runtime.
-pub(super) fn open(process: &Process, member: &AdminContext, feeds: Feeds) -> Result<(Server, Arc<Relay>, Arc<PortTls>), LifecycleError> {
+pub(super) fn open(process: &Process, member: &AdminContext, feeds: Feeds) -> Result<Opened, LifecycleError> {
     let _entered = process.tenant_runtime.enter();
     let (listener, limiter) = (process.ports.data.listen()?, Arc::clone(&process.ports.data.limiter));
     let AdminContext {
@@ -62,7 +65,17 @@ pub(super) fn open(process: &Process, member: &AdminContext, feeds: Feeds) -> Re
         name: HeaderValue::try_from(&process.config.name).ok(),
         spans: process.spans.clone(),
     });
-    let handler = port.handler();
     let tls = PortTls::new(tls, data_tls);
-    Ok((http::serve_with_tls(listener, limiter, Some(Arc::clone(&tls)), handler), relay, tls))
+    let redis = process.ports.redis.as_ref().map(|socket| {
+        let (tls, scripts) = ((member.tls.clone(), &*tls), process.config.redis_scripts);
+        let server = redis::serve(socket.listen()?, Arc::clone(&limiter), Arc::clone(&port), tls, scripts);
+        server.map_err(|error| LifecycleError::Failed(format!("cannot serve the Redis port: {error}")))
+    });
+    let (redis, handler) = (redis.transpose()?, port.handler());
+    Ok((
+        http::serve_with_tls(listener, limiter, Some(Arc::clone(&tls)), handler),
+        redis,
+        relay,
+        tls,
+    ))
 }

@@ -3,7 +3,7 @@
 //! 1. Transfer leadership to an up-to-date voter. Writes pause for one round trip instead of an election.
 //! 2. Fail `/readyz`, so that load balancers stop sending requests. Close the change feeds, so that clients resume on another member.
 //! 3. Keep serving for `drainDelay` as a forwarding follower, with `Connection: close` on every response and GOAWAY on HTTP/2.
-//! 4. Close the data port and wait for in-flight requests.
+//! 4. Close the data port and the Redis port, and wait for in-flight requests.
 //! 5. Close the group, the log and the store, and release the data directory.
 //!
 //! The stores stay open during the delay, so the member still counts towards the quorum and serves reads locally. The cost is that the
@@ -11,11 +11,12 @@
 
 use std::time::Duration;
 
+use futures::future::{OptionFuture, join};
 use kvfleet_api::admin::Role;
 use tokio::time::Instant;
 
 use super::{error::LifecycleError, open_member::OpenMember, signals::Signals};
-use crate::data_dir::DirLock;
+use crate::{data_dir::DirLock, redis::RedisServer};
 
 /// A transfer to a healthy target takes milliseconds. A failed one costs an election, and a retry is no more likely to succeed.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -39,7 +40,8 @@ pub(super) async fn drain(mut open: OpenMember<'_>, signals: &Signals) -> Result
     transfer_leadership(&open).await;
 
     open.tasks.shutdown().await;
-    if tokio::time::timeout(IN_FLIGHT_TIMEOUT, open.data_port.close()).await.is_err() {
+    let closed = join(open.data_port.close(), OptionFuture::from(open.redis_port.map(RedisServer::close)));
+    if tokio::time::timeout(IN_FLIGHT_TIMEOUT, closed).await.is_err() {
         tracing::warn!("some requests took too long and were cut off");
     }
     open.member.group.shutdown().await;

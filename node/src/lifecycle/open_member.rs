@@ -18,6 +18,7 @@ use crate::{
     data_dir::DataDir,
     http::{Server, relay::Relay},
     peer::Transport,
+    redis::RedisServer,
     storage::{FlushMonitorGuard, MaintenanceGuard},
 };
 
@@ -30,6 +31,7 @@ pub(super) struct OpenMember<'a> {
     /// The address advertised to peers.
     pub(super) self_address: MemberAddress,
     pub(super) data_port: Server,
+    pub(super) redis_port: Option<RedisServer>,
     /// Closed before the data port, which open feeds would keep from draining.
     pub(super) feeds: Feeds,
     /// Closed together with `feeds`, because it forwards feeds too.

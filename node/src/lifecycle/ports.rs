@@ -23,6 +23,8 @@ pub struct PortError {
 #[derive(Debug)]
 pub(super) struct Ports {
     pub(super) data: Port,
+    /// Shares the limiter of the data port.
+    pub(super) redis: Option<Port>,
     pub(super) health: Port,
     pub(super) metrics: Port,
     pub(super) admin: Port,
@@ -51,7 +53,7 @@ impl Port {
 
 impl Ports {
     pub(super) async fn bind(addresses: &Addresses, budget: FdBudget) -> Result<Ports, PortError> {
-        let movable = &addresses.movable;
+        let (movable, clients) = (&addresses.movable, ConnectionLimiter::new("data", budget.data));
         // Bind the health port first: it must respond when nothing else does.
         Ok(Ports {
             health: bind(
@@ -61,7 +63,11 @@ impl Ports {
                 ConnectionLimiter::new("health", budget.other),
             )
             .await?,
-            data: bind("listen", &addresses.data, movable, ConnectionLimiter::new("data", budget.data)).await?,
+            data: bind("listen", &addresses.data, movable, Arc::clone(&clients)).await?,
+            redis: match &addresses.redis {
+                Some(address) => Some(bind("redisListen", address, movable, clients).await?),
+                None => None,
+            },
             metrics: bind(
                 "metricsListen",
                 &addresses.metrics,

@@ -202,6 +202,7 @@ fn print_welcome(open: &OpenMember<'_>, credentials: &[Credential]) {
     let data_ca = open.data_dir.path().join("certs").join(certificates::DATA_CA);
     let welcome = Banner {
         data: ports.data.local,
+        redis: ports.redis.as_ref().map(|port| port.local),
         health: ports.health.local,
         metrics: ports.metrics.local,
         admin: ports.admin.local,

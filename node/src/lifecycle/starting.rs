@@ -160,7 +160,7 @@ async fn open_locked(
     );
     let usage = DiskUsage::start(data_dir.path().to_owned()).map_err(LifecycleError::spawn_failed("the disk"))?;
     let admin_port = admin_port::open(&ports.admin, tls, admin::router(member.clone()))?;
-    let (data_port, relay, port_tls) = data_port::open(process, &member, feeds.clone())?;
+    let (data_port, redis_port, relay, port_tls) = data_port::open(process, &member, feeds.clone())?;
     let source = metrics::source(
         &member,
         transport.clone(),
@@ -182,7 +182,8 @@ async fn open_locked(
     health.set_started(move || flushes.check().and_then(|()| data_tls.readiness()).and_then(|()| group.readiness()));
     tracing::info!(
         cluster = %identity.cluster, member = %identity.member, name = config.name, data = %ports.data.local, health = %ports.health.local,
-        metrics = %ports.metrics.local, admin = %ports.admin.local, peer = self_address.peer, "the member is open"
+        metrics = %ports.metrics.local, admin = %ports.admin.local, peer = self_address.peer,
+        redis = ports.redis.as_ref().map(|port| port.local.to_string()), "the member is open"
     );
     // Background tasks, aborted at shutdown.
     let mut tasks = JoinSet::new();
@@ -204,6 +205,7 @@ async fn open_locked(
         data_dir,
         self_address,
         data_port,
+        redis_port,
         feeds,
         relay,
         tasks,

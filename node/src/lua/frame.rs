@@ -15,13 +15,15 @@ pub(super) const MAX_DEPTH: usize = 100;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
+    /// To a new child: no fields. The result is nil.
+    Ping,
     /// To the child: digest and source. The result is nil or an error.
     Compile,
     /// To the child: digest, keys and arguments.
     Run,
     /// To the member: a command of the running script.
     Call,
-    /// The response to `Compile`, `Run` or `Call`.
+    /// The response to `Ping`, `Compile`, `Run` or `Call`.
     Result,
     /// To the member: the script to run is not in the cache.
     NotCompiled,
@@ -29,7 +31,15 @@ pub(super) enum Kind {
     Failure,
 }
 
-const KINDS: [Kind; 6] = [Kind::Compile, Kind::Run, Kind::Call, Kind::Result, Kind::NotCompiled, Kind::Failure];
+const KINDS: [Kind; 7] = [
+    Kind::Ping,
+    Kind::Compile,
+    Kind::Run,
+    Kind::Call,
+    Kind::Result,
+    Kind::NotCompiled,
+    Kind::Failure,
+];
 
 /// The memory that a value may still take.
 pub(super) struct Budget(usize);

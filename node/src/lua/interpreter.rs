@@ -53,6 +53,7 @@ impl Interpreter {
         loop {
             let (kind, Reply::Array(fields)) = parent::receive() else { break };
             match (kind, fields.as_slice()) {
+                (Kind::Ping, []) => parent::send(Kind::Result, &Reply::Nil),
                 (Kind::Compile, [Reply::Bulk(sha), Reply::Bulk(source)]) => parent::send(Kind::Result, &self.compile(sha, source)?),
                 (Kind::Run, [Reply::Bulk(sha), keys, arguments]) => match self.compiled.get(sha) {
                     Some(script) => {

@@ -78,7 +78,7 @@ impl Sandboxes {
         let mut lease = self.acquire(tenant, deadline).ok_or(ScriptError::Busy)?;
         loop {
             let reused = lease.sandbox.is_some();
-            let mut sandbox = lease.sandbox.take().map_or_else(Sandbox::start, Ok)?;
+            let mut sandbox = lease.sandbox.take().map_or_else(|| Sandbox::start(deadline), Ok)?;
             sandbox.begin(deadline);
             let result = work(&mut sandbox);
             if reused && sandbox.ended_while_idle() {

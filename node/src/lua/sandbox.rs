@@ -33,18 +33,22 @@ pub(super) struct Sandbox {
 }
 
 impl Sandbox {
-    pub(super) fn start() -> Result<Self, ScriptError> {
+    /// Starts a child, and waits until it is confined.
+    pub(super) fn start(deadline: Instant) -> Result<Self, ScriptError> {
         if !cfg!(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))) {
             return Err(ScriptError::Failed(
                 "scripts need a member that runs on Linux, on amd64 or arm64".to_owned(),
             ));
         }
-        let channel = Channel::open().map_err(|error| ScriptError::Failed(format!("cannot start the process for scripts: {error}")))?;
-        Ok(Self {
+        let channel =
+            Channel::open(deadline).map_err(|error| ScriptError::Failed(format!("cannot start the process for scripts: {error}")))?;
+        let mut sandbox = Self {
             channel: BufReader::new(channel),
             called: false,
             disconnected: false,
-        })
+        };
+        sandbox.exchange(Kind::Ping, &Reply::Array(Vec::new()))?;
+        Ok(sandbox)
     }
 
     /// Resets the limits for the next script.
@@ -133,17 +137,17 @@ struct Channel {
 }
 
 impl Channel {
-    fn open() -> io::Result<Self> {
+    fn open(deadline: Instant) -> io::Result<Self> {
         let ((requests, input), (responses, output)) = (UnixStream::pair()?, UnixStream::pair()?);
         requests.set_write_timeout(Some(CHECK_INTERVAL))?;
         responses.set_read_timeout(Some(CHECK_INTERVAL))?;
-        let (process, now) = (ChildProcess::start(input, output)?, Instant::now());
         Ok(Self {
-            process,
+            process: ChildProcess::start(input, output)?,
             requests,
             responses,
-            deadline: now,
-            checked: now,
+            deadline,
+            // The CPU time of the start does not count, or a slow processor would replace every new child.
+            checked: deadline,
             cpu_baseline: None,
             low_priority: false,
         })

@@ -65,6 +65,8 @@ pub enum RpcMethod {
     History,
     /// Returns the member's current term.
     Term,
+    /// Returns the number of the member's Redis port.
+    RedisPort,
     /// The code of a method from a newer version.
     Unknown(u8),
 }
@@ -89,6 +91,7 @@ impl RpcMethod {
             RpcMethod::Evict => 14,
             RpcMethod::History => 15,
             RpcMethod::Term => 16,
+            RpcMethod::RedisPort => 17,
             RpcMethod::Unknown(code) => code,
         }
     }
@@ -112,6 +115,7 @@ impl RpcMethod {
             14 => RpcMethod::Evict,
             15 => RpcMethod::History,
             16 => RpcMethod::Term,
+            17 => RpcMethod::RedisPort,
             _ => RpcMethod::Unknown(code),
         }
     }

@@ -110,6 +110,12 @@ impl From<&StoreError> for Failure {
     }
 }
 
+impl From<StoreError> for Failure {
+    fn from(error: StoreError) -> Self {
+        Failure::from(&error)
+    }
+}
+
 impl IntoResponse for Failure {
     fn into_response(self) -> Response {
         to_response(*self.0)

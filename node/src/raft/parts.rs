@@ -40,6 +40,8 @@ pub(super) struct GroupParts {
     pub(super) level: Arc<LevelRaiser>,
     pub(super) evictor: Arc<Evictor>,
     pub(super) remote_history: RemoteHistory,
+    /// 0 if the port is off.
+    pub(super) redis_port: Locked<u16>,
 }
 
 impl GroupParts {
@@ -65,6 +67,7 @@ impl GroupParts {
             level: Arc::new(LevelRaiser::new(Arc::clone(&core), Arc::clone(&changes))),
             evictor: Arc::new(Evictor::new(Arc::clone(&core))),
             remote_history: RemoteHistory::new(Arc::clone(&core)),
+            redis_port: Locked::default(),
             core,
             progress,
             apply_exit: Locked::new(Some(exit)),

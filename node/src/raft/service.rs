@@ -12,7 +12,8 @@ use super::{
     engine::{
         encoding::{
             AppendRequest, AppendResponse, EvictRequest, ForwardRequest, ForwardResponse, HistoryRequest, JoinMessage, MembershipRequest,
-            ReadIndex, ReadIndexRequest, ReadIndexResponse, ReleaseRequest, RpcBody, TermResponse, WaitRequest, WaitResponse, WireError,
+            ReadIndex, ReadIndexRequest, ReadIndexResponse, RedisPortResponse, ReleaseRequest, RpcBody, TermResponse, WaitRequest,
+            WaitResponse, WireError,
         },
         types::Types,
     },
@@ -159,6 +160,12 @@ async fn dispatch(
         }
         RpcMethod::History => Some(parts.remote_history.serve(HistoryRequest::decode(body)?).await.encode()),
         RpcMethod::Evict => Some(parts.evictor.serve(EvictRequest::decode(body)?).await.encode()),
+        RpcMethod::RedisPort => Some(
+            RedisPortResponse {
+                port: (*parts.redis_port.lock()).into(),
+            }
+            .encode(),
+        ),
         // `serve` or the session handles these.
         RpcMethod::Snapshot | RpcMethod::Term | RpcMethod::Ping | RpcMethod::Identify | RpcMethod::Unknown(_) => None,
     })

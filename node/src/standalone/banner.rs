@@ -19,6 +19,7 @@ pub fn demo_tenant() -> TenantSpec {
 pub struct Banner<'a> {
     /// The address of the data port.
     pub data: SocketAddr,
+    pub redis: Option<SocketAddr>,
     pub health: SocketAddr,
     pub metrics: SocketAddr,
     pub admin: SocketAddr,
@@ -58,13 +59,19 @@ impl Banner<'_> {
             .admin_token
             .map(|token| format!("Admin token, which also manages tokens and users: {token}\n"));
         let admin = admin.unwrap_or_default();
+        let redis = self.redis.map(reachable).map_or_else(String::new, |address| {
+            let scheme = if options.is_empty() { "redis" } else { "rediss" };
+            format!(
+                "Or with a Redis client:\nredis-cli --no-auth-warning {options}-u '{scheme}://default:{token}@{address}' GET greeting\n"
+            )
+        });
         let lifetime = if self.temporary { "gone when this process ends" } else { "kept" };
         format!(
             "kvnode is ready. Tenant `{DEMO_TENANT}`, data in {} ({lifetime}).\n\
              Write a key (paste this line into another terminal):\n\
              curl -X PUT -H 'Authorization: Bearer {token}' -H 'Content-Type: text/plain' --data-binary 'hello' {options}'{url}'\n\
              Read it back with the same line, but without `-X PUT` and `--data-binary 'hello'`.\n\
-             {tls}{admin}\
+             {redis}{tls}{admin}\
              For kubectl kv and the client libraries:\n\
              export KVFLEET_ENDPOINT='{endpoint}' KVFLEET_TOKEN={cli_token}{ca}\n\
              export KVFLEET_ADMIN='{admin_address}' KVFLEET_ADMIN_TLS_DIR={certs}\n\
@@ -99,6 +106,7 @@ mod tests {
         let address: SocketAddr = "0.0.0.0:8080".parse().expect("an address");
         let banner = Banner {
             data: address,
+            redis: Some(address),
             health: address,
             metrics: address,
             admin: address,

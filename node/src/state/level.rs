@@ -38,6 +38,8 @@ impl Level {
     pub const LIST_HEADER_QUOTA: Level = Level(7);
     /// Grants that require several claims.
     pub const CLAIMS: Level = Level(kvfleet_api::access::LEVEL_CLAIMS);
+    /// `Ttl::At`, for the expiry times of the Redis port.
+    pub const EXACT_EXPIRY: Level = Level(7);
     /// The highest level that this binary supports.
     pub const NEWEST: Level = Level::LIST_HEADER_QUOTA;
 

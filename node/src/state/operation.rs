@@ -22,7 +22,7 @@ pub use push::Push;
 pub use put::Put;
 pub use update::{NewValue, Update};
 
-use checks::Condition;
+use checks::{Condition, Ttl};
 use kvfleet_api::tenant::TenantLimits;
 use op_time::OpTime;
 
@@ -193,6 +193,7 @@ impl Operation {
     /// Returns the required feature level.
     pub(super) fn level(&self) -> Level {
         match self {
+            Operation::Put(Put { ttl: Ttl::At(_), .. }) | Operation::Update(Update { ttl: Ttl::At(_), .. }) => Level::EXACT_EXPIRY,
             Operation::Put(put) if matches!(put.kind, Kind::Counter | Kind::List) => Level::FULL_API,
             Operation::Put(_) | Operation::Delete(_) => Level::FIRST,
             Operation::Update(_) | Operation::Add(_) | Operation::Push(_) | Operation::Pop(_) | Operation::Timed(_) => Level::FULL_API,

@@ -220,6 +220,17 @@ impl View {
         header.map(|header| self.load_record(&row_key, header)).transpose()
     }
 
+    /// Reads the header of a record that is visible at the view's clock. Blocks.
+    pub fn header(&self, tenant: TenantId, key: &str) -> Result<Option<Header>, StoreError> {
+        let row = self.reader.get(Keyspace::Records, &keys::record(tenant, key))?;
+        row.map_or(Ok(None), |row| self.visible_header(tenant, key, &row, self.clock_ms()))
+    }
+
+    /// Reads the value that belongs to a header of this view. Blocks.
+    pub fn with_value(&self, tenant: TenantId, key: &str, header: Header) -> Result<Record, StoreError> {
+        self.load_record(&keys::record(tenant, key), header)
+    }
+
     /// Like [`View::get`], but reads only from memory and never blocks. The outer `None` is a cache miss.
     #[allow(clippy::option_option)] // Cache miss, absent or present.
     pub fn get_cached(&self, tenant: TenantId, key: &str, now_ms: u64) -> Result<Option<Option<Record>>, StoreError> {

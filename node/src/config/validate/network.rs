@@ -28,7 +28,7 @@ pub(super) fn otlp(
     }
 }
 
-pub(super) fn addresses(listeners: [RawValue; 4], single_node: bool, peer: Option<PeerPort>) -> Addresses {
+pub(super) fn addresses(listeners: [RawValue; 4], single_node: bool, peer: Option<PeerPort>, redis: Option<String>) -> Addresses {
     let movable = listeners.iter().filter(|raw| single_node && raw.origin == Origin::Default);
     let movable = movable.map(|raw| raw.field).collect();
     let [data, health, metrics, admin] = listeners.map(|raw| raw.text.trim().to_owned());
@@ -38,6 +38,7 @@ pub(super) fn addresses(listeners: [RawValue; 4], single_node: bool, peer: Optio
         metrics,
         admin,
         peer,
+        redis,
         movable,
     }
 }

@@ -54,7 +54,7 @@ struct Selection {
 
 /// A selected member and its idle connections. Held by its health check and by each request in flight.
 pub(super) struct Link {
-    address: SocketAddr,
+    pub(super) address: SocketAddr,
     tls: TlsDirectory,
     idle_permits: Arc<Semaphore>,
     /// The most recently used connection comes last.

@@ -18,7 +18,7 @@ use crate::{
 
 /// An authenticated caller.
 #[derive(Clone, Debug)]
-pub(in crate::http) enum Caller {
+pub(crate) enum Caller {
     Local(Principal),
     /// The tenant is on another shard. Its id means another tenant on this one, so no handler may see it.
     Remote(Destination),
@@ -32,14 +32,14 @@ pub(in crate::http) fn other_shard() -> Failure {
 /// Identifies the bearer of a token that names its tenant. Returns `None` for a ServiceAccount or OIDC token.
 pub(super) fn by_token(port: &DataPort, head: &axum::http::request::Parts, credential: &Arc<Credential>) -> Option<Caller> {
     let shard = credential.tenant()?.shard;
-    if port.relay.is_own_shard(shard, head) {
+    if port.relay.is_own_shard(shard, || head.extensions.get::<Forwarded>().is_some()) {
         return Principal::new(credential).map(Caller::Local);
     }
     Some(Caller::Remote(port.relay.destination(shard, Some(credential))))
 }
 
 /// Identifies the bearer of a ServiceAccount or OIDC token as a caller of `tenant`.
-pub(super) async fn by_grant(
+pub(crate) async fn by_grant(
     port: &DataPort,
     forwarded: Option<Forwarded>,
     credential: &Arc<Credential>,

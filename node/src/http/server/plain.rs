@@ -107,6 +107,14 @@ impl PlainRequests {
         }))
     }
 
+    /// Counts plain traffic of another protocol. `tenant` must have been admitted.
+    pub(super) fn record(&self, tenant: Option<&str>) {
+        self.count.fetch_add(1, Ordering::Relaxed);
+        if let Some(tenant) = tenant.filter(|_| self.tls.mode() == TlsMode::Optional) {
+            self.log(tenant.to_owned());
+        }
+    }
+
     fn log(&self, tenant: String) {
         let (since, logged) = &mut *self.logged.lock();
         if since.elapsed() >= LOG_INTERVAL {
@@ -116,7 +124,7 @@ impl PlainRequests {
         if logged.len() < MAX_LOGGED_TENANTS && !logged.contains(&tenant) {
             tracing::info!(
                 tenant,
-                "a client of the tenant uses plain HTTP, and would be rejected if TLS were required"
+                "a client of the tenant uses plain HTTP or Redis, and would be rejected if TLS were required"
             );
             logged.insert(tenant);
         }

@@ -99,6 +99,11 @@ impl Work {
         polled
     }
 
+    /// Runs each poll of `future` as a step.
+    pub fn run<F: Future>(&mut self, mut future: Pin<&mut F>) -> impl Future<Output = F::Output> {
+        std::future::poll_fn(move |context| self.poll_step(context, |context| future.as_mut().poll(context)))
+    }
+
     /// Ends the handler, and charges what the request costs outside it. A streamed response body may run further steps.
     pub fn finish_handler(&mut self, received_bytes: u64) {
         self.reservation = None;
@@ -139,6 +144,19 @@ pub fn checkpoint() {
             slice.next(slice.account.is_heavy());
         }
     });
+}
+
+/// Waits for another process that works for the tenant, and charges the time. The wait holds no CPU at the gate.
+pub fn in_other_process<T>(wait: impl FnOnce() -> T) -> T {
+    let Some(mut slice) = CURRENT_SLICE.take() else { return wait() };
+    slice.running = None;
+    slice.charge();
+    let started = Instant::now();
+    let output = wait();
+    slice.account.charge_extra(started.elapsed());
+    slice.cpu_start = cpu_time();
+    CURRENT_SLICE.set(Some(slice));
+    output
 }
 
 /// Announces work on `bytes` of input that has no checkpoints. If that may take long, the poll waits at the gate, and then continues outside

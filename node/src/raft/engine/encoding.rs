@@ -26,8 +26,8 @@ use bytes::Bytes;
 pub(crate) use append::{AppendRequest, AppendResponse, CommitInfo};
 pub use calls::Barrier;
 pub(crate) use calls::{
-    ForwardRequest, ForwardResponse, ProposeAttempt, ReadIndex, ReadIndexRequest, ReadIndexResponse, TermResponse, WaitRequest,
-    WaitResponse,
+    ForwardRequest, ForwardResponse, ProposeAttempt, ReadIndex, ReadIndexRequest, ReadIndexResponse, RedisPortResponse, TermResponse,
+    WaitRequest, WaitResponse,
 };
 pub(crate) use evict::{EvictRequest, EvictResponse};
 pub(crate) use fields::{RpcBody, TenantUsage, Throttled, WireError};
@@ -66,6 +66,7 @@ bodies!(
     WaitRequest,
     WaitResponse,
     TermResponse,
+    RedisPortResponse,
     CheckpointsResponse,
     ReleaseRequest,
     JoinMessage

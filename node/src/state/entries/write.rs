@@ -132,7 +132,7 @@ impl Write {
     pub(crate) fn level(&self) -> Level {
         let required = self.operations.iter().map(Operation::level).max().unwrap_or(Level::FIRST);
         if self.request.is_some() || self.otherwise.is_some() || !self.victims.is_empty() {
-            Level::FULL_API
+            required.max(Level::FULL_API)
         } else {
             required
         }

@@ -110,11 +110,13 @@ pub enum Ttl {
     For(u64),
     /// An expiry time in Unix milliseconds. Refused if in the past or beyond the maximum.
     Until(u64),
+    /// An expiry time in Unix milliseconds that the proposer has checked. It is clamped between 1 ms and the maximum.
+    At(u64),
 }
 
-choice!("TTL", Ttl or Default { 1 = Never, 2 = For(milliseconds), 3 = Until(at_ms) });
+choice!("TTL", Ttl or Default { 1 = Never, 2 = For(milliseconds), 3 = Until(at_ms), 4 = At(at_ms) });
 
-/// Computes a record's expiry time. It is always at least one second after `now_ms`, so no record is written already expired and no `ttl`
+/// Computes a record's expiry time. It is always after `now_ms`, so no record is written already expired and no `ttl`
 /// row is written before the sweep cursor.
 pub(crate) fn expiry(ttl: Ttl, now_ms: u64, limits: &TenantLimits) -> Result<Option<u64>, Refusal> {
     let ceiling = limits
@@ -131,6 +133,7 @@ pub(crate) fn expiry(ttl: Ttl, now_ms: u64, limits: &TenantLimits) -> Result<Opt
         },
         Ttl::For(duration_ms) => duration_ms,
         Ttl::Until(at_ms) => at_ms.saturating_sub(now_ms),
+        Ttl::At(at_ms) => return Ok(Some(now_ms.saturating_add(at_ms.saturating_sub(now_ms).clamp(1, ceiling)))),
     };
     if duration_ms < bounds::TTL_MIN_MS {
         return Err(Refusal::TtlTooShort);

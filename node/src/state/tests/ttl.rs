@@ -27,6 +27,9 @@ fn ttl_resolves_against_the_default_and_maximum() {
         (None, None, Ttl::Until(START + 999), Err(Refusal::TtlTooShort)),
         (None, None, Ttl::Until(5), Err(Refusal::TtlTooShort)),
         (None, None, Ttl::Until(u64::MAX), above(TEN_YEARS)),
+        (None, None, Ttl::At(START + 7), Ok(Some(7))),
+        (None, None, Ttl::At(5), Ok(Some(1))),
+        (None, Some(9_000), Ttl::At(u64::MAX), Ok(Some(9_000))),
         (Some(5_000), None, Ttl::Default, Ok(Some(5_000))),
         // An explicit never overrides a default.
         (Some(5_000), None, Ttl::Never, Ok(None)),

@@ -267,6 +267,13 @@ pub(crate) struct TermResponse {
     pub(crate) term: u64,
 }
 
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct RedisPortResponse {
+    /// 0 if the port is off.
+    #[prost(uint32, tag = "1")]
+    pub(crate) port: u32,
+}
+
 /// The leader's result for a linearizable read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReadIndex {

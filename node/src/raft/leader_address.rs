@@ -1,0 +1,59 @@
+//! Finds the leader and its Redis port, and reports when it changes.
+
+use tokio::time::Instant;
+
+use super::{
+    core::leader::wait_until,
+    engine::encoding::{RedisPortResponse, RpcBody},
+    group::Group,
+};
+use crate::peer::{Lane, RpcMethod};
+
+impl Group {
+    pub fn is_leader(&self) -> bool {
+        self.parts.core.leadership.borrow().is_leader
+    }
+
+    pub fn leader(&self) -> Option<u64> {
+        self.parts.core.leadership.borrow().leader
+    }
+
+    /// Resolves when this member does not lead, or has been without a quorum for so long that another member may.
+    pub fn deposed(&self) -> impl Future<Output = ()> + Send + use<> {
+        let (mut leadership, grace) = (self.parts.core.leadership.subscribe(), 5 * self.election_timeout());
+        async move {
+            loop {
+                wait_until(&mut leadership, |now| !now.is_leader || !now.has_quorum).await;
+                if leadership.has_changed().is_err() {
+                    return;
+                }
+                let settled = tokio::time::timeout(grace, leadership.wait_for(|now| !now.is_leader || now.has_quorum)).await;
+                if !matches!(settled, Ok(Ok(now)) if now.is_leader && now.has_quorum) {
+                    return;
+                }
+            }
+        }
+    }
+
+    /// Resolves when another member than `leader` is known to lead.
+    pub fn replaced(&self, leader: u64) -> impl Future<Output = ()> + Send + use<> {
+        let mut leadership = self.parts.core.leadership.subscribe();
+        async move { wait_until(&mut leadership, |now| now.leader.is_some_and(|id| id != leader)).await }
+    }
+
+    pub fn set_redis_port(&self, port: u16) {
+        *self.parts.redis_port.lock() = port;
+    }
+
+    /// Returns the Redis port of another member as `host:port`, or `None` if it has none or does not respond.
+    pub async fn redis_address(&self, member: u64, deadline: Instant) -> Option<String> {
+        let core = &self.parts.core;
+        let peer = core.peers().into_iter().find(|peer| peer.id == member)?;
+        let response = core
+            .transport
+            .call(&peer, Lane::Calls, RpcMethod::RedisPort, bytes::Bytes::new(), deadline)
+            .await;
+        let (port, (host, _)) = (RedisPortResponse::decode(response.ok()?).ok()?.port, peer.address.rsplit_once(':')?);
+        (port != 0).then(|| format!("{host}:{port}"))
+    }
+}

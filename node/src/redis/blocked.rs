@@ -1,0 +1,85 @@
+//! The jobs of one tenant that wait for a push, in order of arrival.
+
+use std::{
+    collections::{BTreeMap, HashMap, HashSet, VecDeque},
+    time::Duration,
+};
+
+use kvfleet_redis::escape::record_key;
+use tokio::time::Instant;
+
+use super::job::{Blocked, Queued, Unit};
+
+/// Interval at which a connection that only waits has its credential checked again.
+pub(super) const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
+
+#[derive(Default)]
+pub(super) struct BlockedPops {
+    /// By ticket, with the keys of the lists.
+    jobs: BTreeMap<u64, (Queued, Vec<String>)>,
+    tickets: u64,
+}
+
+impl BlockedPops {
+    pub(super) fn is_empty(&self) -> bool {
+        self.jobs.is_empty()
+    }
+
+    /// Adds a job whose first unit is a blocking pop. One that has waited before keeps its place.
+    pub(super) fn add(&mut self, mut queued: Queued) {
+        let job = &mut queued.job;
+        let Some(pop) = job.units.front().and_then(Unit::blocking) else {
+            return queued.hand_back();
+        };
+        self.tickets += 1;
+        let until = pop.timeout.and_then(|timeout| job.queued_at.checked_add(timeout));
+        let ticket = job
+            .blocked
+            .get_or_insert(Blocked {
+                ticket: self.tickets,
+                until,
+            })
+            .ticket;
+        let keys = pop.keys.iter().map(|key| record_key(job.database, key)).collect();
+        self.jobs.insert(ticket, (queued, keys));
+    }
+
+    pub(super) fn keys(&self) -> HashSet<String> {
+        self.jobs.values().flat_map(|(_, keys)| keys).cloned().collect()
+    }
+
+    /// Moves one job for each element of these lists to the front of `queue`. Returns whether there was any.
+    pub(super) fn wake(&mut self, mut lengths: HashMap<&str, usize>, queue: &mut VecDeque<Queued>) -> bool {
+        if lengths.is_empty() {
+            return false;
+        }
+        let mut take_element = |key: &String| {
+            lengths
+                .get_mut(key.as_str())
+                .filter(|left| **left > 0)
+                .map(|left| *left -= 1)
+                .is_some()
+        };
+        let served = self.jobs.extract_if(.., |_, (queued, keys)| {
+            queued.connection.is_closed() || keys.iter().any(&mut take_element)
+        });
+        let (served, before) = (served.collect::<Vec<_>>(), queue.len());
+        for (_, (mut queued, _)) in served.into_iter().rev() {
+            queued.job.queued_at = Instant::now();
+            queue.push_front(queued);
+        }
+        queue.len() > before
+    }
+
+    /// Hands back the jobs that have timed out or are due for a check of their credential, or `all`. Their connections submit them again.
+    pub(super) fn expire(&mut self, all: bool) {
+        let now = Instant::now();
+        let is_due = |Queued { job, connection }: &Queued| {
+            let has_timed_out = job.blocked.and_then(|blocked| blocked.until).is_some_and(|until| until <= now);
+            all || has_timed_out || job.queued_at + RECHECK_INTERVAL <= now || connection.is_closed()
+        };
+        self.jobs
+            .extract_if(.., |_, (queued, _)| is_due(queued))
+            .for_each(|(_, (queued, _))| queued.hand_back());
+    }
+}

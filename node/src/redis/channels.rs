@@ -1,0 +1,135 @@
+//! The subscriptions of one tenant, and the messages on their way to subscribers. Nothing is stored.
+
+use std::{collections::HashMap, sync::Arc};
+
+use bytes::Bytes;
+use kvfleet_redis::reply::Reply;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+
+use crate::{limits::fair_share::Share, locked::Locked};
+
+/// A subscriber with more unread messages is disconnected.
+pub(super) const MAX_UNREAD_BYTES: usize = 8 << 20;
+/// Approximate memory of a message or a subscription without its contents.
+pub(super) const ENTRY_BYTES: usize = 256;
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) enum Topic {
+    Channel(Bytes),
+    Pattern(Bytes),
+}
+
+pub(super) struct Message {
+    pub(super) channel: Bytes,
+    pub(super) payload: Bytes,
+    pub(super) _memory: Share,
+}
+
+pub(super) struct Delivery {
+    pub(super) topic: Topic,
+    message: Arc<Message>,
+    _unread: OwnedSemaphorePermit,
+}
+
+/// The sending side of a subscriber's queue.
+pub(super) struct Mailbox {
+    queue: mpsc::UnboundedSender<Delivery>,
+    /// Bounds the queue. Closed once a message has been dropped.
+    space: Arc<Semaphore>,
+}
+
+type Subscribers = HashMap<Bytes, Vec<Arc<Mailbox>>>;
+
+#[derive(Default)]
+pub(super) struct Channels {
+    channels: Locked<Arc<Subscribers>>,
+    /// Copied on write, so that patterns are matched without the lock.
+    patterns: Locked<Arc<Subscribers>>,
+}
+
+impl Topic {
+    pub(super) fn name(&self) -> &Bytes {
+        let (Topic::Channel(name) | Topic::Pattern(name)) = self;
+        name
+    }
+}
+
+impl Delivery {
+    pub(super) fn into_reply(self) -> Reply {
+        let mut items = match self.topic {
+            Topic::Channel(_) => vec![Reply::bulk("message")],
+            Topic::Pattern(pattern) => vec![Reply::bulk("pmessage"), Reply::Bulk(pattern)],
+        };
+        items.extend([&self.message.channel, &self.message.payload].map(|part| Reply::Bulk(part.clone())));
+        Reply::Push(items)
+    }
+}
+
+impl Mailbox {
+    pub(super) fn new() -> (Arc<Self>, mpsc::UnboundedReceiver<Delivery>) {
+        let (queue, deliveries) = mpsc::unbounded_channel();
+        let space = Arc::new(Semaphore::new(MAX_UNREAD_BYTES));
+        (Arc::new(Mailbox { queue, space }), deliveries)
+    }
+
+    pub(super) fn deliver(&self, topic: Topic, message: Arc<Message>) {
+        let bytes = (message.payload.len() + message.channel.len() + ENTRY_BYTES).min(MAX_UNREAD_BYTES);
+        let Ok(_unread) = Arc::clone(&self.space).try_acquire_many_owned(bytes as u32) else {
+            return self.space.close();
+        };
+        // The subscriber may have disconnected.
+        let _ = self.queue.send(Delivery { topic, message, _unread });
+    }
+
+    pub(super) fn has_overflowed(&self) -> bool {
+        self.space.is_closed()
+    }
+}
+
+impl Channels {
+    pub(super) fn subscribe(&self, topic: &Topic, mailbox: &Arc<Mailbox>) {
+        self.edit(topic, |mailboxes| mailboxes.push(Arc::clone(mailbox)));
+    }
+
+    pub(super) fn unsubscribe(&self, topic: &Topic, mailbox: &Arc<Mailbox>) {
+        self.edit(topic, |mailboxes| mailboxes.retain(|other| !Arc::ptr_eq(other, mailbox)));
+    }
+
+    fn edit(&self, topic: &Topic, edit: impl FnOnce(&mut Vec<Arc<Mailbox>>)) {
+        let mut guard = match topic {
+            Topic::Channel(_) => self.channels.lock(),
+            Topic::Pattern(_) => self.patterns.lock(),
+        };
+        let subscribers = Arc::make_mut(&mut guard);
+        let mailboxes = subscribers.entry(topic.name().clone()).or_default();
+        edit(mailboxes);
+        if mailboxes.is_empty() {
+            subscribers.remove(topic.name());
+            subscribers.shrink_to(4 * subscribers.len());
+        }
+    }
+
+    /// Returns the subscribers of a channel, and of the patterns for which `matches` is true.
+    pub(super) fn recipients<E>(
+        &self,
+        channel: &Bytes,
+        mut matches: impl FnMut(&[u8]) -> Result<bool, E>,
+    ) -> Result<Vec<(Topic, Arc<Mailbox>)>, E> {
+        let direct = self.channels.lock().get(channel).cloned().unwrap_or_default();
+        let mut recipients: Vec<_> = direct
+            .into_iter()
+            .map(|mailbox| (Topic::Channel(channel.clone()), mailbox))
+            .collect();
+        let patterns = Arc::clone(&self.patterns.lock());
+        for (pattern, mailboxes) in patterns.iter() {
+            if matches(pattern)? {
+                recipients.extend(
+                    mailboxes
+                        .iter()
+                        .map(|mailbox| (Topic::Pattern(pattern.clone()), Arc::clone(mailbox))),
+                );
+            }
+        }
+        Ok(recipients)
+    }
+}

@@ -1,0 +1,197 @@
+//! AUTH and HELLO, and the commands before them.
+
+use std::{io, time::Duration};
+
+use axum::http::{HeaderMap, HeaderValue, header};
+use bytes::Bytes;
+use kvfleet_api::Code;
+use kvfleet_redis::{
+    command::{self, Server},
+    number::parse_integer,
+    reply::{Protocol, Reply},
+};
+use tokio::time::{Instant, timeout_at};
+
+use super::{
+    job::Call,
+    outcome::{excerpt, failed},
+    port::{Origin, RedisPort},
+    wire::Wire,
+};
+use crate::{
+    app::{self, Action, Keys, Principal, SELF_ALIAS, Verb},
+    auth::AuthError,
+    http::{Caller, by_grant, relay::Forwarded},
+    net::connections::RefusalThrottle,
+    protocol::problem::Failure,
+};
+
+/// A connection without a valid credential is closed after this time.
+pub(super) const AUTH_TIMEOUT: Duration = Duration::from_secs(10);
+/// Limit on a command of such a connection. It fits the longest token.
+pub(super) const MAX_LOGIN_BYTES: usize = 20 << 10;
+pub(super) const NO_AUTH: &str = "NOAUTH Authentication required.";
+
+#[derive(Clone)]
+pub(super) struct Password {
+    user: Bytes,
+    token: Bytes,
+}
+
+/// The arguments of AUTH or HELLO.
+#[derive(Default)]
+pub(super) struct Greeting {
+    pub(super) protocol: Option<Protocol>,
+    pub(super) password: Option<Password>,
+    pub(super) name: Option<Bytes>,
+}
+
+/// The command that has authenticated a connection. The leader replies to it.
+pub(super) struct Login {
+    pub(super) call: Call,
+    pub(super) password: Password,
+    pub(super) caller: Caller,
+}
+
+impl Greeting {
+    pub(super) fn parse(call: &Call) -> Result<Greeting, Reply> {
+        let password = |user: &Bytes, token: &Bytes| {
+            Some(Password {
+                user: user.clone(),
+                token: token.clone(),
+            })
+        };
+        let mut greeting = Greeting::default();
+        if call.server() == Some(Server::Auth) {
+            greeting.password = match call.arguments() {
+                [token] => password(&Bytes::new(), token),
+                [user, token] => password(user, token),
+                _ => return Err(Reply::error("ERR syntax error")),
+            };
+            return Ok(greeting);
+        }
+        let Some((version, mut rest)) = call.arguments().split_first() else {
+            return Ok(greeting);
+        };
+        greeting.protocol = Some(match parse_integer(version) {
+            Ok(2) => Protocol::Resp2,
+            Ok(3) => Protocol::Resp3,
+            Ok(_) => return Err(Reply::error("NOPROTO unsupported protocol version")),
+            Err(_) => return Err(Reply::error("ERR Protocol version is not an integer or out of range")),
+        });
+        loop {
+            match rest {
+                [] => return Ok(greeting),
+                [option, user, token, more @ ..] if option.eq_ignore_ascii_case(b"auth") => {
+                    (greeting.password, rest) = (password(user, token), more)
+                }
+                [option, name, more @ ..] if option.eq_ignore_ascii_case(b"setname") => {
+                    (greeting.name, rest) = (Some(client_name(name)?), more)
+                }
+                [option, ..] => return Err(Reply::error(format!("ERR Syntax error in HELLO option '{}'", excerpt(option)))),
+            }
+        }
+    }
+}
+
+pub(super) fn client_name(name: &Bytes) -> Result<Bytes, Reply> {
+    match name.iter().all(u8::is_ascii_graphic) {
+        true if name.len() <= 1_024 => Ok(name.clone()),
+        true => Err(Reply::error("ERR Client names may have at most 1024 bytes.")),
+        false => Err(Reply::error(
+            "ERR Client names cannot contain spaces, newlines or special characters.",
+        )),
+    }
+}
+
+impl Password {
+    /// Verifies the token. A caller of this shard is also admitted.
+    pub(super) async fn authenticate(&self, port: &RedisPort, origin: Origin) -> Result<Caller, Failure> {
+        let (data, deadline) = (&port.data, port.data.app.deadline(None)?);
+        let invalid = |detail: &str| Failure::new(Code::TokenInvalid, detail);
+        let token = self.token.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&self.token).trim_ascii();
+        let bearer = HeaderValue::from_bytes(&[b"Bearer ", token].concat())
+            .ok()
+            .filter(|_| !token.is_empty() && token.is_ascii());
+        let headers = HeaderMap::from_iter([(
+            header::AUTHORIZATION,
+            bearer.ok_or_else(|| invalid("the password must be a token"))?,
+        )]);
+        let mut verified = data.auth.authenticate(&headers);
+        if matches!(verified, Err(AuthError::UnknownIssuerKey)) {
+            data.auth.wait_for_key(&headers, deadline).await;
+            verified = data.auth.authenticate(&headers);
+        }
+        let (credential, user) = (verified.map_err(app::unauthenticated)?, excerpt(&self.user));
+        let forwarded = matches!(origin, Origin::OtherShard | Origin::Follower).then_some(Forwarded);
+        let (Some(claimed), Some(principal)) = (credential.tenant(), Principal::new(&credential)) else {
+            return by_grant(data, forwarded, &credential, &user, deadline)
+                .await
+                .map_err(|failure| match failure.0.code {
+                    Code::TenantForbidden => {
+                        invalid("no grant gives this ServiceAccount or OIDC token access; the user name must be the tenant's name")
+                    }
+                    _ => failure,
+                });
+        };
+        if !["", "default", claimed.name].contains(&user.as_ref()) {
+            return Err(invalid("the user name must be `default` or the name of the token's tenant"));
+        }
+        if !data.relay.is_own_shard(claimed.shard, || origin == Origin::OtherShard) {
+            return Ok(Caller::Remote(data.relay.destination(claimed.shard, Some(&credential))));
+        }
+        data.app
+            .admit_part(&principal, Action::new(SELF_ALIAS, Verb::Whoami, Keys::None, 0), deadline)
+            .await?;
+        Ok(Caller::Local(principal))
+    }
+}
+
+/// Delays a connection that keeps being refused.
+pub(super) async fn delay_refusal(throttle: &RefusalThrottle) {
+    if let Some(delay) = throttle.on_refused(0) {
+        tokio::time::sleep(delay).await;
+    }
+}
+
+/// Serves a connection until it has authenticated. Returns `None` if it must be closed.
+pub(super) async fn login(port: &RedisPort, origin: Origin, wire: &mut Wire, throttle: &RefusalThrottle) -> io::Result<Option<Login>> {
+    let deadline = Instant::now() + AUTH_TIMEOUT;
+    while Instant::now() < deadline {
+        let words = match wire.input.next(MAX_LOGIN_BYTES) {
+            Ok(Some(words)) => words,
+            Ok(None) => {
+                timeout_at(deadline, wire.input.read()).await??;
+                continue;
+            }
+            Err(error) => {
+                wire.output.push(&error);
+                break;
+            }
+        };
+        let (call, started) = (command::lookup(&words).map(|command| Call { command, words }), Instant::now());
+        let name = call.as_ref().map_or("OTHER", |call| call.command.name);
+        let outcome = match call {
+            Err(text) => Ok(Reply::error(text)),
+            Ok(call) if call.server() == Some(Server::Quit) => {
+                wire.output.push(&Reply::OK);
+                break;
+            }
+            Ok(call) if matches!(call.server(), Some(Server::Auth | Server::Hello)) => {
+                match Greeting::parse(&call).map(|greeting| greeting.password) {
+                    Err(error) => Ok(error),
+                    Ok(None) => Ok(Reply::error(NO_AUTH)),
+                    Ok(Some(password)) => match password.authenticate(port, origin).await {
+                        Ok(caller) => return Ok(Some(Login { call, password, caller })),
+                        Err(failure) => failed(failure),
+                    },
+                }
+            }
+            Ok(_) => Ok(Reply::error(NO_AUTH)),
+        };
+        wire.output.push(&port.observe(None, name, outcome, started.elapsed()));
+        delay_refusal(throttle).await;
+        timeout_at(deadline, wire.output.flush()).await??;
+    }
+    Ok(None)
+}

@@ -1,0 +1,55 @@
+//! The result of a command, and the error replies for the failures of `app`.
+
+use std::sync::Arc;
+
+use kvfleet_api::{Code, Problem, error::Outcome as WriteOutcome};
+use kvfleet_redis::reply::Reply;
+
+use crate::protocol::problem::Failure;
+
+/// An error of the command itself, such as `WRONGTYPE`, is a reply. One failure may end many commands.
+pub(super) type Outcome = Result<Reply, Arc<Problem>>;
+
+pub(super) fn failed(Failure(problem): Failure) -> Outcome {
+    Err(problem.into())
+}
+
+pub(super) fn is_unknown(problem: &Problem) -> bool {
+    problem.outcome == Some(WriteOutcome::Unknown)
+}
+
+pub(super) fn error_reply(problem: &Problem) -> Reply {
+    let prefix = match problem.code {
+        _ if is_unknown(problem) => "ERR outcome unknown:",
+        Code::TokenMissing | Code::TokenInvalid | Code::TokenExpired => "WRONGPASS",
+        Code::TenantForbidden | Code::ScopeMissing | Code::TenantSuspended | Code::TenantReadOnly => "NOPERM",
+        Code::StorageQuotaExceeded | Code::KeyCountExceeded | Code::InsufficientStorage => "OOM",
+        Code::NotYetSupported | Code::RateLimited => "TRYAGAIN",
+        _ if problem.status >= 500 => "TRYAGAIN",
+        _ => "ERR",
+    };
+    let field = match problem.code {
+        Code::InvalidKey if problem.limit.is_some() => " (spec.limits.maxKeyLength)",
+        Code::ValueTooLarge => " (spec.limits.maxValueSize)",
+        _ => "",
+    };
+    Reply::error(format!("{prefix} {}{field}", problem.detail))
+}
+
+pub(super) fn wrong_arity(name: &str) -> Reply {
+    Reply::error(format!("ERR wrong number of arguments for '{}' command", name.to_ascii_lowercase()))
+}
+
+pub(super) fn unknown_subcommand(name: &[u8], supported: &str) -> Reply {
+    Reply::error(format!("ERR unknown subcommand '{}'. Supported are {supported}.", excerpt(name)))
+}
+
+/// Returns the start of a client's argument, for an error reply.
+pub(super) fn excerpt(word: &[u8]) -> std::borrow::Cow<'_, str> {
+    String::from_utf8_lossy(word.get(..128).unwrap_or(word))
+}
+
+pub(super) fn out_of_memory() -> Failure {
+    let detail = "the tenant's share of the member's memory is used up: access fewer large values at a time, then try again";
+    Failure::new(Code::Overloaded, detail)
+}

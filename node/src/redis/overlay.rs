@@ -1,0 +1,350 @@
+//! The keys that one round has read and changed, on top of a view. Reads block. The caller authorises every access.
+
+mod plan;
+mod scan;
+
+use std::{collections::BTreeMap, sync::Arc, time::Instant};
+
+use kvfleet_api::Code;
+use kvfleet_redis::{
+    keyspace::KeyInfo,
+    value::{Encoded, Type, Value},
+};
+
+pub(super) use self::{
+    plan::refused,
+    scan::{database_of, page},
+};
+use super::{outcome::out_of_memory, retained::Retained};
+use crate::{
+    app,
+    limits::{
+        fair_share::{Share, SharePool},
+        scheduler,
+    },
+    protocol::problem::Failure,
+    state::{Header, Tenant, TenantId, View},
+};
+
+/// A round takes a share of memory only beyond this size.
+const UNTRACKED_BYTES: u64 = 128 << 10;
+/// Limit on the memory of a round: its values, arguments and replies.
+const MAX_BYTES: u64 = 48 << 20;
+/// Approximate memory of a key in the overlay, and of a decoded string, without their contents.
+const SLOT_BYTES: u64 = 512;
+const STRING_BYTES: u64 = 64;
+
+/// Decoded collections by key, with the storage id and the revision of their records.
+pub(super) type Collections = Retained<String, ((TenantId, u64), Value)>;
+
+pub(super) struct Overlay {
+    pub(super) view: Arc<View>,
+    pub(super) tenant: Arc<Tenant>,
+    pub(super) now_ms: u64,
+    pub(super) deadline: Instant,
+    slots: BTreeMap<String, Box<Slot>>,
+    /// Whether a read has skipped a record whose expiry the log has not recorded.
+    pub(super) has_unrecorded_expiry: bool,
+    /// Whether a range was read, which a write cannot check.
+    pub(super) has_scanned: bool,
+    /// The number of the running unit, and how many keys it has written.
+    unit: (usize, u64),
+    pool: Arc<SharePool>,
+    pub(super) memory: Option<Share>,
+    pub(super) bytes: u64,
+}
+
+#[derive(Default)]
+struct Slot {
+    /// The revision that was read, or 0 for no record. `None` if the key was written without being read.
+    revision: Option<u64>,
+    /// `None` if the key is absent.
+    entry: Option<Entry>,
+    /// The last unit that wrote the key.
+    writer: Option<usize>,
+    /// Whether the writes have cancelled each other out.
+    is_unchanged: bool,
+}
+
+pub(super) struct Entry {
+    pub(super) info: KeyInfo,
+    pub(super) metadata: Vec<(String, String)>,
+    /// The key's record, unless the entry has replaced it.
+    stored: Option<Header>,
+    /// The unchanged record of a renamed key.
+    moved: Option<Encoded>,
+    /// `None` until the value is needed.
+    value: Option<Value>,
+    is_modified: bool,
+    /// Upper bound of the encoded size.
+    bytes: u64,
+}
+
+impl Entry {
+    pub(super) fn new(value: Value, expires_at_ms: Option<u64>, metadata: Vec<(String, String)>) -> Self {
+        let info = KeyInfo {
+            value_type: value.value_type(),
+            expires_at_ms,
+        };
+        Entry {
+            info,
+            metadata,
+            stored: None,
+            moved: None,
+            value: Some(value),
+            is_modified: true,
+            bytes: 0,
+        }
+    }
+
+    fn of(header: Header) -> Option<Self> {
+        Some(Entry {
+            info: KeyInfo {
+                value_type: type_of(&header)?,
+                expires_at_ms: header.expires_at_ms,
+            },
+            metadata: header.metadata.clone(),
+            bytes: header.value_length(),
+            stored: Some(header),
+            moved: None,
+            value: None,
+            is_modified: false,
+        })
+    }
+
+    fn is_empty(&self) -> bool {
+        self.value.as_ref().is_some_and(Value::is_empty_collection)
+    }
+}
+
+/// Returns the Redis type of a record, or `None` for an empty collection, which reads as absent.
+pub(super) fn type_of(header: &Header) -> Option<Type> {
+    let found = Type::of(header.kind, header.content_type.as_deref());
+    (found == Type::String || header.value_length() > "[]".len() as u64).then_some(found)
+}
+
+impl Overlay {
+    pub(super) fn new(view: Arc<View>, tenant: Arc<Tenant>, now_ms: u64, deadline: Instant, pool: Arc<SharePool>) -> Self {
+        Overlay {
+            now_ms: now_ms.max(view.clock_ms()),
+            view,
+            tenant,
+            deadline,
+            slots: BTreeMap::new(),
+            has_unrecorded_expiry: false,
+            has_scanned: false,
+            unit: (0, 0),
+            pool,
+            memory: None,
+            bytes: 0,
+        }
+    }
+
+    pub(super) fn begin_unit(&mut self) {
+        self.unit = (self.unit.0 + 1, 0);
+    }
+
+    pub(super) fn has_unit_written(&self) -> bool {
+        self.unit.1 > 0
+    }
+
+    /// Returns the number of keys that were read or written.
+    pub(super) fn keys(&self) -> usize {
+        self.slots.len()
+    }
+
+    pub(super) fn is_written(&self, key: &str) -> bool {
+        self.slots.get(key).is_some_and(|slot| slot.writer.is_some())
+    }
+
+    /// Accounts for memory that is held until the round's replies are sent.
+    pub(super) fn charge(&mut self, bytes: u64) -> Result<(), Failure> {
+        let total = self.bytes + bytes;
+        if total > MAX_BYTES {
+            return Err(app::batch_too_large("bytes of values and replies", MAX_BYTES));
+        }
+        if total > UNTRACKED_BYTES {
+            if self.memory.is_none() {
+                self.memory = self.pool.try_acquire(self.tenant.permanent_id(), UNTRACKED_BYTES);
+            }
+            if !self
+                .memory
+                .as_mut()
+                .is_some_and(|share| share.try_grow(total.next_multiple_of(UNTRACKED_BYTES)))
+            {
+                return Err(out_of_memory());
+            }
+        }
+        self.bytes = total;
+        Ok(())
+    }
+
+    /// Lets other tenants run, and fails after the deadline.
+    pub(super) fn checkpoint(&self) -> Result<(), Failure> {
+        scheduler::checkpoint();
+        if Instant::now() >= self.deadline {
+            let detail = "the command did not finish within the request timeout, and changed nothing; split it, or use SCAN";
+            return Err(Failure::new(Code::DeadlineExceeded, detail));
+        }
+        Ok(())
+    }
+
+    fn read(&mut self, key: &str) -> Result<&mut Slot, Failure> {
+        if !self.slots.contains_key(key) {
+            self.checkpoint()?;
+            let mut header = self.view.header(self.tenant.id, key)?;
+            self.has_unrecorded_expiry |= header.take_if(|header| header.is_expired(self.now_ms)).is_some();
+            let attributes = header
+                .as_ref()
+                .map_or(0, |header| header.charge("").saturating_sub(header.value_length()));
+            self.charge(SLOT_BYTES + key.len() as u64 + 2 * attributes)?;
+            let revision = Some(header.as_ref().map_or(0, |header| header.revision));
+            self.slots.insert(
+                key.to_owned(),
+                Box::new(Slot {
+                    revision,
+                    entry: header.and_then(Entry::of),
+                    ..Slot::default()
+                }),
+            );
+        }
+        let slot = self.slots.get_mut(key).expect("the slot was just inserted");
+        slot.entry.take_if(|entry| entry.is_empty());
+        Ok(slot)
+    }
+
+    fn write(&mut self, key: &str) -> Result<&mut Slot, Failure> {
+        if !self.slots.contains_key(key) {
+            self.charge(SLOT_BYTES + key.len() as u64)?;
+        }
+        let slot = self.slots.entry(key.to_owned()).or_default();
+        self.unit.1 += u64::from(slot.writer.replace(self.unit.0) != Some(self.unit.0));
+        let limit = self.tenant.config.limits.max_batch_operations;
+        if self.unit.1 > limit {
+            return Err(app::batch_too_large("changed keys (spec.limits.maxBatchOperations)", limit));
+        }
+        Ok(slot)
+    }
+
+    pub(super) fn entry(&mut self, key: &str) -> Result<Option<&Entry>, Failure> {
+        Ok(self.read(key)?.entry.as_ref())
+    }
+
+    /// Returns the stored revision, or `None` if the round has written the key.
+    pub(super) fn revision(&mut self, key: &str) -> Result<Option<u64>, Failure> {
+        let slot = self.read(key)?;
+        Ok(slot.revision.filter(|_| slot.writer.is_none()))
+    }
+
+    /// Decodes the key's value, if it has one. Returns false if its record is malformed.
+    pub(super) fn load(&mut self, key: &str, cache: &mut Collections) -> Result<bool, Failure> {
+        let tenant = self.tenant.id;
+        let Some(entry) = self.entry(key)?.filter(|entry| entry.value.is_none()) else {
+            return Ok(true);
+        };
+        let (version, bytes) = (entry.stored.as_ref().map(|header| (tenant, header.revision)), entry.bytes);
+        let is_string = entry.info.value_type == Type::String;
+        let value = if let Some((_, value)) = cache.remove(key).filter(|(cached, _)| Some(*cached) == version) {
+            self.charge(decoded_bytes(&value, bytes))?;
+            Some(value)
+        } else if let Some(Encoded { kind, content_type, value }) = self.record(key)? {
+            if !is_string {
+                self.charge(STRING_BYTES * count_strings(&value))?;
+            }
+            Value::decode(kind, content_type.as_deref(), &value).filter(|value| !value.is_empty_collection())
+        } else {
+            None
+        };
+        let is_valid = value.is_some();
+        if let Some(entry) = &mut self.read(key)?.entry {
+            entry.value = value;
+        }
+        Ok(is_valid)
+    }
+
+    /// Returns the key's record, unless the round has changed its value.
+    fn record(&mut self, key: &str) -> Result<Option<Encoded>, Failure> {
+        let Some(entry) = self.entry(key)?.filter(|entry| !entry.is_modified) else {
+            return Ok(None);
+        };
+        let Some(header) = entry.stored.clone() else {
+            return Ok(entry.moved.clone());
+        };
+        self.charge(header.value_length())?;
+        let record = self.view.with_value(self.tenant.id, key, header)?;
+        Ok(Some(Encoded {
+            kind: record.header.kind,
+            content_type: record.header.content_type,
+            value: record.value,
+        }))
+    }
+
+    /// Returns a value that [`Overlay::load`] has decoded.
+    pub(super) fn value(&self, key: &str) -> Option<&Value> {
+        self.slots.get(key)?.entry.as_ref()?.value.as_ref()
+    }
+
+    /// Like [`Overlay::value`], for a change.
+    pub(super) fn value_mut(&mut self, key: &str) -> Result<Option<&mut Value>, Failure> {
+        if self.value(key).is_none() {
+            return Ok(None);
+        }
+        Ok(self.write(key)?.entry.as_mut().and_then(|entry| {
+            (entry.is_modified, entry.moved) = (true, None);
+            entry.value.as_mut()
+        }))
+    }
+
+    /// Replaces or deletes a key without reading it.
+    pub(super) fn replace(&mut self, key: &str, entry: Option<Entry>) -> Result<(), Failure> {
+        self.write(key)?.entry = entry;
+        Ok(())
+    }
+
+    /// Returns whether the key existed. The record of an empty collection is deleted too.
+    pub(super) fn delete(&mut self, key: &str) -> Result<bool, Failure> {
+        let slot = self.read(key)?;
+        let existed = slot.entry.is_some();
+        if existed || (slot.writer.is_none() && slot.revision != Some(0)) {
+            self.replace(key, None)?;
+        }
+        Ok(existed)
+    }
+
+    pub(super) fn set_expiry(&mut self, key: &str, expires_at_ms: Option<u64>) -> Result<(), Failure> {
+        if self.entry(key)?.is_some()
+            && let Some(entry) = &mut self.write(key)?.entry
+        {
+            entry.info.expires_at_ms = expires_at_ms;
+        }
+        Ok(())
+    }
+
+    pub(super) fn rename(&mut self, from: &str, to: &str) -> Result<(), Failure> {
+        let moved = self.record(from)?;
+        let entry = self.write(from)?.entry.take();
+        self.replace(
+            to,
+            entry.map(|entry| Entry {
+                stored: None,
+                moved,
+                ..entry
+            }),
+        )
+    }
+}
+
+/// Estimates the memory of a collection whose record has `bytes`.
+fn decoded_bytes(value: &Value, bytes: u64) -> u64 {
+    bytes + 2 * STRING_BYTES * value.elements() as u64
+}
+
+/// Counts the strings of a JSON document, so that their memory is known before they are decoded.
+fn count_strings(json: &[u8]) -> u64 {
+    let (mut quotes, mut is_escaped) = (0, false);
+    for byte in json {
+        quotes += u64::from(*byte == b'"' && !is_escaped);
+        is_escaped = *byte == b'\\' && !is_escaped;
+    }
+    quotes / 2
+}

@@ -1,0 +1,137 @@
+//! The state that the connections of the Redis port share, and the executors of their tenants.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, atomic::AtomicU64},
+    time::Duration,
+};
+
+use kvfleet_api::{Code, access::TlsMode};
+use kvfleet_redis::reply::Reply;
+use tokio::sync::mpsc;
+
+use super::{
+    channels::Channels,
+    executor::{Executor, RoundPools},
+    job::Queued,
+    keyspace::TenantState,
+    outcome::{Outcome, error_reply},
+    retained::Retained,
+    watches::Watches,
+};
+use crate::{
+    http::DataPort, limits::fair_share::SharePool, locked::Locked, lua::Sandboxes, runtime::memory::MemoryBudget, state::TenantId,
+    telemetry::metrics::Observation,
+};
+
+/// Limit on the rounds that run at once. Most of their threads wait for the disk or for a script.
+const MAX_RUNNING_ROUNDS: u64 = 32;
+
+pub(super) struct RedisPort {
+    pub(super) data: Arc<DataPort>,
+    sandboxes: Option<Arc<Sandboxes>>,
+    rounds: RoundPools,
+    collections: Arc<SharePool>,
+    scripts: Arc<SharePool>,
+    cursors: Arc<SharePool>,
+    /// By permanent id.
+    tenants: Locked<HashMap<TenantId, Arc<TenantHandle>>>,
+}
+
+/// A connection's access to its tenant's executor.
+pub(super) struct TenantHandle {
+    pub(super) jobs: mpsc::UnboundedSender<Queued>,
+    pub(super) channels: Arc<Channels>,
+    /// The number of connections so far.
+    pub(super) connections: AtomicU64,
+}
+
+/// The way that a connection has arrived.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    PlainClient,
+    TlsClient,
+    OtherShard,
+    Follower,
+}
+
+impl RedisPort {
+    pub(super) fn new(data: Arc<DataPort>, scripts: bool) -> Arc<Self> {
+        let pool = |divisor: u64| SharePool::new(MemoryBudget::current().requests / divisor);
+        Arc::new(RedisPort {
+            data,
+            sandboxes: scripts.then(Arc::default),
+            rounds: RoundPools {
+                threads: SharePool::new(MAX_RUNNING_ROUNDS),
+                memory: pool(2),
+            },
+            collections: pool(4),
+            scripts: pool(16),
+            cursors: pool(32),
+            tenants: Locked::default(),
+        })
+    }
+
+    /// Returns the tenant's executor, which is started if necessary.
+    pub(super) fn tenant(self: &Arc<Self>, tenant: TenantId) -> Arc<TenantHandle> {
+        Arc::clone(self.tenants.lock().entry(tenant).or_insert_with(|| self.start_executor(tenant)))
+    }
+
+    fn start_executor(self: &Arc<Self>, tenant: TenantId) -> Arc<TenantHandle> {
+        let ((jobs, inbox), channels, port) = (mpsc::unbounded_channel(), Arc::<Channels>::default(), Arc::downgrade(self));
+        let state = TenantState {
+            app: self.data.app.clone(),
+            sandboxes: self.sandboxes.clone(),
+            channels: Arc::clone(&channels),
+            collections: Retained::new(&self.collections, tenant),
+            cursors: Retained::new(&self.cursors, tenant),
+            scripts: Retained::new(&self.scripts, tenant),
+            watches: Watches::default(),
+        };
+        let remove_if_unused = move || {
+            let Some(port) = port.upgrade() else { return };
+            let mut tenants = port.tenants.lock();
+            if tenants.get(&tenant).is_some_and(|handle| Arc::strong_count(handle) == 1) {
+                tenants.remove(&tenant);
+            }
+        };
+        tokio::spawn(Executor::new(tenant, self.rounds.clone(), state).run(inbox, remove_if_unused));
+        Arc::new(TenantHandle {
+            jobs,
+            channels,
+            connections: AtomicU64::new(0),
+        })
+    }
+
+    pub(super) fn lacks_tls(&self, origin: Origin) -> bool {
+        origin == Origin::PlainClient && self.data.auth.tls_mode() == TlsMode::Required
+    }
+
+    /// Counts and logs a finished command, and returns its reply.
+    pub(super) fn observe(&self, tenant: Option<&str>, method: &'static str, outcome: Outcome, elapsed: Duration) -> Reply {
+        let metrics = &self.data.metrics;
+        let (status, code) = match &outcome {
+            Ok(Reply::Error(_)) => (400, Some(Code::InvalidParameter)),
+            Ok(_) => (200, None),
+            Err(problem) => (problem.status, Some(problem.code)),
+        };
+        let observation = Observation {
+            route: "redis",
+            method,
+            status,
+            code,
+            elapsed,
+        };
+        metrics.observe(observation);
+        metrics.tenants().observe(observation, || tenant.filter(|_| status != 401));
+        outcome.unwrap_or_else(|problem| {
+            let (code, route) = (problem.code.as_str(), observation.route);
+            match metrics.sample_log(problem.code) {
+                Some(left_out) if status >= 500 => tracing::warn!(tenant, code, method, route, status, left_out, "request failed"),
+                Some(left_out) => tracing::info!(tenant, code, method, route, status, left_out, "request refused"),
+                None => {}
+            }
+            error_reply(&problem)
+        })
+    }
+}

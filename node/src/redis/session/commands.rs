@@ -1,0 +1,280 @@
+//! Sorts a connection's commands into units for the executor, and runs those that concern the connection itself.
+
+use std::io;
+
+use bytes::Bytes;
+use kvfleet_redis::{
+    command::{self, Server},
+    reply::{Protocol, Reply},
+    request,
+};
+use tokio::time::Instant;
+
+use super::{MAX_COMMAND_BYTES, Session, Standing, Transaction};
+use crate::{
+    app::{Action, Keys, SELF_ALIAS, Verb},
+    protocol::problem::Failure,
+    redis::{
+        flush::{check_mode, flush, partly_applied},
+        job::{Call, Unit},
+        keyspace::checked_key,
+        login::{AUTH_TIMEOUT, Greeting, NO_AUTH, client_name, delay_refusal},
+        outcome::{Outcome, excerpt, failed, unknown_subcommand, wrong_arity},
+        unit::database,
+    },
+    state::Tenant,
+};
+
+impl Session<'_> {
+    pub(super) async fn accept(&mut self, words: Vec<Bytes>) -> io::Result<()> {
+        let is_exec = words.first().is_some_and(|name| name.eq_ignore_ascii_case(b"exec"));
+        let call = match command::lookup(&words) {
+            Ok(command) => Call { command, words },
+            Err(text) if is_exec => {
+                let text = format!("EXECABORT Transaction discarded because of: {}", text.trim_start_matches("ERR "));
+                return Box::pin(self.refuse("EXEC", Ok(Reply::error(text)))).await;
+            }
+            Err(text) => return Box::pin(self.refuse("OTHER", Ok(Reply::error(text)))).await,
+        };
+        let (name, server) = (call.command.name, call.server());
+        if let Some(refusal) = self.refusal(&call) {
+            return Box::pin(self.refuse(name, refusal)).await;
+        }
+        let reply = match (server, &mut self.transaction) {
+            (Some(Server::Multi), Some(_)) => Reply::error("ERR MULTI calls can not be nested"),
+            (Some(Server::Watch), Some(_)) => Reply::error("ERR WATCH inside MULTI is not allowed"),
+            (Some(Server::Exec | Server::Discard), None) => Reply::error(format!("ERR {name} without MULTI")),
+            (Some(Server::Multi), None) => {
+                self.transaction = Some(Transaction::default());
+                Reply::OK
+            }
+            (
+                Some(Server::Exec),
+                Some(Transaction {
+                    calls, has_error: false, ..
+                }),
+            ) => {
+                self.pending
+                    .push_back(Unit::Exec(std::mem::take(calls), std::mem::take(&mut self.watches)));
+                self.transaction = None;
+                return Ok(());
+            }
+            (Some(Server::Exec | Server::Discard), Some(_)) | (Some(Server::Unwatch), None) => {
+                (self.transaction, self.watches) = (None, Vec::new());
+                if is_exec {
+                    Reply::error("EXECABORT Transaction discarded because of previous errors.")
+                } else {
+                    Reply::OK
+                }
+            }
+            (_, Some(transaction)) if !matches!(server, Some(Server::Quit | Server::Reset)) => {
+                transaction.bytes += request::size(&call.words);
+                transaction.calls.push(call);
+                Reply::status("QUEUED")
+            }
+            (None, _) if name == "PING" && call.arguments().len() < 2 => {
+                match (self.is_only_subscribed(), call.arguments().first().cloned()) {
+                    (true, text) => Reply::Array(vec![Reply::bulk("pong"), Reply::Bulk(text.unwrap_or_default())]),
+                    (false, text) => text.map_or(Reply::status("PONG"), Reply::Bulk),
+                }
+            }
+            (None, _)
+                if matches!(name, "DEL" | "UNLINK")
+                    && let Standing::Admitted(tenant) = &self.standing
+                    && call.arguments().len() as u64 > tenant.config.limits.max_batch_operations =>
+            {
+                return Box::pin(self.delete_in_parts(&call, &tenant.clone())).await;
+            }
+            (None | Some(Server::Eval | Server::EvalSha | Server::Script | Server::Info), _) => {
+                self.pending.push_back(Unit::Call(call));
+                return Ok(());
+            }
+            (Some(server), _) => return Box::pin(self.control(server, call)).await,
+        };
+        self.reply(name, Ok(reply));
+        Ok(())
+    }
+
+    /// In RESP2, a client could not tell other replies from messages.
+    fn is_only_subscribed(&self) -> bool {
+        self.subscriptions.is_some() && self.wire.output.protocol == Protocol::Resp2
+    }
+
+    /// Returns the reason why the state of the connection does not allow a command.
+    fn refusal(&self, call: &Call) -> Option<Outcome> {
+        use Server::{Auth, Client, Discard, Exec, Hello, PSubscribe, PUnsubscribe, Quit, Reset, Subscribe, Unsubscribe};
+        let (name, server) = (call.command.name, call.server());
+        let is_login = matches!(server, Some(Auth | Hello));
+        let is_subscription = matches!(server, Some(Subscribe | Unsubscribe | PSubscribe | PUnsubscribe));
+        let text = match (&self.standing, &self.transaction) {
+            _ if matches!(server, Some(Quit | Reset)) => return None,
+            (Standing::Denied(problem, _), _) if !is_login => return Some(Err(problem.clone())),
+            (Standing::LoggedOut(_), _) if !is_login => NO_AUTH.to_owned(),
+            (_, Some(_)) if is_login || is_subscription || server == Some(Client) => {
+                "ERR Command not allowed inside a transaction".to_owned()
+            }
+            (_, Some(queued))
+                if !matches!(server, Some(Exec | Discard)) && queued.bytes + request::size(&call.words) > MAX_COMMAND_BYTES =>
+            {
+                format!("ERR a transaction may have at most {MAX_COMMAND_BYTES} bytes; split it into several")
+            }
+            _ if self.is_only_subscribed() && !is_subscription && name != "PING" => format!(
+                "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
+                name.to_ascii_lowercase()
+            ),
+            _ => return None,
+        };
+        Some(Ok(Reply::error(text)))
+    }
+
+    /// Refuses a command, and with it the transaction that it belongs to.
+    async fn refuse(&mut self, name: &'static str, outcome: Outcome) -> io::Result<()> {
+        match name {
+            "EXEC" => (self.transaction, self.watches) = (None, Vec::new()),
+            // If the credential is accepted again, the commands that follow must not run on their own.
+            "MULTI" if outcome.is_err() => self.transaction = Some(Transaction::default()),
+            _ => {}
+        }
+        self.transaction.iter_mut().for_each(|transaction| transaction.has_error = true);
+        self.reply(name, outcome);
+        if let Standing::Denied(_, since) | Standing::LoggedOut(since) = self.standing {
+            self.peer.activity.refusal_waits();
+            delay_refusal(&self.peer.throttle).await;
+            self.run_pending().await?;
+            if since.elapsed() >= AUTH_TIMEOUT || !self.peer.activity.begin_request() {
+                return Err(io::ErrorKind::PermissionDenied.into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs a command that changes the connection, or that runs beside the executor, after those before it.
+    async fn control(&mut self, server: Server, call: Call) -> io::Result<()> {
+        self.run_pending().await?;
+        let (name, arguments) = (call.command.name, call.arguments());
+        let outcome = match server {
+            Server::Quit => return self.close_with(&Reply::OK),
+            Server::Subscribe | Server::PSubscribe => return self.subscribe(&call).await,
+            Server::Unsubscribe | Server::PUnsubscribe => return self.unsubscribe(&call).await,
+            Server::Auth | Server::Hello => match self.greet(&call).await {
+                Err(failure) => {
+                    delay_refusal(&self.peer.throttle).await;
+                    return self.refuse(name, failed(failure)).await;
+                }
+                Ok(reply) => Ok(reply),
+            },
+            Server::Select => Ok(database(arguments).map(|number| self.database = number).err().unwrap_or(Reply::OK)),
+            Server::Client => Ok(self.client(arguments)),
+            Server::Reset => {
+                (self.transaction, self.watches, self.subscriptions) = (None, Vec::new(), None);
+                (self.database, self.name, self.wire.output.protocol) = (0, Bytes::new(), Protocol::Resp2);
+                self.standing = Standing::LoggedOut(match self.standing {
+                    Standing::Admitted(_) => Instant::now(),
+                    Standing::Denied(_, since) | Standing::LoggedOut(since) => since,
+                });
+                Ok(Reply::status("RESET"))
+            }
+            Server::FlushDb | Server::FlushAll if let Err(error) = check_mode(arguments) => Ok(error),
+            Server::FlushDb | Server::FlushAll => {
+                let flushed = flush(self.app, &self.principal, (server == Server::FlushDb).then_some(self.database));
+                self.wire
+                    .output
+                    .during(Box::pin(flushed))
+                    .await?
+                    .map_or_else(failed, |()| Ok(Reply::OK))
+            }
+            _ => return self.watch(call).await,
+        };
+        self.reply(name, outcome);
+        Ok(())
+    }
+
+    async fn watch(&mut self, call: Call) -> io::Result<()> {
+        let before = self.watches.len();
+        self.pending.push_back(Unit::Call(call));
+        self.run_pending().await?;
+        // A client that has pipelined its transaction has not seen the error yet.
+        if self.watches.len() == before {
+            self.watches.push(crate::redis::watches::Watch::failed());
+        }
+        Ok(())
+    }
+
+    async fn greet(&mut self, call: &Call) -> Result<Reply, Failure> {
+        let greeting = match Greeting::parse(call) {
+            Ok(greeting) => greeting,
+            Err(error) => return Ok(error),
+        };
+        match greeting.password {
+            Some(password) => self.renew(password).await?,
+            None if matches!(self.standing, Standing::LoggedOut(_)) => return Ok(Reply::error(NO_AUTH)),
+            None => {}
+        }
+        self.standing = Standing::Admitted(self.admit().await?);
+        self.peer.throttle.on_served();
+        if call.server() == Some(Server::Auth) {
+            return Ok(Reply::OK);
+        }
+        let protocol = greeting.protocol.unwrap_or(self.wire.output.protocol);
+        (self.wire.output.protocol, self.name) = (protocol, greeting.name.unwrap_or_else(|| self.name.clone()));
+        let fields = [
+            ("server", Reply::bulk("redis")),
+            ("version", Reply::bulk("7.0.0")),
+            ("proto", Reply::Integer(if protocol == Protocol::Resp3 { 3 } else { 2 })),
+            ("id", Reply::count(self.id as usize)),
+            ("mode", Reply::bulk("standalone")),
+            ("role", Reply::bulk("master")),
+            ("modules", Reply::Array(Vec::new())),
+        ];
+        Ok(Reply::Map(fields.map(|(name, value)| (Reply::bulk(name), value)).into()))
+    }
+
+    fn client(&mut self, arguments: &[Bytes]) -> Reply {
+        let Some((name, rest)) = arguments.split_first() else {
+            return wrong_arity("client");
+        };
+        match (excerpt(name).to_ascii_lowercase().as_str(), rest) {
+            ("id", []) => Reply::count(self.id as usize),
+            ("getname", []) if self.name.is_empty() => Reply::Nil,
+            ("getname", []) => Reply::Bulk(self.name.clone()),
+            ("setname", [name]) => client_name(name).map(|name| self.name = name).err().unwrap_or(Reply::OK),
+            // No command shows these attributes, so they are not kept.
+            ("setinfo", [field, _]) if field.eq_ignore_ascii_case(b"lib-name") || field.eq_ignore_ascii_case(b"lib-ver") => Reply::OK,
+            ("setinfo", [field, _]) => Reply::error(format!("ERR Unrecognized option '{}'", excerpt(field))),
+            (known @ ("id" | "getname" | "setname" | "setinfo"), _) => wrong_arity(&format!("client|{known}")),
+            _ => unknown_subcommand(name, "ID, GETNAME, SETNAME and SETINFO"),
+        }
+    }
+
+    /// Runs a DEL of more keys than one write may change. Caches send those to delete by pattern.
+    async fn delete_in_parts(&mut self, call: &Call, tenant: &Tenant) -> io::Result<()> {
+        self.run_pending().await?;
+        let (app, limits, database, principal) = (self.app, &tenant.config.limits, self.database, &self.principal);
+        let check_keys = async {
+            for key in call.arguments() {
+                let key = checked_key(limits, database, key)?;
+                app.admit_part(
+                    principal,
+                    Action::new(SELF_ALIAS, Verb::Delete, Keys::One(&key), 0),
+                    app.deadline(None)?,
+                )
+                .await?;
+                tokio::task::consume_budget().await;
+            }
+            Ok(())
+        };
+        let mut outcome = check_keys.await.map_or_else(failed, |()| Ok(Reply::Integer(0)));
+        for keys in call.arguments().chunks(limits.max_batch_operations.max(1) as usize) {
+            let Ok(Reply::Integer(deleted)) = outcome else { break };
+            let words = call.words.iter().take(1).chain(keys).cloned().collect();
+            self.pending.push_back(Unit::Call(Call { words, ..*call }));
+            outcome = match self.submit(None).await?.finished.pop().ok_or(io::ErrorKind::BrokenPipe)?.1 {
+                Ok(Reply::Integer(more)) => Ok(Reply::Integer(deleted + more)),
+                Err(problem) if deleted > 0 => failed(partly_applied(Failure(Box::new((*problem).clone())))),
+                other => other,
+            };
+        }
+        self.reply(call.command.name, outcome);
+        Ok(())
+    }
+}

@@ -1,0 +1,197 @@
+//! The subscriptions of one connection. A channel is authorised like a key, and a pattern like the prefix before its first wildcard.
+
+use std::{collections::BTreeSet, io, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use kvfleet_api::Code;
+use kvfleet_redis::{
+    command::Server,
+    escape::{record_key, record_prefix},
+    glob,
+    reply::Reply,
+};
+use tokio::sync::mpsc;
+
+use super::Session;
+use crate::{
+    app::{Action, App, Keys, Principal, SELF_ALIAS, UNTRACKED_BYTES, Verb},
+    limits::fair_share::Share,
+    protocol::problem::Failure,
+    redis::{
+        channels::{Channels, Delivery, ENTRY_BYTES, MAX_UNREAD_BYTES, Mailbox, Topic},
+        job::Call,
+        keyspace::MAX_PATTERN_BYTES,
+        outcome::failed,
+    },
+};
+
+const MAX_SUBSCRIPTIONS: usize = 50_000;
+
+pub(super) struct Subscriptions {
+    channels: Arc<Channels>,
+    topics: BTreeSet<Topic>,
+    bytes: usize,
+    mailbox: Arc<Mailbox>,
+    deliveries: mpsc::UnboundedReceiver<Delivery>,
+    _slot: Share,
+}
+
+impl Subscriptions {
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Waits for the next messages. Fails once one has been dropped. Cancel-safe.
+    pub(super) async fn receive(subscriptions: &mut Option<Self>) -> io::Result<Vec<Reply>> {
+        let Some(this) = subscriptions else {
+            return std::future::pending().await;
+        };
+        let (mut next, mut messages, mut bytes) = (this.deliveries.recv().await, Vec::new(), 0);
+        if this.mailbox.has_overflowed() {
+            return Err(io::ErrorKind::OutOfMemory.into());
+        }
+        while let Some(delivery) = next {
+            if this.topics.contains(&delivery.topic) {
+                let message = delivery.into_reply();
+                bytes += message.size() as u64;
+                messages.push(message);
+            }
+            next = (bytes < UNTRACKED_BYTES / 2).then(|| this.deliveries.try_recv().ok()).flatten();
+        }
+        Ok(messages)
+    }
+
+    /// Fails if the subscriber has lost a message or the access to a channel.
+    pub(super) async fn check(&self, app: &App, principal: &Principal) -> Result<(), Failure> {
+        if self.mailbox.has_overflowed() {
+            return Err(Failure::new(
+                Code::RequestTooLarge,
+                format!("more than {MAX_UNREAD_BYTES} bytes of messages are unread"),
+            ));
+        }
+        admit(app, principal, &self.topics).await
+    }
+}
+
+impl Drop for Subscriptions {
+    fn drop(&mut self) {
+        self.topics.iter().for_each(|topic| self.channels.unsubscribe(topic, &self.mailbox));
+    }
+}
+
+async fn admit(app: &App, principal: &Principal, topics: &BTreeSet<Topic>) -> Result<(), Failure> {
+    for topic in topics {
+        let prefix = match topic {
+            Topic::Channel(channel) => record_key(0, channel),
+            Topic::Pattern(pattern) => record_prefix(0, &glob::literal_prefix(pattern)),
+        };
+        app.admit_part(
+            principal,
+            Action::new(SELF_ALIAS, Verb::Get, Keys::One(&prefix), 0),
+            app.deadline(None)?,
+        )
+        .await?;
+        tokio::task::consume_budget().await;
+    }
+    Ok(())
+}
+
+fn topic(call: &Call, name: &Bytes) -> Topic {
+    match call.server() {
+        Some(Server::PSubscribe | Server::PUnsubscribe) => Topic::Pattern(name.clone()),
+        _ => Topic::Channel(name.clone()),
+    }
+}
+
+impl Session<'_> {
+    pub(super) async fn subscribe(&mut self, call: &Call) -> io::Result<()> {
+        if let Err(failure) = self.prepare_subscription(call).await {
+            self.reply(call.command.name, failed(failure));
+            return Ok(());
+        }
+        for name in call.arguments() {
+            if let Some(this) = &mut self.subscriptions
+                && this.topics.insert(topic(call, name))
+            {
+                this.channels.subscribe(&topic(call, name), &this.mailbox);
+                this.bytes += name.len() + ENTRY_BYTES;
+            }
+            self.confirm(call, Reply::Bulk(name.clone())).await?;
+        }
+        Ok(())
+    }
+
+    async fn prepare_subscription(&mut self, call: &Call) -> Result<(), Failure> {
+        let names = call.arguments();
+        if self.subscribed() + names.len() > MAX_SUBSCRIPTIONS || names.iter().any(|name| name.len() > MAX_PATTERN_BYTES) {
+            let detail =
+                format!("a connection may have at most {MAX_SUBSCRIPTIONS} subscriptions, with names of {MAX_PATTERN_BYTES} bytes");
+            return Err(Failure::new(Code::InvalidParameter, detail));
+        }
+        let topics = names.iter().map(|name| topic(call, name)).collect();
+        admit(self.app, &self.principal, &topics).await?;
+        if self.subscriptions.is_none() {
+            let ((mailbox, deliveries), channels) = (Mailbox::new(), Arc::clone(&self.executor.channels));
+            self.subscriptions = Some(Subscriptions {
+                channels,
+                topics: BTreeSet::new(),
+                bytes: 0,
+                mailbox,
+                deliveries,
+                _slot: self.wait_slot()?,
+            });
+        }
+        Ok(())
+    }
+
+    pub(super) async fn unsubscribe(&mut self, call: &Call) -> io::Result<()> {
+        // The messages that were published before this command come before its reply.
+        let mut waiting = self.subscriptions.as_ref().map_or(0, |this| this.deliveries.len());
+        while waiting > 0 && self.subscriptions.as_ref().is_some_and(|this| !this.deliveries.is_empty()) {
+            let messages = Subscriptions::receive(&mut self.subscriptions).await?;
+            waiting = waiting.saturating_sub(messages.len().max(1));
+            self.send(&messages).await?;
+        }
+        let mut names = call.arguments().to_vec();
+        if let Some(this) = self.subscriptions.as_ref().filter(|_| names.is_empty()) {
+            names.extend(
+                this.topics
+                    .iter()
+                    .filter(|known| **known == topic(call, known.name()))
+                    .map(Topic::name)
+                    .cloned(),
+            );
+        }
+        if names.is_empty() {
+            self.confirm(call, Reply::Nil).await?;
+        }
+        for name in names {
+            if let Some(this) = &mut self.subscriptions
+                && let Some(topic) = this.topics.take(&topic(call, &name))
+            {
+                this.channels.unsubscribe(&topic, &this.mailbox);
+                this.bytes -= name.len() + ENTRY_BYTES;
+            }
+            self.confirm(call, Reply::Bulk(name)).await?;
+        }
+        self.subscriptions.take_if(|this| this.topics.is_empty());
+        Ok(())
+    }
+
+    fn subscribed(&self) -> usize {
+        self.subscriptions.as_ref().map_or(0, |this| this.topics.len())
+    }
+
+    async fn confirm(&mut self, call: &Call, name: Reply) -> io::Result<()> {
+        tokio::task::consume_budget().await;
+        let reply = Reply::Push(vec![
+            Reply::bulk(call.command.name.to_ascii_lowercase()),
+            name,
+            Reply::count(self.subscribed()),
+        ]);
+        let reply = self
+            .port
+            .observe(Some(self.principal.claimed_name()), call.command.name, Ok(reply), Duration::ZERO);
+        self.send(&[reply]).await
+    }
+}

@@ -1,0 +1,268 @@
+//! Runs one unit on the overlay: a command, a transaction or a script.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kvfleet_api::Code;
+use kvfleet_redis::{
+    command::{self, Access, Handler, Server},
+    escape::{DATABASES, record_key},
+    keyspace::Error,
+    number::parse_integer,
+    reply::Reply,
+    request,
+};
+
+use super::{
+    flush::check_mode,
+    job::Call,
+    keyspace::{Context, Effect},
+    outcome::{unknown_subcommand, wrong_arity},
+    watches::Watch,
+};
+use crate::{
+    app::Keys,
+    limits::scheduler,
+    lua::{Sandboxes, Script, ScriptError, sha1_hex},
+    protocol::problem::Failure,
+};
+
+const MAX_SCRIPT_BYTES: usize = 256 << 10;
+
+/// Parses the argument of SELECT.
+pub(super) fn database(arguments: &[Bytes]) -> Result<u8, Reply> {
+    let number = arguments.first().and_then(|number| parse_integer(number).ok());
+    let number = number.ok_or_else(|| Reply::error("ERR value is not an integer or out of range"))?;
+    u8::try_from(number)
+        .ok()
+        .filter(|number| *number < DATABASES)
+        .ok_or_else(|| Reply::error("ERR DB index is out of range"))
+}
+
+impl Context<'_> {
+    /// Runs a command whose reply goes to the client. Fails only with [`Error::Aborted`].
+    pub(super) fn call(&mut self, call: &Call) -> Result<Reply, Error> {
+        let reply = self.dispatch(call)?;
+        self.abort.on(self.overlay.charge(reply.size() as u64))?;
+        Ok(reply)
+    }
+
+    pub(super) fn exec(&mut self, calls: &[Call], watches: &[Watch]) -> Result<Reply, Error> {
+        for watch in watches {
+            if !self
+                .abort
+                .on(self.overlay.revision(&watch.key))?
+                .is_some_and(|revision| watch.is_intact(revision))
+            {
+                return Ok(Reply::NilArray);
+            }
+        }
+        calls.iter().map(|call| self.call(call)).collect::<Result<_, _>>().map(Reply::Array)
+    }
+
+    /// The round must not have written the keys.
+    pub(super) fn watch(&mut self, keys: &[Bytes]) -> Result<Vec<Watch>, Error> {
+        self.access = Access::Read;
+        let watch = |key: &Bytes| {
+            let key = self.key(key)?;
+            let revision = self.abort.on(self.overlay.revision(&key))?;
+            Ok(self.state.watches.add(key, revision.unwrap_or(u64::MAX)))
+        };
+        keys.iter().map(watch).collect()
+    }
+
+    fn dispatch(&mut self, call: &Call) -> Result<Reply, Error> {
+        let arguments = call.arguments();
+        self.access = call.command.access(arguments);
+        self.abort.on(self.overlay.checkpoint())?;
+        if matches!(self.access, Access::Write | Access::Modify) {
+            self.abort.on(self.overlay.charge(request::size(arguments) as u64))?;
+        }
+        let result = match call.command.handler {
+            Handler::Data(run) => run(self, arguments),
+            Handler::Server(Server::Select) => Ok(database(arguments).map(|number| self.database = number).err().unwrap_or(Reply::OK)),
+            Handler::Server(Server::Unwatch) => Ok(Reply::OK),
+            Handler::Server(Server::Info) => self.server_info(arguments),
+            Handler::Server(Server::FlushDb) => self.flush(arguments, self.database..self.database + 1),
+            Handler::Server(Server::FlushAll) => self.flush(arguments, 0..DATABASES),
+            Handler::Server(Server::Script) => self.script(arguments),
+            Handler::Server(server @ (Server::Eval | Server::EvalSha)) => self.eval(server, arguments),
+            Handler::Server(_) => Ok(Reply::error("ERR Command not allowed inside a transaction")),
+        };
+        match result {
+            _ if self.abort.0.is_some() => Err(Error::Aborted),
+            Err(Error::Reply(text)) => Ok(Reply::error(text)),
+            other => other,
+        }
+    }
+
+    /// Flushes inside a transaction or a script, within their limit on changed keys.
+    fn flush(&mut self, arguments: &[Bytes], databases: std::ops::Range<u8>) -> Result<Reply, Error> {
+        if let Err(error) = check_mode(arguments) {
+            return Ok(error);
+        }
+        for database in databases {
+            let (prefix, mut after) = (record_key(database, b""), None);
+            self.admit(Keys::Prefix(&prefix))?;
+            loop {
+                let page = self.abort.on(self.overlay.scan(database, &prefix, after.as_deref(), usize::MAX))?;
+                self.abort
+                    .on(page.keys.keys().try_for_each(|key| self.overlay.delete(key).map(drop)))?;
+                let Some(last) = page.next else { break };
+                after = Some(last);
+            }
+        }
+        Ok(Reply::OK)
+    }
+
+    /// Describes the tenant as a server. Like its usage, that needs no scope.
+    fn server_info(&mut self, wanted: &[Bytes]) -> Result<Reply, Error> {
+        let (tenant, version) = (&self.overlay.tenant, env!("CARGO_PKG_VERSION"));
+        let used = self
+            .abort
+            .on(self.overlay.view.used(tenant.id, self.overlay.now_ms).map_err(Failure::from))?;
+        let (limits, name) = (&tenant.config.limits, &tenant.name);
+        let policy = if limits.evicts() { "allkeys-lru" } else { "noeviction" };
+        let sections = [
+            (
+                "Server",
+                format!("redis_version:7.0.0 redis_mode:standalone arch_bits:64 kvfleet_version:{version} kvfleet_tenant:{name}"),
+            ),
+            (
+                "Memory",
+                format!(
+                    "used_memory:{} maxmemory:{} maxmemory_policy:{policy}",
+                    used.storage, limits.quota_storage
+                ),
+            ),
+            ("Persistence", "loading:0".to_owned()),
+            ("Replication", "role:master connected_slaves:0".to_owned()),
+            ("Cluster", "cluster_enabled:0".to_owned()),
+            (
+                "Stats",
+                format!("kvfleet_keys:{} kvfleet_max_keys:{}", used.keys, limits.quota_keys),
+            ),
+        ];
+        let is_named = |name: &str| wanted.iter().any(|wanted| wanted.eq_ignore_ascii_case(name.as_bytes()));
+        let wants_all = wanted.is_empty() || ["all", "default", "everything"].into_iter().any(is_named);
+        let sections = sections.iter().filter(|(title, _)| wants_all || is_named(title));
+        let text: Vec<_> = sections
+            .map(|(title, fields)| format!("# {title}\r\n{}\r\n", fields.replace(' ', "\r\n")))
+            .collect();
+        Ok(Reply::Verbatim(text.join("\r\n").into()))
+    }
+}
+
+/// Scripts.
+impl Context<'_> {
+    fn script(&mut self, arguments: &[Bytes]) -> Result<Reply, Error> {
+        let Some((name, rest)) = arguments.split_first() else {
+            return Ok(wrong_arity("script"));
+        };
+        Ok(match (name.to_ascii_lowercase().as_slice(), rest) {
+            (b"load", [source]) => Reply::bulk(self.load_script(source)?.sha.clone()),
+            (b"exists", [_, ..]) => {
+                let exists = |sha: &Bytes| Ok(Reply::Integer(self.find_script(sha)?.is_some().into()));
+                Reply::Array(rest.iter().map(exists).collect::<Result<_, _>>()?)
+            }
+            (b"flush", _) if check_mode(rest).is_err() => Reply::error("ERR SCRIPT FLUSH only support SYNC|ASYNC option"),
+            (b"flush", _) => {
+                self.access = Access::Write;
+                self.admit(Keys::None)?;
+                self.effects.push(Effect::FlushScripts);
+                Reply::OK
+            }
+            (b"load", _) => wrong_arity("script|load"),
+            (b"exists", _) => wrong_arity("script|exists"),
+            _ => unknown_subcommand(name, "LOAD, EXISTS and FLUSH"),
+        })
+    }
+
+    fn find_script(&mut self, sha: &[u8]) -> Result<Option<Arc<Script>>, Error> {
+        self.abort.on(self.overlay.checkpoint())?;
+        let sha = String::from_utf8_lossy(sha).to_ascii_lowercase();
+        let pending = self.effects.iter().rev().find_map(|effect| match effect {
+            Effect::LoadScript(script) if script.sha == sha => Some(Some(Arc::clone(script))),
+            Effect::FlushScripts => Some(None),
+            _ => None,
+        });
+        Ok(pending.unwrap_or_else(|| self.state.scripts.get(&sha).cloned()))
+    }
+
+    fn load_script(&mut self, source: &Bytes) -> Result<Arc<Script>, Error> {
+        if source.len() > MAX_SCRIPT_BYTES {
+            return Err(Error::Reply(format!(
+                "ERR the script may have at most {MAX_SCRIPT_BYTES} bytes; pass data as arguments"
+            )));
+        }
+        let sha = sha1_hex(source);
+        if let Some(known) = self.find_script(sha.as_bytes())?.filter(|known| known.source == source) {
+            return Ok(known);
+        }
+        let script = Arc::new(Script {
+            sha,
+            source: source.clone(),
+        });
+        self.in_sandbox(|this, sandboxes, tenant| sandboxes.compile(tenant, &script, this.overlay.deadline))?;
+        self.effects.push(Effect::LoadScript(Arc::clone(&script)));
+        Ok(script)
+    }
+
+    fn eval(&mut self, command: Server, arguments: &[Bytes]) -> Result<Reply, Error> {
+        let [script, count, rest @ ..] = arguments else {
+            return Ok(wrong_arity("eval"));
+        };
+        let Ok(count) = usize::try_from(parse_integer(count)?) else {
+            return Ok(Reply::error("ERR Number of keys can't be negative"));
+        };
+        let Some((keys, arguments)) = rest.split_at_checked(count) else {
+            return Ok(Reply::error("ERR Number of keys can't be greater than number of args"));
+        };
+        let script = if command == Server::Eval {
+            Some(self.load_script(script)?)
+        } else {
+            self.find_script(script)?
+        };
+        let Some(script) = script else {
+            return Ok(Reply::error("NOSCRIPT No matching script. Please use EVAL."));
+        };
+        let (database, deadline) = (self.database, self.overlay.deadline);
+        let reply = self.in_sandbox(|this, sandboxes, tenant| {
+            sandboxes.run(tenant, &script, keys, arguments, deadline, &mut |words| {
+                this.call_from_script(words)
+            })
+        });
+        self.database = database;
+        reply
+    }
+
+    fn call_from_script(&mut self, words: Vec<Bytes>) -> Option<Reply> {
+        let call = match command::lookup(&words) {
+            Ok(command) => Call { command, words },
+            Err(text) if text.starts_with("ERR unknown") => return Some(Reply::error("ERR Unknown Redis command called from script")),
+            Err(_) => return Some(Reply::error("ERR Wrong number of args calling Redis command from script")),
+        };
+        match call.server() {
+            None | Some(Server::Select | Server::Info | Server::FlushDb | Server::FlushAll) => self.dispatch(&call).ok(),
+            Some(_) => Some(Reply::error("ERR This Redis command is not allowed from script")),
+        }
+    }
+
+    fn in_sandbox<T>(&mut self, run: impl FnOnce(&mut Self, &Sandboxes, u64) -> Result<T, ScriptError>) -> Result<T, Error> {
+        let Some(sandboxes) = self.state.sandboxes.clone() else {
+            return Err(Error::Reply(
+                "ERR scripts are disabled; set spec.redis.scripts of the KvCluster, or --redis-scripts".to_owned(),
+            ));
+        };
+        let tenant = self.overlay.tenant.permanent_id().0.into();
+        let failure = match scheduler::in_other_process(|| run(self, &sandboxes, tenant)) {
+            Ok(result) => return Ok(result),
+            Err(ScriptError::Compile(Reply::Error(text))) => return Err(Error::Reply(String::from_utf8_lossy(&text).into_owned())),
+            Err(ScriptError::Compile(_)) => return Err(Error::Reply("ERR Error compiling script".to_owned())),
+            Err(ScriptError::Aborted) => return Err(Error::Aborted),
+            Err(ScriptError::Busy) => Failure::new(Code::Overloaded, "the member is running too many scripts; try again"),
+            Err(ScriptError::Failed(reason)) => Failure::new(Code::InvalidBody, reason),
+        };
+        self.abort.on(Err(failure))
+    }
+}

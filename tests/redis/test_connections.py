@@ -1,0 +1,87 @@
+"""Pipelines, blocking pops, subscriptions, bad frames, and changes of the leader."""
+
+import random
+import signal
+import socket
+
+import pytest
+from harness.group import STABLE_LEADER
+from harness.programs import wait_for
+from harness.redis_group import RedisGroup
+from harness.redis_wire import Wire, kinds
+
+
+@pytest.mark.parametrize("frame", [b"*1\r\n*1\r\n", b"*1\r\n$x\r\n", b"POST / HTTP/1.1\r\n\r\nSET a 2\r\n", b"*2\r\n$99999999\r\n"])
+def test_a_bad_frame_ends_the_connection_after_the_replies_before_it(tenant, frame):
+    for login, first in ((True, "+OK"), (False, "-NOAUTH")):
+        wire = Wire(tenant, login)
+        wire.socket.sendall(b"SET a 1\r\n" + frame)
+        assert kinds([wire.read(), wire.read(), wire.read()]) == [first, "-ERR", ""]
+    assert Wire(tenant)("GET a") == b"1"
+
+
+def test_a_pipeline_larger_than_the_socket_buffers_is_written_before_any_read(group, tenant):
+    values = [random.Random(seed).randbytes(1 << 20) for seed in range(14)]
+    wire = Wire(tenant.through(group.leader()))
+    wire.send(*(["GETSET", "k", value] for value in values))
+    wire.socket.shutdown(socket.SHUT_WR)
+    assert [wire.read() for _ in range(15)] == ["$-1", *values[:-1], ""]
+    assert kinds(Wire(tenant).pipeline("MGET" + " k" * 100, "STRLEN k")) == ["-ERR", f":{1 << 20}"]
+
+
+def test_blocked_pops_are_served_in_order_and_also_by_rest(group, tenant):
+    wire, waiting = Wire(tenant), [Wire(tenant) for _ in range(4)]
+    for one in waiting:
+        # The pop enters the queue before the reply to PING is sent.
+        one.send("PING", "BLPOP other queue 0", "PING")
+        assert one.read() == "+PONG"
+    gone = waiting.pop(1)
+    gone.socket.shutdown(socket.SHUT_WR)
+    assert gone.read() == ""
+    assert wire.pipeline("BRPOPLPUSH queue to 0.01", "RPUSH queue a b") == ["*-1", ":2"]
+    assert group.request("POST", "lists/queue", tenant.name, json={"op": "push", "values": ["c"]}).is_success
+    assert [(one.read(), one.read()) for one in waiting] == [([b"queue", element], "+PONG") for element in (b"a", b"b", b"c")]
+    assert group.request("GET", "keys/queue", tenant.name).status_code == 404
+
+
+def test_messages_are_sent_once_and_only_after_a_commit(group, new_tenant):
+    tenant = new_tenant(quotaKeys=1)
+    listener, wire = Wire(tenant), Wire(tenant.through(group.leader()))
+    replies = listener.pipeline("SUBSCRIBE news", "PSUBSCRIBE n*", "GET a", "PING")
+    assert kinds(replies) == [[b"subscribe", b"news", ":1"], [b"psubscribe", b"n*", ":2"], "-ERR", [b"pong", b""]]
+    for refused in ("MSET a 1 b 2", ["GET", ""]):
+        replies = wire.pipeline("PUBLISH news sent", "MULTI", "PUBLISH news refused", refused, "EXEC")
+        assert (replies[0], replies[4][0]) == (":2", "-")
+    listener.send("UNSUBSCRIBE", "PUNSUBSCRIBE", "PING")
+    expected = [[b"message", b"news", b"sent"], [b"pmessage", b"n*", b"news", b"sent"]] * 2
+    expected += [[b"unsubscribe", b"news", ":1"], [b"punsubscribe", b"n*", ":0"], "+PONG"]
+    assert [listener.read() for _ in expected] == expected
+
+
+def test_a_subscriber_that_does_not_read_is_disconnected(group, tenant):
+    listener, wire = (Wire(tenant.through(group.leader())) for _ in range(2))
+    listener("SUBSCRIBE c")
+    for _ in range(40):
+        assert wire("PUBLISH", "c", "m" * (1 << 20)) in (":0", ":1")
+    assert len(listener.file.read()) < 39 << 20
+    assert wire("PUBLISH c m") == ":0"
+
+
+def test_a_restart_answers_every_command_that_it_has_run(tmp_path):
+    with RedisGroup(tmp_path, flags=[STABLE_LEADER]) as group:
+        tenant = group.new_tenant()
+        for is_leader in (False, True):
+            entry, key = group.entry(), f"count-{is_leader}"
+            member = group.leader() if is_leader else entry
+            busy, blocked, subscribed = (Wire(tenant.through(entry)) for _ in range(3))
+            blocked.send("BLPOP queue 0")
+            subscribed("SUBSCRIBE c")
+            replies = [busy("INCR", key)]
+            member.process.send_signal(signal.SIGTERM)
+            wait_for("the end of the connection", lambda r=replies, wire=busy, key=key: r.append(wire("INCR", key)) or not r[-1])
+            assert (blocked.read(), subscribed.read()) == ("", "")
+            member.kill(signal.SIGTERM)
+            group.resume(member)
+            applied, unknown = (sum(reply.startswith(start) for reply in replies) for start in (":", "-ERR outcome unknown"))
+            # A follower waits only so long for the last reply of a former leader.
+            assert applied <= int(Wire(tenant)("GET", key)) <= applied + unknown + is_leader

@@ -1,0 +1,127 @@
+"""Redis commands obey the tenant's limits, and share their records with REST."""
+
+import random
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from harness.programs import wait_for
+from harness.redis_group import RedisGroup
+from harness.redis_wire import Wire, kinds
+
+
+@pytest.mark.parametrize(
+    ("limits", "command", "kind", "text"),
+    [
+        ({"quotaKeys": 3}, "MSET a 9 x 1 y 1 z 1", "-OOM", "spec.quota.keys"),
+        ({"quotaStorage": 2000}, "SET x " + "v" * 2000, "-OOM", "spec.quota.storage"),
+        ({"maxValueSize": 1024}, "MSET a 9 x " + "v" * 1025, "-ERR", "maxValueSize"),
+        ({"maxValueSize": 1024}, "HSET x field " + "v" * 1020, "-OOM", "maxValueSize"),
+        ({"maxListLength": 2}, "RPUSH x 1 2 3", "-OOM", "maxListLength"),
+        ({"maxKeyLength": 8}, "RENAME a 123456789", "-ERR", "maxKeyLength"),
+        ({"maxBatchOperations": 2}, "MSET a 9 x 1 y 1", "-ERR", "maxBatchOperations"),
+        ({"ttlMaxMs": 3_600_000}, "SET a 9 EX 3601", "-ERR", "ttl.max"),
+        ({"ttlMaxMs": 3_600_000}, "PERSIST a", "-ERR", "ttl.max"),
+        ({}, ["MSET", "a", 9, "", 1], "-ERR", "empty"),
+    ],
+    ids=list("0123456789"),
+)
+def test_a_limit_fails_only_the_command_at_fault_and_all_of_it(new_tenant, limits, command, kind, text):
+    wire = Wire(new_tenant(**limits))
+    replies = wire.pipeline("INCR a", "INCR a", command, "INCR a", "MULTI", "INCR a", command, "EXEC", "GET a", "KEYS *")
+    assert kinds(replies) == [":1", ":2", kind, ":3", "+OK", "+QUEUED", "+QUEUED", kind, b"3", [b"a"]]
+    assert text in replies[2]
+
+
+def test_expiry_follows_the_policy_and_has_no_minimum(group, new_tenant):
+    tenant = new_tenant(ttlDefaultMs=1_800_000, ttlMaxMs=3_600_000)
+    client = tenant.client()
+    client.pipeline().sadd("default", "x").set("longest", 1, ex=3600).set("short", 1, px=1).rpush("list", 1).execute()
+    assert 1500 < client.ttl("default") <= 1800 < client.ttl("longest") <= 3600
+    expiries = [client.pexpiretime(key) for key in ("longest", "list")]
+    assert (client.incr("longest"), client.rpush("list", 2), client.rename("list", "moved")) == (2, 2, True)
+    assert [client.pexpiretime(key) for key in ("longest", "moved")] == expiries
+    wait_for("the expiry", lambda: not client.exists("short"))
+    assert group.request("GET", "keys/short", tenant.name).status_code == 404
+
+
+def test_expiry_waits_for_the_feature_level(tmp_path):
+    with RedisGroup(tmp_path, size=1, flags=["--max-level=6"]) as group:
+        assert kinds(Wire(group.new_tenant()).pipeline("SET a 1", "SET a 2 EX 100", "GET a")) == ["+OK", "-TRYAGAIN", b"1"]
+
+
+def test_a_cache_evicts_what_redis_has_not_read(new_tenant):
+    wire = Wire(new_tenant(quotaKeys=3, eviction="LeastRecentlyUsed"))
+    assert [wire(command) for command in ("SADD a x", "SADD b x", "SADD c x", "SCARD a", "SADD d x")] == [":1"] * 5
+    assert wire("KEYS *") == [b"a", b"c", b"d"]
+
+
+def test_commands_over_the_rate_are_delayed_and_counted(group, new_tenant):
+    client = new_tenant(rateLimit={"requestsPerSecond": 20, "burst": 1, "bytesPerSecond": None}).client()
+    pipeline = client.pipeline(transaction=False)
+    for _ in range(21):
+        pipeline.time()
+    first, *_, last = (seconds + micros / 1e6 for seconds, micros in [client.time(), *pipeline.execute()])
+    assert last - first > 0.9
+    metrics = group.http.get(f"http://127.0.0.1:{group.leader().metrics}/metrics").text
+    assert 'kvfleet_http_requests_total{route="redis",method="TIME",status="200"' in metrics
+
+
+def test_records_of_rest_keep_their_attributes(group, tenant):
+    def put(key, content, media_type, **headers):
+        assert group.request("PUT", f"keys/{key}", tenant.name, content=content, headers={"content-type": media_type} | headers).is_success
+
+    wire, hash_type = Wire(tenant), "application/vnd.kv.hash+json"
+    put("page", "<p>", "text/html", **{"kv-meta-by": "ada"})
+    put("broken", "[1, 2]", hash_type)
+    put("empty", "[]", "application/json", **{"kv-kind": "list"})
+    replies = wire.pipeline("RENAME page moved", "EXPIRE moved 999", "HGET broken a", "DEL broken", "KEYS *", "SADD empty x")
+    assert kinds(replies) == ["+OK", ":1", "-WRONGTYPE", ":1", [b"moved"], ":1"]
+    moved = group.request("GET", "keys/moved", tenant.name)
+    assert (moved.text, moved.headers["content-type"], moved.headers["kv-meta-by"]) == ("<p>", "text/html", "ada")
+
+    # A collection of this size stays decoded between commands.
+    assert wire("HSET", "large", "a", "v" * 2000) == ":1"
+    put("large", '{"b": "new"}', hash_type)
+    assert wire("HGETALL large") == [b"b", b"new"]
+
+
+def test_a_refused_change_is_not_cached(new_tenant):
+    wire = Wire(new_tenant(maxValueSize=4096))
+    assert kinds(wire("RPUSH", "list", letter * 3000) for letter in "ab") == [":1", "-OOM"]
+    assert wire("LRANGE list 0 -1") == [b"a" * 3000]
+
+
+def test_concurrent_increments_through_both_ports_are_all_applied(group, tenant):
+    def add_with_rest():
+        return [int(group.request("POST", "counters/n", tenant.name, json={"add": 1}).json()["value"]) for _ in range(25)]
+
+    def add_with_redis():
+        wire = Wire(tenant)
+        return [int(reply[1:]) for reply in map(wire, ["INCR n"] * 25) if not reply.startswith("-TRYAGAIN")]
+
+    with ThreadPoolExecutor(4) as pool:
+        running = [pool.submit(add) for add in (add_with_rest, add_with_redis) * 2]
+    seen = sorted(number for one in running for number in one.result())
+    assert len(seen) > 50
+    assert seen == list(range(1, len(seen) + 1))
+
+
+def test_watch_sees_every_change(group, tenant):
+    wire, other = Wire(tenant), Wire(tenant)
+    changes = [lambda: other.pipeline("SET k 1", "DEL k"), lambda: group.request("PUT", "keys/k", tenant.name, content="1")]
+    for change, expected in zip([*changes, lambda: other("SET k 2 NX")], ["*-1", "*-1", [":1"]], strict=True):
+        assert wire("WATCH k") == "+OK"
+        change()
+        assert wire.pipeline("MULTI", "INCR n", "EXEC")[2] == expected
+
+
+def test_many_keys_are_counted_scanned_deleted_and_flushed(tenant):
+    client, other, rng = tenant.client(), tenant.client(db=3), random.Random(1)
+    keys = [b"k%d" % number for number in range(2300)] + [rng.randbytes(8) for _ in range(1400)]
+    for start in range(0, len(keys), 500):
+        client.mset(dict.fromkeys(keys[start : start + 500], 1))
+    assert client.dbsize() == len(keys)
+    other.set("kept", 1)
+    assert sorted(client.scan_iter(count=700)) == sorted(keys)
+    assert (client.delete(*keys[-1100:], "absent"), client.dbsize()) == (1100, 2600)
+    assert (client.flushdb(), client.dbsize(), other.keys()) == (True, 0, [b"kept"])

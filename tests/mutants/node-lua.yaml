@@ -1,0 +1,107 @@
+name: a-frame-nests-without-a-bound
+proves: a child cannot overflow the member's stack
+file: node/src/lua/frame.rs
+find: 'if depth > MAX_DEPTH {'
+replace: 'if depth > 2 * MAX_DEPTH {'
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "lua::frame::tests::nesting"]
+---
+name: a-frame-decodes-without-a-bound
+proves: a small frame cannot take much of the member's memory
+file: node/src/lua/frame.rs
+find: 'self.budget.charge(size_of::<Reply>())?;'
+replace: 'self.budget.charge(0)?;'
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "lua::frame::tests::decoded_size"]
+---
+name: a-frame-declares-any-length
+proves: a child cannot make the member allocate more than a frame's limit
+file: node/src/lua/frame.rs
+find: 'if length > MAX_BYTES {'
+replace: 'if length > 2 * MAX_BYTES {'
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "lua::frame::tests::declared_length"]
+---
+name: the-last-waiter-gets-a-child
+proves: tenants get a child in order of arrival
+file: node/src/lua/pool.rs
+find: 'self.waiting.iter().find('
+replace: 'self.waiting.iter().rfind('
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "lua::pool"]
+---
+name: a-child-serves-another-tenant
+proves: an evicted child is ended, not reused
+file: node/src/lua/pool.rs
+find: 'state.idle.remove(0);'
+replace: 'return Some(Lease { pool: self, tenant, sandbox: Some(state.idle.remove(0).1) });'
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis/test_scripts.py, -k, "share_no_child"]
+---
+name: an-aborted-script-keeps-its-child
+proves: an aborted script does not continue under a later command's credential
+file: node/src/lua/pool.rs
+find: 'Err(ScriptError::Compile(_))'
+replace: 'Err(ScriptError::Compile(_) | ScriptError::Aborted)'
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis/test_scripts.py, -k, "after_an_aborted"]
+---
+name: a-script-has-no-cpu-limit
+proves: an endless script is ended before the request timeout
+file: node/src/lua/sandbox.rs
+find: 'Duration::from_secs(1)'
+replace: 'Duration::from_secs(100)'
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis/test_scripts.py, -k, "endless"]
+---
+name: a-script-has-a-larger-heap
+proves: a script cannot use more than 16 MiB
+file: node/src/lua/interpreter.rs
+find: '16 << 20'
+replace: '64 << 20'
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis/test_scripts.py, -k, "memory"]
+---
+name: a-script-may-be-bytecode
+proves: bytecode, which Lua does not verify, is refused
+file: node/src/lua/interpreter.rs
+find: 'ChunkMode::Text'
+replace: 'if source.starts_with(b"\x1b") { ChunkMode::Binary } else { ChunkMode::Text }'
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis/test_scripts.py, -k, "are_refused"]
+---
+name: a-child-has-no-filter
+proves: scripts run under a seccomp filter
+file: node/src/lua/confinement.rs
+find: 'seccompiler::apply_filter(&BpfProgram::try_from(filter)?)?;'
+replace: 'if BpfProgram::try_from(filter).is_ok() { return Ok(()); }'
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis/test_scripts.py, -k, "is_confined"]
+---
+name: a-child-outlives-its-member
+proves: an endless script ends with the member
+file: node/src/lua/confinement.rs
+find: 'Some(Signal::KILL)'
+replace: 'Some(Signal::CONT)'
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis/test_scripts.py, -k, "dies_with_the_member"]
+---
+name: a-script-writes-to-a-shared-table
+proves: rawset and table.insert leave no state for a later script
+file: node/src/lua/environment.lua
+find: 'proxies[proxy] = true'
+replace: 'proxies[proxy] = false'
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis/test_scripts.py, -k, "no_state and (rawset or insert)"]
+---
+name: a-script-changes-the-string-metatable
+proves: a script cannot replace the string methods of a later one
+file: node/src/lua/environment.lua
+find: 'getmetatable("").__metatable ='
+replace: 'local _ ='
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis/test_scripts.py, -k, "no_state"]
+---
+name: a-random-seed-outlives-its-script
+proves: a script cannot choose the random numbers of a later one
+file: node/src/lua/environment.lua
+find: 'seeded = false'
+replace: 'seeded = seeded'
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis/test_scripts.py, -k, "random_seed"]

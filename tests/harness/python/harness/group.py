@@ -171,7 +171,7 @@ class Group:
         return (self.request("GET", "tokens", member=member) if self.grant else self.readiness(member)).is_success
 
     def readiness(self, member):
-        return self.http.get(f"http://127.0.0.1:{member.health}/readyz")
+        return self.http.get(f"http://{member.host}:{member.health}/readyz")
 
     def leader(self):
         def is_leader(member):

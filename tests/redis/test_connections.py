@@ -3,6 +3,7 @@
 import random
 import signal
 import socket
+import time
 
 import pytest
 from harness.group import STABLE_LEADER
@@ -42,6 +43,18 @@ def test_blocked_pops_are_served_in_order_and_also_by_rest(group, tenant):
     assert group.request("POST", "lists/queue", tenant.name, json={"op": "push", "values": ["c"]}).is_success
     assert [(one.read(), one.read()) for one in waiting] == [([b"queue", element], "+PONG") for element in (b"a", b"b", b"c")]
     assert group.request("GET", "keys/queue", tenant.name).status_code == 404
+
+
+def test_a_pop_whose_client_stops_sending_returns_its_element_or_leaves_it(tenant):
+    wire, popped = Wire(tenant), []
+    wire("RPUSH", "queue", *range(10))
+    for delay in range(10):
+        worker = Wire(tenant)
+        worker.send("BLPOP queue 0")
+        time.sleep(delay / 2000)
+        worker.socket.shutdown(socket.SHUT_WR)
+        popped += worker.read()[1:]
+    assert popped + wire("LRANGE queue 0 -1") == [b"%d" % number for number in range(10)]
 
 
 def test_messages_are_sent_once_and_only_after_a_commit(group, new_tenant):

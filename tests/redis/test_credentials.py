@@ -29,7 +29,7 @@ def test_only_a_token_of_the_tenant_opens_a_connection(tenant, new_tenant):
 def test_tenants_share_no_keys_channels_scripts_or_cursors(tenant, new_tenant, other_shard):
     mine, listener, theirs = Wire(tenant), Wire(tenant), Wire(new_tenant().through(other_shard))
     assert listener("PSUBSCRIBE *") == [b"psubscribe", b"*", ":1"]
-    _, sha, (cursor, _) = mine.pipeline("MSET a 1 b 2", ["SCRIPT", "LOAD", "return 1"], "SCAN 0 COUNT 1")
+    _, sha, (cursor, _) = map(mine, ["MSET a 1 b 2", ["SCRIPT", "LOAD", "return 1"], "SCAN 0 COUNT 1"])
     replies = theirs.pipeline("GET a", "KEYS *", "PUBLISH c m", ["EVALSHA", sha, 0], ["SCAN", cursor], "FLUSHALL")
     assert kinds(replies) == ["$-1", [], ":0", "-NOSCRIPT", "-ERR", "+OK"]
     assert Wire(tenant.through(other_shard)).pipeline(["SCAN", cursor], ["EVALSHA", sha, 0]) == [[b"0", [b"b"]], ":1"]
@@ -60,6 +60,7 @@ def test_scopes_and_access_modes(group, tenant):
     for access, expected in {"ReadOnly": only_reads, "Suspended": ["-NOPERM"] * 5}.items():
         group.set_limits(tenant.name, access=access)
         assert kinds(wire.pipeline(*commands)) == expected
+    assert kinds(wire.pipeline("MULTI", "SET a 3")) == ["-NOPERM", ""]
 
 
 def test_revocation_reaches_open_connections(group, tenant):

@@ -125,3 +125,15 @@ def test_many_keys_are_counted_scanned_deleted_and_flushed(tenant):
     assert sorted(client.scan_iter(count=700)) == sorted(keys)
     assert (client.delete(*keys[-1100:], "absent"), client.dbsize()) == (1100, 2600)
     assert (client.flushdb(), client.dbsize(), other.keys()) == (True, 0, [b"kept"])
+
+
+def test_a_long_scan_leaves_the_cursor_of_another_valid(group, tenant):
+    wire = Wire(tenant.through(group.leader()))
+    _, (paused, _) = map(wire, ["MSET a 1 b 1", "SCAN 0 COUNT 1"])
+    for _ in range(11):
+        wire.pipeline(*(["SCAN", cursor] for cursor, _ in wire.pipeline(*["SCAN 0 COUNT 1"] * 100)))
+    assert wire("SCAN", paused) == [b"0", [b"b"]]
+
+
+def test_elements_are_charged_with_their_escaping_before_they_are_encoded(tenant):
+    assert "bytes of values and replies" in Wire(tenant)("RPUSH", "k", b"\1" * (9 << 20))

@@ -17,6 +17,12 @@ impl App {
 
     /// Executes a write that combines the commands of several principals. Each has been admitted and counted. Fails like [`App::put`].
     pub(crate) async fn commit(&self, tenant: &Tenant, write: &Write, deadline: Instant) -> Result<WriteOutcome, Failure> {
+        if let Some(Operation::Put(first)) = write.operations.first()
+            && !tenant.config.limits.evicts()
+            && self.views.peek().check_quota(tenant, first.charge()).is_err()
+        {
+            Box::pin(self.check_quota(tenant, first, deadline)).await?;
+        }
         let cost = ForwardCost::part(write.operations.iter().map(Operation::charge).sum());
         self.execute(cost, tenant, write, write, deadline).await
     }

@@ -97,7 +97,7 @@ impl App {
 
     /// Keeps a tenant at its quota from filling the log with writes that will be refused. Reads the record to be replaced, and
     /// does a read barrier before rejecting.
-    async fn check_quota(&self, tenant: &Tenant, put: &Put, deadline: Instant) -> Result<(), Failure> {
+    pub(super) async fn check_quota(&self, tenant: &Tenant, put: &Put, deadline: Instant) -> Result<(), Failure> {
         let latest = self.views.latest();
         let now_ms = latest.clock_ms();
         if let Ok(Ok(())) = precheck_quota(&self.pools, latest, now_ms, tenant, put, deadline).await {

@@ -57,19 +57,8 @@ pub enum ResponseKind {
 /// The shard that a request is forwarded to, and the share of the relay that it is charged to.
 #[derive(Clone, Copy, Debug)]
 pub struct Destination {
-    shard: u32,
-    share_key: TenantId,
-}
-
-impl Destination {
-    pub(crate) fn shard(self) -> u32 {
-        self.shard
-    }
-
-    /// Returns the share key for a pool that this shard's tenants use too. Their ids are small numbers.
-    pub(crate) fn foreign_key(self) -> TenantId {
-        TenantId(self.share_key.0 | 1 << 23)
-    }
+    pub(crate) shard: u32,
+    pub(crate) share_key: TenantId,
 }
 
 /// Proxy to the other shards.

@@ -160,6 +160,10 @@ impl Share {
         if guard.is_done { Ok(()) } else { Err(ShareTimeout) }
     }
 
+    pub fn amount(&self) -> u64 {
+        self.amount
+    }
+
     /// Releases everything above `amount`.
     pub fn shrink(&mut self, amount: u64) {
         let excess = self.amount.saturating_sub(amount);

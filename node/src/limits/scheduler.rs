@@ -27,7 +27,7 @@ use crate::{
     state::TenantId,
 };
 
-pub use self::work::{Work, before_processing, charged, checkpoint, in_other_process};
+pub use self::work::{Work, back_in_process, before_processing, charged, checkpoint, in_other_process};
 
 /// A tenant stays active for one to two of these intervals after its last work.
 const ACTIVITY_INTERVAL: Duration = Duration::from_secs(1);

@@ -60,9 +60,9 @@ impl BlockedPops {
                 .map(|left| *left -= 1)
                 .is_some()
         };
-        let served = self.jobs.extract_if(.., |_, (queued, keys)| {
-            queued.connection.is_closed() || keys.iter().any(&mut take_element)
-        });
+        let served = self
+            .jobs
+            .extract_if(.., |_, (queued, keys)| queued.is_abandoned() || keys.iter().any(&mut take_element));
         let (served, before) = (served.collect::<Vec<_>>(), queue.len());
         for (_, (mut queued, _)) in served.into_iter().rev() {
             queued.job.queued_at = Instant::now();
@@ -74,9 +74,9 @@ impl BlockedPops {
     /// Hands back the jobs that have timed out or are due for a check of their credential, or `all`. Their connections submit them again.
     pub(super) fn expire(&mut self, all: bool) {
         let now = Instant::now();
-        let is_due = |Queued { job, connection }: &Queued| {
+        let is_due = |queued @ Queued { job, .. }: &Queued| {
             let has_timed_out = job.blocked.and_then(|blocked| blocked.until).is_some_and(|until| until <= now);
-            all || has_timed_out || job.queued_at + RECHECK_INTERVAL <= now || connection.is_closed()
+            all || has_timed_out || job.queued_at + RECHECK_INTERVAL <= now || queued.is_abandoned()
         };
         self.jobs
             .extract_if(.., |_, (queued, _)| is_due(queued))

@@ -22,7 +22,8 @@ pub(super) enum Topic {
 pub(super) struct Message {
     pub(super) channel: Bytes,
     pub(super) payload: Bytes,
-    pub(super) _memory: Share,
+    /// Includes [`ENTRY_BYTES`] for each recipient that has not taken the message.
+    pub(super) memory: Locked<Share>,
 }
 
 pub(super) struct Delivery {
@@ -56,12 +57,20 @@ impl Topic {
 
 impl Delivery {
     pub(super) fn into_reply(self) -> Reply {
-        let mut items = match self.topic {
+        let mut items = match &self.topic {
             Topic::Channel(_) => vec![Reply::bulk("message")],
-            Topic::Pattern(pattern) => vec![Reply::bulk("pmessage"), Reply::Bulk(pattern)],
+            Topic::Pattern(pattern) => vec![Reply::bulk("pmessage"), Reply::Bulk(pattern.clone())],
         };
         items.extend([&self.message.channel, &self.message.payload].map(|part| Reply::Bulk(part.clone())));
         Reply::Push(items)
+    }
+}
+
+impl Drop for Delivery {
+    fn drop(&mut self) {
+        let mut memory = self.message.memory.lock();
+        let rest = memory.amount().saturating_sub(ENTRY_BYTES as u64);
+        memory.shrink(rest);
     }
 }
 

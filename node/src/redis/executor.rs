@@ -29,6 +29,7 @@ use crate::{
 const MAX_UNITS: usize = 4_096;
 /// Interval at which blocked pops look for pushes through REST, and for their timeouts.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const MEMORY_RETRY_DELAY: Duration = Duration::from_millis(2);
 /// Interval at which decoded collections are dropped, so that their memory is divided among tenants again.
 const TRIM_INTERVAL: Duration = Duration::from_secs(30);
 /// Scripts and cursors outlive a tenant's last command and connection by this time.
@@ -119,11 +120,17 @@ impl Executor {
 
     /// Fails the first unit of each job that has waited for the request timeout. A pop whose client has left must take no element.
     fn drop_late_jobs(&mut self) {
-        self.queue.retain(|queued| !queued.connection.is_closed());
+        while let Some(abandoned) = self
+            .queue
+            .iter()
+            .position(Queued::is_abandoned)
+            .and_then(|index| self.queue.remove(index))
+        {
+            abandoned.hand_back();
+        }
         let timeout = Duration::from_millis(self.app.latest_view().settings().request_timeout_ms);
         while self.queue.front().is_some_and(|first| first.job.queued_at.elapsed() > timeout) {
-            let detail =
-                "the command was not applied in time, because of the tenant's other commands or of conflicting REST writes; try again";
+            let detail = "the command timed out waiting for other commands, for memory or for conflicting REST writes; try again";
             self.fail(vec![1], Failure::new(Code::DeadlineExceeded, detail));
         }
     }
@@ -157,8 +164,13 @@ impl Executor {
             };
             let is_checked = !write.operations.is_empty() && !round.overlay.has_scanned;
             if round.is_spoiled {
-                self.max_units = round.units;
+                let lacks_memory = round.units == 0;
+                self.max_units = round.units.max(1);
                 self.discard(round);
+                if lacks_memory {
+                    self.queue.rotate_left(1);
+                    tokio::time::sleep(MEMORY_RETRY_DELAY).await;
+                }
                 return Ok(());
             } else if !is_checked && !is_confirmed {
                 let confirmed = self.barrier().await?;
@@ -296,6 +308,7 @@ impl Executor {
                         .scripts
                         .insert(script.sha.clone(), Arc::clone(&script), script.source.len() as u64);
                 }
+                Effect::FinishCursor(cursor) => state.cursors.demote(&cursor),
                 Effect::FlushScripts => state.scripts.clear(),
             }
         }

@@ -17,6 +17,7 @@ use tokio_rustls::TlsConnector;
 
 use super::{
     blocked::RECHECK_INTERVAL,
+    login::Login,
     port::{Origin, RedisPort},
     wire::{Stream, Wire},
 };
@@ -29,12 +30,15 @@ use crate::{
         tls::{MEMBER_SERVER_NAME, TlsDirectory},
     },
     protocol::problem::Failure,
+    state::TenantId,
 };
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// Time for a former leader to reply to the commands that it has read. It may be frozen, and the client should find its successor.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
+/// Lies above all tenant ids. Idle forwarded connections thus have their own share, and leave the tenant's to its waiting requests.
+const SHARE_KEY_BIT: u32 = 1 << 23;
 const ACCEPTED: u8 = b'+';
 
 pub(super) struct Forwarder {
@@ -81,7 +85,7 @@ impl Forwarder {
                         "the token is for another shard; connect to a member of that shard",
                     ));
                 }
-                Caller::Remote(destination) => destination.foreign_key(),
+                Caller::Remote(destination) => TenantId(destination.share_key.0 | SHARE_KEY_BIT >> 1),
             };
             let overloaded = || {
                 Failure::new(
@@ -89,7 +93,12 @@ impl Forwarder {
                     "this member forwards too many connections of the tenant; open fewer",
                 )
             };
-            let share = || data.app.tenant_memory(share_key).wait_slot().map_err(|_| overloaded());
+            let share = || {
+                data.app
+                    .tenant_memory(TenantId(share_key.0 | SHARE_KEY_BIT))
+                    .wait_slot()
+                    .map_err(|_| overloaded())
+            };
             let shares = [share()?, share()?];
             let slot = timeout(CONNECT_TIMEOUT, self.limiter.acquire_slot([0; 4].into()))
                 .await
@@ -115,8 +124,8 @@ impl Forwarder {
     async fn connect(&self, caller: &Caller, deadline: Instant) -> Option<(Box<dyn Stream>, BoxFuture<'static, ()>)> {
         let (relay, group) = (&self.port.data.relay, self.port.data.app.group());
         if let Caller::Remote(destination) = caller {
-            let (host, lost) = relay.member_of(destination.shard()).await?;
-            let (stream, _) = self.open((host, self.own_port), destination.shard(), false).await.ok()?;
+            let (host, lost) = relay.member_of(destination.shard).await?;
+            let (stream, _) = self.open((host, self.own_port), destination.shard, false).await.ok()?;
             return Some((stream, lost.boxed()));
         }
         let leader = group.leader()?;
@@ -173,7 +182,7 @@ impl Forwarder {
         &self,
         upstream: Upstream,
         wire: &mut Wire,
-        login: &super::login::Login,
+        login: &Login,
         origin: Origin,
         stopped: impl Future<Output = ()>,
     ) -> io::Result<()> {

@@ -52,6 +52,8 @@ pub(super) struct Blocked {
 pub(super) struct Queued {
     pub(super) job: Job,
     pub(super) connection: oneshot::Sender<Job>,
+    /// Closed when the client of a blocking pop stops sending.
+    pub(super) interest: Option<oneshot::Sender<()>>,
 }
 
 impl Call {
@@ -109,6 +111,10 @@ impl Job {
 }
 
 impl Queued {
+    pub(super) fn is_abandoned(&self) -> bool {
+        self.connection.is_closed() || self.interest.as_ref().is_some_and(oneshot::Sender::is_closed)
+    }
+
     pub(super) fn hand_back(self) {
         // A connection that has closed needs no reply.
         let _ = self.connection.send(self.job);

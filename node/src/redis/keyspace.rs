@@ -27,13 +27,11 @@ use super::{
 };
 use crate::{
     app::{self, Action, App, Keys, Principal, SELF_ALIAS, Verb},
+    locked::Locked,
     lua::{Sandboxes, Script},
     protocol::problem::Failure,
     state::{Ttl, checks},
 };
-
-/// Limit on a pattern, whose matching cannot be interrupted.
-pub(super) const MAX_PATTERN_BYTES: usize = 2 * bounds::KEY_LENGTH_MAX as usize;
 
 /// The memory of a tenant's executor, which a change of leader loses.
 pub(super) struct TenantState {
@@ -53,6 +51,8 @@ pub(super) enum Effect {
     Publish(Arc<Message>, Vec<(Topic, Arc<Mailbox>)>),
     LoadScript(Arc<Script>),
     FlushScripts,
+    /// Makes a used cursor the next to be evicted, so that a long scan does not evict those of others.
+    FinishCursor(u64),
 }
 
 pub(super) struct Context<'a> {
@@ -63,6 +63,7 @@ pub(super) struct Context<'a> {
     pub(super) database: u8,
     /// The access that the running command needs to each of its keys.
     pub(super) access: Access,
+    pub(super) has_changed_collection: bool,
     pub(super) abort: Abort,
 }
 
@@ -163,11 +164,13 @@ impl Keyspace for Context<'_> {
 
     fn modify(&mut self, key: &[u8]) -> Result<Option<&mut Value>, Error> {
         let key = self.loaded_key(key)?;
+        self.has_changed_collection = true;
         self.abort.on(self.overlay.value_mut(&key))
     }
 
     fn set(&mut self, key: &[u8], value: Value, expiry: Expiry) -> Result<(), Error> {
         let key = self.key(key)?;
+        self.has_changed_collection |= value.elements() > 0;
         self.check_size(&key, if let Value::String(text) = &value { text.len() } else { 0 })?;
         let (expires_at_ms, metadata) = match expiry {
             Expiry::At(at_ms) if at_ms <= self.overlay.now_ms => return self.abort.on(self.overlay.replace(&key, None)),
@@ -199,15 +202,13 @@ impl Keyspace for Context<'_> {
     }
 
     fn scan(&mut self, cursor: u64, pattern: &[u8], count: Option<usize>) -> Result<(u64, Vec<(Bytes, Type)>), Error> {
-        if pattern.len() > MAX_PATTERN_BYTES {
-            return Err(Error::Reply(format!("ERR the pattern may have at most {MAX_PATTERN_BYTES} bytes")));
-        }
         let prefix = record_prefix(self.database, &glob::literal_prefix(pattern));
         self.admit(Keys::Prefix(&prefix))?;
         let (mut after, mut found) = (self.state.cursors.get(&cursor).cloned(), Vec::new());
         if cursor != 0 && after.is_none() {
             return Err(Error::Reply("ERR invalid cursor".to_owned()));
         }
+        self.effects.extend(after.is_some().then_some(Effect::FinishCursor(cursor)));
         loop {
             let page = self.abort.on(self
                 .overlay
@@ -251,7 +252,7 @@ impl Keyspace for Context<'_> {
             let message = Message {
                 channel: channel.clone(),
                 payload: payload.clone(),
-                _memory: self.abort.on(share.ok_or_else(out_of_memory))?,
+                memory: Locked::new(self.abort.on(share.ok_or_else(out_of_memory))?),
             };
             self.effects.push(Effect::Publish(Arc::new(message), recipients));
         }

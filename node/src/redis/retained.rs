@@ -15,6 +15,8 @@ use crate::{
 const MAX_ENTRIES: usize = 1_024;
 /// Approximate memory of an entry without its contents.
 const ENTRY_BYTES: u64 = 256;
+/// Subtracted from the position of a demoted entry.
+const DEMOTION: u64 = 1 << 63;
 
 pub(super) struct Retained<K, V> {
     pool: Arc<SharePool>,
@@ -32,7 +34,7 @@ impl<K: Clone + Eq + Hash, V> Retained<K, V> {
             tenant,
             entries: HashMap::new(),
             order: BTreeMap::new(),
-            uses: 0,
+            uses: DEMOTION,
         }
     }
 
@@ -71,6 +73,16 @@ impl<K: Clone + Eq + Hash, V> Retained<K, V> {
         let (value, used, _) = self.entries.remove(key)?;
         self.order.remove(&used);
         Some(value)
+    }
+
+    /// Moves an entry ahead of all that are not demoted in the order of eviction.
+    pub(super) fn demote(&mut self, key: &K) {
+        if let Some((_, used, _)) = self.entries.get_mut(key)
+            && let Some(key) = self.order.remove(used)
+        {
+            *used %= DEMOTION;
+            self.order.insert(*used, key);
+        }
     }
 
     pub(super) fn clear(&mut self) {

@@ -5,6 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use kvfleet_api::Code;
 use kvfleet_redis::{
     command::{Access, Server},
     escape::record_key,
@@ -18,7 +19,7 @@ use super::{
     overlay::Overlay,
     watches::Watch,
 };
-use crate::{app, protocol::problem::Failure, state::WorkLimit};
+use crate::{app, state::WorkLimit};
 
 /// A round takes no more units after this time, so that a slow one does not delay the replies before it.
 const MAX_DURATION: Duration = Duration::from_millis(20);
@@ -30,7 +31,7 @@ pub(super) struct Round {
     pub(super) progress: Vec<Progress>,
     /// The number of units that have run.
     pub(super) units: usize,
-    /// Whether the last unit has failed after a change, so that the round must run again.
+    /// Whether the last unit has failed after a change or lacked memory, so that the round must run again.
     pub(super) is_spoiled: bool,
 }
 
@@ -114,6 +115,7 @@ impl Round {
             principal: &job.principal,
             database: progress.database,
             access: Access::None,
+            has_changed_collection: false,
             abort: Abort::default(),
         };
         let result = match &*unit {
@@ -138,7 +140,8 @@ impl Round {
                 let failure = context.abort.0.unwrap_or_else(|| app::unexpected("an abort without a reason"));
                 self.effects.truncate(effects);
                 self.is_spoiled = self.overlay.has_unit_written();
-                if self.units > 1 && may_succeed_alone(&failure) {
+                // The units before this one, or other requests, may have used up the memory.
+                if failure.0.code == Code::Overloaded || (failure.0.code == Code::BatchTooLarge && self.units > 1) {
                     (self.is_spoiled, self.units) = (true, self.units - 1);
                     return;
                 }
@@ -148,9 +151,4 @@ impl Round {
             }
         }
     }
-}
-
-/// Whether the units before this one may have used up the memory.
-fn may_succeed_alone(Failure(problem): &Failure) -> bool {
-    matches!(problem.code, kvfleet_api::Code::Overloaded | kvfleet_api::Code::BatchTooLarge)
 }

@@ -384,14 +384,19 @@ impl<'a> Session<'a> {
             }
             (Ok(slot), _) => {
                 let (connection, mut returned) = oneshot::channel();
+                let (interest, is_interested) = slot.as_ref().map(|_| oneshot::channel()).unzip();
                 self.executor
                     .jobs
-                    .send(Queued { job, connection })
+                    .send(Queued { job, connection, interest })
                     .map_err(|_| io::ErrorKind::BrokenPipe)?;
                 job = tokio::select! {
                     biased;
                     job = self.wire.output.during(&mut returned) => job?.map_err(io::Error::other)?,
-                    error = self.wire.input.closed(), if slot.is_some() => return Err(error),
+                    error = self.wire.input.closed(), if slot.is_some() => {
+                        // A member that shuts down still forwards replies, and the pop may have taken its element already.
+                        drop(is_interested);
+                        returned.await.ok().filter(|job| !job.finished.is_empty()).ok_or(error)?
+                    }
                 };
             }
         }

@@ -39,6 +39,16 @@ pub(super) fn database(arguments: &[Bytes]) -> Result<u8, Reply> {
         .ok_or_else(|| Reply::error("ERR DB index is out of range"))
 }
 
+/// Returns an upper bound of the bytes that escaping adds when an element is stored.
+fn json_overhead(element: &[u8]) -> u64 {
+    let overhead = |byte: &u8| match byte {
+        ..b' ' => 5,
+        b'"' | b'\\' | 0x80.. => 2,
+        _ => 0,
+    };
+    element.iter().map(overhead).sum()
+}
+
 impl Context<'_> {
     /// Runs a command whose reply goes to the client. Fails only with [`Error::Aborted`].
     pub(super) fn call(&mut self, call: &Call) -> Result<Reply, Error> {
@@ -89,6 +99,10 @@ impl Context<'_> {
             Handler::Server(server @ (Server::Eval | Server::EvalSha)) => self.eval(server, arguments),
             Handler::Server(_) => Ok(Reply::error("ERR Command not allowed inside a transaction")),
         };
+        if std::mem::take(&mut self.has_changed_collection) {
+            self.abort
+                .on(self.overlay.charge(arguments.iter().map(|argument| json_overhead(argument)).sum()))?;
+        }
         match result {
             _ if self.abort.0.is_some() => Err(Error::Aborted),
             Err(Error::Reply(text)) => Ok(Reply::error(text)),
@@ -229,7 +243,7 @@ impl Context<'_> {
         let (database, deadline) = (self.database, self.overlay.deadline);
         let reply = self.in_sandbox(|this, sandboxes, tenant| {
             sandboxes.run(tenant, &script, keys, arguments, deadline, &mut |words| {
-                this.call_from_script(words)
+                scheduler::back_in_process(|| this.call_from_script(words))
             })
         });
         self.database = database;

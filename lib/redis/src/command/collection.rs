@@ -10,7 +10,7 @@ use crate::reply::Reply;
 use crate::value::{List, SortedSet, Value};
 
 /// Limits the replies that can repeat a value any number of times.
-const MAX_REPLY_BYTES: usize = 64 << 20;
+const MAX_REPLY_BYTES: usize = 24 << 20;
 
 pub(super) type Hash = BTreeMap<Bytes, Bytes>;
 pub(super) type Set = BTreeSet<Bytes>;

@@ -56,6 +56,8 @@ struct Slice {
     started: Instant,
     cpu_start: Duration,
     running: Option<RunningSlice>,
+    /// Set while another process does the work.
+    waiting_since: Option<Instant>,
     /// Whether the step is a poll, which begins on a worker of the runtime.
     is_poll: bool,
 }
@@ -148,15 +150,28 @@ pub fn checkpoint() {
 
 /// Waits for another process that works for the tenant, and charges the time. The wait holds no CPU at the gate.
 pub fn in_other_process<T>(wait: impl FnOnce() -> T) -> T {
-    let Some(mut slice) = CURRENT_SLICE.take() else { return wait() };
-    slice.running = None;
-    slice.charge();
-    let started = Instant::now();
+    set_waiting(true);
     let output = wait();
-    slice.account.charge_extra(started.elapsed());
-    slice.cpu_start = cpu_time();
-    CURRENT_SLICE.set(Some(slice));
+    set_waiting(false);
     output
+}
+
+/// Serves a request of that process as ordinary work.
+pub fn back_in_process<T>(work: impl FnOnce() -> T) -> T {
+    set_waiting(false);
+    let output = work();
+    set_waiting(true);
+    output
+}
+
+fn set_waiting(is_waiting: bool) {
+    CURRENT_SLICE.with_borrow_mut(|slice| {
+        let Some(slice) = slice else { return };
+        slice.running = None;
+        if let Some(since) = std::mem::replace(&mut slice.waiting_since, is_waiting.then(Instant::now)) {
+            slice.account.charge_extra(since.elapsed());
+        }
+    });
 }
 
 /// Announces work on `bytes` of input that has no checkpoints. If that may take long, the poll waits at the gate, and then continues outside
@@ -174,6 +189,7 @@ fn run_sliced<T>(account: Arc<Account>, is_poll: bool, work: impl FnOnce() -> T)
         started: Instant::now(),
         cpu_start: cpu_time(),
         running: None,
+        waiting_since: None,
         is_poll,
     }));
     let output = work();

@@ -19,8 +19,9 @@ use crate::{
         job::{Call, Unit},
         keyspace::checked_key,
         login::{AUTH_TIMEOUT, Greeting, NO_AUTH, client_name, delay_refusal},
-        outcome::{Outcome, excerpt, failed, unknown_subcommand, wrong_arity},
+        outcome::{Outcome, error_reply, excerpt, failed, unknown_subcommand, wrong_arity},
         unit::database,
+        watches::Watch,
     },
     state::Tenant,
 };
@@ -132,7 +133,10 @@ impl Session<'_> {
         match name {
             "EXEC" => (self.transaction, self.watches) = (None, Vec::new()),
             // If the credential is accepted again, the commands that follow must not run on their own.
-            "MULTI" if outcome.is_err() => self.transaction = Some(Transaction::default()),
+            "MULTI" if let Err(problem) = &outcome => {
+                self.run_pending().await?;
+                return self.close_with(&error_reply(problem));
+            }
             _ => {}
         }
         self.transaction.iter_mut().for_each(|transaction| transaction.has_error = true);
@@ -195,7 +199,7 @@ impl Session<'_> {
         self.run_pending().await?;
         // A client that has pipelined its transaction has not seen the error yet.
         if self.watches.len() == before {
-            self.watches.push(crate::redis::watches::Watch::failed());
+            self.watches.push(Watch::failed());
         }
         Ok(())
     }

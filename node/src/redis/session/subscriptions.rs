@@ -20,11 +20,12 @@ use crate::{
     redis::{
         channels::{Channels, Delivery, ENTRY_BYTES, MAX_UNREAD_BYTES, Mailbox, Topic},
         job::Call,
-        keyspace::MAX_PATTERN_BYTES,
         outcome::failed,
     },
 };
 
+/// Matching a pattern cannot be interrupted.
+const MAX_PATTERN_BYTES: usize = 4 << 10;
 const MAX_SUBSCRIPTIONS: usize = 50_000;
 
 pub(super) struct Subscriptions {

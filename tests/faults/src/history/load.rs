@@ -98,17 +98,29 @@ impl<'a> Workload<'a> {
 /// A set of running clients.
 #[derive(Debug)]
 pub struct Load {
-    shared: Arc<Shared>,
-    clients: Vec<JoinHandle<Result<()>>>,
+    pub(super) shared: Arc<Shared>,
+    pub(super) clients: Vec<JoinHandle<Result<()>>>,
 }
 
 #[derive(Debug)]
-struct Shared {
-    recorder: Recorder,
-    stop: AtomicBool,
+pub(super) struct Shared {
+    pub recorder: Recorder,
+    pub stop: AtomicBool,
     started: AtomicU64,
     completed: AtomicU64,
     prefix: String,
+}
+
+impl Shared {
+    /// Picks the key of a client's next operation.
+    pub(super) fn key(&self, mode: KeyMode, client: u32, rng: &mut SeededRng) -> String {
+        let prefix = &self.prefix;
+        let started = self.started.fetch_add(1, Ordering::Relaxed);
+        match mode {
+            KeyMode::Shared => format!("{prefix}/{}/{}", started / OPS_PER_KEY_SET, rng.below(ACTIVE_KEYS)),
+            KeyMode::Unique => format!("{prefix}/once/{client}-{started}"),
+        }
+    }
 }
 
 /// One client, with its own connection to one member.
@@ -166,7 +178,7 @@ impl Load {
         Ok(Load { shared, clients })
     }
 
-    /// Returns the number of operations with a definite result. Failures such as "no leader" do not count.
+    /// Returns the number of REST operations with a definite result. Failures such as "no leader" do not count.
     pub fn completed(&self) -> u64 {
         self.shared.completed.load(Ordering::Relaxed)
     }
@@ -209,7 +221,7 @@ impl Load {
 impl Worker {
     async fn run(mut self) -> Result<()> {
         while !self.shared.stop.load(Ordering::Relaxed) {
-            let key = self.key();
+            let key = self.shared.key(self.keys, self.id, &mut self.rng);
             let (request, if_revision) = self.choose(&key);
             let invoked = self.shared.recorder.now();
             let result = self.execute(&key, request, if_revision).await?;
@@ -235,15 +247,6 @@ impl Worker {
             });
         }
         Ok(())
-    }
-
-    fn key(&mut self) -> String {
-        let prefix = &self.shared.prefix;
-        let started = self.shared.started.fetch_add(1, Ordering::Relaxed);
-        match self.keys {
-            KeyMode::Shared => format!("{prefix}/{}/{}", started / OPS_PER_KEY_SET, self.rng.below(ACTIVE_KEYS)),
-            KeyMode::Unique => format!("{prefix}/once/{}-{started}", self.id),
-        }
     }
 
     /// Picks the next request, and the revision for its precondition.
@@ -280,7 +283,7 @@ impl Worker {
                     ..PutOptions::default()
                 };
                 match self.client.put(key, value.to_string(), &options).await {
-                    Ok(Written { revision, .. }) => OpResult::Written { revision },
+                    Ok(Written { revision, .. }) => OpResult::Written { revision: Some(revision) },
                     Err(error) => check_error(&error, failed_write(&error))?,
                 }
             }
@@ -293,7 +296,9 @@ impl Worker {
 
     fn remember(&mut self, key: &str, request: Request, result: OpResult) {
         let state = match (request, result) {
-            (_, OpResult::Found { value, revision }) | (Request::Put(value, _), OpResult::Written { revision }) => Some((value, revision)),
+            (_, OpResult::Found { value, revision }) | (Request::Put(value, _), OpResult::Written { revision }) => {
+                Some(value).zip(revision)
+            }
             (_, OpResult::Absent | OpResult::Deleted { .. }) => None,
             _ => return,
         };
@@ -350,5 +355,8 @@ pub fn parse_read(value: &[u8], revision: u64) -> Result<OpResult> {
     let value = text
         .parse()
         .with_context(|| format!("read a value that no client wrote: `{text}`"))?;
-    Ok(OpResult::Found { value, revision })
+    Ok(OpResult::Found {
+        value,
+        revision: Some(revision),
+    })
 }

@@ -7,19 +7,19 @@ use kvfleet_client::data::Error;
 
 use crate::linearizability::{Operation, Request, Response, Value};
 
-/// Result of an operation, as the client observed it.
+/// Result of an operation, as the client observed it. Redis replies have no revisions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OpResult {
     Found {
         value: Value,
-        revision: u64,
+        revision: Option<u64>,
     },
     /// The read found no record.
     Absent,
     /// The write took effect.
     Written {
         /// New revision of the record.
-        revision: u64,
+        revision: Option<u64>,
     },
     /// The delete took effect.
     Deleted {

@@ -71,7 +71,7 @@ fn contradiction(message: &str, first: &OpRecord, second: &OpRecord) -> String {
 /// Returns the value and revision that a successful put or read reports.
 fn value_and_revision(record: &OpRecord) -> Option<(Value, u64)> {
     match (record.request, record.result) {
-        (Request::Put(value, _), OpResult::Written { revision }) | (_, OpResult::Found { value, revision }) => Some((value, revision)),
+        (Request::Put(value, _), OpResult::Written { revision }) | (_, OpResult::Found { value, revision }) => Some((value, revision?)),
         _ => None,
     }
 }
@@ -101,7 +101,7 @@ fn check_order(records: &[OpRecord]) -> Result<(), String> {
     let mut writes: Vec<(u64, &OpRecord)> = records
         .iter()
         .filter_map(|record| match record.result {
-            OpResult::Written { revision } => Some((revision, record)),
+            OpResult::Written { revision } => Some((revision?, record)),
             _ => None,
         })
         .collect();
@@ -133,7 +133,7 @@ mod tests {
             member: 0,
             key: value.to_string(),
             request: Request::Put(value, Condition::None),
-            result: OpResult::Written { revision },
+            result: OpResult::Written { revision: Some(revision) },
             invoked,
             completed,
         }
@@ -142,7 +142,10 @@ mod tests {
     fn found(value: Value, revision: u64) -> OpRecord {
         OpRecord {
             request: Request::Get,
-            result: OpResult::Found { value, revision },
+            result: OpResult::Found {
+                value,
+                revision: Some(revision),
+            },
             ..written(0, 1, value, revision)
         }
     }

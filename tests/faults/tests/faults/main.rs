@@ -21,4 +21,5 @@ mod lists;
 mod log_size;
 mod pauses;
 mod power;
+mod redis;
 mod volumes;

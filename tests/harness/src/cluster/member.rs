@@ -22,10 +22,12 @@ pub enum Port {
     Metrics,
     Admin,
     Peer,
+    /// Closed unless a test passes `--redis-listen`, which older releases reject.
+    Redis,
 }
 
 impl Port {
-    const ALL: [Port; 5] = [Port::Data, Port::Health, Port::Metrics, Port::Admin, Port::Peer];
+    const ALWAYS_OPEN: [Port; 5] = [Port::Data, Port::Health, Port::Metrics, Port::Admin, Port::Peer];
 
     fn flag_and_default(self) -> (&'static str, u16) {
         match self {
@@ -34,6 +36,7 @@ impl Port {
             Port::Metrics => ("--metrics-listen", 9090),
             Port::Admin => ("--admin-listen", 9443),
             Port::Peer => ("--peer-listen", 7400),
+            Port::Redis => ("--redis-listen", 6379),
         }
     }
 }
@@ -77,7 +80,7 @@ impl Member {
             flags: Vec::new(),
             env: Vec::new(),
             wrapper: Vec::new(),
-            listen: Listen::Loopback(ports::find_free(5)?),
+            listen: Listen::Loopback(ports::find_free(6)?),
             is_founder: true,
             process: None,
             log_offset: 0,
@@ -92,7 +95,7 @@ impl Member {
         command.args(["--name", &self.name, "--data-dir"]).arg(&self.data);
         command.args((self.shard > 0).then(|| format!("--shard={}", self.shard)));
         if let Listen::Loopback(_) = self.listen {
-            command.args(Port::ALL.map(|port| format!("{}={}", port.flag_and_default().0, self.address(port))));
+            command.args(Port::ALWAYS_OPEN.map(|port| format!("{}={}", port.flag_and_default().0, self.address(port))));
         }
         command.args(arguments).args(&self.flags).args(&self.binary.arguments);
         self.log_offset = self.full_log().len();

@@ -32,6 +32,9 @@ benchmark-isolation: kvbench ## measure a light tenant's latency beside each kin
 	$(BUILT)/release/kvbench isolation $(ARGS)
 benchmark-neighbours: kvbench ## measure a hot key, mass expiry, and export and import beside other load
 	$(BUILT)/release/kvbench neighbours $(ARGS)
+benchmark-redis: kvbench ## compare the Redis port with Redis and with REST (ARGS='--only set,incr --seconds 5')
+	@dev/tool redis-server > /dev/null
+	$(BUILT)/release/kvbench redis $(ARGS)
 benchmark-rollouts: ## measure the time to Ready, and RUNS=20 rolling restarts under load
 	@$(CLUSTER_STEPS) cluster-up images load install probe
 	@dev/cluster/run dev/cargo run rollouts --runs $(or $(RUNS),20)

@@ -23,6 +23,7 @@ pub mod migration;
 pub mod neighbours;
 pub mod peers;
 pub mod redis;
+pub mod redis_port;
 pub mod report;
 pub mod request;
 pub mod response;

@@ -124,7 +124,7 @@ pub fn run_as<T>(load: &Load, callers: &Callers, mut sample: impl FnMut() -> Res
 /// Sends the template's request for the first key on a new connection, and returns whether it succeeded.
 pub fn probe(address: SocketAddr, mut template: Template) -> bool {
     let exchange = async {
-        let mut client = Client::connect(address, None, template.protocol).await.ok()?;
+        let mut client = Client::connect(address, None, &template).await.ok()?;
         Some(client.exchange(template.fill(0, &mut fastrand::Rng::new())).await)
     };
     let outcome = runtime().map(|runtime| runtime.block_on(async { tokio::time::timeout(PROBE_TIMEOUT, exchange).await }));
@@ -145,7 +145,7 @@ fn drive(ids: &[usize], load: &Load, callers: &Callers, ready: &Barrier) -> Resu
             let template = callers.templates.get(*id).unwrap_or(&load.template).clone();
             let client = match clients.first().and_then(|(first, _)| first.share()) {
                 Some(client) => client,
-                None => Client::connect(load.address, callers.tls.clone(), template.protocol).await?,
+                None => Client::connect(load.address, callers.tls.clone(), &template).await?,
             };
             clients.push((client, Load { template, ..load.clone() }));
         }
@@ -223,7 +223,7 @@ impl ClientLoop {
     async fn reconnect(&mut self, kind: &'static str) -> Result<()> {
         self.stats.record_error(kind);
         tokio::time::sleep(RECONNECT_DELAY).await;
-        self.client = Client::connect(self.load.address, self.callers.tls.clone(), self.load.template.protocol).await?;
+        self.client = Client::connect(self.load.address, self.callers.tls.clone(), &self.load.template).await?;
         Ok(())
     }
 }

@@ -8,7 +8,8 @@ mod template;
 
 pub use kvfleet::{PUSH_BATCH, TenantAuth};
 pub use operation::{BATCH_SIZE, Operation, VALUE_BYTES};
-pub use template::{Protocol, Template};
+pub use redis::command as redis_command;
+pub use template::{KEY_PLACEHOLDER, Protocol, Template, VALUE_PLACEHOLDER};
 
 #[cfg(test)]
 mod tests {

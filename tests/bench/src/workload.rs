@@ -220,9 +220,17 @@ pub fn measure(cluster: &mut Cluster, workload: &Workload) -> Result<RunStats> {
             }
         },
     };
+    measure_load(cluster, &load, operation.stored_bytes())
+}
+
+/// Runs a load, waits until the cluster is idle, and returns the metrics. One request stores `stored_bytes` of keys and values.
+pub fn measure_load(cluster: &Cluster, load: &Load, stored_bytes: Option<usize>) -> Result<RunStats> {
     let disk_before = disk::bytes_written(cluster.directory.path())?;
-    let (totals, before, after) = load::run(&load, || Ok((cluster.usage()?, process::own_usage()?, Instant::now())))?;
-    let duration = if deletes { after.2 - before.2 } else { workload.duration };
+    let (totals, before, after) = load::run(load, || Ok((cluster.usage()?, process::own_usage()?, Instant::now())))?;
+    let duration = match load.mode {
+        LoadMode::Timed { duration, .. } => duration,
+        LoadMode::EachKey => after.2 - before.2,
+    };
     // Deferred background work belongs to this measurement, not to the next.
     cluster.wait_idle()?;
     let disk_after = disk::bytes_written(cluster.directory.path())?;
@@ -231,9 +239,7 @@ pub fn measure(cluster: &mut Cluster, workload: &Workload) -> Result<RunStats> {
     if cluster.leader < members.len() {
         members.swap(0, cluster.leader);
     }
-    let stored = operation
-        .stored_bytes()
-        .map(|bytes| (totals.total.max(1) * (bytes * members.len()) as u64) as f64);
+    let stored = stored_bytes.map(|bytes| (totals.total.max(1) * (bytes * members.len()) as u64) as f64);
     let written = disk_before.zip(disk_after).map(|(before, after)| (after - before) as f64);
     Ok(RunStats {
         rate: totals.measured as f64 / duration.as_secs_f64(),

@@ -19,6 +19,7 @@ use kvfleet_bench::{
     launcher::Launcher,
     migration, neighbours,
     peers::{self, PeerOptions},
+    redis_port,
     request::Operation,
     suite::{self, SuiteOptions},
     workload::{self, Workload},
@@ -77,6 +78,8 @@ enum Command {
     Migration(migration::MigrationOptions),
     /// Compare kvfleet with etcd, Redis and a bare HTTP handler, and the ratios with their targets.
     Compare(WithLauncher<PeerOptions>),
+    /// Compare kvfleet's Redis port with Redis and with REST, and the ratios with their targets.
+    Redis(WithLauncher<redis_port::RedisOptions>),
     /// The whole suite, as run by `make bench`.
     All(All),
     /// Run the baseline HTTP server.
@@ -192,6 +195,7 @@ fn main() -> Result<()> {
             println!("{}", peers::measure(&mut peers::start(&launcher, &options)?, &options)?);
             Ok(())
         }
+        Command::Redis(WithLauncher { launcher, options }) => redis_port::run(&launcher, &options),
         Command::All(all) => run_suite(&all),
         Command::ServeBare { port } => bare::serve(port),
     }

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use rustls::ClientConfig;
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
@@ -15,7 +15,7 @@ use tokio::{
 use tokio_rustls::TlsConnector;
 
 use super::{grpc::Channel, outcome::Outcome};
-use crate::request::Protocol;
+use crate::request::{Protocol, Template, redis_command};
 
 /// Larger than any response with a 256-byte value, so that one read is enough.
 const BUFFER_BYTES: usize = 16 << 10;
@@ -39,16 +39,18 @@ pub enum Client {
 
 impl Client {
     /// Opens a new connection, and retries for up to ten seconds.
-    pub async fn connect(address: SocketAddr, tls: Option<Arc<ClientConfig>>, protocol: Protocol) -> Result<Client> {
-        let stream = connect(address, tls).await?;
-        Ok(match protocol {
-            Protocol::Grpc { uri } => Client::Grpc(Box::new(Channel::open(stream, uri).await?)),
-            _ => Client::Serial {
-                stream,
-                protocol,
-                buffer: vec![0; BUFFER_BYTES],
-            },
-        })
+    pub async fn connect(address: SocketAddr, tls: Option<Arc<ClientConfig>>, template: &Template) -> Result<Client> {
+        let (mut stream, protocol) = (connect(address, tls).await?, template.protocol);
+        if let Protocol::Grpc { uri } = protocol {
+            return Ok(Client::Grpc(Box::new(Channel::open(stream, uri).await?)));
+        }
+        let mut buffer = vec![0; BUFFER_BYTES];
+        if let Some(password) = &template.password {
+            let request = redis_command(&[b"AUTH", password.as_bytes()]);
+            let outcome = exchange(&mut stream, Protocol::Redis { commands: 1 }, &mut buffer, &request).await;
+            ensure!(outcome == Outcome::Success(0), "AUTH at {address}: {outcome:?}");
+        }
+        Ok(Client::Serial { stream, protocol, buffer })
     }
 
     /// Returns another client on the same connection, if the protocol multiplexes requests.
@@ -61,25 +63,28 @@ impl Client {
 
     /// Sends one request and reads its response.
     pub async fn exchange(&mut self, request: &[u8]) -> Outcome {
-        let (stream, protocol, buffer) = match self {
-            Client::Grpc(channel) => return channel.call(request).await,
-            Client::Serial { stream, protocol, buffer } => (stream, *protocol, buffer),
-        };
-        if stream.write_all(request).await.is_err() {
-            return Outcome::Broken;
+        match self {
+            Client::Grpc(channel) => channel.call(request).await,
+            Client::Serial { stream, protocol, buffer } => exchange(stream, *protocol, buffer, request).await,
         }
-        let mut filled = 0;
-        while let Some(free_space) = buffer.get_mut(filled..).filter(|free_space| !free_space.is_empty()) {
-            match stream.read(free_space).await {
-                Ok(0) | Err(_) => return Outcome::Broken,
-                Ok(read) => filled += read,
-            }
-            if let Some(outcome) = Outcome::parse(protocol, buffer.get(..filled).unwrap_or_default()) {
-                return outcome;
-            }
-        }
-        Outcome::Unreadable
     }
+}
+
+async fn exchange(stream: &mut impl Stream, protocol: Protocol, buffer: &mut [u8], request: &[u8]) -> Outcome {
+    if stream.write_all(request).await.is_err() {
+        return Outcome::Broken;
+    }
+    let mut filled = 0;
+    while let Some(free_space) = buffer.get_mut(filled..).filter(|free_space| !free_space.is_empty()) {
+        match stream.read(free_space).await {
+            Ok(0) | Err(_) => return Outcome::Broken,
+            Ok(read) => filled += read,
+        }
+        if let Some(outcome) = Outcome::parse(protocol, buffer.get(..filled).unwrap_or_default()) {
+            return outcome;
+        }
+    }
+    Outcome::Unreadable
 }
 
 async fn connect(address: SocketAddr, tls: Option<Arc<ClientConfig>>) -> Result<Box<dyn Stream>> {

@@ -26,8 +26,8 @@ impl Outcome {
     pub fn parse(protocol: Protocol, bytes: &[u8]) -> Option<Outcome> {
         let parsed = match protocol {
             Protocol::Http => http(bytes),
-            Protocol::RedisPut => redis_put(bytes),
-            Protocol::RedisGet => redis_get(bytes),
+            Protocol::Redis { commands } => redis_pipeline(bytes, commands),
+            Protocol::RedisWait { commands } => redis_replicated(bytes, commands),
             Protocol::Grpc { .. } => Err(MalformedResponse),
         };
         match parsed {
@@ -52,27 +52,37 @@ fn http(bytes: &[u8]) -> Parsed<'_> {
     }))
 }
 
-fn redis_put(bytes: &[u8]) -> Parsed<'_> {
-    let Some((set, rest)) = redis::parse(bytes)? else {
+/// The first error or missing value fails the whole pipeline.
+fn redis_pipeline(mut bytes: &[u8], commands: usize) -> Parsed<'_> {
+    let mut outcome = Outcome::Success(0);
+    for _ in 0..commands {
+        let Some((reply, rest)) = redis::parse(bytes)? else {
+            return Ok(None);
+        };
+        bytes = rest;
+        let Outcome::Success(length) = outcome else { continue };
+        outcome = match reply {
+            Reply::Error(error) => redis_error(error),
+            Reply::Bulk([]) => Outcome::Rejected("short".to_owned()),
+            Reply::Bulk(value) => Outcome::Success(length + value.len()),
+            Reply::Status(b"OK") | Reply::Integer(_) => Outcome::Success(length),
+            Reply::Status(_) => Outcome::Unreadable,
+        };
+    }
+    Ok(Some((outcome, bytes)))
+}
+
+fn redis_replicated(bytes: &[u8], commands: usize) -> Parsed<'_> {
+    let Some((writes, rest)) = redis_pipeline(bytes, commands)? else {
         return Ok(None);
     };
     Ok(redis::parse(rest)?.map(|(wait, rest)| {
-        let outcome = match (set, wait) {
-            (Reply::Error(error), _) | (_, Reply::Error(error)) => redis_error(error),
-            (Reply::Status(b"OK"), Reply::Integer(1..)) => Outcome::Success(0),
-            (Reply::Status(b"OK"), Reply::Integer(0)) => Outcome::Rejected("unreplicated".to_owned()),
-            _ => Outcome::Unreadable,
-        };
-        (outcome, rest)
-    }))
-}
-
-fn redis_get(bytes: &[u8]) -> Parsed<'_> {
-    Ok(redis::parse(bytes)?.map(|(reply, rest)| {
-        let outcome = match reply {
-            Reply::Bulk(value) => Outcome::Success(value.len()),
+        let outcome = match wait {
+            _ if !matches!(writes, Outcome::Success(_)) => writes,
+            Reply::Integer(1..) => writes,
+            Reply::Integer(0) => Outcome::Rejected("unreplicated".to_owned()),
             Reply::Error(error) => redis_error(error),
-            Reply::Status(_) | Reply::Integer(_) => Outcome::Unreadable,
+            _ => Outcome::Unreadable,
         };
         (outcome, rest)
     }))
@@ -103,16 +113,28 @@ mod tests {
             ("+OK\r\n-ERR not a primary\r\n", rejected("ERR")),
             ("+OK\r\n:1\r\n:1\r\n", Some(Outcome::Unreadable)),
         ] {
-            assert_eq!(Outcome::parse(Protocol::RedisPut, replies.as_bytes()), expected, "{replies}");
+            assert_eq!(
+                Outcome::parse(Protocol::RedisWait { commands: 1 }, replies.as_bytes()),
+                expected,
+                "{replies}"
+            );
         }
     }
 
     #[test]
     fn redis_get_reports_the_length_of_the_value() {
-        let parse = |reply: &str| Outcome::parse(Protocol::RedisGet, reply.as_bytes());
+        let parse = |reply: &str| Outcome::parse(Protocol::Redis { commands: 1 }, reply.as_bytes());
         assert_eq!(parse("$5\r\nhello\r\n"), Some(Outcome::Success(5)));
-        assert_eq!(parse("$-1\r\n"), Some(Outcome::Success(0)));
+        assert_eq!(parse("$-1\r\n"), rejected("short"));
         assert_eq!(parse("-LOADING please wait\r\n"), rejected("LOADING"));
+    }
+
+    #[test]
+    fn redis_pipeline_succeeds_only_if_every_command_does() {
+        let parse = |replies: &str| Outcome::parse(Protocol::Redis { commands: 3 }, replies.as_bytes());
+        assert_eq!(parse("+OK\r\n:7\r\n+OK\r\n"), Some(Outcome::Success(0)));
+        assert_eq!(parse("+OK\r\n-TRYAGAIN no leader\r\n"), None);
+        assert_eq!(parse("+OK\r\n-TRYAGAIN no leader\r\n+OK\r\n"), rejected("TRYAGAIN"));
     }
 
     #[test]

@@ -5,8 +5,8 @@
 //! and lower every ratio.
 
 mod busy;
-mod client;
-mod light;
+pub(crate) mod client;
+pub(crate) mod light;
 mod loads;
 mod scheduling;
 mod table;

@@ -11,20 +11,34 @@ const WAIT_TIMEOUT_MS: &[u8] = b"5000";
 impl Template {
     /// Builds a template for Redis. A put is a `SET` and a `WAIT` for one replica, pipelined in one write.
     pub fn redis(operation: Operation, keys: usize) -> Template {
-        let (bytes, protocol, min_body_len) = if operation.is_write() {
-            let set = command(&[b"SET", KEY_PLACEHOLDER, VALUE_PLACEHOLDER]);
-            let wait = command(&[b"WAIT", b"1", WAIT_TIMEOUT_MS]);
-            ([set, wait].concat(), Protocol::RedisPut, 0)
-        } else {
-            (command(&[b"GET", KEY_PLACEHOLDER]), Protocol::RedisGet, VALUE_BYTES)
-        };
-        let requests = vec![Request::from_placeholders(bytes)];
-        Template::new(requests, 'k', keys, StringTable::new(random_values()), min_body_len).with_protocol(protocol)
+        if operation.is_write() {
+            return Template::redis_replicated(&[b"SET", KEY_PLACEHOLDER, VALUE_PLACEHOLDER], 1, keys);
+        }
+        let mut template = Template::redis_pipelines(&[&[b"GET", KEY_PLACEHOLDER]], 1, keys);
+        template.min_body_len = VALUE_BYTES;
+        template
+    }
+
+    /// Builds one request for each item of `cycle`: a pipeline that repeats it `commands` times.
+    pub fn redis_pipelines(cycle: &[&[&[u8]]], commands: usize, keys: usize) -> Template {
+        let requests = cycle.iter().map(|words| command(words).repeat(commands));
+        Template::resp(requests, keys).with_protocol(Protocol::Redis { commands })
+    }
+
+    /// Builds a pipeline that repeats a write `commands` times, and then waits once for one replica.
+    pub fn redis_replicated(words: &[&[u8]], commands: usize, keys: usize) -> Template {
+        let request = [command(words).repeat(commands), command(&[b"WAIT", b"1", WAIT_TIMEOUT_MS])].concat();
+        Template::resp([request], keys).with_protocol(Protocol::RedisWait { commands })
+    }
+
+    fn resp(requests: impl IntoIterator<Item = Vec<u8>>, keys: usize) -> Template {
+        let requests = requests.into_iter().map(Request::from_placeholders).collect();
+        Template::new(requests, 'k', keys, StringTable::new(random_values()), 0)
     }
 }
 
 /// Encodes a command as an array of bulk strings.
-fn command(words: &[&[u8]]) -> Vec<u8> {
+pub fn command(words: &[&[u8]]) -> Vec<u8> {
     let mut bytes = format!("*{}\r\n", words.len()).into_bytes();
     for word in words {
         bytes.extend_from_slice(format!("${}\r\n", word.len()).as_bytes());

@@ -8,8 +8,8 @@ use super::operation::{BATCH_SIZE, KEY_BYTES, VALUE_BYTES};
 
 /// Enough distinct values that a system cannot gain from duplicates, and few enough to generate in advance.
 const DISTINCT_VALUES: usize = 512;
-pub(super) const KEY_PLACEHOLDER: &[u8] = &[b'k'; KEY_BYTES];
-pub(super) const VALUE_PLACEHOLDER: &[u8] = &[b'v'; VALUE_BYTES];
+pub const KEY_PLACEHOLDER: &[u8] = &[b'k'; KEY_BYTES];
+pub const VALUE_PLACEHOLDER: &[u8] = &[b'v'; VALUE_BYTES];
 
 /// The way in which a request is sent and its response is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,10 +18,10 @@ pub enum Protocol {
     Http,
     /// A unary call of the method at `uri`. The request is the length-prefixed message.
     Grpc { uri: &'static str },
-    /// RESP, with the replies to `SET` and `WAIT`.
-    RedisPut,
-    /// RESP, with the reply to `GET`.
-    RedisGet,
+    /// RESP, with a pipeline of this many commands.
+    Redis { commands: usize },
+    /// The same, followed by a `WAIT`.
+    RedisWait { commands: usize },
 }
 
 /// Byte strings of equal length, stored contiguously.
@@ -105,6 +105,8 @@ pub struct Template {
     /// Minimum body length of a successful response.
     pub min_body_len: usize,
     pub protocol: Protocol,
+    /// The password for `AUTH` on each new RESP connection.
+    pub password: Option<String>,
 }
 
 #[derive(Clone)]
@@ -148,6 +150,7 @@ impl Template {
             values: Arc::new(values),
             min_body_len,
             protocol: Protocol::Http,
+            password: None,
         }
     }
 

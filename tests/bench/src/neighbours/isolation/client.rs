@@ -29,7 +29,7 @@ pub(super) enum BatchMode {
 
 /// A tenant, and the member that receives its requests.
 #[derive(Clone)]
-pub(super) struct TenantClient {
+pub(crate) struct TenantClient {
     pub address: SocketAddr,
     pub name: &'static str,
     pub token: String,

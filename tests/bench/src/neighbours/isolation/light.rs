@@ -14,7 +14,7 @@ use anyhow::{Context, Result, anyhow};
 use fastrand::Rng;
 
 use super::{
-    client::{Connection, ErrorCounts, TenantClient, VALUE_BYTES, key},
+    client::{BatchMode, Connection, ErrorCounts, TenantClient, VALUE_BYTES, key},
     scheduling,
 };
 use crate::histogram::Latencies;
@@ -43,7 +43,7 @@ struct Arrival {
 }
 
 #[derive(Clone, Default)]
-pub(super) struct LightStats {
+pub(crate) struct LightStats {
     pub gets: Latencies,
     pub puts: Latencies,
     /// Time from the scheduled to the actual start of each request.
@@ -70,13 +70,19 @@ impl fmt::Display for LightStats {
 }
 
 /// The open connections and the prepared requests of one phase.
-pub(super) struct LightTenant {
+pub(crate) struct LightTenant {
     connections: Vec<Connection>,
     requests: Vec<(Arrival, Vec<u8>)>,
 }
 
 impl LightTenant {
-    pub(super) fn connect(client: &TenantClient, duration: Duration, rng: &mut Rng) -> Result<Self> {
+    /// Writes the records that the tenant reads.
+    pub(crate) fn prepare(client: &TenantClient) -> Result<()> {
+        let written = Connection::new(client.address).send(&client.batch("k", 0..RECORDS, BatchMode::Atomic));
+        written.map(drop).context("cannot write the records of the light tenant")
+    }
+
+    pub(crate) fn connect(client: &TenantClient, duration: Duration, rng: &mut Rng) -> Result<Self> {
         let request = |kind, record| match kind {
             Kind::Get => client.get(&format!("keys/{}", key("k", record))),
             Kind::Put => client.put(&key("k", record), VALUE_BYTES),
@@ -99,7 +105,7 @@ impl LightTenant {
     }
 
     /// Sends all requests, and waits for their responses.
-    pub(super) fn run(mut self) -> Result<LightStats> {
+    pub(crate) fn run(mut self) -> Result<LightStats> {
         scheduling::with_real_time_priority(|| {
             let (start, next) = (Instant::now() + START_DELAY, AtomicUsize::new(0));
             let take = || self.requests.get(next.fetch_add(1, Ordering::Relaxed));

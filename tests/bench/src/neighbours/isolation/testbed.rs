@@ -93,7 +93,7 @@ impl Testbed {
             write(&client, loads::small_records(&client, records))?;
         }
         let (light, busy) = (testbed.client(LIGHT)?, testbed.client(BUSY)?);
-        write(&light, loads::small_records(&light, light::RECORDS))?;
+        light::LightTenant::prepare(&light)?;
         write(&busy, loads::large_records(&busy))?;
         testbed.observe()?;
         Ok(testbed)

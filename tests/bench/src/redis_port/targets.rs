@@ -1,0 +1,151 @@
+//! The pairs of loads that are compared, their targets, and the table of results.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context, Result};
+
+use self::{
+    Metric::{GetP99, MeanLatency, PutP99, Rate},
+    Target::{AtLeast, AtMost},
+};
+use super::testbed::{Case, Sample};
+use crate::{compare::Ratio, workload::median};
+
+pub const HEADER: &str = "| load | baseline | metric | value | baseline's value | ratio | target | result |\n\
+                          |---|---|---|---|---|---|---|---|";
+
+pub const ROWS: [Row; 14] = [
+    row(Group::Set, Case::Set, Case::RedisSet, Rate, Some(AtLeast(0.9))),
+    row(Group::Set, Case::Set, Case::RestPut, Rate, Some(AtLeast(0.8))),
+    row(Group::Get, Case::Get, Case::RestGet, Rate, Some(AtLeast(0.8))),
+    row(Group::Incr, Case::Incr, Case::RedisIncr, Rate, Some(AtLeast(0.9))),
+    row(Group::Incr, Case::Incr, Case::Set, Rate, Some(AtLeast(0.8))),
+    row(Group::Limiter, Case::Limiter, Case::Set, Rate, Some(AtLeast(0.5))),
+    row(Group::Pipelines, Case::Pipelines, Case::RedisPipelines, Rate, Some(AtLeast(0.5))),
+    row(Group::Latency, Case::OnePipeline, Case::OneSet, MeanLatency, Some(AtMost(3.0))),
+    row(Group::Backlog, Case::Backlog, Case::EmptyList, MeanLatency, Some(AtMost(2.0))),
+    row(Group::Follower, Case::FollowerSet, Case::Set, Rate, None),
+    row(Group::Neighbour, Case::BesideScript, Case::Alone, GetP99, Some(AtMost(2.0))),
+    row(Group::Neighbour, Case::BesideScript, Case::Alone, PutP99, Some(AtMost(2.0))),
+    // The targets of atomic batches in `kvbench isolation`.
+    row(Group::Neighbour, Case::BesidePipelines, Case::Alone, GetP99, Some(AtMost(3.0))),
+    row(Group::Neighbour, Case::BesidePipelines, Case::Alone, PutP99, Some(AtMost(6.0))),
+];
+
+/// The rows that one value of `--only` selects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Group {
+    Set,
+    Get,
+    Incr,
+    Limiter,
+    Pipelines,
+    Latency,
+    Backlog,
+    Follower,
+    Neighbour,
+}
+
+#[derive(Clone, Copy)]
+enum Metric {
+    Rate,
+    /// Valid only for a single client.
+    MeanLatency,
+    GetP99,
+    PutP99,
+}
+
+impl Metric {
+    fn of(self, sample: &Sample) -> Option<f64> {
+        match (self, sample) {
+            (Rate, Sample::Load(stats)) => Some(stats.rate),
+            (MeanLatency, Sample::Load(stats)) => Some(1e3 / stats.rate),
+            (GetP99, Sample::Light(stats)) => Some(stats.gets.quantile_ms(0.99)),
+            (PutP99, Sample::Light(stats)) => Some(stats.puts.quantile_ms(0.99)),
+            _ => None,
+        }
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Target {
+    AtLeast(f64),
+    AtMost(f64),
+}
+
+pub struct Row {
+    pub group: Group,
+    pub case: Case,
+    pub baseline: Case,
+    metric: Metric,
+    target: Option<Target>,
+}
+
+const fn row(group: Group, case: Case, baseline: Case, metric: Metric, target: Option<Target>) -> Row {
+    Row {
+        group,
+        case,
+        baseline,
+        metric,
+        target,
+    }
+}
+
+impl Row {
+    /// Renders the row from the samples of all rounds.
+    pub fn render(&self, samples: &BTreeMap<Case, Vec<Sample>>) -> Result<String> {
+        let values = |case| -> Option<Vec<f64>> { samples.get(&case)?.iter().map(|sample| self.metric.of(sample)).collect() };
+        let (values, baselines) = values(self.case).zip(values(self.baseline)).context("a metric was not measured")?;
+        let ratio = Ratio::from_pairs(values.iter().copied().zip(baselines.iter().copied()));
+        let result = |is_met| if is_met { "met" } else { "**missed**" };
+        let verdict = match self.target {
+            // The ratio omits such a round, which would hide a stall.
+            _ if !values.iter().chain(&baselines).all(|value| value.is_normal()) => "| **invalid**: a round had no response".to_owned(),
+            Some(AtLeast(limit)) => format!("≥ {limit} | {}", result(ratio.mean >= limit)),
+            Some(AtMost(limit)) => format!("≤ {limit} | {}", result(ratio.mean <= limit)),
+            None => "|".to_owned(),
+        };
+        let (metric, digits) = match self.metric {
+            Rate => ("per second", 0),
+            MeanLatency => ("mean latency, ms", 2),
+            GetP99 => ("p99 of gets, ms", 2),
+            PutP99 => ("p99 of puts, ms", 2),
+        };
+        Ok(format!(
+            "| {} | {} | {metric} | {:.digits$} | {:.digits$} | {ratio} | {verdict} |",
+            self.case.title(),
+            self.baseline.title(),
+            median(values),
+            median(baselines)
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::workload::RunStats;
+
+    #[test]
+    fn rates_have_a_lower_limit_and_latencies_an_upper_limit() {
+        let sample = |rate| {
+            vec![Sample::Load(RunStats {
+                rate,
+                ..RunStats::default()
+            })]
+        };
+        for (group, rate, expected) in [
+            (Group::Get, 81.0, "≥ 0.8 | met"),
+            (Group::Get, 79.0, "missed"),
+            (Group::Get, 0.0, "invalid"),
+            (Group::Backlog, 51.0, "≤ 2 | met"),
+            (Group::Backlog, 49.0, "missed"),
+            (Group::Backlog, 0.0, "invalid"),
+        ] {
+            let row = ROWS.iter().find(|row| row.group == group).unwrap();
+            let samples = BTreeMap::from([(row.case, sample(rate)), (row.baseline, sample(100.0))]);
+            let text = row.render(&samples).unwrap();
+            assert!(text.contains(expected), "{text}");
+        }
+    }
+}

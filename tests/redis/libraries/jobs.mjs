@@ -1,0 +1,93 @@
+// `node jobs.mjs JOB` uses one library as an application would, with the server in REDIS_URL.
+import { deepStrictEqual as equal, ok } from "node:assert";
+import { once } from "node:events";
+import { setTimeout as sleep } from "node:timers/promises";
+import KeyvRedis from "@keyv/redis";
+import { RedisStore as SessionStore } from "connect-redis";
+import express from "express";
+import { rateLimit } from "express-rate-limit";
+import session from "express-session";
+import Redis from "ioredis";
+import Keyv from "keyv";
+import { RedisStore as LimitStore } from "rate-limit-redis";
+import { RateLimiterRedis } from "rate-limiter-flexible";
+import { createClient } from "redis";
+
+const url = process.env.REDIS_URL;
+const TIMEOUT_MS = 90_000;
+const HOUR_MS = 3_600_000;
+const options = { url, socket: { connectTimeout: TIMEOUT_MS }, commandOptions: { timeout: TIMEOUT_MS } };
+const times = (length, action) => Array.from({ length }, (_, index) => action(index));
+
+async function serve(app) {
+  const server = app.listen(0, "127.0.0.1");
+  server.keepAliveTimeout = TIMEOUT_MS;
+  await once(server, "listening");
+  return (path, headers) => fetch(`http://127.0.0.1:${server.address().port}${path}`, { headers });
+}
+
+const jobs = {
+  async "connect-redis"() {
+    const store = new SessionStore({ client: await createClient(options).connect() });
+    const app = express().use(session({ store, secret: "test", resave: false, saveUninitialized: false }));
+    app.get("/", (request, response) => response.json((request.session.visits = (request.session.visits ?? 0) + 1)));
+    app.get("/read", (request, response) => response.json(request.session.visits));
+    app.get("/logout", (request, response) => request.session.destroy(() => response.json(0)));
+    const get = await serve(app);
+    const first = await get("/");
+    const ann = { cookie: first.headers.get("set-cookie").split(";")[0] };
+    const visits = [await first.json()];
+    for (const request of [["/", ann], ["/"], ["/read", ann], ["/logout", ann]]) visits.push(await (await get(...request)).json());
+    equal(visits, [1, 2, 1, 2, 0]);
+    equal((await store.all()).map((one) => one.visits), [1]);
+    await store.clear();
+    equal(await store.length(), 0);
+  },
+
+  async keyv() {
+    const [cache, other] = ["cache", "other"].map((namespace) => new Keyv(new KeyvRedis(options), { namespace, throwOnErrors: true }));
+    await other.set("kept", "é");
+    await cache.setMany(times(150, (number) => ({ key: `${number}`, value: { number }, ttl: HOUR_MS })));
+    equal(await cache.getMany(["7", "missing"]), [{ number: 7 }, undefined]);
+    equal([await cache.delete("7"), await cache.has("7"), await cache.has("8")], [true, false, true]);
+    await cache.set("brief", 1, 50);
+    while (await cache.has("brief")) await sleep(20);
+    const keys = new Set();
+    for await (const [key] of cache.iterator()) keys.add(key);
+    equal(keys.size, 149);
+    await cache.clear();
+    equal([await cache.get("8"), await other.get("kept")], [undefined, "é"]);
+  },
+
+  async "rate-limiter-flexible"() {
+    const limiter = new RateLimiterRedis({ storeClient: new Redis(url), points: 10, duration: 3600 });
+    const results = await Promise.allSettled(times(25, () => limiter.consume("ann")));
+    equal(results.filter((result) => result.value).length, 10);
+    const { consumedPoints, msBeforeNext } = await limiter.get("ann");
+    ok(consumedPoints === 25 && msBeforeNext > 0 && msBeforeNext <= HOUR_MS);
+    await limiter.delete("ann");
+    equal((await limiter.consume("ann")).remainingPoints, 9);
+    await limiter.block("ann", 3600);
+    equal((await limiter.get("ann")).remainingPoints, 0);
+  },
+
+  async "express-rate-limit"() {
+    const client = await createClient(options).connect();
+    const store = new LimitStore({ sendCommand: (...command) => client.sendCommand(command) });
+    const get = await serve(express().use(rateLimit({ store, limit: 10, windowMs: HOUR_MS }), (_, response) => response.end()));
+    const responses = await Promise.all(times(25, () => get("/")));
+    equal(responses.map((response) => response.status).sort(), times(25, (index) => (index < 10 ? 200 : 429)));
+    await store.resetKey("127.0.0.1");
+    equal((await get("/")).headers.get("x-ratelimit-remaining"), "9");
+  },
+
+  async write() {
+    const client = new Redis(url);
+    for (let number = 0; ; number++) {
+      console.log(await client.set(number, number).then(() => `ok ${number} ${Date.now()}`, (error) => `error ${error.message}`));
+      await sleep(2);
+    }
+  },
+};
+await jobs[process.argv[2]]();
+process.exit();

@@ -1,0 +1,165 @@
+"""`python jobs.py JOB` uses one library as an application would, with the server in REDIS_URL."""
+
+import itertools
+import os
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import celery
+import django
+import flask
+import redis
+from celery.contrib.testing.worker import start_worker
+from django.conf import settings
+from django.contrib.sessions.backends.cache import SessionStore
+from django.core.cache import cache
+from flask_limiter import Limiter
+from flask_session import Session
+
+TIMEOUT = 90
+HOUR = 3600
+
+
+def url(database=0):
+    return f"{os.environ['REDIS_URL']}/{database}?socket_timeout={TIMEOUT}&socket_connect_timeout={TIMEOUT}"
+
+
+def concurrently(action, count):
+    with ThreadPoolExecutor(4) as pool:
+        return list(pool.map(lambda _: action(), range(count)))
+
+
+def flask_session():
+    app, client = flask.Flask(__name__), redis.from_url(url())
+    app.config.update(SESSION_TYPE="redis", SESSION_REDIS=client)
+    Session(app)
+
+    @app.get("/")
+    def visit():
+        flask.session["visits"] = flask.session.get("visits", 0) + 1
+        return str(flask.session["visits"])
+
+    @app.get("/logout")
+    def logout():
+        flask.session.clear()
+        return ""
+
+    ann, bob = app.test_client(), app.test_client()
+    assert [browser.get("/").text for browser in (ann, ann, bob, ann)] == ["1", "2", "1", "3"]
+    ann.get("/logout")
+    (key,) = client.scan_iter("session:*")
+    assert client.ttl(key) > HOUR
+
+
+def flask_limiter():
+    for strategy in ("fixed-window", "moving-window", "sliding-window-counter"):
+        app = flask.Flask(__name__)
+        app.add_url_rule("/", "index", lambda: "")
+        limiter = Limiter(lambda: "ann", app=app, default_limits=["10/day"], storage_uri=url(), strategy=strategy, headers_enabled=True)
+        assert sorted(concurrently(lambda app=app: app.test_client().get("/").status_code, 25)) == [200] * 10 + [429] * 15, strategy
+        limiter.reset()
+        assert app.test_client().get("/").headers["X-RateLimit-Remaining"] == "9", strategy
+        limiter.reset()
+
+
+def django_cache(backend="django.core.cache.backends.redis.RedisCache"):
+    settings.configure(SECRET_KEY="test", CACHES={"default": {"BACKEND": backend, "LOCATION": url(1), "TIMEOUT": HOUR}})
+    django.setup()
+    values = {"bytes": bytes(range(256)), "object": {"é": [1.5, None]}, "count": 1}
+    cache.set_many(values)
+    assert cache.get_many([*values, "missing"]) == values
+    assert (cache.add("count", 9), cache.add("new", 9), cache.incr("count", 5), cache.decr("count")) == (False, True, 6, 5)
+    assert (cache.touch("new", None), cache.touch("missing"), cache.delete("new"), cache.has_key("new")) == (True, False, True, False)
+    cache.set("brief", 1, 1)
+    while cache.get("brief"):
+        time.sleep(0.05)
+
+    session = SessionStore()
+    session["user"] = "ann"
+    session.save()
+    old_key = session.session_key
+    session.cycle_key()
+    assert (SessionStore(session.session_key).get("user"), session.exists(old_key)) == ("ann", False)
+
+    other_database = redis.from_url(url())
+    other_database.set("kept", "1")
+    cache.clear()
+    assert (cache.get_many(values), other_database.keys()) == ({}, [b"kept"])
+
+
+def django_redis():
+    django_cache("django_redis.cache.RedisCache")
+    pages = {f"page:{number}": number for number in range(150)}
+    cache.set_many(pages | {"other": 1})
+    assert set(cache.iter_keys("page:*")) == set(pages)
+    assert (cache.delete_pattern("page:*"), cache.keys("*")) == (150, ["other"])
+    assert 0 < cache.ttl("other") <= HOUR
+    assert (cache.persist("other"), cache.ttl("other")) == (True, None)
+    with cache.lock("lock"):
+        assert not cache.lock("lock").acquire(blocking=False)
+
+
+def redis_py_lock():
+    client = redis.from_url(url())
+
+    def increment():
+        with client.lock("lock", timeout=HOUR, sleep=0.01) as lock:
+            client.set("count", int(client.get("count") or 0) + 1)
+            lock.extend(HOUR)
+            assert client.ttl("lock") > HOUR
+
+    concurrently(increment, 20)
+    assert client.mget("count", "lock") == [b"20", None]
+    abandoned = client.lock("lock", timeout=0.05)
+    assert abandoned.acquire()
+    with client.lock("lock"):
+        assert not abandoned.owned()
+
+
+def celery_tasks():
+    app = celery.Celery(broker=os.environ["REDIS_URL"], backend=url(1))
+
+    @app.task(name="add", acks_late=True)
+    def add(a, b):
+        return a + b
+
+    @app.task(name="total")
+    def total(numbers):
+        return sum(numbers)
+
+    @app.task(name="flaky", bind=True)
+    def flaky(task):
+        return task.request.retries or task.retry(countdown=0.1)
+
+    backlog = [add.delay(number, 1) for number in range(30)]
+    with start_worker(app, perform_ping_check=False, shutdown_timeout=TIMEOUT, without_heartbeat=False):
+        assert [result.get(TIMEOUT) for result in backlog] == list(range(1, 31))
+        assert (add.s(1, 2) | add.s(4))().get(TIMEOUT) == 7
+        assert celery.chord(add.s(number, number) for number in range(10))(total.s()).get(TIMEOUT) == 90
+        assert flaky.delay().get(TIMEOUT) == 1
+        assert isinstance(add.delay(1, None).get(TIMEOUT, propagate=False), TypeError)
+        assert len(app.control.ping(timeout=TIMEOUT, limit=1)) == 1
+
+
+def write():
+    client = redis.from_url(os.environ["REDIS_URL"])
+    for number in itertools.count():
+        try:
+            client.set(number, number)
+            print("ok", number, time.time() * 1000, flush=True)
+        except redis.RedisError as error:
+            print("error", error, flush=True)
+        time.sleep(0.002)
+
+
+JOBS = {
+    "flask-session": flask_session,
+    "flask-limiter": flask_limiter,
+    "django": django_cache,
+    "django-redis": django_redis,
+    "redis-py-lock": redis_py_lock,
+    "celery": celery_tasks,
+    "write": write,
+}
+JOBS[sys.argv[1]]()

@@ -1,0 +1,102 @@
+"""Runs unchanged Redis libraries from PyPI, npm, Go and Maven. Each language has one program here, with a job for each library.
+
+The job `write` sets the keys 0, 1, 2 and so on with the client's default settings. It prints `ok KEY UNIX_MS` or `error MESSAGE` for each.
+"""
+
+import filecmp
+import itertools
+import os
+import shutil
+import subprocess
+import sys
+from collections import Counter
+from pathlib import Path
+
+import pytest
+from harness.programs import TIMEOUT, background, wait_for
+from harness.redis_group import RedisGroup
+from kvfleet import Client
+
+JOBS = {
+    "python": ["flask-session", "flask-limiter", "django", "django-redis", "redis-py-lock", "celery"],
+    "node": ["connect-redis", "keyv", "rate-limiter-flexible", "express-rate-limit"],
+    "go": ["redsync"],
+    "java": ["spring-cache", "spring-template", "spring-session"],
+}
+INSTALL = {
+    "python": [[sys.executable, "-m", "venv", "."], ["bin/pip", "install", "--quiet", "--no-compile", "-r", "requirements.txt"]],
+    "node": [["npm", "ci", "--no-audit", "--no-fund", "--ignore-scripts"]],
+    "go": [["go", "build", "-buildvcs=false", "-o", "jobs"]],
+    "java": [
+        ["mvn", "--batch-mode", "--quiet", "dependency:copy-dependencies", "-DoutputDirectory=lib"],
+        ["javac", "-encoding", "UTF-8", "-cp", "lib/*", "Jobs.java"],
+    ],
+}
+RUN = {"python": ["bin/python", "jobs.py"], "node": ["node", "jobs.mjs"], "go": ["./jobs"], "java": ["java", "-cp", ".:lib/*", "Jobs"]}
+MAX_GAP_MS = 3000
+
+
+def has_copy(file, directory):
+    return (directory / file.name).exists() and filecmp.cmp(file, directory / file.name)
+
+
+def installed(language):
+    """Returns a copy of this directory in which the language's program is ready to run."""
+    directory = Path(os.environ["CARGO_TARGET_DIR"], "redis-libraries", language)
+    sources = [file for file in Path(__file__).parent.iterdir() if file.is_file() and file != Path(__file__)]
+    if (directory / "installed").exists() and all(has_copy(file, directory) for file in sources):
+        return directory
+    if directory.exists():
+        shutil.rmtree(directory)
+    shutil.copytree(Path(__file__).parent, directory)
+    for command in INSTALL[language]:
+        subprocess.run(command, cwd=directory, check=True)
+    (directory / "installed").touch()
+    return directory
+
+
+def start(language, job, tenant, **options):
+    return background([*RUN[language], job], cwd=installed(language), env=os.environ | {"REDIS_URL": tenant.url}, **options)
+
+
+@pytest.mark.parametrize("route", ["follower", "other-shard"])
+@pytest.mark.parametrize(("language", "job"), [(language, job) for language, jobs in JOBS.items() for job in jobs])
+def test_library_does_its_job(group, other_shard, tenant, language, job, route):
+    since = group.request("GET", "keys", tenant.name).json()["revision"]
+    with start(language, job, tenant if route == "follower" else tenant.through(other_shard)) as process:
+        assert process.wait(3 * TIMEOUT) == 0
+    # Some libraries fall back to memory.
+    assert group.request("GET", "changes", tenant.name, params={"since": since}).json()["changes"]
+
+
+@pytest.mark.parametrize(("language", "client"), [("python", "redis-py"), ("go", "go-redis"), ("node", "ioredis")])
+def test_killed_leader_loses_no_acknowledged_write(tmp_path, capsys, language, client):
+    log = tmp_path / "writes"
+
+    def lines(prefix):
+        return [line.removeprefix(prefix) for line in log.read_text().split("\n")[:-1] if line.startswith(prefix)]
+
+    def wait_for_writes():
+        count = len(lines("ok ")) + 100
+        wait_for(f"{count} writes; see {log}", lambda: len(lines("ok ")) >= count)
+
+    installed(language)
+    with RedisGroup(tmp_path) as group, log.open("w") as stdout:
+        tenant = group.new_tenant()
+        with start(language, "write", tenant, stdout=stdout):
+            wait_for_writes()
+            leader = group.leader()
+            leader.kill()
+            # After an election on an overloaded machine, the client's only address may be that of the leader.
+            if tenant.through(leader) == tenant:
+                group.start(leader)
+            wait_for_writes()
+        written = dict(line.split() for line in lines("ok "))
+        with Client(group.endpoint(tenant.name), tenant.token).repeating(TIMEOUT) as rest:
+            stored = {record.key: record.value.decode() for page in rest.pages() for record in page.items}
+    assert [key for key in written if stored.get(key) != key] == []
+    gap_ms = max(float(after) - float(before) for before, after in itertools.pairwise(written.values()))
+    with capsys.disabled():
+        print(f"\n{client}: longest gap between writes {gap_ms:.0f} ms, errors {dict(Counter(lines('error ')))}")
+    if os.environ.get("KVFLEET_ENFORCE_LIMITS", "0") not in ("", "0"):
+        assert gap_ms <= MAX_GAP_MS

@@ -6,7 +6,7 @@ import json
 import time
 from datetime import datetime
 
-from model import values
+from model import redis_port, values
 from model.store import compact
 from model.thresholds import NAMED, SMALL_SIZES
 from model.writes import path
@@ -45,10 +45,15 @@ class Reader:
     def __init__(self, target, store):
         self.target, self.store, self.rng, self.started_ms = target, store, target.rng, time.time() * 1000
         self.ways = [self.get, self.scan, self.scan_range, self.batch_get, self.export, self.usage, self.cli, self.python, self.rust]
+        self.ways.append(self.redis)
         self.verified_changes = 0
 
+    def expires_at(self, record):
+        expiry = record.expiry
+        return self.store.shard.times[expiry[0]] + 1000 * expiry[1] if isinstance(expiry, tuple) else expiry
+
     def predict(self, key, record):
-        times, expiry = self.store.shard.times, record.expiry
+        times = self.store.shard.times
         return {
             "key": key,
             "kind": record.kind,
@@ -58,7 +63,7 @@ class Reader:
             "create_revision": record.create_revision,
             "created_at": times[record.create_revision],
             "updated_at": times[record.revision],
-            "expires_at": times[expiry[0]] + 1000 * expiry[1] if isinstance(expiry, tuple) else expiry,
+            "expires_at": self.expires_at(record),
         } | ({"content_type": record.content_type} if record.content_type else {})
 
     def everything(self):
@@ -151,6 +156,9 @@ class Reader:
         with self.target.python() as client:
             found = [(one.key, one.revision, one.meta, digest(one.value)) for page in client.pages(limit=MAX_ITEMS) for one in page.items]
         assert found == [(key, record.revision, record.meta, digest(record.body)) for key, record in self.store.sorted()]
+
+    def redis(self):
+        redis_port.read(self.target, self.store, self.expires_at)
 
     def rust(self):
         expected = b"".join(f"{key}\n{record.revision}\n".encode() + record.body + b"\n" for key, record in self.store.sorted())

@@ -13,6 +13,7 @@ from harness.group import Group
 from harness.programs import built
 from model import values
 from model.reads import Reader
+from model.redis_port import RedisWriter
 from model.store import Shard, Store
 from model.target import Target
 from model.thresholds import COUNTS, LARGE_SIZES, MAX_VALUE, NAMED, SMALL_SIZES
@@ -32,6 +33,7 @@ class Run:
         self.seed, self.name, self.rng = seed, f"seed-{seed}", random.Random(seed)
         store = Store(shard)
         self.writer = Writer(Target(group, self.name, self.rng), store)
+        self.redis = RedisWriter(self.writer.target, store)
         self.reader = Reader(Target(group, self.name, random.Random(seed)), store)
 
     def draw(self, thresholds, highest):
@@ -41,7 +43,7 @@ class Run:
 
     def write_thresholds(self):
         rng, writer = self.rng, self.writer
-        ways = writer.record_writes + writer.client_writes
+        ways = [*writer.record_writes, *writer.client_writes, self.redis.set]
         sizes = [size + offset for size in SMALL_SIZES for offset in (-1, 0, 1)]
         sizes = rng.sample(sizes, len(ways) if self.seed else len(sizes)) + self.draw(LARGE_SIZES, NAMED["PART_BYTES"])
         for size, way in zip(sizes, itertools.cycle(rng.sample(ways, len(ways)))):
@@ -59,6 +61,11 @@ class Run:
     def write_randomly(self):
         for step in self.rng.choices(self.writer.steps, k=25 if self.seed else 120):
             step()
+            if self.rng.random() < 0.5:
+                self.redis.step()
+        # Every Redis type is present at each backup, kill and snapshot.
+        for addition in self.redis.additions:
+            addition()
         self.writer.put(*self.writer.new())
         self.reader.feed()
 
@@ -77,6 +84,9 @@ def each(runs, action):
         except Exception:
             print(f"To repeat: KVFLEET_SEED={run.seed} make test-model")
             raise
+        finally:
+            run.writer.target.close()
+            run.reader.target.close()
 
 
 def kvbackup(group, command, *flags):
@@ -136,7 +146,7 @@ def check(group, seeds):
         kvbackup(group, "restore", *(f"--tenant={run.name}={run.name}-copy" for run in runs))
         for run in runs:
             run.reader.target.name += "-copy"
-        each(runs, lambda run: [run.reader.export(), run.reader.usage()])
+        each(runs, lambda run: [run.reader.export(), run.reader.usage(), run.reader.redis()])
 
 
 def test_every_way_out_returns_what_was_written(tmp_path):
@@ -146,7 +156,8 @@ def test_every_way_out_returns_what_was_written(tmp_path):
         seeds = range(start, min(end, start + SEEDS_PER_GROUP))
         print(f"seeds {seeds[0]} to {seeds[-1]}", flush=True)
         names = ["ballast", *(f"seed-{seed}{suffix}" for seed in seeds for suffix in ("", "-copy"))]
-        with Group(tmp_path / str(start), [{"name": name, "limits": LIMITS} for name in names], size=3, flags=FLAGS) as group:
+        tenants = [{"name": name, "limits": LIMITS} for name in names]
+        with Group(tmp_path / str(start), tenants, size=3, flags=FLAGS, redis=True) as group:
             check(group, seeds)
         shutil.rmtree(group.directory)
         if 0 < seconds < time.monotonic() - started:

@@ -1,5 +1,6 @@
 """Pipelines, blocking pops, subscriptions, bad frames, and changes of the leader."""
 
+import os
 import random
 import signal
 import socket
@@ -98,3 +99,21 @@ def test_a_restart_answers_every_command_that_it_has_run(tmp_path):
             applied, unknown = (sum(reply.startswith(start) for reply in replies) for start in (":", "-ERR outcome unknown"))
             # A follower waits only so long for the last reply of a former leader.
             assert applied <= int(Wire(tenant)("GET", key)) <= applied + unknown + is_leader
+
+
+def test_a_leader_without_a_quorum_reads_nothing_and_reports_what_may_be_applied(tmp_path):
+    with RedisGroup(tmp_path, flags=[STABLE_LEADER]) as group:
+        tenants, followers = [group.new_tenant().through(group.leader()) for _ in range(3)], group.followers()
+        wires = list(map(Wire, tenants))
+        for member in followers:
+            member.process.send_signal(signal.SIGSTOP)
+            os.waitpid(member.process.pid, os.WUNTRACED)
+        for wire, command in zip(wires, ["INCR n", "EXISTS n", "SET n 1 XX"], strict=True):
+            wire.send(command)
+        write, *reads = (wire.read() for wire in wires)
+        assert set(kinds(reads)) <= {"-TRYAGAIN", ""}
+        for member in followers:
+            member.process.send_signal(signal.SIGCONT)
+        wait_for("a quorum", lambda: group.request("PUT", "keys/later", tenants[0].name, content="1").is_success)
+        assert not write.startswith(":")
+        assert Wire(tenants[0])("GET n") in (["$-1", b"1"] if write.startswith("-ERR outcome unknown") else ["$-1"])

@@ -1,0 +1,111 @@
+name: a-redis-key-is-not-admitted
+proves: every key of a command or script passes the rules
+file: node/src/redis/keyspace.rs
+find: "self.abort.on(verbs.iter().try_for_each(admit))"
+replace: "self.abort.on(verbs.iter().skip(2).try_for_each(admit))"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis, -k, rules_cover]
+---
+name: a-redis-writer-reads
+proves: a command that reveals a value needs the scope read
+file: node/src/redis/keyspace.rs
+find: "&[Verb::Get, Verb::Put]"
+replace: "&[Verb::Modify, Verb::Put]"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis, -k, scopes_and_access]
+---
+name: a-redis-connection-changes-its-tenant
+proves: AUTH cannot give one tenant's token another tenant's executor
+file: node/src/redis/session.rs
+find: "principal.claimed_id() == self.principal.claimed_id()"
+replace: "principal.claimed_id() >= self.principal.claimed_id()"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis, -k, only_a_token]
+---
+name: a-subscription-is-not-admitted
+proves: channels pass the rules
+file: node/src/redis/session/subscriptions.rs
+find: "Verb::Get"
+replace: "Verb::Whoami"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis, -k, rules_cover]
+---
+name: a-redis-round-checks-no-revision
+proves: a round does not overwrite a concurrent REST write
+file: node/src/redis/overlay/plan.rs
+find: "Condition::Revision(revision)"
+replace: "Condition::Present"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis, -k, concurrent_increments]
+---
+name: a-redis-round-reads-without-a-barrier
+proves: a round without changes is confirmed by a quorum
+file: node/src/redis/executor.rs
+find: "!is_checked && !is_confirmed"
+replace: "!is_checked && !is_confirmed && only_reads"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis, -k, without_a_quorum]
+---
+name: an-unknown-redis-outcome-invites-a-retry
+proves: a write that may be applied is not reported with TRYAGAIN
+file: node/src/redis/outcome.rs
+find: "\"ERR outcome unknown:\""
+replace: "\"TRYAGAIN\""
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis, -k, without_a_quorum]
+---
+name: a-failed-unit-keeps-its-changes
+proves: a command or transaction that a limit stops applies nothing
+file: node/src/redis/round.rs
+find: "self.overlay.has_unit_written()"
+replace: "self.overlay.has_unit_written() && self.units == 0"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis, -k, a_limit_fails]
+---
+name: a-failed-unit-publishes
+proves: a refused transaction sends no message
+file: node/src/redis/round.rs
+find: "self.effects.truncate(effects)"
+replace: "self.effects.reserve(effects)"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis, -k, messages_are_sent]
+---
+name: an-outdated-collection-is-served
+proves: a decoded collection is used only for its revision
+file: node/src/redis/overlay.rs
+find: "Some(*cached) == version"
+replace: "Some(*cached) <= version"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis, -k, keep_their_attributes]
+---
+name: watch-misses-a-deleted-key
+proves: WATCH detects a key that was created and deleted
+file: node/src/redis/watches.rs
+find: "writes.fetch_add(1, Relaxed)"
+replace: "writes.fetch_add(0, Relaxed)"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis, -k, watch_sees]
+---
+name: flushdb-deletes-other-databases
+proves: FLUSHDB of database 0 keeps the others
+file: node/src/redis/flush.rs
+find: "database_of(key) == 0"
+replace: "database_of(key) < 16"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis, -k, many_keys]
+---
+name: plain-redis-survives-required-tls
+proves: the Redis port obeys the TLS mode
+file: node/src/redis/port.rs
+find: "self.data.auth.tls_mode() == TlsMode::Required"
+replace: "self.data.auth.tls_mode() > TlsMode::Required"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis, -k, external_tokens]
+---
+name: an-exact-expiry-needs-no-level
+proves: members of the previous release never get an entry with Ttl::At
+file: node/src/state/operation.rs
+find: "Level::EXACT_EXPIRY"
+replace: "Level::FULL_API"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis, -k, waits_for_the_feature]

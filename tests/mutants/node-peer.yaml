@@ -95,7 +95,7 @@ name: one-clock-moves-time
 proves: correcting the shard's time takes a majority of all voters' clocks, not only of the known ones
 file: node/src/peer/clock.rs
 find: |2-
-          let majority = self.voters.len().max(self.sorted.len()) / 2 + 1;
+          let majority = self.voters.len().max(self.clocks.len() + 1) / 2 + 1;
 replace: |2-
           let majority = 1;
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "peer::clock"]
@@ -126,4 +126,11 @@ proves: shard time that is ahead of the clocks slows down but does not stop
 file: node/src/peer/clock.rs
 find: "            Some((_, upper)) if upper < expected => upper.max(expected - elapsed / SLOWDOWN_DIVISOR),"
 replace: "            Some((_, upper)) if upper < expected => upper.max(self.time),"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "peer::clock"]
+---
+name: an-outdated-clock-reading-counts
+proves: two clocks that are wrong one after the other do not move the shard's time
+file: node/src/peer/clock.rs
+find: self.sort(wall_ms, self.stepped_at, now);
+replace: self.sort(wall_ms, None, now);
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "peer::clock"]

@@ -12,6 +12,9 @@
 //! not elapsed time: shard time speeds up by one part in [`SPEEDUP_DIVISOR`], and jumps to the clock only for the first timestamp after a
 //! start.
 //!
+//! After a clock steps forward, earlier readings of the others do not count. Otherwise a silent member whose clock has been corrected
+//! since could complete a majority.
+//!
 //! A timestamp is never lower than the last one issued or received. Time thus does not go back under a new leader: an election needs a
 //! quorum, and every quorum has a member that has received the last committed timestamp.
 
@@ -66,6 +69,10 @@ struct State {
     clocks: BTreeMap<u64, Reading>,
     /// The local wall clock at the last poll.
     last_poll: Option<Reading>,
+    /// The local wall clock at its last use.
+    local: Option<Reading>,
+    /// When any voter's clock was last seen to step forward.
+    stepped_at: Option<Instant>,
     /// Scratch buffer for sorting clocks, so that a timestamp needs no allocation.
     sorted: Vec<u64>,
 }
@@ -99,6 +106,8 @@ impl ShardClock {
             voters: Vec::new(),
             clocks: BTreeMap::new(),
             last_poll: None,
+            local: None,
+            stepped_at: None,
             sorted: Vec::new(),
         };
         ShardClock {
@@ -157,7 +166,8 @@ impl ShardClock {
             state.voters.contains(&sender)
         };
         if is_relevant && sender != state.member_id {
-            state.clocks.insert(sender, Reading { clock_ms, taken_at: now });
+            let previous = state.clocks.insert(sender, Reading { clock_ms, taken_at: now });
+            state.detect_step(previous, clock_ms, now);
         }
     }
 
@@ -185,6 +195,7 @@ impl ShardClock {
 
     fn frame_times_at(&self, wall_ms: u64, now: Instant) -> (u64, u64) {
         let mut state = self.state.lock();
+        state.observe_local(wall_ms, now);
         if self.is_leading() {
             state.advance(|| wall_ms, now);
         }
@@ -273,6 +284,18 @@ impl State {
         is_newer
     }
 
+    fn observe_local(&mut self, clock_ms: u64, now: Instant) {
+        let previous = self.local.replace(Reading { clock_ms, taken_at: now });
+        self.detect_step(previous, clock_ms, now);
+    }
+
+    fn detect_step(&mut self, previous: Option<Reading>, clock_ms: u64, now: Instant) {
+        // The very first timestamp has nothing to continue from, and needs every reading.
+        if self.time != 0 && previous.is_some_and(|previous| clock_ms.saturating_sub(previous.extrapolate(now)) >= MIN_STEP_MS) {
+            self.stepped_at = Some(now);
+        }
+    }
+
     /// Advances the shard's time to `now`.
     fn advance(&mut self, wall_ms: impl FnOnce() -> u64, now: Instant) {
         let elapsed = now.saturating_duration_since(self.updated_at);
@@ -282,6 +305,7 @@ impl State {
         let elapsed = elapsed.as_nanos();
         let expected = self.uncorrected(now);
         let wall_ms = wall_ms();
+        self.observe_local(wall_ms, now);
         let may_jump = self.resumed || self.voters.len() > 1;
         self.time = match self.majority_bounds(wall_ms, now) {
             // Too few clocks are known for a correction, but the very first timestamp needs some value.
@@ -299,9 +323,9 @@ impl State {
     /// Returns the latest time that a majority of the voters' clocks have reached, and the earliest that a majority have not passed.
     /// Returns `None` if fewer than a majority of the clocks are known.
     fn majority_bounds(&mut self, wall_ms: u64, now: Instant) -> Option<(u128, u128)> {
-        self.sort(wall_ms, now);
+        self.sort(wall_ms, self.stepped_at, now);
         // Until the voters are known, every observed member counts as one.
-        let majority = self.voters.len().max(self.sorted.len()) / 2 + 1;
+        let majority = self.voters.len().max(self.clocks.len() + 1) / 2 + 1;
         let lower = self.sorted.len().checked_sub(majority)?;
         let nth = |index: usize| self.sorted.get(index).copied().map(nanos);
         Some((nth(lower)?, nth(majority - 1)?))
@@ -309,15 +333,18 @@ impl State {
 
     /// Returns the lower median of the known clocks, including the local one.
     fn median(&mut self, wall_ms: u64, now: Instant) -> u64 {
-        self.sort(wall_ms, now);
+        self.sort(wall_ms, None, now);
         self.sorted.get((self.sorted.len() - 1) / 2).copied().unwrap_or(wall_ms)
     }
 
-    /// Fills `sorted` with the fresh readings and the local clock.
-    fn sort(&mut self, wall_ms: u64, now: Instant) {
+    /// Fills `sorted` with the local clock, and the fresh readings that are not older than `since`.
+    fn sort(&mut self, wall_ms: u64, since: Option<Instant>, now: Instant) {
         self.sorted.clear();
         self.sorted.push(wall_ms);
-        let others = self.clocks.values().filter(|reading| reading.is_fresh(now));
+        let others = self
+            .clocks
+            .values()
+            .filter(|reading| reading.is_fresh(now) && Some(reading.taken_at) >= since);
         self.sorted.extend(others.map(|reading| reading.extrapolate(now)));
         self.sorted.sort_unstable();
     }

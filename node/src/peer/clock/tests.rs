@@ -294,3 +294,18 @@ fn local_clock_step_is_reported_once() {
     assert_eq!(poll(500, 0, false), None, "a delayed poll is not used as a baseline");
     assert_eq!(poll(600, -DAY, false), Some(-DAY));
 }
+
+#[test]
+fn clocks_that_are_wrong_one_after_the_other_are_no_majority() {
+    for second in [0, 1] {
+        let mut cluster = Cluster::new(3);
+        cluster.run(Duration::from_secs(1), 0);
+        cluster.offsets[2] = DAY;
+        cluster.run(Duration::from_secs(1), 0);
+        // The leader does not learn that this clock is corrected.
+        cluster.clocks.pop();
+        cluster.offsets[second] = DAY;
+        cluster.run(Duration::from_secs(1), 0);
+        assert!(is_close(cluster.timestamp(0), cluster.true_time()), "member {second} stepped");
+    }
+}

@@ -16,6 +16,7 @@ use crate::{
     fixtures::config,
     raft::{Group, ReadError, ReadPoint},
     state::{Command, Condition, Delete, Kind, Operation, Put, TenantId, Ttl, View},
+    storage::StoreError,
 };
 
 const KEYS: u64 = 6;
@@ -85,11 +86,11 @@ async fn send_request(group: &Group, member: &SimMember, tenant: TenantId, rng: 
             Err(error) => OpResult::Rejected(error),
         },
         Request::Read { key } => match linearizable_point(group, tenant, deadline).await {
-            Ok(point) => OpResult::Found(read_key(&point, tenant, &key)),
+            Ok(point) => read_key(&point, tenant, &key).map_or(OpResult::ReadFailed, OpResult::Found),
             Err(_) => OpResult::ReadFailed,
         },
         Request::LocalRead { key } => match group.local_read() {
-            Ok(point) => OpResult::Found(read_key(&point, tenant, &key)),
+            Ok(point) => read_key(&point, tenant, &key).map_or(OpResult::ReadFailed, OpResult::Found),
             Err(_) => OpResult::ReadFailed,
         },
     };
@@ -100,7 +101,9 @@ async fn send_request(group: &Group, member: &SimMember, tenant: TenantId, rng: 
 /// Obtains a read point as the data port does for this tenant.
 async fn linearizable_point(group: &Group, tenant: TenantId, deadline: Instant) -> Result<ReadPoint, ReadError> {
     let point = group.read_barrier(deadline).await?;
-    if point.view.may_have_unrecorded_expiry(point.now_ms) && point.view.has_unrecorded_expiry(tenant, point.now_ms).unwrap() {
+    if point.view.may_have_unrecorded_expiry(point.now_ms)
+        && unless_closed(point.view.has_unrecorded_expiry(tenant, point.now_ms)) == Some(true)
+    {
         return group.record_time(point, deadline).await;
     }
     Ok(point)
@@ -118,17 +121,25 @@ fn describe(request: &Request) -> String {
     }
 }
 
-pub(super) fn read_key(point: &ReadPoint, tenant: TenantId, key: &str) -> ReadResult {
-    let record = point.view.get(tenant, key, point.now_ms).unwrap().map(|record| {
+/// Returns `None` if the member has closed its store, which it does when its log fails.
+fn unless_closed<T>(result: Result<T, StoreError>) -> Option<T> {
+    match result {
+        Err(StoreError::Closed) => None,
+        result => Some(result.unwrap()),
+    }
+}
+
+fn read_key(point: &ReadPoint, tenant: TenantId, key: &str) -> Option<ReadResult> {
+    let record = unless_closed(point.view.get(tenant, key, point.now_ms))?.map(|record| {
         let value = String::from_utf8(record.value.to_vec()).unwrap();
         (value, record.revision, record.expires_at_ms)
     });
-    ReadResult {
+    Some(ReadResult {
         revision: point.view.revision(),
         applied: point.view.applied().map_or(0, |applied| applied.index),
         now_ms: point.now_ms,
         record,
-    }
+    })
 }
 
 fn random_put(tenant: TenantId, key: &str, value: &str, rng: &mut Rng) -> Command {
@@ -161,7 +172,7 @@ fn random_put(tenant: TenantId, key: &str, value: &str, rng: &mut Rng) -> Comman
 
 /// Makes half of the deletes conditional on the revision that the member has.
 fn random_condition(group: &Group, tenant: TenantId, key: &str, rng: &mut Rng) -> Condition {
-    let current = group.local_read().ok().and_then(|point| read_key(&point, tenant, key).record);
+    let current = group.local_read().ok().and_then(|point| read_key(&point, tenant, key)?.record);
     match current {
         Some((_, revision, _)) if rng.u64(..2) == 0 => Condition::Revision(revision),
         _ => Condition::None,

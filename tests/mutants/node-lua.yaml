@@ -48,7 +48,7 @@ file: node/src/lua/sandbox.rs
 find: 'Duration::from_secs(1)'
 replace: 'Duration::from_secs(100)'
 prepare: [[make, programs]]
-check: [dev/pytest, tests/redis/test_scripts.py, -k, "endless"]
+check: [dev/pytest, tests/redis/test_scripts.py, -k, "over_a_limit"]
 ---
 name: a-script-has-a-larger-heap
 proves: a script cannot use more than 16 MiB
@@ -88,7 +88,7 @@ file: node/src/lua/environment.lua
 find: 'proxies[proxy] = true'
 replace: 'proxies[proxy] = false'
 prepare: [[make, programs]]
-check: [dev/pytest, tests/redis/test_scripts.py, -k, "no_state and (rawset or insert)"]
+check: [dev/pytest, tests/redis/test_scripts.py, -k, "no_state"]
 ---
 name: a-script-changes-the-string-metatable
 proves: a script cannot replace the string methods of a later one

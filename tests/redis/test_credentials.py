@@ -39,7 +39,7 @@ def test_rules_cover_every_way_to_a_key(group, tenant):
     owner, wire = Wire(tenant), Wire(issue(group, tenant, "in:", "read", "write"))
     assert owner.pipeline("MSET in:a 1 out 2", "RPUSH in:list x") == ["+OK", ":1"]
     denied = ["GET out", "MGET in:a out", "MSET in:a 9 out 9", "DEL in:a out", "RENAME in:a out", "RENAME out in:a", "TTL out", "KEYS *"]
-    denied += ["SCAN 0 MATCH in?*", "DBSIZE", "FLUSHDB", "FLUSHALL", "RPOPLPUSH in:list to", "BLPOP out 0", "SUNION in:b out"]
+    denied += ["SCAN 0 MATCH in?*", "DBSIZE", "FLUSHDB", "FLUSHALL", "RPOPLPUSH in:list to", "BLPOP out 1", "SUNION in:b out"]
     denied += ["PUBLISH out m", "SUBSCRIBE in:c out", "PSUBSCRIBE in*", "SCRIPT FLUSH", "DEL " + "in:a " * 1500 + "out"]
     denied += [["EVAL", "redis.call('set', 'in:a', 9) return redis.pcall('get', 'out')", 0]]
     assert kinds(map(wire, denied)) == kinds(wire.pipeline(*denied)) == ["-NOPERM"] * len(denied)

@@ -112,7 +112,7 @@ impl Forwarder {
                     }));
                 }
                 _ if Instant::now() >= deadline => {
-                    let detail = "the tenant's shard has no leader, or the leader's Redis port is off or cannot be reached; try again";
+                    let detail = "the tenant's shard has no leader, or the leader's Redis port (--redis-listen) is off or cannot be reached; try again";
                     return Err(Failure::new(Code::NoLeader, detail));
                 }
                 _ => *self.leader.lock() = None,

@@ -33,7 +33,9 @@ pub(super) fn error_reply(problem: &Problem) -> Reply {
         Code::ValueTooLarge => " (spec.limits.maxValueSize)",
         _ => "",
     };
-    Reply::error(format!("{prefix} {}{field}", problem.detail))
+    // A command has no parameter of this name.
+    let detail = problem.detail.replace("under `prefix`", "that the command may match");
+    Reply::error(format!("{prefix} {detail}{field}"))
 }
 
 pub(super) fn wrong_arity(name: &str) -> Reply {

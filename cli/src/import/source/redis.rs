@@ -76,6 +76,7 @@ fn check_scope(session: &mut Session<'_>, database: i64, sink: &mut Sink, progre
                 sink.partial("this replica has not synchronized with its primary; import the primary")?
             }
             ("master_link_down_since_seconds", _) => sink.warn(format!("this replica lost its primary {value:.20} seconds ago")),
+            ("kvfleet_version", _) => sink.warn("kvfleet does not report other databases; `kubectl kv export` copies all".to_owned()),
             _ => {}
         }
         let keys = || value.strip_prefix("keys=")?.split(',').next()?.parse::<u64>().ok();

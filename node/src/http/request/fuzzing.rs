@@ -60,6 +60,7 @@ fn head(bytes: &[u8]) {
         match expiry::from_query(&mut query, || NOW_MS) {
             Ok(Ttl::Until(time_ms)) => assert!(time_ms > NOW_MS),
             Ok(Ttl::For(length)) => assert!(length >= 1_000),
+            Ok(Ttl::At(_)) => panic!("only Redis commands set an expiry that may be in the past"),
             Ok(Ttl::Default | Ttl::Never) | Err(_) => {}
         }
         let _ = (key::parse_all(&mut query), query.finish());

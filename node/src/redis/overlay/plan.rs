@@ -53,7 +53,7 @@ impl Overlay {
         let has_several_keys = changes.first().map(Operation::key) != changes.last().map(Operation::key);
         if has_several_keys && changes.iter().map(Operation::value_bytes).sum::<u64>() > limits.max_batch_size {
             return Err(app::batch_too_large(
-                "bytes of changed values (spec.limits.maxBatchSize)",
+                "bytes of changed values and whole collections (spec.limits.maxBatchSize)",
                 limits.max_batch_size,
             ));
         }

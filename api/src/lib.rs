@@ -11,6 +11,7 @@ pub mod batch;
 pub mod call;
 pub mod error;
 pub mod export;
+pub mod moves;
 pub mod openapi;
 pub mod path;
 pub mod range;

@@ -103,6 +103,14 @@ pub mod admin {
     pub const TRANSFERS_COMMIT: &str = "/admin/transfers/commit";
     /// Drops staged transfers.
     pub const TRANSFERS_DROP: &str = "/admin/transfers/drop";
+    /// Runs a step of a move.
+    pub const MOVE: &str = "/admin/transfers/move";
+    /// Lists the shard's moves.
+    pub const MOVES: &str = "/admin/transfers/moves";
+    /// Returns a page of a moving tenant's idempotency records and accounts.
+    pub const ROWS_READ: &str = "/admin/transfers/rows/read";
+    /// Adds such a page to a stage.
+    pub const ROWS_LOAD: &str = "/admin/transfers/rows/load";
     /// Human-readable statistics.
     pub const STATS: &str = "/admin/stats";
     /// Prometheus metrics.

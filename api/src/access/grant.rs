@@ -229,6 +229,12 @@ pub struct TenantReport {
     /// The weight in effect.
     #[serde(default, skip_serializing_if = "Weight::is_default")]
     pub weight: Weight,
+    /// Set once the tenant has moved. Its tokens name this shard, and [`TenantStatus::id`] is this id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<crate::moves::Origin>,
+    /// The move away from this shard. A tenant that has left is listed until the move is finished, but is not served.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub departure: Option<crate::moves::Departure>,
 }
 
 impl From<TenantStatus> for TenantReport {
@@ -238,6 +244,8 @@ impl From<TenantStatus> for TenantReport {
             access: TenantAccess::default(),
             grant_revisions: BTreeMap::new(),
             own_token_since: None,
+            origin: None,
+            departure: None,
             weight: Weight::DEFAULT,
         }
     }

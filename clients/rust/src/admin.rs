@@ -21,6 +21,7 @@ use kvfleet_api::{
         EPOCH_HEADER, Fenced, Initialize, MemberReport, MembersChanged, NewMember, Rebuild, Released, SHARD_HEADER, Settings,
         SettingsStatus,
     },
+    moves::{MoveRequest, MoveState, ShardMoves},
     path,
     tenant::{DeleteMode, LEVEL_WEIGHT, RateLimit, TenantConfig, TenantStatus, Weight},
     v0_1,
@@ -421,6 +422,16 @@ impl AdminClient {
     pub async fn put_settings(&self, address: SocketAddr, settings: &Settings) -> Result<SettingsStatus, Error> {
         let body = v0_1::settings_request(settings);
         self.call(address, Method::PUT, path::admin::SETTINGS, Some(&body)).await
+    }
+
+    /// Lists the moves from and to the member's shard.
+    pub async fn moves(&self, address: SocketAddr) -> Result<ShardMoves, Error> {
+        self.call(address, Method::POST, path::admin::MOVES, None::<&()>).await
+    }
+
+    /// Runs a step of a move.
+    pub async fn move_step(&self, address: SocketAddr, request: &MoveRequest) -> Result<MoveState, Error> {
+        self.call(address, Method::POST, path::admin::MOVE, Some(request)).await
     }
 
     /// Sends a request and decodes the response. An empty body is decoded as JSON `null`.

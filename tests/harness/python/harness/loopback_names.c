@@ -1,9 +1,16 @@
-// Preloaded to resolve every host name to 127.0.0.1, because members find other shards only by name.
+// Preloaded to resolve every host name to a loopback address, because members find other shards only by name.
+// "shards-sS-M.localhost" is 127.1.S.(M + 1), and any other name is 127.0.0.1.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <netdb.h>
+#include <stdio.h>
 
 int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints, struct addrinfo **result) {
   __typeof__(getaddrinfo) *resolve = dlsym(RTLD_NEXT, "getaddrinfo");
-  return resolve(name ? "127.0.0.1" : name, service, hints, result);
+  char address[32] = "127.0.0.1";
+  unsigned shard, ordinal;
+  if (name && sscanf(name, "shards-s%2u-%1u.", &shard, &ordinal) == 2) {
+    snprintf(address, sizeof address, "127.1.%u.%u", shard, ordinal + 1);
+  }
+  return resolve(name ? address : name, service, hints, result);
 }

@@ -47,16 +47,31 @@ def base64url(data):
     return base64.urlsafe_b64encode(data).decode().rstrip("=")
 
 
+def sign(certs, header, claims):
+    """Returns a token with this encoded header, signed with the cluster's key."""
+    # The seed has this offset in both versions of PKCS #8.
+    seed = base64.b64decode((certs / "jwt.pem").read_text().split("-----")[2])[16:48]
+    signed = f"{header}.{base64url(json.dumps(claims).encode())}"
+    return f"{signed}.{base64url(Ed25519PrivateKey.from_private_bytes(seed).sign(signed.encode()))}"
+
+
+def build_resolver(directory):
+    """Returns the library for LD_PRELOAD that resolves the members' host names."""
+    library = directory / "loopback_names.so"
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("loopback_names.c"), "-ldl"], check=True)
+    return library
+
+
 class RedisGroup(Group):
     """Use it as `with RedisGroup(…) as group`. It is shard 0."""
 
     def __init__(self, directory, size=3, **options):
         super().__init__(directory, size=size, redis=True, **options)
-        self.numbers, self.resolver = itertools.count(), directory / "loopback_names.so"
+        self.numbers = itertools.count()
 
     def write_files(self, *certs_flags):
         super().write_files(*certs_flags)
-        subprocess.run(["cc", "-shared", "-fPIC", "-o", self.resolver, Path(__file__).with_name("loopback_names.c"), "-ldl"], check=True)
+        self.resolver = build_resolver(self.directory)
 
     def settings(self, member):
         return super().settings(member) | {"members": advertised(self.members, 0)}
@@ -88,10 +103,7 @@ class RedisGroup(Group):
         return response.json()
 
     def sign(self, claims):
-        # The seed has this offset in both versions of PKCS #8.
-        seed = base64.b64decode((self.certs / "jwt.pem").read_text().split("-----")[2])[16:48]
-        signed = f"{self.token().partition('.')[0]}.{base64url(json.dumps(claims).encode())}"
-        return f"{signed}.{base64url(Ed25519PrivateKey.from_private_bytes(seed).sign(signed.encode()))}"
+        return sign(self.certs, self.token().partition(".")[0], claims)
 
     @contextlib.contextmanager
     def other_shard(self):

@@ -191,8 +191,8 @@ check: [cargo, test, --locked, -p, kvfleet-node, --test, process, --, "tls::only
 name: a-token-opens-another-shard
 proves: a token never gives access to the tenant with the same id on another shard
 file: node/src/http/request/caller.rs
-find: "port.relay.is_own_shard(shard, head)"
-replace: "port.relay.is_own_shard(shard, head) || shard != u32::MAX"
+find: "port.relay.is_own_shard("
+replace: "shard != u32::MAX || port.relay.is_own_shard("
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::shards::token_"]
 ---
 name: a-token-stays-rejected

@@ -250,7 +250,7 @@ impl Executor {
                 }
                 self.discard(round);
             }
-            Ok(WriteOutcome::Refused { refusal, .. }) => self.refuse(round, overlay::refused(refusal)),
+            Ok(WriteOutcome::Refused { refusal, .. }) => self.refuse(round, overlay::plan::refused(refusal)),
             Err(failure) => self.refuse(round, failure),
         }
         Ok(())

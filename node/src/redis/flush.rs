@@ -4,7 +4,7 @@ use bytes::Bytes;
 use kvfleet_api::{Code, error::Outcome};
 use kvfleet_redis::{escape::record_key, reply::Reply};
 
-use super::overlay::{database_of, page};
+use super::overlay::scan::{database_of, page};
 use crate::{
     app::{self, Action, App, Keys, Principal, SELF_ALIAS, Slicing, Verb, WriteOutcome},
     protocol::problem::Failure,

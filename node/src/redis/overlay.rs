@@ -1,7 +1,7 @@
 //! The keys that one round has read and changed, on top of a view. Reads block. The caller authorises every access.
 
-mod plan;
-mod scan;
+pub(super) mod plan;
+pub(super) mod scan;
 
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
@@ -11,10 +11,6 @@ use kvfleet_redis::{
     value::{Encoded, Type, Value},
 };
 
-pub(super) use self::{
-    plan::refused,
-    scan::{database_of, page},
-};
 use super::{outcome::out_of_memory, retained::Retained};
 use crate::{
     app,

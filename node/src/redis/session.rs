@@ -2,6 +2,7 @@
 //! replies in order.
 
 mod commands;
+mod subscribe;
 mod subscriptions;
 
 use std::{

@@ -25,7 +25,7 @@ pub(crate) enum Caller {
 }
 
 /// The failure with which a handler hands a request for another shard to the relay.
-pub(in crate::http) fn other_shard() -> Failure {
+pub(crate) fn other_shard() -> Failure {
     Failure::new(Code::TokenInvalid, "the token is for another shard")
 }
 
@@ -54,7 +54,7 @@ pub(crate) async fn by_grant(
 }
 
 /// Finds the shard of a tenant. A forwarded request has had its one hop, so only this shard is searched for it.
-pub(in crate::http) async fn locate(
+pub(crate) async fn locate(
     port: &DataPort,
     forwarded: Option<Forwarded>,
     tenant: &str,

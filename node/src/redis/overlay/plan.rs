@@ -17,7 +17,7 @@ const MAX_ELEMENTS: usize = 100_000;
 
 impl Overlay {
     /// Builds the write. It has no operations if nothing has changed. Fails if it exceeds a limit.
-    pub(in crate::redis) fn plan(&mut self) -> Result<Write, Failure> {
+    pub(crate) fn plan(&mut self) -> Result<Write, Failure> {
         let limits = &self.tenant.config.limits;
         let mut write = Write {
             all_or_nothing: true,
@@ -66,7 +66,7 @@ impl Overlay {
     }
 
     /// Returns the written keys, each with its length if it is a list.
-    pub(in crate::redis) fn written(&self) -> impl Iterator<Item = (&str, Option<usize>)> {
+    pub(crate) fn written(&self) -> impl Iterator<Item = (&str, Option<usize>)> {
         self.slots.iter().filter(|(_, slot)| slot.writer.is_some()).map(|(key, slot)| {
             let list = slot.entry.as_ref().filter(|entry| entry.info.value_type == Type::List);
             (key.as_str(), list.and_then(|entry| entry.value.as_ref()).map(Value::elements))
@@ -74,13 +74,13 @@ impl Overlay {
     }
 
     /// Returns the keys whose values were only read.
-    pub(in crate::redis) fn used(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn used(&self) -> impl Iterator<Item = &str> {
         let used = self.slots.iter().filter(|(_, slot)| slot.writer.is_none() && slot.entry.is_some());
         used.map(|(key, _)| key.as_str())
     }
 
     /// Moves the large collections to `cache`: the unchanged ones, and those that `operations` have written with these results.
-    pub(in crate::redis) fn retain(self, cache: &mut Collections, operations: &[Operation], results: &[OpOutcome]) {
+    pub(crate) fn retain(self, cache: &mut Collections, operations: &[Operation], results: &[OpOutcome]) {
         let mut revisions = None;
         let list_revisions = || -> HashMap<&str, u64> {
             let done = operations.iter().zip(results);
@@ -190,7 +190,7 @@ fn plan_list(key: &str, edits: ListEdits, condition: &mut dyn FnMut() -> Conditi
 }
 
 /// Converts the refusal of a round's write. Strings were checked when they were set, so a value that is too large is a collection.
-pub(in crate::redis) fn refused(refusal: Refusal) -> Failure {
+pub(crate) fn refused(refusal: Refusal) -> Failure {
     match refusal {
         Refusal::ValueTooLarge { limit } => too_large(format!("{limit} bytes (spec.limits.maxValueSize)")),
         Refusal::ListTooLong { limit } => too_large(format!("{limit} elements (spec.limits.maxListLength)")),

@@ -21,11 +21,11 @@ const PAGE: ScanLimits = ScanLimits {
 };
 
 #[derive(Default)]
-pub(in crate::redis) struct Page {
+pub(crate) struct Page {
     /// The keys of records. An empty collection has no type.
-    pub(in crate::redis) keys: BTreeMap<String, Option<Type>>,
+    pub(crate) keys: BTreeMap<String, Option<Type>>,
     /// The key to continue after, unless this is the last page.
-    pub(in crate::redis) next: Option<String>,
+    pub(crate) next: Option<String>,
 }
 
 impl PageSink for Page {
@@ -40,7 +40,7 @@ impl PageSink for Page {
 }
 
 /// Returns the database of a record, also of one whose key Redis cannot name.
-pub(in crate::redis) fn database_of(key: &str) -> u8 {
+pub(crate) fn database_of(key: &str) -> u8 {
     let first = key.chars().next().map_or(0, u32::from);
     u8::try_from(first.wrapping_sub(0xf700))
         .ok()
@@ -49,7 +49,7 @@ pub(in crate::redis) fn database_of(key: &str) -> u8 {
 }
 
 /// Reads up to `count` stored keys, as of the log's time. Without a prefix they may belong to any database. Blocks.
-pub(in crate::redis) fn page(view: &View, tenant: TenantId, prefix: &str, after: Option<&str>, count: usize) -> Result<Page, StoreError> {
+pub(crate) fn page(view: &View, tenant: TenantId, prefix: &str, after: Option<&str>, count: usize) -> Result<Page, StoreError> {
     let range = ScanRange {
         prefix: Some(prefix.to_owned()),
         start_after: after.map(str::to_owned),
@@ -75,7 +75,7 @@ pub(in crate::redis) fn page(view: &View, tenant: TenantId, prefix: &str, after:
 impl Overlay {
     /// Returns about `count` keys of a database. `prefix` includes that of the database. A round that scans runs at a time that the log has
     /// recorded, if the tenant has records that have expired since.
-    pub(in crate::redis) fn scan(&mut self, database: u8, prefix: &str, after: Option<&str>, count: usize) -> Result<Page, Failure> {
+    pub(crate) fn scan(&mut self, database: u8, prefix: &str, after: Option<&str>, count: usize) -> Result<Page, Failure> {
         self.checkpoint()?;
         if !std::mem::replace(&mut self.has_scanned, true) && self.view.may_have_unrecorded_expiry(self.now_ms) {
             self.has_unrecorded_expiry |= self.view.has_unrecorded_expiry(self.tenant.id, self.now_ms)?;
@@ -96,7 +96,7 @@ impl Overlay {
     }
 
     /// Counts the keys of a database. A large one that is the tenant's only one is counted by its usage, which includes empty lists.
-    pub(in crate::redis) fn count(&mut self, database: u8) -> Result<u64, Failure> {
+    pub(crate) fn count(&mut self, database: u8) -> Result<u64, Failure> {
         let (prefix, mut count, mut after) = (record_key(database, b""), 0, None);
         loop {
             let page = self.scan(database, &prefix, after.as_deref(), usize::MAX)?;

@@ -19,7 +19,7 @@ test: export KVFLEET_TEST_TIMEOUT ?= $(call unless_full,1800)
 test: ## run the script, unit, process, model, backup, client and command-line tests; needs no root or cluster
 	@dev/preflight rust python disk=10
 	@dev/steps python-packages+build-tests
-	@dev/in-memory dev/steps --keep-going test-libraries,test-processes+test-cli,test-clients+test-backups,test-model,test-redis,test-scripts,test-doc
+	@dev/in-memory dev/steps --keep-going test-libraries,test-processes+test-cli,test-clients,test-moves+test-backups,test-model,test-redis,test-scripts,test-doc
 test-all: export override FULL = yes
 test-all: ## run the tests of CI with all their cases, and the image, installation and e2e tests
 	@dev/preflight rust python interop fuzz faults api browser cluster disk=25
@@ -119,6 +119,8 @@ test-scale: fleet-programs ## measure the operator's memory, CPU, writes and lat
 test-model: programs ## compare every read of three members with a model (KVFLEET_SEED=0, KVFLEET_SEEDS=1; FULL=yes: for 10 min)
 	dev/cargo build --bin model-client
 	$(call if_full,KVFLEET_SECONDS=600) dev/pytest tests/model --capture=no
+test-moves: programs ## test moves of tenants between shards, without Kubernetes
+	dev/pytest tests/moves
 test-redis: programs ## test the Redis port, also against a real Redis
 	dev/pytest tests/redis
 test-redis-libraries: programs ## test the Redis port with libraries from PyPI, npm, Go and Maven, also during a failover
@@ -161,11 +163,13 @@ FAULTS := $(TEST) --test faults --
 faults: $(or $(call if_full,test-faults),fault-cases) ## kill, freeze and partition real processes, and cut their power (needs root; FULL=yes: for 90 min)
 fault-cases:
 	@dev/preflight rust faults
-	dev/cargo build --bin kvnode
+	dev/cargo build --bin kvnode --bin kvbackup
 	@$(call unless_full,KVFLEET_QUICK=1) $(FAULTS) --test-threads=4 $(call skip_slow,faults)
 test-faults:
 	$(RELEASE) -p kvfleet-node --bin kvnode
-	KVNODE_BIN=$(BUILT)/release/kvnode KVFLEET_ENFORCE_LIMITS=1 KVFLEET_FULL=1 $(FAULTS) --nocapture --test-threads=1
+	$(RELEASE) -p kvfleet-backup --bin kvbackup
+	KVNODE_BIN=$(BUILT)/release/kvnode KVBACKUP_BIN=$(BUILT)/release/kvbackup \
+	  KVFLEET_ENFORCE_LIMITS=1 KVFLEET_FULL=1 $(FAULTS) --nocapture --test-threads=1
 
 # Two versions in one group: the last release of tests/compat/releases and this one. KVFLEET_SEED repeats a round.
 UPGRADE := $(TEST) --test upgrade -- --nocapture --test-threads=1

@@ -33,6 +33,7 @@ mod view;
 
 pub use change::{Change, ChangeBatch, ChangeCounts, ChangeKind, ChangeSink};
 pub use codec::DecodeError;
+pub(crate) use entries::refusal::ApplyError;
 pub use entries::{
     command::{Command, Proposal},
     committed::{CommittedEntry, EntryBody},
@@ -62,6 +63,7 @@ pub use rows::{
 };
 pub(crate) use tenants::commands::first_level_limits;
 pub use tenants::{Restored, Tenant, TenantId};
+pub(crate) use view::carried::RowsCursor;
 pub use view::{
     View,
     copy::KeyState,

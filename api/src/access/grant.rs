@@ -279,7 +279,7 @@ impl TenantReport {
             r#gen: self.status.config.credential_generation,
             iat: self.status.credential_issued_at,
             exp: None,
-            shard,
+            shard: self.origin.map_or(shard, |origin| origin.shard),
         }
     }
 }

@@ -15,6 +15,8 @@
 //! The lines that begin with [`ENTRY_PREFIX`] are *entries*. Within a section they are in byte order of their keys, and no key repeats. An
 //! entry shows the stored row, so it may be a record that has expired or that a [`RangeDelete`] hides.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::fingerprint::Fingerprint;
@@ -42,6 +44,38 @@ pub struct Position {
 }
 
 /// Response of `POST /admin/copy/tenants`, whose body is empty.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ShardListing {
+    /// The tenants.
+    #[serde(flatten)]
+    pub served: ShardTenants,
+    /// Absent below [`LEVEL_MOVES`](crate::moves::LEVEL_MOVES).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moves: Option<MovedTenants>,
+}
+
+impl ShardListing {
+    /// Combines the parts of a listing.
+    pub fn new(served: ShardTenants, moves: Option<MovedTenants>) -> Self {
+        ShardListing { served, moves }
+    }
+}
+
+/// The tenants of a shard that have moved, by name. Times are Unix milliseconds.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+#[non_exhaustive]
+pub struct MovedTenants {
+    /// The time at which each tenant left, until its move is finished. The listing and the increments of the whole shard omit these.
+    pub left_ms: BTreeMap<String, u64>,
+    /// The time at which each tenant arrived, unless it has been restored since.
+    pub arrived_ms: BTreeMap<String, u64>,
+    /// [`Origin::moves`](crate::moves::Origin::moves) of each listed tenant that has moved.
+    pub counts: BTreeMap<String, u64>,
+}
+
+/// The tenants in a [`ShardListing`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ShardTenants {
@@ -118,6 +152,9 @@ pub struct IncrementRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_bytes: Option<u64>,
 }
+
+/// A query parameter of an increment. Its fingerprints omit the records that expire within this many milliseconds after the read.
+pub const MARGIN_PARAMETER: &str = "marginMs";
 
 /// The `pointer` of the conflict that reports a diverged history.
 pub const FROM_POINTER: &str = "/from";

@@ -1,6 +1,6 @@
 //! Converts errors of admin commands into problem documents.
 
-use kvfleet_api::Code;
+use kvfleet_api::{Code, error::Outcome};
 
 use crate::{protocol::problem::Failure, state::Refusal};
 
@@ -24,6 +24,11 @@ pub(super) fn refusal(refusal: &Refusal) -> Failure {
             conflict(detail).pointer(format!("/{field}"))
         }
         Refusal::UidMismatch => conflict("the uid differs from the stored one: the tenant belongs to another Tenant object").pointer("uid"),
+        Refusal::TenantMoving => Failure::new(
+            Code::Overloaded,
+            "the tenant is moving to or from this shard; find its shard and try again",
+        )
+        .outcome(Outcome::NotApplied),
         // The other refusals concern commands on records, which this port never proposes.
         other => internal(format!("the state machine refused the command: {other:?}")),
     }

@@ -5,6 +5,7 @@ mod entries;
 #[allow(clippy::type_complexity)]
 pub(crate) mod fuzzing;
 mod load;
+mod moves;
 mod propose;
 mod requests;
 
@@ -23,16 +24,18 @@ use super::{context::AdminContext, failure};
 use crate::{
     protocol::{json, problem::Failure},
     runtime,
-    state::transfers::TransferCommand,
+    state::{Level, transfers::TransferCommand},
 };
 
 /// Maximum size of a commit's body, which may have 500 users with 16 rules each.
 const MAX_COMMIT_BYTES: usize = 16 << 20;
+/// Maximum size of a page of rows, whose last may be an idempotency record of 2 MiB, in base64.
+const MAX_ROWS_BYTES: usize = 4 << 20;
 
 pub(super) fn routes() -> Router<AdminContext> {
     let loader = Arc::new(load::Loader::default());
     let load = move |State(member): State<AdminContext>, request: Request| async move {
-        require_level(&member).await?;
+        require_level(&member, Level::BACKUP).await?;
         loader.load(&member, request).await.map(Json)
     };
     Router::new()
@@ -41,30 +44,34 @@ pub(super) fn routes() -> Router<AdminContext> {
         .route(path::TRANSFERS_LOAD, post(load))
         .route(path::TRANSFERS_COMMIT, post(commit).layer(DefaultBodyLimit::max(MAX_COMMIT_BYTES)))
         .route(path::TRANSFERS_DROP, post(drop_staged))
+        .route(path::MOVE, post(moves::step))
+        .route(path::MOVES, post(moves::list))
+        .route(path::ROWS_READ, post(moves::read_rows))
+        .route(path::ROWS_LOAD, post(moves::load_rows).layer(DefaultBodyLimit::max(MAX_ROWS_BYTES)))
 }
 
 async fn list(State(member): State<AdminContext>, body: Bytes) -> Result<Json<Vec<Transfer>>, Failure> {
-    require_level(&member).await?;
+    require_level(&member, Level::BACKUP).await?;
     let selector = requests::selector(&json::to_utf8(body)?)?;
     let point = member.group.read_barrier(member.deadline()).await?;
     Ok(Json(point.view.transfers(&selector.id, selector.tenant.as_deref())))
 }
 
 async fn stage(State(member): State<AdminContext>, body: Bytes) -> Result<Json<Transfer>, Failure> {
-    require_level(&member).await?;
+    require_level(&member, Level::BACKUP).await?;
     let command = requests::stage(&json::to_utf8(body)?)?;
     single(propose(&member, command).await?)
 }
 
 async fn commit(State(member): State<AdminContext>, body: Bytes) -> Result<Json<Transfer>, Failure> {
-    require_level(&member).await?;
+    require_level(&member, Level::BACKUP).await?;
     let parsed = runtime::blocking(move || requests::commit(&json::to_utf8(body)?)).await;
     let command = parsed.map_err(|_| failure::internal("the request could not be parsed; try again"))??;
     single(propose(&member, command).await?)
 }
 
 async fn drop_staged(State(member): State<AdminContext>, body: Bytes) -> Result<Json<Vec<Transfer>>, Failure> {
-    require_level(&member).await?;
+    require_level(&member, Level::BACKUP).await?;
     let selector = requests::selector(&json::to_utf8(body)?)?;
     let (id, tenant) = (selector.id, selector.tenant);
     propose(&member, TransferCommand::Drop { id, tenant }).await.map(Json)

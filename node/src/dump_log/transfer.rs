@@ -3,6 +3,7 @@
 use kvfleet_api::{
     access::TenantAccess,
     backup::TransferSummary,
+    moves::MoveStep,
     tenant::{TenantConfig, Weight},
 };
 use serde::Serialize;
@@ -36,6 +37,23 @@ pub(super) enum ReadableTransfer {
         tenant: Option<String>,
     },
     DropIdle,
+    Move {
+        id: String,
+        tenant: String,
+        step: MoveStep,
+    },
+    Replace {
+        storage_id: u32,
+        round: u64,
+        keys: Vec<String>,
+    },
+    LoadRows {
+        storage_id: u32,
+        round: u64,
+        requests: usize,
+        accounts: usize,
+        sealed: Option<u64>,
+    },
 }
 
 #[derive(Serialize)]
@@ -67,7 +85,7 @@ impl From<TransferCommand> for ReadableTransfer {
                 for entry in entries {
                     match entry.row {
                         LoadedRow::Record { .. } | LoadedRow::List { .. } => records.push(entry.key),
-                        LoadedRow::Tombstone { .. } => tombstones.push(entry.key),
+                        LoadedRow::Tombstone { .. } | LoadedRow::Absent => tombstones.push(entry.key),
                     }
                 }
                 ReadableTransfer::Load {
@@ -86,6 +104,27 @@ impl From<TransferCommand> for ReadableTransfer {
             },
             TransferCommand::Drop { id, tenant } => ReadableTransfer::Drop { id, tenant },
             TransferCommand::DropIdle => ReadableTransfer::DropIdle,
+            TransferCommand::Move { name, step } => ReadableTransfer::Move {
+                id: name.id,
+                tenant: name.tenant,
+                step,
+            },
+            TransferCommand::Replace {
+                storage_id,
+                round,
+                entries,
+            } => ReadableTransfer::Replace {
+                storage_id: storage_id.0,
+                round,
+                keys: entries.into_iter().map(|entry| entry.key).collect(),
+            },
+            TransferCommand::LoadRows { storage_id, round, rows } => ReadableTransfer::LoadRows {
+                storage_id: storage_id.0,
+                round,
+                requests: rows.requests.len(),
+                accounts: rows.accounts.len(),
+                sealed: rows.seal.map(|seal| seal.freeze),
+            },
         }
     }
 }

@@ -124,6 +124,8 @@ fn tenant(id: TenantId, fields: &mut Decoder) -> Decoded<Bytes> {
         credential_issued_at: fields.varint("credential time")?,
         access: TenantAccess::default(),
         restored: None,
+        origin: None,
+        departure: None,
         weight: Default::default(),
         config: fields.tenant_config()?,
     };

@@ -7,6 +7,7 @@ mod codec;
 pub(super) mod commands;
 mod editor;
 pub(super) mod keys;
+pub(super) mod moved;
 pub(super) mod rows;
 #[cfg(test)]
 pub(crate) mod samples;

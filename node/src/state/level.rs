@@ -40,6 +40,8 @@ impl Level {
     pub const CLAIMS: Level = Level(kvfleet_api::access::LEVEL_CLAIMS);
     /// `Ttl::At`, for the expiry times of the Redis port.
     pub const EXACT_EXPIRY: Level = Level(7);
+    /// Moves of tenants between shards.
+    pub const MOVES: Level = Level(kvfleet_api::moves::LEVEL_MOVES);
     /// The highest level that this binary supports.
     pub const NEWEST: Level = Level::LIST_HEADER_QUOTA;
 

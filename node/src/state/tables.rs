@@ -5,7 +5,10 @@
 
 use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 
-use kvfleet_api::admin::{Settings, SettingsStatus};
+use kvfleet_api::{
+    admin::{Settings, SettingsStatus},
+    moves::MoveState,
+};
 
 use super::{
     accounts::table::AccountTable,
@@ -22,7 +25,7 @@ use super::{
         usage::{QuotaUsage, Usage, UsageTable},
     },
     tenants::{Tenant, TenantId, Tenants},
-    transfers::table::Transfers,
+    transfers::{TransferName, table::Transfers},
 };
 use crate::storage::{Direction, KeyRange, Keyspace, Reader, StoreError};
 
@@ -221,12 +224,44 @@ impl Tables {
 
     /// Looks up the tenant of a write.
     pub(super) fn write_target(&self, storage_id: TenantId) -> Result<&Arc<Tenant>, Refusal> {
+        match self.tenants.by_id(storage_id) {
+            Some(tenant) if tenant.refuses_changes(self.clock_ms) => Err(Refusal::TenantMoving),
+            Some(tenant) => Ok(tenant),
+            None if self.transfers.has_replaced(storage_id) => Err(Refusal::TenantRestored),
+            None => Err(Refusal::TenantUnknown),
+        }
+    }
+
+    /// Checks that no move prevents creating or changing the tenant with this name.
+    pub(super) fn check_not_moving(&self, name: &str) -> Result<(), Refusal> {
+        let is_moving = match self.tenants.by_name(name) {
+            Some(tenant) => tenant.refuses_changes(self.clock_ms),
+            None => self.transfers.arrival(name).is_some(),
+        };
+        if is_moving { Err(Refusal::TenantMoving) } else { Ok(()) }
+    }
+
+    /// Whether a move keeps the accounts with this permanent id from changing.
+    pub(super) fn has_frozen_accounts(&self, tenant: TenantId, now_ms: u64) -> bool {
         self.tenants
-            .by_id(storage_id)
-            .ok_or_else(|| match self.transfers.has_replaced(storage_id) {
-                true => Refusal::TenantRestored,
-                false => Refusal::TenantUnknown,
-            })
+            .by_permanent_id(tenant)
+            .is_some_and(|tenant| tenant.refuses_changes(now_ms))
+    }
+
+    pub(super) fn move_state(&self, name: &TransferName) -> MoveState {
+        let (departing, incoming) = (self.tenants.departing(&name.tenant, &name.id), self.transfers.incoming(name));
+        let storage_id = departing.map(|(tenant, _)| tenant.id).or(incoming.map(|(id, ..)| id));
+        let used = storage_id.map(|id| self.usage.get(id)).unwrap_or_default().used();
+        MoveState {
+            id: name.id.clone(),
+            tenant: name.tenant.clone(),
+            storage_id: storage_id.map_or(0, |id| id.0),
+            bytes: used.storage,
+            keys: used.keys,
+            departure: departing.map(|(_, departure)| departure.clone()),
+            arrival: incoming.map(|(.., incoming)| incoming.describe()),
+            committed: storage_id.is_none() && self.transfers.find_committed(name).is_some(),
+        }
     }
 
     /// Counts a row of keyspace `ttl` as expired.

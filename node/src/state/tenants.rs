@@ -6,6 +6,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use kvfleet_api::{
+    moves::{Departure, Freeze, Left, Origin},
     tenant::{TenantConfig, TenantState, TenantStatus, Weight},
     usage::Used,
 };
@@ -47,9 +48,13 @@ pub struct Tenant {
     /// The time of the entry that introduced the current credential generation, in Unix seconds.
     pub credential_issued_at: u64,
     pub access: TenantAccess,
-    /// The last restore, if any.
+    /// The last restore or move to this shard, if any.
     pub restored: Option<Restored>,
     pub weight: Weight,
+    /// Set once the tenant has come from another shard.
+    pub origin: Option<Origin>,
+    /// The move to another shard, if any.
+    pub departure: Option<Departure>,
 }
 
 /// The effects of a restore on a tenant.
@@ -77,12 +82,54 @@ message!(Tenant {
     7 = access or TenantAccess::default(),
     8 = restored,
     9 = weight,
+    10 = origin,
+    11 = departure,
 });
 
+message!(Origin { 1 = shard, 2 = id, 3 = moves });
+message!(Departure { 1 = id, 2 = to, 3 = freeze, 4 = left });
+message!(Freeze { 1 = id, 2 = until_ms });
+message!(Left { 1 = freeze, 2 = revision, 3 = at_ms });
+
 impl Tenant {
-    /// Returns the id that tokens name and under which accounts are stored. It equals the storage id until the first restore.
+    /// The uid of every tenant that comes from a file.
+    pub const STANDALONE_UID: &str = "standalone";
+
+    /// Returns the id under which this shard stores the accounts. It equals the storage id until the first restore.
     pub fn permanent_id(&self) -> TenantId {
         self.restored.map_or(self.id, |restored| restored.permanent_id)
+    }
+
+    /// Returns the shard and the id that tokens name: those that the tenant was created with.
+    pub fn token_identity(&self, own_shard: u32) -> (u32, TenantId) {
+        self.origin
+            .map_or((own_shard, self.permanent_id()), |origin| (origin.shard, TenantId(origin.id)))
+    }
+
+    /// Returns the number of moves that brought the tenant here.
+    pub fn moves(&self) -> u64 {
+        self.origin.map_or(0, |origin| origin.moves)
+    }
+
+    /// Returns the shard that the tenant has left for. This shard must then not serve it.
+    pub fn left_for(&self) -> Option<u32> {
+        self.departure.as_ref().and_then(|departure| departure.left.map(|_| departure.to))
+    }
+
+    /// Returns the end of the current freeze. There is none once the tenant has left.
+    pub fn frozen_until(&self, now_ms: u64) -> Option<u64> {
+        let freeze = self.departure.as_ref().filter(|departure| departure.left.is_none())?.freeze?;
+        (now_ms < freeze.until_ms).then_some(freeze.until_ms)
+    }
+
+    pub(super) fn refuses_changes(&self, now_ms: u64) -> bool {
+        self.left_for().is_some() || self.frozen_until(now_ms).is_some()
+    }
+
+    /// Whether every change has been refused since this freeze began.
+    pub(super) fn is_unchanged_since(&self, freeze: u64, now_ms: u64) -> bool {
+        let last = self.departure.as_ref().and_then(|departure| departure.freeze);
+        last.is_some_and(|last| last.id == freeze) && self.refuses_changes(now_ms)
     }
 
     /// Returns the tenant's share of contended capacity, relative to other tenants. From 1 to 100.
@@ -103,7 +150,7 @@ impl Tenant {
     pub(super) fn status(&self, usage: Used) -> TenantStatus {
         TenantStatus {
             name: self.name.clone(),
-            id: self.permanent_id().0,
+            id: self.origin.map_or(self.permanent_id().0, |origin| origin.id),
             state: self.state,
             revision: self.revision,
             config: self.config.clone(),
@@ -150,6 +197,12 @@ impl Tenants {
 
     pub(super) fn by_permanent_id(&self, id: TenantId) -> Option<&Arc<Tenant>> {
         self.by_id(self.storage_id(id)).filter(|tenant| tenant.permanent_id() == id)
+    }
+
+    /// Looks up a tenant that has the move with this id.
+    pub(super) fn departing(&self, name: &str, id: &str) -> Option<(&Arc<Tenant>, &Departure)> {
+        let tenant = self.by_name(name)?;
+        Some((tenant, tenant.departure.as_ref().filter(|departure| departure.id == id)?))
     }
 
     /// Iterates in name order.

@@ -5,6 +5,7 @@
 //! `raft`, and authorisation to `app`.
 
 mod accounts;
+pub(super) mod carried;
 pub(super) mod copy;
 pub(super) mod eviction;
 pub(super) mod expired;
@@ -178,10 +179,12 @@ impl View {
         self.tables.tenants.iter().map(|tenant| self.status(tenant)).collect()
     }
 
-    /// Counts the tenants that are not released, without copying them. No I/O.
+    /// Counts the tenants that are served, without copying them. No I/O.
     pub fn active_tenants(&self) -> usize {
         let tenants = self.tables.tenants.iter();
-        tenants.filter(|tenant| tenant.state == TenantState::Active).count()
+        tenants
+            .filter(|tenant| tenant.state == TenantState::Active && tenant.left_for().is_none())
+            .count()
     }
 
     /// Returns a tenant's status, with its usage as of [`View::clock_ms`]. No I/O.
@@ -200,7 +203,9 @@ impl View {
     }
 
     fn report(&self, tenant: &Tenant) -> TenantReport {
-        tenant.access.report(self.status(tenant), tenant.weight)
+        let mut report = tenant.access.report(self.status(tenant), tenant.weight);
+        (report.origin, report.departure) = (tenant.origin, tenant.departure.clone());
+        report
     }
 
     fn status(&self, tenant: &Tenant) -> TenantStatus {

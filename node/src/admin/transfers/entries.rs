@@ -36,6 +36,8 @@ const MAX_ENTRIES: usize = LOAD_BYTES / 16;
 struct Line<'l> {
     key: String,
     tombstone: Option<Tombstone>,
+    #[serde(default)]
+    deleted: bool,
     #[serde(borrow)]
     kind: Option<Text<'l>>,
     #[serde(default, borrow, deserialize_with = "present")]
@@ -91,6 +93,8 @@ fn parse_line(line: &[u8]) -> Result<LoadEntry, Failure> {
         ));
     }
     let row = match line.tombstone {
+        None if line.deleted && line.kind.is_none() => LoadedRow::Absent,
+        _ if line.deleted => return Err(invalid("/deleted", "a deleted key has no record and no tombstone")),
         None => line.into_record()?,
         Some(_) if line.kind.is_some() || line.value.is_some() || line.value_base64.is_some() => {
             return Err(invalid("/tombstone", "a line is a record or a tombstone, not both"));

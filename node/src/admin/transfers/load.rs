@@ -25,11 +25,11 @@ use super::{entries, propose::propose};
 use crate::{
     admin::{context::AdminContext, failure, pacer::Pacer},
     limits::slicer::{Slicer, count_within},
-    protocol::problem::Failure,
+    protocol::{json, problem::Failure},
     runtime,
     state::{
         TenantId, WorkLimit,
-        transfers::{LoadEntry, TransferCommand},
+        transfers::{LoadEntry, LoadedRow, TransferCommand},
     },
 };
 
@@ -64,7 +64,7 @@ impl Default for Loader {
 
 impl Loader {
     pub(super) async fn load(&self, member: &AdminContext, request: Request) -> Result<Loaded, Failure> {
-        let storage_id = parse_query(request.uri().query().unwrap_or_default())?;
+        let (storage_id, round) = parse_query(request.uri().query().unwrap_or_default())?;
         let body = request.into_body();
         let declared = body.size_hint().exact().map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
         if declared.is_some_and(|bytes| bytes > MAX_BODY_BYTES) {
@@ -84,6 +84,12 @@ impl Loader {
         let parsed = runtime::blocking(move || (entries::parse(body, || pacer.checkpoint()), permit)).await;
         let (parsed, _permit) = parsed.map_err(|_| failure::internal("the request could not be parsed; try again"))?;
         let parsed = parsed?;
+        if round.is_none() && parsed.iter().any(|entry| entry.row == LoadedRow::Absent) {
+            return Err(json::invalid(
+                "/deleted",
+                "only the load of a move, which has a round, may delete keys",
+            ));
+        }
         let count = parsed.len() as u64;
         let (scheduler, mut remaining) = (member.group.scheduler(), parsed.into_iter());
         let mut slicer = Slicer::new(scheduler, member.deadline());
@@ -93,8 +99,16 @@ impl Loader {
             let is_first = remaining.len() as u64 == count;
             let length = next_len(&mut slicer, remaining.as_slice());
             let entries = remaining.by_ref().take(length).collect();
+            let command = match round {
+                None => TransferCommand::Load { storage_id, entries },
+                Some(round) => TransferCommand::Replace {
+                    storage_id,
+                    round,
+                    entries,
+                },
+            };
             let _proposing = self.proposing.lock().await;
-            match propose(member, TransferCommand::Load { storage_id, entries }).await {
+            match propose(member, command).await {
                 Err(failure) if !is_first && failure.0.outcome.is_some() => return Err(failure.outcome(Outcome::Unknown)),
                 Err(failure) => return Err(failure),
                 Ok(_) if remaining.as_slice().is_empty() => return Ok(Loaded { entries: count }),
@@ -104,10 +118,14 @@ impl Loader {
     }
 }
 
-fn parse_query(query: &str) -> Result<TenantId, Failure> {
+fn parse_query(query: &str) -> Result<(TenantId, Option<u64>), Failure> {
+    let with_round = query
+        .split_once("&round=")
+        .and_then(|(rest, round)| Some((rest, Some(round.parse().ok()?))));
+    let (query, round) = with_round.unwrap_or((query, None));
     let id = query.strip_prefix("storageId=").and_then(|id| id.parse().ok());
-    id.map(TenantId).ok_or_else(|| {
-        let detail = "storageId: is required and is the only parameter; send the storage id that the stage returned";
+    id.map(|id| (TenantId(id), round)).ok_or_else(|| {
+        let detail = "storageId: is required, and only the `round` of a move may follow; send the storage id that the stage returned";
         Failure::new(Code::InvalidParameter, detail).pointer("storageId")
     })
 }

@@ -4,6 +4,7 @@ use kvfleet_api::{
     Code,
     backup::{Transfer, conflict},
     error::Outcome,
+    moves,
 };
 
 use crate::{
@@ -12,13 +13,12 @@ use crate::{
     raft::ProposeError,
     state::{
         Command, Level, Refusal, Response,
-        transfers::{MAX_SOURCE_REVISION, TransferCommand, TransferRefusal},
+        transfers::{MAX_SOURCE_REVISION, MoveRefusal, TransferCommand, TransferRefusal},
     },
 };
 
 /// Fails with `not-yet-supported` below the feature level. This member may lag, so a low level is confirmed behind a read barrier.
-pub(super) async fn require_level(member: &AdminContext) -> Result<(), Failure> {
-    let needs = Level::BACKUP;
+pub(super) async fn require_level(member: &AdminContext, needs: Level) -> Result<(), Failure> {
     if member.views.latest().level() >= needs {
         return Ok(());
     }
@@ -29,10 +29,15 @@ pub(super) async fn require_level(member: &AdminContext) -> Result<(), Failure> 
 }
 
 pub(super) async fn propose(member: &AdminContext, command: TransferCommand) -> Result<Vec<Transfer>, Failure> {
-    let staged_bytes = match command {
-        TransferCommand::Stage { bytes, .. } => Some(bytes),
-        _ => None,
-    };
+    match submit(member, command).await? {
+        Response::Transfers { transfers } => Ok(transfers),
+        other => Err(failure::internal(format!("unexpected response to a step of a transfer: {other:?}"))),
+    }
+}
+
+/// Returns any response but a refusal.
+pub(super) async fn submit(member: &AdminContext, command: TransferCommand) -> Result<Response, Failure> {
+    let staged_bytes = command.as_stage().map(|(_, bytes)| bytes);
     let response = member.group.propose(Command::Transfer(command), member.deadline()).await;
     if let (Err(ProposeError::NoSpace), Some(bytes)) = (&response, staged_bytes) {
         let detail = format!("a voter has less than {bytes} bytes of disk space above its reserve; enlarge the volumes or delete records");
@@ -40,13 +45,12 @@ pub(super) async fn propose(member: &AdminContext, command: TransferCommand) -> 
         return Err(failure.pointer("/bytes").outcome(Outcome::NotApplied));
     }
     match response? {
-        Response::Transfers { transfers } => Ok(transfers),
         Response::Refused(Refusal::Transfer(refusal)) => Err(refused(refusal)),
-        other => Err(failure::internal(format!("unexpected response to a step of a transfer: {other:?}"))),
+        other => Ok(other),
     }
 }
 
-fn refused(refusal: TransferRefusal) -> Failure {
+pub(super) fn refused(refusal: TransferRefusal) -> Failure {
     match refusal {
         TransferRefusal::NotStaged => {
             let detail = "the storage id is not staged for this transfer: it was dropped, committed, staged again or idle for an hour; \
@@ -58,13 +62,50 @@ fn refused(refusal: TransferRefusal) -> Failure {
             failure::conflict(detail).pointer(conflict::NOT_EMPTY)
         }
         TransferRefusal::TargetChanged => {
-            let detail = "the tenant was created, deleted or adopted in the meantime; read it again and commit again";
+            let detail = "the tenant was created, deleted, adopted or moved in the meantime; read it again and commit again";
             failure::conflict(detail).pointer(conflict::TARGET_CHANGED)
         }
         TransferRefusal::TooManyStaged { limit } => {
             let detail = format!("the shard has {limit} staged transfers; try again when one is committed or dropped");
             Failure::new(Code::Overloaded, detail).limit(limit).outcome(Outcome::NotApplied)
         }
+        TransferRefusal::Move(refusal) => refused_move(refusal),
         TransferRefusal::RevisionTooHigh => json::invalid("/newestRevision", &format!("must be at most {MAX_SOURCE_REVISION}")),
     }
+}
+
+fn refused_move(refusal: MoveRefusal) -> Failure {
+    let (pointer, detail) = match refusal {
+        MoveRefusal::NotMoving => (
+            moves::conflict::NOT_MOVING,
+            "the shard lacks the tenant, or the tenant has no move with this id; list the moves",
+        ),
+        MoveRefusal::TenantBusy => (
+            moves::conflict::TENANT_BUSY,
+            "the tenant has another move, or the target has another tenant of that name; finish or cancel that first",
+        ),
+        MoveRefusal::WrongPhase => (
+            moves::conflict::WRONG_PHASE,
+            "only a tenant that has left can be finished, and it cannot be frozen or kept; read the move again",
+        ),
+        MoveRefusal::Restored => (
+            moves::conflict::RESTORED,
+            "a restore has replaced the tenant's records; copy it again",
+        ),
+        MoveRefusal::RangeDelete => (
+            moves::conflict::RANGE_DELETE,
+            "the tenant has a pending range delete; try again when it is complete",
+        ),
+        MoveRefusal::Thawed => (moves::conflict::THAWED, "the freeze has ended; freeze the tenant again"),
+        MoveRefusal::NotSealed => (
+            moves::conflict::NOT_SEALED,
+            "the stage lacks the state in which the tenant left; copy it again",
+        ),
+        MoveRefusal::TooEarly => (
+            moves::conflict::TOO_EARLY,
+            "the shard's time is before the time at which the tenant left; try again",
+        ),
+        MoveRefusal::StaleRound => (moves::conflict::STALE_ROUND, "the stage has loaded a later round; use a higher one"),
+    };
+    failure::conflict(detail).pointer(pointer)
 }

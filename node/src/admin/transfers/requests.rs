@@ -52,7 +52,7 @@ pub(super) fn commit(body: &[u8]) -> Result<TransferCommand, Failure> {
     })))
 }
 
-fn check_names(id: &str, tenant: Option<&str>) -> Result<(), Failure> {
+pub(super) fn check_names(id: &str, tenant: Option<&str>) -> Result<(), Failure> {
     if !(1..=TRANSFER_ID_BYTES).contains(&id.len()) || !id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
         let detail = format!("must have 1 to {TRANSFER_ID_BYTES} ASCII letters, digits and `-`");
         return Err(json::invalid("/id", &detail));

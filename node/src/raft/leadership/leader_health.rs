@@ -127,7 +127,14 @@ impl LeaderHealth {
 
     /// Whether the command stages a transfer for which a voter lacks the space. A voter without a recent report is not counted.
     fn exceeds_free_space(&self, command: &Command) -> bool {
-        let Command::Transfer(TransferCommand::Stage { bytes, .. }) = command else {
+        let Command::Transfer(
+            TransferCommand::Stage { bytes, .. }
+            | TransferCommand::Move {
+                step: kvfleet_api::moves::MoveStep::Stage { bytes, .. },
+                ..
+            },
+        ) = command
+        else {
             return false;
         };
         let space = self.core.transport.disk_space();
@@ -302,10 +309,8 @@ fn grows(command: &Command, view: &View) -> bool {
         Command::PutTenant { name, .. } | Command::PutTenantAccess { name, .. } => view.tenant(name).is_none(),
         // Sessions are bounded per user, and a user needs one to revoke a credential or to delete records.
         Command::Account(account) => matches!(account.change, AccountChange::CreateToken(_) | AccountChange::CreateUser(_)),
-        Command::Transfer(TransferCommand::Stage { name, .. }) => !view.is_committed(name),
-        Command::Transfer(TransferCommand::Load { .. }) => true,
-        Command::Transfer(TransferCommand::Commit(_) | TransferCommand::Drop { .. } | TransferCommand::DropIdle)
-        | Command::Sweep { .. }
+        Command::Transfer(command) => command.is_load() || command.as_stage().is_some_and(|(name, _)| !view.is_committed(name)),
+        Command::Sweep { .. }
         | Command::SweepAccounts { .. }
         | Command::SweepTenant { .. }
         | Command::Reap { .. }

@@ -97,11 +97,11 @@ async fn feed_on_replaced_member_has_no_gaps() {
     let cluster = TestCluster::formed(3).await;
     let views = cluster.group(0).parts.core.views.clone();
     let tenant = views.latest().tenant_status("t").unwrap();
-    let principal = Principal::new(&crate::auth::Credential::from_claims(Claims {
+    let credential = crate::auth::Credential::from_claims(Claims {
         iss: CLUSTER.to_string(),
         ..tenant_claims(&tenant)
-    }))
-    .unwrap();
+    });
+    let principal = Principal::new(&credential, &views.latest().tenant("t").unwrap());
     // This member's history starts at revision 6, as after installing a snapshot.
     let (_own, feeds) = write_history(cluster.group(0), &cluster.home(0), 6, 9);
     let app = App::new(cluster.group(0).clone(), views, feeds);

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::forward_budget::payer;
 use crate::limits::slicer::SLICE_LIMIT;
-use crate::state::{Command, DecodeError, Operation, Proposal, TenantId, codec::entry, transfers::TransferCommand};
+use crate::state::{Command, DecodeError, Operation, Proposal, TenantId, codec::entry};
 
 /// Estimated time to log, replicate and apply one record, and one byte. A command costs the larger of the two totals.
 const RECORD_COST: Duration = Duration::from_micros(10);
@@ -99,7 +99,8 @@ fn kind(command: &Command) -> Kind {
         Command::Write(write) => Kind::Bounded {
             records: (write.checks.len() + write.all_operations().count() + write.victims.len()).max(1),
         },
-        Command::DeleteRange { .. } | Command::Transfer(TransferCommand::Load { .. }) => Kind::Exclusive,
+        Command::DeleteRange { .. } => Kind::Exclusive,
+        Command::Transfer(command) if command.is_load() => Kind::Exclusive,
         _ => Kind::Other,
     }
 }

@@ -16,7 +16,10 @@ use super::{
 use crate::{
     state::{
         batch::Batch,
-        entries::{refusal::ApplyError, response::Response},
+        entries::{
+            refusal::{ApplyError, Refusal},
+            response::Response,
+        },
         level::Level,
         tenants::{Tenant, TenantId},
     },
@@ -28,6 +31,9 @@ const SWEEP_TOKENS: u32 = 250;
 
 pub(crate) fn apply(batch: &mut Batch, command: AccountCommand) -> Result<Response, ApplyError> {
     let AccountCommand { tenant, actor, change } = command;
+    if batch.tables.has_frozen_accounts(tenant, batch.tables.clock_ms) {
+        return Err(Refusal::TenantMoving.into());
+    }
     let owner = batch
         .tables
         .tenants
@@ -99,6 +105,9 @@ fn apply_change(editor: &mut AccountEditor, actor: &Actor, change: AccountChange
 
 /// Removes a tenant's expired tokens and sessions.
 pub(crate) fn sweep(batch: &mut Batch, tenant: TenantId) -> Result<Response, StoreError> {
+    if batch.tables.has_frozen_accounts(tenant, batch.tables.clock_ms) {
+        return Ok(Response::Swept { removed: 0, more: false });
+    }
     AccountEditor::edit(batch, tenant, |editor| {
         let removed = tokens::sweep(editor, SWEEP_TOKENS)? + sessions::sweep(editor)?;
         let more = editor.summary.token_expiry_ms.is_some_and(|expiry_ms| expiry_ms <= editor.now_ms());

@@ -19,10 +19,10 @@ use crate::{
     storage::{KeyRange, Keyspace, StoreError},
 };
 
-const TOKEN_EXPIRY: u8 = b'e';
+pub(super) const TOKEN_EXPIRY: u8 = b'e';
 const SUMMARY: u8 = b's';
-const TOKEN: u8 = b't';
-const USER: u8 = b'u';
+pub(super) const TOKEN: u8 = b't';
+pub(super) const USER: u8 = b'u';
 
 /// The two parts of an audit trail. Each has its own limit, so that logins cannot displace changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,7 +34,7 @@ pub(crate) enum Trail {
 impl Trail {
     pub(crate) const ALL: [Trail; 2] = [Trail::Changes, Trail::Logins];
 
-    fn tag(self) -> u8 {
+    pub(super) fn tag(self) -> u8 {
         match self {
             Trail::Changes => b'a',
             Trail::Logins => b'l',
@@ -123,4 +123,20 @@ pub(crate) fn audit_entries(tenant: TenantId, trail: Trail, from: u64, before: u
         start: Bound::Included(audit_entry(tenant, trail, from)),
         end: Bound::Excluded(audit_entry(tenant, trail, before)),
     }
+}
+
+/// All rows of a tenant but its summary, in key order. They start after the key `after`, which lacks the tenant's id and may be empty.
+pub(crate) fn carried(tenant: TenantId, after: &[u8]) -> impl Iterator<Item = KeyRange> + use<> {
+    let (first, after) = (after.first().copied(), with_tenant(tenant, after));
+    let tags = [Trail::Changes.tag(), TOKEN_EXPIRY, Trail::Logins.tag(), TOKEN, USER].into_iter();
+    tags.filter(move |tag| Some(*tag) >= first)
+        .map(move |tag| to_end(tag, tenant, Bound::Excluded(tagged(tag, tenant).max(after.clone()))))
+}
+
+pub(crate) fn without_tenant(key: &[u8]) -> Vec<u8> {
+    key.iter().take(1).chain(key.iter().skip(5)).copied().collect()
+}
+
+pub(crate) fn with_tenant(tenant: TenantId, carried: &[u8]) -> Vec<u8> {
+    carried.split_first().map(|(tag, rest)| key(*tag, tenant, rest)).unwrap_or_default()
 }

@@ -67,9 +67,9 @@ impl AccountTable {
     }
 
     /// Returns the tenant whose sweep has been due for the longest time.
-    pub(crate) fn sweep_due(&self, now_ms: u64) -> Option<TenantId> {
+    pub(crate) fn sweep_due(&self, now_ms: u64, is_frozen: impl Fn(TenantId) -> bool) -> Option<TenantId> {
         let expiries = self.0.iter().filter_map(|(tenant, entry)| Some((entry.expiry_ms?, *tenant)));
-        let (expiry_ms, tenant) = expiries.min()?;
+        let (expiry_ms, tenant) = expiries.filter(|(_, tenant)| !is_frozen(*tenant)).min()?;
         (expiry_ms.saturating_add(SWEEP_DELAY_MS) <= now_ms).then_some(tenant)
     }
 }

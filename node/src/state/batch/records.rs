@@ -80,6 +80,16 @@ impl Batch {
         self.store_header(tenant, key, None, new);
     }
 
+    /// Removes the record or the tombstone of a staged transfer, without a change event.
+    pub(crate) fn unload(&mut self, tenant: TenantId, key: &str) -> Result<(), StoreError> {
+        if let Some(old) = self.raw_record(tenant, key)? {
+            self.remove(tenant, key, &old, None);
+        } else if let Some(old) = self.tombstone(tenant, key)? {
+            self.remove_tombstone(tenant, key, &old);
+        }
+        Ok(())
+    }
+
     /// `value` is only included in the change event.
     fn write_header(&mut self, tenant: TenantId, key: &str, old: Option<&StoredHeader>, new: &Header, value: Option<Bytes>) {
         let header = self.store_header(tenant, key, old, new);

@@ -100,7 +100,7 @@ impl Batch {
         self.replace_request_row(keys::request(*tenant, *id), Some(row), None);
         self.replace_request_row(keys::request_expiry(expires_ms, *tenant, *id), Some(&Bytes::new()), None);
         // A deleted tenant has no usage counters.
-        if self.tables.tenants.by_id(*tenant).is_some() {
+        if self.tables.is_in_use(*tenant) {
             self.change_usage(*tenant, |usage| {
                 usage.request_bytes = usage.request_bytes.saturating_sub(charge(row))
             });
@@ -121,7 +121,7 @@ pub(crate) fn unexpired_payload(row: &Bytes, now_ms: u64) -> Result<Option<Bytes
 }
 
 /// Returns the expiry and the payload.
-fn decode(row: &Bytes) -> Result<(u64, Bytes), StoreError> {
+pub(crate) fn decode(row: &Bytes) -> Result<(u64, Bytes), StoreError> {
     fields::decode("an idempotency record", row).map_err(|error| StoreError::damaged(Keyspace::Requests, error))
 }
 

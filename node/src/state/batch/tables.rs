@@ -100,6 +100,14 @@ impl Batch {
         self.replace_tenant_row(keys::staged_transfer(storage_id), old.as_ref().map(fields::encode), row);
     }
 
+    /// Allows creating a standalone tenant again that has moved away.
+    pub(crate) fn forget_moved_away(&mut self, tenant: &str) {
+        for revision in self.tables.transfers.moved_away(tenant) {
+            let old = Arc::make_mut(&mut self.tables.transfers.committed).remove(&revision);
+            self.replace_tenant_row(keys::committed_transfer(revision), old.as_deref().map(fields::encode), None);
+        }
+    }
+
     /// Stores the transfer that was committed at `revision`. A full table drops its oldest.
     pub(crate) fn remember_commit(&mut self, revision: u64, new: CommittedTransfer) {
         self.replace_tenant_row(keys::committed_transfer(revision), None, Some(fields::encode(&new)));

@@ -123,7 +123,7 @@ pub enum Command {
     Account(Box<AccountCommand>),
     /// Removes a tenant's expired tokens and sessions. Proposed by the leader.
     SweepAccounts { tenant: TenantId },
-    /// A step of a restore.
+    /// A step of a restore or a move.
     Transfer(TransferCommand),
 }
 
@@ -133,6 +133,7 @@ impl Command {
         match self {
             Command::Write(write) => write.level(),
             Command::Transfer(TransferCommand::Commit(commit)) if commit.has_several_claims() => Level::CLAIMS,
+            Command::Transfer(command) if command.is_move() => Level::MOVES,
             Command::Transfer(_) => Level::BACKUP,
             Command::PutTenantAccess { access, .. } if access.has_several_claims() => Level::CLAIMS,
             Command::PutTenantAccess { weight, .. } if !weight.is_default() => Level::WEIGHT,

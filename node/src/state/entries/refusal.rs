@@ -1,7 +1,13 @@
 //! The reasons for refusing a command. Every member reaches the same decision, and the proposer receives it.
 
 use crate::{
-    state::{accounts::AccountRefusal, codec::numbered::choice, level::Level, rows::record::Kind, transfers::TransferRefusal},
+    state::{
+        accounts::AccountRefusal,
+        codec::numbered::choice,
+        level::Level,
+        rows::record::Kind,
+        transfers::{MoveRefusal, TransferRefusal},
+    },
     storage::StoreError,
 };
 
@@ -131,6 +137,8 @@ pub enum Refusal {
     TenantRestored,
     /// A step of a transfer was refused.
     Transfer(TransferRefusal),
+    /// A move has frozen the tenant, taken it to another shard, or reserved its name.
+    TenantMoving,
 }
 
 impl Refusal {
@@ -181,6 +189,7 @@ choice!("refusal", Refusal {
     30 = Account(refusal),
     31 = TenantRestored,
     32 = Transfer(refusal),
+    33 = TenantMoving,
 });
 
 /// An error that aborts a command.
@@ -207,6 +216,12 @@ impl From<AccountRefusal> for ApplyError {
 impl From<TransferRefusal> for ApplyError {
     fn from(refusal: TransferRefusal) -> Self {
         ApplyError::Refused(Refusal::Transfer(refusal))
+    }
+}
+
+impl From<MoveRefusal> for ApplyError {
+    fn from(refusal: MoveRefusal) -> Self {
+        TransferRefusal::Move(refusal).into()
     }
 }
 

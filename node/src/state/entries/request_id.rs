@@ -58,7 +58,7 @@ pub(crate) fn decode_cached(row: &Bytes, now_ms: u64) -> Result<Option<CachedRes
 }
 
 impl CachedResponse {
-    fn decode(row: &Bytes) -> Result<Self, StoreError> {
+    pub(crate) fn decode(row: &Bytes) -> Result<Self, StoreError> {
         let decoded: Result<_, DecodeError> = fields::decode("an idempotency record", row);
         decoded.map_err(|error| StoreError::damaged(Keyspace::Requests, error))
     }

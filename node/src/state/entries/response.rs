@@ -5,6 +5,7 @@ use kvfleet_api::{
     access::TenantReport,
     admin::SettingsStatus,
     backup::Transfer,
+    moves::{Departure, MoveState, Origin},
     tenant::{TenantStatus, Weight},
 };
 
@@ -58,11 +59,13 @@ pub enum Response {
     Level(Level),
     /// The records with the prefix are hidden, and their removal has progressed this far.
     RangeDeleted(RangeProgress),
-    /// The status of a tenant whose declared credentials or weight are not the default.
+    /// The status of a tenant whose declared credentials or weight are not the default, or that has a move.
     TenantWithAccess {
         status: Box<TenantStatus>,
         access: Box<TenantAccess>,
         weight: Weight,
+        origin: Option<Box<Origin>>,
+        departure: Option<Box<Departure>>,
     },
     /// An account command was applied.
     Account(AccountOutcome),
@@ -71,6 +74,8 @@ pub enum Response {
         /// The transfers that a stage, commit or drop refers to.
         transfers: Vec<Transfer>,
     },
+    /// A step of a move was applied.
+    Move(Box<MoveState>),
 }
 
 choice!("response", Response {
@@ -86,9 +91,10 @@ choice!("response", Response {
     10 = Level(level),
     11 = Otherwise { 1 = part, 2 = results },
     12 = RangeDeleted(deleted),
-    13 = TenantWithAccess { 1 = status, 2 = access, 3 = weight },
+    13 = TenantWithAccess { 1 = status, 2 = access, 3 = weight, 4 = origin, 5 = departure },
     14 = Account(outcome),
     15 = Transfers { 1 = transfers },
+    16 = Move(state),
 });
 
 /// A check or operation of a write, by zero-based index.
@@ -121,7 +127,17 @@ impl Response {
     pub fn tenant_report(&self) -> Option<TenantReport> {
         match self {
             Response::Tenant(status) => Some(TenantStatus::clone(status).into()),
-            Response::TenantWithAccess { status, access, weight } => Some(access.report(TenantStatus::clone(status), *weight)),
+            Response::TenantWithAccess {
+                status,
+                access,
+                weight,
+                origin,
+                departure,
+            } => {
+                let mut report = access.report(TenantStatus::clone(status), *weight);
+                (report.origin, report.departure) = (origin.as_deref().copied(), departure.as_deref().cloned());
+                Some(report)
+            }
             _ => None,
         }
     }

@@ -11,6 +11,7 @@ use crate::state::entries::{
 };
 use crate::state::level::Level;
 use crate::state::tenants::{Restored, Tenant, TenantId};
+use crate::storage::StoreError;
 
 /// Returns the feature level that these limits require. A binary would omit fields that it does not know from the tenant's row. Default
 /// values are never written, so they are safe at any level.
@@ -53,9 +54,12 @@ pub(crate) fn put(
     access: TenantAccess,
     weight: Weight,
 ) -> Result<Response, ApplyError> {
+    batch.tables.check_not_moving(&name)?;
     let stored = batch.tables.tenants.by_name(&name).cloned();
     if let Some(stored) = &stored {
         check_supersedes(stored, &config)?;
+    } else if config.uid == Tenant::STANDALONE_UID && !batch.tables.transfers.moved_away(&name).is_empty() {
+        return Err(Refusal::TenantMoving.into());
     }
     // A token of an earlier Tenant object must not be valid for this one, although both count generations from 1.
     let same_object = stored.as_ref().filter(|stored| stored.is_owned_by(&config));
@@ -83,6 +87,8 @@ pub(crate) fn put(
         credential_issued_at,
         access,
         weight,
+        origin: stored.as_ref().and_then(|stored| stored.origin),
+        departure: stored.as_ref().and_then(|stored| stored.departure.clone()),
         restored: stored.as_ref().and_then(|stored| stored.restored).map(|restored| Restored {
             awaits_owner: false,
             ..restored
@@ -126,6 +132,7 @@ pub(crate) fn release(batch: &mut Batch, name: &str, uid: &str) -> Result<Respon
     if stored.config.uid != uid {
         return Err(Refusal::UidMismatch);
     }
+    batch.tables.check_not_moving(name)?;
     if stored.state == TenantState::Active {
         let revision = batch.next_revision();
         batch.put_tenant(Tenant {
@@ -141,15 +148,23 @@ pub(crate) fn release(batch: &mut Batch, name: &str, uid: &str) -> Result<Respon
 /// stay unreachable until then.
 pub(crate) fn delete(batch: &mut Batch, name: &str, uid: &str) -> Result<Response, ApplyError> {
     let Some(stored) = batch.tables.tenants.by_name(name).cloned() else {
+        batch.forget_moved_away(name);
         return Ok(Response::TenantDeleted { existed: false });
     };
     if stored.config.uid != uid {
         return Err(Refusal::UidMismatch.into());
     }
+    batch.tables.check_not_moving(name)?;
+    remove(batch, &stored)?;
+    Ok(Response::TenantDeleted { existed: true })
+}
+
+pub(crate) fn remove(batch: &mut Batch, stored: &Tenant) -> Result<(), StoreError> {
     batch.next_revision();
     accounts::commands::tenant_deleted(batch, stored.permanent_id())?;
     batch.delete_tenant(stored.id);
-    Ok(Response::TenantDeleted { existed: true })
+    batch.forget_moved_away(&stored.name);
+    Ok(())
 }
 
 fn status_response(batch: &Batch, id: TenantId) -> Response {
@@ -157,9 +172,15 @@ fn status_response(batch: &Batch, id: TenantId) -> Response {
         return Response::TenantDeleted { existed: false };
     };
     let status = Box::new(tenant.status(batch.usage(id).used()));
-    if tenant.access == TenantAccess::default() && tenant.weight.is_default() {
+    if tenant.access == TenantAccess::default() && tenant.weight.is_default() && tenant.origin.is_none() && tenant.departure.is_none() {
         return Response::Tenant(status);
     }
     let (access, weight) = (Box::new(tenant.access.clone()), tenant.weight);
-    Response::TenantWithAccess { status, access, weight }
+    Response::TenantWithAccess {
+        status,
+        access,
+        weight,
+        origin: tenant.origin.map(Box::new),
+        departure: tenant.departure.clone().map(Box::new),
+    }
 }

@@ -233,6 +233,8 @@ fn row_encoding_is_stable() {
         credential_issued_at: 7,
         access: Default::default(),
         restored: None,
+        origin: None,
+        departure: None,
         weight: Weight::DEFAULT,
     };
     let usage = Usage {

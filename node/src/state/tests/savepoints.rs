@@ -75,6 +75,8 @@ fn step(batch: &mut Batch, number: u64) {
                 credential_issued_at: number,
                 access: Default::default(),
                 restored: None,
+                origin: None,
+                departure: None,
                 weight: Weight::DEFAULT,
             });
         }

@@ -1,6 +1,7 @@
 //! Tests of staging, loading, committing and dropping transfers, also across a restart, a crash or a snapshot.
 
 mod commit;
+mod moves;
 
 use kvfleet_api::backup::Transfer;
 

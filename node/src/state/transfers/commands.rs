@@ -4,9 +4,8 @@ use bytes::Bytes;
 use kvfleet_api::backup::Transfer;
 
 use super::{
-    commit,
-    table::{MAX_STAGED, StagedTransfer},
-    types::{LoadEntry, LoadedRow, TransferCommand, TransferName, TransferRefusal},
+    commit, moves, stages,
+    types::{LoadEntry, LoadedRow, TransferCommand, TransferName},
 };
 use crate::{
     state::{
@@ -26,74 +25,69 @@ pub(crate) fn apply(batch: &mut Batch, command: TransferCommand) -> Result<Respo
     let transfers = match command {
         TransferCommand::Stage { name, .. } => vec![stage(batch, name)?],
         TransferCommand::Load { storage_id, entries } => {
-            load(batch, storage_id, entries)?;
+            load(batch, storage_id, None, entries)?;
             Vec::new()
         }
+        TransferCommand::Replace {
+            storage_id,
+            round,
+            entries,
+        } => {
+            load(batch, storage_id, Some(round), entries)?;
+            Vec::new()
+        }
+        TransferCommand::LoadRows { storage_id, round, rows } => {
+            let name = rows.name.clone();
+            moves::load_rows(batch, storage_id, round, *rows)?;
+            return Ok(Response::Move(Box::new(batch.tables.move_state(&name))));
+        }
+        TransferCommand::Move { name, step } => {
+            moves::apply(batch, &name, step)?;
+            return Ok(Response::Move(Box::new(batch.tables.move_state(&name))));
+        }
         TransferCommand::Commit(command) => vec![commit::apply(batch, *command)?],
-        TransferCommand::Drop { id, tenant } => drop_selected(batch, &id, tenant.as_deref()),
+        TransferCommand::Drop { id, tenant } => drop_selected(batch, &id, tenant.as_deref())?,
         TransferCommand::DropIdle => {
             let idle: Vec<_> = batch.tables.transfers.idle(batch.tables.clock_ms).collect();
-            idle.into_iter().for_each(|storage_id| drop_staged(batch, storage_id));
+            idle.into_iter().try_for_each(|storage_id| stages::discard(batch, storage_id))?;
             Vec::new()
         }
     };
     Ok(Response::Transfers { transfers })
 }
 
-fn stage(batch: &mut Batch, name: TransferName) -> Result<Transfer, TransferRefusal> {
+fn stage(batch: &mut Batch, name: TransferName) -> Result<Transfer, ApplyError> {
     if let Some(committed) = batch.tables.transfers.find_committed(&name) {
         return Ok(committed.clone());
     }
     // This frees a slot if it changes anything, so a refusal still changes nothing.
-    drop_selected(batch, &name.id, Some(&name.tenant));
-    if batch.tables.transfers.staged.len() >= MAX_STAGED {
-        let limit = MAX_STAGED as u64;
-        return Err(TransferRefusal::TooManyStaged { limit });
-    }
-    let staged = StagedTransfer {
-        name,
-        active_at_ms: batch.tables.clock_ms,
-        newest_revision: 0,
-    };
-    let storage_id = batch.next_tenant_id();
-    let transfer = staged.describe(storage_id);
-    batch.set_staged(storage_id, Some(staged));
-    Ok(transfer)
+    drop_selected(batch, &name.id, Some(&name.tenant))?;
+    Ok(stages::create(batch, name, None)?)
 }
 
-/// Drops the matching staged transfers. Returns all matching transfers as they were.
-fn drop_selected(batch: &mut Batch, id: &str, tenant: Option<&str>) -> Vec<Transfer> {
+/// Drops the matching stages of restores. Returns all matching transfers as they were.
+fn drop_selected(batch: &mut Batch, id: &str, tenant: Option<&str>) -> Result<Vec<Transfer>, StoreError> {
     let selected = batch.tables.transfers.select(id, tenant);
     for staged in selected.iter().filter(|transfer| transfer.committed.is_none()) {
-        drop_staged(batch, TenantId(staged.storage_id));
+        stages::discard(batch, TenantId(staged.storage_id))?;
     }
-    selected
-}
-
-fn drop_staged(batch: &mut Batch, storage_id: TenantId) {
-    batch.set_staged(storage_id, None);
-    batch.discard_rows(storage_id);
+    Ok(selected)
 }
 
 /// Writes loaded records and tombstones under a staged storage id. The tenant's limits do not apply, and no change event is emitted.
-fn load(batch: &mut Batch, storage_id: TenantId, entries: Vec<LoadEntry>) -> Result<(), ApplyError> {
-    let staged = batch.tables.transfers.staged.get(&storage_id).cloned();
-    let staged = staged.ok_or(TransferRefusal::NotStaged)?;
-    let mut newest_revision = staged.newest_revision;
+fn load(batch: &mut Batch, storage_id: TenantId, round: Option<u64>, entries: Vec<LoadEntry>) -> Result<(), ApplyError> {
+    let mut staged = stages::for_load(batch, storage_id, round)?;
     for LoadEntry { key, row } in entries {
-        if batch.raw_record(storage_id, &key)?.is_some() || batch.tombstone(storage_id, &key)?.is_some() {
+        if round.is_some() {
+            batch.unload(storage_id, &key)?;
+        } else if batch.raw_record(storage_id, &key)?.is_some() || batch.tombstone(storage_id, &key)?.is_some() {
             continue;
         }
         if let LoadedRow::Record { header, .. } | LoadedRow::List { header, .. } = &row {
-            newest_revision = newest_revision.max(header.revision);
+            staged.newest_revision = staged.newest_revision.max(header.revision);
         }
         load_row(batch, storage_id, &key, row)?;
     }
-    let staged = StagedTransfer {
-        active_at_ms: batch.tables.clock_ms,
-        newest_revision,
-        ..staged
-    };
     batch.set_staged(storage_id, Some(staged));
     Ok(())
 }
@@ -101,6 +95,7 @@ fn load(batch: &mut Batch, storage_id: TenantId, entries: Vec<LoadEntry>) -> Res
 fn load_row(batch: &mut Batch, storage_id: TenantId, key: &str, row: LoadedRow) -> Result<(), StoreError> {
     let now_ms = batch.tables.clock_ms;
     match row {
+        LoadedRow::Absent => {}
         // The sweep may have passed the record's expiry, and would never remove it. The effect is that of a sweep.
         LoadedRow::Record { header, .. } | LoadedRow::List { header, .. } if header.is_expired(now_ms) => {
             if let Some(timestamp_ms) = header.timestamp_ms {

@@ -29,7 +29,9 @@ pub(super) fn apply(batch: &mut Batch, commit: Commit) -> Result<Transfer, Apply
         return Ok(committed.clone());
     }
     let staged = batch.tables.transfers.staged.get(&storage_id).filter(|staged| staged.name == name);
-    let staged = staged.ok_or(TransferRefusal::NotStaged)?;
+    let staged = staged
+        .filter(|staged| staged.incoming.is_none())
+        .ok_or(TransferRefusal::NotStaged)?;
     // Range deletes and eviction rely on every record being older than the shard's revision, whatever the caller states.
     let newest_revision = commit.newest_revision.max(staged.newest_revision);
     if newest_revision > MAX_SOURCE_REVISION {
@@ -81,6 +83,8 @@ pub(super) fn apply(batch: &mut Batch, commit: Commit) -> Result<Transfer, Apply
                 access: access.following(&TenantAccess::default(), revision, credential_issued_at),
                 restored: Some(restored(storage_id, true)),
                 weight,
+                origin: None,
+                departure: None,
             };
             (tenant, users, None)
         }
@@ -98,6 +102,7 @@ pub(super) fn apply(batch: &mut Batch, commit: Commit) -> Result<Transfer, Apply
 }
 
 fn check_target(batch: &Batch, name: &str, target: Target) -> Result<Destination, TransferRefusal> {
+    batch.tables.check_not_moving(name).map_err(|_| TransferRefusal::TargetChanged)?;
     match (target, batch.tables.tenants.by_name(name)) {
         (Target::Existing { uid, replace }, Some(tenant)) if tenant.config.uid == uid => {
             if !replace && batch.usage(tenant.id).live_keys() > 0 {

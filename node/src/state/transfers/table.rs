@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use kvfleet_api::backup::Transfer;
+use kvfleet_api::{backup::Transfer, moves::Arrival};
 
-use super::types::TransferName;
+use super::{carried::Seal, name::TransferName};
 use crate::state::codec::numbered::message;
 use crate::state::tenants::TenantId;
 
@@ -23,9 +23,30 @@ pub(crate) struct StagedTransfer {
     pub(crate) active_at_ms: u64,
     /// The highest revision of a loaded record.
     pub(crate) newest_revision: u64,
+    /// Set if the transfer is a move.
+    pub(crate) incoming: Option<Incoming>,
 }
 
-message!(StagedTransfer { 1 = name, 2 = active_at_ms, 3 = newest_revision });
+message!(StagedTransfer { 1 = name, 2 = active_at_ms, 3 = newest_revision, 4 = incoming });
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Incoming {
+    /// The source shard.
+    pub(crate) from: u32,
+    /// The highest round of a load.
+    pub(crate) round: u64,
+    /// Set while the stage is a complete copy of the tenant.
+    pub(crate) seal: Option<Box<Seal>>,
+}
+
+message!(Incoming { 1 = from, 2 = round, 3 = seal });
+
+impl Incoming {
+    pub(crate) fn describe(&self) -> Arrival {
+        let sealed = self.seal.as_ref().map(|seal| seal.freeze);
+        Arrival { from: self.from, sealed }
+    }
+}
 
 impl StagedTransfer {
     pub(super) fn describe(&self, storage_id: TenantId) -> Transfer {
@@ -57,13 +78,46 @@ pub(crate) struct Transfers {
 }
 
 impl Transfers {
-    /// Returns the committed and then the staged transfers with this id, or only the one to `tenant`.
+    /// Returns the committed and then the staged transfers with this id, or only the one to `tenant`. Omits the stages of moves.
     pub(crate) fn select(&self, id: &str, tenant: Option<&str>) -> Vec<Transfer> {
         let matches = |transfer: &Transfer| transfer.id == id && tenant.is_none_or(|tenant| transfer.tenant == tenant);
         let committed = self.all_committed();
-        let staged = self.staged.iter().map(|(storage_id, staged)| staged.describe(*storage_id));
+        let staged = self.staged.iter().filter(|(_, staged)| staged.incoming.is_none());
+        let staged = staged.map(|(storage_id, staged)| staged.describe(*storage_id));
         let committed = committed.filter(|transfer| matches(transfer)).cloned();
         committed.chain(staged.filter(matches)).collect()
+    }
+
+    /// Iterates over the stages of moves.
+    pub(crate) fn all_incoming(&self) -> impl Iterator<Item = (TenantId, &StagedTransfer, &Incoming)> {
+        self.staged
+            .iter()
+            .filter_map(|(id, staged)| Some((*id, staged, staged.incoming.as_ref()?)))
+    }
+
+    pub(crate) fn incoming(&self, name: &TransferName) -> Option<(TenantId, &StagedTransfer, &Incoming)> {
+        self.all_incoming().find(|(_, staged, _)| staged.name == *name)
+    }
+
+    /// Describes the move of this tenant to the shard. The stage of a cancelled one may remain, so the newest seal is preferred.
+    pub(crate) fn arrival(&self, tenant: &str) -> Option<Arrival> {
+        let stages = self.all_incoming().filter(|(_, staged, _)| staged.name.tenant == tenant);
+        stages
+            .map(|(.., incoming)| incoming.describe())
+            .max_by_key(|arrival| arrival.sealed)
+    }
+
+    /// Returns the revisions at which a standalone tenant of this name moved away. Each has a commit without an id.
+    pub(crate) fn moved_away(&self, tenant: &str) -> Vec<u64> {
+        let found = self
+            .committed
+            .iter()
+            .filter(|(_, commit)| commit.transfer.id.is_empty() && commit.transfer.tenant == tenant);
+        found.map(|(revision, _)| *revision).collect()
+    }
+
+    pub(crate) fn is_move(&self, storage_id: TenantId) -> bool {
+        self.staged.get(&storage_id).is_some_and(|staged| staged.incoming.is_some())
     }
 
     /// Returns the transfer if it is committed.
@@ -87,7 +141,11 @@ impl Transfers {
 
     /// Returns the storage ids of the staged transfers that have timed out by `now_ms`.
     pub(crate) fn idle(&self, now_ms: u64) -> impl Iterator<Item = TenantId> {
+        let is_sealed = |staged: &StagedTransfer| staged.incoming.as_ref().is_some_and(|incoming| incoming.seal.is_some());
         let is_idle = move |staged: &StagedTransfer| staged.active_at_ms.saturating_add(IDLE_TIMEOUT_MS) <= now_ms;
-        self.staged.iter().filter(move |(_, staged)| is_idle(staged)).map(|(id, _)| *id)
+        self.staged
+            .iter()
+            .filter(move |(_, staged)| is_idle(staged) && !is_sealed(staged))
+            .map(|(id, _)| *id)
     }
 }

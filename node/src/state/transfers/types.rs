@@ -3,9 +3,12 @@
 use bytes::Bytes;
 use kvfleet_api::{
     backup::{REVISION_GAP, Transfer, TransferSummary},
+    moves::{Arrival, MoveState, MoveStep},
     tenant::{TenantConfig, Weight},
 };
 
+use super::carried::CarriedRows;
+pub use super::name::TransferName;
 use crate::state::access::TenantAccess;
 use crate::state::accounts::User;
 use crate::state::codec::numbered::{choice, message};
@@ -19,17 +22,6 @@ pub const MAX_SOURCE_REVISION: u64 = (1 << 53) - 2 * REVISION_GAP;
 message!(Transfer { 1 = id, 2 = tenant, 3 = storage_id, 4 = committed });
 
 message!(TransferSummary { 1 = point_ms, 2 = records, 3 = expired });
-
-/// Identifies a transfer.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TransferName {
-    /// Chosen by the caller.
-    pub id: String,
-    /// The name of the target tenant.
-    pub tenant: String,
-}
-
-message!(TransferName { 1 = id, 2 = tenant });
 
 /// A step of a transfer. Each is safe to repeat.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,6 +45,43 @@ pub enum TransferCommand {
     },
     /// Drops the staged transfers that have had no load for an hour. Proposed by the leader.
     DropIdle,
+    Move {
+        name: TransferName,
+        step: MoveStep,
+    },
+    /// Like `Load`, for a move: it replaces what the keys have.
+    Replace {
+        storage_id: TenantId,
+        round: u64,
+        entries: Vec<LoadEntry>,
+    },
+    LoadRows {
+        storage_id: TenantId,
+        round: u64,
+        rows: Box<CarriedRows>,
+    },
+}
+
+impl TransferCommand {
+    pub fn is_move(&self) -> bool {
+        matches!(self, Self::Move { .. } | Self::Replace { .. } | Self::LoadRows { .. })
+    }
+
+    pub fn is_load(&self) -> bool {
+        matches!(self, Self::Load { .. } | Self::Replace { .. } | Self::LoadRows { .. })
+    }
+
+    /// Returns the name and the estimated size, if the command creates a stage.
+    pub fn as_stage(&self) -> Option<(&TransferName, u64)> {
+        match self {
+            Self::Stage { name, bytes }
+            | Self::Move {
+                name,
+                step: MoveStep::Stage { bytes, .. },
+            } => Some((name, *bytes)),
+            _ => None,
+        }
+    }
 }
 
 choice!("transfer command", TransferCommand {
@@ -61,7 +90,27 @@ choice!("transfer command", TransferCommand {
     3 = Commit(commit),
     4 = Drop { 1 = id, 2 = tenant },
     5 = DropIdle,
+    6 = Move { 1 = name, 2 = step },
+    7 = Replace { 1 = storage_id, 2 = round, 3 = entries },
+    8 = LoadRows { 1 = storage_id, 2 = round, 3 = rows },
 });
+
+choice!("step of a move", MoveStep {
+    1 = Read,
+    2 = Begin { 1 = to },
+    3 = Freeze { 1 = storage_id, 2 = duration_ms },
+    4 = Thaw,
+    5 = Leave { 1 = freeze },
+    6 = Cancel,
+    7 = Finish,
+    8 = Stage { 1 = from, 2 = bytes },
+    9 = Commit(left),
+    10 = Drop,
+});
+
+message!(MoveState { 1 = id, 2 = tenant, 3 = storage_id, 4 = bytes, 5 = keys, 6 = departure, 7 = arrival, 8 = committed });
+
+message!(Arrival { 1 = from, 2 = sealed });
 
 /// A key and its state in the source.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -89,12 +138,15 @@ pub enum LoadedRow {
         timestamp_ms: u64,
         since_ms: u64,
     },
+    /// Only in `Replace`.
+    Absent,
 }
 
 choice!("loaded row", LoadedRow {
     1 = Record { 1 = header, 2 = separate },
     2 = List { 1 = header, 2 = elements },
     3 = Tombstone { 1 = timestamp_ms, 2 = since_ms },
+    4 = Absent,
 });
 
 impl LoadEntry {
@@ -107,7 +159,7 @@ impl LoadEntry {
             LoadedRow::List { header, elements } => {
                 header.charge(&self.key) + elements.iter().map(|element| element.len() as u64 + ELEMENT_BYTES).sum::<u64>()
             }
-            LoadedRow::Tombstone { .. } => 2 * self.key.len() as u64,
+            LoadedRow::Tombstone { .. } | LoadedRow::Absent => 2 * self.key.len() as u64,
         }
     }
 }
@@ -170,6 +222,7 @@ pub enum TransferRefusal {
     },
     /// A revision of the source exceeds [`MAX_SOURCE_REVISION`].
     RevisionTooHigh,
+    Move(MoveRefusal),
 }
 
 choice!("transfer refusal", TransferRefusal {
@@ -178,4 +231,31 @@ choice!("transfer refusal", TransferRefusal {
     3 = TargetChanged,
     4 = TooManyStaged { 1 = limit },
     5 = RevisionTooHigh,
+    6 = Move(refusal),
+});
+
+/// See [`kvfleet_api::moves::conflict`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MoveRefusal {
+    NotMoving,
+    TenantBusy,
+    WrongPhase,
+    Restored,
+    RangeDelete,
+    Thawed,
+    NotSealed,
+    TooEarly,
+    StaleRound,
+}
+
+choice!("move refusal", MoveRefusal {
+    1 = NotMoving,
+    2 = TenantBusy,
+    3 = WrongPhase,
+    4 = Restored,
+    5 = RangeDelete,
+    6 = Thawed,
+    7 = NotSealed,
+    8 = TooEarly,
+    9 = StaleRound,
 });

@@ -92,10 +92,13 @@ impl View {
 
     /// Returns a tenant whose expired tokens or sessions await `SweepAccounts`. No I/O.
     pub fn sweep_accounts_due(&self, now_ms: u64) -> Option<TenantId> {
-        self.tables.accounts.sweep_due(self.effective_time(now_ms))
+        let now_ms = self.effective_time(now_ms);
+        self.tables
+            .accounts
+            .sweep_due(now_ms, |tenant| self.tables.has_frozen_accounts(tenant, now_ms))
     }
 
-    fn account_row<M: Message>(&self, key: &[u8]) -> Result<Option<M>, StoreError> {
+    pub(super) fn account_row<M: Message>(&self, key: &[u8]) -> Result<Option<M>, StoreError> {
         self.reader.get(Keyspace::Accounts, key)?.as_ref().map(rows::decode).transpose()
     }
 

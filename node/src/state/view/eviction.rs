@@ -60,7 +60,11 @@ impl View {
     pub fn shrink_due(&self, last: Option<TenantId>) -> Option<TenantId> {
         let is_due = |tenant: &Tenant| {
             let (limits, usage) = (&tenant.config.limits, self.quota_usage(tenant.id));
-            limits.evicts() && checks::writable(tenant).is_ok() && usage.exceeds(limits) && !usage.has_hidden
+            limits.evicts()
+                && checks::writable(tenant).is_ok()
+                && usage.exceeds(limits)
+                && !usage.has_hidden
+                && !tenant.refuses_changes(self.clock_ms())
         };
         let due = self.tables.tenants.iter().filter(|tenant| is_due(tenant)).map(|tenant| tenant.id);
         due.min_by_key(|tenant| (Some(*tenant) <= last, *tenant))

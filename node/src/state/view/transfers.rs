@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use kvfleet_api::backup::Transfer;
+use kvfleet_api::{
+    backup::Transfer,
+    moves::{Arrival, MoveState},
+};
 
 use super::View;
 use crate::state::transfers::TransferName;
@@ -13,12 +16,32 @@ impl View {
         self.tables.transfers.select(id, tenant)
     }
 
-    /// Returns the time of the recovery point of each remembered commit, by storage id.
+    /// Returns the time of the recovery point of each remembered commit, by storage id. A move has none.
     pub fn restored_points(&self) -> BTreeMap<u32, u64> {
         let committed = self.tables.transfers.all_committed();
         committed
             .filter_map(|transfer| Some((transfer.storage_id, transfer.committed?.point_ms)))
+            .filter(|(_, point_ms)| *point_ms > 0)
             .collect()
+    }
+
+    /// Describes the move of this tenant to the shard, while it is staged.
+    pub fn arrival(&self, name: &str) -> Option<Arrival> {
+        self.tables.transfers.arrival(name)
+    }
+
+    pub fn move_state(&self, name: &TransferName) -> MoveState {
+        self.tables.move_state(name)
+    }
+
+    /// Returns all departures and arrivals.
+    pub fn moves(&self) -> Vec<MoveState> {
+        let departures = self.tables.tenants.iter().filter_map(|tenant| {
+            let (id, tenant) = (tenant.departure.as_ref()?.id.clone(), tenant.name.clone());
+            Some(TransferName { id, tenant })
+        });
+        let arrivals = self.tables.transfers.all_incoming().map(|(_, staged, _)| staged.name.clone());
+        departures.chain(arrivals).map(|name| self.move_state(&name)).collect()
     }
 
     /// Whether the shard remembers a commit of this transfer.

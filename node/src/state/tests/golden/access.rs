@@ -93,7 +93,16 @@ pub(super) fn responses(status: Box<TenantStatus>) -> Vec<(&'static str, Respons
         AccountRefusal::TooManyUsers,
     ];
     let (access, weight) = (full_access(), Weight::DEFAULT);
-    let mut responses = vec![("tenant with access", Response::TenantWithAccess { status, access, weight })];
+    let mut responses = vec![(
+        "tenant with access",
+        Response::TenantWithAccess {
+            status,
+            access,
+            weight,
+            origin: None,
+            departure: None,
+        },
+    )];
     responses.extend(outcomes.map(|outcome| ("account", Response::Account(outcome))));
     responses.extend(refusals.map(|refusal| ("account refused", refused(Refusal::Account(refusal)))));
     responses

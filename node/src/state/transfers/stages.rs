@@ -1,0 +1,57 @@
+//! Creates and drops the stages of restores and moves, and admits their loads.
+
+use kvfleet_api::backup::Transfer;
+
+use super::{
+    table::{Incoming, MAX_STAGED, StagedTransfer},
+    types::{MoveRefusal, TransferName, TransferRefusal},
+};
+use crate::{
+    state::{accounts, batch::Batch, tenants::TenantId},
+    storage::StoreError,
+};
+
+pub(super) fn create(batch: &mut Batch, name: TransferName, incoming: Option<Incoming>) -> Result<Transfer, TransferRefusal> {
+    if batch.tables.transfers.staged.len() >= MAX_STAGED {
+        let limit = MAX_STAGED as u64;
+        return Err(TransferRefusal::TooManyStaged { limit });
+    }
+    let staged = StagedTransfer {
+        name,
+        active_at_ms: batch.tables.clock_ms,
+        newest_revision: 0,
+        incoming,
+    };
+    let storage_id = batch.next_tenant_id();
+    let transfer = staged.describe(storage_id);
+    batch.set_staged(storage_id, Some(staged));
+    Ok(transfer)
+}
+
+/// Returns the stage as the caller must store it after a load. Exactly the loads of a move have a round.
+pub(super) fn for_load(batch: &Batch, storage_id: TenantId, round: Option<u64>) -> Result<StagedTransfer, TransferRefusal> {
+    let mut staged = batch
+        .tables
+        .transfers
+        .staged
+        .get(&storage_id)
+        .cloned()
+        .ok_or(TransferRefusal::NotStaged)?;
+    match (&mut staged.incoming, round) {
+        (None, None) => {}
+        (Some(incoming), Some(round)) if round < incoming.round => return Err(TransferRefusal::Move(MoveRefusal::StaleRound)),
+        (Some(incoming), Some(round)) => (incoming.round, incoming.seal) = (round, None),
+        _ => return Err(TransferRefusal::NotStaged),
+    }
+    staged.active_at_ms = batch.tables.clock_ms;
+    Ok(staged)
+}
+
+pub(super) fn discard(batch: &mut Batch, storage_id: TenantId) -> Result<(), StoreError> {
+    if batch.tables.transfers.is_move(storage_id) {
+        accounts::moved::clear(batch, storage_id)?;
+    }
+    batch.set_staged(storage_id, None);
+    batch.discard_rows(storage_id);
+    Ok(())
+}

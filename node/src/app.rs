@@ -12,6 +12,7 @@ mod eviction;
 mod failure;
 mod feed;
 mod memory;
+mod moves;
 mod operations;
 mod principal;
 mod propose;
@@ -34,14 +35,16 @@ pub use action::{Action, CostEstimate, Keys, Verb};
 pub(crate) use admission::admit_blocking;
 pub use admission::{Admission, Identity, SELF_ALIAS};
 pub(crate) use failure::{
-    batch_too_large, key_exists, key_not_found, precondition_failed, refusal as refused, sweep_incomplete, unauthenticated, unexpected,
-    value_too_large,
+    batch_too_large, is_moving, key_exists, key_not_found, moving, precondition_failed, refusal as refused, sweep_incomplete,
+    unauthenticated, unexpected, value_too_large,
 };
 pub use feed::{EventFormat, Feed, FeedEvent, FeedPage, FeedStart};
 pub use memory::{TenantMemory, UNTRACKED_BYTES};
+pub(crate) use moves::HOLD_INTERVAL;
+pub use moves::{Presence, TenantRef};
 pub use operations::PatchOptions;
-pub use principal::Principal;
-pub(crate) use principal::no_grant;
+pub(crate) use principal::no_tenant;
+pub use principal::{InitialTenant, Principal};
 pub use propose::WriteOutcome;
 pub use range::RangeDeleteResult;
 pub use read::{CountAs, GetResult, KeysRequest, PageLimits, PageResult, ReadInfo, ReadOptions, ScanRequest};

@@ -7,6 +7,7 @@
 //! slashes, and `%2F` in it is a slash. So a single handler takes every request, and `route` lists the resources.
 
 mod connection;
+mod fallback;
 mod handle;
 mod port;
 pub mod relay;
@@ -20,7 +21,7 @@ mod server;
 mod tests;
 
 pub use port::DataPort;
-pub(crate) use request::caller::{Caller, by_grant};
+pub(crate) use request::caller::{Caller, by_search, by_token, claimed_tenant};
 pub use server::{PortTls, Server, ServerAborter, serve, serve_with_tls};
 pub(crate) use server::{starts_with_tls, watchdog};
 #[cfg(any(test, fuzzing))]

@@ -40,11 +40,10 @@ find: if length > limit {
 replace: if length == u64::MAX {
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::request::body::tests::decompression_bomb_is_bounded_by_the_limit"]
 ---
-name: a-forwarded-request-is-forwarded
-proves: a request takes one hop between shards at most
+name: a-request-takes-a-third-hop
+proves: a request takes two hops between shards at most
 file: node/src/http/relay.rs
-find: |2-
-  head.extensions.get::<Forwarded>().is_some()
+find: "head.headers.contains_key(SECOND_HOP)"
 replace: |2-
   false
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::shards::request_takes"]
@@ -151,7 +150,7 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::matrix
 ---
 name: a-silent-shard-has-no-tenants
 proves: a tenant is not reported absent while a shard does not respond
-file: node/src/http/relay/directory.rs
+file: node/src/http/relay/search.rs
 find: "is_complete &= has_tenant.is_some();"
 replace: "is_complete |= has_tenant.is_some();"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::grants::tenant_is_not_reported"]
@@ -190,9 +189,9 @@ check: [cargo, test, --locked, -p, kvfleet-node, --test, process, --, "tls::only
 ---
 name: a-token-opens-another-shard
 proves: a token never gives access to the tenant with the same id on another shard
-file: node/src/http/request/caller.rs
-find: "port.relay.is_own_shard("
-replace: "shard != u32::MAX || port.relay.is_own_shard("
+file: node/src/app/moves.rs
+find: "tenant.token_identity(shard) == origin"
+replace: "tenant.token_identity(shard).1 == origin.1"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::shards::token_"]
 ---
 name: a-token-stays-rejected

@@ -17,7 +17,7 @@ use super::{
     action::{Action, Keys, Verb},
     admission::Admission,
     blocking::blocking,
-    failure::{not_applied, refusal, unexpected_response},
+    failure::{not_applied, unexpected_response},
     principal::Principal,
     read::ReadOptions,
     service::App,
@@ -183,13 +183,14 @@ impl App {
         change: AccountChange,
         options: &AccountOptions,
     ) -> Result<Result<AccountOutcome, AccountRefusal>, Failure> {
+        self.wait_for_thaw(tenant, options.deadline).await?;
         let trace_id = options.trace_id.clone();
         let actor = Actor { subject, trace_id, proof };
         let command = Command::Account(Box::new(AccountCommand { tenant, actor, change }));
         let outcome = match self.group.propose(command, options.deadline).await? {
             Response::Account(outcome) => outcome,
             Response::Refused(Refusal::Account(refusal)) => return Ok(Err(refusal)),
-            Response::Refused(other) => return Err(refusal(other)),
+            Response::Refused(other) => return Err(self.command_refused(other)),
             other => return Err(unexpected_response(&other)),
         };
         if let AccountOutcome::Done { revision }

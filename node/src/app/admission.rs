@@ -107,7 +107,7 @@ impl App {
     ///
     /// # Errors
     /// `token-invalid`, `token-expired`, `tenant-forbidden`, `scope-missing`, `tenant-suspended`, `tenant-read-only`, `rate-limited`, or an
-    /// error of the read barrier that confirms a denial.
+    /// error of the read barrier that confirms a denial. `overloaded` if the tenant has left, or stays frozen for a write.
     pub async fn admit(&self, principal: &Principal, action: Action<'_>, deadline: Instant) -> Result<Admission, Failure> {
         let admission = self.admit_part(principal, action, deadline).await?;
         self.count_request(&admission, RateScope::Leader)?;
@@ -117,10 +117,20 @@ impl App {
     /// Like [`App::admit`], but does not count against the rate limit: for the next part of a request, or one that is counted elsewhere.
     pub async fn admit_part(&self, principal: &Principal, action: Action<'_>, deadline: Instant) -> Result<Admission, Failure> {
         match self.admit_cached(principal, &action) {
-            Ok(admission) => Ok(admission),
+            Ok(admission) if admission.tenant.departure.is_none() => Ok(admission),
             // Boxed to keep the future of the hot path small.
-            Err(_) => Box::pin(self.admit_or_confirm(principal, &action, deadline)).await,
+            _ => Box::pin(self.admit_after_thaw(principal, &action, deadline)).await,
         }
+    }
+
+    /// Holds a write during a freeze. It is admitted first, so that a revoked token takes none of its tenant's wait slots.
+    async fn admit_after_thaw(&self, principal: &Principal, action: &Action<'_>, deadline: Instant) -> Result<Admission, Failure> {
+        let admission = self.admit_or_confirm(principal, action, deadline).await?;
+        if !(action.verb.is_write() && self.is_frozen(principal.claimed_id())) {
+            return Ok(admission);
+        }
+        self.wait_for_thaw(principal.claimed_id(), deadline).await?;
+        self.admit_or_confirm(principal, action, deadline).await
     }
 
     /// Whether the latest view allows an optional part of a request, such as returning the written record. A denial is not confirmed.
@@ -140,7 +150,7 @@ impl App {
             .admit_in(&self.views.latest(), Freshness::MayLag, principal, action, deadline)
             .await
         {
-            Err(denial) if !principal.is_denial_final(denial.0.code) => {
+            Err(denial) if !principal.is_denial_final(denial.0.code) && !failure::is_moving(&denial.0) => {
                 let point = self.group.read_barrier(deadline).await?;
                 self.admit_in(&point.view, Freshness::UpToDate, principal, action, deadline).await
             }
@@ -161,7 +171,7 @@ impl App {
         if row.is_none() && principal.issued().is_some() && !principal.is_refresh_token() {
             row = Box::pin(self.read_row(view, freshness, principal, deadline)).await?;
         }
-        admit(view, principal, row, action)
+        admit(view, principal, row, action).map_err(|denial| self.check_not_moved(view, principal.claimed_id()).err().unwrap_or(denial))
     }
 
     /// Reads and caches the row of an issued token.
@@ -179,7 +189,11 @@ impl App {
         let found = blocking(&self.pools.points, tenant, deadline, move || reader.credential(tenant, &id, &hash)).await?;
         let revocations = view.revocations(tenant);
         let row = match (found, freshness) {
-            (Some(permissions), _) => Arc::new(CachedRow::Present { revocations, permissions }),
+            (Some(permissions), _) => Arc::new(CachedRow::Present {
+                tenant,
+                revocations,
+                permissions,
+            }),
             (None, Freshness::UpToDate) => Arc::new(CachedRow::Revoked),
             (None, Freshness::MayLag) => return Ok(None),
         };
@@ -211,22 +225,11 @@ impl App {
         denial.is_none_or(|denial| denial.0.code == Code::TenantSuspended)
     }
 
-    /// Whether this member's latest view has an active tenant with this name.
-    pub fn has_tenant(&self, name: &str) -> bool {
-        active_tenant(&self.views.peek(), name).is_some()
-    }
-
-    /// Like [`App::has_tenant`], but confirms an absence behind a read barrier.
-    pub async fn confirm_tenant(&self, name: &str, deadline: Instant) -> Result<bool, Failure> {
-        Ok(self.has_tenant(name) || active_tenant(&self.group.read_barrier(deadline).await?.view, name).is_some())
-    }
-
     /// Binds a ServiceAccount or OIDC token to a tenant of this shard. Any pod can get such a token, so it must have a grant before it uses
     /// anything of the tenant's. Fails like [`App::admit`].
-    pub async fn bind_external(&self, credential: &Arc<Credential>, name: &str, deadline: Instant) -> Result<Principal, Failure> {
-        let tenant = active_tenant(&self.views.peek(), name).ok_or_else(super::principal::no_grant)?;
-        let principal = Principal::external(credential, &tenant);
-        self.admit_part(&principal, Action::new(name, Verb::Whoami, Keys::None, 0), deadline)
+    pub async fn bind_external(&self, credential: &Arc<Credential>, tenant: &Tenant, deadline: Instant) -> Result<Principal, Failure> {
+        let principal = Principal::new(credential, tenant);
+        self.admit_part(&principal, Action::new(&tenant.name, Verb::Whoami, Keys::None, 0), deadline)
             .await?;
         Ok(principal)
     }
@@ -238,8 +241,12 @@ pub(crate) fn admit_blocking(view: &View, principal: &Principal, action: &Action
     if let (None, Some(token)) = (&row, principal.issued())
         && let Some(permissions) = view.credential(principal.claimed_id(), &token.id, &token.hash)?
     {
-        let revocations = view.revocations(principal.claimed_id());
-        row = Some(Arc::new(CachedRow::Present { revocations, permissions }));
+        let (tenant, revocations) = (principal.claimed_id(), view.revocations(principal.claimed_id()));
+        row = Some(Arc::new(CachedRow::Present {
+            tenant,
+            revocations,
+            permissions,
+        }));
     }
     admit(view, principal, row, action)
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvfleet_api::{Code, error::Outcome};
+use kvfleet_api::{Code, Problem, error::Outcome};
 
 use crate::{
     auth::AuthError,
@@ -68,6 +68,20 @@ pub(super) fn not_applied(failure: Failure) -> Failure {
     failure.outcome(Outcome::NotApplied)
 }
 
+/// Distinguishes [`moving`] from other causes of `overloaded`.
+const MOVING_POINTER: &str = "tenant";
+
+/// A move has frozen the tenant or taken it away.
+pub(crate) fn moving() -> Failure {
+    let detail = "the tenant is moving to another shard, or has just been removed from this one; try again";
+    not_applied(Failure::new(Code::Overloaded, detail).pointer(MOVING_POINTER))
+}
+
+/// Whether a request has failed with [`moving`] before it had any effect, so that it can be routed again.
+pub(crate) fn is_moving(problem: &Problem) -> bool {
+    problem.code == Code::Overloaded && problem.pointer.as_deref() == Some(MOVING_POINTER) && problem.outcome != Some(Outcome::Unknown)
+}
+
 /// Converts the state machine's refusal of a command on records.
 pub(crate) fn refusal(refusal: Refusal) -> Failure {
     match refusal {
@@ -79,6 +93,7 @@ pub(crate) fn refusal(refusal: Refusal) -> Failure {
             Code::Overloaded,
             "a restore replaced the tenant's records during this request; try again",
         )),
+        Refusal::TenantMoving => moving(),
         Refusal::TenantSuspended => Failure::new(
             Code::TenantSuspended,
             "the tenant is suspended; its owner can change spec.access of the Tenant to resume it",
@@ -218,6 +233,7 @@ pub(super) fn unexpected_response(response: &Response) -> Failure {
         Response::TokenSpent { .. } => "a join token",
         Response::Account(_) => "the response of an account command",
         Response::Transfers { .. } => "transfers",
+        Response::Move(_) => "a move",
         Response::Level(_) => "a feature level",
         Response::RangeDeleted(_) => "the response of a range delete",
     };
@@ -265,6 +281,13 @@ pub(super) fn compacted(oldest: u64, what: &str) -> Failure {
     let Failure(mut problem) = Failure::new(Code::RevisionCompacted, detail);
     problem.oldest_revision = Some(oldest);
     Failure(problem)
+}
+
+/// A feed's tenant has left the shard, which keeps the history.
+pub(super) fn history_left_behind() -> Failure {
+    let detail = "the tenant has moved to another shard, without its history. Read the records again (initial=true does it in one \
+                  request), and continue from there";
+    Failure::new(Code::RevisionCompacted, detail)
 }
 
 /// This member did not apply the reader's `min_revision` in time.

@@ -25,6 +25,7 @@ use super::{
     blocking::{acquire_slot, blocking, read_in_slot},
     failure,
     memory::{UNTRACKED_BYTES, try_wait_slot},
+    moves::by_permanent_id,
     principal::Principal,
     service::App,
 };
@@ -70,6 +71,8 @@ pub struct Feed {
     /// Number of changes to read for the next page. Events are larger than stored changes, so a lagging feed would otherwise read many
     /// changes that do not fit.
     read_ahead: usize,
+    /// Whether the tenant had a move at the last check of access.
+    is_departing: bool,
     /// Counts the feed among the tenant's waiting requests.
     _wait_slot: Share,
 }
@@ -126,6 +129,7 @@ impl App {
         };
         Ok(Feed {
             app: self.clone(),
+            is_departing: admission.tenant().departure.is_some(),
             admission,
             prefix: prefix.into(),
             subscriber,
@@ -285,17 +289,21 @@ impl Feed {
         }
     }
 
-    /// Checks that the caller may still read the records under the prefix, and that no restore has replaced them.
-    async fn check_access(&self) -> Result<(), Failure> {
+    /// Checks that the caller may still read the records under the prefix, and that no restore or move has replaced them.
+    async fn check_access(&mut self) -> Result<(), Failure> {
         let (principal, action) = (self.admission.principal(), action(&self.admission.tenant().name, &self.prefix));
         let cached = self.app.admit_cached(principal, &action).ok();
         let current = match cached {
             Some(admission) => admission,
             None => {
                 let (view, deadline) = (self.app.views.latest(), Instant::now() + READ_TIMEOUT);
+                if by_permanent_id(&view, principal.claimed_id()).map_or(self.is_departing, |tenant| tenant.left_for().is_some()) {
+                    return Err(failure::history_left_behind());
+                }
                 Box::pin(self.app.admit_in(&view, Freshness::MayLag, principal, &action, deadline)).await?
             }
         };
+        self.is_departing = current.tenant().departure.is_some();
         match current.tenant().restored {
             Some(restored) if current.tenant().id != self.admission.tenant().id => Err(before_restore(restored)),
             _ => Ok(()),
@@ -346,7 +354,7 @@ impl Feed {
     }
 }
 
-/// Returns the revision of the tenant's last restore, or 0. Fails if the feed would start before it.
+/// Returns the revision of the tenant's last restore or move, or 0. Fails if the feed would start before it.
 fn history_start(tenant: &Tenant, start: FeedStart) -> Result<u64, Failure> {
     let Some(restored) = tenant.restored else { return Ok(0) };
     match start {
@@ -359,7 +367,7 @@ fn history_start(tenant: &Tenant, start: FeedStart) -> Result<u64, Failure> {
 fn before_restore(restored: Restored) -> Failure {
     failure::compacted(
         restored.revision,
-        "a restore has replaced the tenant's records, so the changes before it",
+        "the tenant was restored or has moved to another shard, so the changes before that",
     )
 }
 

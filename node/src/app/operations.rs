@@ -158,6 +158,7 @@ impl App {
             // as new as the record that was read, so it has that response.
             (Err(Failure(problem)), Some(request)) if problem.status < 500 && !is_denial(problem.code) => {
                 let view = self.views.latest();
+                self.check_not_moved(&view, principal.claimed_id())?;
                 let lookup = blocking(&self.pools.points, tenant, deadline, move || view.cached_response(tenant, &request));
                 match lookup.await? {
                     None => Err(Failure(problem)),

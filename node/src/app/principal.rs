@@ -4,6 +4,7 @@ use std::{borrow::Cow, sync::Arc};
 
 use kvfleet_api::{Code, tenant::TenantState};
 
+use super::failure;
 use crate::{
     auth::{CachedRow, Credential, CredentialKind, IssuedToken, Purpose, unix_seconds},
     protocol::problem::Failure,
@@ -18,9 +19,21 @@ use crate::{
 #[derive(Clone, Debug)]
 pub struct Principal {
     credential: Arc<Credential>,
+    /// The permanent id on this shard. The id in a token may be that of another shard, where it means another tenant.
     id: TenantId,
+    initial: InitialTenant,
     /// The tenant's name, if the credential has none.
     name: Option<Arc<str>>,
+}
+
+/// The state of a principal's tenant when the principal was created. It saves a request further lookups, and authorises nothing.
+#[derive(Clone, Copy, Debug)]
+pub struct InitialTenant {
+    pub storage_id: TenantId,
+    pub weight: u32,
+    /// The shard that the tenant was created on, if it has moved.
+    pub origin_shard: Option<u32>,
+    pub is_departing: bool,
 }
 
 /// The permissions of a principal in one view.
@@ -31,29 +44,30 @@ pub(super) struct Rights<'a> {
 }
 
 impl Principal {
-    /// Returns `None` for a ServiceAccount or OIDC token, which names no tenant.
-    pub fn new(credential: &Arc<Credential>) -> Option<Self> {
-        Some(Principal {
-            id: credential.tenant()?.id,
-            credential: Arc::clone(credential),
-            name: None,
-        })
-    }
-
-    /// Binds a ServiceAccount or OIDC token to the tenant that its request names.
-    pub(super) fn external(credential: &Arc<Credential>, tenant: &Tenant) -> Self {
+    /// Binds a token to the tenant of its name and origin, or a ServiceAccount or OIDC token to the tenant that its request names.
+    pub fn new(credential: &Arc<Credential>, tenant: &Tenant) -> Self {
         Principal {
             credential: Arc::clone(credential),
             id: tenant.permanent_id(),
-            name: Some(tenant.name.as_str().into()),
+            initial: InitialTenant {
+                storage_id: tenant.id,
+                weight: tenant.weight(),
+                origin_shard: tenant.origin.map(|origin| origin.shard),
+                is_departing: tenant.departure.is_some(),
+            },
+            name: credential.tenant().is_none().then(|| tenant.name.as_str().into()),
         }
+    }
+
+    pub fn initial(&self) -> InitialTenant {
+        self.initial
     }
 
     pub fn credential(&self) -> &Credential {
         &self.credential
     }
 
-    /// Returns the tenant's permanent id in the credential, which may have been revoked.
+    /// Returns the permanent id of the claimed tenant on this shard. The credential may have been revoked.
     pub fn claimed_id(&self) -> TenantId {
         self.id
     }
@@ -95,6 +109,8 @@ impl Principal {
     pub(super) fn cached_row(&self, view: &View) -> Option<Arc<CachedRow>> {
         let row = self.issued()?.row.load_full()?;
         match *row {
+            // The tenant has left and returned, so its counter is a different one.
+            CachedRow::Present { tenant, .. } if tenant != self.id => None,
             CachedRow::Present { revocations, .. } if revocations != view.revocations(self.id) => None,
             _ => Some(row),
         }
@@ -110,16 +126,14 @@ impl Principal {
         }
     }
 
-    /// Returns the claimed tenant if it is active in `view`.
+    /// Returns the claimed tenant if it is active in `view`, and has not left.
     pub(super) fn tenant(&self, view: &View) -> Result<Arc<Tenant>, Failure> {
         // Compare the id too: a recreated tenant of the same name is a different tenant.
-        let tenant = view.tenant(self.claimed_name());
-        let tenant = tenant.filter(|tenant| tenant.state == TenantState::Active && tenant.permanent_id() == self.id);
-        tenant.ok_or_else(|| match self.credential.kind {
-            CredentialKind::External(_) => no_grant(),
-            CredentialKind::Issued(_) => revoked(),
-            CredentialKind::Own { .. } | CredentialKind::Grant { .. } => outdated(),
-        })
+        match view.tenant(self.claimed_name()).filter(|tenant| tenant.permanent_id() == self.id) {
+            Some(tenant) if tenant.left_for().is_some() => Err(failure::moving()),
+            Some(tenant) if tenant.state == TenantState::Active => Ok(tenant),
+            _ => Err(no_tenant(&self.credential)),
+        }
     }
 
     /// Returns the principal's permissions in `tenant`. `row` is the current row of an issued token. A refresh token has no permissions.
@@ -194,6 +208,15 @@ impl<'a> Rights<'a> {
     }
 }
 
+/// The denial of a credential whose tenant does not exist.
+pub(crate) fn no_tenant(credential: &Credential) -> Failure {
+    match credential.kind {
+        CredentialKind::External(_) => no_grant(),
+        CredentialKind::Issued(_) => revoked(),
+        CredentialKind::Own { .. } | CredentialKind::Grant { .. } => outdated(),
+    }
+}
+
 fn outdated() -> Failure {
     let detail = "the token is no longer accepted: it was rotated or revoked, or its grant or tenant was removed; read the token from its \
                   Secret or file again";
@@ -206,7 +229,7 @@ pub(super) fn revoked() -> Failure {
 }
 
 /// The message must not reveal whether the tenant exists.
-pub(crate) fn no_grant() -> Failure {
+fn no_grant() -> Failure {
     let detail = "no grant gives this ServiceAccount or OIDC token access to the tenant; check the Tenant's spec.grants, and name the tenant \
                   in the path (not `@me`) or in whoami's `tenant` parameter";
     Failure::new(Code::TenantForbidden, detail)

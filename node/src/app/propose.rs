@@ -74,7 +74,13 @@ impl App {
     }
 
     pub(super) async fn propose_write(&self, cost: ForwardCost, write: Write, deadline: Instant) -> Result<WriteOutcome, Failure> {
-        WriteOutcome::from_response(self.group.propose_with_cost(Command::Write(write), cost, deadline).await?)
+        match self.group.propose_with_cost(Command::Write(write), cost, deadline).await? {
+            Response::Written { results } => Ok(WriteOutcome::Applied { succeeded: true, results }),
+            Response::Otherwise { results, .. } => Ok(WriteOutcome::Applied { succeeded: false, results }),
+            Response::NotWritten { part, refusal } => Ok(WriteOutcome::Refused { part, refusal }),
+            Response::Refused(refusal) => Err(self.command_refused(refusal)),
+            other => Err(failure::unexpected_response(&other)),
+        }
     }
 
     /// Whether `bytes` fit the quota only after a sweep, if at all.
@@ -95,16 +101,6 @@ impl App {
 }
 
 impl WriteOutcome {
-    pub(super) fn from_response(response: Response) -> Result<Self, Failure> {
-        match response {
-            Response::Written { results } => Ok(WriteOutcome::Applied { succeeded: true, results }),
-            Response::Otherwise { results, .. } => Ok(WriteOutcome::Applied { succeeded: false, results }),
-            Response::NotWritten { part, refusal } => Ok(WriteOutcome::Refused { part, refusal }),
-            Response::Refused(refusal) => Err(failure::refusal(refusal)),
-            other => Err(failure::unexpected_response(&other)),
-        }
-    }
-
     /// Returns the result of a write of one operation.
     pub(super) fn into_single(self) -> Result<OpOutcome, Failure> {
         match self {

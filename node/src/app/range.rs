@@ -15,7 +15,6 @@ use super::{
     principal::Principal,
     read::{ReadInfo, ReadOptions},
     reap::reap,
-    restored::check_storage_id,
     service::App,
 };
 use crate::{
@@ -60,7 +59,7 @@ impl App {
         let command = Command::DeleteRange { tenant, prefix };
         let revision = match self.group.propose_with_cost(command, cost, deadline).await? {
             Response::RangeDeleted(RangeProgress { revision, .. }) => revision,
-            Response::Refused(refusal) => return Err(failure::refusal(refusal)),
+            Response::Refused(refusal) => return Err(self.command_refused(refusal)),
             other => return Err(failure::unexpected_response(&other)),
         };
         // The records are deleted from here on, even if their removal fails.
@@ -72,7 +71,7 @@ impl App {
 
     async fn may_have_prefix(&self, tenant: &Tenant, prefix: String, deadline: Instant) -> Result<bool, Failure> {
         let point = self.group.read_barrier(deadline).await?;
-        check_storage_id(&point.view, tenant)?;
+        self.check_storage_id(&point.view, tenant)?;
         let tenant = tenant.id;
         // Use the log's time: a record whose expiry the log has not recorded could reappear, so it must be deleted too.
         let read = move || point.view.may_have_prefix(tenant, &prefix, point.view.clock_ms());

@@ -23,7 +23,6 @@ use super::{
     memory::{TenantMemory, UNTRACKED_BYTES, memory_exhausted, try_wait_slot},
     principal::Principal,
     read_tracking::TrackedPage,
-    restored::check_storage_id,
     service::App,
 };
 use crate::{
@@ -207,7 +206,7 @@ impl App {
     /// Moves an admitted read to a later point, whose time the log has recorded.
     async fn record_time(&self, admission: &Admission, point: ReadPoint, deadline: Instant) -> Result<ReadPoint, Failure> {
         let point = self.group.record_time(point, deadline).await?;
-        check_storage_id(&point.view, admission.tenant())?;
+        self.check_storage_id(&point.view, admission.tenant())?;
         Ok(point)
     }
 
@@ -451,7 +450,7 @@ impl App {
             // Only an up-to-date view may deny access.
             Err(_) if freshness == Freshness::MayLag => {
                 let admission = Box::pin(self.admit_part(principal, *action, deadline)).await?;
-                check_storage_id(&point.view, admission.tenant())?;
+                self.check_storage_id(&point.view, admission.tenant())?;
                 admission
             }
             decision => decision?,

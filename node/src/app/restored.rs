@@ -29,13 +29,14 @@ impl App {
         drop(view);
         !self.group.read_barrier(deadline).await.is_ok_and(|point| !is_far(&point.view))
     }
-}
 
-/// Fails with a retryable error if `view` has the tenant under another storage id, where a read would wrongly find no records.
-pub(super) fn check_storage_id(view: &View, tenant: &Tenant) -> Result<(), Failure> {
-    let current = view.storage_id(tenant.permanent_id());
-    if current == tenant.id || view.limits(current).is_none() {
-        return Ok(());
+    /// Fails with a retryable error if a restore or a move has replaced the tenant's records in `view`.
+    pub(super) fn check_storage_id(&self, view: &View, tenant: &Tenant) -> Result<(), Failure> {
+        self.check_not_moved(view, tenant.permanent_id())?;
+        let current = view.storage_id(tenant.permanent_id());
+        if current == tenant.id || view.limits(current).is_none() {
+            return Ok(());
+        }
+        Err(failure::refusal(Refusal::TenantRestored))
     }
-    Err(failure::refusal(Refusal::TenantRestored))
 }

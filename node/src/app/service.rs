@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::{blocking::ReadPools, memory, principal::Principal, sweep::Sweeper};
 use crate::{
-    auth::PasswordHasher,
+    auth::{Authenticator, PasswordHasher},
     changefeed::Feeds,
     limits::{
         accounts::AccountLimits,
@@ -34,6 +34,8 @@ pub struct App {
     pub(super) sweeper: Arc<Sweeper>,
     pub(super) account_limits: Arc<AccountLimits>,
     pub(super) passwords: PasswordHasher,
+    /// Provides the number of shards, which is 1 without it.
+    pub(super) access: Option<Authenticator>,
 }
 
 impl App {
@@ -51,6 +53,16 @@ impl App {
             pools,
             account_limits: Arc::default(),
             passwords: PasswordHasher::default(),
+            access: None,
+        }
+    }
+
+    /// Follows the number of shards in `access.json`.
+    #[must_use]
+    pub fn with_access(self, access: Authenticator) -> Self {
+        App {
+            access: Some(access),
+            ..self
         }
     }
 
@@ -79,7 +91,14 @@ impl App {
         self.group.now_ms()
     }
 
-    /// Starts scheduling a request as work of the tenant that its signed token names.
+    /// Starts scheduling the request for which `principal` was created.
+    pub fn begin_request(&self, principal: &Principal) -> Work {
+        self.group
+            .scheduler()
+            .begin(principal.initial().storage_id, principal.initial().weight)
+    }
+
+    /// Starts scheduling work of a principal that outlives a request.
     pub fn begin_work(&self, principal: &Principal) -> Work {
         let view = self.views.peek();
         let tenant = view.storage_id(principal.claimed_id());

@@ -15,7 +15,6 @@ use super::{
     failure,
     memory::UNTRACKED_BYTES,
     principal::Principal,
-    propose::WriteOutcome,
     read::{CountAs, GetResult, ReadOptions},
     service::App,
     sweep::SweepResult,
@@ -24,8 +23,8 @@ use crate::{
     protocol::problem::Failure,
     raft,
     state::{
-        Change, Command, Condition, DeleteResult, OpOutcome, OpResponse, Operation, Put, PutResult, Record, Refusal, Response, Tenant,
-        View, Write, checks,
+        Change, Condition, DeleteResult, OpOutcome, OpResponse, Operation, Put, PutResult, Record, Refusal, Response, Tenant, View, Write,
+        checks,
     },
 };
 
@@ -69,9 +68,8 @@ impl App {
     /// Deletes one record. Fails like [`App::put`].
     pub async fn delete(&self, admission: &Admission, delete: Operation, deadline: Instant) -> Result<DeleteResult, Failure> {
         let cost = raft::ForwardCost::request(admission.estimate().bytes_in);
-        let command = Command::single(admission.tenant().id, delete);
-        let response = self.group.propose_with_cost(command, cost, deadline).await?;
-        match WriteOutcome::from_response(response)?.into_single()? {
+        let write = Write::single(admission.tenant().id, delete);
+        match self.propose_write(cost, write, deadline).await?.into_single()? {
             Ok(OpResponse::Delete(deletion)) => Ok(deletion),
             result => Err(into_failure(result)),
         }
@@ -128,7 +126,10 @@ async fn precheck_quota(
     put: &Put,
     deadline: Instant,
 ) -> Result<Result<(), Refusal>, Failure> {
-    let Some(tenant) = view.tenant(&tenant.name).filter(|current| current.id == tenant.id) else {
+    let Some(tenant) = view
+        .tenant(&tenant.name)
+        .filter(|current| current.id == tenant.id && current.left_for().is_none())
+    else {
         return Ok(Ok(()));
     };
     let (id, put) = (tenant.id, put.clone());

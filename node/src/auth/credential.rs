@@ -7,7 +7,7 @@ use kvfleet_api::token::Claims;
 
 use super::{external::ExternalIdentity, key_status::KeyStatus};
 use crate::state::{
-    TenantId,
+    Tenant, TenantId,
     access::{Permissions, Rule, Scope},
     accounts::{CredentialId, TokenHash},
 };
@@ -55,12 +55,20 @@ pub enum CredentialKind {
     External(ExternalIdentity),
 }
 
-/// The tenant that a token names.
+/// The tenant that a token names, by the shard and the id that it was created with.
 #[derive(Clone, Copy, Debug)]
 pub struct ClaimedTenant<'a> {
     pub name: &'a str,
     pub id: TenantId,
     pub shard: u32,
+}
+
+impl<'a> ClaimedTenant<'a> {
+    /// Names a tenant of this member's shard in a new token.
+    pub fn of(tenant: &'a Tenant, own_shard: u32) -> Self {
+        let (name, (shard, id)) = (&tenant.name, tenant.token_identity(own_shard));
+        ClaimedTenant { name, id, shard }
+    }
 }
 
 impl Credential {
@@ -97,6 +105,15 @@ impl Credential {
             CredentialKind::External(_) => return None,
         };
         Some(ClaimedTenant { name, id, shard })
+    }
+
+    /// Returns the issue time in Unix seconds, except for an external token.
+    pub fn issued_at(&self) -> Option<u64> {
+        match &self.kind {
+            CredentialKind::Own { claims, .. } | CredentialKind::Grant { claims, .. } => Some(claims.iat),
+            CredentialKind::Issued(token) => Some(token.issued_at),
+            CredentialKind::External(_) => None,
+        }
     }
 
     /// Checks that the token has not expired and its key is still trusted. Both may change during a long request.
@@ -138,6 +155,8 @@ pub struct IssuedToken {
     pub tenant: TenantId,
     pub shard: u32,
     pub id: CredentialId,
+    /// In Unix seconds.
+    pub(super) issued_at: u64,
     pub purpose: Purpose,
     pub hash: TokenHash,
     /// The random `jti`, which is stored nowhere else.
@@ -156,9 +175,13 @@ impl std::fmt::Debug for IssuedToken {
 
 #[derive(Debug)]
 pub enum CachedRow {
-    /// The row existed while the tenant's revocation counter had this value.
-    Present { revocations: u64, permissions: Permissions },
-    /// An up-to-date view lacked the row. A token is handed out only after its row is committed, so this is final.
+    /// The row existed while the revocation counter of the tenant with this permanent id had this value.
+    Present {
+        tenant: TenantId,
+        revocations: u64,
+        permissions: Permissions,
+    },
+    /// An up-to-date view that served the tenant lacked the row. A token is handed out after its row is committed, so this is final.
     Revoked,
 }
 

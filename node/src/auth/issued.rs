@@ -87,6 +87,7 @@ pub(super) fn verify(token: &str, purpose: Purpose, keys: &KeySet, key: KeyStatu
         tenant: TenantId(claims.tid),
         shard: claims.shard,
         id,
+        issued_at: claims.iat,
         purpose,
         hash: hash_token(token),
         secret: claims.jti,

@@ -9,14 +9,15 @@ use axum::{
     body::Body,
     extract::Request,
     http::{Method, StatusCode, header},
-    response::{IntoResponse, Response},
+    response::Response,
 };
 use futures::{FutureExt, future::BoxFuture};
 use hyper::body::Body as _;
-use kvfleet_api::{Code, error::ExtendedCode, path};
+use kvfleet_api::{Code, error::ExtendedCode};
 
 use super::{
     connection::{Connection, PerConnection},
+    fallback::{self, Fallback},
     port::DataPort,
     request::{context::RequestContext, headers},
     resource::{
@@ -29,13 +30,16 @@ use super::{
     server::{check_size, check_tls},
 };
 use crate::{
-    http::relay::ResponseKind,
+    app::is_moving,
     protocol::problem::Failure,
     telemetry::{
         metrics::{Observation, RequestMetrics},
         otlp::RequestSpan,
     },
 };
+
+/// Maximum number of times that a request is handled again because its tenant moves or its shard is silent.
+const MAX_RETRIES: usize = 4;
 
 impl DataPort {
     /// Returns the handler for the port's server. Its future is boxed, because the server moves it several times.
@@ -63,34 +67,36 @@ impl DataPort {
 
         let mut ctx = RequestContext::new(self, request);
         let mut scheduled = Scheduled::default();
-        let outcome = match check_head(&ctx).and(route) {
+        let mut outcome = match check_head(&ctx).and(route) {
             Ok(route) => {
-                if !route.is_public()
-                    && let Some(verified) = ctx.authenticate(&connection.last_token)
-                {
-                    Box::pin(ctx.bind_external(verified, &route.tenant)).await;
+                if !route.is_public() && !ctx.authenticate(&connection.last_token) {
+                    Box::pin(ctx.identify(&route.tenant)).await;
                 }
                 scheduled = Scheduled::begin(&ctx, &connection);
                 scheduled.run(pin!(dispatch(&mut ctx, route))).await
             }
             Err(failure) => Err(failure),
         };
-        let outcome = match outcome {
-            Err(failure) if ctx.forward.is_some() || failure.0.code == Code::RouteNotFound => {
-                match Box::pin(fallback(&mut ctx, label, failure)).await {
-                    // The member that served the request has counted and logged it.
-                    Ok(mut response) => {
-                        response::headers::limit_metadata(response.headers_mut());
-                        return response;
-                    }
-                    Err(failure) => Err(failure),
+        let mut retries = 0;
+        let outcome = loop {
+            let failure = match outcome {
+                Ok(mut response) => {
+                    response::headers::set_vary(&ctx.head.method, label, &mut response);
+                    break Ok(response);
                 }
+                Err(failure) if ctx.forward.is_some() || failure.0.code == Code::RouteNotFound || is_moving(&failure.0) => failure,
+                Err(failure) => break Err(failure),
+            };
+            match Box::pin(fallback::run(&mut ctx, label, failure, start.into())).await {
+                // The member that served the request has counted and logged it.
+                Ok(Fallback::Respond(mut response)) => {
+                    response::headers::limit_metadata(response.headers_mut());
+                    return response;
+                }
+                Ok(Fallback::Retry(routing, _)) if retries < MAX_RETRIES && ctx.reset(routing) => retries += 1,
+                Ok(Fallback::Retry(_, failure)) | Err(failure) => break Err(failure),
             }
-            Ok(mut response) => {
-                response::headers::set_vary(&ctx.head.method, label, &mut response);
-                Ok(response)
-            }
-            outcome => outcome,
+            outcome = Box::pin(retry(&mut ctx, uri.path(), &mut scheduled, &connection)).await;
         };
         let mut sent_bytes = outcome.as_ref().map_or(0, |response| response.body().size_hint().lower());
         let mut extended = None;
@@ -248,22 +254,12 @@ fn method_not_allowed(ctx: &RequestContext) -> Failure {
     Failure::new(Code::MethodNotAllowed, detail)
 }
 
-/// Fallback for requests that no local handler served: forwards them to the tenant's shard, or responds to another member's probe or
-/// lookup. Otherwise the original failure stands. Successful local requests never get here.
-async fn fallback(ctx: &mut RequestContext, route: &str, failure: Failure) -> Result<Response, Failure> {
-    let Some(destination) = ctx.forward.take() else {
-        let (relay, app, deadline) = (&ctx.port.relay, &ctx.port.app, ctx.deadline());
-        let Some(tenant) = relay.lookup_subject(&ctx.head) else {
-            return relay.handle_probe(&ctx.head, || app.is_ready()).ok_or(failure);
-        };
-        let is_here = app.confirm_tenant(tenant, deadline?).await?;
-        return Ok(if is_here { StatusCode::NO_CONTENT } else { StatusCode::NOT_FOUND }.into_response());
-    };
-    let kind = if route == path::CHANGES {
-        ResponseKind::Feed
-    } else {
-        ResponseKind::Finite
-    };
-    let body = ctx.body.take_raw();
-    ctx.port.relay.forward(destination, &ctx.head, body, kind).await
+/// Handles a request again, after [`RequestContext::reset`].
+async fn retry(ctx: &mut RequestContext, path: &str, scheduled: &mut Scheduled, connection: &Connection) -> Result<Response, Failure> {
+    let route = Route::parse(path)?;
+    if !route.is_public() {
+        ctx.identify(&route.tenant).await;
+    }
+    *scheduled = Scheduled::begin(ctx, connection);
+    scheduled.run(pin!(dispatch(ctx, route))).await
 }

@@ -20,7 +20,7 @@ pub(super) struct Scheduled(Option<Work>);
 impl Scheduled {
     /// Starts scheduling a request whose caller has been identified.
     pub(super) fn begin(ctx: &RequestContext, connection: &Connection) -> Self {
-        let work = ctx.local_principal().map(|principal| ctx.port.app.begin_work(principal));
+        let work = ctx.local_principal().map(|principal| ctx.port.app.begin_request(principal));
         if let Some(work) = &work
             && connection.take_charge()
         {

@@ -58,7 +58,7 @@ pub(super) fn open(process: &Process, member: &AdminContext, feeds: Feeds) -> Re
     let tls = addresses.is_some().then_some(tls);
     let relay = Relay::new(shard, addresses.zip(tls.clone()), FdBudget::current().relay);
     let port = Arc::new(DataPort {
-        app: App::new(group, views, feeds),
+        app: App::new(group, views, feeds).with_access(auth.clone()),
         auth,
         relay: Arc::clone(&relay),
         metrics: process.requests.clone(),

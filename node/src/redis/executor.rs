@@ -143,6 +143,10 @@ impl Executor {
             .flat_map(|queued| &queued.job.units)
             .take(self.max_units)
             .any(Unit::may_write);
+        if !only_reads && self.app.is_frozen(self.tenant) {
+            tokio::time::sleep(app::HOLD_INTERVAL).await;
+            return Ok(());
+        }
         let mut is_confirmed = std::mem::take(&mut self.had_conflict) || only_reads;
         let mut point = match is_confirmed {
             true => self.barrier().await?,
@@ -193,6 +197,7 @@ impl Executor {
     }
 
     async fn execute(&mut self, point: ReadPoint) -> Result<(Round, Result<Write, Failure>), Failure> {
+        self.app.check_not_moved(&point.view, self.tenant)?;
         let tenant = point.view.tenant_by_id(point.view.storage_id(self.tenant));
         let tenant = tenant.ok_or_else(|| app::refused(Refusal::TenantUnknown))?;
         let limits = &tenant.config.limits;
@@ -251,6 +256,11 @@ impl Executor {
                 self.discard(round);
             }
             Ok(WriteOutcome::Refused { refusal, .. }) => self.refuse(round, overlay::plan::refused(refusal)),
+            // The next round waits for the end of the freeze, or finds that the tenant has left.
+            Err(failure) if app::is_moving(&failure.0) => {
+                self.had_conflict = true;
+                self.discard(round);
+            }
             Err(failure) => self.refuse(round, failure),
         }
         Ok(())
@@ -348,7 +358,8 @@ impl Executor {
     }
 
     async fn poll_blocked(&mut self) {
-        self.blocked.expire(!self.app.group().is_leader());
+        self.blocked
+            .expire(!self.app.group().is_leader() || self.app.has_moved(self.tenant));
         let view = self.app.latest_view();
         let (tenant, revision) = (view.storage_id(self.tenant), view.revision());
         if self.polled_revision == Some(revision) {

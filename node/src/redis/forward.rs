@@ -22,6 +22,7 @@ use super::{
     wire::{Stream, Wire},
 };
 use crate::{
+    app,
     http::Caller,
     limits::fair_share::Share,
     locked::Locked,
@@ -79,12 +80,13 @@ impl Forwarder {
             let share_key = match caller {
                 Caller::Local(_) if origin == Origin::Follower || data.app.group().is_leader() => return Ok(None),
                 Caller::Local(principal) => data.app.storage_id(principal),
-                Caller::Remote(_) if matches!(origin, Origin::Follower | Origin::OtherShard) || !data.relay.knows_other_shards() => {
+                Caller::Remote(_) if !data.relay.knows_other_shards() => {
                     return Err(Failure::new(
                         Code::TokenInvalid,
                         "the token is for another shard; connect to a member of that shard",
                     ));
                 }
+                Caller::Remote(_) if matches!(origin, Origin::Follower | Origin::OtherShard) => return Err(app::moving()),
                 Caller::Remote(destination) => TenantId(destination.share_key.0 | SHARE_KEY_BIT >> 1),
             };
             let overloaded = || {

@@ -1,6 +1,6 @@
 //! AUTH and HELLO, and the commands before them.
 
-use std::{io, time::Duration};
+use std::{io, sync::Arc, time::Duration};
 
 use axum::http::{HeaderMap, HeaderValue, header};
 use bytes::Bytes;
@@ -10,7 +10,7 @@ use kvfleet_redis::{
     number::parse_integer,
     reply::{Protocol, Reply},
 };
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
     job::Call,
@@ -19,9 +19,12 @@ use super::{
     wire::Wire,
 };
 use crate::{
-    app::{self, Action, Keys, Principal, SELF_ALIAS, Verb},
-    auth::AuthError,
-    http::{Caller, by_grant, relay::Forwarded},
+    app::{self, Action, Keys, SELF_ALIAS, TenantRef, Verb},
+    auth::{AuthError, Credential},
+    http::{
+        Caller, by_search, by_token, claimed_tenant,
+        relay::{Forwarded, Routing},
+    },
     net::connections::RefusalThrottle,
     protocol::problem::Failure,
 };
@@ -30,6 +33,8 @@ use crate::{
 pub(super) const AUTH_TIMEOUT: Duration = Duration::from_secs(10);
 /// Limit on a command of such a connection. It fits the longest token.
 pub(super) const MAX_LOGIN_BYTES: usize = 20 << 10;
+/// Time for the last known shard to confirm that it serves a tenant.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) const NO_AUTH: &str = "NOAUTH Authentication required.";
 
 #[derive(Clone)]
@@ -123,28 +128,55 @@ impl Password {
             verified = data.auth.authenticate(&headers);
         }
         let (credential, user) = (verified.map_err(app::unauthenticated)?, excerpt(&self.user));
-        let forwarded = matches!(origin, Origin::OtherShard | Origin::Follower).then_some(Forwarded);
-        let (Some(claimed), Some(principal)) = (credential.tenant(), Principal::new(&credential)) else {
-            return by_grant(data, forwarded, &credential, &user, deadline)
-                .await
-                .map_err(|failure| match failure.0.code {
-                    Code::TenantForbidden => {
-                        invalid("no grant gives this ServiceAccount or OIDC token access; the user name must be the tenant's name")
-                    }
-                    _ => failure,
-                });
-        };
-        if !["", "default", claimed.name].contains(&user.as_ref()) {
+        if credential
+            .tenant()
+            .is_some_and(|claimed| !["", "default", claimed.name].contains(&user.as_ref()))
+        {
             return Err(invalid("the user name must be `default` or the name of the token's tenant"));
         }
-        if !data.relay.is_own_shard(claimed.shard, || origin == Origin::OtherShard) {
-            return Ok(Caller::Remote(data.relay.destination(claimed.shard, Some(&credential))));
+        let mut caller = identify(port, &credential, &user, origin, deadline).await;
+        if caller.as_ref().is_err_and(|failure| app::is_moving(&failure.0)) && Instant::now() < deadline {
+            caller = identify(port, &credential, &user, origin, deadline).await;
         }
-        data.app
-            .admit_part(&principal, Action::new(SELF_ALIAS, Verb::Whoami, Keys::None, 0), deadline)
-            .await?;
-        Ok(Caller::Local(principal))
+        caller.map_err(|failure| match failure.0.code {
+            Code::TenantForbidden => {
+                invalid("no grant gives this ServiceAccount or OIDC token access; the user name must be the tenant's name")
+            }
+            _ => failure,
+        })
     }
+}
+
+/// Finds the caller's shard, and admits a caller of this one. A connection changes its shard only once, so a guess is confirmed first.
+async fn identify(
+    port: &RedisPort,
+    credential: &Arc<Credential>,
+    user: &str,
+    origin: Origin,
+    deadline: Instant,
+) -> Result<Caller, Failure> {
+    let (data, forwarded) = (&port.data, || (origin == Origin::OtherShard).then_some(Forwarded));
+    let tenant = claimed_tenant(data, credential, forwarded).unwrap_or(TenantRef::named(user));
+    let search = |routing| Box::pin(by_search(data, credential, tenant, routing, deadline));
+    let mut caller = match (by_token(data, credential, forwarded), origin) {
+        (Some(caller), _) => caller,
+        (None, Origin::PlainClient | Origin::TlsClient) => search(Routing::Cached).await?,
+        (None, Origin::OtherShard | Origin::Follower) => search(Routing::Fresh).await?,
+    };
+    if let Caller::Remote(guess) = caller
+        && timeout(CONFIRM_TIMEOUT, Box::pin(data.relay.is_served_by(guess.shard, tenant))).await != Ok(true)
+    {
+        match search(Routing::Fresh).await {
+            // The forwarder keeps trying a shard that does not respond.
+            Err(failure) if failure.0.code == Code::NoLeader => {}
+            found => caller = found?,
+        }
+    }
+    if let Caller::Local(principal) = &caller {
+        let action = Action::new(SELF_ALIAS, Verb::Whoami, Keys::None, 0);
+        data.app.admit_part(principal, action, deadline).await?;
+    }
+    Ok(caller)
 }
 
 /// Delays a connection that keeps being refused.

@@ -8,7 +8,7 @@ use std::{
 
 use kvfleet_api::{Code, access::TlsMode};
 use kvfleet_redis::reply::Reply;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use super::{
     channels::Channels,
@@ -20,8 +20,8 @@ use super::{
     watches::Watches,
 };
 use crate::{
-    http::DataPort, limits::fair_share::SharePool, locked::Locked, lua::Sandboxes, runtime::memory::MemoryBudget, state::TenantId,
-    telemetry::metrics::Observation,
+    app::is_moving, http::DataPort, limits::fair_share::SharePool, locked::Locked, lua::Sandboxes, runtime::memory::MemoryBudget,
+    state::TenantId, telemetry::metrics::Observation,
 };
 
 /// Limit on the rounds that run at once. Most of their threads wait for the disk or for a script.
@@ -44,6 +44,16 @@ pub(super) struct TenantHandle {
     pub(super) channels: Arc<Channels>,
     /// The number of connections so far.
     pub(super) connections: AtomicU64,
+    /// Closed when the tenant has left the shard.
+    present: watch::Receiver<()>,
+}
+
+impl TenantHandle {
+    /// Resolves when the tenant has left the shard.
+    pub(super) fn moved(&self) -> impl Future<Output = ()> + Send + use<> {
+        let mut present = self.present.clone();
+        async move { while present.changed().await.is_ok() {} }
+    }
 }
 
 /// The way that a connection has arrived.
@@ -96,10 +106,18 @@ impl RedisPort {
             }
         };
         tokio::spawn(Executor::new(tenant, self.rounds.clone(), state).run(inbox, remove_if_unused));
+        let (app, (presence, present)) = (self.data.app.clone(), watch::channel(()));
+        tokio::spawn(async move {
+            tokio::select! {
+                () = app.moved(tenant) => {}
+                () = presence.closed() => {}
+            }
+        });
         Arc::new(TenantHandle {
             jobs,
             channels,
             connections: AtomicU64::new(0),
+            present,
         })
     }
 
@@ -123,7 +141,8 @@ impl RedisPort {
             elapsed,
         };
         metrics.observe(observation);
-        metrics.tenants().observe(observation, || tenant.filter(|_| status != 401));
+        let is_served = || status != 401 && !outcome.as_ref().is_err_and(|problem| is_moving(problem));
+        metrics.tenants().observe(observation, || tenant.filter(|_| is_served()));
         outcome.unwrap_or_else(|problem| {
             let (code, route) = (problem.code.as_str(), observation.route);
             match metrics.sample_log(problem.code) {

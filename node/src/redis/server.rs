@@ -20,6 +20,7 @@ use super::{
     wire::{Stream, Wire},
 };
 use crate::{
+    app,
     http::{Caller, DataPort, PortTls, starts_with_tls, watchdog},
     locked::Locked,
     net::{
@@ -168,6 +169,8 @@ async fn serve_commands(
                 Box::pin(Session::new(port, wire, peer, principal, login.password).run(login.call.words)).await?;
             }
         }
+        // The tenant has left since the first member found it. Clients reconnect after a close, but not after a failed AUTH.
+        Err(failure) if app::is_moving(&failure.0) => {}
         Err(failure) => wire
             .output
             .push(&port.observe(None, login.call.command.name, failed(failure), Duration::ZERO)),

@@ -35,7 +35,7 @@ use super::{
     wire::Wire,
 };
 use crate::{
-    app::{Action, App, Keys, Principal, ReadOptions, SELF_ALIAS, TenantMemory, UNTRACKED_BYTES, Verb},
+    app::{self, Action, App, Keys, Principal, ReadOptions, SELF_ALIAS, TenantMemory, UNTRACKED_BYTES, Verb},
     http::Caller,
     limits::{fair_share::Share, rate::RateScope},
     net::connections::{ConnectionActivity, RefusalThrottle},
@@ -54,7 +54,7 @@ pub(super) struct Peer<'a> {
     pub(super) origin: Origin,
     pub(super) activity: &'a ConnectionActivity,
     pub(super) throttle: RefusalThrottle,
-    /// Resolves when the member stops leading or shuts down.
+    /// Resolves when the member stops leading or shuts down, or the tenant leaves the shard.
     pub(super) ended: Fuse<BoxFuture<'static, ()>>,
 }
 
@@ -97,8 +97,12 @@ pub(super) struct Session<'a> {
 }
 
 impl<'a> Session<'a> {
-    pub(super) fn new(port: &'a Arc<RedisPort>, wire: &'a mut Wire, peer: Peer<'a>, principal: Principal, password: Password) -> Self {
+    pub(super) fn new(port: &'a Arc<RedisPort>, wire: &'a mut Wire, mut peer: Peer<'a>, principal: Principal, password: Password) -> Self {
         let executor = port.tenant(principal.claimed_id());
+        peer.ended = futures::future::select(peer.ended, executor.moved().boxed())
+            .map(drop)
+            .boxed()
+            .fuse();
         Session {
             port,
             app: &port.data.app,
@@ -169,6 +173,9 @@ impl<'a> Session<'a> {
     /// Runs the periodic checks. A connection that has lost its credential gets some time for an AUTH, unless it is a subscriber.
     async fn may_stay(&mut self) -> bool {
         self.check_credential().await;
+        if self.has_moved() {
+            return false;
+        }
         if let Some(subscriptions) = &self.subscriptions
             && let Err(Failure(problem)) = subscriptions.check(self.app, &self.principal).await
         {
@@ -214,6 +221,7 @@ impl<'a> Session<'a> {
                 (self.principal, self.password) = (principal, password);
                 Ok(())
             }
+            _ if self.has_moved() => Err(app::moving()),
             _ => Err(Failure::new(
                 Code::TokenInvalid,
                 "the token is for another tenant than this connection; open a new connection",
@@ -223,6 +231,9 @@ impl<'a> Session<'a> {
 
     async fn serve_received(&mut self) -> io::Result<()> {
         self.check_credential().await;
+        if let Standing::Denied(problem, _) = &self.standing {
+            self.close_if_moved(problem)?;
+        }
         self.account_memory().await?;
         loop {
             let limit = if matches!(self.standing, Standing::Admitted(_)) {
@@ -313,6 +324,18 @@ impl<'a> Session<'a> {
         self.tenant_memory().wait_slot().map_err(|_| Failure::new(Code::Overloaded, detail))
     }
 
+    fn has_moved(&self) -> bool {
+        self.app.has_moved(self.principal.claimed_id())
+    }
+
+    /// Closes the connection instead of replying that the tenant has left. Most clients then reconnect and send the command again.
+    fn close_if_moved(&self, problem: &Problem) -> io::Result<()> {
+        if app::is_moving(problem) && self.has_moved() {
+            return Err(io::ErrorKind::ConnectionAborted.into());
+        }
+        Ok(())
+    }
+
     fn check_serving(&mut self) -> io::Result<()> {
         if self.peer.ended.is_terminated() || (&mut self.peer.ended).now_or_never().is_some() || self.port.lacks_tls(self.peer.origin) {
             return Err(io::ErrorKind::ConnectionAborted.into());
@@ -322,7 +345,8 @@ impl<'a> Session<'a> {
 
     /// Runs the pending units and queues their replies.
     async fn run_pending(&mut self) -> io::Result<()> {
-        let mut blocked = None;
+        // A client may repeat a whole pipeline after a close, so once a part has run, the rest gets its errors.
+        let (mut blocked, mut has_replied) = (None, false);
         while let Some(first) = self.pending.front() {
             let started = Instant::now();
             if let (Unit::Call(call), Standing::Admitted(tenant), 1) = (first, &self.standing, self.pending.len())
@@ -334,6 +358,9 @@ impl<'a> Session<'a> {
                     .during(get(self.app, &self.principal, tenant, self.database, key))
                     .await?;
                 self.pending.clear();
+                if let (Err(Failure(problem)), false) = (&found, has_replied) {
+                    self.close_if_moved(problem)?;
+                }
                 let (outcome, share) = found.map_or_else(|failure| (failed(failure), None), |(reply, share)| (Ok(reply), share));
                 let reply = [self
                     .port
@@ -343,6 +370,10 @@ impl<'a> Session<'a> {
             }
             let job = self.submit(blocked).await?;
             blocked = job.blocked;
+            if !has_replied && let Some((_, Err(problem))) = job.finished.last() {
+                self.close_if_moved(problem)?;
+            }
+            has_replied |= !job.finished.is_empty();
             if self.pending.is_empty() {
                 self.pending.shrink_to(16);
                 self.release_memory();

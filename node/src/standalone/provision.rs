@@ -17,7 +17,7 @@ use kvfleet_identity::{ClusterId, Signer};
 use super::tenants::TenantSpec;
 use crate::{
     raft::{Group, ProposeError},
-    state::{Command, Views, first_level_limits},
+    state::{Command, Refusal, Response, Views, first_level_limits},
 };
 
 /// Timeout of one proposal. It is retried while the group has no leader.
@@ -29,6 +29,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 pub enum ProvisionError {
     #[error("tenant `{name}`: the cluster refused its configuration: {reason}")]
     Refused { name: String, reason: String },
+    #[error("tenant `{name}` is on another shard or is being moved; list it only in --tenants of the shard that serves it")]
+    Moved { name: String },
     /// The member is shutting down or has failed.
     #[error("tenant `{name}`: this member cannot propose it any more: {source}")]
     Stopped {
@@ -49,12 +51,20 @@ pub enum ProvisionError {
 /// that the group's feature level does not support yet keep their defaults, which the returned report shows.
 ///
 /// # Errors
-/// Fails if the group rejects the tenant or this member stops.
+/// Fails if the group rejects the tenant, another shard has it, or this member stops.
 pub async fn put(group: &Group, views: &Views, spec: &TenantSpec) -> Result<TenantReport, ProvisionError> {
     let (name, mut config, mut access, mut weight) = (&spec.name, spec.config.clone(), spec.access.clone(), spec.weight);
     loop {
         let command = Command::put_tenant(name.clone(), config.clone(), &access, weight);
         match group.propose(command, tokio::time::Instant::now() + ATTEMPT_TIMEOUT).await {
+            Ok(Response::Refused(Refusal::TenantMoving)) => {
+                let barrier = group.read_barrier(tokio::time::Instant::now() + ATTEMPT_TIMEOUT).await;
+                if barrier.is_ok_and(|point| point.view.tenant(name).is_none_or(|tenant| tenant.left_for().is_some())) {
+                    return Err(ProvisionError::Moved { name: name.clone() });
+                }
+                // A freeze ends by itself.
+                tokio::time::sleep(RETRY_DELAY).await;
+            }
             Ok(response) => {
                 let reason = format!("{response:?}");
                 let name = name.clone();

@@ -24,10 +24,13 @@ use kvfleet_units::{duration, encoding, quantity};
 use serde::Deserialize;
 
 use super::grants::{self, Credentials, GrantEntry};
-use crate::config::{Scalar, is_dns_label};
+use crate::{
+    config::{Scalar, is_dns_label},
+    state::Tenant,
+};
 
 /// The uid of all tenants from this file. It differs from that of any Tenant resource, so neither kind can take over the other's name.
-const UID: &str = "standalone";
+const UID: &str = Tenant::STANDALONE_UID;
 
 #[derive(Debug, thiserror::Error)]
 pub enum TenantsFileError {

@@ -15,7 +15,7 @@ use crate::{
     limits::accounts::Bucket,
     protocol::problem::Failure,
     state::{
-        Refusal,
+        Refusal, TenantId,
         accounts::{AccountChange, AccountOutcome, CredentialId, Proof},
     },
 };
@@ -30,20 +30,29 @@ impl App {
         self.count_account_request(Bucket::Login(tenant.to_owned()))
     }
 
-    /// Starts a session in a tenant of this shard, which is `shard`. A wrong tenant or user costs one hash, like a wrong password.
+    /// Starts a session in the tenant with this permanent id on this shard, which is `shard`. A missing tenant or user costs one hash,
+    /// like a wrong password.
     ///
     /// # Errors
     /// `login-failed`, `rate-limited`, `overloaded`, `tenant-suspended`; or the shard did not respond in time.
-    pub async fn login(&self, login: Login, trust: &Trust, shard: u32, options: AccountOptions) -> Result<SignedPair, Failure> {
+    pub async fn login(
+        &self,
+        login: Login,
+        tenant: Option<TenantId>,
+        trust: &Trust,
+        shard: u32,
+        options: AccountOptions,
+    ) -> Result<SignedPair, Failure> {
         let (signer, deadline) = (trust.signer().ok_or_else(failure::no_token_key)?, options.deadline);
         let mut found = None;
-        if self.has_tenant(&login.tenant) {
+        if let Some(id) = tenant {
             let view = self
                 .group
                 .read_barrier(deadline)
                 .await
                 .map_err(|error| not_applied(error.into()))?
                 .view;
+            self.check_not_moved(&view, id)?;
             if let Some(tenant) = active_tenant(&view, &login.tenant) {
                 let (id, name) = (tenant.permanent_id(), login.username.clone());
                 let user = blocking(&self.pools.points, id, deadline, move || view.user(id, &name)).await?;
@@ -76,11 +85,7 @@ impl App {
                 session,
             },
         );
-        let claimed = ClaimedTenant {
-            name: &tenant.name,
-            id: tenant.permanent_id(),
-            shard,
-        };
+        let claimed = ClaimedTenant::of(&tenant, shard);
         let pair = signer.pair(&TokenTemplate::new(claimed, &id, &user.permissions, expires_at, random()?), now, 0);
         let subject = format!("user:{}", user.name);
         let change = AccountChange::Login {

@@ -28,11 +28,7 @@ impl App {
         let (tenant, id, now) = (call.admission.tenant(), new_id()?, wall_clock());
         // A JWT counts whole seconds. Round up, so that the token lasts at least as long as requested.
         let expires_at = to_ms(now + request.ttl).div_ceil(1_000);
-        let claimed = ClaimedTenant {
-            name: &tenant.name,
-            id: tenant.permanent_id(),
-            shard,
-        };
+        let claimed = ClaimedTenant::of(tenant, shard);
         let (row, seed) = (CredentialId::Token(id), random_u128().ok_or_else(failure::no_randomness)?);
         let secret = signer.token(
             &TokenTemplate::new(claimed, &row, &request.permissions, expires_at, seed),

@@ -1,52 +1,72 @@
-//! Finds the shard of a tenant for requests whose credential names none: logins, and ServiceAccount and OIDC tokens.
+//! Caches the shards of tenants that have moved or whose callers name no shard, and limits the searches for them.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use axum::{body::Body, extract::Request, http::StatusCode};
-use futures::{StreamExt, stream::FuturesUnordered};
 use kvfleet_api::{Code, error::Outcome};
-use quick_cache::sync::Cache;
+use quick_cache::{Equivalent, sync::Cache};
 use tokio::{
-    sync::Semaphore,
+    sync::{Mutex, Semaphore},
     time::{Instant, timeout_at},
 };
 
-use super::{connection::probe_path, link::Links};
-use crate::protocol::problem::Failure;
+use super::search::incomplete;
+use crate::{app::TenantRef, protocol::problem::Failure};
 
-/// Lifetime of a cached shard. A tenant moves only by being deleted and created again.
-const FOUND_TTL: Duration = Duration::from_secs(10);
-/// Lifetime of a cached absence.
+/// Lifetime of a search result. A token's route outlives it: see [`Directory::route`].
+const RESULT_TTL: Duration = Duration::from_secs(10);
+/// Lifetime of the absence of a name, which a new tenant may take, and of a failed search.
 const ABSENT_TTL: Duration = Duration::from_secs(1);
-/// Cache capacity; takes about 1 MiB.
-const MAX_TENANTS: usize = 8_192;
+/// Capacity of the cache by name; takes about 1 MiB.
+const MAX_NAMES: usize = 8_192;
+/// Capacity of the cache by name and origin; takes about 8 MiB when it is full.
+const MAX_ORIGINS: usize = 65_536;
 /// Maximum concurrent searches for each kind of caller. Each search takes a connection to every other shard.
 const MAX_SEARCHES: usize = 8;
-/// Maximum requests of each kind of caller that wait for a search.
+/// Maximum searches of each kind of caller that wait.
 const MAX_WAITING: usize = 256;
+/// Maximum requests that wait for the search of one tenant.
+const MAX_SHARING: usize = 1_024;
 /// Time limit of a search, including its wait.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// The cause of a search. Anyone can send logins, so they must not use up the searches of verified tokens.
+/// The cause of a search. Anyone can send logins, and any pod has an external token, so they must not use up the searches of others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Searcher {
+pub(super) enum Searcher {
     Token,
+    /// A token that may be newer than a cached absence, because its released tenant has just been adopted.
+    NewToken,
+    ExternalToken,
     Login,
 }
 
-/// The result of a search.
+/// The knowledge that a request is routed with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Location {
-    Here,
-    Shard(u32),
-    Nowhere,
+pub enum Routing {
+    /// The cache and the token's shard are trusted. If they are wrong, that shard forwards the request once more.
+    Cached,
+    /// Only a search that starts after the request counts.
+    Fresh,
+    /// Like `Fresh`, after this shard has not responded.
+    Avoiding(u32),
 }
 
 pub(super) struct Directory {
-    /// Each entry has the time at which it expires.
-    cache: Cache<String, (Location, Instant)>,
+    /// Separate, so that logins cannot evict the routes of tokens.
+    by_name: Cache<TenantRef<String>, Entry>,
+    by_origin: Cache<TenantRef<String>, Entry>,
+    /// Lets the requests with one tenant's tokens share a search. Holds the start of the last one that failed.
+    flights: Cache<TenantRef<String>, Arc<Mutex<Option<Instant>>>>,
     tokens: SearchQueue,
+    external_tokens: SearchQueue,
     logins: SearchQueue,
+}
+
+#[derive(Clone, Copy)]
+struct Entry {
+    /// `None` if no shard has the tenant.
+    shard: Option<u32>,
+    /// The start of the search or request that found this.
+    at: Instant,
 }
 
 struct SearchQueue {
@@ -54,9 +74,17 @@ struct SearchQueue {
     running: Semaphore,
 }
 
-/// The path at which members of `shard` tell other members whether they have a tenant: 204 if so, and 404 if not.
-pub(super) fn lookup_path(shard: u32, tenant: &str) -> String {
-    format!("{}/tenants/{tenant}", probe_path(shard))
+impl Equivalent<TenantRef<String>> for TenantRef<&str> {
+    fn equivalent(&self, key: &TenantRef<String>) -> bool {
+        self.name == key.name && self.origin == key.origin
+    }
+}
+
+fn to_key(TenantRef { name, origin }: TenantRef<&str>) -> TenantRef<String> {
+    TenantRef {
+        name: name.to_owned(),
+        origin,
+    }
 }
 
 impl Directory {
@@ -66,105 +94,92 @@ impl Directory {
             running: Semaphore::new(MAX_SEARCHES),
         };
         Directory {
-            cache: Cache::new(MAX_TENANTS),
+            by_name: Cache::new(MAX_NAMES),
+            by_origin: Cache::new(MAX_ORIGINS),
+            flights: Cache::new(MAX_NAMES),
             tokens: queue(),
+            external_tokens: queue(),
             logins: queue(),
         }
     }
 
-    /// Searches the `others` shards, and this one with `is_here`. `tenant` must be a DNS label.
+    fn cache(&self, tenant: TenantRef<&str>) -> &Cache<TenantRef<String>, Entry> {
+        if tenant.origin.is_some() { &self.by_origin } else { &self.by_name }
+    }
+
+    /// Returns the last known shard of a tenant. It does not expire while it is one of the cluster's `shards`, because responses correct it.
+    pub(super) fn route(&self, tenant: TenantRef<&str>, shards: u32) -> Option<u32> {
+        let entry = self.cache(tenant).get(&tenant)?;
+        entry.shard.filter(|shard| *shard < shards || entry.at.elapsed() < RESULT_TTL)
+    }
+
+    pub(super) fn insert(&self, tenant: TenantRef<&str>, shard: Option<u32>, at: Instant) {
+        self.cache(tenant).insert(to_key(tenant), Entry { shard, at });
+    }
+
+    /// Returns the tenant's shard from the cache, or else from `search`.
     pub(super) async fn locate(
         &self,
-        tenant: &str,
+        tenant: TenantRef<&str>,
         searcher: Searcher,
-        others: Option<(&Links, Vec<u32>)>,
-        is_here: impl Future<Output = Result<bool, Failure>>,
+        routing: Routing,
+        search: impl Future<Output = Result<Option<u32>, Failure>>,
         deadline: Instant,
-    ) -> Result<Location, Failure> {
-        let fresh = || {
-            self.cache
-                .get(tenant)
-                .filter(|(_, expiry)| Instant::now() < *expiry)
-                .map(|(location, _)| location)
+    ) -> Result<Option<u32>, Failure> {
+        let asked_at = Instant::now();
+        let cached = || {
+            let entry = self.cache(tenant).get(&tenant)?;
+            let is_usable = match (entry.shard, tenant.origin, routing) {
+                (None, ..) if searcher == Searcher::NewToken => false,
+                (None, None, _) => entry.at.elapsed() < ABSENT_TTL,
+                (None, Some(_), _) | (Some(_), _, Routing::Cached) => entry.at.elapsed() < RESULT_TTL,
+                (Some(_), ..) => false,
+            };
+            (is_usable || entry.at > asked_at).then_some(entry.shard)
         };
-        if let Some(location) = fresh() {
-            return Ok(location);
+        if let Some(shard) = cached() {
+            return Ok(shard);
         }
-        let queue = match searcher {
-            Searcher::Token => &self.tokens,
-            Searcher::Login => &self.logins,
+        let (queue, flight) = match searcher {
+            Searcher::Token | Searcher::NewToken => (&self.tokens, self.flight(tenant)?),
+            Searcher::ExternalToken => (&self.external_tokens, Arc::default()),
+            Searcher::Login => (&self.logins, Arc::default()),
         };
-        let search = async {
+        let queued = async {
+            let mut failed_at = flight.lock().await;
+            // While a shard is down, every request for it ends here.
+            let is_avoiding = matches!(routing, Routing::Avoiding(_));
+            if failed_at.is_some_and(|at| at > asked_at || (is_avoiding && at.elapsed() < ABSENT_TTL)) {
+                return cached().ok_or_else(incomplete);
+            }
             let _waiting = queue.waiting.try_acquire().map_err(|_| overloaded())?;
             let _running = queue.running.acquire().await.map_err(|_| overloaded())?;
             // Another request may have searched in the meantime.
-            if let Some(location) = fresh() {
-                return Ok(location);
+            if let Some(shard) = cached() {
+                return Ok(shard);
             }
-            let location = search(tenant, others, is_here).await?;
-            match location {
-                Location::Here => drop(self.cache.remove(tenant)),
-                Location::Shard(_) => self.cache.insert(tenant.to_owned(), (location, Instant::now() + FOUND_TTL)),
-                Location::Nowhere => self.cache.insert(tenant.to_owned(), (location, Instant::now() + ABSENT_TTL)),
-            }
-            Ok(location)
+            let started_at = Instant::now();
+            let found = search.await;
+            *failed_at = found.is_err().then_some(started_at);
+            found.inspect(|shard| self.insert(tenant, *shard, started_at))
         };
-        let result = timeout_at(deadline.min(Instant::now() + SEARCH_TIMEOUT), search).await;
+        let result = timeout_at(deadline.min(asked_at + SEARCH_TIMEOUT), queued).await;
         // The last known shard is the best guess, and it checks the request itself.
+        let last_known = || self.route(tenant, u32::MAX).filter(|_| routing == Routing::Cached);
         result
             .unwrap_or_else(|_| Err(incomplete()))
-            .or_else(|failure| match self.cache.get(tenant) {
-                Some((location @ Location::Shard(_), _)) => Ok(location),
-                _ => Err(failure),
-            })
+            .or_else(|failure| last_known().map(Some).ok_or(failure))
     }
-}
 
-/// Asks all shards at once. The first that has the tenant decides, so a silent shard delays only a search that finds nothing.
-async fn search(
-    tenant: &str,
-    others: Option<(&Links, Vec<u32>)>,
-    is_here: impl Future<Output = Result<bool, Failure>>,
-) -> Result<Location, Failure> {
-    let lookups = FuturesUnordered::new();
-    if let Some((links, shards)) = others {
-        for shard in shards {
-            lookups.push(async move { (Location::Shard(shard), lookup(links, shard, tenant).await) });
-        }
-    }
-    let local = std::pin::pin!(futures::stream::once(async { (Location::Here, is_here.await.ok()) }));
-    let mut responses = futures::stream::select(local, lookups);
-    let mut is_complete = true;
-    while let Some((location, has_tenant)) = responses.next().await {
-        if has_tenant == Some(true) {
-            return Ok(location);
-        }
-        is_complete &= has_tenant.is_some();
-    }
-    if is_complete { Ok(Location::Nowhere) } else { Err(incomplete()) }
-}
-
-/// Returns whether `shard` has the tenant, or `None` if it does not respond. A release without this lookup responds with 404, and has no
-/// grants or users either.
-async fn lookup(links: &Links, shard: u32, tenant: &str) -> Option<bool> {
-    let link = links.get(shard).await?;
-    let mut connection = link.connection().await?;
-    let request = Request::head(lookup_path(shard, tenant)).body(Body::empty()).ok()?;
-    let status = connection.sender.send_request(request).await.ok()?.status();
-    link.release(connection);
-    match status {
-        StatusCode::NO_CONTENT => Some(true),
-        StatusCode::NOT_FOUND => Some(false),
-        _ => None,
+    fn flight(&self, tenant: TenantRef<&str>) -> Result<Arc<Mutex<Option<Instant>>>, Failure> {
+        let flight = self
+            .flights
+            .get_or_insert_with(&to_key(tenant), || Ok::<_, Failure>(Arc::default()))?;
+        (Arc::strong_count(&flight) <= MAX_SHARING).then_some(flight).ok_or_else(overloaded)
     }
 }
 
 fn overloaded() -> Failure {
     let detail = "this member is searching the shards for too many tenants; try again";
     Failure::new(Code::Overloaded, detail).outcome(Outcome::NotApplied)
-}
-
-fn incomplete() -> Failure {
-    let detail = "a shard that may hold the tenant does not respond; try again";
-    Failure::new(Code::NoLeader, detail).outcome(Outcome::NotApplied)
 }

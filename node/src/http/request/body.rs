@@ -56,6 +56,16 @@ pub(in crate::http) struct RequestBody {
     coding: Result<Option<Coding>, Failure>,
     /// Bytes received but not yet charged to the rate limit.
     received: u64,
+    replay: Replay,
+    has_ended: bool,
+}
+
+/// Whether a body can be read again.
+enum Replay {
+    Unread,
+    /// All bytes that have been read, at most [`UNTRACKED_BYTES`].
+    Copied(Vec<u8>),
+    Consumed,
 }
 
 impl RequestBody {
@@ -71,7 +81,32 @@ impl RequestBody {
             timeouts: TIMEOUTS,
             coding,
             received: 0,
+            replay: Replay::Unread,
+            has_ended: false,
         }
+    }
+
+    /// Keeps a copy of a small body while it is read, for [`RequestBody::rewind`].
+    pub(in crate::http) fn keep_copy(&mut self) {
+        if matches!(self.replay, Replay::Unread) {
+            self.replay = Replay::Copied(Vec::new());
+        }
+    }
+
+    /// Makes the body readable from its start again. Returns false if a part of it is gone.
+    pub(in crate::http) fn rewind(&mut self, headers: &HeaderMap) -> bool {
+        let read = match std::mem::replace(&mut self.replay, Replay::Consumed) {
+            Replay::Unread => Vec::new(),
+            Replay::Copied(read) if read.is_empty() || self.has_ended => read,
+            Replay::Copied(_) | Replay::Consumed => return false,
+        };
+        let body = if self.has_ended {
+            read.into()
+        } else {
+            std::mem::take(&mut self.body)
+        };
+        *self = RequestBody::new(body, headers);
+        true
     }
 
     /// Bytes received but not yet charged to the rate limit.
@@ -200,6 +235,7 @@ impl RequestBody {
         loop {
             // hyper delivers the end only when the connection is polled again. Waiting for that would take a slot and two timers.
             if self.body.is_end_stream() {
+                self.has_ended = true;
                 return Ok(None);
             }
             let result = match self.body.frame().now_or_never() {
@@ -215,12 +251,19 @@ impl RequestBody {
                 Ok(Ok(Some(Ok(frame)))) => match frame.into_data() {
                     Ok(data) => {
                         self.received += data.len() as u64;
+                        match &mut self.replay {
+                            Replay::Copied(read) if (read.len() + data.len()) as u64 <= UNTRACKED_BYTES => read.extend_from_slice(&data),
+                            replay => *replay = Replay::Consumed,
+                        }
                         return Ok(Some(data));
                     }
                     // Trailers are ignored.
                     Err(_) => continue,
                 },
-                Ok(Ok(None)) => return Ok(None),
+                Ok(Ok(None)) => {
+                    self.has_ended = true;
+                    return Ok(None);
+                }
                 Ok(Ok(Some(Err(_)))) => {
                     return Err(Failure::new(Code::InvalidBody, "the body is truncated, or its framing is invalid"));
                 }
@@ -236,9 +279,9 @@ impl RequestBody {
         }
     }
 
-    /// Takes the body as sent, to forward it to another member.
-    pub(in crate::http) fn take_raw(&mut self) -> Body {
-        std::mem::take(&mut self.body)
+    /// Returns the body as sent, to forward it to another member.
+    pub(in crate::http) fn raw(&mut self) -> &mut Body {
+        &mut self.body
     }
 
     /// Fails unless the body is empty.

@@ -1,75 +1,158 @@
 //! Identifies the caller of a request, and the shard that must serve it.
+//!
+//! A member serves a token if it has a tenant of that name and origin. Otherwise the first member guesses the shard, and a member that
+//! gets a forwarded request searches for it.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
-use kvfleet_api::Code;
-use tokio::time::Instant;
+use kvfleet_api::{Code, error::Outcome};
+use tokio::time::{Instant, sleep};
 
 use crate::{
-    app::{Principal, no_grant},
+    app::{self, HOLD_INTERVAL, Principal, TenantRef},
     auth::Credential,
     config::is_dns_label,
     http::{
         port::DataPort,
-        relay::{Destination, Forwarded, Location, Searcher},
+        relay::{Destination, Forwarded, Routing, Search, is_shard_removed},
     },
     protocol::problem::Failure,
+    state::Tenant,
 };
+
+/// A request that waits for the commit of a move searches again after this time.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An authenticated caller.
 #[derive(Clone, Debug)]
 pub(crate) enum Caller {
     Local(Principal),
-    /// The tenant is on another shard. Its id means another tenant on this one, so no handler may see it.
+    /// The tenant is on another shard.
     Remote(Destination),
 }
 
+/// The location of a tenant.
+pub(in crate::http) enum Location {
+    Here(Arc<Tenant>),
+    Shard(u32),
+    Nowhere,
+}
+
 /// The failure with which a handler hands a request for another shard to the relay.
-pub(crate) fn other_shard() -> Failure {
+pub(in crate::http) fn other_shard() -> Failure {
     Failure::new(Code::TokenInvalid, "the token is for another shard")
 }
 
-/// Identifies the bearer of a token that names its tenant. Returns `None` for a ServiceAccount or OIDC token.
-pub(super) fn by_token(port: &DataPort, head: &axum::http::request::Parts, credential: &Arc<Credential>) -> Option<Caller> {
-    let shard = credential.tenant()?.shard;
-    if port.relay.is_own_shard(shard, || head.extensions.get::<Forwarded>().is_some()) {
-        return Principal::new(credential).map(Caller::Local);
+/// Returns the tenant that a token names, or `None` for a ServiceAccount or OIDC token.
+pub(crate) fn claimed_tenant<'c>(
+    port: &DataPort,
+    credential: &'c Credential,
+    forwarded: impl FnOnce() -> Option<Forwarded>,
+) -> Option<TenantRef<&'c str>> {
+    let (claimed, own) = (credential.tenant()?, port.relay.shard());
+    let mut shard = claimed.shard;
+    if shard != own && port.relay.ignores_shard_claim(shard, || forwarded().is_some()) {
+        let tenant = port.app.latest_view().tenant(claimed.name);
+        shard = tenant.map_or(own, |tenant| tenant.token_identity(own).0);
     }
+    Some(TenantRef {
+        name: claimed.name,
+        origin: Some((shard, claimed.id)),
+    })
+}
+
+/// Identifies the bearer of a token without I/O. Returns `None` if that needs [`by_search`].
+pub(crate) fn by_token(port: &DataPort, credential: &Arc<Credential>, forwarded: impl Fn() -> Option<Forwarded>) -> Option<Caller> {
+    let (tenant, own) = (claimed_tenant(port, credential, &forwarded)?, port.relay.shard());
+    let row = port.app.find_tenant(tenant, own);
+    if let Some(row) = row.as_ref().filter(|row| row.left_for().is_none()) {
+        return Some(Caller::Local(Principal::new(credential, row)));
+    }
+    if forwarded().is_some() || !port.relay.knows_other_shards() {
+        return None;
+    }
+    let shards = port.auth.shards();
+    let origin = || Some(tenant.origin?.0).filter(|_| row.is_none() && !is_shard_removed(credential, shards));
+    let shard = port
+        .relay
+        .cached_route(tenant, shards)
+        .or_else(origin)
+        .filter(|shard| *shard != own)?;
     Some(Caller::Remote(port.relay.destination(shard, Some(credential))))
 }
 
-/// Identifies the bearer of a ServiceAccount or OIDC token as a caller of `tenant`.
-pub(crate) async fn by_grant(
+/// Identifies the bearer of any token as a caller of `tenant`.
+pub(crate) async fn by_search(
     port: &DataPort,
-    forwarded: Option<Forwarded>,
     credential: &Arc<Credential>,
-    tenant: &str,
+    tenant: TenantRef<&str>,
+    routing: Routing,
     deadline: Instant,
 ) -> Result<Caller, Failure> {
-    match locate(port, forwarded, tenant, Searcher::Token, deadline).await? {
-        Location::Here => port.app.bind_external(credential, tenant, deadline).await.map(Caller::Local),
-        Location::Shard(shard) => Ok(Caller::Remote(port.relay.destination(shard, Some(credential)))),
-        Location::Nowhere => Err(no_grant()),
+    let remote = |shard| Ok(Caller::Remote(port.relay.destination(shard, Some(credential))));
+    match (locate(port, Some(credential), tenant, routing, deadline).await?, tenant.origin) {
+        (Location::Here(row), Some(_)) => Ok(Caller::Local(Principal::new(credential, &row))),
+        (Location::Here(row), None) => port.app.bind_external(credential, &row, deadline).await.map(Caller::Local),
+        (Location::Shard(shard), _) => remote(shard),
+        // The attempt to forward tells the client which shard to use.
+        (Location::Nowhere, Some((shard, _))) if shard != port.relay.shard() && !port.relay.knows_other_shards() => remote(shard),
+        (Location::Nowhere, _) => Err(app::no_tenant(credential)),
     }
 }
 
-/// Finds the shard of a tenant. A forwarded request has had its one hop, so only this shard is searched for it.
-pub(crate) async fn locate(
+/// Finds the shard of a tenant. If the tenant has left for this one, waits for the commit. A login has no credential.
+pub(in crate::http) async fn locate(
     port: &DataPort,
-    forwarded: Option<Forwarded>,
-    tenant: &str,
-    searcher: Searcher,
+    credential: Option<&Credential>,
+    tenant: TenantRef<&str>,
+    mut routing: Routing,
     deadline: Instant,
 ) -> Result<Location, Failure> {
-    if port.app.has_tenant(tenant) {
-        return Ok(Location::Here);
+    let (app, relay, own) = (&port.app, &port.relay, port.relay.shard());
+    loop {
+        if let Some(row) = app.find_tenant(tenant, own).filter(|row| row.left_for().is_none()) {
+            return Ok(Location::Here(row));
+        }
+        if !is_dns_label(tenant.name) {
+            return Ok(Location::Nowhere);
+        }
+        let search = Search {
+            tenant,
+            credential,
+            routing,
+            shards: port.auth.shards(),
+            deadline,
+        };
+        let found = Box::pin(relay.locate(app, search)).await;
+        let local = app.presence(tenant, own);
+        match (found, local.arrives_from, local.left_for) {
+            _ if local.is_served => continue,
+            (Ok(Some(shard)), ..) if shard != own => return Ok(Location::Shard(shard)),
+            // The stage belongs to another tenant of that name, or to one that was deleted.
+            (Ok(None), Some(_), None) if relay.knows_other_shards() => return Ok(Location::Nowhere),
+            (Ok(Some(_)), ..) | (_, Some(_), _) => {}
+            (_, None, Some(target)) if relay.knows_other_shards() => return Ok(Location::Shard(target)),
+            (_, None, Some(target)) => return Err(moved_to(target)),
+            (Ok(None), None, None) => return Ok(Location::Nowhere),
+            (Err(failure), None, None) => return Err(failure),
+        }
+        let hold = |_| relay.acquire_slot(relay.destination(own, credential));
+        let _slot = local.arrives_from.map(hold).transpose()?;
+        let search_at = deadline.min(Instant::now() + SEARCH_INTERVAL);
+        loop {
+            sleep(HOLD_INTERVAL).await;
+            if Instant::now() >= search_at || app.presence(tenant, own).arrives_from.is_none() {
+                break;
+            }
+        }
+        if Instant::now() >= deadline {
+            return Err(app::moving());
+        }
+        routing = Routing::Fresh;
     }
-    if !is_dns_label(tenant) {
-        return Ok(Location::Nowhere);
-    }
-    let is_here = port.app.confirm_tenant(tenant, deadline);
-    if forwarded.is_some() {
-        return Ok(if is_here.await? { Location::Here } else { Location::Nowhere });
-    }
-    port.relay.locate(tenant, searcher, port.auth.shards(), is_here, deadline).await
+}
+
+fn moved_to(shard: u32) -> Failure {
+    let detail = format!("the tenant has moved to shard {shard}, and this member knows no other shard; use a member of shard {shard}");
+    Failure::new(Code::NoLeader, detail).outcome(Outcome::NotApplied)
 }

@@ -21,11 +21,11 @@ use super::{
     trace::TraceContext,
 };
 use crate::{
-    app::{CountAs, Principal, ReadInfo, ReadOptions, unauthenticated},
+    app::{CountAs, Principal, ReadInfo, ReadOptions, TenantRef, unauthenticated},
     auth::{AuthError, Credential, LastToken},
     http::{
         port::DataPort,
-        relay::{Destination, Forwarded},
+        relay::{Destination, Forwarded, Routing},
     },
     limits::rate::RateScope,
     protocol::problem::Failure,
@@ -47,6 +47,11 @@ pub(in crate::http) struct RequestContext {
     pub(in crate::http) memory_tenant: Option<TenantId>,
     /// Set if a handler has found that the tenant is on another shard.
     pub(in crate::http) forward: Option<Destination>,
+    /// The tenant of a login, or of a request with a ServiceAccount or OIDC token.
+    pub(in crate::http) named_tenant: Option<String>,
+    /// Set once the first route has failed.
+    rerouting: Option<Routing>,
+    credential: Option<Arc<Credential>>,
     /// `None` until the token is verified.
     caller: Option<Result<Caller, Failure>>,
 }
@@ -64,6 +69,9 @@ impl RequestContext {
             local_read: None,
             memory_tenant: None,
             forward: None,
+            named_tenant: None,
+            rerouting: None,
+            credential: None,
             caller: None,
         }
     }
@@ -84,45 +92,70 @@ impl RequestContext {
     }
 
     /// Verifies the request's token. A failure is reported by [`RequestContext::principal`], so that a public resource can ignore it.
-    /// Returns the result for a ServiceAccount or OIDC token, which needs [`RequestContext::bind_external`] next.
-    pub(in crate::http) fn authenticate(&mut self, last: &LastToken) -> Option<Result<Arc<Credential>, AuthError>> {
-        let verified = self.port.auth.authenticate_with(self.headers(), last);
-        self.caller = match &verified {
-            Ok(credential) => caller::by_token(&self.port, &self.head, credential).map(Ok),
-            Err(AuthError::UnknownIssuerKey) => None,
-            Err(error) => Some(Err(unauthenticated(*error))),
-        };
-        self.caller.is_none().then_some(verified)
+    /// Returns false if the caller is not known yet, and needs [`RequestContext::identify`].
+    pub(in crate::http) fn authenticate(&mut self, last: &LastToken) -> bool {
+        match self.port.auth.authenticate_with(self.headers(), last) {
+            Ok(credential) => {
+                self.caller = caller::by_token(&self.port, &credential, || self.forwarded()).map(Ok);
+                self.credential = Some(credential);
+            }
+            Err(AuthError::UnknownIssuerKey) => {}
+            Err(error) => self.caller = Some(Err(unauthenticated(error))),
+        }
+        self.caller.is_some()
     }
 
-    /// Identifies the bearer of a ServiceAccount or OIDC token in the tenant of the path or, without one, of the `tenant` parameter.
-    /// Waits briefly for a key that the issuer has just added.
-    pub(in crate::http) async fn bind_external(&mut self, mut verified: Result<Arc<Credential>, AuthError>, path_tenant: &str) {
-        if verified.is_err()
-            && let Ok(deadline) = self.deadline()
-        {
-            self.port.auth.wait_for_key(&self.head.headers, deadline).await;
-            verified = self.port.auth.authenticate(self.headers());
-        }
-        let credential = match verified {
-            Ok(credential) => credential,
-            Err(error) => {
-                self.caller = Some(Err(unauthenticated(error)));
-                return;
+    /// Searches for the caller's tenant. That of a ServiceAccount or OIDC token is in the path or else in the `tenant` parameter.
+    pub(in crate::http) async fn identify(&mut self, path_tenant: &str) {
+        self.caller = Some(self.search_caller(path_tenant).await);
+    }
+
+    async fn search_caller(&mut self, path_tenant: &str) -> Result<Caller, Failure> {
+        let credential = match self.credential.take() {
+            Some(credential) => credential,
+            None => {
+                // The issuer may have just added the key.
+                if let Ok(deadline) = self.deadline() {
+                    self.port.auth.wait_for_key(&self.head.headers, deadline).await;
+                }
+                self.port.auth.authenticate(self.headers()).map_err(unauthenticated)?
             }
         };
-        let tenant = match path_tenant {
-            "" => self
-                .query()
-                .and_then(|mut query| query.take("tenant"))
-                .map(Option::unwrap_or_default),
-            name => Ok(name.to_owned()),
-        };
-        let forwarded = self.forwarded();
-        self.caller = Some(match (tenant, self.deadline()) {
-            (Ok(tenant), Ok(deadline)) => caller::by_grant(&self.port, forwarded, &credential, &tenant, deadline).await,
-            (Err(failure), _) | (_, Err(failure)) => Err(failure),
-        });
+        if credential.tenant().is_none() {
+            self.named_tenant = match path_tenant {
+                "" => self.query()?.take("tenant")?,
+                name => Some(name.to_owned()),
+            };
+        }
+        self.credential = Some(Arc::clone(&credential));
+        let (tenant, routing, deadline) = (self.tenant_ref(), self.routing(), self.deadline()?);
+        caller::by_search(&self.port, &credential, tenant, routing, deadline).await
+    }
+
+    /// Returns the tenant that the request is for.
+    pub(in crate::http) fn tenant_ref(&self) -> TenantRef<&str> {
+        let claimed = |credential| caller::claimed_tenant(&self.port, credential, || self.forwarded());
+        let named = self.named_tenant.as_deref().map(TenantRef::named);
+        named
+            .or_else(|| self.credential.as_deref().and_then(claimed))
+            .unwrap_or(TenantRef::named(""))
+    }
+
+    /// A forwarded request has one hop left at most, so it cannot afford a guess.
+    pub(in crate::http) fn routing(&self) -> Routing {
+        self.rerouting
+            .or(self.forwarded().map(|_| Routing::Fresh))
+            .unwrap_or(Routing::Cached)
+    }
+
+    /// Forgets the route and all that a handler has found, so that the request can be handled again. Returns false if its body is gone.
+    pub(in crate::http) fn reset(&mut self, routing: Routing) -> bool {
+        if !self.body.rewind(&self.head.headers) {
+            return false;
+        }
+        (self.rerouting, self.caller) = (Some(routing), None);
+        (self.revision, self.tenant, self.local_read, self.memory_tenant) = (None, None, None, None);
+        true
     }
 
     /// Returns the mark of a request that another member has forwarded.
@@ -134,7 +167,10 @@ impl RequestContext {
     pub(in crate::http) fn principal(&mut self) -> Result<Principal, Failure> {
         match &self.caller {
             Some(Ok(Caller::Local(principal))) => {
-                self.tenant = Some(self.port.app.storage_id(principal));
+                self.tenant = Some(principal.initial().storage_id);
+                if principal.initial().is_departing {
+                    self.body.keep_copy();
+                }
                 Ok(principal.clone())
             }
             Some(Ok(Caller::Remote(destination))) => {

@@ -21,7 +21,7 @@ const AFTER_PREFIX: u8 = 2;
 /// Length of the truncated digest.
 const DIGEST_BYTES: usize = 12;
 
-/// The tenant's identity in a cursor, which includes its shard. Shard 0 is omitted, so that cursors of earlier releases stay valid.
+/// The tenant's identity in a cursor, which includes its first shard. Shard 0 is omitted, so that cursors of earlier releases stay valid.
 pub(in crate::http) fn owner(tenant: &str, shard: u32) -> String {
     match shard {
         0 => tenant.to_owned(),

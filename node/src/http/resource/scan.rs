@@ -53,7 +53,10 @@ pub(in crate::http) async fn scan(ctx: &mut RequestContext, tenant: String) -> R
     check_range(&range)?;
     let deadline = ctx.deadline()?;
 
-    let owner = cursor::owner(principal.claimed_name(), ctx.port.relay.shard());
+    let owner = cursor::owner(
+        principal.claimed_name(),
+        principal.initial().origin_shard.unwrap_or(ctx.port.relay.shard()),
+    );
     let mut page_range = range.clone();
     if let Some(text) = cursor_text {
         page_range = page_range.after(cursor::decode(&owner, &range, &text)?);

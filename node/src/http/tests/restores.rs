@@ -36,7 +36,7 @@ impl Client {
 
     pub(super) fn own_principal(&self) -> Principal {
         let request = self.request("GET", "usage", &[], "");
-        Principal::new(&self.member.auth.authenticate(request.headers()).unwrap()).unwrap()
+        Principal::new(&self.member.auth.authenticate(request.headers()).unwrap(), &self.acme())
     }
 }
 

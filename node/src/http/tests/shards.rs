@@ -239,7 +239,7 @@ async fn earlier_tokens_share_permits_separate_from_the_newest() {
 }
 
 #[tokio::test]
-async fn request_takes_one_hop_at_most() {
+async fn request_takes_two_hops_at_most() {
     let Shards {
         local,
         relayed,
@@ -247,6 +247,10 @@ async fn request_takes_one_hop_at_most() {
         ..
     } = Shards::start().await;
     let mut request = relayed.request("PUT", "keys/a", &[], "1");
+    request.extensions_mut().insert(Forwarded);
+    let second = relayed.send(request).await;
+    assert_eq!((second.status.as_u16(), second.header("kvfleet-shard")), (201, Some("1")));
+    let mut request = relayed.request("PUT", "keys/a", &[("kvfleet-second-hop", "1")], "1");
     request.extensions_mut().insert(Forwarded);
     let again = relayed.send(request).await;
     // The addresses of shard 2 lead to shard 1.

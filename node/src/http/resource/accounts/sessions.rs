@@ -13,11 +13,14 @@ use super::{
     steps::{admit, options, read_body},
 };
 use crate::{
-    app::{AccountVerb, SELF_ALIAS},
+    app::{AccountVerb, SELF_ALIAS, TenantRef},
     auth::{SignedPair, unix_seconds},
     http::{
-        relay::{Location, Searcher},
-        request::{body::RequestBody, caller, context::RequestContext},
+        request::{
+            body::RequestBody,
+            caller::{self, Location},
+            context::RequestContext,
+        },
         response::body,
     },
     protocol::problem::Failure,
@@ -29,14 +32,25 @@ pub(super) async fn login(ctx: &mut RequestContext) -> Result<Response, Failure>
     let login = bodies::login(&text)?;
     let port = &ctx.port;
     port.app.count_login(&login.tenant)?;
-    if let Location::Shard(shard) = caller::locate(port, ctx.forwarded(), &login.tenant, Searcher::Login, options.deadline).await? {
-        // The body has been read and decoded, so the relay gets a copy.
-        ctx.head.headers.remove(header::CONTENT_ENCODING);
-        ctx.body = RequestBody::new(Body::from(text), &ctx.head.headers);
-        ctx.forward = Some(port.relay.destination(shard, None));
-        return Err(caller::other_shard());
-    }
-    respond(&port.app.login(login, &port.auth.trust(), port.relay.shard(), options).await?)
+    // The body has been read and decoded, so the relay or another attempt gets a copy.
+    ctx.head.headers.remove(header::CONTENT_ENCODING);
+    ctx.body = RequestBody::new(Body::from(text), &ctx.head.headers);
+    ctx.named_tenant = Some(login.tenant.clone());
+    let routing = ctx.routing();
+    let tenant = match caller::locate(port, None, TenantRef::named(&login.tenant), routing, options.deadline).await? {
+        Location::Here(tenant) => Some(tenant.permanent_id()),
+        Location::Nowhere => None,
+        Location::Shard(shard) => {
+            ctx.forward = Some(port.relay.destination(shard, None));
+            return Err(caller::other_shard());
+        }
+    };
+    respond(
+        &port
+            .app
+            .login(login, tenant, &port.auth.trust(), port.relay.shard(), options)
+            .await?,
+    )
 }
 
 pub(super) async fn refresh(ctx: &mut RequestContext) -> Result<Response, Failure> {

@@ -1,0 +1,54 @@
+name: a-tenant-that-has-left-is-admitted
+proves: admission refuses a tenant that has left
+file: node/src/app/principal.rs
+find: "Some(tenant) if tenant.left_for().is_some()"
+replace: "Some(tenant) if tenant.left_for() == Some(u32::MAX)"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_routing.py, -k, read_that]
+---
+name: a-cached-row-outlives-a-move
+proves: a token that was revoked on another shard stays revoked when its tenant returns
+file: node/src/app/principal.rs
+find: "if tenant != self.id"
+replace: "if tenant > self.id"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_routing.py, -k, revoked_elsewhere]
+---
+name: a-finished-move-denies-an-upload
+proves: a request whose tenant disappears with a finished move gets no 401
+file: node/src/app/moves.rs
+find: "access.shards() > 1"
+replace: "access.shards() > 16"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_routing.py, -k, upload_that]
+---
+name: a-consumed-body-is-replayed
+proves: a request is not handled again without a part of its body
+file: node/src/http/request/body.rs
+find: "Replay::Copied(_) | Replay::Consumed => return false"
+replace: "Replay::Copied(_) | Replay::Consumed => Vec::new()"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_routing.py, -k, upload_that]
+---
+name: a-new-token-names-the-current-shard
+proves: tokens that members issue name the tenant's origin
+file: node/src/auth/credential.rs
+find: "tenant.token_identity(own_shard)"
+replace: "(own_shard, tenant.permanent_id())"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_routing.py, -k, credentials_and_cursors]
+---
+name: a-silent-new-shard-counts-as-removed
+proves: a token of a shard that is not counted yet gets no 401 while that shard is silent
+file: node/src/http/relay.rs
+find: "&& is_older_than(credential, SHARD_COUNT_DELAY)"
+replace: "&& SHARD_COUNT_DELAY > 0"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_routing.py, -k, outlive_their_shard]
+---
+name: a-search-has-one-round
+proves: a search finds a tenant that moves during it
+file: node/src/http/relay/search.rs
+find: "EMPTY_ROUNDS: usize = 2"
+replace: "EMPTY_ROUNDS: usize = 1"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::relay::search"]

@@ -35,8 +35,8 @@ pub use action::{Action, CostEstimate, Keys, Verb};
 pub(crate) use admission::admit_blocking;
 pub use admission::{Admission, Identity, SELF_ALIAS};
 pub(crate) use failure::{
-    batch_too_large, is_moving, key_exists, key_not_found, moving, precondition_failed, refusal as refused, sweep_incomplete,
-    unauthenticated, unexpected, value_too_large,
+    batch_too_large, history_left_behind, is_moving, key_exists, key_not_found, moving, precondition_failed, refusal as refused,
+    sweep_incomplete, unauthenticated, unexpected, value_too_large,
 };
 pub use feed::{EventFormat, Feed, FeedEvent, FeedPage, FeedStart};
 pub use memory::{TenantMemory, UNTRACKED_BYTES};

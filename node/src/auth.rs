@@ -120,6 +120,11 @@ impl Authenticator {
         self.inner.trust.load().settings.shards
     }
 
+    /// Whether `access.json` has been loaded. Without it, its settings have their defaults.
+    pub fn has_settings(&self) -> bool {
+        self.inner.trust.load().settings.fingerprint.is_some()
+    }
+
     /// Returns the names of the OIDC issuers in `access.json`.
     pub fn issuer_names(&self) -> Vec<String> {
         let trust = self.inner.trust.load();

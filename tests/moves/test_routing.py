@@ -1,5 +1,7 @@
 """Requests and Redis connections find a tenant through any member, before, during and after its move."""
 
+import itertools
+import json
 import re
 import signal
 import socket
@@ -11,7 +13,8 @@ from dataclasses import replace
 import pytest
 import yaml
 from harness.group import STABLE_LEADER
-from harness.programs import TIMEOUT, repeatedly, wait_for
+from harness.programs import TIMEOUT, output, repeatedly, wait_for
+from harness.redis_group import base64url, sign
 from harness.redis_wire import Wire
 from harness.shards import Shard, checked
 
@@ -130,6 +133,23 @@ def test_credentials_and_cursors_of_every_shard_stay_valid(shards):
             assert [item["key"] for item in checked(send(tenant, "GET", f"keys?cursor={cursor}"))["items"]] == ["b"]
 
 
+def test_oidc_token_follows_its_tenant(shards, tenant, tmp_path):
+    output(*shards.program, "certs", "--out", tmp_path)
+    keys, url, now = json.loads((tmp_path / "jwks.json").read_text()), "https://issuer.invalid", int(time.time())
+    shards.set_access(issuers=[{"name": "sso", "url": url, "audience": "kv", "jwks": keys}])
+    header = base64url(json.dumps({"alg": "EdDSA", "kid": keys["keys"][0]["kid"]}).encode())
+    token = sign(tmp_path, header, {"iss": url, "aud": "kv", "sub": "ann", "iat": now, "exp": now + 3600})
+    grant = {"name": "ann", "holder": {"oidc": {"issuer": "sso", "claim": "sub", "value": "ann"}}, "admin": True}
+    checked(shards[0].call("PUT", f"tenants/{tenant.name}", json=shards[0].report(tenant.name)["config"] | {"access": {"grants": [grant]}}))
+    tenant = replace(tenant, admin_token=token)
+    for source, target in [(0, 1), (1, 0)]:
+        assert everywhere(shards, tenant, "keys/none") == {404}
+        FrozenMove(tenant, shards[source], shards[target]).finish()
+        tenant.put(a=str(target))
+        assert everywhere(shards, tenant) == {str(target)}
+    assert everywhere(shards, replace(tenant, name="unknown")) == {403}
+
+
 def test_token_that_is_revoked_elsewhere_stays_revoked_after_the_return(shards, tenant):
     tenant.put(a="1")
     token = new_token(tenant)
@@ -143,7 +163,9 @@ def test_token_that_is_revoked_elsewhere_stays_revoked_after_the_return(shards, 
 def test_token_of_a_deleted_tenant_does_not_open_its_successor(shards, tenant):
     shards.move(tenant.name, 1)
     assert everywhere(shards, tenant) == {404}
-    delete(shards[1], tenant.name)
+    with open_feed(tenant) as feed:
+        delete(shards[1], tenant.name)
+        assert re.search("token-invalid|no-leader", feed.read().decode())
     successor = shards.new_tenant(2, tenant.name)
     successor.put(a="new")
     assert (everywhere(shards, tenant), everywhere(shards, successor)) == ({401}, {"new"})
@@ -203,7 +225,8 @@ def test_tenant_returns_before_its_earlier_moves_are_finished(shards, tenant):
     assert everywhere(shards, tenant) == {"0"}
 
 
-@pytest.mark.parametrize(("size", "is_finished", "status"), [(16_384, False, 201), (16_384, True, 201), (16_385, False, 503), (16_385, True, 503)])
+@pytest.mark.parametrize("is_finished", [False, True])
+@pytest.mark.parametrize(("size", "status"), [(16_384, 201), (16_385, 503)])
 def test_upload_that_a_move_overtakes_is_forwarded_or_retryable(shards, tenant, size, is_finished, status):
     head = f"PUT /api/v1/tenants/@me/keys/a HTTP/1.1\r\nHost: test\r\nAuthorization: Bearer {tenant.token}\r\nKV-Timeout: 60s\r\n"
     checked(shards[0].step("first", tenant.name, {"begin": {"to": 1}}))
@@ -224,13 +247,13 @@ def test_upload_that_a_move_overtakes_is_forwarded_or_retryable(shards, tenant, 
 
 def test_read_that_a_move_overtakes_is_served_by_the_target(shards, tenant, pool):
     tenant.put(a="old")
-    move, neighbour = FrozenMove(tenant, shards[0], shards[1]), shards.new_tenant()
-    ahead = checked(shards[0].call("GET", "stats"))["revision"] + 10
+    move = FrozenMove(tenant, shards[0], shards[1])
+    ahead = max(checked(shard.call("GET", "stats"))["revision"] for shard in shards) + 10
     read = pool.submit(send, tenant, "GET", f"keys/a?consistency=any&min_revision={ahead}")
     assert_held(read)
     move.commit()
-    for one in [tenant] * 10 + [neighbour] * 10:
-        one.put(a="new")
+    for _ in range(10):
+        tenant.put(a="new")
     assert read.result().text == "new"
     move.finish()
 
@@ -242,7 +265,7 @@ def test_feeds_end_with_410_and_start_again_in_one_hop(shards, tenant):
     with open_feed(tenant) as feed:
         move = FrozenMove(tenant, shards[0], shards[1])
         move.commit()
-        assert "revision-compacted" in feed.read().decode()
+        assert any("revision-compacted" in line for line in itertools.islice(feed.iter_lines(), 6))
     move.finish()
     assert everywhere(shards, tenant, f"changes?since={revision}") == {410}
     wait_for("idle relays", lambda: not any(metric(shard, "relay_requests") for shard in shards))
@@ -262,6 +285,15 @@ def test_redis_connections_close_and_find_the_tenant_again(shards, tenant):
     assert {wire.read() for wire in idle + subscribed} == {""}
     assert {wire.read() for wire in blocked} == {""}
     assert [connect(tenant.through(shard))("INCR a") for shard in shards] == [":2", ":3", ":4"]
+
+
+def test_rest_of_a_redis_pipeline_gets_errors_before_the_close(shards, tenant):
+    wire = connect(tenant)
+    assert wire.pipeline("INCR a", "INCR a") == [":1", ":2"]
+    move = FrozenMove(tenant, shards[0], shards[1])
+    wire.send(*["INCR a"] * 1500)
+    move.finish()
+    assert [wire.read().partition(" ")[0] for _ in range(1501)] == ["-TRYAGAIN"] * 1500 + [""]
 
 
 def test_clients_under_load_see_each_write_once(shards, tenant):
@@ -341,8 +373,8 @@ def test_provisioning_neither_recreates_a_moved_tenant_nor_changes_its_token(new
 
     def provision(shard):
         """Restarts the shard with the tenant in its file, and returns the token that it writes."""
-        tokens = tmp_path / uuid.uuid4().hex
-        shard.flags = [f"--tenants={tmp_path / 'tenants.yaml'}", f"--signing-key={shards.certs / 'jwt.pem'}", f"--credentials-dir={tokens}"]
+        tokens, key = tmp_path / uuid.uuid4().hex, shards.certs / "jwt.pem"
+        shard.flags = [f"--tenants={tmp_path / 'tenants.yaml'}", f"--signing-key={key}", f"--credentials-dir={tokens}"]
         shard.member().kill()
         shard.resume(*shard.members)
         return [file.read_text().strip() for file in tokens.glob("*")]

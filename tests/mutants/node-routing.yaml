@@ -4,7 +4,7 @@ file: node/src/app/principal.rs
 find: "Some(tenant) if tenant.left_for().is_some()"
 replace: "Some(tenant) if tenant.left_for() == Some(u32::MAX)"
 prepare: [[make, programs]]
-check: [dev/pytest, tests/moves/test_routing.py, -k, read_that]
+check: [dev/pytest, tests/moves/test_routing.py, -k, feeds_end]
 ---
 name: a-cached-row-outlives-a-move
 proves: a token that was revoked on another shard stays revoked when its tenant returns
@@ -17,8 +17,8 @@ check: [dev/pytest, tests/moves/test_routing.py, -k, revoked_elsewhere]
 name: a-finished-move-denies-an-upload
 proves: a request whose tenant disappears with a finished move gets no 401
 file: node/src/app/moves.rs
-find: "access.shards() > 1"
-replace: "access.shards() > 16"
+find: "shards > 1"
+replace: "shards > 16"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/moves/test_routing.py, -k, upload_that]
 ---

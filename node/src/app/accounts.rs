@@ -189,6 +189,12 @@ impl App {
         let command = Command::Account(Box::new(AccountCommand { tenant, actor, change }));
         let outcome = match self.group.propose(command, options.deadline).await? {
             Response::Account(outcome) => outcome,
+            // A missing tenant also gets this refusal.
+            Response::Refused(Refusal::Account(refusal @ AccountRefusal::CredentialRevoked)) if self.may_move_tenants() => {
+                let barrier = self.group.read_barrier(options.deadline).await;
+                self.check_not_moved(&barrier.map_err(|error| not_applied(error.into()))?.view, tenant)?;
+                return Ok(Err(refusal));
+            }
             Response::Refused(Refusal::Account(refusal)) => return Ok(Err(refusal)),
             Response::Refused(other) => return Err(self.command_refused(other)),
             other => return Err(unexpected_response(&other)),

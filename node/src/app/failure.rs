@@ -284,7 +284,7 @@ pub(super) fn compacted(oldest: u64, what: &str) -> Failure {
 }
 
 /// A feed's tenant has left the shard, which keeps the history.
-pub(super) fn history_left_behind() -> Failure {
+pub(crate) fn history_left_behind() -> Failure {
     let detail = "the tenant has moved to another shard, without its history. Read the records again (initial=true does it in one \
                   request), and continue from there";
     Failure::new(Code::RevisionCompacted, detail)

@@ -71,8 +71,6 @@ pub struct Feed {
     /// Number of changes to read for the next page. Events are larger than stored changes, so a lagging feed would otherwise read many
     /// changes that do not fit.
     read_ahead: usize,
-    /// Whether the tenant had a move at the last check of access.
-    is_departing: bool,
     /// Counts the feed among the tenant's waiting requests.
     _wait_slot: Share,
 }
@@ -94,7 +92,7 @@ impl App {
         // A feed is served from local state.
         self.count_request(&admission, RateScope::Local)?;
         if let FeedStart::Revision(revision) = start {
-            self.wait_for_feed_start(revision, deadline).await?;
+            Box::pin(self.unless_moved(principal.claimed_id(), self.wait_for_feed_start(revision, deadline))).await?;
             // This member may have applied a restore in the meantime.
             admission = self.admit_part(principal, action(tenant, prefix), deadline).await?;
         }
@@ -129,7 +127,6 @@ impl App {
         };
         Ok(Feed {
             app: self.clone(),
-            is_departing: admission.tenant().departure.is_some(),
             admission,
             prefix: prefix.into(),
             subscriber,
@@ -290,20 +287,19 @@ impl Feed {
     }
 
     /// Checks that the caller may still read the records under the prefix, and that no restore or move has replaced them.
-    async fn check_access(&mut self) -> Result<(), Failure> {
+    async fn check_access(&self) -> Result<(), Failure> {
         let (principal, action) = (self.admission.principal(), action(&self.admission.tenant().name, &self.prefix));
         let cached = self.app.admit_cached(principal, &action).ok();
         let current = match cached {
             Some(admission) => admission,
             None => {
                 let (view, deadline) = (self.app.views.latest(), Instant::now() + READ_TIMEOUT);
-                if by_permanent_id(&view, principal.claimed_id()).map_or(self.is_departing, |tenant| tenant.left_for().is_some()) {
+                if by_permanent_id(&view, principal.claimed_id()).is_some_and(|tenant| tenant.left_for().is_some()) {
                     return Err(failure::history_left_behind());
                 }
                 Box::pin(self.app.admit_in(&view, Freshness::MayLag, principal, &action, deadline)).await?
             }
         };
-        self.is_departing = current.tenant().departure.is_some();
         match current.tenant().restored {
             Some(restored) if current.tenant().id != self.admission.tenant().id => Err(before_restore(restored)),
             _ => Ok(()),

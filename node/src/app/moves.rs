@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 use super::{failure, memory::try_wait_slot, service::App};
 use crate::{
     protocol::problem::Failure,
-    state::{Refusal, Tenant, TenantId, View},
+    state::{Level, Refusal, Tenant, TenantId, View},
 };
 
 /// Interval at which a held request checks its tenant. A subscription to the views would wake it for every write of the shard.
@@ -79,13 +79,19 @@ impl App {
         Ok(tenant.presence(&view, shard))
     }
 
-    fn has_other_shards(&self) -> bool {
-        self.access.as_ref().is_some_and(|access| access.shards() > 1)
+    /// Returns the number of shards, if `access.json` states it and the feature level allows moves.
+    pub fn shards_with_moves(&self) -> Option<u32> {
+        let access = self.access.as_ref().filter(|access| access.has_settings())?;
+        (self.views.peek().level() >= Level::MOVES).then(|| access.shards())
+    }
+
+    pub(super) fn may_move_tenants(&self) -> bool {
+        self.shards_with_moves().is_some_and(|shards| shards > 1)
     }
 
     /// Fails if the tenant with this permanent id has left in `view`, or may have.
     pub(crate) fn check_not_moved(&self, view: &View, id: TenantId) -> Result<(), Failure> {
-        let has_moved = by_permanent_id(view, id).map_or_else(|| self.has_other_shards(), |tenant| tenant.left_for().is_some());
+        let has_moved = by_permanent_id(view, id).map_or_else(|| self.may_move_tenants(), |tenant| tenant.left_for().is_some());
         if has_moved { Err(failure::moving()) } else { Ok(()) }
     }
 
@@ -99,6 +105,15 @@ impl App {
         while !self.has_moved(id) {
             let has_move = by_permanent_id(&self.views.peek(), id).is_some_and(|tenant| tenant.departure.is_some());
             sleep(if has_move { HOLD_INTERVAL } else { WATCH_INTERVAL }).await;
+        }
+    }
+
+    /// Runs a wait for a revision, and fails if the tenant leaves. The revision may be one of its new shard.
+    pub(super) async fn unless_moved(&self, id: TenantId, wait: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
+        tokio::select! {
+            biased;
+            waited = wait => waited.map_err(|failure| if self.has_moved(id) { failure::moving() } else { failure }),
+            () = self.moved(id) => Err(failure::moving()),
         }
     }
 
@@ -125,7 +140,7 @@ impl App {
     /// Converts the state machine's refusal of a whole command.
     pub(super) fn command_refused(&self, refusal: Refusal) -> Failure {
         match refusal {
-            Refusal::TenantUnknown if self.has_other_shards() => failure::moving(),
+            Refusal::TenantUnknown if self.may_move_tenants() => failure::moving(),
             refusal => failure::refusal(refusal),
         }
     }

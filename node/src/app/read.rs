@@ -426,7 +426,7 @@ impl App {
             }
         }
         if let Some(revision) = min_revision {
-            Box::pin(self.wait_for_revision(principal, revision, deadline)).await?;
+            Box::pin(self.unless_moved(principal.claimed_id(), self.wait_for_revision(principal, revision, deadline))).await?;
         }
         let point = match consistency {
             Consistency::Linearizable => Box::pin(self.group.read_barrier_for(payer, Barrier::Quorum, deadline)).await,

@@ -215,7 +215,8 @@ impl Relay {
             deadline,
         } = search;
         let origin = tenant.origin.map(|(shard, _)| shard);
-        let removed = origin.filter(|_| credential.is_some_and(|credential| is_shard_removed(credential, shards)));
+        let known = credential.zip(app.shards_with_moves());
+        let removed = origin.filter(|_| known.is_some_and(|(credential, shards)| is_shard_removed(credential, shards)));
         let mut candidates = BTreeSet::from([self.shard]);
         if self.links.is_some() {
             candidates.extend((0..shards).chain(origin).chain(app.presence(tenant, self.shard).arrives_from));
@@ -237,7 +238,7 @@ impl Relay {
         // If a token or another member says that the tenant is here, neither the cache nor a lagging view may deny it.
         let is_expected = origin == Some(self.shard) || routing == Routing::Fresh;
         if candidates.len() > 1 || !is_expected {
-            let search = search::search(&candidates, lookup);
+            let search = search::search(candidates, lookup);
             let found = self.directory.locate(tenant, searcher, routing, search, deadline).await?;
             if found.is_some() || !is_expected {
                 return Ok(found);

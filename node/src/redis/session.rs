@@ -48,6 +48,10 @@ const MAX_COMMAND_BYTES: usize = 16 << 20;
 const MAX_PENDING_UNITS: usize = 1_024;
 /// An unfinished large command holds the tenant's memory, so its bytes must keep arriving.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
+/// A pause after which a pipeline counts as complete.
+const PIPELINE_IDLE: Duration = Duration::from_millis(200);
+/// Time limit for rejecting the rest of a pipeline after its tenant has left.
+const PIPELINE_DRAIN: Duration = Duration::from_secs(2);
 
 /// The parts of a connection that the server provides.
 pub(super) struct Peer<'a> {
@@ -88,6 +92,8 @@ pub(super) struct Session<'a> {
     name: Bytes,
     database: u8,
     pending: VecDeque<Unit>,
+    /// The number of commands in the last input that had any, and in the current one. A pipeline may span several.
+    commands: (usize, usize),
     transaction: Option<Transaction>,
     watches: Vec<Watch>,
     /// Set while the connection has any.
@@ -116,6 +122,7 @@ impl<'a> Session<'a> {
             name: Bytes::new(),
             database: 0,
             pending: VecDeque::new(),
+            commands: (0, 0),
             transaction: None,
             watches: Vec::new(),
             subscriptions: None,
@@ -141,7 +148,23 @@ impl<'a> Session<'a> {
                 break;
             }
         }
+        Box::pin(self.reject_pipeline()).await
+    }
+
+    /// Replies to the rest of a pipeline after the tenant has left. After a close, a client would also repeat the part that has run.
+    async fn reject_pipeline(&mut self) -> io::Result<()> {
+        let deadline = Instant::now() + PIPELINE_DRAIN;
+        while self.is_pipelining() && self.has_moved() && Instant::now() < deadline {
+            let read = tokio::time::timeout(PIPELINE_IDLE, self.wire.input.read());
+            let Ok(read) = self.wire.output.during(read).await? else { break };
+            read?;
+            self.serve_received().await?;
+        }
         Ok(())
+    }
+
+    fn is_pipelining(&self) -> bool {
+        self.commands.0 > 1 || self.commands.1 > 1
     }
 
     /// Sends replies and messages until more bytes arrive. Returns false if the connection must end.
@@ -197,6 +220,8 @@ impl<'a> Session<'a> {
         };
         self.standing = match self.admit().await {
             Ok(tenant) => Standing::Admitted(tenant),
+            // Each command fails by itself, and the connection ends.
+            Err(Failure(problem)) if app::is_moving(&problem) => return,
             Err(Failure(problem)) => Standing::Denied(problem.into(), since.unwrap_or_else(Instant::now)),
         };
     }
@@ -231,8 +256,8 @@ impl<'a> Session<'a> {
 
     async fn serve_received(&mut self) -> io::Result<()> {
         self.check_credential().await;
-        if let Standing::Denied(problem, _) = &self.standing {
-            self.close_if_moved(problem)?;
+        if self.commands.1 > 0 {
+            self.commands = (self.commands.1, 0);
         }
         self.account_memory().await?;
         loop {
@@ -243,6 +268,7 @@ impl<'a> Session<'a> {
             };
             match self.wire.input.next(limit) {
                 Ok(Some(words)) => {
+                    self.commands.1 += 1;
                     self.wait_for_rate(&words).await?;
                     self.accept(words).await?;
                     if self.pending.len() >= MAX_PENDING_UNITS {
@@ -313,6 +339,9 @@ impl<'a> Session<'a> {
                 return self.close_with(&Reply::error(format!("TRYAGAIN {exceeded}")));
             };
             self.wire.output.during(tokio::time::sleep_until(retry_at)).await?;
+            if self.has_moved() {
+                break;
+            }
             self.check_serving()?;
         }
         Ok(())
@@ -328,9 +357,9 @@ impl<'a> Session<'a> {
         self.app.has_moved(self.principal.claimed_id())
     }
 
-    /// Closes the connection instead of replying that the tenant has left. Most clients then reconnect and send the command again.
+    /// Closes the connection instead of telling a single command that the tenant has left. Most clients reconnect and send it again.
     fn close_if_moved(&self, problem: &Problem) -> io::Result<()> {
-        if app::is_moving(problem) && self.has_moved() {
+        if app::is_moving(problem) && self.has_moved() && !self.is_pipelining() {
             return Err(io::ErrorKind::ConnectionAborted.into());
         }
         Ok(())
@@ -345,8 +374,7 @@ impl<'a> Session<'a> {
 
     /// Runs the pending units and queues their replies.
     async fn run_pending(&mut self) -> io::Result<()> {
-        // A client may repeat a whole pipeline after a close, so once a part has run, the rest gets its errors.
-        let (mut blocked, mut has_replied) = (None, false);
+        let mut blocked = None;
         while let Some(first) = self.pending.front() {
             let started = Instant::now();
             if let (Unit::Call(call), Standing::Admitted(tenant), 1) = (first, &self.standing, self.pending.len())
@@ -358,7 +386,7 @@ impl<'a> Session<'a> {
                     .during(get(self.app, &self.principal, tenant, self.database, key))
                     .await?;
                 self.pending.clear();
-                if let (Err(Failure(problem)), false) = (&found, has_replied) {
+                if let Err(Failure(problem)) = &found {
                     self.close_if_moved(problem)?;
                 }
                 let (outcome, share) = found.map_or_else(|failure| (failed(failure), None), |(reply, share)| (Ok(reply), share));
@@ -370,10 +398,9 @@ impl<'a> Session<'a> {
             }
             let job = self.submit(blocked).await?;
             blocked = job.blocked;
-            if !has_replied && let Some((_, Err(problem))) = job.finished.last() {
+            if let Some((_, Err(problem))) = job.finished.last() {
                 self.close_if_moved(problem)?;
             }
-            has_replied |= !job.finished.is_empty();
             if self.pending.is_empty() {
                 self.pending.shrink_to(16);
                 self.release_memory();

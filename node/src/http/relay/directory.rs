@@ -107,7 +107,7 @@ impl Directory {
         if tenant.origin.is_some() { &self.by_origin } else { &self.by_name }
     }
 
-    /// Returns the last known shard of a tenant. It does not expire while it is one of the cluster's `shards`, because responses correct it.
+    /// Returns the last known shard of a tenant. Responses correct it, so it does not expire while it is below `shards`.
     pub(super) fn route(&self, tenant: TenantRef<&str>, shards: u32) -> Option<u32> {
         let entry = self.cache(tenant).get(&tenant)?;
         entry.shard.filter(|shard| *shard < shards || entry.at.elapsed() < RESULT_TTL)

@@ -18,6 +18,8 @@ use crate::{
 
 const LEFT_FOR: &str = "kvfleet-left-for";
 const ARRIVES_FROM: &str = "kvfleet-arrives-from";
+/// Absent from the responses of releases that match the name alone. Their tenants have never moved.
+const CHECKS_ORIGIN: &str = "kvfleet-checks-origin";
 
 fn path(shard: u32, name: &str) -> String {
     format!("{}/tenants/{name}", probe_path(shard))
@@ -41,8 +43,9 @@ pub(super) async fn send(links: &Links, shard: u32, tenant: TenantRef<&str>) -> 
         .ok()?
         .into_parts();
     link.release(connection);
+    let is_match = head.headers.contains_key(CHECKS_ORIGIN) || tenant.origin.is_none_or(|(origin, _)| origin == shard);
     matches!(head.status, StatusCode::NO_CONTENT | StatusCode::NOT_FOUND).then(|| Presence {
-        is_served: head.status == StatusCode::NO_CONTENT,
+        is_served: is_match && head.status == StatusCode::NO_CONTENT,
         left_for: shard_header(&head.headers, LEFT_FOR),
         arrives_from: shard_header(&head.headers, ARRIVES_FROM),
     })
@@ -66,6 +69,7 @@ pub fn lookup_response(presence: Presence) -> Response {
         StatusCode::NOT_FOUND
     }
     .into_response();
+    response.headers_mut().insert(CHECKS_ORIGIN, 1.into());
     for (name, shard) in [(LEFT_FOR, presence.left_for), (ARRIVES_FROM, presence.arrives_from)] {
         if let Some(shard) = shard {
             response.headers_mut().insert(name, shard.into());

@@ -15,14 +15,14 @@ const MAX_ROUNDS: usize = 3;
 /// Returns the shard that serves the tenant or is about to, or `None` if no shard has it. `lookup` returns `None` for a silent shard.
 ///
 /// All shards are asked at once, so a silent one delays only a search that finds nothing.
-pub(super) async fn search<F>(shards: &BTreeSet<u32>, lookup: impl Fn(u32) -> F) -> Result<Option<u32>, Failure>
+pub(super) async fn search<F>(mut shards: BTreeSet<u32>, lookup: impl Fn(u32) -> F) -> Result<Option<u32>, Failure>
 where
     F: Future<Output = Option<Presence>>,
 {
     let mut empty_rounds = 0;
     for _ in 0..MAX_ROUNDS {
         let mut lookups = FuturesUnordered::new();
-        for &shard in shards {
+        for &shard in &shards {
             let response = lookup(shard);
             lookups.push(async move { (shard, response.await) });
         }
@@ -41,7 +41,10 @@ where
                 return Ok(Some(*target));
             }
         }
-        if !is_complete {
+        // A target may be so new that this member does not count it yet.
+        let asked = shards.len();
+        shards.extend(departures.iter().map(|(_, target)| target));
+        if !is_complete && shards.len() == asked {
             break;
         }
         // A tenant that has left still exists, even if its target has lost the stage.
@@ -72,6 +75,12 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn pointer_leads_to_a_shard_that_is_not_counted() {
+        let found = search([0].into(), |shard| std::future::ready(Some(presence(shard, 3)))).await;
+        assert_eq!(found.unwrap(), Some(1));
+    }
+
+    #[tokio::test]
     async fn tenant_that_moves_during_a_search_is_found() {
         for number in 0..5u32.pow(4) {
             // The steps at which the source and the target respond, in two rounds.
@@ -81,7 +90,7 @@ mod tests {
             }
             let remaining = std::cell::RefCell::new(steps.into_iter());
             let lookup = |shard| std::future::ready(Some(presence(shard, remaining.borrow_mut().next().unwrap_or(4))));
-            let found = search(&[0, 1].into(), lookup).await;
+            let found = search([0, 1].into(), lookup).await;
             assert!(matches!(found, Ok(Some(_))), "{steps:?}");
         }
     }

@@ -152,6 +152,21 @@ pub(in crate::http) async fn locate(
     }
 }
 
+/// Returns the reason for the end of a streamed response. If its tenant has disappeared, a search tells a deletion from a move, for which
+/// the result is `moved()`.
+pub(in crate::http) async fn explain_end(port: &DataPort, principal: &Principal, failure: Failure, moved: fn() -> Failure) -> Failure {
+    let (true, Ok(deadline)) = (app::is_moving(&failure.0), port.app.deadline(None)) else {
+        return failure;
+    };
+    let credential = principal.credential();
+    let tenant = claimed_tenant(port, credential, || None).unwrap_or(TenantRef::named(principal.claimed_name()));
+    match locate(port, Some(credential), tenant, Routing::Fresh, deadline).await {
+        Ok(Location::Here(_) | Location::Shard(_)) => moved(),
+        Ok(Location::Nowhere) => app::no_tenant(credential),
+        Err(failure) => failure,
+    }
+}
+
 fn moved_to(shard: u32) -> Failure {
     let detail = format!("the tenant has moved to shard {shard}, and this member knows no other shard; use a member of shard {shard}");
     Failure::new(Code::NoLeader, detail).outcome(Outcome::NotApplied)

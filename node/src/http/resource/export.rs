@@ -11,10 +11,10 @@ use tokio::time::Instant;
 
 use super::scan::check_range;
 use crate::{
-    app::{CountAs, PageLimits, PageResult, Principal, ReadOptions, ScanRequest},
+    app::{CountAs, PageLimits, PageResult, Principal, ReadOptions, ScanRequest, moving},
     http::{
         port::DataPort,
-        request::{context::RequestContext, headers},
+        request::{caller::explain_end, context::RequestContext, headers},
         response::body,
     },
     limits::{fair_share::Share, rate::RateScope},
@@ -99,12 +99,12 @@ impl Export {
     async fn next_chunk(&mut self) -> Option<Bytes> {
         let from = self.range.clone()?;
         let result = self.read(Instant::now() + CHUNK_TIMEOUT).await;
-        Some(result.unwrap_or_else(|Failure(mut problem)| {
-            self.range = None;
-            problem.trace_id.clone_from(&self.trace_id);
-            let end = json!({"end": false, "start_after": from.start_after, "problem": problem});
-            to_line(&end).into()
-        }))
+        let Err(failure) = result else { return result.ok() };
+        self.range = None;
+        let Failure(mut problem) = Box::pin(explain_end(&self.port, &self.principal, failure, moving)).await;
+        problem.trace_id.clone_from(&self.trace_id);
+        let end = json!({"end": false, "start_after": from.start_after, "problem": problem});
+        Some(to_line(&end).into())
     }
 
     async fn read(&mut self, deadline: Instant) -> Result<Bytes, Failure> {

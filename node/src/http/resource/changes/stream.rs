@@ -14,11 +14,11 @@ use tokio::time::Instant;
 
 use super::{WORK_TIMEOUT, encode};
 use crate::{
-    app::{CountAs, Feed, PageLimits, PageResult, Principal, ReadOptions, ScanRequest},
+    app::{CountAs, Feed, PageLimits, PageResult, Principal, ReadOptions, ScanRequest, history_left_behind},
     changefeed::ReadLimits,
     http::{
         port::DataPort,
-        request::context::RequestContext,
+        request::{caller::explain_end, context::RequestContext},
         response::{
             body,
             change::{self, FeedFormat},
@@ -108,13 +108,19 @@ impl FeedStream {
         self.port
             .app
             .charge_bytes(self.feed.admission().tenant().id, RateScope::Local, 0, spent);
-        Some(result.unwrap_or_else(|mut failure| {
-            self.phase = Phase::Ended;
-            failure.0.trace_id.clone_from(&self.trace_id);
-            let mut end = Vec::new();
-            change::write_end(&mut end, self.format, resume, self.port.app.now_ms(), &failure);
-            end.into()
-        }))
+        let Err(failure) = result else { return result.ok() };
+        self.phase = Phase::Ended;
+        let mut failure = Box::pin(explain_end(
+            &self.port,
+            self.feed.admission().principal(),
+            failure,
+            history_left_behind,
+        ))
+        .await;
+        failure.0.trace_id.clone_from(&self.trace_id);
+        let mut end = Vec::new();
+        change::write_end(&mut end, self.format, resume, self.port.app.now_ms(), &failure);
+        Some(end.into())
     }
 
     fn bookmark(&self) -> Bytes {

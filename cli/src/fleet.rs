@@ -2,8 +2,10 @@
 
 mod bundle;
 mod members;
+pub mod moves;
 mod page;
 pub mod related;
+mod shards;
 mod status;
 pub mod summary;
 mod target;
@@ -17,6 +19,8 @@ pub enum Command {
     Status(status::Args),
     /// List the members of a cluster
     Members(target::TargetOptions),
+    /// List the tenants of each shard by size and load
+    Shards(shards::Args),
     /// Show the request rates, errors and latency of members and tenants
     Top(top::Args),
     /// Collect a cluster's resources, events, logs and metrics in an archive, without Secrets, keys or values
@@ -27,6 +31,7 @@ pub async fn run(command: Command, context: &Context) -> Result<()> {
     match command {
         Command::Status(args) => Box::pin(status::run(&args, context)).await,
         Command::Members(target) => Box::pin(members::run(&target, context)).await,
+        Command::Shards(args) => Box::pin(shards::run(&args, context)).await,
         Command::Top(args) => Box::pin(top::run(&args, context)).await,
         Command::SupportBundle(args) => Box::pin(bundle::run(&args, context)).await,
     }

@@ -3,6 +3,7 @@
 mod backups;
 mod cluster;
 mod failover;
+mod placement;
 mod plan;
 mod restart;
 mod restore;
@@ -13,10 +14,12 @@ use crate::{context::Context, error::Result};
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Print the steps that applying a KvCluster would cause. Changes nothing
+    /// Print the steps and the moves that applying a KvCluster would cause. Changes nothing
     Plan(plan::Args),
     /// Hand a shard's leadership to another member, and wait for the new primary
     Failover(failover::Args),
+    /// Move a tenant to another shard, and wait until that shard serves it
+    Move(placement::Args),
     /// Restart the members one at a time, and follow the rollout
     Restart(restart::Args),
     /// Show the state, recovery points and drills of backups
@@ -29,6 +32,7 @@ pub async fn run(command: Command, context: &Context) -> Result<()> {
     match command {
         Command::Plan(args) => Box::pin(plan::run(args, context)).await,
         Command::Failover(args) => Box::pin(failover::run(args, context)).await,
+        Command::Move(args) => Box::pin(placement::run(args, context)).await,
         Command::Restart(args) => Box::pin(restart::run(args, context)).await,
         Command::Backups(args) => Box::pin(backups::run(args, context)).await,
         Command::Restore(args) => Box::pin(restore::run(args, context)).await,

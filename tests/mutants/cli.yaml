@@ -127,3 +127,26 @@ replace: |-
           match send(entity_tag(revision).map(|_| request)?).await {
 prepare: [[make, programs]]
 check: [dev/pytest, cli/tests/local/test_console_server.py, -k, ttl_edit]
+---
+name: a-move-overwrites-a-concurrent-pin
+proves: kubectl kv move keeps the pins that others write at the same time
+file: cli/src/operations/cluster.rs
+find: '{"resourceVersion": read.resource_version()}'
+replace: '{"name": read.name_any()}'
+prepare: [[make, programs]]
+check: [dev/pytest, cli/tests/api/test_move_pin.py, -k, concurrent_commands]
+---
+name: a-move-pins-the-name-of-a-rejected-tenant
+proves: kubectl kv move -t never moves another team's tenant of the same name
+file: cli/src/operations/placement/selection.rs
+find: if tenant.shard.is_some() {
+replace: if tenant.object.is_some() {
+prepare: [[make, programs]]
+check: [dev/pytest, cli/tests/api/test_move_pin.py, -k, rejected_tenant]
+---
+name: a-move-succeeds-before-its-commit
+proves: kubectl kv move reports success only when the target serves the tenant
+file: cli/src/operations/placement/progress.rs
+find: entry.phase == MovePhase::Finishing
+replace: entry.phase != MovePhase::Copying
+check: [cargo, test, --locked, -p, kvfleet-cli, --lib, --, "operations::placement"]

@@ -1,4 +1,4 @@
-//! Completes the names of clusters, tenants, pods and keys by asking the servers.
+//! Completes the names of clusters, tenants, shards, pods and keys by asking the servers.
 
 use std::{
     ffi::{OsStr, OsString},
@@ -15,6 +15,7 @@ use crate::{
     connect::{ConnectOptions, Kind, Scope},
     context::Context,
     error::Result,
+    fleet::related::TenantSummary,
     output::{Format, Output},
 };
 
@@ -25,6 +26,9 @@ const MAX_KEYS: u32 = 200;
 enum Source {
     Clusters,
     Tenants,
+    /// The names in URLs.
+    TenantNames,
+    Shards,
     Pods,
     Keys,
 }
@@ -35,6 +39,8 @@ pub(super) fn attach(command: clap::Command, words: &[OsString]) -> clap::Comman
         let source = match argument.get_id().as_str() {
             "cluster" => Source::Clusters,
             "tenant" => Source::Tenants,
+            "tenant_name" => Source::TenantNames,
+            "shard" => Source::Shards,
             "to" => Source::Pods,
             "key" | "prefix" => Source::Keys,
             _ => return argument,
@@ -106,6 +112,14 @@ async fn fetch(source: Source, context: &Context, typed: &str) -> Result<Vec<Str
     Ok(match source {
         Source::Clusters => list::<KvCluster>(context).await?.iter().map(ResourceExt::name_any).collect(),
         Source::Tenants => list::<Tenant>(context).await?.iter().map(ResourceExt::name_any).collect(),
+        Source::TenantNames => {
+            let tenants = list::<Tenant>(context).await?;
+            tenants.iter().map(|tenant| TenantSummary::of(tenant).name).collect()
+        }
+        Source::Shards => {
+            let most = list::<KvCluster>(context).await?.iter().map(|cluster| cluster.spec.shards).max();
+            (0..most.unwrap_or(0)).map(|shard| shard.to_string()).collect()
+        }
         Source::Pods => {
             let statuses = list::<KvCluster>(context).await?.into_iter().filter_map(|cluster| cluster.status);
             let members = statuses.flat_map(|status| status.shards).flat_map(|shard| shard.members);

@@ -11,6 +11,7 @@ mod layout;
 mod load;
 mod log;
 mod member;
+mod moves;
 mod record;
 mod restore;
 mod tenant;

@@ -11,6 +11,7 @@ use kvfleet_crds::{
 };
 use serde::Serialize;
 
+use super::moves::MoveSummary;
 use crate::{
     connect::{Admin, AdminMember, AdminReports, Kubernetes, Scope, cluster_of},
     error::{Error, ErrorKind, Result},
@@ -68,6 +69,8 @@ pub struct Tenants {
     pub items: Vec<TenantSummary>,
     /// The reason why some may be missing.
     pub incomplete: Option<String>,
+    /// Set only without Kubernetes, where no status lists them.
+    pub moves: Vec<MoveSummary>,
 }
 
 impl Readiness {
@@ -180,13 +183,17 @@ pub async fn tenants(kubernetes: &Kubernetes, namespace: &str, cluster: &str) ->
     let (objects, incomplete) = tenant_objects(kubernetes, namespace, cluster).await?;
     let mut items: Vec<_> = objects.iter().map(TenantSummary::of).collect();
     items.sort_by(|a, b| a.name.cmp(&b.name));
-    Ok(Tenants { items, incomplete })
+    Ok(Tenants {
+        items,
+        incomplete,
+        moves: Vec::new(),
+    })
 }
 
 /// Lists the tenants of the shards that have responded, with their exact usage.
 pub async fn admin_tenants(admin: &Admin, reports: &AdminReports) -> Tenants {
     let read = |member: AdminMember| async move {
-        let listed = tokio::time::timeout(ADMIN_TIMEOUT, Box::pin(admin.client.tenants(member.address))).await;
+        let listed = tokio::time::timeout(ADMIN_TIMEOUT, Box::pin(admin.client.tenant_reports(member.address))).await;
         let listed = listed.map_err(|_| Error::unavailable(format!("no response within {ADMIN_TIMEOUT:?}")));
         (
             member.report.shard,
@@ -198,28 +205,30 @@ pub async fn admin_tenants(admin: &Admin, reports: &AdminReports) -> Tenants {
         .into_iter()
         .filter_map(|shard| reports.best_informed(shard).cloned())
         .collect();
-    let mut tenants = Tenants::default();
+    let (mut tenants, mut copies) = (Tenants::default(), Vec::new());
     for (shard, listed) in futures::future::join_all(members.into_iter().map(read)).await {
-        let listed = listed.unwrap_or_else(|error| {
-            tenants.incomplete = Some(format!("cannot list those of shard {shard}: {error}"));
-            Vec::new()
-        });
-        let active = listed.into_iter().filter(|tenant| tenant.state == TenantState::Active);
-        tenants.items.extend(active.map(|tenant| TenantSummary {
-            name: tenant.name,
-            readiness: Readiness {
-                ready: true,
-                reason: "Active".to_owned(),
-                message: String::new(),
-            },
-            shard: Some(shard),
-            storage_bytes: Some(tenant.usage.storage),
-            storage_quota_bytes: Some(tenant.config.limits.quota_storage),
-            keys: Some(tenant.usage.keys),
-            key_quota: Some(tenant.config.limits.quota_keys),
-            ..TenantSummary::default()
-        }));
+        match listed {
+            Ok(listed) => copies.extend(listed.into_iter().map(|tenant| (shard, tenant))),
+            Err(error) => tenants.incomplete = Some(format!("cannot list those of shard {shard}: {error}")),
+        }
     }
+    tenants.moves = MoveSummary::extract(&mut copies);
+    let statuses = copies.into_iter().map(|(shard, tenant)| (shard, tenant.status));
+    let active = statuses.filter(|(_, tenant)| tenant.state == TenantState::Active);
+    tenants.items.extend(active.map(|(shard, tenant)| TenantSummary {
+        name: tenant.name,
+        readiness: Readiness {
+            ready: true,
+            reason: "Active".to_owned(),
+            message: String::new(),
+        },
+        shard: Some(shard),
+        storage_bytes: Some(tenant.usage.storage),
+        storage_quota_bytes: Some(tenant.config.limits.quota_storage),
+        keys: Some(tenant.usage.keys),
+        key_quota: Some(tenant.config.limits.quota_keys),
+        ..TenantSummary::default()
+    }));
     tenants.items.sort_by(|a, b| a.name.cmp(&b.name));
     tenants
 }

@@ -11,6 +11,7 @@ use crate::{
     connect::{Admin, AdminOptions, AdminReports, Kubernetes},
     context::Context,
     error::{Error, Result},
+    metrics::Sampler,
     output,
 };
 
@@ -103,6 +104,13 @@ impl<'a> Target<'a> {
         self.summary.namespace.as_deref().unwrap_or_default()
     }
 
+    pub fn sampler(&self) -> Sampler {
+        match &self.access {
+            Access::Kubernetes(kubernetes) => Sampler::of_cluster(kubernetes, self.namespace(), &self.summary.name),
+            Access::Admin(admin, _) => Sampler::of_admin(admin),
+        }
+    }
+
     /// Whether `-t` is absent, or selects the tenant with this name in URLs.
     pub fn includes(&self, name: &str) -> bool {
         self.tenant.as_ref().is_none_or(|tenant| tenant.name == name)
@@ -121,7 +129,7 @@ impl<'a> Target<'a> {
         let listed = match self.tenant.as_ref().and_then(|tenant| tenant.object.as_ref()) {
             Some(name) => kubernetes.get(&kubernetes.namespace, name).await.map(|tenant| Tenants {
                 items: vec![TenantSummary::of(&tenant)],
-                incomplete: None,
+                ..Tenants::default()
             }),
             None => related::tenants(kubernetes, self.namespace(), &self.summary.name).await,
         };
@@ -135,8 +143,8 @@ impl<'a> Target<'a> {
                 tenants
             }
             Err(error) => Tenants {
-                items: Vec::new(),
                 incomplete: Some(error.message),
+                ..Tenants::default()
             },
         }
     }

@@ -13,6 +13,10 @@ use self::{
     fit::FittedPage,
     frame::{Frame, Frames},
 };
+pub(super) use self::{
+    frame::{TenantLoad, join},
+    layout::{metrics_hint, rate},
+};
 use super::{
     page::{Tone, age},
     target::TargetOptions,

@@ -1,4 +1,4 @@
-//! Selects a KvCluster, interprets its state, and edits its `spec.maintenance`.
+//! Selects a KvCluster, interprets its state, and edits its spec.
 
 use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::Condition,
@@ -133,15 +133,20 @@ impl<'a> ClusterApi<'a> {
         date.map_or_else(|| Timestamp::from_second(Timestamp::now().as_second()).map_err(Error::other), Ok)
     }
 
-    /// Merges `fields` into `spec.maintenance`. Returns `None`, and changes nothing, if the object has changed since `read` was read.
+    /// Like [`ClusterApi::patch_spec`], for fields of `spec.maintenance`.
     pub async fn patch_maintenance(&self, read: &KvCluster, fields: &Value) -> Result<Option<KvCluster>> {
-        let patch = json!({"metadata": {"resourceVersion": read.resource_version()}, "spec": {"maintenance": fields}});
+        self.patch_spec(read, &json!({"maintenance": fields})).await
+    }
+
+    /// Merges `fields` into the spec. Returns `None`, and changes nothing, if the object has changed since `read` was read.
+    pub async fn patch_spec(&self, read: &KvCluster, fields: &Value) -> Result<Option<KvCluster>> {
+        let patch = json!({"metadata": {"resourceVersion": read.resource_version()}, "spec": fields});
         self.patch(PatchParams::default(), &patch).await
     }
 
     /// Checks in a dry run that the caller may set `fields`, and that the API server accepts them.
-    pub async fn check_patch(&self, fields: &Value) -> Result<()> {
-        let patch = json!({"spec": {"maintenance": fields}});
+    pub async fn check_spec(&self, fields: &Value) -> Result<()> {
+        let patch = json!({"spec": fields});
         self.patch(PatchParams::default().dry_run(), &patch).await.map(drop)
     }
 

@@ -17,6 +17,7 @@ use super::{
 use crate::{
     context::Context,
     error::{Error, ErrorKind, Result},
+    fleet::summary::ClusterSummary,
     output::{Confirmation, Output, count},
 };
 
@@ -46,7 +47,7 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
     let api = ClusterApi::new(kubernetes, &cluster);
     check_restartable(&cluster)?;
     let now = api.server_time().await?;
-    api.check_patch(&json!({"restartedAt": now})).await?;
+    api.check_spec(&json!({"maintenance": {"restartedAt": now}})).await?;
     if !args.no_wait {
         pods(&api).await?;
     }
@@ -85,7 +86,7 @@ fn check_restartable(cluster: &KvCluster) -> Result<()> {
 /// Describes the restart for the confirmation.
 fn describe(cluster: &KvCluster, now: Timestamp) -> String {
     let spec = &cluster.spec;
-    let members = count(u64::from(spec.shards.unsigned_abs() * spec.replicas.unsigned_abs()), "member");
+    let members = count(ClusterSummary::of(cluster).desired_members.into(), "member");
     let manner = match spec.replicas {
         ..3 => "with an outage of a few seconds for each",
         _ => "one at a time and the primary last",

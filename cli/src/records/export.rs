@@ -134,7 +134,8 @@ impl Export<'_> {
                 break None;
             }
             let waited = self.wait(error, output).await;
-            waited.map_err(|error| error.context("cannot verify that no restore happened while it was interrupted; export again"))?;
+            waited
+                .map_err(|error| error.context("cannot verify that no restore or move happened while it was interrupted; export again"))?;
         };
         self.destination.write(end_line(count, revision).as_bytes())?;
         self.destination.finish()?;

@@ -217,7 +217,10 @@ impl Watch<'_> {
                     .oldest_revision
                     .map(|oldest| format!(", or skip them with --since {oldest}"));
                 let remedy = format!("start from the current records with --initial{}", skip.unwrap_or_default());
-                format!("the changes after revision {revision} are no longer retained (revision-compacted); {remedy}")
+                format!(
+                    "the changes after revision {revision} are no longer retained (revision-compacted), \
+                     as after a restore or a move of the tenant; {remedy}"
+                )
             }
             (Some(problem), _) if problem.status == 400 => return error,
             (_, Phase::Records { .. }) => format!("{error}; the initial records are incomplete"),

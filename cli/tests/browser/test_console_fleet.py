@@ -156,3 +156,20 @@ def test_log_names_its_permission(kv_as, api, namespace, open_console):
     api.apply(namespace, cluster("prod"))
     page = open_console(kv_as(VIEW[:1]), path=f"/clusters/{namespace}/prod/members/prod-s0-0/log")
     expect(page.locator("#log")).to_contain_text("permission to get pods/log")
+
+
+def test_moves_are_shown_with_their_cause_until_they_end(api, namespace, kv_as, open_console, viewport):
+    move = {"id": "a", "tenant": "acme", "from": 1, "to": 0, "phase": "Copying", "bytes": 8 << 20, "copiedBytes": 2 << 20}
+    blocked, acme = move | {"reason": "WritesTooFast", "message": MARKUP}, tenant("acme", "prod")
+    acme["status"]["shard"] = 1
+    api.apply(namespace, cluster("prod", shards=[shard("prod"), shard("prod", 1)], moves=[blocked]), acme)
+    page = open_console(kv_as(VIEW), viewport=viewport)
+    page.get_by_role("link", name="prod").click()
+    expect(page.locator("#moves td")).to_contain_text(["acme", "1", "0", "Copying", "25% copied", f"WritesTooFast: {MARKUP}"])
+    expect(page.locator("#topology .shard").last).to_contain_text("Surplus")
+    expect(page.locator("#tenants td").nth(2)).to_have_text("1")
+    check_layout(page, "moves")
+    page.get_by_role("link", name="acme").click()
+    expect(page.locator(".callout")).to_contain_text("Move from shard 1 to shard 0")
+    api.apply(namespace, cluster("prod"))
+    expect(page.locator(".callout")).to_have_count(0)

@@ -3,7 +3,7 @@
 use k8s_openapi::jiff::Timestamp;
 use maud::{Markup, html};
 
-use super::{backups, health, load, tenants};
+use super::{backups, health, load, moves, tenants};
 use crate::{
     connect::Kubernetes,
     console::{
@@ -63,6 +63,7 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId) -> Markup {
                 (load::tiles(sample.and_then(|sample| sample.total)))
                 (view::tile("Fullest volume", &units::or_none(used, units::size), &health::disk(used, free)))
             }
+            @if !cluster.moves.is_empty() { (moves::panel(&cluster.moves)) }
             (view::panel("topology", "Topology", "", &html! {
                 @if cluster.shards.is_empty() { (view::empty(view::Icon::Member, "No members yet", "The status lists no shard.")) }
                 @for one in &cluster.shards { (shard(id, cluster, one, sample)) }
@@ -100,6 +101,7 @@ fn shard(id: &ClusterId, cluster: &ClusterSummary, shard: &ShardSummary, sample:
             h3 { "Shard " (shard.index) }
             @if let Some(term) = shard.term { span { "Term " (term) } }
             @if let Some(level) = shard.level { span { "Feature level " (level) } }
+            @if shard.surplus { (view::status(Tone::Info, "Surplus")) }
             @if shard.primary.is_none() { (view::status(Tone::Warning, "No primary")) }
         }
         .members { @for one in &shard.members { (member(id, cluster, one, sample)) } }

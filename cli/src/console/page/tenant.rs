@@ -7,7 +7,7 @@ use kvfleet_api::usage::Usage;
 use kvfleet_crds::{Tenant, variant_name};
 use maud::{Markup, html};
 
-use super::{health, load, tenants};
+use super::{health, load, moves, tenants};
 use crate::{
     connect::Kubernetes,
     console::{
@@ -15,7 +15,7 @@ use crate::{
         route::{ClusterId, KeyQuery, TenantRef},
         view::{self, Icon, Tone, units},
     },
-    fleet::related::TenantSummary,
+    fleet::{moves::MoveSummary, related::TenantSummary},
     metrics::{Sample, TenantMetrics},
     output::age,
 };
@@ -81,12 +81,21 @@ fn with_object(data: &Arc<Data>, kubernetes: &Kubernetes, tenant: &TenantRef, ob
         @if let Some(shard) = summary.shard { span { "Shard " (shard) } }
         @if let Some(grant) = &tenant.grant { span { "Using grant " (grant) } }
     };
+    // The owner of a Tenant may lack the permission to read its KvCluster.
+    let clusters = data.cluster(kubernetes, &cluster);
+    let current = clusters
+        .value
+        .as_ref()
+        .filter(|_| clusters.error.is_none() && summary.shard.is_some());
+    let status = current.and_then(|objects| objects.items.first()?.0.as_ref().ok()?.status.as_ref());
+    let own_move = status.and_then(|status| status.moves.iter().find(|entry| entry.tenant == summary.name));
     let is_own_event = |event: &k8s_openapi::api::core::v1::Event| {
         event.involved_object.kind.as_deref() == Some("Tenant") && event.involved_object.name == object.metadata.name
     };
     html! {
         (view::heading(&object.name_any(), &view::badge(tone, state), &subtitle, &browse(tenant)))
         @if !summary.readiness.ready { (view::callout(Tone::Warning, state, &view::message(&summary.readiness.message))) }
+        @if let Some(entry) = own_move { (moves::callout(&MoveSummary::of(entry))) }
         .tiles #tiles { (quota_tiles(&summary)) (load::tiles(sample.and_then(rates))) }
         (load::panel(&history, |plotter| html! {
             @let hint = sample.and_then(tenants::metrics_hint);

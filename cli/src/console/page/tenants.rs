@@ -76,7 +76,7 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
     }
 }
 
-/// Lists the tenants of a cluster or of one of its shards, the busiest first. `sample` must be current.
+/// Lists the tenants of a cluster or of one of its shards, the busiest first and then the largest. `sample` must be current.
 pub fn of_cluster(data: &Data, kubernetes: &Kubernetes, cluster: &ClusterId, shard: Option<u32>, sample: Option<&Sample>) -> Markup {
     let objects = data.tenants(kubernetes, &cluster.namespace);
     let measured = sample.filter(|sample| matches!(sample.tenant_metrics, TenantMetrics::On | TenantMetrics::Partial));
@@ -109,24 +109,32 @@ pub fn of_cluster(data: &Data, kubernetes: &Kubernetes, cluster: &ClusterId, sha
     }));
     rows.retain(|(_, summary, _)| shard.is_none() || summary.shard == shard);
     let requests = |load: &Option<Rates>| load.map_or(0.0, |load| load.requests_per_second);
-    rows.sort_by(|a, b| requests(&b.2).total_cmp(&requests(&a.2)));
+    rows.sort_by(|a, b| {
+        requests(&b.2)
+            .total_cmp(&requests(&a.2))
+            .then(b.1.storage_bytes.cmp(&a.1.storage_bytes))
+    });
+    let has_shards = shard.is_none() && rows.iter().any(|(_, summary, _)| summary.shard > Some(0));
     let body = html! { @for (id, summary, load) in rows.iter().take(MAX_ROWS) {
         tr data-key=(id.clone().map_or_else(|| summary.name.clone(), TenantId::url)) {
             @match id {
                 Some(id) => (name_cells(id.clone(), summary)),
                 None => { td { (summary.name) } td.muted { (units::NONE) } },
             }
+            @if has_shards { td.number { (units::or_none(summary.shard.map(u64::from), units::number)) } }
             @if measured.is_some() { (load_cells(*load, total)) }
             td.meter { (view::quota(summary.storage_bytes, summary.storage_quota_bytes, units::size)) }
             @if measured.is_none() { td.meter { (view::quota(summary.keys, summary.key_quota, units::number)) } }
         }
     } };
-    let header: &[&str] = match measured {
-        Some(_) => &["Tenant", "State", "Share of requests", ">p99", ">Errors", ">Throttled", "Storage"],
-        None => &["Tenant", "State", "Storage", "Keys"],
-    };
+    let mut header = vec!["Tenant", "State"];
+    header.extend(has_shards.then_some(">Shard"));
+    match measured {
+        Some(_) => header.extend(["Share of requests", ">p99", ">Errors", ">Throttled", "Storage"]),
+        None => header.extend(["Storage", "Keys"]),
+    }
     let list = html! {
-        @if !rows.is_empty() { (view::table(header, &body)) }
+        @if !rows.is_empty() { (view::table(&header, &body)) }
         (view::loaded(&objects, |objects| html! {
             @if rows.is_empty() { (view::empty(Icon::Tenant, "No tenants to show", "A Tenant appears once it is placed here.")) }
             (footnotes(objects, rows.len()))

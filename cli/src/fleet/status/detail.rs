@@ -3,12 +3,16 @@
 use std::cmp::Reverse;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use kvfleet_crds::conditions::{self, ConditionType};
+use kvfleet_crds::{
+    conditions::{self, ConditionType},
+    variant_name,
+};
 
 use super::{overview, report::StatusReport};
 use crate::{
     fleet::{
         members,
+        moves::MoveSummary,
         page::{Page, Row, Tone, age, number, or_unknown, relative, share},
         related::{EventSummary, Readiness, TenantSummary},
         summary::{BackupSummary, ShardSummary},
@@ -17,6 +21,7 @@ use crate::{
 };
 
 const SHOWN_TENANTS: usize = 10;
+const SHOWN_MOVES: usize = 10;
 const SHOWN_EVENTS: usize = 5;
 
 pub fn page(report: &StatusReport) -> Page {
@@ -34,6 +39,10 @@ pub fn page(report: &StatusReport) -> Page {
     }
     page.section(&members::HEADER, members::rows(cluster));
 
+    let rows = cluster.moves.iter().take(SHOWN_MOVES).map(tenant_move).collect();
+    page.section(&["MOVE", "FROM", "TO", "PHASE", "SIZE", "BLOCKED BY"], rows);
+    note_hidden(&mut page, cluster.moves.len().saturating_sub(SHOWN_MOVES));
+
     let mut tenants: Vec<_> = report.tenants.iter().collect();
     tenants.sort_by_key(|tenant| (tenant.readiness.ready, Reverse(quota_percent(tenant))));
     let rows = tenants.iter().copied().take(SHOWN_TENANTS).map(tenant).collect();
@@ -44,12 +53,7 @@ pub fn page(report: &StatusReport) -> Page {
             "STORAGE and KEYS move in steps of 1% of the quota; `kubectl kv usage` is exact.",
         );
     }
-    if tenants.len() > SHOWN_TENANTS {
-        page.line(
-            Tone::Plain,
-            format_args!("… and {} more; -o json lists all", tenants.len() - SHOWN_TENANTS),
-        );
-    }
+    note_hidden(&mut page, tenants.len().saturating_sub(SHOWN_TENANTS));
 
     let rows = cluster.backups.iter().flatten().map(backup).collect();
     page.section(&["BACKUP", "LAST FULL", "LAST DRILL", "LAG", "STATE"], rows);
@@ -58,6 +62,12 @@ pub fn page(report: &StatusReport) -> Page {
         events(report.events.as_deref().unwrap_or_default()),
     );
     page
+}
+
+fn note_hidden(page: &mut Page, rows: usize) {
+    if rows > 0 {
+        page.line(Tone::Plain, format_args!("… and {rows} more; -o json lists all"));
+    }
 }
 
 fn condition(condition: &Condition) -> Row {
@@ -91,7 +101,7 @@ fn shard(shard: &ShardSummary) -> Row {
         Tone::Plain
     };
     let cells = vec![
-        shard.index.to_string(),
+        shard.index.to_string() + if shard.surplus { " (surplus)" } else { "" },
         or_unknown(shard.primary.as_ref()),
         or_unknown(shard.term),
         or_unknown(overview::level(shard)),
@@ -101,6 +111,18 @@ fn shard(shard: &ShardSummary) -> Row {
             .unwrap_or_default(),
     ];
     (tone, cells)
+}
+
+fn tenant_move(entry: &MoveSummary) -> Row {
+    let cells = vec![
+        entry.tenant.clone(),
+        entry.from.to_string(),
+        entry.to.to_string(),
+        variant_name(&entry.phase),
+        entry.size(),
+        entry.blocker().unwrap_or_default(),
+    ];
+    (if entry.reason.is_some() { Tone::Bad } else { Tone::Plain }, cells)
 }
 
 /// Returns the use of the fuller quota.

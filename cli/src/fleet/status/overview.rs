@@ -42,6 +42,7 @@ pub fn rows(report: &StatusReport) -> Vec<Row> {
     facts.extend([
         ("Window", cluster.maintenance_window.as_ref().map(window)),
         ("Tenants", tenants(report)),
+        ("Moves", moves(cluster)),
         ("Backups", backups(report)),
         ("Events", report.missing.get("events").map(|reason| not_listed(reason))),
     ]);
@@ -157,6 +158,15 @@ fn tenants(report: &StatusReport) -> Fact {
     };
     let count = report.cluster.tenant_count.map(|count| format!(" of {count}")).unwrap_or_default();
     Some((Tone::Warning, format!("{}{count} listed: {reason}", report.tenants.len())))
+}
+
+fn moves(cluster: &ClusterSummary) -> Fact {
+    let blocked = cluster.moves.iter().filter(|entry| entry.reason.is_some()).count();
+    match (cluster.moves.len(), blocked) {
+        (0, _) => None,
+        (listed, 0) => Some((Tone::Plain, format!("{listed} in progress"))),
+        (listed, _) => Some((Tone::Bad, format!("{blocked} of {listed} blocked"))),
+    }
 }
 
 fn backups(report: &StatusReport) -> Fact {

@@ -20,7 +20,7 @@ const MAX_EVENTS: usize = 100;
 pub struct StatusReport {
     #[serde(flatten)]
     pub cluster: ClusterSummary,
-    /// The name of the tenant of `-t`, to which `tenants` is limited.
+    /// The name of the tenant of `-t`, to which `tenants` and `moves` are limited.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
     pub tenants: Vec<TenantSummary>,
@@ -51,6 +51,8 @@ impl StatusReport {
             ("events", events.as_ref().and_then(|list| Some(list.as_ref().err()?.to_string()))),
         ];
         let mut cluster = target.summary.clone();
+        cluster.moves.extend(tenants.moves);
+        cluster.moves.retain(|entry| target.includes(&entry.tenant));
         if let Some(Ok(backups)) = &backups {
             cluster.add_backups(backups);
         }

@@ -1,11 +1,11 @@
 //! The summary of a cluster, as `status -o json` prints it. A value that is not known is null.
 
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Condition, jiff::Timestamp};
-use kvfleet_crds::cluster::{MemberRole, RestartStatus, StuckStatus, WindowStatus};
+use kvfleet_crds::cluster::{MemberRole, Pin, RestartStatus, StuckStatus, WindowStatus};
 use serde::Serialize;
 
 use super::health::Verdict;
-use crate::fleet::related::Readiness;
+use crate::fleet::{moves::MoveSummary, related::Readiness};
 
 /// Built by `of` from a KvCluster, or by `of_reports` from admin ports.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -30,6 +30,7 @@ pub struct ClusterSummary {
     /// The TLS mode of the data port. `None` while it is off or unknown.
     pub tls: Option<String>,
     pub ready_members: u32,
+    /// Includes the members of surplus shards.
     pub desired_members: u32,
     pub tenant_count: Option<u64>,
     /// The size of each member's volume. `None` without volumes.
@@ -38,6 +39,9 @@ pub struct ClusterSummary {
     pub conditions: Vec<Condition>,
     pub certificates: Vec<CertificateSummary>,
     pub shards: Vec<ShardSummary>,
+    pub placement: Vec<Pin>,
+    /// Blocked moves first.
+    pub moves: Vec<MoveSummary>,
     /// Set by `add_backups`. `None` without Kubernetes, or if they cannot be listed.
     pub backups: Option<Vec<BackupSummary>>,
 }
@@ -56,6 +60,8 @@ pub struct CertificateSummary {
 #[serde(rename_all = "camelCase")]
 pub struct ShardSummary {
     pub index: u32,
+    /// Whether it is beyond `spec.shards`.
+    pub surplus: bool,
     pub primary: Option<String>,
     pub term: Option<u64>,
     /// The feature level.

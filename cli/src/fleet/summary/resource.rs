@@ -6,7 +6,7 @@ use k8s_openapi::{
 };
 use kube::{Resource, api::ListParams, core::DeserializeGuard};
 use kvfleet_crds::{
-    KvCluster, KvClusterStatus,
+    KvCluster, KvClusterSpec, KvClusterStatus,
     cluster::{MemberStatus, ShardStatus},
     quantity::Quantity,
     variant_name,
@@ -19,6 +19,7 @@ use super::{
 use crate::{
     connect::{Kubernetes, Scope},
     error::Result,
+    fleet::moves::MoveSummary,
 };
 
 /// The operator renews a certificate long before this.
@@ -53,7 +54,10 @@ impl ClusterSummary {
         warnings.extend(certificates.iter().filter_map(expiry_warning));
         let members = status.shards.iter().flat_map(|shard| &shard.members);
         let volume = status.volume_size.as_ref().filter(|_| !spec.storage.is_in_memory());
-        let shard = |shard| summarise_shard(shard, &spec.maintenance.fenced_members);
+        let shards: Vec<_> = status.shards.iter().map(|shard| summarise_shard(shard, spec)).collect();
+        let surplus_members = shards.iter().filter(|shard| shard.surplus).flat_map(|shard| &shard.members).count() as u32;
+        let mut moves: Vec<_> = status.moves.iter().map(MoveSummary::of).collect();
+        moves.sort_by_key(MoveSummary::rank);
         ClusterSummary {
             warnings,
             cluster_id: status.cluster_id.clone(),
@@ -62,13 +66,15 @@ impl ClusterSummary {
             endpoint: status.tls.as_ref().and_then(|tls| tls.endpoint.clone()).or(status.endpoint.clone()),
             tls: status.tls.as_ref().map(|tls| variant_name(&tls.mode)),
             ready_members: members.filter(|member| member.ready).count() as u32,
-            desired_members: spec.replicas.saturating_mul(spec.shards).unsigned_abs(),
+            desired_members: spec.replicas.saturating_mul(spec.shards).unsigned_abs() + surplus_members,
             tenant_count: status.tenants.map(u64::from),
             volume_bytes: bytes(volume),
             maintenance_window: status.maintenance_window.clone(),
             conditions: status.conditions.clone(),
             certificates,
-            shards: status.shards.iter().map(shard).collect(),
+            shards,
+            placement: spec.tenancy.placement.clone(),
+            moves,
             ..ClusterSummary::of_metadata(&cluster.metadata, verdict)
         }
     }
@@ -90,8 +96,8 @@ fn bytes(quantity: Option<&Quantity>) -> Option<u64> {
     quantity?.bytes().ok()
 }
 
-fn summarise_shard(shard: &ShardStatus, fenced: &[String]) -> ShardSummary {
-    let rollout = shard.rollout.clone().unwrap_or_default();
+fn summarise_shard(shard: &ShardStatus, spec: &KvClusterSpec) -> ShardSummary {
+    let (rollout, fenced) = (shard.rollout.clone().unwrap_or_default(), &spec.maintenance.fenced_members);
     let member = |member: &MemberStatus| {
         let is_restarting = rollout.restarting.as_ref().is_some_and(|restart| restart.pod == member.pod);
         let note = fenced
@@ -113,6 +119,7 @@ fn summarise_shard(shard: &ShardStatus, fenced: &[String]) -> ShardSummary {
     };
     ShardSummary {
         index: shard.index,
+        surplus: shard.index >= spec.shards.unsigned_abs(),
         primary: shard.primary.clone(),
         term: shard.term,
         level: shard.level,

@@ -39,6 +39,7 @@ pub struct Frame {
 pub struct TenantLoad {
     pub name: String,
     pub namespace: Option<String>,
+    pub shard: Option<u32>,
     pub rates: Option<Rates>,
     pub storage_bytes: Option<u64>,
     pub storage_quota_bytes: Option<u64>,
@@ -57,13 +58,9 @@ pub struct Frames<'a> {
 
 impl<'a> Frames<'a> {
     pub fn new(target: Target<'a>, interval: Duration) -> Self {
-        let sampler = match &target.access {
-            Access::Kubernetes(kubernetes) => Sampler::of_cluster(kubernetes, target.namespace(), &target.summary.name),
-            Access::Admin(admin, _) => Sampler::of_admin(admin),
-        };
         Frames {
+            sampler: target.sampler(),
             target,
-            sampler,
             interval,
             tenants: Tenants::default(),
             listed: None,
@@ -94,7 +91,7 @@ impl<'a> Frames<'a> {
             .incomplete
             .as_ref()
             .map(|reason| format!("the usage of tenants is incomplete: {reason}"));
-        let mut tenants = join(&self.tenants.items, &sample);
+        let mut tenants = join(&self.tenants.items, Some(&sample));
         tenants.retain(|tenant| self.target.includes(&tenant.name));
         Ok(Frame {
             namespace: self.target.summary.namespace.clone(),
@@ -126,11 +123,14 @@ async fn refresh(target: &mut Target<'_>) {
     }
 }
 
-fn join(tenants: &[TenantSummary], sample: &Sample) -> Vec<TenantLoad> {
+/// Returns the busiest tenants first, and then the largest.
+pub fn join(tenants: &[TenantSummary], sample: Option<&Sample>) -> Vec<TenantLoad> {
     let requests = |rates: Option<&Rates>| rates.map_or(0.0, |rates| rates.requests_per_second);
     // A tenant without a series is idle only if every request was counted under a name.
-    let is_exact = sample.complete && sample.tenant_metrics == TenantMetrics::On && requests(sample.tenants.get(OTHER_TENANTS)) == 0.0;
-    let mut unclaimed = sample.tenants.clone();
+    let is_exact = sample.is_some_and(|sample| {
+        sample.complete && sample.tenant_metrics == TenantMetrics::On && requests(sample.tenants.get(OTHER_TENANTS)) == 0.0
+    });
+    let mut unclaimed = sample.map(|sample| sample.tenants.clone()).unwrap_or_default();
     // A Tenant that was never placed may have the name of one that was.
     let placed = tenants
         .iter()
@@ -138,6 +138,7 @@ fn join(tenants: &[TenantSummary], sample: &Sample) -> Vec<TenantLoad> {
     let listed = |tenant: &TenantSummary| TenantLoad {
         name: tenant.name.clone(),
         namespace: tenant.namespace.clone(),
+        shard: tenant.shard,
         rates: unclaimed.remove(&tenant.name).or(is_exact.then(Rates::default)),
         storage_bytes: tenant.storage_bytes,
         storage_quota_bytes: tenant.storage_quota_bytes,

@@ -47,7 +47,7 @@ pub fn page(frame: &Frame, mut page: FittedPage) -> Page {
     for warning in &frame.warnings {
         page.line(Tone::Warning, warning);
     }
-    if let Some(hint) = hint(frame) {
+    if let Some(hint) = metrics_hint(frame.tenant_metrics, frame.namespace.as_deref()) {
         page.line(Tone::Plain, hint);
     }
     if frame.namespace.is_some() && !frame.tenants.is_empty() {
@@ -62,19 +62,18 @@ pub fn page(frame: &Frame, mut page: FittedPage) -> Page {
     page.page
 }
 
-fn hint(frame: &Frame) -> Option<&'static str> {
-    Some(match frame.tenant_metrics {
+/// `namespace` is that of the KvCluster, or `None` without Kubernetes.
+pub fn metrics_hint(metrics: TenantMetrics, namespace: Option<&str>) -> Option<&'static str> {
+    Some(match metrics {
         TenantMetrics::On | TenantMetrics::Unknown => return None,
         TenantMetrics::Partial => "Only some members export tenant metrics, so the tenants' rates are too low.",
-        TenantMetrics::Off if frame.namespace.is_some() => {
-            "For the tenants' rates, set spec.monitoring.tenantMetrics: 20 in the KvCluster."
-        }
+        TenantMetrics::Off if namespace.is_some() => "For the tenants' rates, set spec.monitoring.tenantMetrics: 20 in the KvCluster.",
         TenantMetrics::Off => "For the tenants' rates, start the members with --tenant-metrics 20.",
         TenantMetrics::Unsupported => "For the tenants' rates, upgrade the members: their release has no tenant metrics.",
     })
 }
 
-fn rate(per_second: f64) -> String {
+pub fn rate(per_second: f64) -> String {
     match per_second {
         ..=0.0 => "0".to_owned(),
         ..0.1 => "<0.1".to_owned(),

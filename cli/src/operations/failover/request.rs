@@ -52,7 +52,8 @@ pub(super) async fn run(args: &Args, context: &Context) -> Result<Handover> {
         return Ok(before);
     }
     let request = Request { api, before, target };
-    request.api.check_patch(&json!({"switchover": request.field()})).await?;
+    let fields = json!({"maintenance": {"switchover": request.field()}});
+    request.api.check_spec(&fields).await?;
     before_request(poll(output, args.timeout, async || request.prepare().await).await?)?;
 
     let interrupted = interruption()?;

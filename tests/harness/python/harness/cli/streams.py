@@ -64,7 +64,7 @@ class Relay:
             while True:
                 client = self.listener.accept()[0]
                 try:
-                    server = socket.create_connection(("127.0.0.1", self.member.data))
+                    server = socket.create_connection((self.member.host, self.member.data))
                 except OSError:
                     client.close()
                     continue

@@ -1,0 +1,192 @@
+//! `shards`: the tenants of each shard by size and load, from which a user chooses what to move.
+
+use std::{cmp::Reverse, time::Duration};
+
+use kvfleet_crds::{cluster::MovePhase, variant_name};
+use serde::Serialize;
+use serde_json::json;
+
+use super::{
+    moves::MoveSummary,
+    page::{Page, Row, Tone, number, or_unknown, share},
+    summary::{ClusterSummary, ShardSummary},
+    target::{Target, TargetOptions},
+    top::{TenantLoad, join, metrics_hint, rate},
+};
+use crate::{
+    context::Context,
+    error::{Error, Result},
+    flags::duration_between,
+    metrics::{OTHER_TENANTS, Sample},
+    output,
+};
+
+const SHARD_HEADER: [&str; 9] = ["SHARD", "TENANTS", "STORAGE", "KEYS", "REQ/S", "CPU", "USED", "FREE", "NOTE"];
+const TENANT_HEADER: [&str; 7] = ["SHARD", "TENANT", "NAMESPACE", "STORAGE", "KEYS", "REQ/S", "PLACEMENT"];
+const SHOWN_TENANTS: usize = 10;
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    #[command(flatten)]
+    target: TargetOptions,
+    /// List all tenants of this shard. Default: the first ten of each shard
+    #[arg(long, value_name = "N")]
+    shard: Option<u32>,
+    /// The order of each shard's tenants, highest first
+    #[arg(long, value_enum, default_value_t = Order::Size, ignore_case = true)]
+    sort_by: Order,
+    /// The time over which rates are averaged
+    #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = duration_between("200ms", "1h"))]
+    interval: Duration,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+enum Order {
+    Size,
+    Load,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ShardLoad<'a> {
+    index: u32,
+    surplus: bool,
+    /// Of the busiest member.
+    cpu_cores: Option<f64>,
+    /// Of the fullest member.
+    used_bytes: Option<u64>,
+    free_bytes: Option<u64>,
+    tenants: Vec<&'a TenantLoad>,
+}
+
+pub async fn run(args: &Args, context: &Context) -> Result<()> {
+    let (target, output) = (args.target.find(context).await?, context.output);
+    let is_selected = |shard: &&ShardSummary| args.shard.is_none_or(|index| index == shard.index);
+    let selected: Vec<_> = target.summary.shards.iter().filter(is_selected).collect();
+    if selected.is_empty() {
+        let missing = args.shard.map_or_else(|| "shards yet".to_owned(), |index| format!("shard {index}"));
+        return Err(Error::not_found(format!(
+            "the cluster reports no {missing}; see `kubectl kv status`"
+        )));
+    }
+    let (tenants, sample) = tokio::join!(Box::pin(target.tenants()), Box::pin(measure(&target, args.interval)));
+    let mut cluster = target.summary.clone();
+    cluster.moves.extend(tenants.moves);
+    let mut warnings = cluster.warnings.clone();
+    warnings.extend(tenants.incomplete.map(|reason| format!("tenants may be missing: {reason}")));
+    warnings.extend(load_warning(&cluster, sample.as_ref()));
+    let sample = sample.ok();
+    let mut loads = join(&tenants.items, sample.as_ref());
+    if args.sort_by == Order::Size {
+        loads.sort_by_key(|load| Reverse((load.storage_bytes, load.keys)));
+    }
+    let shards: Vec<_> = selected.iter().map(|shard| ShardLoad::of(shard, &loads, sample.as_ref())).collect();
+    if output.is_json() {
+        return output.json(&json!({"items": shards, "placement": cluster.placement, "moves": cluster.moves, "warnings": warnings}));
+    }
+    page(&cluster, &shards, args.shard.map_or(SHOWN_TENANTS, |_| usize::MAX)).print(output)?;
+    for warning in warnings {
+        output.note(format_args!("warning: {}", output::escape(&warning)));
+    }
+    Ok(())
+}
+
+async fn measure(target: &Target<'_>, interval: Duration) -> Result<Sample> {
+    let mut sampler = target.sampler();
+    Box::pin(sampler.sample()).await?;
+    tokio::time::sleep(interval).await;
+    Box::pin(sampler.sample()).await
+}
+
+fn load_warning(cluster: &ClusterSummary, sample: std::result::Result<&Sample, &Error>) -> Option<String> {
+    let sample = match sample {
+        Ok(sample) if sample.complete => sample,
+        Ok(_) => return Some("the load is incomplete, because some members did not respond; see `kubectl kv top`".to_owned()),
+        Err(error) => return Some(format!("the load is not shown: {error}")),
+    };
+    let other = sample.tenants.get(OTHER_TENANTS).map(|rates| rates.requests_per_second);
+    match other.filter(|requests| *requests > 0.0) {
+        Some(requests) => Some(format!("{} requests/s are of tenants without metrics of their own", rate(requests))),
+        None => metrics_hint(sample.tenant_metrics, cluster.namespace.as_deref()).map(str::to_owned),
+    }
+}
+
+impl<'a> ShardLoad<'a> {
+    fn of(shard: &ShardSummary, loads: &'a [TenantLoad], sample: Option<&Sample>) -> Self {
+        let measured = sample.iter().flat_map(|sample| &sample.members);
+        let cores = measured
+            .filter(|member| member.shard == shard.index)
+            .filter_map(|member| member.cpu_cores);
+        ShardLoad {
+            index: shard.index,
+            surplus: shard.surplus,
+            cpu_cores: cores.reduce(f64::max),
+            used_bytes: shard.members.iter().filter_map(|member| member.storage_bytes).max(),
+            free_bytes: shard.members.iter().filter_map(|member| member.free_bytes).min(),
+            tenants: loads.iter().filter(|load| load.shard == Some(shard.index)).collect(),
+        }
+    }
+
+    fn row(&self, cluster: &ClusterSummary) -> Row {
+        let sum = |field: fn(&TenantLoad) -> Option<u64>| self.tenants.iter().copied().filter_map(field).fold(0, u64::saturating_add);
+        // The members' own rates include the requests that they forward to other shards.
+        let requests = self.tenants.iter().filter_map(|load| Some(load.rates?.requests_per_second));
+        let (tone, note) = if self.surplus {
+            (Tone::Warning, "surplus")
+        } else {
+            (Tone::Plain, "")
+        };
+        let cells = vec![
+            self.index.to_string(),
+            number(self.tenants.len() as u64),
+            output::bytes(sum(|load| load.storage_bytes)),
+            number(sum(|load| load.keys)),
+            or_unknown(requests.reduce(|sum, one| sum + one).map(rate)),
+            or_unknown(self.cpu_cores.map(|cores| format!("{:.0}m", cores * 1e3))),
+            share(self.used_bytes, cluster.volume_bytes, output::bytes),
+            or_unknown(self.free_bytes.map(output::bytes)),
+            note.to_owned(),
+        ];
+        (tone, cells)
+    }
+}
+
+fn page(cluster: &ClusterSummary, shards: &[ShardLoad<'_>], limit: usize) -> Page {
+    let mut page = Page::default();
+    page.table(&SHARD_HEADER, shards.iter().map(|shard| shard.row(cluster)).collect());
+    let shown = shards.iter().flat_map(|shard| shard.tenants.iter().take(limit));
+    page.section(&TENANT_HEADER, shown.map(|load| tenant_row(cluster, load)).collect());
+    let hidden: usize = shards.iter().map(|shard| shard.tenants.len().saturating_sub(limit)).sum();
+    if hidden > 0 {
+        page.line(Tone::Plain, format_args!("… and {hidden} more; --shard N and -o json list all"));
+    }
+    if cluster.namespace.is_some() {
+        page.line(Tone::Plain, "STORAGE and KEYS change in steps of 1% of each tenant's quota.");
+    }
+    page
+}
+
+fn tenant_row(cluster: &ClusterSummary, load: &TenantLoad) -> Row {
+    let is_under_way = |entry: &&MoveSummary| entry.tenant == load.name && entry.phase != MovePhase::Finishing;
+    let pin = cluster.placement.iter().find(|pin| pin.tenant == load.name);
+    let (tone, placement) = match cluster.moves.iter().find(is_under_way) {
+        Some(MoveSummary {
+            to, reason: Some(reason), ..
+        }) => (Tone::Bad, format!("to shard {to}: blocked by {reason}")),
+        Some(MoveSummary { to, phase, .. }) => (Tone::Warning, format!("to shard {to}: {}", variant_name(phase))),
+        None => (
+            Tone::Plain,
+            pin.map(|pin| format!("pinned to shard {}", pin.shard)).unwrap_or_default(),
+        ),
+    };
+    let cells = vec![
+        or_unknown(load.shard),
+        load.name.clone(),
+        load.namespace.clone().unwrap_or_default(),
+        or_unknown(load.storage_bytes.map(output::bytes)),
+        or_unknown(load.keys.map(number)),
+        or_unknown(load.rates.map(|rates| rate(rates.requests_per_second))),
+        placement,
+    ];
+    (tone, cells)
+}

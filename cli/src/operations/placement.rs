@@ -1,0 +1,124 @@
+//! `move`: edits a tenant's entry in `spec.tenancy.placement`, and follows the move.
+
+mod progress;
+mod selection;
+
+use std::time::Duration;
+
+use kvfleet_crds::KvCluster;
+use serde_json::{Value, json};
+
+use self::selection::Selected;
+use super::{
+    cluster::{ClusterApi, check_active, label},
+    wait::parse_timeout,
+};
+use crate::{
+    context::Context,
+    error::{Error, Result},
+    output,
+};
+
+/// Each attempt to write fails if the operator has just written the status, which it does every second during moves.
+const WRITE_ATTEMPTS: usize = 20;
+/// The limit in the CRD's schema, whose message names no remedy.
+const MAX_PINS: usize = 256;
+
+#[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("placement").required(true).args(["shard", "unpin"]))]
+pub struct Args {
+    /// The tenant, by its name in URLs. Or select its Tenant with -t
+    #[arg(value_name = "TENANT")]
+    tenant_name: Option<String>,
+    /// The KvCluster. Default: that of the Tenant with this name, or the only one in the namespace
+    cluster: Option<String>,
+    /// Pin the tenant to the shard with this number
+    #[arg(long = "to", value_name = "SHARD")]
+    shard: Option<u32>,
+    /// Remove the pin. The tenant stays where it is, and a move that is still copying is cancelled
+    #[arg(long)]
+    unpin: bool,
+    /// Check and describe the change without making it
+    #[arg(long)]
+    dry_run: bool,
+    /// Return once the pin is changed
+    #[arg(long)]
+    no_wait: bool,
+    /// The time to follow the move, which then continues
+    #[arg(long, value_name = "DURATION", default_value = "30m", value_parser = parse_timeout, conflicts_with = "no_wait")]
+    timeout: Duration,
+}
+
+pub async fn run(args: Args, context: &Context) -> Result<()> {
+    let (output, pin) = (context.output, args.shard.filter(|_| !args.unpin));
+    let selected = Box::pin(selection::find(context, args.tenant_name.as_deref(), args.cluster.as_deref(), pin)).await?;
+    let Selected { cluster, tenant } = &selected;
+    let (api, name) = (ClusterApi::new(context.kubernetes().await?, cluster), &tenant.name);
+    let placement = write_pin(&api, name, &args).await?;
+
+    let subject = format!("tenant {name} of {}", label(cluster));
+    let state = pin.map_or_else(|| "unpinned".to_owned(), |shard| format!("pinned to shard {shard}"));
+    let effect = tenant.shard.zip(pin).filter(|(from, to)| from != to).map(|(from, _)| {
+        let size = tenant.storage_bytes.filter(|bytes| *bytes > 0);
+        let size = size.map_or_else(|| "its records".to_owned(), |bytes| format!("about {}", output::bytes(bytes)));
+        format!(", which moves {size} from shard {from} and ends its change feeds")
+    });
+    let verb = if args.dry_run { "would be" } else { "is" };
+    let (mut text, mut shard) = (format!("{subject} {verb} {state}{}", effect.unwrap_or_default()), tenant.shard);
+    let waits = !args.dry_run && !args.no_wait;
+    if waits {
+        if !output.is_json() {
+            output.note(&text);
+        }
+        shard = Box::pin(progress::follow(&api, tenant, pin, args.timeout, output)).await?;
+        text = shard.map_or(text, |shard| format!("shard {shard} serves {subject}"));
+    }
+    let result = json!({
+        "namespace": api.namespace, "cluster": api.name, "tenant": name, "previousShard": tenant.shard, "shard": shard,
+        "pinnedShard": pin, "placement": placement, "dryRun": args.dry_run, "completed": waits,
+    });
+    output.result(&result, text)
+}
+
+/// Returns the new list. A merge patch replaces a whole list, so it is conditional on the version that was read.
+async fn write_pin(api: &ClusterApi<'_>, tenant: &str, args: &Args) -> Result<Vec<Value>> {
+    for _ in 0..WRITE_ATTEMPTS {
+        let (cluster, object) = api.get_with_json().await?;
+        check_active(&cluster)?;
+        // As JSON, so that the other entries keep the fields of a newer release.
+        let pins = object.pointer("/spec/tenancy/placement").and_then(Value::as_array);
+        let mut pins = pins.cloned().unwrap_or_default();
+        if cluster.spec.tenancy.pinned_shard(tenant) == args.shard {
+            return Ok(pins);
+        }
+        pins.retain(|pin| pin.get("tenant").is_none_or(|name| name != tenant));
+        if let Some(shard) = args.shard {
+            check_new_pin(&cluster, shard, pins.len())?;
+            pins.push(json!({"tenant": tenant, "shard": shard}));
+        }
+        let spec = json!({"tenancy": {"placement": (!pins.is_empty()).then_some(&pins)}});
+        if args.dry_run {
+            return api.check_spec(&spec).await.map(|()| pins);
+        }
+        if api.patch_spec(&cluster, &spec).await?.is_some() {
+            return Ok(pins);
+        }
+    }
+    Err(Error::unavailable("the KvCluster keeps changing; nothing was changed: try again"))
+}
+
+fn check_new_pin(cluster: &KvCluster, shard: u32, other_pins: usize) -> Result<()> {
+    let (label, shards) = (label(cluster), cluster.spec.shards.unsigned_abs());
+    if shard >= shards {
+        return Err(Error::not_found(format!(
+            "--to {shard}: the last shard of {label} is {}; choose another, or raise spec.shards",
+            shards.saturating_sub(1)
+        )));
+    }
+    if other_pins >= MAX_PINS {
+        return Err(Error::conflict(format!(
+            "spec.tenancy.placement of {label} has the maximum of {MAX_PINS} pins; remove one with `kubectl kv move TENANT --unpin`"
+        )));
+    }
+    Ok(())
+}

@@ -4,13 +4,21 @@ use std::{
     fs::File,
     path::Path,
     process::{Command, Stdio},
+    time::Instant,
 };
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
-use crate::{kubectl, namespace::Namespace, process::PodProcess};
+use crate::{
+    kubectl,
+    namespace::{Namespace, TIMEOUT},
+    process::PodProcess,
+    wait,
+};
 
+/// Selects the pod of a backup agent.
+pub const AGENT: &str = "app.kubernetes.io/name=kvbackup,app.kubernetes.io/component=backup";
 pub const NAME: &str = "backups";
 pub const REGION: &str = "us-east-1";
 pub const ACCESS_KEY: &str = "e2e";
@@ -97,4 +105,20 @@ impl Bucket {
             .stdin(Stdio::null());
         Ok(command)
     }
+}
+
+/// Waits until the namespace's agent reports a recovery point for every tenant that is later than this call.
+pub fn await_recovery_point(namespace: &Namespace) -> Result<()> {
+    let start = Instant::now();
+    wait::until_true("a recovery point after the last write", TIMEOUT, || {
+        // A change of the shards replaces the pod.
+        let pod = namespace.field_of_pods(AGENT, ".metadata.name")?;
+        let path = format!("/api/v1/namespaces/{}/pods/{pod}:8081/proxy/status", namespace.name);
+        let elapsed = start.elapsed().as_millis();
+        let status: Value = serde_json::from_str(&kubectl::run(&["get", "--raw", &path])?)?;
+        let lag = status.get("lagMs").and_then(Value::as_u64);
+        ensure!(lag.is_some_and(|lag| u128::from(lag) < elapsed), "{status}");
+        Ok(true)
+    })
+    .map(drop)
 }

@@ -2,24 +2,23 @@
 //! test, which creates both kind clusters itself.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 
-use std::{collections::BTreeMap, time::Instant};
+use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
 use kvfleet_e2e::{
     age::Key,
-    bucket::Bucket,
+    bucket::{AGENT, Bucket, await_recovery_point},
     chart::script,
-    kubectl, manifest,
+    manifest,
     namespace::{Namespace, TIMEOUT},
     probe::{Credentials, Probe},
     process::PodProcess,
     wait,
 };
-use serde_json::{Value, json};
+use serde_json::json;
 
 const TENANTS: [&str; 6] = ["t0", "t1", "t2", "t3", "t4", "t5"];
 const KEYS: [&str; 4] = ["kept", "replaced", "deleted", "added"];
-const AGENT: &str = "app.kubernetes.io/name=kvbackup,app.kubernetes.io/component=backup";
 
 /// The body and ETag of each existing record, by tenant and key.
 type Records = BTreeMap<(&'static str, &'static str), (String, String)>;
@@ -75,18 +74,6 @@ fn read(namespace: &Namespace, probe: &Probe<'_>) -> Result<Records> {
         }
     }
     Ok(records)
-}
-
-/// Waits until the agent reports a recovery point for every tenant that is later than this call.
-fn await_recovery_point(namespace: &Namespace) -> Result<()> {
-    let (start, pod) = (Instant::now(), namespace.field_of_pods(AGENT, ".metadata.name")?);
-    let path = format!("/api/v1/namespaces/{}/pods/{pod}:8081/proxy/status", namespace.name);
-    wait::until_true("a recovery point after the last write", TIMEOUT, || {
-        let elapsed = start.elapsed().as_millis();
-        let status: Value = serde_json::from_str(&kubectl::run(&["get", "--raw", &path])?)?;
-        Ok(status["lagMs"].as_u64().is_some_and(|lag| u128::from(lag) < elapsed))
-    })
-    .map(drop)
 }
 
 #[test]

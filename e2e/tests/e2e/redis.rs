@@ -7,8 +7,9 @@ use kvfleet_e2e::{
     probe::{Credentials, Probe},
     wait,
 };
+use serde_json::json;
 
-/// The script shows that the sandbox starts in a restricted pod.
+/// The script shows that the sandbox starts in a restricted pod. A move follows, because no other smoke test has two shards.
 #[test]
 fn redis_url_runs_a_script_on_both_shards() -> Result<()> {
     let namespace = Namespace::new("redis")?;
@@ -41,8 +42,29 @@ fn redis_url_runs_a_script_on_both_shards() -> Result<()> {
             })?;
         }
         let stored = probe.key(&Credentials::of(&namespace, name)?, "GET", "seen", &[])?;
-        assert_eq!(stored.json()?, serde_json::json!({ "service": name, "s0": name, "s1": name }));
+        assert_eq!(stored.json()?, json!({ "service": name, "s0": name, "s1": name }));
     }
     assert_ne!(shards[0], shards[1]);
+    namespace.check(|| move_first_tenant(&namespace, &probe, &service, shards[1].parse()?));
+    Ok(())
+}
+
+/// Returns once the target serves the tenant with its first Secret. The source keeps its rows for another minute.
+fn move_first_tenant(namespace: &Namespace, probe: &Probe<'_>, service: &str, target: u32) -> Result<()> {
+    let (secret, credentials) = (namespace.secret("first-kv-credentials")?, Credentials::of(namespace, "first")?);
+    let before = probe.key(&credentials, "GET", "seen", &[])?;
+    let pin = json!({ "spec": { "tenancy": { "placement": [{ "tenant": "first", "shard": target }] } } });
+    namespace.patch("kvcluster/cache", &pin.to_string())?;
+    let took = namespace.await_field("tenant/first", ".status.shard", &target.to_string())?;
+    println!("moved after {took:?}");
+    for (pod, count) in [("cache-s0-0", ":1"), ("cache-s1-0", ":2")] {
+        let after = probe.key(&credentials.at_pod(namespace, pod)?, "GET", "seen", &[])?;
+        assert_eq!((after.status, &after.body), (200, &before.body), "at {pod}");
+        assert_eq!(after.headers["etag"], before.headers["etag"], "at {pod}");
+        let url = secret["redisUrl"].replace(service, &namespace.pod_field(pod, ".status.podIP")?);
+        assert_eq!(probe.redis(&url, &["INCR", "visits"])?, count, "at {pod}");
+    }
+    namespace.ready("tenant/first")?;
+    assert_eq!(namespace.secret("first-kv-credentials")?, secret);
     Ok(())
 }

@@ -10,9 +10,9 @@
 //! | target | [`Commit`](MoveStep::Commit) |
 //! | source | [`Finish`](MoveStep::Finish) |
 //!
-//! Records are read with the [copy requests](crate::backup), and loaded with `POST /admin/transfers/load?storageId=N&round=R`. Such a load
-//! replaces keys, and accepts `deleted` entries. It is refused if the stage has seen a higher *round*, so a delayed request cannot undo a
-//! later one. Use one round for the full copy, and a higher one for each increment and each page of rows. Any load removes the seal.
+//! Records are read with the [copy requests](crate::backup), and loaded with `POST /admin/transfers/load?storageId=N&round=R&tenant=NAME`.
+//! Such a load replaces keys, and accepts `deleted` entries. It is refused if the stage has seen a higher *round*, so a delayed request
+//! cannot undo a later one. Use a higher round for each page, increment and page of rows. Any load removes the seal.
 
 use serde::{Deserialize, Serialize};
 

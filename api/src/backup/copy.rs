@@ -71,7 +71,7 @@ pub struct MovedTenants {
     pub left_ms: BTreeMap<String, u64>,
     /// The time at which each tenant arrived, unless it has been restored since.
     pub arrived_ms: BTreeMap<String, u64>,
-    /// [`Origin::moves`](crate::moves::Origin::moves) of each listed tenant that has moved.
+    /// [`Origin::moves`](crate::moves::Origin::moves) of each tenant that came from another shard, also if it has left.
     pub counts: BTreeMap<String, u64>,
 }
 

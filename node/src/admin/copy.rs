@@ -14,8 +14,19 @@ mod tests;
 
 use std::time::Duration;
 
-use axum::{Json, body::Bytes, extract::State, response::Response};
-use kvfleet_api::backup::{Fingerprint, FingerprintRequest, FullRequest, IncrementRequest, ShardTenants, TenantSummary};
+use axum::{
+    Json,
+    body::Bytes,
+    extract::{RawQuery, State},
+    response::Response,
+};
+use kvfleet_api::{
+    Code,
+    backup::{
+        Fingerprint, FingerprintRequest, FullRequest, IncrementRequest, MARGIN_PARAMETER, MovedTenants, ShardListing, ShardTenants,
+        TenantSummary,
+    },
+};
 use serde::de::DeserializeOwned;
 use tokio::{sync::oneshot, time::Instant};
 
@@ -40,10 +51,20 @@ const PAGE_BYTES: u64 = 4 << 20;
 /// Scans are paced for this long after the last log entry.
 const RECENT_WRITE_MS: u64 = 1_000;
 
-pub(super) async fn tenants(State(member): State<AdminContext>) -> Result<Json<ShardTenants>, Failure> {
+pub(super) async fn tenants(State(member): State<AdminContext>) -> Result<Json<ShardListing>, Failure> {
     let ReadPoint { view, now_ms, .. } = read_point(&member).await?;
     let restored = view.restored_points();
-    let tenants = view.all_tenants().map(|tenant| {
+    let mut moves = MovedTenants::default();
+    for tenant in view.all_tenants() {
+        moves.counts.extend(tenant.origin.map(|origin| (tenant.name.clone(), origin.moves)));
+        if let Some(left) = tenant.departure.as_ref().and_then(|departure| departure.left) {
+            moves.left_ms.insert(tenant.name.clone(), left.at_ms);
+        } else if tenant.origin.is_some() {
+            let arrival = tenant.restored.filter(|_| !restored.contains_key(&tenant.id.0));
+            moves.arrived_ms.extend(arrival.map(|arrival| (tenant.name.clone(), arrival.at_ms)));
+        }
+    }
+    let tenants = view.all_tenants().filter(|tenant| tenant.left_for().is_none()).map(|tenant| {
         let (bytes, keys) = view.stored_size(tenant.id);
         TenantSummary {
             id: tenant.id.0,
@@ -57,12 +78,13 @@ pub(super) async fn tenants(State(member): State<AdminContext>) -> Result<Json<S
             restored_point_ms: restored.get(&tenant.id.0).copied(),
         }
     });
-    Ok(Json(ShardTenants {
+    let served = ShardTenants {
         shard: member.identity.shard,
         view: view.position(),
         read_at_ms: now_ms,
         tenants: tenants.collect(),
-    }))
+    };
+    Ok(Json(ShardListing::new(served, (view.level() >= Level::MOVES).then_some(moves))))
 }
 
 pub(super) async fn full(State(member): State<AdminContext>, body: Bytes) -> Result<Response, Failure> {
@@ -84,8 +106,9 @@ pub(super) async fn full(State(member): State<AdminContext>, body: Bytes) -> Res
     .await
 }
 
-pub(super) async fn increment(State(member): State<AdminContext>, body: Bytes) -> Result<Response, Failure> {
+pub(super) async fn increment(State(member): State<AdminContext>, RawQuery(query): RawQuery, body: Bytes) -> Result<Response, Failure> {
     let request: IncrementRequest = parse(body)?;
+    let margin_ms = parse_margin(&query.unwrap_or_default())?;
     let slot = member.copier.acquire(CopyClass::Increment).await?;
     let point = read_point(&member).await?;
     let (feeds, views) = (member.copier.feeds.clone(), member.views.clone());
@@ -102,7 +125,7 @@ pub(super) async fn increment(State(member): State<AdminContext>, body: Bytes) -
                 pacer.checkpoint();
                 is_open()
             };
-            increment.write_fingerprints(&request.fingerprints, &is_needed, &mut lines)?;
+            increment.write_fingerprints(&request.fingerprints, margin_ms, &is_needed, &mut lines)?;
         }
         lines.end(None)
     })
@@ -145,6 +168,16 @@ fn pacer(member: &AdminContext, timeout: Duration) -> Pacer<impl Fn() -> bool + 
 
 fn parse<T: DeserializeOwned>(body: Bytes) -> Result<T, Failure> {
     json::parse(&json::to_utf8(body)?)
+}
+
+fn parse_margin(query: &str) -> Result<u64, Failure> {
+    let value = query
+        .split('&')
+        .find_map(|pair| pair.strip_prefix(MARGIN_PARAMETER)?.strip_prefix('='));
+    value.map_or(Ok(0), str::parse).map_err(|_| {
+        let detail = format!("{MARGIN_PARAMETER}: must be a whole number of milliseconds");
+        Failure::new(Code::InvalidParameter, detail).pointer(MARGIN_PARAMETER)
+    })
 }
 
 async fn read_point(member: &AdminContext) -> Result<ReadPoint, Failure> {

@@ -43,6 +43,7 @@ pub(super) enum ReadableTransfer {
         step: MoveStep,
     },
     Replace {
+        tenant: String,
         storage_id: u32,
         round: u64,
         keys: Vec<String>,
@@ -113,7 +114,9 @@ impl From<TransferCommand> for ReadableTransfer {
                 storage_id,
                 round,
                 entries,
+                tenant,
             } => ReadableTransfer::Replace {
+                tenant,
                 storage_id: storage_id.0,
                 round,
                 keys: entries.into_iter().map(|entry| entry.key).collect(),

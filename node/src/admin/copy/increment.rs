@@ -73,7 +73,8 @@ impl<'p> Increment<'p> {
         }
         let tenants: Vec<_> = match request.tenant {
             Some(id) => view.tenant_by_id(TenantId(id)).into_iter().collect(),
-            None => view.all_tenants().cloned().collect(),
+            // A later recovery point of a tenant that has left would outrank those of its new shard.
+            None => view.all_tenants().filter(|tenant| tenant.left_for().is_none()).cloned().collect(),
         };
         let mut increment = Increment {
             point,
@@ -209,6 +210,7 @@ impl<'p> Increment<'p> {
     pub(super) fn write_fingerprints(
         &self,
         requested: &[u32],
+        margin_ms: u64,
         is_needed: &dyn Fn() -> bool,
         lines: &mut LineWriter<impl Write>,
     ) -> Result<(), CopyError> {
@@ -219,7 +221,9 @@ impl<'p> Increment<'p> {
         for tenant in self.covered().into_iter().filter(|tenant| requested.contains(&tenant.0)) {
             // The client gets everything else before each pause.
             lines.send()?;
-            let value = self.view().fingerprint(tenant, self.point.now_ms, is_needed)?;
+            let value = self
+                .view()
+                .fingerprint(tenant, self.point.now_ms.saturating_add(margin_ms), is_needed)?;
             let value = value.ok_or(CopyError::Interrupted)?;
             lines.control(&ControlLine::Fingerprint(TenantFingerprint { id: tenant.0, value }))?;
         }

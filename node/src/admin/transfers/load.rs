@@ -24,6 +24,7 @@ use tokio::{
 use super::{entries, propose::propose};
 use crate::{
     admin::{context::AdminContext, failure, pacer::Pacer},
+    config::is_dns_label,
     limits::slicer::{Slicer, count_within},
     protocol::{json, problem::Failure},
     runtime,
@@ -99,9 +100,10 @@ impl Loader {
             let is_first = remaining.len() as u64 == count;
             let length = next_len(&mut slicer, remaining.as_slice());
             let entries = remaining.by_ref().take(length).collect();
-            let command = match round {
+            let command = match round.clone() {
                 None => TransferCommand::Load { storage_id, entries },
-                Some(round) => TransferCommand::Replace {
+                Some((round, tenant)) => TransferCommand::Replace {
+                    tenant,
                     storage_id,
                     round,
                     entries,
@@ -118,14 +120,16 @@ impl Loader {
     }
 }
 
-fn parse_query(query: &str) -> Result<(TenantId, Option<u64>), Failure> {
-    let with_round = query
-        .split_once("&round=")
-        .and_then(|(rest, round)| Some((rest, Some(round.parse().ok()?))));
+/// Returns the storage id, and the round and the tenant of a move.
+fn parse_query(query: &str) -> Result<(TenantId, Option<(u64, String)>), Failure> {
+    let with_round = query.split_once("&round=").and_then(|(rest, round)| {
+        let (round, tenant) = round.split_once("&tenant=").filter(|(_, tenant)| is_dns_label(tenant))?;
+        Some((rest, Some((round.parse().ok()?, tenant.to_owned()))))
+    });
     let (query, round) = with_round.unwrap_or((query, None));
     let id = query.strip_prefix("storageId=").and_then(|id| id.parse().ok());
     id.map(|id| (TenantId(id), round)).ok_or_else(|| {
-        let detail = "storageId: is required, and only the `round` of a move may follow; send the storage id that the stage returned";
+        let detail = "storageId: is required, and only a move adds `&round=R&tenant=NAME`; send the storage id that the stage returned";
         Failure::new(Code::InvalidParameter, detail).pointer("storageId")
     })
 }

@@ -5,7 +5,7 @@ use kvfleet_api::backup::Transfer;
 
 use super::{
     commit, moves, stages,
-    types::{LoadEntry, LoadedRow, TransferCommand, TransferName},
+    types::{LoadEntry, LoadedRow, TransferCommand, TransferName, TransferRefusal},
 };
 use crate::{
     state::{
@@ -32,7 +32,12 @@ pub(crate) fn apply(batch: &mut Batch, command: TransferCommand) -> Result<Respo
             storage_id,
             round,
             entries,
+            tenant,
         } => {
+            let staged = batch.tables.transfers.staged.get(&storage_id);
+            if staged.is_none_or(|staged| staged.name.tenant != tenant) {
+                return Err(TransferRefusal::NotStaged.into());
+            }
             load(batch, storage_id, Some(round), entries)?;
             Vec::new()
         }

@@ -54,6 +54,8 @@ pub enum TransferCommand {
         storage_id: TenantId,
         round: u64,
         entries: Vec<LoadEntry>,
+        /// A shard that has lost log entries may have given the storage id to the stage of another tenant.
+        tenant: String,
     },
     LoadRows {
         storage_id: TenantId,
@@ -91,7 +93,7 @@ choice!("transfer command", TransferCommand {
     4 = Drop { 1 = id, 2 = tenant },
     5 = DropIdle,
     6 = Move { 1 = name, 2 = step },
-    7 = Replace { 1 = storage_id, 2 = round, 3 = entries },
+    7 = Replace { 1 = storage_id, 2 = round, 3 = entries, 4 = tenant },
     8 = LoadRows { 1 = storage_id, 2 = round, 3 = rows },
 });
 

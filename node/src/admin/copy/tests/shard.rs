@@ -137,7 +137,7 @@ impl Shard {
         let mut increment = Increment::collect(&point, &self.feeds, &self.views, request, limits)?;
         Stream::record(|lines| {
             increment.write_sections(lines)?;
-            increment.write_fingerprints(&request.fingerprints, &|| true, lines)?;
+            increment.write_fingerprints(&request.fingerprints, 0, &|| true, lines)?;
             lines.end(None)
         })
     }

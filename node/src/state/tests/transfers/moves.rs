@@ -127,6 +127,7 @@ impl Move {
             storage_id,
             round,
             entries,
+            tenant: "acme".into(),
         }))
     }
 
@@ -375,6 +376,7 @@ fn encoding_of_moves_is_stable() {
             storage_id,
             round,
             entries,
+            tenant: "acme".into(),
         },
         TransferCommand::LoadRows { storage_id, round, rows },
     ];

@@ -2,7 +2,7 @@
 //!
 //! Each shard has a session on one timeline, with tasks that never wait for each other:
 //!
-//! - `increments` stores the shard's changes at each interval, and notices new and deleted tenants.
+//! - `increments` stores the shard's changes at each interval, and notices new and deleted tenants, and their `moves`.
 //! - `jobs` starts the `full` copies, and the `own` increments of tenants that the shard's increments omit.
 //! - `fingerprints` stores the recovery points that a drill can verify.
 //! - `audit` compares the session with the repository, and restarts damaged chains.
@@ -16,6 +16,7 @@ mod full;
 mod increments;
 mod jobs;
 mod limits;
+mod moves;
 mod own;
 mod problem;
 mod progress;

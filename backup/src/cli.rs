@@ -6,6 +6,7 @@ mod drill;
 mod export;
 mod list;
 mod manifests;
+mod moves;
 mod prune;
 mod report;
 mod restore;
@@ -52,6 +53,8 @@ enum Command {
     Export(export::Arguments),
     /// Print the Tenant objects that adopt the restored tenants
     Manifests(manifests::Arguments),
+    /// Move a tenant to another shard while it is served
+    Move(moves::Arguments),
     #[command(hide = true)]
     Child(child::Arguments),
 }
@@ -67,6 +70,7 @@ async fn dispatch(command: Command) -> Result<()> {
         Command::Drill(arguments) => drill::run(arguments).await,
         Command::Export(arguments) => export::run(arguments).await,
         Command::Manifests(arguments) => manifests::run(arguments).await,
+        Command::Move(arguments) => Box::pin(moves::run(arguments)).await,
     }
 }
 

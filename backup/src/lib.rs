@@ -7,6 +7,7 @@
 //! - [`merge`] computes a tenant's state from a chain, and [`recovery`] finds the tenants of a time.
 //! - [`restore`] and [`drill`] load that state with a [`transfer`], and report their [`progress`]. [`manifests`] prints its settings.
 //! - [`agent`] copies the cluster continuously.
+//! - [`mover`] moves tenants between shards.
 //! - [`cli`] is the command line.
 #![allow(missing_docs)]
 
@@ -20,6 +21,7 @@ pub mod findings;
 pub mod manifests;
 pub mod members;
 pub mod merge;
+pub mod mover;
 pub mod progress;
 pub mod prune;
 pub mod recovery;

@@ -82,11 +82,7 @@ pub async fn prune(repository: &Repository, cluster: &str, options: PruneOptions
         let protected = Arc::clone(&protected);
         let plan = compute(move || {
             // The newest timeline may be that of a copy of the cluster, or follow a loss. It replaces the others only after a day.
-            let own = (index.last_point_ms(None).map(|last_ms| last_ms + plan::GRACE_MS) >= newest_ms).then(|| {
-                let mut own = Protected::default();
-                own.add(&index);
-                own
-            });
+            let own = (index.last_point_ms(None).map(|last_ms| last_ms + plan::GRACE_MS) >= newest_ms).then(|| Protected::within(&index));
             Plan::new(
                 &index,
                 &Vec::from_iter(own.iter().chain([&*protected])),

@@ -17,11 +17,11 @@ use crate::{
     progress::Progress,
 };
 
-const CONCURRENT_LOADS: usize = 4;
+pub(crate) const CONCURRENT_LOADS: usize = 4;
 /// Shorter than the grace period of a pod.
 const DROP_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pointer of the conflict that reports a fingerprint's time as past.
-const OUTLIVE_POINTER: &str = "/outliveMs";
+pub(crate) const OUTLIVE_POINTER: &str = "/outliveMs";
 
 pub fn parse_id(text: &str) -> Result<String> {
     let id = text.trim();
@@ -170,7 +170,7 @@ impl TenantTransfer<'_> {
                 ),
             ),
             Some(conflict::TARGET_CHANGED) => Error::internal(format!(
-                "the tenant {tenant:?} was created, deleted or adopted during the restore; run it again"
+                "the tenant {tenant:?} was moved, created, deleted or adopted during the restore; run it again"
             )),
             _ if failed.conflict() == Some(conflict::NOT_STAGED) || failed.is_not_found() => Error::internal(format!(
                 "the transfer to {tenant:?} was aborted, or staged again by another process; run the restore again"

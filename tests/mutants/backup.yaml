@@ -30,8 +30,8 @@ check: [cargo, test, --locked, -p, kvfleet-backup, --lib, --, "object_under_anot
 name: a-named-restore-returns-discarded-records
 proves: naming a tenant does not undo its restore
 file: backup/src/recovery/point.rs
-find: "Some((EndCause::Replaced, end))"
-replace: "Some((EndCause::Deleted, end))"
+find: "Some(EndCause::Replaced)"
+replace: "Some(EndCause::Deleted)"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/backups, -k, restore_discarded]
 ---

@@ -132,7 +132,7 @@ async fn fingerprint_alone(session: &Session, id: u32) -> Result<()> {
     let requested = Tick::now();
     let mut stream = session.request(&session.shard, &request).await?;
     let begin = stream.begin().clone();
-    if begin.is_point() && begin.tenants == [id] && begin.omitted.is_empty() {
+    if begin.is_point() && begin.tenants == [id] && begin.omitted.is_empty() && !session.has_left(id).await? {
         session.store(&mut stream, Some(&key)).await?;
         if stream.fingerprinted() == [id] {
             session.with_tenant(id, |tenant| tenant.record_fingerprint(&begin, requested));

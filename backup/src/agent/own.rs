@@ -32,6 +32,7 @@ pub(super) async fn copy(session: &Session, id: u32) -> Result<Duration> {
         return Ok(Duration::ZERO);
     };
     match find_source(session, id, from, max_bytes).await? {
+        Source::Stream(_) if session.has_left(id).await? => {}
         Source::Stream(mut stream) => {
             let stored = session.store(&mut stream, Some(&key)).await;
             if stream.is_broken() {

@@ -47,6 +47,8 @@ pub(super) struct ShardProgress {
     pub(super) has_stored_point: bool,
     /// By storage id.
     pub(super) tenants: BTreeMap<u32, TenantProgress>,
+    /// The storage ids that had moved away when the session started. Only a shard with a new log has one of them.
+    pub(super) moved_ids: BTreeSet<u32>,
     pub(super) increment_problem: Problem,
     pub(super) fingerprint_problem: Problem,
     pub(super) audit_problem: Problem,

@@ -10,10 +10,11 @@ use kvfleet_api::backup::Position;
 
 use super::{
     context::Context,
+    moves::{self, CONCURRENT_MARKERS, Locations},
     progress::{Chain, ShardProgress, TenantProgress},
     session::{NO_TENANT, RETRY_TIMEOUT, Session},
     summary::{self, last_point, last_view, timelines},
-    tenants::{self, CONCURRENT_MARKERS},
+    tenants,
     ticks::Tick,
 };
 use crate::{
@@ -52,6 +53,7 @@ pub(super) async fn resume(context: &Arc<Context>, repository: &Repository, shar
     summary.unlisted_since_ms.inspect(|time_ms| context.board().record_point(*time_ms));
     let progress = ShardProgress {
         position,
+        moved_ids: summary.moved_ids,
         unscrubbed: summary.sample,
         damage_markers: summary.damage_markers,
         clock_offset_ms: summary.clock_offset_ms,
@@ -157,8 +159,12 @@ pub(super) async fn start(
     }
     // The tenants are listed last, so that one which another writer has just found is not taken to be deleted.
     let requested = Tick::now();
-    let listing = context.members.shard(shard).with_retry_timeout(RETRY_TIMEOUT).tenants().await?;
-    let names: BTreeSet<&str> = listing.tenants.iter().map(|tenant| tenant.name.as_str()).collect();
+    let own = context.members.shard(shard).with_retry_timeout(RETRY_TIMEOUT).listing().await?;
+    let listing = &own.served;
+    let locations = match unended.iter().all(|(_, keys)| keys.is_empty()) {
+        true => Locations::default(),
+        false => Locations::around(context, &own).await,
+    };
     let timeline = Timeline {
         cluster: context.members.cluster().to_owned(),
         shard,
@@ -169,22 +175,27 @@ pub(super) async fn start(
             .max(older.last().map_or(0, |last| last.started_ms + 1)),
         writer: context.options.writer.clone(),
     };
-    let mut markers = Vec::new();
+    let (mut ends, previous) = (Vec::new(), older.iter().rfind(|other| other.writer == timeline.writer));
     for (other, (position, keys)) in older.iter().zip(unended) {
         let time_ms = listing.read_at_ms;
         for key in keys {
-            if !names.contains(key.name.as_str()) && !context.board().exists_elsewhere(&key.name, shard) {
+            // The shard was emptied, removed and added again while no agent ran.
+            if let Some(end) = locations.move_since(&key.name, position).filter(|_| Some(other) == previous) {
+                ends.push((other.clone(), key, EndCause::Moved, end));
+            } else if !locations.exists(&key.name) {
                 // Another writer may still back up the tenant, from another copy of the cluster.
                 let (timeline, key) = match other.writer == timeline.writer {
                     true => (other, key),
                     false => (&timeline, TenantKey { id: NO_TENANT, ..key }),
                 };
-                markers.push(timeline.name(&Object::End(key, EndCause::Deleted, Moment { position, time_ms })));
+                ends.push((timeline.clone(), key, EndCause::Deleted, Moment { position, time_ms }));
             }
         }
     }
-    let markers = stream::iter(markers).map(|name| async move { repository.mark(&name).await });
+    let markers =
+        stream::iter(ends).map(|(timeline, key, cause, end)| async move { moves::mark_end(repository, &timeline, &key, cause, end).await });
     markers.buffer_unordered(CONCURRENT_MARKERS).try_collect::<()>().await?;
+    moves::mark_arrivals(repository, &timeline, &own, |_| true).await?;
 
     for other in diverged {
         summary::note_divergence(repository, &timeline, other).await?;

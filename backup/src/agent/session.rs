@@ -100,6 +100,12 @@ impl Session {
         Ok(())
     }
 
+    /// Whether the tenant has left the shard, or no longer exists. Members still serve the increments of a tenant that has left to its
+    /// mover. Check this after requesting one, because it must not become a recovery point.
+    pub(super) async fn has_left(&self, id: u32) -> Result<bool> {
+        Ok(self.shard.tenants().await?.tenants.iter().all(|tenant| tenant.id != id))
+    }
+
     /// Stores an increment of the shard or of one tenant. The caller holds a slot.
     pub(super) async fn store(&self, stream: &mut CopyStream, tenant: Option<&TenantKey>) -> Result<()> {
         self.try_store(stream, tenant, None).await.map(drop)

@@ -27,6 +27,10 @@ pub(super) struct Board {
     pub(super) repository_problem: Problem,
     pub(super) discovery_problem: Problem,
     pub(super) prune_problem: Problem,
+    pub(super) review_problem: Problem,
+    /// The number of chains that a move has ended, and its value at the start of the last complete review.
+    pub(super) moves_seen: u64,
+    pub(super) moves_reviewed: Option<u64>,
     pub(super) earliest_point_ms: Option<u64>,
     pub(super) earlier_clusters: Option<Vec<ClusterPeriod>>,
     last_full_ms: Option<u64>,
@@ -58,11 +62,11 @@ impl Board {
         self.restarts.push_back(ChainRestart { at_ms, message });
     }
 
-    /// Whether a shard other than `shard` has a tenant with this name.
-    pub(super) fn exists_elsewhere(&self, name: &str, shard: u32) -> bool {
-        let others = self.shards.iter().filter(|(number, _)| **number != shard);
-        let mut others = others.filter_map(|(_, entry)| entry.progress.as_ref());
-        others.any(|progress| progress.lock().tenants.values().any(|tenant| tenant.key.name == name))
+    pub(super) fn tenant_names(&self, shard: u32) -> Vec<String> {
+        let progress = self.shards.get(&shard).and_then(|entry| entry.progress.as_ref());
+        progress.map_or_else(Vec::new, |progress| {
+            progress.lock().tenants.values().map(|tenant| tenant.key.name.clone()).collect()
+        })
     }
 
     pub(super) fn status(&self) -> AgentStatus {
@@ -108,6 +112,7 @@ impl Board {
             tenant.last_full() >= Some(full_due_before) && tenant.chain.as_ref().is_some_and(|chain| chain.fingerprinted.is_some())
         };
         self.has_all_shards
+            && self.moves_reviewed == Some(self.moves_seen)
             && self.shards.values().all(|entry| {
                 let progress = entry.progress.as_ref().map(SharedProgress::lock);
                 progress
@@ -169,5 +174,6 @@ impl Board {
             .or_else(|| shards().find_map(|shard| general(&shard.lock().fingerprint_problem)))
             .or_else(|| shards().find_map(|shard| general(&shard.lock().audit_problem)))
             .or_else(|| general(&self.prune_problem))
+            .or_else(|| general(&self.review_problem))
     }
 }

@@ -31,6 +31,7 @@ pub(super) struct Summary {
     pub(super) unlisted_since_ms: Option<u64>,
     /// The tenants that have not ended.
     pub(super) tenants: BTreeMap<TenantKey, Vec<Coverage>>,
+    pub(super) moved_ids: BTreeSet<u32>,
     /// The storage ids whose newest chain cannot be restored, each with the cause.
     pub(super) damage: BTreeMap<u32, String>,
     pub(super) damage_markers: BTreeSet<String>,
@@ -166,6 +167,11 @@ fn summarize(index: &TimelineIndex) -> Summary {
     let markers = index.damaged.iter().map(|object| Object::Damaged(Box::new(object.clone())));
     Summary {
         first_copies: index.tenants.iter().filter_map(first_copy).collect(),
+        moved_ids: index
+            .tenants
+            .iter()
+            .filter_map(|(key, tenant)| tenant.has_moved().then_some(key.id))
+            .collect(),
         position: index.position(),
         last_view: last_view(index),
         newest_view: index.newest_view(),

@@ -8,7 +8,7 @@ use tokio::{
     time::sleep,
 };
 
-use super::{audit, context::Context, fingerprints, increments, jobs, resume, session::Session, ticks::Tick};
+use super::{audit, context::Context, fingerprints, increments, jobs, moves, resume, session::Session, ticks::Tick};
 use crate::{
     catalog, clock,
     error::{Error, Reason, Result},
@@ -32,6 +32,7 @@ pub(super) async fn run(context: &Arc<Context>) -> Result<()> {
     let work = async {
         let repository = open(context).await?;
         let mut pruner = JoinSet::new();
+        pruner.spawn(moves::review_regularly(Arc::clone(context), repository.clone()));
         if !context.options.once {
             pruner.spawn(list_earlier_clusters(Arc::clone(context), repository.clone()));
             pruner.spawn(prune_regularly(Arc::clone(context), repository.clone()));
@@ -127,11 +128,14 @@ async fn run_shard(context: Arc<Context>, repository: Repository, shard: u32) {
                 .map(|tenant| (tenant.key.name.clone(), tenant.lag_start()));
             diverged = Some(lags.collect());
         }
-        context.board().record_restart(format!(
-            "all tenants of shard {shard} need new full copies, because the shard has lost changes that the backup has; the earlier \
+        // A shard that was removed and added again had no tenants to lose.
+        if diverged.as_ref().is_some_and(|lags| !lags.is_empty()) {
+            context.board().record_restart(format!(
+                "all tenants of shard {shard} need new full copies, because the shard has lost changes that the backup has; the earlier \
              recovery points remain in the timeline {}",
-            session.timeline
-        ));
+                session.timeline
+            ));
+        }
         sleep(NEW_TIMELINE_DELAY).await;
     }
 }

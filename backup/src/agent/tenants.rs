@@ -1,25 +1,27 @@
 //! Notices the tenants that an increment adds and removes.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use kvfleet_api::backup::{Begin, TenantSummary};
 
 use super::{
+    moves::{self, CONCURRENT_MARKERS, Locations},
     progress::{ShardProgress, TenantProgress},
     session::Session,
     ticks::Tick,
 };
 use crate::{
     error::Result,
-    repository::names::{EndCause, Moment, Object, TenantKey},
+    repository::names::{EndCause, Moment, TenantKey},
 };
 
 /// The sizes of the tenants are read again at this interval.
 const LISTING_INTERVAL: Duration = Duration::from_secs(60);
 /// The approximate length of an entry without its key, value and metadata.
 const ENTRY_OVERHEAD_BYTES: u64 = 200;
-pub(super) const CONCURRENT_MARKERS: usize = 8;
+/// A shard lists a tenant for a minute after it has left, so a session that is less far behind than this sees every move.
+const DEPARTURE_VISIBILITY: Duration = Duration::from_secs(30);
 
 /// Adds the new tenants of `begin` to the progress, and stores the end of those that it lacks. Must precede storing the increment, which
 /// would otherwise count as a recovery point of a tenant that no longer exists.
@@ -31,27 +33,38 @@ pub(super) async fn reconcile(session: &Session, begin: &Begin) -> Result<()> {
         }
     }
     // The listing is newer than the increment. A tenant that only the listing has is added with the next increment.
-    let mut listed = session.shard.tenants().await?.tenants;
-    listed.retain(|tenant| begin.tenants.binary_search(&tenant.id).is_ok());
+    let mut listing = session.shard.listing().await?;
+    listing
+        .served
+        .tenants
+        .retain(|tenant| begin.tenants.binary_search(&tenant.id).is_ok());
+    let listed = &listing.served.tenants;
     let has_reused_id = {
         let progress = session.progress();
         let is_renamed = |tenant: &TenantSummary| progress.tenants.get(&tenant.id).is_some_and(|known| known.key.name != tenant.name);
-        listed.iter().any(is_renamed)
+        listed
+            .iter()
+            .any(|tenant| is_renamed(tenant) || progress.moved_ids.contains(&tenant.id))
     };
     if has_reused_id {
         return session.diverge().await;
     }
     session.verify_history(begin).await?;
+    let is_new = |id| !session.progress().tenants.contains_key(&id);
+    moves::mark_arrivals(&session.repository, &session.timeline, &listing, is_new).await?;
     let (ended, moment) = {
         let mut progress = session.progress();
-        add(&mut progress, &listed, |_| Tick::now());
+        add(&mut progress, listed, |_| Tick::now());
         let missing = progress.tenants.iter().filter(|(id, _)| begin.tenants.binary_search(id).is_err());
         let ended: Vec<TenantKey> = missing.map(|(_, tenant)| tenant.key.clone()).collect();
         let (position, time_ms) = (progress.last_view, begin.read_at_ms);
         (ended, Moment { position, time_ms })
     };
-    let names: BTreeSet<String> = listed.into_iter().map(|tenant| tenant.name).collect();
-    let ends = stream::iter(ended).map(|key| end(session, key, &names, moment));
+    if ended.is_empty() {
+        return Ok(());
+    }
+    let locations = Locations::around(&session.context, &listing).await;
+    let ends = stream::iter(ended).map(|key| end(session, key, &locations, moment));
     ends.buffer_unordered(CONCURRENT_MARKERS).try_collect().await
 }
 
@@ -68,13 +81,25 @@ pub(super) fn add(progress: &mut ShardProgress, listed: &[TenantSummary], first_
     progress.listed = Some(Tick::now());
 }
 
-async fn end(session: &Session, key: TenantKey, names: &BTreeSet<String>, moment: Moment) -> Result<()> {
-    let exists = names.contains(&key.name) || session.context.board().exists_elsewhere(&key.name, session.timeline.shard);
-    let cause = if exists { EndCause::Replaced } else { EndCause::Deleted };
-    let marker = session.timeline.name(&Object::End(key.clone(), cause, moment));
-    session.repository.mark(&marker).await?;
+async fn end(session: &Session, key: TenantKey, locations: &Locations, moment: Moment) -> Result<()> {
+    let may_have_missed_move = {
+        let progress = session.progress();
+        locations.error.is_some() && (!progress.has_stored_point || progress.confirmed.elapsed() >= DEPARTURE_VISIBILITY)
+    };
+    let (cause, moment) = match locations.move_since(&key.name, moment.position) {
+        Some(end) => (EndCause::Moved, end),
+        None if locations.is_served(&key.name) => (EndCause::Replaced, moment),
+        // The tenant may be on the shard that does not respond. If it is not, a later review marks it as deleted.
+        None if may_have_missed_move => (EndCause::Moved, moment),
+        None => (EndCause::Deleted, moment),
+    };
+    moves::mark_end(&session.repository, &session.timeline, &key, cause, moment).await?;
     session.progress().tenants.remove(&key.id);
     match cause {
+        EndCause::Moved => {
+            session.context.board().moves_seen += 1;
+            tracing::info!("the tenant {} has left shard {}", key.name, session.timeline.shard);
+        }
         EndCause::Replaced => session.record_restart(&key.name, "it was restored, or deleted and created again"),
         EndCause::Deleted => tracing::info!("the tenant {} was deleted; its recovery points remain for the retention", key.name),
     }

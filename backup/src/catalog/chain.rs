@@ -38,6 +38,11 @@ impl Chain<'_> {
         self.point.id.read_at_ms
     }
 
+    /// Whether its storage id has ended with a move.
+    pub fn has_moved(&self) -> bool {
+        self.index.tenants.get(self.tenant).is_some_and(TenantIndex::has_moved)
+    }
+
     pub fn manifest_name(&self) -> String {
         self.name(FullFile::Manifest(self.completed))
     }

@@ -95,6 +95,10 @@ pub struct TenantIndex {
 }
 
 impl TenantIndex {
+    pub fn has_moved(&self) -> bool {
+        matches!(self.end, Some((EndCause::Moved, _)))
+    }
+
     pub fn has_copy(&self) -> bool {
         self.fulls.values().any(|full| full.completed.is_some())
     }
@@ -171,7 +175,13 @@ impl TimelineIndex {
         fulls.filter_map(|full| Some(full.completed?.time_ms)).min()
     }
 
-    /// Whether the writer of `earlier` has left it for this timeline, which it does only if the shard has lost data.
+    /// Whether moves had emptied the shard by a time.
+    pub fn is_drained(&self, time_ms: u64) -> bool {
+        let has_ended = |tenant: &TenantIndex| tenant.end.is_some_and(|(_, end)| end.time_ms <= time_ms);
+        self.tenants.values().any(TenantIndex::has_moved) && self.tenants.values().all(has_ended)
+    }
+
+    /// Whether the writer of `earlier` has left it for this timeline, because the shard has lost data, or was removed and added again.
     pub fn follows(&self, earlier: &TimelineIndex) -> bool {
         let (own, other) = (&self.timeline, &earlier.timeline);
         (own.shard, &own.writer) == (other.shard, &other.writer)
@@ -257,6 +267,7 @@ impl IndexBuilder {
             Object::Note(note) => self.index.notes.push(note),
             Object::Damaged(object) => self.index.damaged.push(*object),
             Object::Gap(_) => {}
+            Object::Arrived(tenant, _) => _ = self.index.tenants.entry(tenant).or_default(),
             Object::Increment(_, id, IncrementFile::Without(omitted)) => self.omitted.entry(id).or_default().push(omitted),
             Object::Increment(tenant, id, IncrementFile::Part { number, last, encrypted }) => {
                 let Some(ending) = last else { return increment };
@@ -284,10 +295,10 @@ impl IndexBuilder {
                     FullFile::Retired(time_ms) => full.retired_ms = full.retired_ms.max(Some(time_ms)),
                 }
             }
-            // Of two markers, the later one knows of a longer existence.
+            // Of two markers, the later one knows of a longer existence. `moved` refines the `replaced` of the same moment.
             Object::End(tenant, cause, moment) => {
                 let end = &mut self.index.tenants.entry(tenant).or_default().end;
-                if end.is_none_or(|(_, other)| other < moment) {
+                if end.is_none_or(|(_, other)| other < moment || (other == moment && cause == EndCause::Moved)) {
                     *end = Some((cause, moment));
                 }
             }

@@ -123,6 +123,11 @@ impl TimelineIndex {
         Ok(index)
     }
 
+    /// Like [`Self::load`], but without any of the shard's increments.
+    pub async fn load_tenants(repository: &Repository, timeline: &Timeline) -> Result<Self> {
+        Ok(list_tenants(repository, timeline).await?.finish(Position::default()))
+    }
+
     fn has_gap(&self) -> bool {
         let mut reach = self.floor;
         self.increments.iter().any(|increment| {

@@ -6,7 +6,7 @@ use kvfleet_api::backup::ClusterPeriod;
 
 use super::{
     chain::{Chain, TenantHistory},
-    index::{MAX_POINT_AGE_MS, TimelineIndex},
+    index::{MAX_POINT_AGE_MS, TenantIndex, TimelineIndex},
     listing::Scope,
 };
 use crate::{
@@ -48,6 +48,15 @@ impl Catalog {
         for index in &timelines {
             let highest = revisions.entry(index.timeline.shard).or_default();
             *highest = index.newest_revision().max(*highest);
+        }
+        // A tenant that has moved has used the revisions of other shards too.
+        if timelines
+            .iter()
+            .flat_map(|index| index.tenants.values())
+            .any(TenantIndex::has_moved)
+        {
+            let highest = revisions.values().copied().max().unwrap_or_default();
+            revisions.values_mut().for_each(|revision| *revision = highest);
         }
         Catalog { timelines, revisions }
     }
@@ -108,7 +117,7 @@ impl Catalog {
             .collect()
     }
 
-    /// Returns the highest revision of a shard in any of its timelines.
+    /// Returns the highest revision that the tenants of a shard may have used, in any timeline.
     pub fn newest_revision(&self, shard: u32) -> u64 {
         self.revisions.get(&shard).copied().unwrap_or_default()
     }

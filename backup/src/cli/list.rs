@@ -136,13 +136,15 @@ fn summarize(id: String, mut catalog: Catalog) -> ClusterListing {
         for history in index.histories() {
             periods.entry(&history.key().name).or_default().extend(merge(history.periods()));
         }
+        // The highest storage id is the last.
+        let has_moved: BTreeMap<_, _> = index.tenants.iter().map(|(key, tenant)| (&key.name, tenant.has_moved())).collect();
         for (name, periods) in periods {
             let (points, periods) = (&mut tenants.entry(name.clone()).or_default().points, merge(periods));
             points.extend(periods.iter().map(|period| PointRange {
                 from: Time(period.0),
                 to: Time(period.1),
                 writer: index.timeline.writer.clone(),
-                before_loss: is_lost && Some(period) == periods.last(),
+                before_loss: is_lost && has_moved.get(name) == Some(&false) && Some(period) == periods.last(),
             }));
             points.sort_by_key(|range| range.to);
         }

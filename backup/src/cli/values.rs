@@ -1,24 +1,33 @@
 //! Parsers of flag values. clap adds the flag's name to their errors.
 
-use std::time::Duration;
+use std::{ops::RangeInclusive, time::Duration};
 
+use kvfleet_api::moves::MAX_FREEZE_MS;
 use kvfleet_units::{duration, quantity};
 
 const SECOND: Duration = Duration::from_secs(1);
 const TEN_YEARS: Duration = Duration::from_secs(87_600 * 3_600);
 
-fn duration_up_to(text: &str, max: Duration, range: &str) -> Result<Duration, String> {
+fn duration_within(text: &str, bounds: RangeInclusive<Duration>, range: &str) -> Result<Duration, String> {
     let value = duration::parse(text.trim()).map_err(|error| error.to_string())?;
-    let is_in_range = (SECOND..=max).contains(&value);
+    let is_in_range = bounds.contains(&value);
     is_in_range.then_some(value).ok_or_else(|| format!("use a duration from {range}"))
 }
 
 pub(super) fn interval(text: &str) -> Result<Duration, String> {
-    duration_up_to(text, 60 * SECOND, "1s to 1m")
+    duration_within(text, SECOND..=60 * SECOND, "1s to 1m")
 }
 
 pub(super) fn period(text: &str) -> Result<Duration, String> {
-    duration_up_to(text, TEN_YEARS, "1s to 87600h")
+    duration_within(text, SECOND..=TEN_YEARS, "1s to 87600h")
+}
+
+pub(super) fn freeze(text: &str) -> Result<Duration, String> {
+    duration_within(text, Duration::from_millis(1)..=Duration::from_millis(MAX_FREEZE_MS), "1ms to 1m")
+}
+
+pub(super) fn linger(text: &str) -> Result<Duration, String> {
+    duration_within(text, Duration::ZERO..=Duration::from_hours(24), "0s to 24h")
 }
 
 pub(super) fn rate(text: &str) -> Result<u64, String> {

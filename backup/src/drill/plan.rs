@@ -139,7 +139,7 @@ fn check_age(chain: &Chain<'_>, max_age: Option<Duration>, progress: &Progress) 
     Ok(())
 }
 
-/// Accepts a chain that is replaced or behind its shard only while the tenant gets a new full copy.
+/// Accepts a chain that is replaced, moved or behind its shard only while the tenant gets a new full copy.
 fn availability<'a>(backup: &'a Backup, name: &str) -> Result<Availability<'a>> {
     let is_being_copied = |chain: &Chain<'_>| {
         let timelines = backup.catalog.timelines.iter().map(|index| &index.timeline);
@@ -148,11 +148,12 @@ fn availability<'a>(backup: &'a Backup, name: &str) -> Result<Availability<'a>> 
         let mut times = starts.map(|timeline| timeline.started_ms).chain(last_copy_ms(backup, name));
         times.any(|time_ms| time_ms > chain.point_ms() && is_recent(time_ms))
     };
-    let is_replaced = |chain: &Chain<'_>| {
-        let end = chain.index.tenants.get(chain.tenant).and_then(|tenant| tenant.end);
-        matches!(end, Some((EndCause::Replaced, _)))
-    };
+    let is_replaced = |chain: &Chain<'_>| backup.end_of(chain, None) == Some(EndCause::Replaced);
     match backup.availability(name, None)? {
+        Availability::Recoverable(chain) if chain.has_moved() && !is_being_copied(&chain) => {
+            let message = format!("the tenant {name:?} has had no recovery point since its move; check the agent's status and log");
+            Err(Error::new(Reason::NoBackup, message))
+        }
         Availability::Recoverable(chain) => match backup.describe_lag(&chain) {
             Some(lag) if !is_being_copied(&chain) => {
                 let message = format!("{lag}; its backup is stalled or damaged, so check the agent's status and log");

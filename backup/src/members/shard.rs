@@ -11,9 +11,10 @@ use bytes::Bytes;
 use kvfleet_api::{
     admin::Role,
     backup::{
-        CommitRequest, Fingerprint, FingerprintRequest, FullRequest, IncrementRequest, LEVEL_BACKUP, Loaded, ShardTenants, StageRequest,
-        Transfer, TransferSelector,
+        CommitRequest, Fingerprint, FingerprintRequest, FullRequest, IncrementRequest, LEVEL_BACKUP, Loaded, MARGIN_PARAMETER,
+        ShardListing, ShardTenants, StageRequest, Transfer, TransferSelector,
     },
+    moves::{LoadRowsRequest, MoveRequest, MoveState, RowsPage, RowsRequest, ShardMoves},
     path::admin as path,
 };
 use serde::{Serialize, de::DeserializeOwned};
@@ -137,6 +138,10 @@ impl Shard {
     }
 
     pub async fn tenants(&self) -> RequestResult<ShardTenants> {
+        Ok(self.listing().await?.served)
+    }
+
+    pub async fn listing(&self) -> RequestResult<ShardListing> {
         self.json(Role::Follower, path::COPY_TENANTS, JSON, Bytes::new()).await
     }
 
@@ -147,8 +152,15 @@ impl Shard {
 
     /// Starts to read an increment. A failure after its `begin` line is not retried.
     pub async fn increment(&self, request: &IncrementRequest) -> RequestResult<CopyStream> {
+        self.increment_with_margin(request, None).await
+    }
+
+    /// Like [`Self::increment`], with the [`MARGIN_PARAMETER`].
+    pub async fn increment_with_margin(&self, request: &IncrementRequest, margin_ms: Option<u64>) -> RequestResult<CopyStream> {
+        let query = margin_ms.map(|margin_ms| format!("?{MARGIN_PARAMETER}={margin_ms}"));
+        let path = format!("{}{}", path::COPY_INCREMENT, query.unwrap_or_default());
         let slow = (!request.fingerprints.is_empty()).then(|| self.for_fingerprints());
-        slow.as_ref().unwrap_or(self).stream(path::COPY_INCREMENT, encode(request)?).await
+        slow.as_ref().unwrap_or(self).stream(&path, encode(request)?).await
     }
 
     pub async fn fingerprint(&self, request: &FingerprintRequest) -> RequestResult<Fingerprint> {
@@ -177,6 +189,28 @@ impl Shard {
 
     pub async fn drop_transfers(&self, selector: &TransferSelector) -> RequestResult<Vec<Transfer>> {
         self.json(Role::Primary, path::TRANSFERS_DROP, JSON, encode(selector)?).await
+    }
+
+    pub async fn moves(&self) -> RequestResult<ShardMoves> {
+        self.json(Role::Primary, path::MOVES, JSON, Bytes::new()).await
+    }
+
+    pub async fn move_step(&self, request: &MoveRequest) -> RequestResult<MoveState> {
+        self.json(Role::Primary, path::MOVE, JSON, encode(request)?).await
+    }
+
+    /// Like [`Self::load`], for the stage of a move.
+    pub async fn load_round(&self, storage_id: u32, round: u64, tenant: &str, entries: Bytes) -> RequestResult<Loaded> {
+        let path = format!("{}?storageId={storage_id}&round={round}&tenant={tenant}", path::TRANSFERS_LOAD);
+        self.json(Role::Primary, &path, NDJSON, entries).await
+    }
+
+    pub async fn read_rows(&self, request: &RowsRequest) -> RequestResult<RowsPage> {
+        self.json(Role::Primary, path::ROWS_READ, JSON, encode(request)?).await
+    }
+
+    pub async fn load_rows(&self, request: &LoadRowsRequest) -> RequestResult<MoveState> {
+        self.json(Role::Primary, path::ROWS_LOAD, JSON, encode(request)?).await
     }
 
     fn for_fingerprints(&self) -> Self {

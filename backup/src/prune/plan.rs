@@ -52,6 +52,20 @@ impl ProtectedTenant {
 pub(super) struct Protected(BTreeMap<String, ProtectedTenant>);
 
 impl Protected {
+    /// Protects the chains of one timeline, except those of the tenants that continue on another shard.
+    pub(super) fn within(index: &TimelineIndex) -> Self {
+        let mut own = Protected::default();
+        own.add(index);
+        // The highest storage id is the last.
+        let last_ends: BTreeMap<_, _> = index.tenants.iter().map(|(key, tenant)| (&key.name, tenant.end)).collect();
+        for (name, end) in last_ends {
+            if matches!(end, Some((EndCause::Moved | EndCause::Replaced, _))) {
+                own.0.insert(name.clone(), ProtectedTenant::default());
+            }
+        }
+        own
+    }
+
     pub(super) fn add(&mut self, index: &TimelineIndex) {
         for history in index.histories() {
             let protected = self.0.entry(history.key().name.clone()).or_default();
@@ -263,6 +277,7 @@ impl Plan {
             Object::Full(tenant, id, FullFile::Manifest(_)) if self.retire.iter().any(|copy| (&copy.0, &copy.1) == (tenant, id)) => false,
             Object::Full(tenant, id, _) => self.expired_fulls.contains(&(tenant.clone(), *id)),
             Object::End(tenant, _, end) | Object::Exists(tenant, end) => !self.tenant_spans.contains_key(tenant) && is_old(end.time_ms),
+            Object::Arrived(_, time_ms) => is_old(*time_ms),
             Object::Increment(tenant, id, _) => {
                 let spans = match tenant {
                     Some(tenant) => self.tenant_spans.get(tenant).map_or(&[][..], Vec::as_slice),

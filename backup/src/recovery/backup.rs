@@ -7,7 +7,7 @@ use crate::{
     clock,
     error::{Error, Reason, Result},
     merge::{Outline, Source},
-    repository::names::{TenantKey, Timeline},
+    repository::names::{EndCause, TenantKey, Timeline},
 };
 
 /// A requested time may come from a clock that is this far ahead.
@@ -117,7 +117,8 @@ impl Backup {
         Ok(inventory)
     }
 
-    /// Selects the chain of a tenant of the inventory. It is never that of a deleted or replaced storage id.
+    /// Selects the chain of a tenant of the inventory. It is never that of a deleted or replaced storage id. After a move, the last
+    /// recovery point of the old shard serves until the new shard has one.
     pub fn availability(&self, name: &str, time_ms: Option<u64>) -> Result<Availability<'_>> {
         let had_point = || {
             let coverages = self.catalog.histories(name).flat_map(|history| history.coverages());
@@ -126,15 +127,31 @@ impl Backup {
         };
         let replaced = |point_ms| Ok(Availability::TooNew(replaced(name, point_ms)));
         match self.catalog.select(name, time_ms) {
-            Ok(chain) if has_ended(chain.index.tenants.get(chain.tenant), time_ms) => replaced(chain.point_ms()),
+            Ok(chain) if self.end_of(&chain, time_ms).is_some_and(|cause| cause != EndCause::Moved) => replaced(chain.point_ms()),
             Ok(chain) => Ok(Availability::Recoverable(chain)),
             Err(error) if error.reason != Reason::Damaged && !had_point() => Ok(Availability::TooNew(error)),
             Err(error) if error.reason == Reason::PointNotCovered => match last_point(self.catalog.histories(name), time_ms) {
+                Some((_, tenant)) if tenant.has_moved() && has_ended(Some(tenant), time_ms) => Ok(Availability::TooNew(error)),
                 Some((point_ms, tenant)) if has_ended(Some(tenant), time_ms) => replaced(point_ms),
                 _ => Err(error),
             },
             Err(error) => Err(error),
         }
+    }
+
+    /// Returns the cause for which a chain had ended at a time. A move counts only if the tenant was not restored or deleted afterwards.
+    pub fn end_of(&self, chain: &Chain<'_>, time_ms: Option<u64>) -> Option<EndCause> {
+        let end = |tenant: &TenantIndex| tenant.end.filter(|_| has_ended(Some(tenant), time_ms));
+        let (cause, _) = end(chain.index.tenants.get(chain.tenant)?)?;
+        if cause != EndCause::Moved {
+            return Some(cause);
+        }
+        let ends = self
+            .catalog
+            .histories(&chain.tenant.name)
+            .filter_map(|history| end(history.tenant()));
+        let later = ends.filter(|(cause, end)| *cause != EndCause::Moved && end.time_ms > chain.point_ms());
+        Some(later.min_by_key(|(_, end)| end.time_ms).map_or(cause, |(cause, _)| cause))
     }
 
     /// Describes the lag of an existing tenant's newest chain, if that ends more than 2 minutes before its shard's newest point.
@@ -220,7 +237,7 @@ pub fn replaced(name: &str, point_ms: u64) -> Error {
     Error::new(Reason::NoBackup, message)
 }
 
-/// Whether a storage id had been deleted or replaced at a time, or at the end of the backup.
+/// Whether a storage id had been deleted, replaced or moved at a time, or at the end of the backup.
 fn has_ended(tenant: Option<&TenantIndex>, time_ms: Option<u64>) -> bool {
     let end = tenant.and_then(|tenant| tenant.end);
     end.is_some_and(|(_, end)| time_ms.is_none_or(|time_ms| end.time_ms <= time_ms))

@@ -17,10 +17,8 @@ impl Backup {
     /// Selects the chain of a tenant that the user has named, which may be deleted.
     pub fn named_chain(&self, name: &str, time_ms: Option<u64>) -> Result<Chain<'_>> {
         let chain = self.catalog.select(name, time_ms)?;
-        match chain.index.tenants.get(chain.tenant).and_then(|tenant| tenant.end) {
-            Some((EndCause::Replaced, end)) if time_ms.is_none_or(|time_ms| end.time_ms <= time_ms) => {
-                Err(replaced(name, chain.point_ms()))
-            }
+        match self.end_of(&chain, time_ms) {
+            Some(EndCause::Replaced) => Err(replaced(name, chain.point_ms())),
             _ => Ok(chain),
         }
     }
@@ -47,6 +45,12 @@ impl Backup {
     pub fn check_point(&self, chain: &Chain<'_>, time_ms: Option<u64>) -> Result<()> {
         self.check_conflicts(chain)?;
         let findings = &self.source.findings;
+        if self.end_of(chain, time_ms) == Some(EndCause::Moved) {
+            let (name, point) = (&chain.tenant.name, clock::format(chain.point_ms()));
+            findings.warn(format!(
+                "the tenant {name:?} had moved, and had no recovery point on its new shard yet; its writes after {point} are missing"
+            ));
+        }
         let Some(time_ms) = time_ms else {
             if let Some(lag) = self.describe_lag(chain) {
                 findings.warn(format!("{lag}; the tenant's later writes are missing"));
@@ -75,7 +79,7 @@ impl Backup {
                 let ends = before
                     .tenants
                     .iter()
-                    .filter(|(key, _)| key.name == *name)
+                    .filter(|(key, tenant)| key.name == *name && !tenant.has_moved())
                     .filter_map(|(_, tenant)| tenant.end);
                 !existing.contains(name) && ends.map(|(_, end)| end.time_ms).max() > before.last_point_ms(None)
             };
@@ -98,7 +102,8 @@ impl Backup {
             let directories = index.tenants.iter().filter(|(key, _)| key.name == *name).map(|(_, tenant)| tenant);
             let end = directories.clone().next_back().and_then(|tenant| tenant.end);
             let was_deleted = matches!(end, Some((EndCause::Deleted, end)) if Some(end.time_ms) <= index.last_point_ms(None));
-            !was_deleted && directories.into_iter().any(|tenant| tenant.has_copy())
+            let has_moved = matches!(end, Some((EndCause::Moved, _)));
+            !was_deleted && !has_moved && directories.into_iter().any(|tenant| tenant.has_copy())
         };
         let earlier = self
             .catalog

@@ -90,6 +90,10 @@ pub(super) fn resolve(backup: &mut Backup, scope: &Scope) -> Result<()> {
         if other.first_copy_ms().is_none() || !(is_needed(other) || is_needed(newest)) {
             continue;
         }
+        // A shard that was removed and added again has a new log.
+        if other.is_drained(newest.timeline.started_ms) {
+            continue;
+        }
         if !newest.has_diverged_from(other) {
             // A copy that was made after the other writer's last point looks like the same cluster.
             if time_ms.is_none() && other.timeline.writer != newest.timeline.writer && *other_ms <= newest.timeline.started_ms {

@@ -150,6 +150,8 @@ pub enum EndCause {
     Deleted,
     /// The name has another storage id now.
     Replaced,
+    /// The records continue under a storage id of another shard.
+    Moved,
 }
 
 /// An object of a timeline. Its `Display` form is its name within the timeline's directory.
@@ -163,6 +165,8 @@ pub enum Object {
     End(TenantKey, EndCause, Moment),
     /// Revokes the ends up to this moment.
     Exists(TenantKey, Moment),
+    /// A move created the storage id at this time.
+    Arrived(TenantKey, u64),
     Note(Note),
     /// A reader has found this object corrupt or missing.
     Damaged(Box<Object>),
@@ -190,6 +194,8 @@ impl Object {
                 match kind {
                     "deleted" => Object::End(tenant, EndCause::Deleted, parse_moment(moment)?),
                     "replaced" => Object::End(tenant, EndCause::Replaced, parse_moment(moment)?),
+                    "moved" => Object::End(tenant, EndCause::Moved, parse_moment(moment)?),
+                    "arrived" => Object::Arrived(tenant, moment.parse().ok()?),
                     "exists" => Object::Exists(tenant, parse_moment(moment)?),
                     _ => return None,
                 }
@@ -327,6 +333,8 @@ impl fmt::Display for Object {
             Object::Gap(time_ms) => write!(out, "{DAMAGE_DIRECTORY}/gap_{time_ms:013}"),
             Object::End(tenant, EndCause::Deleted, moment) => write!(out, "tenants/{tenant}/deleted_{moment}"),
             Object::End(tenant, EndCause::Replaced, moment) => write!(out, "tenants/{tenant}/replaced_{moment}"),
+            Object::End(tenant, EndCause::Moved, moment) => write!(out, "tenants/{tenant}/moved_{moment}"),
+            Object::Arrived(tenant, time_ms) => write!(out, "tenants/{tenant}/arrived_{time_ms:013}"),
         }
     }
 }

@@ -1,9 +1,12 @@
 //! The tenants and transfers of the target cluster, and the placement of missing tenants.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use futures::future::try_join_all;
-use kvfleet_api::backup::{TenantSummary, Transfer, TransferSelector};
+use kvfleet_api::backup::{MovedTenants, TenantSummary, Transfer, TransferSelector};
 
 use crate::{
     error::{Error, Result},
@@ -18,6 +21,12 @@ pub(super) struct TargetCluster {
     pub(super) tenants: BTreeMap<String, (u32, TenantSummary)>,
     /// The transfers of earlier attempts with their shards, by tenant.
     pub(super) transfers: BTreeMap<String, (u32, Transfer)>,
+    /// The tenants that have left a shard in a move that is not finished.
+    pub(super) left: BTreeSet<String>,
+    /// The tenants whose storage id a move has created.
+    pub(super) arrived: BTreeSet<String>,
+    /// The highest number of moves among the copies of each tenant.
+    move_counts: BTreeMap<String, u64>,
     /// The bytes and the number of tenants of each shard.
     sizes: BTreeMap<u32, (u64, usize)>,
 }
@@ -28,20 +37,26 @@ impl TargetCluster {
         let (id, tenant) = (transfer.to_owned(), None);
         let selector = TransferSelector { id, tenant };
         // The transfers are read last, so that a tenant that a concurrent commit has filled is known to be committed.
-        let read = async |shard: &Shard| Ok::<_, Error>((shard.number(), shard.tenants().await?, shard.transfers(&selector).await?));
+        let read = async |shard: &Shard| Ok::<_, Error>((shard.number(), shard.listing().await?, shard.transfers(&selector).await?));
         let (shards, mut cluster) = (members.all_shards(DISCOVERY_TIMEOUT).await?, TargetCluster::default());
         for (shard, listing, transfers) in try_join_all(shards.iter().map(read)).await? {
-            cluster.add(shard, listing.tenants, transfers);
+            cluster.add(shard, listing.served.tenants, listing.moves.unwrap_or_default(), transfers);
         }
         Ok(cluster)
     }
 
-    fn add(&mut self, shard: u32, tenants: Vec<TenantSummary>, transfers: Vec<Transfer>) {
+    fn add(&mut self, shard: u32, tenants: Vec<TenantSummary>, moves: MovedTenants, transfers: Vec<Transfer>) {
         self.sizes
             .insert(shard, (tenants.iter().map(|tenant| tenant.bytes).sum(), tenants.len()));
         for tenant in tenants {
-            self.tenants.insert(tenant.name.clone(), (shard, tenant));
+            let count = moves.counts.get(&tenant.name);
+            if count >= self.move_counts.get(&tenant.name) {
+                self.move_counts.extend(count.map(|count| (tenant.name.clone(), *count)));
+                self.tenants.insert(tenant.name.clone(), (shard, tenant));
+            }
         }
+        self.left.extend(moves.left_ms.into_keys());
+        self.arrived.extend(moves.arrived_ms.into_keys());
         for transfer in transfers {
             if self
                 .transfers
@@ -91,8 +106,8 @@ mod tests {
             committed: None,
         };
         let mut cluster = TargetCluster::default();
-        cluster.add(0, vec![existing], vec![staged]);
-        cluster.add(1, Vec::new(), Vec::new());
+        cluster.add(0, vec![existing], MovedTenants::default(), vec![staged]);
+        cluster.add(1, Vec::new(), MovedTenants::default(), Vec::new());
         let shards = ["existing", "staged", "a", "b", "c", "d"].map(|name| cluster.place(name, 70));
         assert_eq!(shards, [0, 0, 1, 1, 1, 0]);
     }

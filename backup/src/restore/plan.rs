@@ -252,8 +252,10 @@ impl Planner<'_> {
     fn check_chain(&self, chain: &Chain<'_>) -> Result<()> {
         self.backup.check_point(chain, self.options.time_ms)?;
         let (name, is_same_cluster) = (&chain.tenant.name, self.backup.cluster == self.cluster_id);
-        let successor = self.existing(name).filter(|tenant| is_same_cluster && tenant.id != chain.tenant.id);
-        if let Some(successor) = successor.filter(|_| self.options.time_ms.is_none()) {
+        let is_successor = |(shard, tenant): &&(u32, TenantSummary)| (*shard, tenant.id) != (chain.timeline().shard, chain.tenant.id);
+        let successor = self.cluster.tenants.get(name).filter(is_successor);
+        let successor = successor.filter(|_| is_same_cluster && !self.cluster.arrived.contains(name));
+        if let Some((_, successor)) = successor.filter(|_| self.options.time_ms.is_none()) {
             // The agent has not noticed it yet. Repeating the same restore returns no discarded record.
             if successor.restored_point_ms.is_some_and(|point_ms| point_ms != chain.point_ms()) {
                 return Err(replaced(name, chain.point_ms()));
@@ -268,6 +270,11 @@ impl Planner<'_> {
     fn check_target(&self, mapping: &TenantMapping) -> Result<()> {
         let target = mapping.target();
         match self.existing(target) {
+            // Restoring it as a missing tenant would create a second one.
+            None if self.cluster.left.contains(target) => Err(Error::new(
+                Reason::ClusterUnavailable,
+                format!("the tenant {target:?} is moving between two shards; run the restore again when the move has finished"),
+            )),
             None if mapping.into.is_some() => Err(Error::new(
                 Reason::TargetNotFound,
                 format!("the tenant {target:?} does not exist; create it, or omit the target to restore a missing tenant under its name"),

@@ -1,0 +1,215 @@
+//! Follows the tenants that move between shards. The source forgets a tenant after its move, so the other shards are asked for it.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures::{StreamExt, TryStreamExt, future::join_all, stream};
+use kvfleet_api::backup::{Position, ShardListing};
+use tokio::time::{sleep, timeout};
+
+use super::{context::Context, session::RETRY_TIMEOUT, summary};
+use crate::{
+    catalog::{self, TimelineIndex},
+    error::{Error, Result},
+    repository::{
+        Repository,
+        names::{EndCause, Moment, Object, TenantKey, Timeline},
+    },
+};
+
+pub(super) const CONCURRENT_MARKERS: usize = 8;
+/// Bounds the time for which one shard delays the backup of another.
+const LISTING_TIMEOUT: Duration = Duration::from_secs(5);
+const INTERVALS_PER_REVIEW: u32 = 12;
+
+/// The tenants of the cluster.
+#[derive(Default)]
+pub(super) struct Locations {
+    names: BTreeSet<String>,
+    /// The time of each tenant's last move, which may not be committed yet.
+    moved_ms: BTreeMap<String, u64>,
+    has_departures: bool,
+    /// Set if a shard was not read. It then counts with the tenants that its session knows.
+    pub(super) error: Option<Error>,
+}
+
+impl Locations {
+    /// Adds the other shards to a listing. They are read after it, so a tenant that has moved away is found.
+    pub(super) async fn around(context: &Context, own: &ShardListing) -> Self {
+        let mut locations = Locations::default();
+        locations.add(own);
+        locations.read(context, Some(own.served.shard)).await;
+        // No tenant moves from a shard below the feature level.
+        locations.error.take_if(|_| own.moves.is_none());
+        locations
+    }
+
+    async fn read(&mut self, context: &Context, except: Option<u32>) {
+        let topology = context.members.topology();
+        self.error = self.error.take().or_else(|| topology.incomplete.clone());
+        let mut listings = Vec::new();
+        let numbers: Vec<u32> = topology.shards.iter().copied().filter(|number| Some(*number) != except).collect();
+        for number in &numbers {
+            let shard = context.members.shard(*number).with_retry_timeout(RETRY_TIMEOUT);
+            listings.push(async move { timeout(LISTING_TIMEOUT, shard.listing()).await.map_err(|_| shard.no_member())? });
+        }
+        for (number, listing) in numbers.into_iter().zip(join_all(listings).await) {
+            match listing {
+                Ok(listing) => self.add(&listing),
+                Err(failed) => {
+                    self.names.extend(context.board().tenant_names(number));
+                    self.error = Some(failed.error);
+                }
+            }
+        }
+    }
+
+    fn add(&mut self, listing: &ShardListing) {
+        self.names.extend(listing.served.tenants.iter().map(|tenant| tenant.name.clone()));
+        let Some(moves) = &listing.moves else { return };
+        self.has_departures |= !moves.left_ms.is_empty();
+        // A view of the same millisecond may still have had the tenant.
+        let departures = moves.left_ms.iter().map(|(name, at_ms)| (name, at_ms.saturating_add(1)));
+        for (name, at_ms) in departures.chain(moves.arrived_ms.iter().map(|(name, at_ms)| (name, *at_ms))) {
+            let moved_ms = self.moved_ms.entry(name.clone()).or_default();
+            *moved_ms = at_ms.max(*moved_ms);
+        }
+    }
+
+    /// Whether a shard has the tenant, or the rows that it has left behind.
+    pub(super) fn exists(&self, name: &str) -> bool {
+        self.is_served(name) || self.moved_ms.contains_key(name)
+    }
+
+    pub(super) fn is_served(&self, name: &str) -> bool {
+        self.names.contains(name)
+    }
+
+    /// Returns the end of a storage id that existed at `position`, if its tenant has moved since.
+    pub(super) fn move_since(&self, name: &str, position: Position) -> Option<Moment> {
+        let time_ms = *self.moved_ms.get(name)?;
+        (time_ms > position.time_ms).then_some(Moment { position, time_ms })
+    }
+}
+
+/// Stores the end of a storage id. A move has a `replaced` marker too, because release 0.3.0 would otherwise continue its chain.
+pub(super) async fn mark_end(repository: &Repository, timeline: &Timeline, key: &TenantKey, cause: EndCause, moment: Moment) -> Result<()> {
+    let marker = |cause| timeline.name(&Object::End(key.clone(), cause, moment));
+    if cause == EndCause::Moved {
+        repository.mark(&marker(EndCause::Replaced)).await?;
+    }
+    repository.mark(&marker(cause)).await
+}
+
+/// Stores the names of the storage ids that a move has created, so that a restore finds their earlier chains before they have a copy.
+pub(super) async fn mark_arrivals(
+    repository: &Repository,
+    timeline: &Timeline,
+    listing: &ShardListing,
+    is_new: impl Fn(u32) -> bool,
+) -> Result<()> {
+    let mut markers = Vec::new();
+    for tenant in &listing.served.tenants {
+        let arrived_ms = listing.moves.as_ref().and_then(|moves| moves.arrived_ms.get(&tenant.name));
+        if let Some(at_ms) = arrived_ms.filter(|_| is_new(tenant.id)) {
+            let (name, id) = (tenant.name.clone(), tenant.id);
+            markers.push(timeline.name(&Object::Arrived(TenantKey { name, id }, *at_ms)));
+        }
+    }
+    let markers = stream::iter(markers).map(|name| async move { repository.mark(&name).await });
+    markers.buffer_unordered(CONCURRENT_MARKERS).try_collect().await
+}
+
+/// Reviews the repository at the start, and after moves.
+pub(super) async fn review_regularly(context: Arc<Context>, repository: Repository) {
+    loop {
+        let (requested, is_due) = {
+            let board = context.board();
+            (
+                board.moves_seen,
+                board.has_all_shards && board.moves_reviewed != Some(board.moves_seen),
+            )
+        };
+        if !is_due {
+            sleep(context.retry_delay() / 5).await;
+            continue;
+        }
+        let result = Box::pin(review(&context, &repository)).await;
+        {
+            let mut board = context.board();
+            board.review_problem.record("the review of moved tenants", &result);
+            // A single run does not wait for the end of a move.
+            if result == Ok(true) || (result.is_ok() && context.options.once) {
+                board.moves_reviewed = Some(requested);
+            }
+        }
+        if !context.options.once || result.is_err() {
+            sleep(result.map_or(context.retry_delay(), |_| context.interval() * INTERVALS_PER_REVIEW)).await;
+        }
+    }
+}
+
+/// Stores the ends that no session sees: of the tenants that moved from a shard which was removed while no agent ran, and of those that
+/// were deleted before the session of their new shard found them. Returns `false` if it must be repeated after the current moves.
+async fn review(context: &Context, repository: &Repository) -> Result<bool> {
+    let mut timelines = catalog::timelines(repository, context.members.cluster()).await?;
+    timelines.retain(|timeline| timeline.writer == context.options.writer);
+    timelines.sort();
+    let newest: BTreeMap<u32, Timeline> = timelines.into_iter().map(|timeline| (timeline.shard, timeline)).collect();
+    if newest.keys().all(|shard| *shard == 0) {
+        return Ok(true);
+    }
+    let (mut stranded, mut last_ends) = (Vec::new(), BTreeMap::new());
+    for timeline in newest.values() {
+        let _slot = context.limits.indexes.acquire().await;
+        let is_removed = !context.board().shards.contains_key(&timeline.shard);
+        let index = match is_removed {
+            true => summary::load(repository, timeline).await?,
+            false => TimelineIndex::load_tenants(repository, timeline).await?,
+        };
+        let position = summary::last_view(&index);
+        for (key, tenant) in index.tenants {
+            if is_removed && tenant.end.is_none() {
+                stranded.push((timeline, key.clone(), position));
+            }
+            let last = last_ends.entry(key.name.clone()).or_insert(None);
+            let end_ms = tenant.end.map_or(u64::MAX, |(_, end)| end.time_ms);
+            *last = Some((end_ms, tenant.end, timeline, key)).max(last.take());
+        }
+    }
+    last_ends.retain(|_, last| matches!(last, Some((_, Some((EndCause::Moved, _)), ..))));
+    if stranded.is_empty() && last_ends.is_empty() {
+        return Ok(true);
+    }
+    // One pass misses a tenant that moves between the reads of its two shards.
+    let mut locations = Locations::default();
+    for _ in 0..2 {
+        context.members.discover().await;
+        locations.read(context, None).await;
+    }
+    locations.error.take().map_or(Ok(()), Err)?;
+    for (timeline, key, position) in stranded {
+        // Any other tenant keeps its chain, because the shard may be lost rather than removed.
+        if let Some(end) = locations.move_since(&key.name, position)
+            && !context.members.topology().shards.contains(&timeline.shard)
+        {
+            mark_end(repository, timeline, &key, EndCause::Moved, end).await?;
+        }
+    }
+    for last in last_ends.into_values() {
+        if let Some((_, Some((_, end)), timeline, key)) = last
+            && !locations.exists(&key.name)
+        {
+            let time_ms = end.time_ms + 1;
+            mark_end(repository, timeline, &key, EndCause::Deleted, Moment { time_ms, ..end }).await?;
+            tracing::warn!(
+                "no shard has the tenant {}, so it counts as deleted; if it exists, add its shard to --member",
+                key.name
+            );
+        }
+    }
+    Ok(!locations.has_departures)
+}

@@ -1,0 +1,95 @@
+name: a-move-skips-the-last-increment
+proves: a move keeps the writes that precede its freeze
+file: backup/src/mover/attempt.rs
+find: "if stage.copy_last_increments(until_ms).await?"
+replace: "if (until_ms > 0 || stage.copy_last_increments(until_ms).await?)"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_mover.py, -k, acknowledged]
+---
+name: a-move-ignores-the-fingerprint
+proves: a copy that differs from its source is not committed
+file: backup/src/mover/stage.rs
+find: "Ok(found) if found == expected =>"
+replace: "Ok(found) if found.count >= expected.count =>"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_mover.py, -k, differs]
+---
+name: a-move-ignores-lost-history
+proves: an increment that omits the tenant does not count as empty
+file: backup/src/mover/stage.rs
+find: "if stream.begin().omitted.is_empty() {"
+replace: "if stream.begin().omitted.len() < 2 {"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_mover.py, -k, history]
+---
+name: a-move-ignores-the-clocks
+proves: a tenant does not move to a shard whose clock would expire its records early
+file: backup/src/mover/steps.rs
+find: "if skew_ms > MAX_CLOCK_SKEW_MS {"
+replace: "if skew_ms == u64::MAX {"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_mover.py, -k, clock]
+---
+name: a-mover-drops-the-only-copy
+proves: a sealed stage outlives the loss of its source
+file: backup/src/mover/attempt.rs
+find: "if arrival.sealed.is_some() =>"
+replace: "if arrival.sealed == Some(0) =>"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_mover.py, -k, only_copy]
+---
+name: a-mover-finishes-a-lost-commit
+proves: the source keeps its rows unless the target still has the tenant
+file: backup/src/mover/manual.rs
+find: "its data meanwhile.\n            self.advance(&moving).await?;"
+replace: "its data meanwhile."
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_mover.py, -k, target_that_loses]
+---
+name: a-moved-tenant-counts-as-deleted
+proves: a restore of all tenants includes one that has no copy on its new shard yet
+file: backup/src/agent/tenants.rs
+find: "Some(end) => (EndCause::Moved, end),"
+replace: "Some(end) => (EndCause::Deleted, end),"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_backups.py, -k, between_two]
+---
+name: a-restore-duplicates-a-moving-tenant
+proves: a tenant between two shards is not restored as a missing one
+file: backup/src/restore/plan.rs
+find: "None if self.cluster.left.contains(target) =>"
+replace: "None if self.cluster.left.contains(target) && target.is_empty() =>"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_backups.py, -k, between_two]
+---
+name: a-departed-tenant-gets-recovery-points
+proves: the rows that a tenant left behind are not backed up as its current state
+file: node/src/admin/copy/increment.rs
+find: "tenant.left_for().is_none()"
+replace: "tenant.left_for() != Some(u32::MAX)"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_backups.py, -k, between_two]
+---
+name: a-mover-replaces-the-only-copy
+proves: a sealed stage is not replaced from a source that has lost its freeze
+file: backup/src/mover/steps.rs
+find: "served.view.revision < freeze"
+replace: "freeze == 0"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_mover.py, -k, only_copy]
+---
+name: a-mover-revives-outdated-rows
+proves: the rows of a finished move do not become a second tenant
+file: backup/src/mover/steps.rs
+find: "count(listing) > own"
+replace: "count(listing) < own"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_mover.py, -k, outdated_rows]
+---
+name: a-load-enters-another-stage
+proves: a load of a move reaches only the stage of its tenant
+file: node/src/state/transfers/commands.rs
+find: "staged.name.tenant != tenant"
+replace: "staged.name.id == tenant"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_mover.py, -k, differs]

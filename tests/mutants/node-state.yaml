@@ -88,9 +88,9 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::value
 ---
 name: a-load-writes-into-a-served-tenant
 proves: a load writes only under a staged storage id
-file: node/src/state/transfers/commands.rs
-find: batch.tables.transfers.staged.get(&storage_id).cloned();
-replace: batch.tables.transfers.staged.values().next().cloned();
+file: node/src/state/transfers/stages.rs
+find: .get(&storage_id)
+replace: .values().next()
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::transfers"]
 ---
 name: a-page-of-keys-reads-values

@@ -32,14 +32,14 @@ pub(crate) enum Caller {
 }
 
 /// The location of a tenant.
-pub(in crate::http) enum Location {
+pub(crate) enum Location {
     Here(Arc<Tenant>),
     Shard(u32),
     Nowhere,
 }
 
 /// The failure with which a handler hands a request for another shard to the relay.
-pub(in crate::http) fn other_shard() -> Failure {
+pub(crate) fn other_shard() -> Failure {
     Failure::new(Code::TokenInvalid, "the token is for another shard")
 }
 
@@ -101,7 +101,7 @@ pub(crate) async fn by_search(
 }
 
 /// Finds the shard of a tenant. If the tenant has left for this one, waits for the commit. A login has no credential.
-pub(in crate::http) async fn locate(
+pub(crate) async fn locate(
     port: &DataPort,
     credential: Option<&Credential>,
     tenant: TenantRef<&str>,
@@ -154,7 +154,7 @@ pub(in crate::http) async fn locate(
 
 /// Returns the reason for the end of a streamed response. If its tenant has disappeared, a search tells a deletion from a move, for which
 /// the result is `moved()`.
-pub(in crate::http) async fn explain_end(port: &DataPort, principal: &Principal, failure: Failure, moved: fn() -> Failure) -> Failure {
+pub(crate) async fn explain_end(port: &DataPort, principal: &Principal, failure: Failure, moved: fn() -> Failure) -> Failure {
     let (true, Ok(deadline)) = (app::is_moving(&failure.0), port.app.deadline(None)) else {
         return failure;
     };

@@ -29,6 +29,9 @@ pub enum Error {
     /// The API server's objects differ from the cached ones that the decision was based on.
     #[error("a cache is out of date")]
     Stale,
+    /// A tenant is frozen or between two shards, so its configuration cannot change.
+    #[error("the tenant is moving to another shard: see status.moves of the KvCluster")]
+    Moving,
     /// A Secret that cannot be regenerated is missing or unusable.
     #[error("the Secret {name} {problem}: {remedy}")]
     SecretLost {
@@ -135,7 +138,7 @@ impl Error {
             },
             Error::Member { source, .. } if source.is_retryable() => ErrorKind::Transient,
             Error::Member { .. } => ErrorKind::Pending,
-            Error::Pending(_) => ErrorKind::Pending,
+            Error::Pending(_) | Error::Moving => ErrorKind::Pending,
             Error::Stale => ErrorKind::Conflict,
             Error::BeingCollected { .. } => ErrorKind::Transient,
             Error::NotOwned { .. }

@@ -9,16 +9,16 @@ use std::{
     time::Duration,
 };
 
-use http_body_util::Full;
 use hyper::{
     Response, StatusCode,
-    body::Bytes,
+    body::{Body, Bytes},
     header::{CONTENT_TYPE, HeaderValue},
     server::conn::http1,
     service::service_fn,
 };
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::{net::TcpListener, task::JoinHandle};
+use tower::BoxError;
 
 /// The plain-text content type that Prometheus expects.
 const TEXT_PLAIN: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -36,7 +36,10 @@ pub async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
 }
 
 /// Serves until the future is dropped. At `max_connections` the oldest connection is closed, so idle clients never block a probe.
-pub async fn serve(listener: TcpListener, max_connections: usize, handler: impl Fn(&str) -> (StatusCode, String) + Clone + Send + 'static) {
+pub async fn serve<B>(listener: TcpListener, max_connections: usize, handler: impl Fn(&str) -> (StatusCode, B) + Clone + Send + 'static)
+where
+    B: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
+{
     let mut connections: VecDeque<JoinHandle<_>> = VecDeque::new();
     loop {
         let stream = match listener.accept().await {
@@ -57,7 +60,7 @@ pub async fn serve(listener: TcpListener, max_connections: usize, handler: impl 
         let handler = handler.clone();
         let service = service_fn(move |request| {
             let (status, text) = handler(request.uri().path());
-            let mut response = Response::new(Full::new(Bytes::from(text)));
+            let mut response = Response::new(text);
             *response.status_mut() = status;
             response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(TEXT_PLAIN));
             std::future::ready(Ok::<_, Infallible>(response))

@@ -56,6 +56,8 @@ const MAX_ROTATION_DELAY: Duration = Duration::from_secs(3_600);
 const SIGNING_KEY_RETRY: Duration = Duration::from_millis(500);
 /// Requeue delay after the cluster failed to store the configuration.
 const CLUSTER_RETRY: Duration = Duration::from_secs(1);
+/// Requeue delay while the tenant is frozen or between two shards.
+const MOVE_RETRY: Duration = Duration::from_millis(500);
 /// Fallback requeue delay while a member lags. The resync task polls for its progress, once for all Tenants of the shard.
 const LAGGING_MEMBER_RETRY: Duration = Duration::from_secs(10);
 /// Requeue delay while the caches lag: an edit that was read from the API server may be undone without a watch event.
@@ -106,6 +108,8 @@ impl Reconciler for TenantReconciler {
                     .map(|_| Some(CLUSTER_RETRY));
             }
         };
+        // A status write from a lagging cache would conflict, and its retries would add to the load that delays the watch.
+        state.data.caches_lag |= state.data.lacks_last_write(tenant);
         if !state.data.caches_lag {
             let result = reconcile_input(&cached, state).await;
             if !cached.is_stale() {
@@ -117,6 +121,10 @@ impl Reconciler for TenantReconciler {
         let Some(live) = Box::pin(cached.live()).await? else {
             return Ok(None);
         };
+        // After an etcd restore, the API server lacks that write too.
+        if state.data.lacks_last_write(&live.tenant) {
+            state.data.status_written = None;
+        }
         state.data.caches_lag = !cached.matches(&live);
         let requeue = reconcile_input(&live, state).await?;
         Ok(requeue.into_iter().chain(state.data.caches_lag.then_some(STALE_CACHE_RETRY)).min())
@@ -146,6 +154,11 @@ async fn reconcile_input(input: &ReconcileInput<'_>, state: &mut ObjectState<Rec
     let Some(mut outcome) = Box::pin(place(&observed, verdict)).await else {
         return Ok(observed.lookup.requeue());
     };
+    if !matches!(outcome.failure, Some(Error::Moving)) {
+        state.data.moving_since = None;
+    } else if !state.data.is_move_overdue(Instant::now()) {
+        return Ok(Some(MOVE_RETRY));
+    }
     Box::pin(apply(&observed, &mut outcome, &mut state.data)).await;
     if input.is_stale() {
         return Err(Error::Stale);

@@ -263,3 +263,45 @@ file: operator/src/tenant/apply/objects.rs
 find: 'if scheme == "https"'
 replace: 'if scheme.is_empty()'
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, redis_url_has_the_token]
+---
+name: the-copy-with-fewer-moves-wins
+proves: of two copies of a tenant, the one with more moves is current
+file: operator/src/tenant/observe/copies.rs
+find: "self.progress() > other.progress()"
+replace: "self.progress() < other.progress()"
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::observe::copies::"]
+---
+name: a-deleted-tenant-supersedes-its-successor
+proves: only copies of the same tenant are compared by their moves
+file: operator/src/tenant/observe/copies.rs
+find: "is_same && self"
+replace: "(is_same || self.is_served()) && self"
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::observe::copies::"]
+---
+name: a-released-copy-is-activated-unconfirmed
+proves: a released copy is used only if no shard has a later one
+file: operator/src/tenant/apply/route.rs
+find: "!current.is_some_and(TenantCopy::is_served)"
+replace: "current.is_none()"
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, "tenant_moves::"]
+---
+name: a-retried-deletion-deletes-the-outdated-copy
+proves: a second copy is never deleted
+file: operator/src/tenant/cleanup.rs
+find: "is_elsewhere && stored.state"
+replace: "is_elsewhere && stored.name.is_empty() && stored.state"
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, "tenant_moves::"]
+---
+name: a-new-tenant-lands-on-a-surplus-shard
+proves: no tenant is created on a shard that is about to be removed
+file: operator/src/tenant/apply/route.rs
+find: "i64::from(*shard) < i64"
+replace: "i64::from(*shard) <= i64"
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, "tenant_moves::"]
+---
+name: a-move-makes-its-tenant-unready
+proves: a Tenant stays Ready while it is frozen or between two shards
+file: operator/src/tenant/state.rs
+find: "Duration::from_secs(90)"
+replace: "Duration::ZERO"
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, "tenant_moves::"]

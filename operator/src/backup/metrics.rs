@@ -3,12 +3,12 @@
 use std::{collections::HashMap, fmt, sync::Arc};
 
 use k8s_openapi::jiff::Timestamp;
-use kube::{ResourceExt, runtime::reflector::Store};
+use kube::ResourceExt;
 use kvfleet_crds::{KvBackup, conditions::Reason, duration::Duration};
 use prometheus_client::{collector::Collector, encoding::DescriptorEncoder, metrics::MetricType};
 
 use crate::runtime::{
-    caches::Caches,
+    caches::{Caches, store::Store},
     key::{Key, key},
     locked::Locked,
 };

@@ -3,10 +3,12 @@
 //! There is one set of watches per watched namespace, or one for all namespaces. Changes are sent to [`triggers`]. Secrets are not
 //! cached: they are read on demand.
 
+mod dictionary;
 mod optional;
 pub mod packed;
 pub mod scope;
 pub mod secret_changes;
+pub mod store;
 pub mod stores;
 pub mod tenants;
 pub mod triggers;
@@ -25,7 +27,7 @@ use k8s_openapi::api::{
     apps::v1::StatefulSet,
     core::v1::{ConfigMap, PersistentVolumeClaim, Pod},
 };
-use kube::{Client, Resource, api::PartialObjectMeta, runtime::reflector::Store};
+use kube::{Client, api::PartialObjectMeta};
 use kvfleet_crds::{KvBackup, KvCluster, KvRestore, Tenant};
 
 use self::{
@@ -56,8 +58,7 @@ impl Watches {
     }
 }
 
-/// The only waiter on the stores. A kube-runtime store wakes only the last of several waiters, so the others would wait forever. All other
-/// code uses [`Caches::wait_for_sync`], which wakes every waiter.
+/// Combines the initial lists of all required stores into one flag.
 struct SyncWaiter {
     stores: Vec<BoxFuture<'static, ()>>,
     synced: tokio::sync::watch::Sender<bool>,
@@ -70,16 +71,6 @@ impl SyncWaiter {
         future::join_all(stores).await;
         synced.send_replace(true);
     }
-}
-
-/// Waits for a store's initial list. This occupies the store's only waker slot.
-#[expect(clippy::disallowed_methods, reason = "called once for each store: see `Filling`")]
-async fn wait_for_store<K>(store: Store<K>)
-where
-    K: Resource<DynamicType = ()> + Clone + 'static,
-{
-    // An error means that the watch has ended, and `run` then stops the process.
-    let _ = store.wait_until_ready().await;
 }
 
 /// Returns a sync future for each store that reconcile decisions depend on.
@@ -107,7 +98,7 @@ fn required_stores(stores: &Stores) -> Vec<BoxFuture<'static, ()>> {
         network_policies: _,
     } = stores;
     vec![
-        wait_for_store(clusters.store.clone()).boxed(),
+        clusters.store.clone().wait_for_sync().boxed(),
         pods.clone().wait_for_sync().boxed(),
         config_maps.clone().wait_for_sync().boxed(),
         stateful_sets.clone().wait_for_sync().boxed(),
@@ -174,14 +165,12 @@ impl Caches {
     }
 
     pub fn cluster_count(&self) -> usize {
-        self.scopes.iter().map(|stores| stores.clusters.store.len()).sum()
+        self.scopes.iter().map(|stores| stores.clusters.store.count()).sum()
     }
 
     pub fn clusters(&self, namespace: &str) -> Vec<Arc<KvCluster>> {
-        self.stores(namespace).map_or_else(Vec::new, |stores| {
-            let clusters = &stores.clusters.store;
-            clusters.state_filter(|cluster| cluster.metadata.namespace.as_deref() == Some(namespace))
-        })
+        self.stores(namespace)
+            .map_or_else(Vec::new, |stores| stores.clusters.store.in_namespace(namespace, |_| true))
     }
 
     /// Whether the namespace's Tenants have been listed. Until then, an empty result does not mean that there are none.
@@ -198,26 +187,40 @@ impl Caches {
         self.stores(&tenant.0)?.tenants.get(tenant)
     }
 
-    /// Returns the Tenants in any namespace that reference a cluster, whether or not the cluster allows them.
+    pub fn has_tenant(&self, tenant: &Key) -> bool {
+        self.stores(&tenant.0).is_some_and(|stores| stores.tenants.store.contains(tenant))
+    }
+
+    /// Parses the Tenants in any namespace that reference a cluster, whether or not the cluster allows them.
     pub fn tenants(&self, cluster: &Key) -> Vec<Arc<Tenant>> {
         self.tenants_named(cluster, None)
     }
 
     /// Returns the cluster's Tenants that request this tenant name, or all of them for `None`.
     pub fn tenants_named(&self, cluster: &Key, name: Option<&str>) -> Vec<Arc<Tenant>> {
-        let found = |stores: &Stores| stores.tenant_index.lock().of_cluster(cluster, name, |key| stores.tenants.get(key));
-        self.scopes.iter().flat_map(found).collect()
+        self.tenant_keys(cluster, name).iter().filter_map(|key| self.tenant(key)).collect()
     }
 
-    pub fn tenants_in(&self, namespace: &str) -> Vec<Arc<Tenant>> {
-        let Some(stores) = self.stores(namespace) else { return Vec::new() };
-        let index = stores.tenant_index.lock();
-        index.in_namespace(namespace).filter_map(|key| stores.tenants.get(&key)).collect()
+    /// Like [`Caches::tenants_named`], without parsing them.
+    pub fn tenant_keys(&self, cluster: &Key, name: Option<&str>) -> Vec<Key> {
+        self.scopes
+            .iter()
+            .flat_map(|stores| stores.tenant_index.lock().of_cluster(cluster, name))
+            .collect()
+    }
+
+    pub fn tenant_keys_in(&self, namespace: &str) -> impl Iterator<Item = Key> {
+        self.stores(namespace)
+            .into_iter()
+            .flat_map(move |stores| stores.tenants.store.keys_in(namespace))
+    }
+
+    pub fn tenants_in(&self, namespace: &str) -> impl Iterator<Item = Arc<Tenant>> {
+        self.tenant_keys_in(namespace).filter_map(|key| self.tenant(&key))
     }
 
     pub fn has_tenants_in(&self, namespace: &str) -> bool {
-        self.stores(namespace)
-            .is_some_and(|stores| stores.tenant_index.lock().in_namespace(namespace).next().is_some())
+        self.tenant_keys_in(namespace).next().is_some()
     }
 
     /// Returns the pods of a cluster's members, sorted by name.
@@ -308,17 +311,14 @@ impl Caches {
 mod tests {
     use std::time::Duration;
 
-    use kube::runtime::{reflector, watcher};
+    use super::{store::Store, *};
 
-    use super::*;
-
-    /// A kube-runtime store would wake only the last waiter.
     #[tokio::test]
     async fn sync_wakes_all_waiters() {
-        let (store, mut writer) = reflector::store::<KvCluster>();
+        let store = Store::<KvCluster>::default();
         let (sender, synced) = tokio::sync::watch::channel(false);
         let waiter = SyncWaiter {
-            stores: vec![wait_for_store(store).boxed()],
+            stores: vec![store.clone().wait_for_sync().boxed()],
             synced: sender,
         };
         let caches = Arc::new(Caches {
@@ -332,8 +332,7 @@ mod tests {
         }
         waiting.spawn(waiter.wait());
         tokio::task::yield_now().await;
-        writer.apply_watcher_event(&watcher::Event::Init);
-        writer.apply_watcher_event(&watcher::Event::InitDone);
+        store.fill(&Store::default());
         let all = async { while waiting.join_next().await.is_some() {} };
         tokio::time::timeout(Duration::from_secs(10), all)
             .await

@@ -10,10 +10,7 @@ use std::{
 };
 
 use futures::{FutureExt, StreamExt, channel::mpsc::UnboundedReceiver, stream};
-use kube::{
-    Resource,
-    runtime::reflector::{ObjectRef, Store},
-};
+use kube::{Resource, runtime::reflector::ObjectRef};
 use kvfleet_crds::{KvBackup, KvCluster, KvRestore, Tenant};
 use tokio::task::JoinSet;
 
@@ -22,9 +19,12 @@ use self::{
     queue::{Cause, WorkQueue},
 };
 use super::{
-    caches::typed::TypedCache,
+    caches::{
+        store::{Storable, Store},
+        typed::TypedCache,
+    },
     context::{Context, terminating},
-    key::{Key, key, reference},
+    key::{Key, key},
     metrics::controller::ControllerMetrics,
     watchdog::{CachedObject, ReconcileTracker},
 };
@@ -38,7 +38,7 @@ const LIST_POLL_INTERVAL: Duration = Duration::from_millis(500);
 const QUIET_FAILURES: u32 = 5;
 
 /// A custom resource whose status has an `observedGeneration`.
-pub trait Reconcilable: Resource<DynamicType = ()> + Clone + Send + Sync + 'static {
+pub trait Reconcilable: Storable {
     fn observed_generation(&self) -> Option<i64>;
 }
 
@@ -167,18 +167,19 @@ pub async fn run_optional<R: Reconciler>(
 fn object_lister<K: Reconcilable>(scopes: Vec<TypedCache<K>>, has_synced: impl Fn() -> bool) -> impl Fn() -> Option<Vec<CachedObject>> {
     move || {
         let all_listed = scopes.iter().all(|cache| cache.listed.load(Ordering::Relaxed)) && has_synced();
-        let objects = scopes.iter().flat_map(|cache| cache.store.state()).map(|object| CachedObject {
-            key: key(&*object),
-            generation: object.meta().generation.unwrap_or_default(),
-        });
-        all_listed.then(|| objects.collect())
+        let mut objects = Vec::new();
+        for cache in &scopes {
+            cache
+                .store
+                .list_generations(&mut objects, |key, generation| CachedObject { key, generation });
+        }
+        all_listed.then_some(objects)
     }
 }
 
 impl<R: Reconciler> Controller<R> {
     fn get(&self, key: &Key) -> Option<Arc<R::Object>> {
-        let reference = reference(key);
-        self.stores.iter().find_map(|store| store.get(&reference))
+        self.stores.iter().find_map(|store| store.get(key))
     }
 
     fn cause(&self, key: &Key) -> Cause {
@@ -216,8 +217,9 @@ impl<R: Reconciler> Controller<R> {
         };
         self.metrics.observe_duration(start.elapsed());
         self.tracker.end(&key, requeue, Instant::now());
-        let objects = self.stores.iter().map(Store::len).sum();
-        self.states.put(key, state, objects, |key| self.get(key).is_some());
+        let objects = self.stores.iter().map(Store::count).sum();
+        self.states
+            .put(key, state, objects, |key| self.stores.iter().any(|store| store.contains(key)));
         requeue
     }
 

@@ -1,12 +1,12 @@
 //! The operator's Prometheus metrics. They use controller-runtime's names where those exist, so that existing dashboards work.
 
 pub mod controller;
+mod scrape;
 
 use std::{fmt, sync::Arc};
 
 use hyper::{Method, StatusCode};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use kube::{Resource, runtime::reflector::Store};
 use kvfleet_process_metrics::ProcessMetrics;
 use prometheus_client::{
     collector::Collector,
@@ -15,8 +15,19 @@ use prometheus_client::{
     registry::Registry,
 };
 
-use self::controller::{ControllerFamilies, ControllerMetrics};
-use super::{caches::typed::TypedCache, key::key, locked::Locked, watchdog::WatchdogReport};
+use self::{
+    controller::{ControllerFamilies, ControllerMetrics},
+    scrape::Scrape,
+};
+use super::{
+    caches::{
+        store::{Storable, Store},
+        typed::TypedCache,
+    },
+    key::key,
+    locked::Locked,
+    watchdog::WatchdogReport,
+};
 
 type Labels = Vec<(&'static str, String)>;
 
@@ -70,10 +81,10 @@ impl Metrics {
         self.0.requests.get_or_create(&labels).inc();
     }
 
-    pub fn scrape(&self, report: &WatchdogReport, lease: &str) -> String {
-        let mut text = String::new();
+    pub fn scrape(&self, report: &WatchdogReport, lease: &str) -> Scrape {
+        let mut text = Scrape::default();
         for registry in [&report_registry(report, lease), &self.0.registry, &self.0.term.lock()] {
-            // Writing into a `String` does not fail.
+            // Writing into a `Scrape` does not fail.
             let _ = prometheus_text::encode(&mut text, registry);
         }
         text
@@ -110,13 +121,13 @@ fn report_registry(report: &WatchdogReport, lease: &str) -> Registry {
 
 /// Exports the conditions of each object of a kind. They are read from the cache on each scrape, so a deleted object leaves no series.
 #[derive(Debug)]
-pub struct ConditionsCollector<K: Resource<DynamicType = ()> + 'static> {
+pub struct ConditionsCollector<K> {
     metric: &'static str,
     stores: Vec<Store<K>>,
     conditions: fn(&K) -> Option<&[Condition]>,
 }
 
-impl<K: Resource<DynamicType = ()> + Clone> ConditionsCollector<K> {
+impl<K> ConditionsCollector<K> {
     pub fn new(metric: &'static str, caches: Vec<TypedCache<K>>, conditions: fn(&K) -> Option<&[Condition]>) -> Box<Self> {
         let stores = caches.into_iter().map(|cache| cache.store).collect();
         Box::new(ConditionsCollector {
@@ -127,7 +138,7 @@ impl<K: Resource<DynamicType = ()> + Clone> ConditionsCollector<K> {
     }
 }
 
-impl<K: Resource<DynamicType = ()> + Clone + fmt::Debug + Send + Sync> Collector for ConditionsCollector<K> {
+impl<K: Storable> Collector for ConditionsCollector<K> {
     fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
         let help = format!("1 for each condition of a {}, with its present status and reason.", K::kind(&()));
         let mut family = encoder.encode_descriptor(self.metric, &help, None, MetricType::Gauge)?;
@@ -153,11 +164,13 @@ impl<K: Resource<DynamicType = ()> + Clone + fmt::Debug + Send + Sync> Collector
 
 #[cfg(test)]
 mod tests {
+    use http_body_util::BodyExt;
+
     use super::*;
     use crate::runtime::watchdog::KindReport;
 
-    #[test]
-    fn scrape_has_the_metrics_that_dashboards_use() {
+    #[tokio::test]
+    async fn scrape_has_the_metrics_that_dashboards_use() {
         let metrics = Metrics::default();
         metrics.controller("KvCluster", 8).count_failure();
         metrics.count_request(&Method::GET, Some(StatusCode::OK));
@@ -172,7 +185,8 @@ mod tests {
             }],
             late_objects: Vec::new(),
         };
-        let text = metrics.scrape(&report, "kvfleet");
+        let body = metrics.scrape(&report, "kvfleet").collect().await.unwrap().to_bytes();
+        let text = String::from_utf8_lossy(&body);
         for line in [
             r#"leader_election_master_status{name="kvfleet"} 1"#,
             r#"controller_runtime_reconcile_total{controller="kvcluster",result="error"} 1"#,

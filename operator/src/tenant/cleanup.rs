@@ -3,17 +3,21 @@
 //! Cleanup skips validation, so that a Tenant with a rejected spec can still be deleted. Tenants without the finalizer are released by the
 //! periodic resync.
 
+pub mod duplicate;
 pub mod finalizer;
 pub mod orphan;
 
 use std::time::{Duration, Instant};
 
 use kube::{ResourceExt, runtime::events::EventType};
-use kvfleet_api::tenant::TenantStatus;
+use kvfleet_api::tenant::{TenantState, TenantStatus};
 use kvfleet_crds::{KvCluster, Tenant, cluster::Formation, tenant::DeletionPolicy};
 
 use super::{
-    apply::remove_secrets,
+    apply::{
+        remove_secrets,
+        route::{record_shard, recorded_shard},
+    },
     names::TenantNames,
     observe::{
         fetch::{Lookup, fetch},
@@ -60,12 +64,29 @@ pub async fn clean_up(input: &ReconcileInput<'_>) -> Result<Option<Duration>, Er
             report_waiting(cause).await?;
             return Ok(observed.lookup.requeue());
         }
+        (Some(_), Lookup::Moving) => {
+            report_waiting(&Error::Moving.to_string()).await?;
+            return Err(Error::Moving);
+        }
         (Some(_), Lookup::Busy { requeue }) => return Ok(Some(*requeue)),
         (Some(_), Lookup::Reached { members, .. }) => {
             // Confirm even if nothing was found, because a shard that the cache lacks may hold the data.
             let confirmation = input.confirm().await?;
-            if let Some(stored) = observed.lookup.stored().filter(|stored| owns_data(stored, names)) {
+            // A retry after the deletion of the current copy must not delete an outdated one.
+            let is_elsewhere = recorded_shard(tenant).is_some_and(|shard| shard != members.shard());
+            let is_outdated = |stored: &TenantStatus| is_elsewhere && stored.state == TenantState::Released;
+            if let Some(stored) = observed
+                .lookup
+                .stored()
+                .filter(|stored| owns_data(stored, names) && !is_outdated(stored))
+            {
+                if is_elsewhere {
+                    record_shard(input, members.shard()).await?;
+                    // The watch event of that write triggers the next step.
+                    return Ok(None);
+                }
                 members.destroy(stored, confirmation).await?;
+                shared.balancers.get(&names.cluster).lock().await.forget(&names.tenant);
             }
         }
     }

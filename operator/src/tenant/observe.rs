@@ -2,6 +2,7 @@
 
 pub mod applied;
 pub mod consent;
+pub mod copies;
 pub mod fetch;
 pub mod input;
 pub mod members;

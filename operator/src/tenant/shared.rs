@@ -1,10 +1,13 @@
 //! State shared by all Tenant reconciles. It is only a cache, and is rebuilt after a restart.
 
-use std::{collections::HashSet, sync::Arc};
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+};
 
 use k8s_openapi::{api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::OwnerReference};
 use kube::{Resource, ResourceExt, core::PartialObjectMeta};
-use kvfleet_crds::Tenant;
+use kvfleet_crds::{Tenant, names::credentials_secret};
 
 use super::{
     apply::{balancer::Balancers, binding::RoleBindings, signers::SignerCache},
@@ -35,6 +38,8 @@ pub struct SharedState {
     pub stats: StatsCache,
     /// Tenants whose Secret may have changed since their last reconcile. Other Secrets are not read again.
     pub dirty_secrets: Locked<HashSet<Key>>,
+    /// By cluster, the tenant names that its last resync found on another shard than their Tenant's status has.
+    pub relocated: Locked<HashMap<Key, HashSet<String>>>,
 }
 
 impl SharedState {
@@ -47,6 +52,7 @@ impl SharedState {
             consents: ConsentChecker::new(context.clone()),
             stats: StatsCache::default(),
             dirty_secrets: Locked::default(),
+            relocated: Locked::default(),
             balancers: Balancers::default(),
             bindings: RoleBindings::new(context.clone()),
             context,
@@ -55,9 +61,16 @@ impl SharedState {
 
     /// Requeues a Tenant and makes its next reconcile read the Secret.
     pub fn invalidate_secret(&self, tenant: &Key) {
-        if self.context.caches.tenant(tenant).is_some() {
+        if self.context.caches.has_tenant(tenant) {
             self.dirty_secrets.lock().insert(tenant.clone());
             self.context.triggers.tenant(reference(tenant));
+        }
+    }
+
+    /// Requeues the cluster's Tenants that request this tenant name, or all of them for `None`.
+    pub fn requeue_tenants(&self, cluster: &Key, name: Option<&str>) {
+        for tenant in self.context.caches.tenant_keys(cluster, name) {
+            self.context.triggers.tenant(reference(&tenant));
         }
     }
 
@@ -66,6 +79,7 @@ impl SharedState {
         self.waiters.retain(cluster, |_, _| false);
         self.applied.forget(cluster);
         self.stats.forget(cluster);
+        self.relocated.lock().remove(cluster);
         self.limiter.remove(cluster);
     }
 }
@@ -74,8 +88,8 @@ impl SharedState {
 /// Only metadata is watched.
 impl CredentialsHandler for SharedState {
     fn listed(&self, namespace: &str) {
-        for tenant in self.context.caches.tenants_in(namespace) {
-            self.invalidate_secret(&key(&*tenant));
+        for tenant in self.context.caches.tenant_keys_in(namespace) {
+            self.invalidate_secret(&tenant);
         }
     }
 
@@ -84,10 +98,16 @@ impl CredentialsHandler for SharedState {
         if let Some(owner) = secret.owner_references().iter().find(is_owner) {
             return self.invalidate_secret(&(namespace.to_owned(), owner.name.clone()));
         }
-        // The edit may have removed the owner reference, so match by name.
+        // The edit may have removed the owner reference, so match by name. The default name avoids parsing the whole namespace.
+        let name = &secret.metadata.name;
+        let owner = name.as_ref().and_then(|name| name.strip_suffix(&credentials_secret("")));
+        if let Some(tenant) = owner.and_then(|owner| self.context.caches.tenant(&(namespace.to_owned(), owner.to_owned())))
+            && tenant.status.as_ref().is_none_or(|status| status.credentials_secret == *name)
+        {
+            return self.invalidate_secret(&key(&*tenant));
+        }
         for tenant in self.context.caches.tenants_in(namespace) {
             let Some(status) = &tenant.status else { continue };
-            let name = &secret.metadata.name;
             if status.credentials_secret == *name || status.grants.iter().any(|grant| grant.secret_name == *name) {
                 self.invalidate_secret(&key(&*tenant));
             }

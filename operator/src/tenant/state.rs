@@ -8,6 +8,8 @@ use kvfleet_crds::Tenant;
 const MIN_USAGE_INTERVAL: Duration = Duration::from_secs(30);
 /// Maximum wait for the watch to deliver the controller's own status write. After an etcd restore it never arrives.
 const CACHE_SYNC_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time for which a Tenant keeps its status while a move prevents its reconcile. Longer than any freeze.
+const MOVE_GRACE_PERIOD: Duration = Duration::from_secs(90);
 
 #[derive(Debug, Default)]
 pub struct ReconcileState {
@@ -20,6 +22,8 @@ pub struct ReconcileState {
     pub grant_secrets: Option<String>,
     /// Whether the caches differed from the API server in the last reconcile.
     pub caches_lag: bool,
+    /// Start of the current run of reconciles that a move has prevented.
+    pub moving_since: Option<Instant>,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -32,6 +36,11 @@ pub enum CachedSecret {
 }
 
 impl ReconcileState {
+    /// Records that a move has prevented this reconcile. Returns whether status should report it.
+    pub fn is_move_overdue(&mut self, now: Instant) -> bool {
+        now.saturating_duration_since(*self.moving_since.get_or_insert(now)) >= MOVE_GRACE_PERIOD
+    }
+
     /// Returns the time until usage may be written again.
     pub fn usage_cooldown(&self, now: Instant) -> Option<Duration> {
         MIN_USAGE_INTERVAL.checked_sub(now.saturating_duration_since(self.usage_written?))
@@ -39,11 +48,14 @@ impl ReconcileState {
 
     /// Returns the remaining time to wait if the cache lacks the last status write. Reconciling now would repeat that write and its events.
     pub fn cache_sync_delay(&self, tenant: &Tenant, now: Instant) -> Option<Duration> {
-        let (written, written_at) = self.status_written?;
-        let is_older = version(tenant)? < written;
-        CACHE_SYNC_TIMEOUT
-            .checked_sub(now.saturating_duration_since(written_at))
-            .filter(|_| is_older)
+        let (_, written_at) = self.status_written.filter(|_| self.lacks_last_write(tenant))?;
+        CACHE_SYNC_TIMEOUT.checked_sub(now.saturating_duration_since(written_at))
+    }
+
+    pub fn lacks_last_write(&self, tenant: &Tenant) -> bool {
+        version(tenant)
+            .zip(self.status_written)
+            .is_some_and(|(cached, (written, _))| cached < written)
     }
 }
 

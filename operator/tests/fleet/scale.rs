@@ -1,23 +1,33 @@
 //! Measures the operator's resource use and latency: idle among foreign objects, and with many clusters, each in its own namespace.
 
-use std::time::{Duration, Instant};
+use std::{
+    net::{SocketAddr, TcpListener},
+    time::{Duration, Instant},
+};
 
 use anyhow::{Result, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
-use tokio::time::sleep;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+    time::sleep,
+};
 
 use crate::{
     convergence::converged,
     harness::{ApiRoute, Fleet},
     objects::{JsonExt, SECRET, TENANT},
-    params::{enforces_limits, env_or, seeded_rng},
+    params::{enforces_limits, env_or, seeded_rng, wait_timeout},
     run::TestRun,
     simulator::{FOREIGN, state::SimState},
 };
 
 const CONCURRENCY: usize = 16;
+const SCRAPE_INTERVAL: Duration = Duration::from_secs(15);
+/// The memory limit in the chart.
+const PEAK_MIB: f64 = 256.0;
 
 /// Names of the measurements that exceeded their limit. All measurements are printed before the test fails.
 #[derive(Default)]
@@ -40,6 +50,11 @@ async fn fleet_converges_and_writes_nothing_when_idle() -> Result<()> {
     let idle_time = Duration::from_secs(env_or("KVFLEET_IDLE_SECONDS", 3));
     let (fleet, mut measurements) = (Fleet::start_with(ApiRoute::Direct).await?, Measurements::default());
     let operator = &fleet.operator;
+    // No other test uses this address, so the port stays free across restarts.
+    let metrics = TcpListener::bind("127.0.9.1:0")?.local_addr()?;
+    operator.flags.lock().unwrap().push(format!("--metrics-listen={metrics}"));
+    // The limits of the steady state are for 500 clusters and 10,000 tenants, and grow with a larger fleet.
+    let scale = (clusters as f64 / 500.0).max(tenants as f64 / 10_000.0).max(1.0);
 
     create_foreign_objects(&fleet, env_or("KVFLEET_FOREIGN", 20)).await?;
     // Restart, so that the initial lists include the foreign objects.
@@ -51,7 +66,7 @@ async fn fleet_converges_and_writes_nothing_when_idle() -> Result<()> {
     let runs = stream::iter(0..clusters).map(|number| populate(&fleet, number, (tenants + number) / clusters));
     let runs: Vec<TestRun> = runs.buffer_unordered(CONCURRENCY).try_collect().await?;
     let (elapsed, writes) = (start.elapsed(), fleet.plane.writes_since(&since)?.len());
-    println!("{clusters} clusters and {tenants} tenants: Ready after {elapsed:.1?} and {writes} writes");
+    println!("{clusters} clusters and {tenants} tenants: Ready after {elapsed:.1?} and at least {writes} writes");
     ensure!(writes > 0, "the audit log does not show the operator's writes");
     for run in &runs {
         let is_counted = |state: &SimState| state.cluster()["status"]["tenants"] == state.all(TENANT).count();
@@ -64,22 +79,72 @@ async fn fleet_converges_and_writes_nothing_when_idle() -> Result<()> {
     measurements.record(
         "steady state, % of a core",
         100.0 * (operator.cpu_time() - cpu_before).div_duration_f64(idle_time),
-        10.0,
+        10.0 * scale,
     );
-    measurements.record("steady state, MiB resident", operator.memory_mib("VmRSS"), 100.0);
+    measurements.record(
+        "steady state, MiB resident",
+        operator.memory_mib("VmRSS"),
+        PEAK_MIB.min(100.0 * scale),
+    );
     let writes = fleet.plane.writes_since(&since)?;
     println!("steady state, writes in {idle_time:?}: {} (limit: 0)", writes.len());
 
-    let [cluster_p99, tenant_p99] = latencies(&runs).await?;
+    let [cluster_p99, tenant_p99] = tokio::select! {
+        latencies = latencies(&runs) => latencies?,
+        error = scrape_periodically(metrics) => return Err(error),
+    };
     measurements.record("KvCluster edit applied on members, p99, s", cluster_p99, 2.0);
     measurements.record("Tenant edit applied on members, p99, s", tenant_p99, 2.0);
-    println!("peak, MiB resident: {:.2}", operator.memory_mib("VmHWM"));
+    wait_until_reconciled(metrics, tenants).await?;
+    measurements.record("peak, MiB resident", operator.memory_mib("VmHWM"), PEAK_MIB);
+
+    let start = Instant::now();
+    operator.restart();
+    wait_until_reconciled(metrics, tenants).await?;
+    println!("restart: all objects reconciled after {:.1?}", start.elapsed());
+    measurements.record("peak after a restart, MiB resident", operator.memory_mib("VmHWM"), PEAK_MIB);
     for run in &runs {
         run.wait_until(&converged).await?;
     }
     ensure!(writes.is_empty(), "writes in steady state: {:#?}", &writes[..writes.len().min(10)]);
     ensure!(measurements.0.is_empty(), "limits exceeded: {:?}", measurements.0);
     Ok(())
+}
+
+async fn scrape(address: SocketAddr) -> Result<String> {
+    let (mut stream, mut response) = (TcpStream::connect(address).await?, String::new());
+    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await?;
+    stream.read_to_string(&mut response).await?;
+    Ok(response)
+}
+
+async fn scrape_periodically(address: SocketAddr) -> anyhow::Error {
+    loop {
+        match scrape(address).await {
+            Ok(_) => sleep(SCRAPE_INTERVAL).await,
+            Err(error) => return error,
+        }
+    }
+}
+
+/// Waits until the resync has seen every tenant, and the work queues are empty.
+async fn wait_until_reconciled(address: SocketAddr, tenants: u64) -> Result<()> {
+    let start = Instant::now();
+    loop {
+        // The port is closed while the operator starts.
+        let text = scrape(address).await.unwrap_or_default();
+        let series = |name| text.lines().filter(move |line| line.starts_with(name));
+        let seen = series("kvfleet_tenant_used_keys{").count() as u64;
+        let queued: Vec<_> = series("workqueue_depth{").filter(|line| !line.ends_with(" 0")).collect();
+        if seen == tenants && queued.is_empty() {
+            return Ok(());
+        }
+        ensure!(
+            start.elapsed() < wait_timeout(),
+            "{seen} of {tenants} tenants have metrics; queued: {queued:?}"
+        );
+        sleep((start.elapsed() / 2).clamp(Duration::from_millis(200), SCRAPE_INTERVAL)).await;
+    }
 }
 
 fn now() -> String {
@@ -111,7 +176,8 @@ async fn populate(fleet: &Fleet, number: u64, tenants: u64) -> Result<TestRun<'_
     .await?;
     run.wait_until(&converged).await?;
     if number.is_multiple_of(50) {
-        println!("cluster {number}: its {tenants} tenants are Ready after {:.1?}", start.elapsed());
+        let (elapsed, memory) = (start.elapsed(), fleet.operator.memory_mib("VmRSS"));
+        println!("cluster {number}: its {tenants} tenants are Ready after {elapsed:.1?}; {memory:.1} MiB resident");
     }
     Ok(run)
 }
@@ -119,7 +185,7 @@ async fn populate(fleet: &Fleet, number: u64, tenants: u64) -> Result<TestRun<'_
 /// Returns the p99 latencies of KvCluster and Tenant edits in seconds, measured from before the edit is sent.
 async fn latencies(runs: &[TestRun<'_>]) -> Result<[f64; 2]> {
     let (mut rng, mut times) = (seeded_rng(), [Vec::new(), Vec::new()]);
-    for value in 200..200 + if enforces_limits() { 100 } else { 3 } {
+    for value in 200..200 + if enforces_limits() { 300 } else { 3 } {
         let run = &runs[rng.usize(..runs.len())];
         let start = Instant::now();
         run.edit_cluster(json!({ "limits": { "scanItems": value } })).await?;

@@ -6,6 +6,7 @@ mod admin_port;
 pub mod certificates;
 pub mod group;
 mod kubelet;
+mod moves;
 pub mod readiness;
 mod release_0_1;
 pub mod state;
@@ -31,7 +32,7 @@ use serde_json::{Value, json};
 use self::state::{SharedState, SimState};
 use crate::{
     harness::crash_points::CrashPoints,
-    objects::{JsonExt, KINDS, ObjectKind, POD, PVC, RestClient, SECRET, plural},
+    objects::{JsonExt, KINDS, ObjectKind, POD, PVC, RestClient, SECRET, TENANT, plural},
 };
 
 /// Label of objects that the simulator ignores.
@@ -105,6 +106,9 @@ impl Simulator {
         shared.send_modify(|state| {
             let before = state.get(kind, object.name()).filter(|before| before.uid() == object.uid());
             let (is_new, was_ready) = (before.is_none(), before.is_some_and(JsonExt::is_ready));
+            if kind == TENANT && before.is_some_and(|before| before.has_reason("Ready")) && !object.has_reason("Ready") {
+                state.lost_readiness.insert(object.name().to_owned());
+            }
             if is_new && kind == POD {
                 tokio::spawn(kubelet::run(
                     self.rest.clone(),

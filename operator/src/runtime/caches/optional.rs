@@ -7,6 +7,7 @@ use kube::{Api, Resource, api::ListParams, core::NamespaceResourceScope};
 use serde::de::DeserializeOwned;
 
 use super::{
+    store::Storable,
     typed::{Presence, TypedCache, WatchTask},
     unreadable::open_tolerant,
     watch,
@@ -24,7 +25,7 @@ pub fn open_optional<K>(
     notify: impl Fn(&K, Presence) + Send + 'static,
 ) -> TypedCache<K>
 where
-    K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
+    K: Storable<Scope = NamespaceResourceScope>,
 {
     let mut delayed = Vec::new();
     let cache = open_tolerant(api.clone(), watch::config(), trim, &mut delayed, notify);

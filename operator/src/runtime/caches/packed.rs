@@ -1,7 +1,7 @@
-//! [`PackedCache`] holds one kind of cluster-owned object as JSON, indexed by name and by cluster (docs/internals/adr/0032).
+//! [`PackedCache`] holds one kind of cluster-owned object as compressed JSON, indexed by name and by cluster (docs/internals/adr/0032).
 //!
-//! The Kubernetes structs reserve space for every optional field, so a trimmed pod is several times larger than its JSON. KvClusters and
-//! Tenants are read too often to parse each time, and use [`super::typed`] instead.
+//! The Kubernetes structs reserve space for every optional field, so a trimmed pod is several times larger than its JSON. The custom
+//! resources use [`super::typed`] instead.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,7 +19,11 @@ use kvfleet_crds::names::LABEL_INSTANCE;
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::sync::SetOnce;
 
-use super::{typed::WatchTask, watch};
+use super::{
+    dictionary::{Compressed, Compressor},
+    typed::WatchTask,
+    watch,
+};
 use crate::runtime::{
     key::{Key, key},
     locked::Locked,
@@ -37,10 +41,11 @@ struct Table {
     objects: BTreeMap<Arc<Key>, Entry>,
     /// Pairs of cluster name and object key.
     by_cluster: BTreeSet<(String, Arc<Key>)>,
+    compressor: Compressor,
 }
 
 struct Entry {
-    json: Box<[u8]>,
+    object: Compressed,
     cluster: Option<String>,
     /// Whether the object was cached before the current relist and has not appeared in it yet.
     is_unlisted: bool,
@@ -141,13 +146,13 @@ where
 impl Table {
     /// Parsing our own JSON should never fail. If it does, the object counts as absent: a panic would stop the work on every cluster.
     fn unpack<K: DeserializeOwned>(&self, key: &Key) -> Option<Arc<K>> {
-        let json = &self.objects.get(key)?.json;
+        let json = &self.objects.get(key)?.object.json();
         let object = serde_json::from_slice(json).inspect_err(|error| tracing::error!(?key, %error, "a cached object cannot be read"));
         object.ok().map(Arc::new)
     }
 
     fn put(&mut self, key: Key, json: &[u8], cluster: Option<&String>) -> BTreeSet<Key> {
-        if let Some(same) = self.objects.get_mut(&key).filter(|entry| *entry.json == *json) {
+        if let Some(same) = self.objects.get_mut(&key).filter(|entry| entry.object.json() == json) {
             same.is_unlisted = false;
             return BTreeSet::new();
         }
@@ -155,7 +160,7 @@ impl Table {
         let key = Arc::new(key);
         self.by_cluster.extend(cluster.map(|cluster| (cluster.clone(), key.clone())));
         let entry = Entry {
-            json: json.into(),
+            object: self.compressor.compress(json),
             cluster: cluster.cloned(),
             is_unlisted: false,
         };

@@ -133,9 +133,8 @@ fn restores(api: Api<KvRestore>, triggers: Arc<Triggers>, watches: &mut Vec<Watc
 
 fn dependents(backups: TypedCache<KvBackup>, restores: TypedCache<KvRestore>, triggers: Arc<Triggers>) -> Dependents {
     Arc::new(move |(namespace, cluster): &Key| {
-        let is_affected =
-            |backup: &KvBackup| backup.spec.cluster_ref.name == *cluster && backup.metadata.namespace.as_ref() == Some(namespace);
-        for backup in backups.store.state_filter(is_affected) {
+        let is_affected = |backup: &KvBackup| backup.spec.cluster_ref.name == *cluster;
+        for backup in backups.store.in_namespace(namespace, is_affected) {
             triggers.backup(ObjectRef::from_obj(&backup));
         }
         let is_affected = |restore: &KvRestore| restore.spec.cluster_ref.name == *cluster && !restore.is_completed();
@@ -249,7 +248,7 @@ impl CordonedNodes {
     pub(super) fn contains(&self, node: &str) -> bool {
         self.0
             .as_ref()
-            .is_some_and(|nodes| nodes.store.get(&ObjectRef::new(node)).is_some())
+            .is_some_and(|nodes| nodes.store.contains(&(String::new(), node.to_owned())))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Indexes the keys of a scope's Tenants by cluster, tenant name and namespace, so that lookups need no scan.
+//! Indexes the keys of a scope's Tenants by cluster and tenant name, so that lookups need no scan.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -12,7 +12,6 @@ use crate::runtime::key::{Key, key};
 pub struct TenantIndex {
     /// For each cluster, the requested tenant names with the keys of their Tenants.
     by_cluster: HashMap<Key, BTreeSet<(String, Key)>>,
-    by_namespace: HashMap<String, BTreeSet<String>>,
 }
 
 /// Returns the KvCluster that a Tenant references.
@@ -41,53 +40,29 @@ pub fn trim(tenant: &mut Tenant) {
 
 impl TenantIndex {
     pub fn update(&mut self, tenant: &Tenant, presence: Presence) {
-        let (namespace, name) = key(tenant);
-        update_entry(
-            &mut self.by_cluster,
-            cluster_of(tenant),
-            (tenant_name(tenant), key(tenant)),
-            presence,
-        );
-        update_entry(&mut self.by_namespace, namespace, name, presence);
+        let (cluster, entry) = (cluster_of(tenant), (tenant_name(tenant), key(tenant)));
+        let entries = self.by_cluster.entry(cluster.clone()).or_default();
+        match presence {
+            Presence::Present => entries.insert(entry),
+            Presence::Deleted => entries.remove(&entry),
+        };
+        if entries.is_empty() {
+            self.by_cluster.remove(&cluster);
+        }
     }
 
     /// Returns a cluster's Tenants, optionally only those that request `name`.
-    pub fn of_cluster<T: AsRef<Tenant>>(&mut self, cluster: &Key, name: Option<&str>, get: impl Fn(&Key) -> Option<T>) -> Vec<T> {
-        let Some(entries) = self.by_cluster.get(cluster) else {
-            return Vec::new();
-        };
+    pub fn of_cluster(&self, cluster: &Key, name: Option<&str>) -> Vec<Key> {
         let first = (name.unwrap_or_default().to_owned(), Key::default());
-        let (mut found, mut replaced) = (Vec::new(), Vec::new());
-        for entry in entries
-            .range(first..)
+        let entries = self
+            .by_cluster
+            .get(cluster)
+            .map(|entries| entries.range(first..))
+            .unwrap_or_default();
+        entries
             .take_while(|(other, _)| name.is_none_or(|name| name == other))
-        {
-            match get(&entry.1).filter(|tenant| cluster_of(tenant.as_ref()) == *cluster && tenant_name(tenant.as_ref()) == entry.0) {
-                Some(tenant) => found.push(tenant),
-                // The Tenant was deleted and recreated while the watch was down, so no delete event arrived.
-                None => replaced.push(entry.clone()),
-            }
-        }
-        for entry in replaced {
-            update_entry(&mut self.by_cluster, cluster.clone(), entry, Presence::Deleted);
-        }
-        found
-    }
-
-    pub fn in_namespace(&self, namespace: &str) -> impl Iterator<Item = Key> {
-        let names = self.by_namespace.get(namespace).into_iter().flatten();
-        names.map(move |name| (namespace.to_owned(), name.clone()))
-    }
-}
-
-fn update_entry<G: Clone + Eq + std::hash::Hash, T: Ord>(index: &mut HashMap<G, BTreeSet<T>>, group: G, entry: T, presence: Presence) {
-    let entries = index.entry(group.clone()).or_default();
-    match presence {
-        Presence::Present => entries.insert(entry),
-        Presence::Deleted => entries.remove(&entry),
-    };
-    if entries.is_empty() {
-        index.remove(&group);
+            .map(|(_, key)| key.clone())
+            .collect()
     }
 }
 
@@ -109,18 +84,15 @@ mod tests {
             tenant("c", "x", "test"),
         ];
         let mut index = TenantIndex::default();
-        index.update(&tenant("c", "x", "prod"), Presence::Present);
         for tenant in &all {
             index.update(tenant, Presence::Present);
         }
-        let get = |target: &Key| all.iter().find(|tenant| key(*tenant) == *target).cloned().map(Box::new);
         for (name, count) in [(None, 3), (Some("x"), 2), (Some("y"), 1), (Some("w"), 0)] {
-            assert_eq!(index.of_cluster(&cluster_of(&all[0]), name, get).len(), count, "{name:?}");
+            assert_eq!(index.of_cluster(&cluster_of(&all[0]), name).len(), count, "{name:?}");
         }
-        assert_eq!(index.in_namespace("b").count(), 2);
         for tenant in &all {
             index.update(tenant, Presence::Deleted);
         }
-        assert!(index.by_cluster.is_empty() && index.by_namespace.is_empty());
+        assert!(index.by_cluster.is_empty());
     }
 }

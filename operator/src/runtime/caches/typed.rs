@@ -1,9 +1,8 @@
-//! [`TypedCache`] holds the deserialized objects of one kind. It notifies a callback of each addition, change or deletion after the store
-//! is updated.
+//! [`TypedCache`] keeps the [`Store`] of one kind up to date. It notifies a callback of each addition, change or deletion after
+//! the store is updated.
 
 use std::{
     collections::HashSet,
-    fmt::Debug,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -15,23 +14,22 @@ use futures::{
     future::{self, BoxFuture},
 };
 use kube::{
-    Api, Resource,
-    runtime::{
-        reflector::{self, ObjectRef, Store, store::Writer},
-        watcher::{self, Event},
-    },
+    Api,
+    runtime::watcher::{self, Event},
 };
-use serde::de::DeserializeOwned;
 
-use super::watch;
-use crate::runtime::key::{Key, reference};
+use super::{
+    store::{Storable, Store},
+    watch,
+};
+use crate::runtime::key::{Key, key};
 
 /// A future that keeps one cache up to date while it is polled.
 pub type WatchTask = BoxFuture<'static, ()>;
 
 /// The objects of one kind and scope. Clones share the store.
 #[derive(Clone)]
-pub struct TypedCache<K: Resource<DynamicType = ()> + Clone + 'static> {
+pub struct TypedCache<K> {
     pub store: Store<K>,
     /// Whether the initial list is complete.
     pub listed: Arc<AtomicBool>,
@@ -54,15 +52,15 @@ pub fn open_cache<K>(
     notify: impl Fn(&K, Presence) + Send + 'static,
 ) -> TypedCache<K>
 where
-    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
+    K: Storable,
 {
     from_events(watch::events(api, config).map_ok(WatchItem::Event), trim, watches, notify)
 }
 
-pub(super) enum WatchItem<K: Resource<DynamicType = ()>> {
+pub(super) enum WatchItem<K> {
     Event(Event<K>),
     /// Treated as deleted, so that no decision is based on its previous state.
-    Unreadable(ObjectRef<K>),
+    Unreadable(Key),
 }
 
 pub(super) fn from_events<K>(
@@ -72,22 +70,22 @@ pub(super) fn from_events<K>(
     notify: impl Fn(&K, Presence) + Send + 'static,
 ) -> TypedCache<K>
 where
-    K: Resource<DynamicType = ()> + Clone + Send + Sync + 'static,
+    K: Storable,
 {
-    let (store, writer) = reflector::store();
+    let store = Store::default();
     let cache = TypedCache {
         store,
         listed: Arc::default(),
     };
     let mut cache_writer = CacheWriter {
         cache: cache.clone(),
-        writer,
+        initial: Store::default(),
         unlisted: HashSet::new(),
         notify,
     };
     let watch = events.for_each(move |item| {
         match item {
-            Ok(WatchItem::Event(event)) => cache_writer.apply(event.modify(|object| shrink(object, trim))),
+            Ok(WatchItem::Event(event)) => cache_writer.apply(event.modify(trim)),
             Ok(WatchItem::Unreadable(object)) => cache_writer.remove(&object),
             Err(error) => watch::log_error::<K>(&error),
         }
@@ -97,89 +95,68 @@ where
     cache
 }
 
-/// Trims the object, then clones it to release spare capacity: a `Vec` parsed from JSON has capacity for at least four items.
-fn shrink<K: Clone>(object: &mut K, trim: fn(&mut K)) {
-    trim(object);
-    *object = object.clone();
-}
-
 /// Applies watch events to a store.
-struct CacheWriter<K: Resource<DynamicType = ()> + Clone + 'static, F> {
+struct CacheWriter<K, F> {
     cache: TypedCache<K>,
-    writer: Writer<K>,
+    /// The initial list, until it is complete.
+    initial: Store<K>,
     /// Objects that were cached before the current relist and have not appeared in it yet.
-    unlisted: HashSet<ObjectRef<K>>,
+    unlisted: HashSet<Key>,
     notify: F,
 }
 
-impl<K, F> CacheWriter<K, F>
-where
-    K: Resource<DynamicType = ()> + Clone + 'static,
-    F: Fn(&K, Presence),
-{
+impl<K: Storable, F: Fn(&K, Presence)> CacheWriter<K, F> {
     /// The initial list becomes visible when it is complete. A relist is applied incrementally, because a second copy would double the
     /// memory.
     fn apply(&mut self, event: Event<K>) {
-        let is_first = !self.cache.listed.load(Ordering::Relaxed);
+        let (store, is_first) = (&self.cache.store, !self.cache.listed.load(Ordering::Relaxed));
         match event {
-            Event::Init | Event::InitApply(_) if is_first => self.writer.apply_watcher_event(&event),
+            Event::Init if is_first => self.initial = Store::default(),
+            Event::InitApply(object) if is_first => self.initial.insert(&object),
             Event::InitDone if is_first => {
-                self.writer.apply_watcher_event(&event);
-                self.cache
-                    .store
-                    .state()
-                    .iter()
-                    .for_each(|object| (self.notify)(object, Presence::Present));
+                store.fill(&self.initial);
+                store.state().for_each(|object| (self.notify)(&object, Presence::Present));
                 self.cache.listed.store(true, Ordering::Relaxed);
             }
-            Event::Init => {
-                self.unlisted = self
-                    .cache
-                    .store
-                    .state()
-                    .iter()
-                    .map(|object| ObjectRef::from_obj(&**object))
-                    .collect()
-            }
-            Event::Apply(object) | Event::InitApply(object) => self.put(object),
-            Event::Delete(object) => self.remove(&ObjectRef::from_obj(&object)),
+            Event::Init => self.unlisted = store.keys_from(Key::default()).collect(),
+            Event::Apply(object) | Event::InitApply(object) => self.put(&object),
+            Event::Delete(object) => self.remove(&key(&object)),
             Event::InitDone => std::mem::take(&mut self.unlisted).iter().for_each(|object| self.remove(object)),
         }
     }
 
-    fn put(&mut self, object: K) {
-        let reference = ObjectRef::from_obj(&object);
-        self.unlisted.remove(&reference);
-        if let Some(old) = self.cache.store.get(&reference) {
+    fn put(&mut self, object: &K) {
+        let key = key(object);
+        self.unlisted.remove(&key);
+        if let Some(old) = self.cache.store.get(&key) {
             if old.meta() == object.meta() {
                 return;
             }
             if old.meta().uid != object.meta().uid {
-                self.remove(&reference);
+                self.remove(&key);
             }
         }
-        self.writer.apply_watcher_event(&Event::Apply(object));
-        if let Some(object) = self.cache.store.get(&reference) {
-            (self.notify)(&object, Presence::Present);
-        }
+        self.cache.store.insert(object);
+        (self.notify)(object, Presence::Present);
     }
 
-    fn remove(&mut self, object: &ObjectRef<K>) {
-        let Some(object) = self.cache.store.get(object) else { return };
-        self.writer.apply_watcher_event(&Event::Delete(K::clone(&object)));
-        (self.notify)(&object, Presence::Deleted);
+    fn remove(&self, key: &Key) {
+        if let Some(object) = self.cache.store.remove(key) {
+            (self.notify)(&object, Presence::Deleted);
+        }
     }
 }
 
-impl<K: Resource<DynamicType = ()> + Clone + 'static> TypedCache<K> {
+impl<K: Storable> TypedCache<K> {
     pub fn get(&self, key: &Key) -> Option<Arc<K>> {
-        self.store.get(&reference(key))
+        self.store.get(key)
     }
 
     /// Returns the matching objects of a namespace, or `None` until the initial list is complete.
     pub fn listed_in(&self, namespace: &str, matches: impl Fn(&K) -> bool) -> Option<Vec<Arc<K>>> {
-        let is_selected = |object: &K| object.meta().namespace.as_deref() == Some(namespace) && matches(object);
-        self.listed.load(Ordering::Relaxed).then(|| self.store.state_filter(is_selected))
+        self.listed
+            .load(Ordering::Relaxed)
+            .then(|| self.store.in_namespace(namespace, matches))
     }
 }
 
@@ -190,7 +167,6 @@ mod tests {
     use kvfleet_crds::Tenant;
 
     use super::*;
-    use crate::runtime::key::key;
 
     fn tenant(name: &str, cluster: &str) -> Tenant {
         let text = format!(
@@ -201,7 +177,7 @@ mod tests {
 
     #[test]
     fn notifies_after_store_update_and_on_relist_deletion() {
-        let (store, writer) = reflector::store();
+        let store = Store::default();
         let cache = TypedCache {
             store,
             listed: Arc::default(),
@@ -209,9 +185,9 @@ mod tests {
         let notified = RefCell::new(Vec::new());
         let mut cache_writer = CacheWriter {
             cache: cache.clone(),
-            writer,
+            initial: Store::default(),
             unlisted: HashSet::new(),
-            notify: |tenant: &Tenant, presence| notified.borrow_mut().push((key(tenant).1, presence, cache.store.len())),
+            notify: |tenant: &Tenant, presence| notified.borrow_mut().push((key(tenant).1, presence, cache.store.count())),
         };
         let mut send = |event: Event<Tenant>| {
             cache_writer.apply(event);
@@ -226,6 +202,10 @@ mod tests {
         for event in [Event::Init, Event::InitApply(tenant("a", "prod")), Event::InitDone] {
             assert_eq!(send(event), [], "an unchanged relist triggers no reconcile");
         }
+        let mut recreated = tenant("a", "test");
+        recreated.metadata.uid = Some("u2".to_owned());
+        let replaced = [expected("a", Presence::Deleted, 0), expected("a", Presence::Present, 1)].concat();
+        assert_eq!(send(Event::Apply(recreated)), replaced);
         // Tenant `a` was deleted while the watch was down.
         assert_eq!(send(Event::Init), []);
         assert_eq!(send(Event::InitDone), expected("a", Presence::Deleted, 0));

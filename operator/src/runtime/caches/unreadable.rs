@@ -24,13 +24,14 @@ use serde::{Deserialize, Deserializer, de::DeserializeOwned};
 use serde_json::{Value, json};
 
 use super::{
+    store::Storable,
     typed::{Presence, TypedCache, WatchItem, WatchTask, from_events},
     watch,
 };
 use crate::{
     error::chain,
     runtime::{
-        key::{Key, key, reference},
+        key::{Key, key},
         locked::Locked,
     },
 };
@@ -61,7 +62,7 @@ pub fn open_tolerant<K>(
     notify: impl Fn(&K, Presence) + Send + 'static,
 ) -> TypedCache<K>
 where
-    K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
+    K: Storable<Scope = NamespaceResourceScope>,
 {
     let client = api.clone().into_client();
     let api: Api<Parsed<K>> = match api.namespace() {
@@ -94,7 +95,7 @@ fn classify<K: Resource<DynamicType = ()>>(event: Event<Parsed<K>>, pending: &mu
         Ok(object) => WatchItem::Event(event(object)),
         Err(unreadable) => {
             pending.extend(unreadable.patch.filter(|_| exists).map(|patch| (key.clone(), patch)));
-            WatchItem::Unreadable(reference(&key))
+            WatchItem::Unreadable(key)
         }
     }
 }

@@ -37,7 +37,7 @@ impl TerminatingNamespaces {
         }
         let namespace = object.namespace().unwrap_or_default();
         let clusters = caches.clusters(&namespace).into_iter().map(|cluster| cluster.creation_timestamp());
-        let tenants = caches.tenants_in(&namespace).into_iter().map(|tenant| tenant.creation_timestamp());
+        let tenants = caches.tenants_in(&namespace).map(|tenant| tenant.creation_timestamp());
         let newest = clusters.chain(tenants).fold(object.creation_timestamp(), Ord::max);
         tracing::info!(namespace, "the namespace is being deleted: no objects can be created in it");
         self.namespaces.lock().insert(namespace, Rejection { at, newest });

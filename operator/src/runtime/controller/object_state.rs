@@ -21,7 +21,8 @@ pub struct ObjectState<N> {
 
 /// The states of all objects of one kind.
 pub struct ObjectStates<N> {
-    entries: Locked<HashMap<Key, ObjectState<N>>>,
+    /// Boxed, because more than half of a table's slots can be unused.
+    entries: Locked<HashMap<Key, Box<ObjectState<N>>>>,
 }
 
 impl<N> Default for ObjectStates<N> {
@@ -37,16 +38,20 @@ impl<N: Default> ObjectStates<N> {
     #[must_use]
     pub fn take(&self, key: &Key, uid: Option<String>) -> ObjectState<N> {
         let mut entries = self.entries.lock();
-        entries.remove(key).filter(|state| state.uid == uid).unwrap_or_else(|| ObjectState {
-            uid,
-            ..ObjectState::default()
-        })
+        entries
+            .remove(key)
+            .map(|state| *state)
+            .filter(|state| state.uid == uid)
+            .unwrap_or_else(|| ObjectState {
+                uid,
+                ..ObjectState::default()
+            })
     }
 
     /// Stores the state again. Prunes the entries of deleted objects once they may be half of all entries.
     pub fn put(&self, key: Key, state: ObjectState<N>, objects: usize, exists: impl Fn(&Key) -> bool) {
         let mut entries = self.entries.lock();
-        entries.insert(key, state);
+        entries.insert(key, Box::new(state));
         if entries.len() > PRUNE_THRESHOLD.max(objects.saturating_mul(2)) {
             entries.retain(|key, _| exists(key));
         }

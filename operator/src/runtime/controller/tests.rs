@@ -2,11 +2,7 @@
 
 use std::sync::atomic::AtomicUsize;
 
-use kube::{
-    Api,
-    api::PostParams,
-    runtime::{events::EventType, reflector, watcher::Event},
-};
+use kube::{Api, api::PostParams, runtime::events::EventType};
 use serde_json::json;
 
 use super::*;
@@ -51,17 +47,17 @@ fn created_in(year: u32) -> Tenant {
 #[tokio::test]
 async fn terminating_namespace_is_paused_except_for_finalizers() {
     let (context, requests) = rejecting_context();
-    let (store, mut writer) = reflector::store();
+    let store = Store::default();
     let controller = Arc::new(Controller {
         reconciler: Creator(context.clone()),
-        stores: vec![store],
+        stores: vec![store.clone()],
         tracker: context.watchdog.register("Tenant", || None),
         states: ObjectStates::default(),
         metrics: context.metrics.controller("Tenant", 1),
         context: context.clone(),
     });
-    let mut reconcile = |tenant: &Tenant| {
-        writer.apply_watcher_event(&Event::Apply(tenant.clone()));
+    let reconcile = |tenant: &Tenant| {
+        store.insert(tenant);
         controller.clone().process(key(tenant), Cause::Change)
     };
     let mut tenant = created_in(2020);

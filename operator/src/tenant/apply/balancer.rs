@@ -73,9 +73,16 @@ impl Balancer {
         (self.loads, self.updated_at) = (loads, Some(now));
     }
 
-    /// Returns the shard already assigned to this name, here or in a Tenant's status (`intended`), or else the least loaded one.
+    /// Drops the assignment of a deleted tenant.
+    pub fn forget(&mut self, name: &str) {
+        self.assignments.remove(name);
+    }
+
+    /// Returns the shard already assigned to this name if that is still a candidate, or `intended`, or else the least loaded one.
     pub fn choose(&mut self, name: &str, intended: Option<u32>, now: Instant) -> u32 {
-        let existing = self.assignments.get(name).map(|(shard, _)| *shard).or(intended);
+        let is_candidate = |shard: &u32| self.loads.iter().any(|load| load.shard == *shard);
+        let assigned = self.assignments.get(name).map(|(shard, _)| *shard);
+        let existing = assigned.filter(is_candidate).or(intended);
         let shard = existing.unwrap_or_else(|| {
             self.loads.iter_mut().min().map_or(0, |lightest| {
                 lightest.tenants += 1;
@@ -125,6 +132,8 @@ mod tests {
         balancer.update(vec![load(0, 1, 50), load(1, 9, 50)], now + LOAD_TTL);
         assert_eq!(balancer.choose("acme", None, now), 1, "a competing Tenant, or a retry");
         assert_eq!(balancer.choose("other", Some(1), now), 1, "as an earlier operator intended");
+        balancer.update(vec![load(0, 1, 50)], now);
+        assert_eq!(balancer.choose("acme", None, now), 0, "shard 1 is surplus");
         balancer.update(Vec::new(), now + ASSIGNMENT_TTL);
         assert!(balancer.assignments.is_empty());
     }

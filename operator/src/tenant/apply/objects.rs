@@ -27,7 +27,7 @@ pub struct SecretBuilder<'a> {
     pub cluster_id: &'a str,
     /// The tenant as stored by the members.
     pub stored: &'a TenantReport,
-    /// The shard that holds the tenant. Members route requests by it.
+    /// The shard that holds the tenant. Tokens name it, unless the tenant has moved.
     pub shard: u32,
     pub signer: Arc<Signer>,
 }

@@ -99,6 +99,7 @@ pub async fn place(observed: &TenantObservation<'_>, verdict: Result<ValidatedTe
         (Some(cluster), _) if is_paused(cluster) && observed.consent.is_ok() => {
             return finish(Acceptance::Paused, observed.lookup.report_for(tenant).cloned().map(Box::new));
         }
+        _ if matches!(observed.lookup, Lookup::Moving) => return Some(ApplyOutcome::failed(Error::Moving, tenant, names)),
         (Some(cluster), Ok(validated)) => (cluster, validated),
         (None, Ok(_)) => return finish(Acceptance::Unknown("there is no cluster".to_owned()), None),
         (None, Err(rejection)) => return finish(Acceptance::Rejected(rejection), None),
@@ -114,7 +115,7 @@ pub async fn place(observed: &TenantObservation<'_>, verdict: Result<ValidatedTe
     let (members, stored) = match &observed.lookup {
         Lookup::Unavailable(_) if cluster.spec.maintenance.hibernated => return finish(Acceptance::Hibernated, None),
         Lookup::Unavailable(cause) | Lookup::Unreachable { cause, .. } => return finish(Acceptance::Unknown(cause.clone()), None),
-        Lookup::Busy { .. } => return None,
+        Lookup::Busy { .. } | Lookup::Moving => return None,
         Lookup::Reached { members, stored, .. } => (members, stored.as_deref()),
     };
     let members = &match stored {
@@ -175,7 +176,7 @@ pub async fn place(observed: &TenantObservation<'_>, verdict: Result<ValidatedTe
 fn needs_placement(observed: &TenantObservation<'_>, cluster: &KvCluster) -> bool {
     match &observed.lookup {
         Lookup::Reached { stored, .. } => stored.as_ref().is_none_or(|stored| stored.status.state != TenantState::Active),
-        Lookup::Unavailable(_) | Lookup::Unreachable { .. } | Lookup::Busy { .. } => cluster.awaited_restore().is_some(),
+        Lookup::Unavailable(_) | Lookup::Unreachable { .. } | Lookup::Busy { .. } | Lookup::Moving => cluster.awaited_restore().is_some(),
     }
 }
 
@@ -283,6 +284,16 @@ async fn store_config(
         }
         _ => {
             match put_or_postpone(members, name, desired, own, input.confirm().await?).await {
+                // A whole move has overtaken the write, which created an empty tenant. It gets no token, and the resync releases it.
+                Ok(status) if stored.is_some_and(|stored| (stored.status.id, stored.origin) != (status.status.id, status.origin)) => {
+                    shared
+                        .relocated
+                        .lock()
+                        .entry(names.cluster.clone())
+                        .or_default()
+                        .insert(name.to_owned());
+                    return Err(Error::Moving);
+                }
                 Ok(status) => {
                     over_quota = own.is_some_and(|old| falls_below_use(&old.status, &status.status));
                     tracing::info!(

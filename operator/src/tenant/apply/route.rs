@@ -1,7 +1,7 @@
 //! Finds the shard that holds a tenant, or assigns one to a new tenant.
 //!
 //! The shards' logs are the source of truth: a tenant is placed only after every shard has confirmed that it does not hold the name.
-//! Tenants never move between shards. Requests are routed by the shard in the token, not here.
+//! `status.shard` only says where to look first, because the tenant may have moved. Requests are routed by the members, not here.
 
 use std::time::Instant;
 
@@ -14,7 +14,7 @@ use kube::{
 use kvfleet_api::access::TenantReport;
 use kvfleet_crds::{
     KvCluster, Tenant,
-    cluster::Formation,
+    cluster::{Formation, MovePhase, MoveStatus},
     conditions::{ConditionStatus, ConditionType, find},
     names::{ANNOTATION_FORMED, LABEL_CLUSTER_ID, LABEL_SHARD},
 };
@@ -23,17 +23,26 @@ use serde_json::json;
 use super::balancer::ShardLoad;
 use crate::{
     error::Error,
-    runtime::{call_limiter::CallTarget, context::Context, key::key},
-    tenant::observe::{input::ReconcileInput, members::ShardMembers},
+    runtime::{caches::tenants::tenant_name, call_limiter::CallTarget, context::Context, key::key},
+    tenant::{
+        names::is_own,
+        observe::{
+            copies::{self, TenantCopy},
+            input::ReconcileInput,
+            members::ShardMembers,
+        },
+    },
 };
 
 /// Time for which a cluster must be Degraded before an unformed shard counts as stuck. A slow start is Degraded for a while too, and
-/// placement is final. The resync requeues the Tenants whose wait has ended.
+/// nothing rebalances. The resync requeues the Tenants whose wait has ended.
 const STUCK_SECONDS: i64 = 120;
 
 pub enum NameLocation {
     /// The shard that holds the name, with the stored tenant; or any shard, if all have confirmed that the name is free.
     Shard(ShardMembers, Option<Box<TenantReport>>),
+    /// The tenant has left a shard, and none of the queried shards has it yet.
+    Moving,
     /// A shard that may hold the name was not queried, for this reason.
     Unknown(String),
 }
@@ -41,6 +50,19 @@ pub enum NameLocation {
 /// Returns the shard in the Tenant's status, on which it was placed or was about to be.
 pub fn recorded_shard(tenant: &Tenant) -> Option<u32> {
     tenant.status.as_ref()?.shard
+}
+
+/// Returns the moves of a tenant that have begun.
+fn moves_of<'a>(cluster: &'a KvCluster, name: &'a str) -> impl Iterator<Item = &'a MoveStatus> {
+    let moves = cluster.status.iter().flat_map(|status| &status.moves);
+    moves.filter(move |entry| entry.tenant == name && entry.phase != MovePhase::Pending)
+}
+
+/// Returns the recorded shard, or the target of a committed move from there, so that a moved tenant does not depend on its source.
+fn expected_shard(cluster: &KvCluster, tenant: &Tenant) -> Option<u32> {
+    let (recorded, name) = (recorded_shard(tenant)?, tenant_name(tenant));
+    let committed = moves_of(cluster, &name).find(|entry| entry.from == recorded && entry.phase == MovePhase::Finishing);
+    Some(committed.map_or(recorded, |entry| entry.to))
 }
 
 /// Returns the indexes of all existing and requested shards.
@@ -80,8 +102,7 @@ pub fn available_shards(cluster: &KvCluster) -> Vec<u32> {
     shards(cluster).filter(|shard| availability(cluster, *shard).is_ok()).collect()
 }
 
-/// Returns whether an added shard is still unformed in a cluster that needs manual intervention. `shards` cannot be decreased, so this can
-/// last long.
+/// Returns whether an added shard is still unformed in a cluster that needs manual intervention.
 pub fn is_stuck(cluster: &KvCluster, index: u32) -> bool {
     let Some(status) = &cluster.status else { return false };
     let is_started = status
@@ -111,7 +132,7 @@ fn has_data(context: &Context, cluster: &KvCluster, shard: u32) -> bool {
 
 /// Returns the reason why no member can be queried for this Tenant now, if any.
 pub fn unavailable_reason(cluster: &KvCluster, tenant: &Tenant) -> Option<String> {
-    let own = recorded_shard(tenant).filter(|shard| shards(cluster).contains(shard) && !is_stuck(cluster, *shard));
+    let own = expected_shard(cluster, tenant).filter(|shard| shards(cluster).contains(shard) && !is_stuck(cluster, *shard));
     let needed = own.or_else(|| available_shards(cluster).first().copied());
     availability(cluster, needed.unwrap_or(0)).err()
 }
@@ -121,36 +142,57 @@ pub fn search_targets(cluster: &KvCluster, tenant: &Tenant) -> (Option<CallTarge
     if shards(cluster).len() == 1 {
         return (None, CallTarget::Shard(0));
     }
-    let own = recorded_shard(tenant).filter(|shard| availability(cluster, *shard).is_ok());
+    let own = expected_shard(cluster, tenant).filter(|shard| availability(cluster, *shard).is_ok());
     (own.map(CallTarget::Shard), CallTarget::All)
 }
 
-/// Looks up a tenant name on the available shards that `target` selects.
-pub async fn find_name(context: &Context, cluster: &KvCluster, target: CallTarget, name: &str) -> Result<NameLocation, Error> {
+/// Looks up a Tenant's name on the available shards that `target` selects.
+pub async fn find_name(context: &Context, cluster: &KvCluster, target: CallTarget, tenant: &Tenant) -> Result<NameLocation, Error> {
+    let name = &tenant_name(tenant);
     let (read_from, others): (Vec<u32>, Vec<u32>) = available_shards(cluster)
         .into_iter()
         .partition(|shard| target == CallTarget::All || target == CallTarget::Shard(*shard));
-    let (mut holders, mut any) = (Vec::new(), None);
-    for (members, stored) in try_join_all(read_from.into_iter().map(|shard| read(context, cluster, shard, name))).await? {
-        match stored {
-            Some(stored) => holders.push((members, stored)),
-            None => any = Some(members),
+    let read_all = || try_join_all(read_from.iter().map(|shard| read(context, cluster, *shard, name)));
+    let mut rows = read_all().await?;
+    // A whole move fits between the reads of its target and its source if one of them is delayed.
+    if rows.len() > 1 && rows.iter().all(|(_, stored)| stored.is_none()) {
+        rows = read_all().await?;
+    }
+    let found = rows.iter().filter_map(|(members, stored)| {
+        Some(TenantCopy {
+            shard: members.shard(),
+            report: stored.as_ref()?,
+        })
+    });
+    let current = copies::current(&found.collect::<Vec<_>>(), |stored| is_own(tenant, &stored.status));
+    if let Some(to) = current.and_then(TenantCopy::left_for) {
+        return Ok(availability(cluster, to).map_or_else(NameLocation::Unknown, |()| NameLocation::Moving));
+    }
+    // A released tenant may be an outdated copy, so it needs the same confirmation as a free name.
+    if !current.is_some_and(TenantCopy::is_served) {
+        if !others.is_empty() {
+            return Ok(NameLocation::Unknown("another shard may hold the tenant".to_owned()));
+        }
+        if let Some(cause) = unqueried_reason(cluster, |shard| has_data(context, cluster, shard)) {
+            return Ok(NameLocation::Unknown(format!(
+                "every shard must confirm whether it holds the tenant, but {cause}"
+            )));
         }
     }
-    // An in-flight write of a previous operator may have put the name on a second shard. No token was issued for that copy, so it is empty.
-    if let Some((members, stored)) = holders.into_iter().max_by_key(|(_, stored)| stored.status.usage.keys) {
-        return Ok(NameLocation::Shard(members, Some(Box::new(stored))));
+    // The only copy may be a stage, which is not listed as a tenant.
+    if current.is_none() && moves_of(cluster, name).any(|entry| entry.phase != MovePhase::Finishing) {
+        return Ok(NameLocation::Moving);
     }
-    if !others.is_empty() {
-        return Ok(NameLocation::Unknown("another shard may hold the tenant".to_owned()));
-    }
-    Ok(match (unqueried_reason(cluster, |shard| has_data(context, cluster, shard)), any) {
-        (None, Some(members)) => NameLocation::Shard(members, None),
-        (cause, _) => NameLocation::Unknown(format!(
-            "every shard must confirm whether it holds the tenant, but {}",
-            cause.unwrap_or_default()
-        )),
-    })
+    let shard = current.map(|copy| copy.shard);
+    Ok(
+        match rows
+            .into_iter()
+            .find(|(members, _)| shard.is_none_or(|shard| shard == members.shard()))
+        {
+            Some((members, stored)) => NameLocation::Shard(members, stored.map(Box::new)),
+            None => NameLocation::Unknown("no shard is available".to_owned()),
+        },
+    )
 }
 
 async fn read(context: &Context, cluster: &KvCluster, shard: u32, name: &str) -> Result<(ShardMembers, Option<TenantReport>), Error> {
@@ -161,14 +203,21 @@ async fn read(context: &Context, cluster: &KvCluster, shard: u32, name: &str) ->
 
 /// Assigns a shard to a name that no shard holds. The shard is written to the Tenant's status first. A write with an unknown outcome is
 /// then retried on the same shard, also by the next operator or by another Tenant that claims the name, so that one log decides between
-/// them.
+/// them. That also overrides a pin, to which the tenant then moves. A surplus shard is never assigned, because it may be removed.
 pub async fn assign(input: &ReconcileInput<'_>, cluster: &KvCluster) -> Result<ShardMembers, Error> {
     let ReconcileInput { shared, tenant, names, .. } = input;
-    let (context, serving) = (&*shared.context, available_shards(cluster));
+    let (context, mut serving) = (&*shared.context, available_shards(cluster));
     if shards(cluster).len() == 1 {
         return ShardMembers::of(context, cluster, 0).await;
     }
     input.confirm().await?;
+    serving.retain(|shard| i64::from(*shard) < i64::from(cluster.spec.shards));
+    let pinned = cluster.spec.tenancy.pinned_shard(&names.tenant);
+    if let Some(Err(cause)) = pinned.map(|shard| availability(cluster, shard)) {
+        return Err(Error::Pending(format!(
+            "tenancy.placement of the KvCluster pins the tenant, but {cause}"
+        )));
+    }
     let candidates = context.caches.tenants_named(&names.cluster, Some(&names.tenant));
     let intended = candidates
         .iter()
@@ -182,19 +231,23 @@ pub async fn assign(input: &ReconcileInput<'_>, cluster: &KvCluster) -> Result<S
         let loads = join_all(serving.iter().map(|shard| load(context, cluster, *shard))).await;
         balancer.update(loads, Instant::now());
     }
-    let shard = balancer.choose(&names.tenant, intended, Instant::now());
+    let shard = balancer.choose(&names.tenant, intended.or(pinned), Instant::now());
     drop(balancer);
     if recorded_shard(tenant) != Some(shard) {
-        let (name, change) = (
-            tenant.name_any(),
-            json!({ "metadata": { "resourceVersion": tenant.resource_version() }, "status": { "shard": shard } }),
-        );
-        Api::<Tenant>::namespaced(context.client.clone(), &names.namespace)
-            .patch_status(&name, &PatchParams::default(), &Patch::Merge(change))
-            .await
-            .map_err(Error::kubernetes(format!("write the shard into the status of Tenant {name}")))?;
+        record_shard(input, shard).await?;
     }
     ShardMembers::of(context, cluster, shard).await
+}
+
+/// Writes the shard into the Tenant's status.
+pub async fn record_shard(ReconcileInput { shared, tenant, names, .. }: &ReconcileInput<'_>, shard: u32) -> Result<(), Error> {
+    let name = tenant.name_any();
+    let change = json!({ "metadata": { "resourceVersion": tenant.resource_version() }, "status": { "shard": shard } });
+    Api::<Tenant>::namespaced(shared.context.client.clone(), &names.namespace)
+        .patch_status(&name, &PatchParams::default(), &Patch::Merge(change))
+        .await
+        .map_err(Error::kubernetes(format!("write the shard into the status of Tenant {name}")))?;
+    Ok(())
 }
 
 async fn load(context: &Context, cluster: &KvCluster, shard: u32) -> ShardLoad {
@@ -241,6 +294,21 @@ mod tests {
         let mut cluster = cluster("Pending", "False", "True");
         cluster.status.as_mut().unwrap().conditions[0].last_transition_time.0 = Timestamp::now();
         assert!(unqueried_reason(&cluster, |_| false).is_some());
+    }
+
+    #[test]
+    fn a_tenant_needs_its_source_only_until_the_commit() {
+        let (mut cluster, mut tenant) = (cluster("Formed", "False", "True"), tenant("name: acme", ""));
+        tenant.status.get_or_insert_default().shard = Some(1);
+        for (name, phase, waits) in [
+            ("acme", "Switching", true),
+            ("other", "Finishing", true),
+            ("acme", "Finishing", false),
+        ] {
+            let moves = json!([{"id": "move", "tenant": name, "from": 1, "to": 0, "phase": phase}]);
+            cluster.status.as_mut().unwrap().moves = serde_json::from_value(moves).unwrap();
+            assert_eq!(unavailable_reason(&cluster, &tenant).is_some(), waits, "{name} {phase}");
+        }
     }
 
     #[test]

@@ -121,14 +121,14 @@ impl RevisionWaiters {
         self.shards.lock().entry(shard.clone()).or_default().insert(tenant, revision);
     }
 
-    /// Returns each shard that has waiters, with the lowest awaited revision.
-    pub fn min_revisions(&self) -> Vec<(ShardKey, u64)> {
-        let lowest = |tenants: &HashMap<_, u64>| tenants.values().min().copied().unwrap_or_default();
-        self.shards
-            .lock()
-            .iter()
-            .map(|(shard, tenants)| (shard.clone(), lowest(tenants)))
-            .collect()
+    /// Returns the shards that have waiters.
+    pub fn shards(&self) -> Vec<ShardKey> {
+        self.shards.lock().keys().cloned().collect()
+    }
+
+    /// Returns the lowest revision that a waiter of the shard awaits.
+    pub fn min_revision(&self, shard: &ShardKey) -> Option<u64> {
+        self.shards.lock().get(shard)?.values().min().copied()
     }
 
     /// Requeues and removes the waiters for revisions up to `min_applied`.

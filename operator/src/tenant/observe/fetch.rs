@@ -51,6 +51,8 @@ pub enum Lookup {
         /// Maximum delay until the next reconcile.
         requeue: Duration,
     },
+    /// The tenant has left its shard, and no other serves it yet.
+    Moving,
     Reached {
         /// The shard that holds the name, or any shard if none does.
         members: ShardMembers,
@@ -80,8 +82,8 @@ impl Lookup {
     pub fn requeue(&self) -> Option<Duration> {
         match self {
             Lookup::Unreachable { requeue, .. } | Lookup::Busy { requeue } => Some(*requeue),
-            // A watch reports when the cluster becomes available.
-            Lookup::Unavailable(_) | Lookup::Reached { .. } => None,
+            // A watch reports when the cluster becomes available. The caller turns a move into an error.
+            Lookup::Unavailable(_) | Lookup::Moving | Lookup::Reached { .. } => None,
         }
     }
 
@@ -102,7 +104,7 @@ impl Lookup {
     /// Like [`Lookup::stored`], with the tenant's grants.
     pub fn report(&self) -> Option<&TenantReport> {
         match self {
-            Lookup::Unavailable(_) | Lookup::Unreachable { .. } | Lookup::Busy { .. } => None,
+            Lookup::Unavailable(_) | Lookup::Unreachable { .. } | Lookup::Busy { .. } | Lookup::Moving => None,
             Lookup::Reached { stored, .. } => stored.as_deref(),
         }
     }
@@ -163,13 +165,25 @@ async fn look_up(shared: &SharedState, tenant: &Tenant, names: &TenantNames, clu
         return Lookup::Unavailable(cause);
     }
     let (own, all) = route::search_targets(cluster, tenant);
-    if let Some(own) = own {
+    // The Tenant's own shard may hold an outdated copy, which must be neither used nor deleted.
+    let is_relocated = shared
+        .relocated
+        .lock()
+        .get(&names.cluster)
+        .is_some_and(|relocated| relocated.contains(&names.tenant));
+    let mut has_left = false;
+    if let Some(own) = own.filter(|_| !is_relocated && tenant.metadata.deletion_timestamp.is_none()) {
         match search(shared, tenant, names, cluster, own).await {
             Lookup::Unavailable(_) => {}
+            Lookup::Moving => has_left = true,
             lookup => return lookup,
         }
     }
-    search(shared, tenant, names, cluster, all).await
+    match search(shared, tenant, names, cluster, all).await {
+        // The shard that failed may have no part in the move.
+        Lookup::Unreachable { .. } if has_left => Lookup::Moving,
+        lookup => lookup,
+    }
 }
 
 /// Looks up the name under a permit for `target`, so that a failure counts only against the queried shards.
@@ -180,7 +194,8 @@ async fn search(shared: &SharedState, tenant: &Tenant, names: &TenantNames, clus
         PermitResult::Wait(requeue) => return Lookup::Busy { requeue },
         PermitResult::Unavailable(cause, requeue) => return Lookup::Unreachable { cause, requeue },
     };
-    match route::find_name(&shared.context, cluster, target, &names.tenant).await {
+    match route::find_name(&shared.context, cluster, target, tenant).await {
+        Ok(NameLocation::Moving) => Lookup::Moving,
         Ok(NameLocation::Unknown(cause)) => Lookup::Unavailable(cause),
         Ok(NameLocation::Shard(members, stored)) => {
             limiter.record_success(&names.cluster, target);

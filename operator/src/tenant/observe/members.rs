@@ -85,17 +85,18 @@ impl ShardMembers {
         _: Confirmation,
     ) -> Result<TenantReport, Error> {
         let put = |address| self.client.put_tenant_with_weight(address, name, config, access, weight);
-        self.try_each("put the tenant", put).await
+        self.change("put the tenant", name, put).await
     }
 
     /// Revokes access to a tenant and keeps its data.
     pub async fn release(&self, TenantStatus { name, config, .. }: &TenantStatus, _: Confirmation) -> Result<(), Error> {
         let release = |address| self.client.delete_tenant(address, name, &config.uid, DeleteMode::Release);
-        self.try_each("release the tenant", release).await?;
+        self.change("release the tenant", name, release).await?;
         tracing::info!(
             tenant = config.owner,
             name,
-            "released the tenant of a deleted Tenant; its data is retained"
+            shard = self.shard,
+            "released the tenant; its data is retained"
         );
         Ok(())
     }
@@ -103,7 +104,7 @@ impl ShardMembers {
     /// Deletes a tenant and its data.
     pub async fn destroy(&self, TenantStatus { name, config, .. }: &TenantStatus, _: Confirmation) -> Result<(), Error> {
         let delete = |address| self.client.delete_tenant(address, name, &config.uid, DeleteMode::Delete);
-        match self.try_each("delete the tenant", delete).await {
+        match self.change("delete the tenant", name, delete).await {
             Ok(()) => tracing::info!(tenant = config.owner, name, "deleted the tenant's data"),
             // Another Tenant owns the name by now, so this one's data is already deleted.
             Err(Error::Member { source, .. }) if source.code() == Some(Code::Conflict) => {}
@@ -112,7 +113,22 @@ impl ShardMembers {
         Ok(())
     }
 
-    /// Tries each member in order until one succeeds or fails with a non-retryable error. Returns the last error otherwise.
+    /// Changes a tenant. Fails with [`Error::Moving`] if a move prevents that, which says nothing about the health of the shard.
+    async fn change<T, F, A>(&self, action: &str, name: &str, request: F) -> Result<T, Error>
+    where
+        F: Fn(SocketAddr) -> A,
+        A: Future<Output = Result<T, admin::Error>>,
+    {
+        let result = self.try_each(action, request).await;
+        if result.as_ref().is_err_and(is_overloaded) && Box::pin(self.tenant(name)).await?.is_some_and(|stored| stored.departure.is_some())
+        {
+            return Err(Error::Moving);
+        }
+        result
+    }
+
+    /// Tries each member in order until one succeeds or fails with a non-retryable error. Returns the last error otherwise, but a
+    /// member that is down does not hide the `overloaded` of another.
     async fn try_each<T, F, A>(&self, action: &str, request: F) -> Result<T, Error>
     where
         F: Fn(SocketAddr) -> A,
@@ -125,7 +141,9 @@ impl ShardMembers {
                 Ok(response) => return Ok(response),
                 Err(error) => {
                     let is_final = !error.is_retryable();
-                    last_error = Error::member(format!("{action} at {pod}"))(error);
+                    if is_final || !is_overloaded(&last_error) {
+                        last_error = Error::member(format!("{action} at {pod}"))(error);
+                    }
                     if is_final || start.elapsed() >= RETRY_BUDGET {
                         return Err(last_error);
                     }
@@ -143,6 +161,10 @@ impl ShardMembers {
         });
         future::join_all(responses).await.into_iter().flatten().collect()
     }
+}
+
+fn is_overloaded(error: &Error) -> bool {
+    matches!(error, Error::Member { source, .. } if source.code() == Some(Code::Overloaded))
 }
 
 /// Puts the primary first, which avoids forwarding, and then the ready members.

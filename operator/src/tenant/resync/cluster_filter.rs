@@ -6,11 +6,11 @@ use std::{
 };
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::{ResourceExt, runtime::reflector::ObjectRef};
+use kube::ResourceExt;
 use kvfleet_api::access::{LEVEL_ACCESS, LEVEL_CLAIMS};
 use kvfleet_crds::{
     KvCluster, KvRestore,
-    cluster::{Tenancy, TlsMode},
+    cluster::{MovePhase, Tenancy, TlsMode},
 };
 
 use crate::{
@@ -22,12 +22,15 @@ use crate::{
 #[derive(Default)]
 pub struct ClusterFilter {
     summaries: HashMap<Key, ClusterSummary>,
+    /// The tenant name of each move in status, and whether it is committed, by cluster.
+    moves: HashMap<Key, BTreeSet<(String, bool)>>,
 }
 
 /// The fields of a KvCluster that affect its Tenants.
 #[derive(PartialEq)]
 struct ClusterSummary {
     uid: Option<String>,
+    /// Without the pins, which do not affect a placed Tenant until it has moved.
     tenancy: Option<Tenancy>,
     is_paused: bool,
     is_hibernated: bool,
@@ -59,6 +62,7 @@ impl ClusterFilter {
     /// Handles a changed or deleted KvCluster. Requeues its Tenants and returns true if the change affects them.
     pub fn handle_change(&mut self, shared: &SharedState, key: &Key) -> bool {
         let cluster = shared.context.caches.cluster(key);
+        self.requeue_moved(shared, key, cluster.as_deref());
         let restores = cluster.as_ref().and_then(|_| shared.context.caches.restores_of(key));
         let summary = ClusterSummary::of(cluster.as_deref(), &restores.unwrap_or_default());
         let before = self.summaries.get(key);
@@ -82,10 +86,22 @@ impl ClusterFilter {
             Some(_) => self.summaries.insert(key.clone(), summary),
             None => self.summaries.remove(key),
         };
-        for tenant in shared.context.caches.tenants(key) {
-            shared.context.triggers.tenant(ObjectRef::from_obj(&*tenant));
-        }
+        shared.requeue_tenants(key, None);
         true
+    }
+
+    /// Requeues only the Tenants whose move was committed or is no longer listed, so that emptying a shard takes two reconciles for each.
+    fn requeue_moved(&mut self, shared: &SharedState, key: &Key, cluster: Option<&KvCluster>) {
+        let moves = cluster.iter().flat_map(|cluster| &cluster.status).flat_map(|status| &status.moves);
+        let moves: BTreeSet<_> = moves
+            .map(|entry| (entry.tenant.clone(), entry.phase == MovePhase::Finishing))
+            .collect();
+        for (name, _) in self.moves.remove(key).unwrap_or_default().difference(&moves) {
+            shared.requeue_tenants(key, Some(name));
+        }
+        if !moves.is_empty() {
+            self.moves.insert(key.clone(), moves);
+        }
     }
 }
 
@@ -95,7 +111,10 @@ impl ClusterSummary {
         let issuers = cluster.into_iter().flat_map(|cluster| &cluster.spec.auth.issuers);
         ClusterSummary {
             uid: cluster.and_then(ResourceExt::uid),
-            tenancy: cluster.map(|cluster| cluster.spec.tenancy.clone()),
+            tenancy: cluster.map(|cluster| Tenancy {
+                placement: Vec::new(),
+                ..cluster.spec.tenancy.clone()
+            }),
             is_paused: cluster.is_some_and(|cluster| cluster.spec.maintenance.paused),
             is_hibernated: cluster.is_some_and(|cluster| cluster.spec.maintenance.hibernated),
             is_deleting: cluster.is_some_and(|cluster| cluster.metadata.deletion_timestamp.is_some()),

@@ -1,12 +1,14 @@
 //! Compares the tenants that a cluster's members store with its Tenant objects, using one `GET /admin/tenants` per shard.
 //!
-//! A stored tenant without a Tenant is released, which covers deletions that no watch reported. Only Tenants whose usage or stored
-//! configuration has changed are requeued. Data is never deleted here.
+//! A stored tenant without a Tenant is released, which covers deletions that no watch reported. Only Tenants whose usage, shard or
+//! stored configuration has changed are requeued. Data is never deleted here.
 
-use std::{collections::HashMap, time::Instant};
+use std::{
+    collections::{HashMap, HashSet},
+    time::Instant,
+};
 
 use futures::future::join_all;
-use kube::runtime::reflector::ObjectRef;
 use kvfleet_api::{
     access::TenantReport,
     tenant::{Access, TenantState, TenantStatus},
@@ -22,20 +24,23 @@ use crate::{
         caches::tenants::tenant_name,
         call_limiter::CallTarget,
         context::Context,
-        key::{Key, key},
+        key::{Key, reference},
     },
     tenant::{
         apply::route::{self, availability},
-        cleanup::{finalizer, orphan},
+        cleanup::{duplicate, finalizer, orphan},
         names::{is_own, owner},
-        observe::{applied::ShardKey, members::ShardMembers},
+        observe::{
+            applied::ShardKey,
+            copies::{self, TenantCopy},
+            members::ShardMembers,
+        },
         shared::SharedState,
         status::{has_usage_changed, stats::TenantStats},
         validate::grants,
     },
 };
 
-#[derive(Default)]
 pub struct ResyncResult {
     /// Whether any Tenant was requeued.
     pub has_changes: bool,
@@ -49,7 +54,7 @@ pub async fn poll_applied(shared: &SharedState, key: &ShardKey) {
     let Some(cluster) = cluster.filter(|cluster| availability(cluster, key.1).is_ok()) else {
         return;
     };
-    let Some((_, revision)) = shared.waiters.min_revisions().into_iter().find(|(other, _)| other == key) else {
+    let Some(revision) = shared.waiters.min_revision(key) else {
         return;
     };
     let Ok(members) = ShardMembers::of(&shared.context, &cluster, key.1).await else {
@@ -73,7 +78,7 @@ pub async fn resync_cluster(shared: &SharedState, cluster_key: &Key) -> Result<O
     // Drop the waiters of deleted Tenants.
     shared.waiters.retain(cluster_key, |waiting, _| {
         let waiting = (waiting.namespace.clone().unwrap_or_default(), waiting.name.clone());
-        context.caches.tenant(&waiting).is_some()
+        context.caches.has_tenant(&waiting)
     });
     let serving = route::available_shards(&cluster);
     if cluster.metadata.deletion_timestamp.is_some() || serving.is_empty() {
@@ -88,58 +93,117 @@ pub async fn resync_cluster(shared: &SharedState, cluster_key: &Key) -> Result<O
         lists.retain(Result::is_ok);
     }
     let lists = lists.into_iter().collect::<Result<Vec<_>, _>>()?;
-    let mut stored: Vec<(&ShardMembers, &TenantReport)> = Vec::new();
+    let mut listing = Listing::default();
     for (members, tenants) in &lists {
-        stored.extend(tenants.iter().map(|tenant| (members, tenant)));
-        shared.limiter.record_success(cluster_key, CallTarget::Shard(members.shard()));
+        let shard = members.shard();
+        listing.shards.push(shard);
+        for report in tenants {
+            listing
+                .by_name
+                .entry(&report.status.name)
+                .or_default()
+                .push(TenantCopy { shard, report });
+        }
+        shared.limiter.record_success(cluster_key, CallTarget::Shard(shard));
     }
-
-    let mut tenants = context.caches.tenants(cluster_key);
-    tenants.retain(|tenant| !has_only_foreign_finalizers(tenant));
-    let by_owner: HashMap<String, &Tenant> = tenants.iter().map(|tenant| (owner(tenant), &**tenant)).collect();
-    let (mut stats, mut orphans) = (HashMap::new(), Vec::new());
-    for (members, report) in stored.iter().copied() {
-        let stored = &report.status;
-        match by_owner.get(&stored.config.owner) {
-            Some(tenant) if is_own(tenant, stored) => stats.extend(tenant.metadata.uid.clone().map(|uid| (uid, TenantStats::of(stored)))),
-            Some(tenant) if may_inherit(tenant, stored) && shared.consents.is_allowed(&cluster, &key(*tenant).0) => {}
-            _ => orphans.push((members, report)),
+    let mut has_changes = requeue_outdated(shared, cluster_key, &cluster, &mut listing);
+    for (members, tenants) in &lists {
+        for report in tenants {
+            let (copy, name) = (
+                TenantCopy {
+                    shard: members.shard(),
+                    report,
+                },
+                report.status.name.as_str(),
+            );
+            let current = listing
+                .copies(name)
+                .iter()
+                .find(|other| other.left_for().is_none() && other.supersedes(copy));
+            let result = match current {
+                _ if !copy.is_served() => continue,
+                Some(current) => Box::pin(duplicate::release(context, &cluster, members, *current)).await,
+                None if listing.claimed.contains(&(copy.shard, name)) => continue,
+                None => Box::pin(orphan::reconcile(shared, &cluster, members, report)).await,
+            };
+            match result {
+                Err(Error::Moving) => has_changes = true,
+                result => result?,
+            }
         }
     }
-    shared.stats.replace(cluster_key, stats);
+    let signer = shared.signers.fingerprint(&cluster).await;
+    Ok(Some(ResyncResult { has_changes, signer }))
+}
 
-    let mut result = ResyncResult::default();
-    let paused = cluster.spec.maintenance.paused;
-    let by_name: HashMap<&str, &TenantReport> = stored.iter().map(|(_, stored)| (stored.status.name.as_str(), *stored)).collect();
-    for tenant in &tenants {
-        let holder = by_name.get(tenant_name(tenant).as_str()).copied();
-        let is_unlisted = |shard| !route::is_stuck(&cluster, shard) && lists.iter().all(|(members, _)| members.shard() != shard);
-        if holder.is_none() && route::recorded_shard(tenant).is_some_and(is_unlisted) {
+/// The tenants of the shards that have responded.
+#[derive(Default)]
+struct Listing<'a> {
+    shards: Vec<u32>,
+    by_name: HashMap<&'a str, Vec<TenantCopy<'a>>>,
+    /// The shard and the name of each copy that has a Tenant.
+    claimed: HashSet<(u32, &'a str)>,
+}
+
+impl<'a> Listing<'a> {
+    fn copies(&self, name: &str) -> &[TenantCopy<'a>] {
+        self.by_name.get(name).map_or(&[], Vec::as_slice)
+    }
+}
+
+/// Compares each Tenant with the listing, and marks its copies as claimed. Returns whether any Tenant was requeued.
+fn requeue_outdated(shared: &SharedState, cluster_key: &Key, cluster: &KvCluster, listing: &mut Listing<'_>) -> bool {
+    let (context, paused) = (&shared.context, cluster.spec.maintenance.paused);
+    let (mut stats, mut relocated, mut outdated) = (HashMap::new(), HashSet::new(), Vec::new());
+    for key in context.caches.tenant_keys(cluster_key, None) {
+        let Some(tenant) = &context.caches.tenant(&key).filter(|tenant| !has_only_foreign_finalizers(tenant)) else {
+            continue;
+        };
+        let (name, is_allowed) = (tenant_name(tenant), shared.consents.is_allowed(cluster, &key.0));
+        let found = listing.copies(&name).to_vec();
+        for copy in &found {
+            let stored = &copy.report.status;
+            if stored.config.owner == owner(tenant) && (is_own(tenant, stored) || may_inherit(tenant, stored) && is_allowed) {
+                listing.claimed.insert((copy.shard, &stored.name));
+            }
+        }
+        let is_unlisted =
+            |shard| route::shards(cluster).contains(&shard) && !route::is_stuck(cluster, shard) && !listing.shards.contains(&shard);
+        if route::recorded_shard(tenant).is_some_and(is_unlisted) {
             continue;
         }
-        let report = holder.filter(|holder| is_own(tenant, &holder.status));
-        let [own, holder] = [report, holder].map(|stored| stored.map(|stored| &stored.status));
-        let is_outdated = match (shared.consents.is_allowed(&cluster, &key(&**tenant).0), paused) {
-            (true, false) => needs_reconcile(tenant, own, holder) || report.is_some_and(|own| have_grants_drifted(tenant, own)),
+        let holder = copies::current(&found, |stored| is_own(tenant, &stored.status));
+        let copy = holder.filter(|holder| is_own(tenant, &holder.report.status));
+        let [own, holder] = [copy, holder].map(|copy| copy.map(|copy| &copy.report.status));
+        stats.extend(tenant.metadata.uid.clone().zip(own.map(TenantStats::of)));
+        let location = copy.map(|copy| copy.left_for().unwrap_or(copy.shard));
+        let has_moved = location
+            .zip(route::recorded_shard(tenant))
+            .is_some_and(|(location, recorded)| location != recorded);
+        let is_outdated = match (is_allowed, paused) {
+            (true, _) if has_moved => true,
+            (true, false) => needs_reconcile(tenant, own, holder) || copy.is_some_and(|own| have_grants_drifted(tenant, own.report)),
             // During a pause, only the usage in status can be updated.
             (true, true) => own.is_some_and(|own| has_usage_changed(tenant, own)),
             (false, _) => !paused && own.is_some_and(|own| own.config.limits.access != Access::Suspended),
         };
-        if is_outdated {
-            result.has_changes = true;
-            context.triggers.tenant(ObjectRef::from_obj(&**tenant));
-        }
+        relocated.extend(has_moved.then_some(name));
+        outdated.extend(is_outdated.then_some(key));
     }
-    for (members, stored) in orphans {
-        Box::pin(orphan::reconcile(shared, &cluster, members, stored)).await?;
+    shared.stats.replace(cluster_key, stats);
+    shared.relocated.lock().insert(cluster_key.clone(), relocated);
+    for tenant in &outdated {
+        context.triggers.tenant(reference(tenant));
     }
-    result.signer = shared.signers.fingerprint(&cluster).await;
-    Ok(Some(result))
+    !outdated.is_empty()
 }
 
 async fn list(context: &Context, cluster: &KvCluster, shard: u32) -> Result<(ShardMembers, Vec<TenantReport>), Error> {
     let members = ShardMembers::of(context, cluster, shard).await?;
     let stored = members.tenants().await?;
+    if stored.iter().any(|stored| stored.departure.is_some()) {
+        context.note_departure(cluster);
+    }
     Ok((members, stored))
 }
 

@@ -8,7 +8,6 @@ use std::{
 };
 
 use futures::{FutureExt, StreamExt, channel::mpsc::UnboundedReceiver, future::BoxFuture, stream::FuturesUnordered};
-use kube::runtime::reflector::ObjectRef;
 
 use super::{
     cluster_filter::ClusterFilter,
@@ -39,12 +38,19 @@ enum Task {
     RemoveBindings,
 }
 
+/// The priority of a resync. In a large fleet the periodic ones are always overdue, and must not delay one that follows a change.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Due {
+    is_periodic: bool,
+    at: Instant,
+}
+
 struct Scheduler<'a> {
     shared: &'a SharedState,
     running: FuturesUnordered<BoxFuture<'a, (Task, Option<ResyncResult>)>>,
     in_flight: HashSet<Task>,
     /// Time of each cluster's next resync. Many simultaneous Tenant deletions cause at most one resync per tick.
-    due: HashMap<Key, Instant>,
+    due: HashMap<Key, Due>,
     /// The fingerprint of each cluster's signing key at its last resync.
     signers: HashMap<Key, String>,
 }
@@ -67,7 +73,7 @@ pub async fn run(shared: &SharedState, mut changes: UnboundedReceiver<ClusterCha
         tokio::select! {
             _ = tick.tick() => scheduler.tick(),
             _ = cleanup.tick() => {
-                shared.dirty_secrets.lock().retain(|tenant| caches.tenant(tenant).is_some());
+                shared.dirty_secrets.lock().retain(|tenant| caches.has_tenant(tenant));
                 scheduler.start(Task::RemoveBindings);
             }
             change = changes.next() => match change {
@@ -88,8 +94,8 @@ fn interval(period: Duration) -> tokio::time::Interval {
     interval
 }
 
-/// Selects the resyncs for one tick, round-robin over namespaces: the oldest of each, then the second oldest of each, and so on.
-fn next_batch<'a>(due: impl Iterator<Item = (&'a Key, &'a Instant)>) -> Vec<Key> {
+/// Selects the resyncs for one tick, round-robin over namespaces: the first of each, then the second of each, and so on.
+fn next_batch<'a>(due: impl Iterator<Item = (&'a Key, &'a Due)>) -> Vec<Key> {
     let mut due: Vec<_> = due.collect();
     due.sort_unstable_by_key(|&(cluster, due)| (&cluster.0, due));
     let namespaces = due.chunk_by(|(one, _), (other, _)| one.0 == other.0);
@@ -105,19 +111,22 @@ fn next_batch<'a>(due: impl Iterator<Item = (&'a Key, &'a Instant)>) -> Vec<Key>
 impl Scheduler<'_> {
     /// Schedules a resync of the cluster within `delay`.
     fn schedule(&mut self, cluster: Key, delay: Duration) {
-        let latest = Instant::now() + delay;
+        let latest = Due {
+            is_periodic: !delay.is_zero(),
+            at: Instant::now() + delay,
+        };
         let due = self.due.entry(cluster).or_insert(latest);
         *due = latest.min(*due);
     }
 
     fn tick(&mut self) {
         let now = Instant::now();
-        let is_due = |(cluster, due): &(&Key, &Instant)| **due <= now && !self.in_flight.contains(&Task::Resync((*cluster).clone()));
+        let is_due = |(cluster, due): &(&Key, &Due)| due.at <= now && !self.in_flight.contains(&Task::Resync((*cluster).clone()));
         for cluster in next_batch(self.due.iter().filter(is_due)) {
             self.due.remove(&cluster);
             self.start(Task::Resync(cluster));
         }
-        for (shard, _) in self.shared.waiters.min_revisions() {
+        for shard in self.shared.waiters.shards() {
             self.start(Task::PollApplied(shard));
         }
     }
@@ -149,9 +158,7 @@ impl Scheduler<'_> {
                 .insert(cluster.clone(), signer.clone())
                 .is_some_and(|before| before != signer)
         {
-            for tenant in context.caches.tenants(&cluster) {
-                context.triggers.tenant(ObjectRef::from_obj(&*tenant));
-            }
+            self.shared.requeue_tenants(&cluster, None);
         }
         self.schedule(cluster, if has_changes { ACTIVE_INTERVAL } else { IDLE_INTERVAL });
     }
@@ -178,9 +185,14 @@ mod tests {
     #[test]
     fn namespace_with_many_clusters_does_not_starve_others() {
         let (now, other) = (Instant::now(), ("other".to_owned(), "prod".to_owned()));
-        let mut due: HashMap<_, _> = (0..1_000).map(|number| (("apps".to_owned(), number.to_string()), now)).collect();
-        due.insert(other.clone(), now + TICK);
+        let periodic = |at| Due { is_periodic: true, at };
+        let mut due: HashMap<_, _> = (0..1_000)
+            .map(|number| (("apps".to_owned(), number.to_string()), periodic(now)))
+            .collect();
+        due.insert(other.clone(), periodic(now + TICK));
         let first = next_batch(due.iter());
         assert_eq!((first.len(), &first[1]), (MAX_PER_TICK, &other));
+        due.get_mut(&other).unwrap().is_periodic = false;
+        assert_eq!(next_batch(due.iter())[0], other, "a change has priority");
     }
 }

@@ -62,50 +62,65 @@ impl Collector for TenantMetrics {
     fn encode(&self, encoder: DescriptorEncoder) -> fmt::Result {
         let Some(shared) = self.0.upgrade() else { return Ok(()) };
         let scopes = shared.context.caches.tenant_caches();
-        let tenants: Vec<_> = scopes.iter().flat_map(|tenants| tenants.store.state()).collect();
-        encode(&tenants, &shared.stats, encoder)
+        encode(scopes.iter().flat_map(|tenants| tenants.store.state()), &shared.stats, encoder)
     }
 }
 
-fn encode(tenants: &[Arc<Tenant>], cache: &StatsCache, mut encoder: DescriptorEncoder) -> fmt::Result {
-    let mut with_stats = Vec::new();
+/// The values of one Tenant's series. The parsed Tenants of a large fleet would not fit into memory together.
+struct TenantSeries {
+    labels: [Box<str>; 3],
+    flags: [bool; FLAGS.len()],
+    stats: Option<TenantStats>,
+}
+
+impl TenantSeries {
+    fn labels(&self) -> [(&'static str, &str); 3] {
+        let [namespace, name, cluster] = &self.labels;
+        [("namespace", namespace), ("name", name), ("cluster", cluster)]
+    }
+}
+
+fn encode(tenants: impl Iterator<Item = Arc<Tenant>>, cache: &StatsCache, mut encoder: DescriptorEncoder) -> fmt::Result {
+    let mut all = Vec::new();
     let help = "1 while the Tenant is Ready for its present generation.";
     let mut family = encoder.encode_descriptor("kvfleet_tenant_ready", help, None, MetricType::Gauge)?;
     for tenant in tenants {
+        let series = TenantSeries {
+            labels: label_values(&tenant).map(Box::from),
+            flags: FLAGS.map(|(_, _, matches)| matches(&tenant)),
+            stats: cache.get(&cluster_of(&tenant), tenant.metadata.uid.as_deref()),
+        };
         let status = tenant.status.as_ref();
         let is_ready = status.is_some_and(|status| is_true(&status.conditions, ConditionType::READY, tenant.metadata.generation));
-        family.encode_family(&labels(tenant))?.encode_gauge(&i64::from(is_ready))?;
-        with_stats.extend(
-            cache
-                .get(&cluster_of(tenant), tenant.metadata.uid.as_deref())
-                .map(|stats| (tenant, stats)),
-        );
+        family.encode_family(&series.labels())?.encode_gauge(&i64::from(is_ready))?;
+        all.push(series);
     }
-    for (name, help, matches) in FLAGS {
+    for (index, (name, help, _)) in FLAGS.into_iter().enumerate() {
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        for tenant in tenants.iter().filter(|tenant| matches(tenant)) {
-            family.encode_family(&labels(tenant))?.encode_gauge(&1_i64)?;
+        for series in all.iter().filter(|series| series.flags.get(index) == Some(&true)) {
+            family.encode_family(&series.labels())?.encode_gauge(&1_i64)?;
         }
     }
     for (name, help, value) in GAUGES {
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        for (tenant, stats) in &with_stats {
+        for series in &all {
+            let Some(stats) = &series.stats else { continue };
             family
-                .encode_family(&labels(tenant))?
+                .encode_family(&series.labels())?
                 .encode_gauge(&i64::try_from(value(stats)).unwrap_or(i64::MAX))?;
         }
     }
     Ok(())
 }
 
-fn labels(tenant: &Tenant) -> [(&'static str, &str); 3] {
+fn label_values(tenant: &Tenant) -> [&str; 3] {
     // `clusterRef.name` is free text, and one invalid label value must not break the whole scrape.
     let cluster = tenant.spec.cluster_ref.name.as_str();
     let is_name = cluster.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
     [
-        ("namespace", tenant.metadata.namespace.as_deref().unwrap_or_default()),
-        ("name", tenant.metadata.name.as_deref().unwrap_or_default()),
-        ("cluster", if is_name { cluster } else { "" }),
+        tenant.metadata.namespace.as_deref().unwrap_or_default(),
+        tenant.metadata.name.as_deref().unwrap_or_default(),
+        if is_name { cluster } else { "" },
     ]
 }
 
@@ -132,7 +147,7 @@ mod tests {
             let (cache, mut stored) = (StatsCache::default(), stored_tenant());
             (stored.usage.storage, stored.usage.keys) = (12, 3);
             cache.replace(&cluster_of(&acme), [("u1".to_owned(), TenantStats::of(&stored))].into());
-            encode(&[Arc::new(acme), Arc::new(odd)], &cache, encoder)
+            encode([acme, odd].into_iter().map(Arc::new), &cache, encoder)
         }
     }
 

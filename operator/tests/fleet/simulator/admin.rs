@@ -41,6 +41,7 @@ pub fn handle(state: &mut SimState, process: &SimProcess, head: &Parts, body: &V
         ("GET", ["access", ..]) => return reject(Code::RouteNotFound, "no such route"),
         ("POST", ["membership", "initialize"]) => return initialize(state, process, body),
         ("POST", ["membership", "rebuild"]) => return rebuild(state, process, body),
+        ("GET", ["tenants", _]) => state.tenant_reads += 1,
         _ => {}
     }
     if state.group_of(process).is_none_or(|group| group.leader.is_none()) {
@@ -55,6 +56,11 @@ pub fn handle(state: &mut SimState, process: &SimProcess, head: &Parts, body: &V
                 group.elect_another();
             }
             Ok(Value::Null)
+        }
+        ("POST", ["transfers", "moves"]) => Ok(group.moves.list(process.shard, &group.tenants)),
+        ("POST", ["transfers", "move"]) => {
+            let result = group.moves.step(&mut group.tenants, body);
+            result.map_or_else(|| reject(Code::Conflict, "the move is in another phase"), Ok)
         }
         ("GET", ["settings"]) => Ok(group.settings.clone()),
         ("PUT", ["settings"]) => {
@@ -71,6 +77,9 @@ pub fn handle(state: &mut SimState, process: &SimProcess, head: &Parts, body: &V
             .get(*name)
             .cloned()
             .map_or_else(|| reject(Code::RouteNotFound, "no such tenant"), Ok),
+        ("PUT" | "DELETE", ["tenants", name]) if group.tenants.get(*name).is_some_and(is_frozen_or_gone) => {
+            reject(Code::Overloaded, "the tenant is moving")
+        }
         ("PUT", ["tenants", _]) if state.rejects_token_overlap && body.get("previousCredentialIssuedAt").is_some() => {
             reject(Code::InvalidBody, "unknown field `previousCredentialIssuedAt`")
         }
@@ -81,8 +90,9 @@ pub fn handle(state: &mut SimState, process: &SimProcess, head: &Parts, body: &V
             reject(Code::NotYetSupported, "a weight needs feature level 6")
         }
         ("PUT", ["tenants", name]) => {
+            let is_new = !group.tenants.contains_key(*name);
             let result = put_tenant(group, name, body);
-            if state.groups.values().filter(|group| group.tenants.contains_key(*name)).count() > 1 {
+            if is_new && state.groups.values().filter(|group| group.tenants.contains_key(*name)).count() > 1 {
                 state.violations.insert(format!("the tenant {name} was put on two shards"));
             }
             result
@@ -198,6 +208,10 @@ fn change_members(group: &mut SimGroup, method: &str, path: &[&str], body: &Valu
     Ok(json!({ "done": group.members.values().all(|member| member.voter), "voters": group.voters().count() }))
 }
 
+fn is_frozen_or_gone(tenant: &Value) -> bool {
+    tenant["departure"]["freeze"].is_object() || tenant["departure"]["left"].is_object()
+}
+
 /// Follows the rules of `node/src/state/tenants/commands.rs`.
 fn put_tenant(group: &mut SimGroup, name: &str, body: &Value) -> AdminResult {
     let mut config = body.clone();
@@ -228,6 +242,11 @@ fn put_tenant(group: &mut SimGroup, name: &str, body: &Value) -> AdminResult {
         "name": name, "id": id, "state": "Active", "revision": group.revision, "config": config, "credentialIssuedAt": issued,
         "usage": { "storage": 0, "keys": 0 },
     });
+    for field in ["origin", "departure"] {
+        if let Some(kept) = group.tenants.get(name).and_then(|old| old.get(field)) {
+            stored[field] = kept.clone();
+        }
+    }
     if !weight.is_null() {
         stored["weight"] = weight;
     }

@@ -47,6 +47,10 @@ pub struct SimState {
     pub erasable: HashSet<String>,
     /// UIDs and generations for which `Ready` has been observed.
     pub checked_ready: HashSet<(String, u64)>,
+    /// Names of the Tenants whose `Ready` condition has stopped being true.
+    pub lost_readiness: HashSet<String>,
+    /// The number of reads of a single tenant so far.
+    pub tenant_reads: u64,
     /// Whether the members act like a release that predates overlapping credentials.
     pub rejects_token_overlap: bool,
     /// Whether the members act like a group below the feature level for grants.
@@ -79,7 +83,8 @@ impl SimState {
     pub fn stored_tenant(&self, name: &str) -> &Value {
         self.groups
             .values()
-            .find_map(|group| group.tenants.get(name))
+            .filter_map(|group| group.tenants.get(name))
+            .max_by_key(|tenant| tenant.number("/origin/moves"))
             .unwrap_or(&Value::Null)
     }
 

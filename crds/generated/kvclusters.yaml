@@ -753,7 +753,7 @@ spec:
                   rule: '!(has(self.privileged) && self.privileged) && !(has(self.allowPrivilegeEscalation) && self.allowPrivilegeEscalation) && !(has(self.capabilities) && has(self.capabilities.add) && size(self.capabilities.add) > 0)'
               deletionProtection:
                 default: false
-                description: While true, this KvCluster, its volume claims and its namespace cannot be deleted. Default false.
+                description: While true, this KvCluster, its volume claims and its namespace cannot be deleted, nor `shards` lowered. Default false.
                 type: boolean
               expiry:
                 default:
@@ -1860,17 +1860,14 @@ spec:
               shards:
                 default: 1
                 description: |-
-                  The number of shards that tenants are spread over, from 1 to 16. It can grow but not shrink. Default 1.
+                  The number of shards that tenants are spread over, from 1 to 16. Default 1.
 
-                  Each shard is a StatefulSet and a Raft group. A tenant stays on one shard, but every pod accepts requests for every tenant.
+                  Each shard is a StatefulSet and a Raft group. A tenant lives on one shard, but every pod accepts requests for every tenant. Lowering the number moves the tenants of the highest shards to the others, and then removes those shards.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
                 - message: 'shards must be between 1 and 16: for more, create another KvCluster'
                   rule: self >= 1 && self <= 16
-                - message: 'shards cannot shrink, because tenants stay on their shard: keep the number, or export the tenants into a smaller KvCluster'
-                  reason: FieldValueForbidden
-                  rule: self >= oldSelf
               spread:
                 default: Preferred
                 description: |-
@@ -1944,9 +1941,9 @@ spec:
                       whenScaled:
                         default: Retain
                         description: |-
-                          The policy for the volume of a member that is removed by lowering `replicas`: Retain or Delete. Default Retain.
+                          The policy for the volume of a member that is removed by lowering `replicas` or `shards`: Retain or Delete. Default Retain.
 
-                          Delete removes it only after the member has left its group, and while all remaining members are caught up.
+                          Delete removes it only after the member has left its group, and while all remaining members are caught up. The volumes of a removed shard are deleted after it has reported that it is empty, and its pods are gone.
                         enum:
                         - Retain
                         - Delete
@@ -1994,7 +1991,7 @@ spec:
                   message: 'storage.autoGrow.max must be at least storage.size: raise it, or leave storage.autoGrow out'
                   rule: '!has(self.autoGrow) || !isQuantity(string(self.size)) || !isQuantity(string(self.autoGrow.max)) || quantity(string(self.autoGrow.max)).compareTo(quantity(string(self.size))) >= 0'
               tenancy:
-                description: The namespaces that may hold Tenants of this cluster, and tenant defaults and ceilings.
+                description: The namespaces that may hold Tenants of this cluster, tenant defaults and ceilings, and the shards of pinned tenants.
                 properties:
                   allowedNamespaces:
                     description: |-
@@ -2323,6 +2320,35 @@ spec:
                         - message: weight must be a whole number from 1 to 100; 1 is the smallest weight and the default
                           rule: self >= 1 && self <= 100
                     type: object
+                  placement:
+                    description: |-
+                      Pins up to 256 tenants to shards. A tenant that is on another shard is moved while it is served. Default: none.
+
+                      Removing an entry leaves the tenant where it is, and cancels a move that is still copying. `status.moves` shows the progress.
+                    items:
+                      description: The shard that a tenant must be on.
+                      properties:
+                        shard:
+                          description: The number of the shard, from 0 and below `shards`.
+                          format: int64
+                          minimum: 0
+                          type: integer
+                        tenant:
+                          description: The tenant's name in URLs. The tenant need not exist yet.
+                          maxLength: 63
+                          type: string
+                          x-kubernetes-validations:
+                          - message: 'tenancy.placement[].tenant must be a tenant''s name in URLs, without a namespace: lower-case letters, digits and `-`'
+                            rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                      required:
+                      - shard
+                      - tenant
+                      type: object
+                    maxItems: 256
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - tenant
+                    x-kubernetes-list-type: map
                 type: object
               terminationGracePeriodSeconds:
                 default: 45
@@ -2590,6 +2616,67 @@ spec:
                 required:
                 - open
                 type: object
+              mostShards:
+                description: The highest `spec.shards` since a shard was last removed; absent if that is 1. No shard is emptied while more than these run.
+                format: int64
+                minimum: 0
+                type: integer
+              moves:
+                description: Up to 100 moves of tenants between shards. An entry disappears when its move has ended.
+                items:
+                  description: A move of a tenant to another shard.
+                  properties:
+                    bytes:
+                      default: 0
+                      description: The bytes of keys, values and metadata when the move was listed.
+                      format: int64
+                      minimum: 0
+                      type: integer
+                    copiedBytes:
+                      default: 0
+                      description: The part of `bytes` that the target has.
+                      format: int64
+                      minimum: 0
+                      type: integer
+                    from:
+                      description: The source shard.
+                      format: int64
+                      minimum: 0
+                      type: integer
+                    id:
+                      description: The id of the move in the shards' logs.
+                      type: string
+                    message:
+                      description: The cause and its remedy. Set only while the move is blocked.
+                      type: string
+                    phase:
+                      description: Pending, Copying, Switching (the tenant has left the source), Finishing (the target serves it) or Cancelling.
+                      enum:
+                      - Pending
+                      - Copying
+                      - Switching
+                      - Finishing
+                      - Cancelling
+                      type: string
+                    reason:
+                      description: The cause in one word, such as `WritesTooFast`. Set only while the move is blocked.
+                      type: string
+                    tenant:
+                      description: The tenant's name in URLs.
+                      type: string
+                    to:
+                      description: The target shard.
+                      format: int64
+                      minimum: 0
+                      type: integer
+                  required:
+                  - from
+                  - id
+                  - phase
+                  - tenant
+                  - to
+                  type: object
+                type: array
               observedGeneration:
                 description: The generation of the spec that this status describes; -1 until the operator has seen the object.
                 format: int64
@@ -3064,6 +3151,13 @@ spec:
         - fieldPath: .spec.rebuild.shard
           message: 'rebuild.shard must be below shards: use the index of the shard that has lost its quorum'
           rule: '!has(self.spec.rebuild) || self.spec.rebuild.shard < self.spec.shards'
+        - fieldPath: .spec.tenancy.placement
+          message: 'tenancy.placement[].shard must be below shards: change or remove the entry, or raise shards'
+          rule: '!has(self.spec.tenancy) || !has(self.spec.tenancy.placement) || self.spec.tenancy.placement.all(pin, pin.shard < self.spec.shards)'
+        - fieldPath: .spec.shards
+          message: 'shards cannot shrink while deletionProtection is true: keep the number, or set deletionProtection to false'
+          reason: FieldValueForbidden
+          rule: '!self.spec.deletionProtection || self.spec.shards >= oldSelf.spec.shards'
         - fieldPath: .spec.storage.size
           message: 'storage.size may not shrink: a volume cannot be made smaller, so set it to the current size (status.volumeSize) or more'
           reason: FieldValueForbidden

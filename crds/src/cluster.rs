@@ -9,6 +9,7 @@ mod auth;
 mod image;
 mod inherited;
 mod monitoring;
+mod moves;
 mod network_policy;
 mod otlp;
 mod pods;
@@ -34,6 +35,7 @@ pub use auth::{Auth, AuthStatus, IssuerStatus, KUBERNETES_ISSUER, OidcIssuer};
 pub use image::{Image, PullPolicy, PullSecret};
 pub use inherited::InheritedMetadata;
 pub use monitoring::Monitoring;
+pub use moves::{MovePhase, MoveStatus, Pin};
 pub use network_policy::NetworkPolicy;
 pub use otlp::Otlp;
 pub(crate) use pods::resource_rules;
@@ -131,9 +133,10 @@ use crate::rules::{self, Rules};
 )]
 #[serde(rename_all = "camelCase")]
 pub struct KvClusterSpec {
-    /// The number of shards that tenants are spread over, from 1 to 16. It can grow but not shrink. Default 1.
+    /// The number of shards that tenants are spread over, from 1 to 16. Default 1.
     ///
-    /// Each shard is a StatefulSet and a Raft group. A tenant stays on one shard, but every pod accepts requests for every tenant.
+    /// Each shard is a StatefulSet and a Raft group. A tenant lives on one shard, but every pod accepts requests for every tenant. Lowering
+    /// the number moves the tenants of the highest shards to the others, and then removes those shards.
     #[serde(default = "default_shards")]
     #[schemars(extend("x-kubernetes-validations" = shards_rules()))]
     pub shards: i32,
@@ -263,7 +266,7 @@ pub struct KvClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub otlp: Option<Otlp>,
 
-    /// The namespaces that may hold Tenants of this cluster, and tenant defaults and ceilings.
+    /// The namespaces that may hold Tenants of this cluster, tenant defaults and ceilings, and the shards of pinned tenants.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub tenancy: Tenancy,
 
@@ -311,7 +314,7 @@ pub struct KvClusterSpec {
     )))]
     pub initial_restore: Option<String>,
 
-    /// While true, this KvCluster, its volume claims and its namespace cannot be deleted. Default false.
+    /// While true, this KvCluster, its volume claims and its namespace cannot be deleted, nor `shards` lowered. Default false.
     #[serde(default)]
     pub deletion_protection: bool,
 }
@@ -329,13 +332,10 @@ impl KvCluster {
 }
 
 fn shards_rules() -> Rules {
-    let bounded = rules::rule(
+    rules::rule(
         "self >= 1 && self <= 16",
         "shards must be between 1 and 16: for more, create another KvCluster",
-    );
-    let message =
-        "shards cannot shrink, because tenants stay on their shard: keep the number, or export the tenants into a smaller KvCluster";
-    [bounded, rules::transition("self >= oldSelf", message)].concat()
+    )
 }
 
 fn replicas_rules() -> Rules {
@@ -405,6 +405,21 @@ pub(crate) fn object_rules() -> Rules {
             rules::rule(
                 "!has(self.spec.rebuild) || self.spec.rebuild.shard < self.spec.shards",
                 "rebuild.shard must be below shards: use the index of the shard that has lost its quorum",
+            ),
+        ),
+        rules::at_field(
+            "spec.tenancy.placement",
+            rules::rule(
+                "!has(self.spec.tenancy) || !has(self.spec.tenancy.placement) \
+                 || self.spec.tenancy.placement.all(pin, pin.shard < self.spec.shards)",
+                "tenancy.placement[].shard must be below shards: change or remove the entry, or raise shards",
+            ),
+        ),
+        rules::at_field(
+            "spec.shards",
+            rules::transition(
+                "!self.spec.deletionProtection || self.spec.shards >= oldSelf.spec.shards",
+                "shards cannot shrink while deletionProtection is true: keep the number, or set deletionProtection to false",
             ),
         ),
         storage::no_shrink_rule(),

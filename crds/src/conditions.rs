@@ -87,6 +87,12 @@ impl Reason {
     pub const FORMING: Self = Self("Forming");
     /// Progressing: members are being added or removed.
     pub const SCALING: Self = Self("Scaling");
+    /// Progressing: tenants are being moved between shards.
+    pub const MOVING_TENANTS: Self = Self("MovingTenants");
+    /// Progressing: a shard beyond `spec.shards` is about to be removed.
+    pub const REMOVING_SHARD: Self = Self("RemovingShard");
+    /// Degraded: a move, or the removal of a shard, cannot continue. The message gives the cause.
+    pub const MOVE_BLOCKED: Self = Self("MoveBlocked");
     /// Progressing: a member that lost its data is rejoining as a new member.
     pub const REPLACING_MEMBER: Self = Self("ReplacingMember");
     /// Progressing: pods are being updated to a new template.
@@ -319,6 +325,7 @@ const STALLING_AFTER_DEADLINE: &[Reason] = &[
     Reason::ISSUER_UNREACHABLE,
     Reason::FEATURE_LEVEL_TOO_LOW,
     Reason::LEVEL_TOO_LOW,
+    Reason::MOVE_BLOCKED,
     Reason::POD_BLOCKED,
     Reason::QUARANTINED,
     Reason::QUORUM_LOST,

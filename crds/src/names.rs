@@ -9,7 +9,7 @@ pub const LABEL_APPLICATION: &str = "app.kubernetes.io/name";
 pub const LABEL_INSTANCE: &str = "app.kubernetes.io/instance";
 /// The label with the manager of an object, whose value is [`MANAGER`].
 pub const LABEL_MANAGED_BY: &str = "app.kubernetes.io/managed-by";
-/// The label with the purpose of a kvbackup pod: `backup`, `restore` or `drill`.
+/// The label with the purpose of a kvbackup pod: `backup`, `restore`, `drill` or `move`.
 pub const LABEL_COMPONENT: &str = "app.kubernetes.io/component";
 /// The label with the shard's index.
 pub const LABEL_SHARD: &str = "kvfleet.dev/shard";
@@ -19,7 +19,7 @@ pub const LABEL_ROLE: &str = "kvfleet.dev/role";
 pub const LABEL_CLUSTER_ID: &str = "kvfleet.dev/cluster-id";
 /// The label of a credentials Secret with the name of its Tenant's KvCluster.
 pub const LABEL_CLUSTER: &str = "kvfleet.dev/cluster";
-/// The label of a kvbackup pod with the name of its KvBackup or KvRestore.
+/// The label of a kvbackup pod with the name of its KvBackup, KvRestore or KvCluster.
 pub const LABEL_OWNER: &str = "kvfleet.dev/owner";
 /// The label of a grant's Secret with the uid of its Tenant.
 pub const LABEL_GRANT_OF: &str = "kvfleet.dev/grant-of";
@@ -33,6 +33,8 @@ pub const LABEL_ADMITTED: &str = "kvfleet.dev/admitted";
 
 /// The annotation of a volume claim whose shard has been formed.
 pub const ANNOTATION_FORMED: &str = "kvfleet.dev/formed";
+/// The annotation of a volume claim whose shard was empty and is removed.
+pub const ANNOTATION_RETIRED: &str = "kvfleet.dev/retired";
 /// The annotation of a volume claim of shard 0 while its cluster waits for `spec.initialRestore`.
 pub const ANNOTATION_INITIAL_RESTORE: &str = "kvfleet.dev/initial-restore";
 /// The annotation of a pod with the hash of the spec fields that affect it.
@@ -171,6 +173,11 @@ impl ClusterNames {
         self.cluster.clone()
     }
 
+    /// The Job that copies tenants between shards.
+    pub fn move_job(&self) -> String {
+        format!("{}-move", self.cluster)
+    }
+
     /// The PodMonitor of the members of all shards.
     pub fn pod_monitor(&self) -> String {
         self.cluster.clone()
@@ -212,7 +219,7 @@ impl ClusterNames {
         format!("{}-backup-tls", self.cluster)
     }
 
-    /// The Secret with the certificate and key of restores. It exists while a KvRestore of the cluster has not completed.
+    /// The Secret with the certificate and key of restores and moves. It exists while one of them is unfinished.
     pub fn transfer_tls_secret(&self) -> String {
         format!("{}-transfer-tls", self.cluster)
     }
@@ -243,10 +250,10 @@ impl ClusterNames {
         with_label(application, LABEL_INSTANCE, &self.cluster)
     }
 
-    /// The selectors for the cluster's backup agents and restores. Drills are not included: they use a scratch member.
-    pub fn admin_client_selectors(&self) -> [Labels; 2] {
+    /// The selectors for the cluster's backup agents, restores and moves. Drills are not included: they use a scratch member.
+    pub fn admin_client_selectors(&self) -> [Labels; 3] {
         let kvbackup = with_label(self.selector(), LABEL_APPLICATION, BACKUP_APPLICATION);
-        ["backup", "restore"].map(|component| with_label(kvbackup.clone(), LABEL_COMPONENT, component))
+        ["backup", "restore", "move"].map(|component| with_label(kvbackup.clone(), LABEL_COMPONENT, component))
     }
 
     /// The selector for the members of one shard. It never changes.

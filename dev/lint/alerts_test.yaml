@@ -121,3 +121,22 @@ tests:
     - {labels: '{alertname="KvfleetBackupDrillOverdue", name="late"}', value: 1}
     - {labels: '{alertname="KvfleetBackupDrillOverdue", name="never"}', value: 1}
     - {labels: '{alertname="KvfleetBackupDrillFailed", name="failed"}', value: 1}
+- name: a blocked move alerts unless it is paused, and is critical if the tenant is not served
+  interval: 1m
+  input_series:
+  - {series: 'kvfleet_cluster_condition{namespace="a", name="blocked", type="Degraded", status="True", reason="MoveBlocked"}', values: 1+0x20}
+  - {series: 'kvfleet_cluster_moves{namespace="a", name="blocked", phase="Copying", reason="WritesTooFast"}', values: 1+0x20}
+  - {series: 'kvfleet_cluster_condition{namespace="a", name="retried", type="Degraded", status="True", reason="MoveBlocked"}', values: 1+0x9 stale 1+0x10}
+  - {series: 'kvfleet_cluster_condition{namespace="a", name="paused", type="Degraded", status="True", reason="MoveBlocked"}', values: 1+0x20}
+  - {series: 'kvfleet_cluster_condition{namespace="a", name="paused", type="Progressing", status="False", reason="Paused"}', values: 1+0x20}
+  - {series: 'kvfleet_cluster_moves{namespace="a", name="busy", phase="Switching"}', values: 1+0x20}
+  - {series: 'kvfleet_cluster_moves{namespace="a", name="down", phase="Switching", reason="JobUnavailable"}', values: 1+0x20}
+  - {series: 'kvfleet_cluster_moves{namespace="a", name="lost", phase="Copying", reason="SourceLost"}', values: 1+0x20}
+  promql_expr_test:
+  - expr: count by (alertname, name) (ALERTS{alertstate="firing", alertname=~"Kvfleet(Move|Cluster).*"})
+    eval_time: 20m
+    exp_samples:
+    - {labels: '{alertname="KvfleetMoveBlocked", name="blocked"}', value: 1}
+    - {labels: '{alertname="KvfleetMoveBlocked", name="retried"}', value: 1}
+    - {labels: '{alertname="KvfleetMoveInterrupted", name="down"}', value: 1}
+    - {labels: '{alertname="KvfleetMoveInterrupted", name="lost"}', value: 1}

@@ -9,11 +9,13 @@ mod execute;
 #[cfg(test)]
 pub(crate) mod fixtures;
 mod initial_restore;
+pub mod moves;
 mod notation;
 pub(crate) mod objects;
 mod observe;
 mod outcome;
 mod pki;
+pub mod placement;
 mod plan;
 mod poll_interval;
 pub mod preview;
@@ -40,6 +42,7 @@ use kvfleet_crds::{KvCluster, KvClusterStatus, cluster::Formation};
 
 pub(crate) use self::observe::{blockers::latest_warning, pod_state::PodState};
 use self::{
+    moves::MoveJob,
     observe::{Observed, members::is_level_raise_pending},
     outcome::Outcome,
     plan::Step,
@@ -70,11 +73,15 @@ struct ClusterState {
 
 struct ClusterReconciler {
     context: Arc<Context>,
+    move_job: &'static dyn MoveJob,
 }
 
 /// Runs the controller until the future is dropped.
-pub async fn run(context: Arc<Context>, triggers: Queues<KvCluster>) {
-    let reconciler = ClusterReconciler { context: context.clone() };
+pub async fn run(context: Arc<Context>, triggers: Queues<KvCluster>, move_job: &'static dyn MoveJob) {
+    let reconciler = ClusterReconciler {
+        context: context.clone(),
+        move_job,
+    };
     controller::run(&context, reconciler, context.caches.cluster_caches(), triggers).await;
 }
 
@@ -107,7 +114,7 @@ impl Reconciler for ClusterReconciler {
             // The cache is stale. The watch event for the newer version triggers another reconcile.
             return Ok(Some(interval.poll));
         }
-        let results = Box::pin(cached.shards.reconcile(&self.context, cluster)).await?;
+        let results = Box::pin(cached.shards.reconcile(&self.context, self.move_job, cluster)).await?;
         let steady = SteadyState::from_results(&results);
         let mut should_wait = false;
         for (result, state) in results.into_iter().zip(&cached.shards.states) {
@@ -115,19 +122,21 @@ impl Reconciler for ClusterReconciler {
         }
         let since = cached.waiting_since.filter(|_| !memory.has_changed);
         cached.waiting_since = should_wait.then(|| since.unwrap_or_else(Instant::now));
-        cached.steady = steady.filter(|_| !should_wait);
-        Ok(Some(
-            cached
-                .waiting_since
-                .map_or(interval.poll, |since| interval.while_waiting(since.elapsed())),
-        ))
+        let for_moves = cached.shards.moves.requeue();
+        cached.steady = steady.filter(|_| !should_wait && for_moves.is_none());
+        let requeue = cached
+            .waiting_since
+            .map_or(interval.poll, |since| interval.while_waiting(since.elapsed()));
+        Ok(Some(requeue.min(for_moves.unwrap_or(Duration::MAX))))
     }
 
     fn max_backoff(&self, cluster: &KvCluster, state: &ClusterState) -> Duration {
-        max_backoff(
-            &state.shards.status(cluster),
-            PollInterval::for_fleet(self.context.caches.cluster_count()),
-        )
+        let interval = PollInterval::for_fleet(self.context.caches.cluster_count());
+        state
+            .shards
+            .moves
+            .requeue()
+            .unwrap_or_else(|| max_backoff(&state.shards.status(cluster), interval))
     }
 }
 

@@ -70,7 +70,7 @@ pub struct RunArguments {
     /// The architectures that the image is built for, such as amd64. Members are scheduled only on these. Default: all.
     #[arg(long, env = "KVFLEET_NODE_IMAGE_ARCHITECTURES", value_delimiter = ',')]
     pub node_image_architectures: Vec<String>,
-    /// The default image of backup, restore and drill pods. It shares the pull policy, pull secrets and architectures of the member image.
+    /// The default image of the pods that run kvbackup. It shares the pull policy, pull secrets and architectures of the member image.
     #[arg(long, env = "KVFLEET_BACKUP_IMAGE")]
     pub backup_image: Option<String>,
     /// The namespace that the operator runs in.

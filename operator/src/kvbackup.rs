@@ -1,6 +1,6 @@
-//! The pods that run `kvbackup`, shared by the KvBackup and KvRestore controllers.
+//! The pods that run `kvbackup`, shared by backups, restores and moves.
 //!
-//! [`workload::Workload`] describes the pods of one agent, restore or drill. [`pod`], [`job`] and [`network_policy`] build its objects. The
+//! [`workload::Workload`] describes the pods of one agent or Job. [`pod`], [`job`] and [`network_policy`] build its objects. The
 //! pods have no access to the Kubernetes API, so the operator reads their state with [`poll`], [`outcome`] and [`diagnose`].
 
 mod bucket;
@@ -8,6 +8,7 @@ pub mod diagnose;
 #[cfg(test)]
 pub(crate) mod fixtures;
 pub mod job;
+pub mod mover;
 pub mod network_policy;
 pub mod outcome;
 pub mod pod;

@@ -22,6 +22,7 @@ pub mod tenant;
 
 use std::{net::SocketAddr, sync::Arc, time::Instant};
 
+use http_body_util::Either::{Left, Right};
 use hyper::StatusCode;
 use tokio::task::JoinSet;
 
@@ -114,6 +115,7 @@ async fn run_term(client: kube::Client, config: &Config, guard: &LeaseGuard, wat
         caches.restore_caches(),
         |restore| Some(restore.status.as_ref()?.conditions.as_slice()),
     ));
+    metrics.add_collector(Box::new(cluster::moves::MovesCollector(caches.cluster_caches())));
     let context = Context::new(
         client,
         config.clone(),
@@ -127,7 +129,7 @@ async fn run_term(client: kube::Client, config: &Config, guard: &LeaseGuard, wat
     // Separate tasks, so that waking one does not poll the others. Dropping the set aborts them all.
     let mut tasks = JoinSet::new();
     tasks.spawn(watches.run());
-    tasks.spawn(cluster::run(context.clone(), receivers.clusters));
+    tasks.spawn(cluster::run(context.clone(), receivers.clusters, &kvbackup::mover::Mover));
     tasks.spawn(tenant::run(context.clone(), receivers.tenants, receivers.changes));
     tasks.spawn(backup::run(context.clone(), receivers.backups));
     tasks.spawn(restore::run(context.clone(), receivers.restores));
@@ -143,8 +145,8 @@ async fn start_servers(config: &Config, readiness: Readiness, watchdog: Watchdog
     let (mut servers, lease, reporter) = (JoinSet::new(), config.lease_name.clone(), watchdog.clone());
     let probe = move |path: &str| health::handle(path, &readiness, &watchdog);
     let scrape = move |path: &str| match path {
-        "/metrics" => (StatusCode::OK, metrics.scrape(&reporter.report(Instant::now()), &lease)),
-        _ => (StatusCode::NOT_FOUND, "this port serves /metrics\n".to_owned()),
+        "/metrics" => (StatusCode::OK, Left(metrics.scrape(&reporter.report(Instant::now()), &lease))),
+        _ => (StatusCode::NOT_FOUND, Right("this port serves /metrics\n".to_owned())),
     };
     let listener = listen("--health-listen", config.health_listen).await?;
     servers.spawn(http_server::serve(listener, MAX_HEALTH_CONNECTIONS, probe));

@@ -32,12 +32,30 @@ groups:
       summary: The operator cannot reach the members of KvCluster {{ $labels.namespace }}/{{ $labels.name }}.
       description: They may still be serving. The Available condition gives the cause.
   - alert: KvfleetClusterDegraded
-    expr: max by (namespace, name) (kvfleet_cluster_condition{type="Degraded", status="True", reason!="MemberFenced"}) == 1
+    expr: max by (namespace, name) (kvfleet_cluster_condition{type="Degraded", status="True", reason!~"MemberFenced|MoveBlocked"}) == 1
     for: 5m
     labels: {severity: warning}
     annotations:
       summary: KvCluster {{ $labels.namespace }}/{{ $labels.name }} is degraded.
       description: Its Degraded condition gives the cause and the remedy.
+  - alert: KvfleetMoveBlocked
+    expr: >-
+      max by (namespace, name) (max_over_time(kvfleet_cluster_condition{type="Degraded", reason="MoveBlocked"}[2m])) == 1
+      unless on (namespace, name) kvfleet_cluster_condition{type="Progressing", reason="Paused"}
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: KvCluster {{ $labels.namespace }}/{{ $labels.name }} cannot move a tenant or remove a shard.
+      description: Its Degraded condition and status.moves give the cause and the remedy.
+  - alert: KvfleetMoveInterrupted
+    expr: >-
+      max by (namespace, name) (kvfleet_cluster_moves{phase="Switching", reason!=""} or kvfleet_cluster_moves{reason="SourceLost"}) > 0
+      unless on (namespace, name) kvfleet_cluster_condition{type="Available", reason="Hibernated"}
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: A tenant of KvCluster {{ $labels.namespace }}/{{ $labels.name }} is between two shards, and may not be served.
+      description: Its entry in status.moves gives the cause and the remedy.
   - alert: KvfleetTenantNotReady
     expr: max by (namespace, name) (kvfleet_tenant_ready) == 0 unless on (namespace, name) kvfleet_tenant_cluster_on_hold
     for: 15m

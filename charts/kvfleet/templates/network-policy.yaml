@@ -32,7 +32,7 @@ spec:
           app.kubernetes.io/name: kvnode
     ports:
     - port: 9443
-  # The status of backup agents, restores and drills.
+  # The status of backup agents, restores, drills and moves.
   - to:
     - namespaceSelector: {}
       podSelector:

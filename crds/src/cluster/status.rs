@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     auth::AuthStatus,
+    moves::MoveStatus,
     rebuild::RebuildStatus,
     rollout::{Rollout, WindowStatus},
     switchover::SwitchoverStatus,
@@ -84,6 +85,14 @@ pub struct KvClusterStatus {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["index"]))]
     pub shards: Vec<ShardStatus>,
+
+    /// The highest `spec.shards` since a shard was last removed; absent if that is 1. No shard is emptied while more than these run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub most_shards: Option<u32>,
+
+    /// Up to 100 moves of tenants between shards. An entry disappears when its move has ended.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub moves: Vec<MoveStatus>,
 
     /// The number of tenants on this cluster.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -166,9 +166,10 @@ pub struct Retention {
     #[serde(default)]
     pub when_deleted: WhenDeleted,
 
-    /// The policy for the volume of a member that is removed by lowering `replicas`: Retain or Delete. Default Retain.
+    /// The policy for the volume of a member that is removed by lowering `replicas` or `shards`: Retain or Delete. Default Retain.
     ///
-    /// Delete removes it only after the member has left its group, and while all remaining members are caught up.
+    /// Delete removes it only after the member has left its group, and while all remaining members are caught up. The volumes of
+    /// a removed shard are deleted after it has reported that it is empty, and its pods are gone.
     #[serde(default)]
     pub when_scaled: WhenScaled,
 }

@@ -1,9 +1,10 @@
-//! `spec.tenancy`: the allowed namespaces, and the defaults and ceilings for Tenants.
+//! `spec.tenancy`: the allowed namespaces, the defaults and ceilings for Tenants, and their placement.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::moves::Pin;
 use crate::{rules, tenant::TenantPolicy};
 
 /// A cluster's policy for its tenants.
@@ -25,6 +26,20 @@ pub struct Tenancy {
     /// A Tenant that requests more gets `Accepted=False, reason=ExceedsCeiling`. Its last accepted configuration stays in effect.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub ceilings: TenantPolicy,
+
+    /// Pins up to 256 tenants to shards. A tenant that is on another shard is moved while it is served. Default: none.
+    ///
+    /// Removing an entry leaves the tenant where it is, and cancels a move that is still copying. `status.moves` shows the progress.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["tenant"]))]
+    pub placement: Vec<Pin>,
+}
+
+impl Tenancy {
+    /// Returns the shard that `placement` pins this tenant to.
+    pub fn pinned_shard(&self, tenant: &str) -> Option<u32> {
+        self.placement.iter().find(|pin| pin.tenant == tenant).map(|pin| pin.shard)
+    }
 }
 
 /// The namespaces that may hold Tenants of a cluster, in addition to its own.

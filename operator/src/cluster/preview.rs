@@ -1,10 +1,12 @@
 //! Implements `kvfleet-operator plan -f`, which prints the steps that a manifest would cause.
 //!
 //! The API server validates and defaults the manifest in a dry run. The real plan then runs on a simulated copy of each shard. The preview
-//! uses the user's credentials, writes nothing and does not contact the admin ports, so it knows the members only from status.
+//! uses the user's credentials, writes nothing and does not contact the admin ports, so it knows members and tenants only from status.
 
 mod load;
 mod report;
+
+use std::sync::Arc;
 
 use k8s_openapi::jiff::Timestamp;
 use kube::{
@@ -15,7 +17,10 @@ use kvfleet_crds::KvCluster;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::shard::MAX_SHARDS;
+use super::{
+    placement::{PlannedMove, plan_moves},
+    shard::{MAX_SHARDS, kept_count},
+};
 use crate::{
     config::{Config, split_image},
     error::Error,
@@ -37,7 +42,13 @@ pub struct ShardPlan {
     pub namespace: String,
     pub cluster: String,
     pub shard: u32,
+    /// The moves away from this shard, as far as the Tenants' status shows them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub moves: Vec<PlannedMove>,
     pub steps: Vec<String>,
+    /// The KvCluster as the API server would store it, with the number of shards that would remain.
+    #[serde(skip)]
+    pub edited: Arc<KvCluster>,
 }
 
 /// Returns the result of [`plan_shards`] as text.
@@ -57,17 +68,48 @@ pub async fn plan_shards(client: &Client, config: &Config, namespace: &str, mani
             continue;
         };
         let namespace = text("/metadata/namespace").unwrap_or(namespace);
-        let (live, edited) = Box::pin(dry_run(&Api::namespaced(client.clone(), namespace), name, &document)).await?;
+        let (live, mut edited) = Box::pin(dry_run(&Api::namespaced(client.clone(), namespace), name, &document)).await?;
         super::validate::check_window(&edited.spec, Timestamp::now())?;
         let config = &with_repository(config, live.as_ref());
-        for shard in 0..edited.spec.shards.unsigned_abs().min(MAX_SHARDS) {
+        let running = edited
+            .status
+            .as_ref()
+            .and_then(|status| status.shards.last())
+            .map_or(0, |last| last.index.saturating_add(1));
+        if let Some((status, live)) = edited.status.as_mut().zip(live.as_ref()) {
+            // The operator records this in its next reconcile.
+            status.most_shards = status.most_shards.max(Some(live.spec.shards.unsigned_abs()));
+        }
+        let requested = edited.spec.shards.unsigned_abs();
+        let desired = edited
+            .status
+            .as_ref()
+            .map_or(requested, |status| kept_count(&edited, status, running));
+        edited.spec.shards = desired.cast_signed();
+        let edited = Arc::new(edited);
+        let moves = match running > desired || !edited.spec.tenancy.placement.is_empty() {
+            true => plan_moves(&edited.spec, &Box::pin(load::load_tenants(client, &edited)).await?),
+            false => Vec::new(),
+        };
+        for shard in 0..desired.max(running).min(MAX_SHARDS) {
             let mut sim = Box::pin(load::load_shard(client, config, live.as_ref().unwrap_or(&edited), shard)).await?;
-            sim.cluster = edited.clone().into();
+            sim.cluster = edited.clone();
+            let mut steps = report::describe_steps(sim, config)?;
+            if shard >= desired || moves.iter().any(|planned| planned.from == shard) {
+                steps.extend(report::after_moves(&edited, shard));
+            }
+            if (requested..desired).contains(&shard) {
+                steps.push(format!(
+                    "stops here: the volumes hold {running} shards: set shards to {running} before you lower it"
+                ));
+            }
             plans.push(ShardPlan {
                 namespace: namespace.to_owned(),
                 cluster: name.to_owned(),
                 shard,
-                steps: report::describe_steps(sim, config)?,
+                moves: moves.iter().filter(|planned| planned.from == shard).cloned().collect(),
+                steps,
+                edited: edited.clone(),
             });
         }
     }
@@ -83,10 +125,11 @@ pub fn render(plans: &[ShardPlan]) -> String {
     let mut lines = Vec::new();
     for plan in plans {
         lines.push(format!("KvCluster {}/{}, shard {}:", plan.namespace, plan.cluster, plan.shard));
-        if plan.steps.is_empty() {
+        if plan.steps.is_empty() && plan.moves.is_empty() {
             lines.push("  no step: pods, volumes and members stay as they are".to_owned());
         }
-        lines.extend((1..).zip(&plan.steps).map(|(number, step)| format!("  {number}. {step}")));
+        let steps = plan.moves.iter().map(ToString::to_string).chain(plan.steps.iter().cloned());
+        lines.extend((1..).zip(steps).map(|(number, step)| format!("  {number}. {step}")));
     }
     lines.join("\n")
 }

@@ -20,6 +20,17 @@ pub fn replicas(cluster: &KvCluster) -> u32 {
     u32::try_from(cluster.spec.replicas).unwrap_or_default()
 }
 
+/// Returns the number of shards that keep their tenants. Only a decrease that this object has seen empties a shard: a KvCluster that is
+/// recreated over retained volumes may omit `shards` by mistake.
+pub fn kept_count(cluster: &KvCluster, status: &KvClusterStatus, running: u32) -> u32 {
+    let desired = cluster.spec.shards.unsigned_abs();
+    if status.most_shards >= Some(running) {
+        desired
+    } else {
+        desired.max(running)
+    }
+}
+
 /// Narrows the status to one shard, as if the cluster had no other.
 pub fn narrow(mut status: KvClusterStatus, index: u32) -> KvClusterStatus {
     let image = status.shards.first().and_then(|first| first.image.clone());

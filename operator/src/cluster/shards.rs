@@ -18,13 +18,14 @@ use kvfleet_crds::{
 use super::{
     apply::apply,
     initial_restore,
+    moves::{MoveJob, Moves, removal},
     objects::build,
     observe::{Claim, Observed, SiblingShard, claims, fetch::fetch, members::primary},
     outcome::Outcome,
     plan::{Step, rollout::is_rolling},
     reconcile_state::ReconcileState,
     runnable::or_last_good,
-    shard::MAX_SHARDS,
+    shard::{MAX_SHARDS, kept_count, shard},
     status::{
         events,
         merge::{ShardPart, merge},
@@ -45,6 +46,7 @@ pub struct Shards {
     written: Option<WrittenStatus>,
     /// Indexed by shard.
     pub states: Vec<ReconcileState>,
+    pub(super) moves: Moves,
 }
 
 /// The result of reconciling one shard.
@@ -71,13 +73,17 @@ impl Shards {
         Ok(stored.is_some_and(|stored| stored.metadata.resource_version == version(cluster, self.written.as_ref())))
     }
 
-    /// Executes one step in each shard, and writes the status if it has changed.
+    /// Executes one step in each shard and in each move, and writes the status if it has changed.
     ///
     /// # Errors
-    /// [`Error::Kubernetes`] if the status cannot be written. A shard's own error is in its outcome, and stops no other shard.
-    pub async fn reconcile(&mut self, context: &Context, cluster: &Arc<KvCluster>) -> Result<Vec<ShardResult>, Error> {
+    /// [`Error::Kubernetes`] if the status or a retired PVC cannot be written. A shard's own error is in its outcome, and stops no
+    /// other shard.
+    pub async fn reconcile(&mut self, context: &Context, job: &dyn MoveJob, cluster: &Arc<KvCluster>) -> Result<Vec<ShardResult>, Error> {
         let before = self.status(cluster);
-        let count = running_count(cluster, &before, &context.caches.claims(&key(&**cluster)));
+        let claims = context.caches.claims(&key(&**cluster));
+        let count = running_count(cluster, &before, &claims, |shard| {
+            removal::is_unfinished(context, cluster, &claims, shard)
+        });
         let mut shards = self.fetch(context, cluster, count).await;
         let restores = context.caches.restores_of(&key(&**cluster)).unwrap_or_default();
         let initial_restore = shards.first_mut().and_then(|first| {
@@ -99,14 +105,35 @@ impl Shards {
             });
             results.push(result);
         }
-        let status = KvClusterStatus {
+        let observed: Vec<&Observed> = results.iter().map(|result| &result.observed).collect();
+        let access = self.states.first().map(|first| &first.access);
+        let poll = Box::pin(self.moves.prepare(context, job, cluster, &before, &observed, access)).await;
+        for ShardResult { observed, status, .. } in &results {
+            // Tenants are placed on a shard once status shows it as formed.
+            if self.moves.retiring != Some(observed.shard) && shard(status).is_some_and(|own| own.formation == Formation::Formed) {
+                Box::pin(removal::reinstate(context, observed)).await?;
+            }
+        }
+        if poll.as_ref().is_some_and(|poll| poll.removed.is_some()) {
+            parts.pop();
+            self.states.pop();
+        }
+        let most_shards = before.most_shards.min(u32::try_from(parts.len()).ok());
+        let now = Time(Timestamp::now());
+        let mut status = KvClusterStatus {
             initial_restore,
-            ..merge(&parts, &before, cluster.spec.replicas, &Time(Timestamp::now()))
+            most_shards: most_shards.max(Some(desired_count(cluster))).filter(|most| *most > 1),
+            ..merge(&parts, &before, cluster.spec.replicas, &now)
         };
+        self.moves.amend(cluster, poll.as_ref(), &before, &mut status, &now);
         if status != self.status(cluster) {
             write_merged(context, cluster, &mut self.written, status.clone()).await?;
         }
+        if let Some(poll) = poll {
+            Box::pin(self.moves.execute(context, job, cluster, poll, &observed)).await;
+        }
         events::publish(context, cluster, &before, &status).await;
+        Box::pin(removal::delete_claims(context, cluster, &claims, count)).await?;
         Ok(results)
     }
 
@@ -186,7 +213,7 @@ fn link_siblings(shards: &mut [Observed]) {
 fn is_added(observed: &Observed) -> bool {
     observed.shard > 0
         && match observed.formation() {
-            Formation::Pending => claims::formed(observed).is_empty(),
+            Formation::Pending => claims::formed(observed).is_empty() || observed.claims.iter().all(claims::is_retired),
             Formation::Intended => true,
             Formation::Formed => false,
         }
@@ -196,12 +223,14 @@ fn is_added(observed: &Observed) -> bool {
 /// another.
 ///
 /// Shards are added only once the members of shard 0 can forward requests. Older members would reject the tenants of other shards.
-fn running_count(cluster: &KvCluster, status: &KvClusterStatus, claims: &[Claim]) -> u32 {
+fn running_count(cluster: &KvCluster, status: &KvClusterStatus, claims: &[Claim], is_being_removed: impl Fn(u32) -> bool) -> u32 {
     let forwards = status.shards.first().is_some_and(|first| first.level >= Some(LEVEL_SHARDS));
     let allowed = if forwards { desired_count(cluster) } else { 1 };
     let recorded = status.shards.iter().map(|shard| shard.index);
     let highest = recorded.chain(last_with_data(cluster, status, claims)).max();
-    allowed.max(highest.unwrap_or(0).saturating_add(1)).min(MAX_SHARDS)
+    let required = highest.unwrap_or(0).saturating_add(1).min(MAX_SHARDS);
+    let count = allowed.clamp(required, MAX_SHARDS);
+    (required..count).find(|shard| is_being_removed(*shard)).unwrap_or(count)
 }
 
 fn desired_count(cluster: &KvCluster) -> u32 {
@@ -215,7 +244,7 @@ fn last_with_data(cluster: &KvCluster, status: &KvClusterStatus, claims: &[Claim
     }
     let names = ClusterNames::new(cluster.name_any());
     let shard_of = |claim: &Claim| claims::shard_of(&names, &claim.name_any());
-    let formed = || claims.iter().filter(|claim| claims::is_formed(claim));
+    let formed = || claims.iter().filter(|claim| claims::is_formed(claim) && !claims::is_retired(claim));
     let first_shard_id = || claims::cluster_of(formed().find(|claim| shard_of(claim) == Some(0))?);
     let id = status.cluster_id.as_deref().or_else(first_shard_id)?;
     formed()
@@ -224,20 +253,26 @@ fn last_with_data(cluster: &KvCluster, status: &KvClusterStatus, claims: &[Claim
         .max()
 }
 
-/// Returns an error if the number of running shards differs from the spec. The first surplus shard reports it, or the last running one if
-/// there are too few.
+/// Returns an error if the number of running shards differs from the spec, unless that was lowered. The first surplus shard reports it, or
+/// the last running one if there are too few.
 fn count_mismatch(observed: &Observed, step: Option<&Step>, running: u32) -> Option<Error> {
     let desired = desired_count(&observed.cluster);
     let invalid = |problem| Some(Error::InvalidSpec { field: "shards", problem });
-    if observed.shard == desired {
+    if observed.shard == desired && kept_count(&observed.cluster, &observed.status, running) > desired {
         return invalid(format!(
-            "the volumes hold {running} shards, not {desired}; all of them run, so that no tenant loses its data: set it to {running}"
+            "the volumes hold {running} shards, not {desired}; all of them run, so that no tenant loses its data: set it to {running}. \
+             To remove shards, lower it afterwards"
         ));
     }
     // A rollout in progress may bring the required feature level.
     let is_idle = step.is_some_and(|step| step.is_done() || *step == Step::MarkFormed);
     if running >= desired || observed.shard + 1 != running || !is_idle {
         return None;
+    }
+    if shard(&observed.status).is_some_and(|own| own.level >= Some(LEVEL_SHARDS)) {
+        return Some(Error::Pending(format!(
+            "shard {running} is added when its previous pods and volume claims have been deleted"
+        )));
     }
     let needs = format!("{desired} shards need feature level {LEVEL_SHARDS}");
     match primary(observed).and_then(|(leader, _)| leader.report.as_ref()) {

@@ -105,6 +105,8 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
         auth: outcome.auth.as_ref().map(|auth| &auth.status).or(previous.auth.as_ref()).cloned(),
         maintenance_window: window::status(&cluster.spec, observed.now),
         initial_restore: previous.initial_restore.clone(),
+        most_shards: previous.most_shards,
+        moves: previous.moves.clone(),
         shards: vec![ShardStatus {
             index: observed.shard,
             // `merge` fills in both.

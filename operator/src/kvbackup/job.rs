@@ -1,4 +1,4 @@
-//! Builds, creates and deletes the Job of a restore or a drill.
+//! Builds, creates and deletes the Job of a restore, a drill or moves.
 
 use std::sync::Arc;
 

@@ -136,6 +136,7 @@ impl Inputs {
             Component::Backup => "run",
             Component::Restore => "restore",
             Component::Drill => "drill",
+            Component::Move => "move",
         };
         inputs.args.push(command.to_owned());
         inputs.flag("log-format", "json");
@@ -164,15 +165,18 @@ impl Inputs {
         if let Some(secret) = &workload.certificate_secret {
             let (service, namespace) = (workload.cluster_names().peers_service(), workload.namespace());
             inputs.flag("member", &format!("{service}.{namespace}.svc:{PORT_ADMIN}"));
-            // A recreated KvCluster may run more shards than its spec requests.
+            // A surplus shard has tenants until it is removed.
             let running = workload.cluster.status.as_ref().map_or(0, |status| status.shards.len());
             let shards = usize::try_from(workload.cluster.spec.shards).unwrap_or(1).max(running);
-            inputs.flag("shards", &shards.to_string());
+            // A new number would restart the Job of moves in the middle of a copy.
+            if workload.component != Component::Move {
+                inputs.flag("shards", &shards.to_string());
+            }
             inputs.flag("certs", CERTS_DIR);
             let source = secret_volume(workload, secret, &["ca.crt", "tls.crt", "tls.key"]);
             inputs.mount("certs", CERTS_DIR, source, None);
         }
-        if workload.component != Component::Backup {
+        if matches!(workload.component, Component::Restore | Component::Drill) {
             inputs.flag("report-file", REPORT_FILE);
             inputs.flag("temp-dir", "/tmp");
             let source = Volume {

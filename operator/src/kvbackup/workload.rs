@@ -1,4 +1,4 @@
-//! The description of the pods of one agent, restore or drill, and the metadata of their objects.
+//! The description of the pods of one agent or Job, and the metadata of their objects.
 
 use std::borrow::Cow;
 
@@ -24,6 +24,7 @@ pub enum Component {
     Backup,
     Restore,
     Drill,
+    Move,
 }
 
 impl Component {
@@ -33,10 +34,11 @@ impl Component {
             Component::Backup => "backup",
             Component::Restore => "restore",
             Component::Drill => "drill",
+            Component::Move => "move",
         }
     }
 
-    /// Returns the selector for the pods of the KvBackup or KvRestore `owner`. It never changes.
+    /// Returns the selector for the pods of the resource `owner`. It never changes.
     pub fn selector(self, cluster: &str, owner: &str) -> Labels {
         let labels = [
             (LABEL_APPLICATION, BACKUP_APPLICATION),
@@ -52,7 +54,7 @@ impl Component {
 #[derive(Clone, Debug)]
 pub struct Workload<'a> {
     pub component: Component,
-    /// The controller reference to the KvBackup or KvRestore. Its name becomes a label value, so it has at most 63 characters.
+    /// The controller reference to the custom resource. Its name becomes a label value, so it has at most 63 characters.
     pub owner: OwnerReference,
     pub cluster: &'a KvCluster,
     pub repository: &'a Repository,

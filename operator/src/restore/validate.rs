@@ -7,7 +7,7 @@ use kvfleet_api::backup::LEVEL_BACKUP;
 use kvfleet_crds::{
     KvCluster,
     backup::Repository,
-    cluster::Formation,
+    cluster::{Formation, MovePhase, MoveStatus},
     conditions::{ConditionStatus, ConditionType, Reason, find},
     names::ClusterNames,
 };
@@ -130,6 +130,11 @@ fn check_serving(cluster: &KvCluster) -> Result<(), Blocker> {
             "not all shards of the KvCluster {name} are available: see its conditions"
         )));
     }
+    if status.moves.iter().any(delays_restore) {
+        return Err(Blocker::waiting(format!(
+            "tenants of the KvCluster {name} are moving: the restore starts when these moves are cancelled or committed"
+        )));
+    }
     match status.shards.iter().find(|shard| shard.level < Some(LEVEL_BACKUP)) {
         Some(shard) => Err(Blocker::new(
             Reason::LEVEL_TOO_LOW,
@@ -139,6 +144,15 @@ fn check_serving(cluster: &KvCluster) -> Result<(), Blocker> {
             ),
         )),
         None => Ok(()),
+    }
+}
+
+/// A move whose tenant has left cannot be cancelled, and may stay blocked. The members refuse to restore only that tenant meanwhile.
+fn delays_restore(entry: &MoveStatus) -> bool {
+    match entry.phase {
+        MovePhase::Pending | MovePhase::Copying | MovePhase::Cancelling => entry.is_active(),
+        MovePhase::Switching => entry.reason.is_none(),
+        MovePhase::Finishing => false,
     }
 }
 
@@ -194,6 +208,10 @@ mod tests {
     fn restore_needs_every_shard_at_the_backup_level() {
         for (change, expected) in [
             ((|cluster| cluster.spec.shards = 2) as fn(&mut KvCluster), Reason::WAITING),
+            (
+                |cluster| cluster.status.as_mut().unwrap().moves.push(MoveStatus::default()),
+                Reason::WAITING,
+            ),
             (|cluster| cluster.spec.maintenance.paused = true, Reason::WAITING),
             (|cluster| cluster.status.as_mut().unwrap().conditions.clear(), Reason::WAITING),
             (
@@ -204,6 +222,18 @@ mod tests {
             let mut observed = observed(FROM_BACKUP);
             change(Arc::make_mut(observed.cluster.as_mut().unwrap()));
             assert_eq!(blocker(&observed), Some(expected));
+        }
+    }
+
+    #[test]
+    fn restore_waits_only_for_blocked_moves_that_it_can_cancel() {
+        for phase in [MovePhase::Pending, MovePhase::Copying, MovePhase::Switching, MovePhase::Finishing] {
+            let entry = MoveStatus {
+                phase,
+                reason: Some("JobUnavailable".to_owned()),
+                ..MoveStatus::default()
+            };
+            assert_eq!(delays_restore(&entry), phase == MovePhase::Copying);
         }
     }
 

@@ -11,7 +11,7 @@ use std::fmt::Debug;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::{
     Api, Resource, ResourceExt,
-    api::{Patch, PatchParams},
+    api::{DeleteParams, Patch, PatchParams, Preconditions},
     core::NamespaceResourceScope,
 };
 use kvfleet_crds::names::{LABEL_CLUSTER_ID, LABEL_MANAGED_BY, MANAGER};
@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 
 use self::adoption::{adopt, controller, is_orphan_of};
 use super::context::{Context, ObjectId};
-use crate::error::{Error, ErrorKind};
+use crate::error::{Error, ErrorKind, ignore_not_found};
 
 /// Holds the hash of the last applied state. Without it, a field that was removed from the desired state would stay in the object
 /// unnoticed.
@@ -65,6 +65,23 @@ pub async fn adopt_if_orphan<K: Object>(context: &Context, desired: &K) -> Resul
         Some(orphan) => adopt::<K>(context, &orphan.0, &orphan.1).await,
         None => Ok(()),
     }
+}
+
+/// Deletes an object and its dependents, if it exists and `owner` is its controller. Bypasses the cache.
+pub async fn delete_owned<K: Object>(context: &Context, owner: &impl Object, name: &str) -> Result<(), Error> {
+    let (kind, namespace) = (K::kind(&()), owner.namespace().unwrap_or_default());
+    let failed = || Error::kubernetes(format!("delete {kind} {namespace}/{name}"));
+    let api: Api<K> = Api::namespaced(context.client.clone(), &namespace);
+    let live = api.get_metadata_opt(name).await.map_err(failed())?;
+    if let Some(live) = live.filter(|live| controller(&live.metadata).is_some_and(|own| Some(&own.uid) == owner.meta().uid.as_ref())) {
+        let same = DeleteParams::background().preconditions(Preconditions {
+            uid: live.metadata.uid,
+            resource_version: None,
+        });
+        ignore_not_found(api.delete(name, &same).await).map_err(failed())?;
+        tracing::info!(%kind, namespace, name, "deleted");
+    }
+    Ok(())
 }
 
 async fn write<K: Object>(context: &Context, pending: PendingWrite) -> Result<(), Error> {

@@ -51,6 +51,8 @@ pub struct Context {
     pub issuers: IssuerCache,
     /// The clusters on which a Tenant has had a ServiceAccount or OIDC grant in this term.
     pub externally_granted: Locked<BTreeSet<Key>>,
+    /// The clusters on which the Tenant controller has seen a move that status does not list.
+    pub unlisted_moves: Locked<BTreeSet<Key>>,
     pub signed_tenants: SignedTenants,
     pub metrics: Metrics,
     pub terminating: TerminatingNamespaces,
@@ -74,6 +76,7 @@ impl Context {
             secrets,
             issuers: IssuerCache::default(),
             externally_granted: Locked::default(),
+            unlisted_moves: Locked::default(),
             signed_tenants: SignedTenants::default(),
             applied: AppliedCache::default(),
             terminating: TerminatingNamespaces::default(),
@@ -117,6 +120,13 @@ impl Context {
         }
     }
 
+    /// Reports a departure in a shard's log. The KvCluster controller adopts it, and does not look for moves without a cause.
+    pub fn note_departure(&self, cluster: &KvCluster) {
+        if cluster.status.as_ref().is_none_or(|status| status.moves.is_empty()) && self.unlisted_moves.lock().insert(key(cluster)) {
+            self.triggers.cluster(reference(&key(cluster)));
+        }
+    }
+
     /// Periodically drops the state of deleted objects. Never returns.
     pub async fn prune_loop(self: Arc<Self>) {
         loop {
@@ -127,6 +137,7 @@ impl Context {
             self.externally_granted
                 .lock()
                 .retain(|cluster| self.caches.cluster(cluster).is_some());
+            self.unlisted_moves.lock().retain(|cluster| self.caches.cluster(cluster).is_some());
             self.terminating.prune();
         }
     }

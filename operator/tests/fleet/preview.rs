@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// Runs `plan`. Returns whether it succeeded, and its stdout and stderr.
-async fn plan(run: &TestRun<'_>, spec: &str) -> Result<(bool, String)> {
+pub async fn plan(run: &TestRun<'_>, spec: &str) -> Result<(bool, String)> {
     let (mut command, manifest) = (command(&run.fleet.plane.file("kubeconfig")), run.fleet.plane.file("edit.yaml"));
     std::fs::write(
         &manifest,

@@ -29,7 +29,7 @@ fn repository() -> Value {
     json!({ "s3": { "bucket": "backups", "credentialsSecret": "s3" } })
 }
 
-async fn create_restore(run: &TestRun<'_>, name: &str, mut spec: Value) -> Result<()> {
+pub async fn create_restore(run: &TestRun<'_>, name: &str, mut spec: Value) -> Result<()> {
     spec["clusterRef"] = json!({ "name": PROD });
     spec["from"]["repository"] = repository();
     run.create(RESTORE, name, spec).await
@@ -56,7 +56,7 @@ fn flag<'a>(job: &'a Value, name: &str) -> Option<&'a str> {
 }
 
 /// Creates the Job's pod, which serves `report` on a loopback address of its own. Returns the pod's path.
-async fn start_pod(run: &TestRun<'_>, job: &Value, report: Value) -> Result<String> {
+pub async fn start_pod(run: &TestRun<'_>, job: &Value, report: Value) -> Result<String> {
     let address = Ipv4Addr::from(fastrand::u32(0x7f10_0000..0x7ff0_0000));
     let listener = TcpListener::bind((address, STATUS_PORT)).await?;
     let body = Bytes::from(report.to_string());
@@ -129,7 +129,7 @@ fn commit_tenant(run: &TestRun<'_>, shard: u64, name: &str) {
 }
 
 /// Erases the KvCluster's status while the operator is down, and waits until it is rebuilt.
-async fn erase_status(run: &TestRun<'_>) -> Result<()> {
+pub async fn erase_status(run: &TestRun<'_>) -> Result<()> {
     run.fleet.operator.kill();
     let path = format!("{}/status", CLUSTER.path(&run.namespace, PROD));
     run.rest.merge(&path, &json!({ "status": null })).await?;

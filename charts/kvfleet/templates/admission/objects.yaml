@@ -12,8 +12,8 @@ members and backups need, so that a stolen token gives control of no other workl
     expression: "request.operation == 'DELETE' ? '' : request.resource.resource"
   - name: ownerKinds
     expression: >-
-      variables.written in ['deployments', 'jobs'] ? ['KvBackup', 'KvRestore'] :
-      variables.written == 'networkpolicies' ? ['KvCluster', 'KvBackup', 'KvRestore'] : ['KvCluster']
+      variables.written == 'deployments' ? ['KvBackup', 'KvRestore'] :
+      variables.written in ['networkpolicies', 'jobs'] ? ['KvCluster', 'KvBackup', 'KvRestore'] : ['KvCluster']
   validations:
   # Either the label or the owner suffices, so that the operator can restore the other after a manual edit.
   - expression: >-

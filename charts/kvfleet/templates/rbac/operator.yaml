@@ -28,16 +28,17 @@ to the operator's own objects.
 - apiGroups: [apps]
   resources: [statefulsets]
   verbs: [get, list, watch, create, patch, delete]
-# The agent of a KvBackup, and the Jobs of restores and drills.
+# The agent of a KvBackup, and the Jobs of restores, drills and moves.
 - apiGroups: [apps]
   resources: [deployments]
   verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [batch]
   resources: [jobs]
   verbs: [get, list, watch, create, patch, delete]
+# A budget is deleted with its shard.
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
-  verbs: [get, list, watch, create, patch]
+  verbs: [get, list, watch, create, patch, delete]
 # These two are deleted when the spec disables them.
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]
@@ -53,7 +54,7 @@ to the operator's own objects.
 - apiGroups: [""]
   resources: [pods/eviction]
   verbs: [create]
-# Patch marks a formed shard, sets the owner for `whenDeleted: Delete`, and expands claims. Delete removes lost and scaled-down claims.
+# Patch marks a formed or removed shard, sets the owner for `whenDeleted: Delete`, and expands claims. Delete removes lost and scaled-down claims.
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [get, list, watch, patch, delete]

@@ -5,7 +5,7 @@
 use std::time::{Duration, Instant};
 
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
-use kvfleet_crds::cluster::TrustStatus;
+use kvfleet_crds::cluster::{MoveStatus, TrustStatus};
 
 use super::refresh::PodRefresh;
 use crate::{
@@ -19,7 +19,7 @@ use crate::{
 /// Time for a changed Secret to take effect in a backup or restore pod. The kubelet needs up to 90 s.
 const CLIENT_LOAD_TIME: Duration = Duration::from_secs(120);
 
-/// Whether the certificates of backups and of restores are needed. `None` until the cache of that kind has synced.
+/// Whether the certificates of backups, and of restores and moves, are needed. `None` until the cache of that kind has synced.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub struct ClientDemand {
     pub backup: Option<bool>,
@@ -32,7 +32,10 @@ impl ClientDemand {
         let restores = caches.restores_of(&cluster);
         ClientDemand {
             backup: caches.backups_of(&cluster).map(|backups| !backups.is_empty()),
-            transfer: restores.map(|restores| restores.iter().any(|restore| !restore.is_completed())),
+            transfer: match observed.status.moves.iter().any(MoveStatus::is_active) {
+                true => Some(true),
+                false => restores.map(|restores| restores.iter().any(|restore| !restore.is_completed())),
+            },
         }
     }
 }

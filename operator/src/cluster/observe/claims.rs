@@ -7,7 +7,7 @@ use kube::ResourceExt;
 use kvfleet_crds::{
     cluster::Formation,
     conditions::Reason,
-    names::{ANNOTATION_FORMED, ClusterNames, LABEL_CLUSTER_ID},
+    names::{ANNOTATION_FORMED, ANNOTATION_RETIRED, ClusterNames, LABEL_CLUSTER_ID},
 };
 
 use super::{Claim, Observed};
@@ -47,6 +47,11 @@ pub fn cluster_of(claim: &Claim) -> Option<&str> {
 /// Whether the PVC is marked as belonging to a formed group.
 pub fn is_formed(claim: &Claim) -> bool {
     claim.annotations().contains_key(ANNOTATION_FORMED)
+}
+
+/// Whether the PVC is marked as belonging to an empty shard that is removed.
+pub fn is_retired(claim: &Claim) -> bool {
+    claim.annotations().contains_key(ANNOTATION_RETIRED)
 }
 
 /// Returns the id of the cluster whose data the PVCs hold, if any. The PVCs below `replicas` decide. If there are none, the others do,

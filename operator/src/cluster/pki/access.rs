@@ -193,6 +193,20 @@ impl AccessState {
         }
     }
 
+    /// Whether every responding member has the current `access.json`, and so the number of shards. `observed` is shard 0.
+    pub fn is_shard_count_loaded(&self, observed: &Observed) -> bool {
+        let mut responding = observed.all_members().filter(|member| member.report.is_some());
+        let current = self.last.as_ref().filter(|last| last.inputs == inputs(observed));
+        current.is_some_and(|last| {
+            responding.all(|member| {
+                member
+                    .access
+                    .report()
+                    .is_some_and(|loaded| loaded.settings == last.expected.settings)
+            })
+        })
+    }
+
     pub(super) fn reset(&mut self) {
         self.last = None;
     }

@@ -1,6 +1,6 @@
 //! Maintains `<cluster>-backup-tls` and `<cluster>-transfer-tls`, the certificates of `kvbackup`.
 //!
-//! They can read all records, so each exists only while the cluster has a KvBackup or an unfinished KvRestore, respectively.
+//! They can read all records, so each exists only while the cluster has a KvBackup, or an unfinished KvRestore or move, respectively.
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{

@@ -1,4 +1,4 @@
-//! Loads a live shard into the simulator, using only objects that a user can read.
+//! Loads a live shard into the simulator, and the tenants of all shards, using only objects that a user can read.
 
 use k8s_openapi::{
     api::{
@@ -7,21 +7,22 @@ use k8s_openapi::{
     },
     jiff::Timestamp,
 };
-use kube::{Api, Client, ResourceExt};
+use kube::{Api, Client, ResourceExt, api::ListParams};
 use kvfleet_crds::{
-    KvCluster,
-    cluster::{Formation, MemberRole},
+    KvCluster, Tenant,
+    cluster::{Formation, FromNamespaces, MemberRole},
 };
 
 use crate::{
     cluster::{
         observe::{claims::is_formed, pods::pod_info, release_0_1},
+        placement::{ShardTenants, TenantSize, is_nearly_full},
         shard::{MAX_PODS, shard},
         simulator::{SimMember, SimStatefulSet, Simulator},
     },
     config::Config,
     error::Error,
-    runtime::apply::Object,
+    runtime::{apply::Object, caches::tenants::cluster_of, key::key},
 };
 
 pub(super) async fn load_shard(client: &Client, config: &Config, cluster: &KvCluster, index: u32) -> Result<Simulator, Error> {
@@ -43,6 +44,33 @@ pub(super) async fn load_shard(client: &Client, config: &Config, cluster: &KvClu
         sim.settings = sim.decide(config).ok().map(|decision| (decision.validated.settings, 1));
     }
     Ok(sim)
+}
+
+/// Omits released tenants, which have no object, and other namespaces if the user may not list their Tenants.
+pub(super) async fn load_tenants(client: &Client, cluster: &KvCluster) -> Result<Vec<ShardTenants>, Error> {
+    let (own, all) = (Api::<Tenant>::namespaced(client.clone(), &key(cluster).0), ListParams::default());
+    let listed = match cluster.spec.tenancy.allowed_namespaces.from {
+        FromNamespaces::Same => own.list(&all).await,
+        FromNamespaces::All | FromNamespaces::Selector => match Api::all(client.clone()).list(&all).await {
+            Err(kube::Error::Api(status)) if status.code == 403 => own.list(&all).await,
+            listed => listed,
+        },
+    };
+    let mut tenants = listed.map_err(Error::kubernetes("list the Tenants"))?.items;
+    tenants.retain(|tenant| cluster_of(tenant) == key(cluster));
+    let size = cluster.spec.storage.size.bytes().unwrap_or_default();
+    let shards = cluster.status.iter().flat_map(|status| &status.shards).map(|shard| {
+        let mut free = shard.members.iter().filter_map(|member| member.storage_room.as_ref()?.bytes().ok());
+        ShardTenants {
+            shard: shard.index,
+            is_nearly_full: free.any(|bytes| is_nearly_full(bytes, size)),
+            tenants: tenants
+                .iter()
+                .filter_map(|tenant| TenantSize::on_shard(tenant, shard.index))
+                .collect(),
+        }
+    });
+    Ok(shards.collect())
 }
 
 async fn get<K: Object>(client: &Client, cluster: &KvCluster, name: String) -> Result<Option<K>, Error> {

@@ -1,6 +1,10 @@
 //! Runs the plan to completion on a simulated shard and describes its steps.
 
-use kvfleet_crds::cluster::SwitchoverPhase;
+use kvfleet_api::moves::LEVEL_MOVES;
+use kvfleet_crds::{
+    KvCluster,
+    cluster::{SwitchoverPhase, WhenScaled},
+};
 
 use crate::{
     cluster::{
@@ -56,6 +60,25 @@ pub(super) fn describe_steps(mut sim: Simulator, config: &Config) -> Result<Vec<
     }
     lines.extend(waiting.or(unsupported.map(|error| format!("stops here: {error}"))));
     Ok(lines)
+}
+
+/// Describes the removal of a surplus shard, and a feature level that blocks moves.
+pub(super) fn after_moves(cluster: &KvCluster, shard: u32) -> impl Iterator<Item = String> {
+    let storage = &cluster.spec.storage;
+    let claims = match storage.retention.when_scaled {
+        _ if storage.is_in_memory() => "",
+        WhenScaled::Retain => "; its volume claims are kept",
+        WhenScaled::Delete => ", and deleting its volume claims",
+    };
+    let removal = (shard >= cluster.spec.shards.unsigned_abs()).then(|| format!("removing the shard when it is empty{claims}"));
+    let mut levels = cluster
+        .status
+        .iter()
+        .flat_map(|status| &status.shards)
+        .filter_map(|shard| shard.level);
+    let is_too_low = levels.any(|level| level < LEVEL_MOVES);
+    let wait = is_too_low.then(|| format!("waiting for feature level {LEVEL_MOVES}, which moves need on every shard"));
+    wait.into_iter().chain(removal)
 }
 
 /// Describes a refusal that status does not record yet. A simulated shard has no siblings, so it skips their requests.

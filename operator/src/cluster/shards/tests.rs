@@ -2,6 +2,7 @@ use kvfleet_api::admin::{LEVEL_SHARDS, Role};
 use kvfleet_crds::{
     cluster::ShardStatus,
     conditions::{Observation, Reason, find, transition},
+    names::ANNOTATION_RETIRED,
 };
 
 use super::*;
@@ -93,8 +94,10 @@ fn shards_are_added_only_once_members_can_forward() {
     shard.status = part(0, true).status;
     for (level, expected) in [(None, 1), (Some(LEVEL_SHARDS - 1), 1), (Some(LEVEL_SHARDS), 3)] {
         shard.status.shards[0].level = level;
-        assert_eq!(running_count(&shard.cluster, &shard.status, &[]), expected);
+        assert_eq!(running_count(&shard.cluster, &shard.status, &[], |_| false), expected);
     }
+    assert_eq!(running_count(&shard.cluster, &shard.status, &[], |shard| shard == 2), 2);
+    shard.status.shards[0].level = Some(LEVEL_SHARDS - 1);
     let mut older = fixtures::report(0, Role::Primary);
     older.supported_levels.highest = LEVEL_SHARDS - 1;
     shard.members[0].report = Some(older);
@@ -105,18 +108,33 @@ fn shards_are_added_only_once_members_can_forward() {
 
 #[test]
 fn recreated_cluster_runs_every_shard_with_data() {
-    let mut shard = observed(ONE);
-    let claims = [
+    let shard = observed(ONE);
+    let mut claims = [
         claim("data-prod-s0-0", Some("own"), true),
         claim("data-prod-s1-2", Some("own"), true),
         claim("data-prod-s2-0", Some("own"), false),
         claim("data-prod-s3-0", Some("other"), true),
         claim("data-prod-s4-0-copy", Some("own"), true),
     ];
-    assert_eq!(running_count(&shard.cluster, &shard.status, &claims), 2);
+    assert_eq!(running_count(&shard.cluster, &shard.status, &claims, |_| true), 2);
+    Arc::make_mut(&mut claims[1])
+        .annotations_mut()
+        .insert(ANNOTATION_RETIRED.to_owned(), "true".to_owned());
+    assert_eq!(running_count(&shard.cluster, &shard.status, &claims, |_| false), 1);
+}
+
+#[test]
+fn only_a_decrease_empties_a_shard() {
+    let mut shard = observed(ONE);
     shard.shard = 1;
-    let actual = count_mismatch(&shard, None, 2).unwrap().to_string();
-    assert!(actual.contains("set it to 2"), "{actual}");
+    for (most_shards, kept) in [(None, 3), (Some(2), 3), (Some(3), 1)] {
+        shard.status.most_shards = most_shards;
+        assert_eq!(kept_count(&shard.cluster, &shard.status, 3), kept);
+        assert_eq!(
+            count_mismatch(&shard, None, 3).is_some_and(|error| error.to_string().contains("set it to 3")),
+            kept == 3
+        );
+    }
 }
 
 #[test]

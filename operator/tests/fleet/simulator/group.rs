@@ -8,6 +8,7 @@ use std::{
 use kvfleet_api::admin::Settings;
 use serde_json::{Value, json};
 
+use super::moves::SimMoves;
 use crate::objects::JsonExt;
 
 /// Time for which a member lags after it starts or joins. It is longer than the operator needs for its next step, so an operator that fails
@@ -36,6 +37,7 @@ pub struct SimGroup {
     /// The settings in the format of the admin API.
     pub settings: Value,
     pub tenants: BTreeMap<String, Value>,
+    pub moves: SimMoves,
 }
 
 impl SimGroup {
@@ -48,6 +50,7 @@ impl SimGroup {
             revision: 0,
             settings: json!({ "revision": 0, "settings": Settings::default() }),
             tenants: BTreeMap::new(),
+            moves: SimMoves::default(),
         };
         voters.for_each(|voter| group.add(voter).voter = true);
         group

@@ -1027,14 +1027,41 @@ spec:
   service:
     type: ExternalName
 ---
+# case: cluster-shards-pinned-twice
+# expect: Duplicate value
+apiVersion: kvfleet.dev/v1alpha1
+kind: KvCluster
+metadata:
+  name: shards-pinned-twice
+spec:
+  shards: 2
+  storage:
+    size: 1Gi
+  tenancy:
+    placement: [{tenant: acme, shard: 1}, {tenant: acme, shard: 0}]
+---
+# case: cluster-shards-pinned-with-namespace
+# expect: must be a tenant's name in URLs
+apiVersion: kvfleet.dev/v1alpha1
+kind: KvCluster
+metadata:
+  name: shards-pinned-with-namespace
+spec:
+  shards: 2
+  storage:
+    size: 1Gi
+  tenancy:
+    placement: [{tenant: apps/acme, shard: 1}]
+---
 # case: cluster-shards-shrunk
-# expect: shards cannot shrink
+# expect: shards cannot shrink while deletionProtection
 apiVersion: kvfleet.dev/v1alpha1
 kind: KvCluster
 metadata:
   name: shards-shrunk
 spec:
   shards: 2
+  deletionProtection: true
   storage:
     size: 1Gi
 ---
@@ -1044,8 +1071,33 @@ metadata:
   name: shards-shrunk
 spec:
   shards: 1
+  deletionProtection: true
   storage:
     size: 1Gi
+---
+# case: cluster-shards-shrunk-below-pin
+# expect: tenancy.placement[].shard must be below shards
+apiVersion: kvfleet.dev/v1alpha1
+kind: KvCluster
+metadata:
+  name: shards-shrunk-below-pin
+spec:
+  shards: 2
+  storage:
+    size: 1Gi
+  tenancy:
+    placement: [{tenant: acme, shard: 1}]
+---
+apiVersion: kvfleet.dev/v1alpha1
+kind: KvCluster
+metadata:
+  name: shards-shrunk-below-pin
+spec:
+  shards: 1
+  storage:
+    size: 1Gi
+  tenancy:
+    placement: [{tenant: acme, shard: 1}]
 ---
 # case: cluster-shards-too-many
 # expect: shards must be between 1 and 16

@@ -1,0 +1,173 @@
+//! The Job of a cluster that runs `kvbackup move --pending`. It takes its work from the shards, so one Job serves all moves.
+
+use std::borrow::Cow;
+
+use futures::{FutureExt, future::BoxFuture};
+use k8s_openapi::{
+    api::{batch::v1::Job, networking::v1::NetworkPolicy},
+    jiff::{SignedDuration, Timestamp},
+};
+use kube::{Api, ResourceExt};
+use kvfleet_api::moves::MoverStatus;
+use kvfleet_crds::{
+    KvCluster,
+    backup::{PodSettings, Repository},
+    names::{ANNOTATION_SPEC_HASH, ClusterNames},
+};
+
+use super::{
+    diagnose,
+    job::{self, JobOptions},
+    network_policy, outcome, pod, poll,
+    workload::{Component, Workload, is_selected},
+};
+use crate::{
+    cluster::moves::MoveJob,
+    config::Config,
+    error::Error,
+    runtime::{
+        apply::{adoption::controller, controller_of, delete_owned},
+        context::Context,
+        key::key,
+    },
+};
+
+/// Time that a new Job has to respond. A failed Job is replaced at this age, because the Job controller's own backoff grows to minutes.
+const START_TIME: SignedDuration = SignedDuration::from_secs(30);
+
+static NO_REPOSITORY: Repository = Repository {
+    s3: None,
+    azure: None,
+    gcs: None,
+    volume: None,
+    proxy: None,
+};
+
+pub struct Mover;
+
+impl MoveJob for Mover {
+    fn run<'a>(&self, context: &'a Context, cluster: &'a KvCluster) -> BoxFuture<'a, Result<MoverStatus, Error>> {
+        run(context, cluster).boxed()
+    }
+
+    fn remove<'a>(&self, context: &'a Context, cluster: &'a KvCluster) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            let workload = workload(cluster, &context.config)?;
+            delete_owned::<Job>(context, cluster, &workload.cluster_names().move_job()).await?;
+            delete_owned::<NetworkPolicy>(context, cluster, &workload.policy_name()).await
+        })
+    }
+}
+
+/// The pod runs where members may run, and reaches only them and DNS.
+fn workload<'a>(cluster: &'a KvCluster, config: &'a Config) -> Result<Workload<'a>, Error> {
+    let spec = &cluster.spec;
+    Ok(Workload {
+        component: Component::Move,
+        owner: controller_of(cluster)?,
+        cluster,
+        repository: &NO_REPOSITORY,
+        settings: Cow::Owned(PodSettings {
+            service_account_name: spec.service_account_name.clone(),
+            node_selector: spec.node_selector.clone(),
+            tolerations: spec.tolerations.clone(),
+            egress: spec.network_policy.enabled.then(Vec::new),
+            ..PodSettings::default()
+        }),
+        certificate_secret: Some(ClusterNames::new(cluster.name_any()).transfer_tls_secret()),
+        identity_secret: None,
+        config,
+    })
+}
+
+fn build(workload: &Workload) -> Result<Job, Error> {
+    if workload.config.backup_image.is_none() {
+        return Err(Error::Pending(
+            "the operator has no image for the Job: start it with --backup-image".to_owned(),
+        ));
+    }
+    let template = pod::template(workload, vec!["--pending".to_owned()])?;
+    let hash = template.metadata.as_ref().and_then(pod::spec_hash).unwrap_or_default().to_owned();
+    let mut job = job::build(workload, workload.cluster_names().move_job(), template, JobOptions::default());
+    job.annotations_mut().insert(ANNOTATION_SPEC_HASH.to_owned(), hash);
+    Ok(job)
+}
+
+async fn run(context: &Context, cluster: &KvCluster) -> Result<MoverStatus, Error> {
+    let workload = workload(cluster, &context.config)?;
+    let desired = build(&workload)?;
+    let (namespace, name) = key(&desired);
+    Box::pin(network_policy::apply(context, &workload)).await?;
+    let pods = context
+        .caches
+        .workloads(&namespace)
+        .map(|caches| caches.pods.of_cluster(&key(cluster)));
+    let pods = pods.unwrap_or_default();
+    // The cache would not show a foreign Job of this name.
+    let live = Api::<Job>::namespaced(context.client.clone(), &namespace).get_opt(&name).await;
+    let Some(live) = live.map_err(Error::kubernetes(format!("read Job {namespace}/{name}")))? else {
+        return Box::pin(job::create(context, &desired)).await.map(|()| MoverStatus::default());
+    };
+    if !is_selected(&live, &workload.own_labels()) {
+        return Err(Error::NotOwned {
+            kind: "Job".to_owned(),
+            name,
+        });
+    }
+    let is_new = live
+        .creation_timestamp()
+        .is_some_and(|time| Timestamp::now().duration_since(time.0) < START_TIME);
+    let is_current = controller(&live.metadata).is_some_and(|owner| owner.uid == workload.owner.uid)
+        && pod::spec_hash(&live.metadata) == pod::spec_hash(&desired.metadata);
+    let has_ended = outcome::outcome(&live, &pods).is_some();
+    if !is_current || (has_ended && !is_new) {
+        return job::delete(context, &live).await.map(|()| MoverStatus::default());
+    }
+    if has_ended {
+        return Err(Error::Pending(format!(
+            "the Job {name} has ended, and will be replaced: see its log"
+        )));
+    }
+    let last_pod = outcome::last_pod(&live, &pods);
+    let polled = match last_pod {
+        Some(pod) => poll::status::<MoverStatus>(pod).await,
+        None => Err(poll::PollError::NotRunning),
+    };
+    match polled {
+        Ok(mut status) => {
+            for blocked in &mut status.blocked {
+                (blocked.reason, blocked.message) = (outcome::truncated(&blocked.reason), outcome::truncated(&blocked.message));
+            }
+            Ok(status)
+        }
+        Err(_) if is_new => Ok(MoverStatus::default()),
+        Err(error) => {
+            let cause = Box::pin(diagnose::job(context, &live, last_pod)).await;
+            Err(Error::Pending(cause.unwrap_or_else(|| format!("Job {name}: {error}"))))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{cluster::fixtures::config, kvbackup::fixtures::cluster};
+
+    #[test]
+    fn job_reaches_only_members_and_outlasts_a_change_of_shards() {
+        let (config, two, three) = (config(), cluster("shards: 2"), cluster("shards: 3"));
+        let [two, three] = [&two, &three].map(|cluster| workload(cluster, &config).unwrap());
+        let job = build(&two).unwrap();
+        assert_eq!(job, build(&three).unwrap());
+        assert_eq!(
+            job.spec.unwrap().template.spec.unwrap().containers[0]
+                .args
+                .as_ref()
+                .unwrap()
+                .join(" "),
+            "move --log-format=json --status-address=[::]:8081 --member=prod-peers.storage.svc:9443 --certs=/etc/kvbackup/certs --pending"
+        );
+        let egress = network_policy::build(&two).unwrap().spec.unwrap().egress.unwrap();
+        assert!(egress.len() == 2 && egress.iter().all(|rule| rule.ports.is_some()), "{egress:?}");
+    }
+}

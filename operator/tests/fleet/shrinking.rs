@@ -1,0 +1,247 @@
+//! Tests the KvCluster controller's side of moves, and the removal of shards. The operator is killed in each phase.
+
+use std::net::{Ipv4Addr, SocketAddr};
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+};
+
+use crate::{
+    convergence::converged,
+    harness::Fleet,
+    objects::{CLUSTER, CONFIG_MAP, JOB, JsonExt, NETWORK_POLICY, PDB, POD, PVC, RESTORE, SECRET, STS},
+    preview::plan,
+    restores::{create_restore, erase_status, start_pod},
+    run::TestRun,
+    simulator::{
+        certificates::file,
+        state::{PROD, SimState},
+    },
+};
+
+const MOVE_JOB: &str = "prod-move";
+
+/// Creates two shards of one member, with the Tenant `acme` on shard 1 and no pin.
+async fn two_shards(fleet: &Fleet) -> Result<TestRun<'_>> {
+    let run = TestRun::new(fleet, 0).await?;
+    let spec = json!({ "shards": 2, "replicas": 1, "image": { "tag": "0.4.0" }, "storage": { "size": "1Gi" } });
+    run.create(CLUSTER, PROD, spec).await?;
+    run.wait_until(&converged).await?;
+    ensure!(polls(&run.state.borrow()) == 0, "a cluster without moves was polled for them");
+    pin(&run, Some(1)).await?;
+    run.wait_until(&converged).await?;
+    run.create_tenant("acme", "Delete").await?;
+    run.wait_until(&converged).await?;
+    pin(&run, None).await?;
+    Ok(run)
+}
+
+async fn pin(run: &TestRun<'_>, shard: Option<u32>) -> Result<()> {
+    let placement = shard.map(|shard| json!([{ "tenant": "acme", "shard": shard }]));
+    run.edit_cluster(json!({ "tenancy": { "placement": placement } })).await
+}
+
+fn polls(state: &SimState) -> u64 {
+    state.groups[&0].moves.polls
+}
+
+/// Waits until a whole poll, with its steps, has followed the present state.
+async fn wait_for_poll(run: &TestRun<'_>) -> Result<()> {
+    let before = polls(&run.state.borrow());
+    run.wait_for("two polls", &|state| polls(state) >= before + 2).await
+}
+
+/// Waits for the phase, and then kills the operator.
+async fn reach(run: &TestRun<'_>, phase: &str, reason: Option<&str>) -> Result<()> {
+    run.wait_until(&|state| {
+        let entry = state.cluster().at("/status/moves/0");
+        ensure!(
+            entry["phase"] == phase && reason.is_none_or(|reason| entry["reason"] == reason),
+            "not {phase} {reason:?}: {entry}"
+        );
+        Ok(())
+    })
+    .await?;
+    run.fleet.operator.restart();
+    Ok(())
+}
+
+fn seal(state: &mut SimState) {
+    let mut row = state.groups[&1].tenants["acme"].clone();
+    let departure = row["departure"].take();
+    row["origin"] = json!({ "shard": 1, "id": row["id"], "moves": 1 });
+    let target = state.groups.get_mut(&0).unwrap();
+    target.revision = target.revision.max(row.number("/revision"));
+    let stage = json!({ "id": departure["id"], "arrival": { "from": 1, "sealed": 1 }, "row": row });
+    target.moves.stages.insert("acme".to_owned(), stage);
+}
+
+fn leave(state: &mut SimState) {
+    let source = state.groups.get_mut(&1).unwrap();
+    source.tenants.get_mut("acme").unwrap()["departure"]["left"] = json!({ "freeze": 1, "revision": 1, "atMs": source.moves.clock_ms });
+}
+
+fn pass_a_minute(state: &mut SimState) {
+    state.groups.values_mut().for_each(|group| group.moves.clock_ms += 60_000);
+}
+
+/// Advances the clocks by a minute per poll until shard 1 and its objects are gone.
+async fn wait_for_removal(run: &TestRun<'_>) -> Result<()> {
+    let is_removed = |state: &SimState| state.cluster().items("/status/shards").count() == 1;
+    for _ in 0..100 {
+        let before = polls(&run.state.borrow());
+        run.state.send_modify(pass_a_minute);
+        run.wait_for("a poll", &|state| is_removed(state) || polls(state) > before).await?;
+    }
+    let are_gone = |state: &SimState| [STS, PDB, POD, CONFIG_MAP].into_iter().all(|kind| state.all(kind).count() == 1);
+    let is_uncounted = |state: &SimState| {
+        let settings = file(&state.get(SECRET, "prod-peer-tls").unwrap()["data"], "access.json");
+        serde_json::from_str::<Value>(&settings).unwrap().number("/shards") < 2
+    };
+    run.wait_for("shard 1 is gone", &|state| {
+        is_removed(state) && are_gone(state) && is_uncounted(state) && state.cluster().is_ready()
+    })
+    .await
+}
+
+async fn scrape(address: SocketAddr) -> Result<String> {
+    let (mut stream, mut text) = (TcpStream::connect(address).await?, String::new());
+    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await?;
+    stream.read_to_string(&mut text).await?;
+    Ok(text)
+}
+
+fn job_objects(state: &SimState) -> usize {
+    let objects = [(JOB, MOVE_JOB), (SECRET, "prod-transfer-tls"), (NETWORK_POLICY, "prod.move")];
+    objects.into_iter().filter_map(|(kind, name)| state.get(kind, name)).count()
+}
+
+#[tokio::test]
+async fn surplus_shard_is_emptied_removed_and_added_again() -> Result<()> {
+    let fleet = Fleet::start().await?;
+    let run = two_shards(&fleet).await?;
+    let (_, output) = plan(&run, "{replicas: 1, image: {tag: 0.4.0}, storage: {size: 1Gi}}").await?;
+    ensure!(
+        output.contains("moving the tenant acme to shard 0") && output.contains("removing the shard"),
+        "{output}"
+    );
+    let token = run.get(SECRET, "acme-kv-credentials")?["data"].take();
+    run.edit_cluster(json!({ "shards": 1, "maintenance": { "paused": true } })).await?;
+    reach(&run, "Pending", Some("Paused")).await?;
+    run.edit_cluster(json!({ "maintenance": { "paused": false } })).await?;
+    reach(&run, "Copying", None).await?;
+    run.wait_for("the Job, its policy and its certificate", &|state| job_objects(state) == 3)
+        .await?;
+    run.wait_for_condition(CLUSTER, PROD, "Progressing", "MovingTenants", "acme from shard 1 to 0")
+        .await?;
+    // The Job dies before its commit.
+    run.state.send_modify(seal);
+    run.state.send_modify(leave);
+    reach(&run, "Finishing", None).await?;
+    wait_for_poll(&run).await?;
+
+    run.state.send_modify(|state| {
+        let target = state.groups.get_mut(&0).unwrap();
+        target.tenants.clear();
+        target.moves.commits.clear();
+        pass_a_minute(state);
+    });
+    reach(&run, "Switching", None).await?;
+    wait_for_poll(&run).await?;
+    ensure!(
+        run.state.borrow().groups[&1].tenants.contains_key("acme"),
+        "the only copy was deleted"
+    );
+    run.state.send_modify(seal);
+    run.wait_for_event("TenantsMoved", "acme").await?;
+    run.wait_for_condition(CLUSTER, PROD, "Ready", "RemovingShard", "shard 1").await?;
+    fleet.operator.restart();
+    wait_for_removal(&run).await?;
+    run.wait_for("the Job's objects are deleted", &|state| job_objects(state) == 0)
+        .await?;
+    ensure!(run.get(SECRET, "acme-kv-credentials")?["data"] == token);
+
+    // The retired claim does not revive the shard, but a higher number resumes its group.
+    erase_status(&run).await?;
+    ensure!(run.get(STS, "prod-s1").is_err());
+    run.edit_cluster(json!({ "shards": 2 })).await?;
+    run.wait_until(&converged).await?;
+    let is_unmarked = |claim: &Value| claim.at("/metadata/annotations/kvfleet.dev~1retired").is_null();
+    run.wait_for("no claim is retired", &|state| state.all(PVC).all(is_unmarked))
+        .await?;
+
+    let claim = run.get(PVC, "data-prod-s1-0")?;
+    run.state.send_modify(|state| _ = state.deletable.insert(claim.uid().to_owned()));
+    run.edit_cluster(json!({ "shards": 1, "storage": { "retention": { "whenScaled": "Delete" } } }))
+        .await?;
+    wait_for_removal(&run).await?;
+    run.wait_for("the claim is deleted", &|state| state.current(PVC, &claim).is_none())
+        .await?;
+    run.state.send_modify(|state| _ = state.groups.remove(&1));
+    run.edit_cluster(json!({ "shards": 2 })).await?;
+    run.wait_until(&converged).await
+}
+
+#[tokio::test]
+async fn blocked_move_yields_to_a_restore_and_an_unlisted_one_is_adopted() -> Result<()> {
+    let fleet = Fleet::start().await?;
+    let run = two_shards(&fleet).await?;
+    let metrics = std::net::TcpListener::bind((Ipv4Addr::from(fastrand::u32(0x7f10_0000..0x7ff0_0000)), 0))?.local_addr()?;
+    fleet.operator.flags.lock().unwrap().push(format!("--metrics-listen={metrics}"));
+    // A shard that cannot start holds no move back, and can be removed. A foreign budget keeps the operator from creating its pods.
+    let metadata = json!({ "name": "prod-s2", "namespace": run.namespace });
+    run.rest
+        .create(&json!({ "apiVersion": PDB.version, "kind": PDB.name, "metadata": metadata, "spec": {} }))
+        .await?;
+    run.edit_cluster(json!({ "shards": 3 })).await?;
+    run.wait_for_degraded("ObjectNotOwned", "prod-s2").await?;
+    pin(&run, Some(0)).await?;
+    reach(&run, "Copying", None).await?;
+    run.edit_cluster(json!({ "shards": 2 })).await?;
+    run.wait_for_event("ShardRemoved", "shard 2").await?;
+    run.get(PDB, "prod-s2")?;
+    run.wait_for("the Job exists", &|state| job_objects(state) == 3).await?;
+    let id = run.get(CLUSTER, PROD)?.at("/status/moves/0/id").clone();
+    let blocked = json!({ "id": id, "tenant": "acme", "reason": "WritesTooFast", "message": "lower its rate" });
+    start_pod(&run, &run.get(JOB, MOVE_JOB)?, json!({ "blocked": [blocked] })).await?;
+    run.wait_for_degraded("MoveBlocked", "WritesTooFast: lower its rate").await?;
+    let series = r#"kvfleet_cluster_moves{namespace="run-0000",name="prod",phase="Copying",reason="WritesTooFast"} 1"#;
+    for attempt in 0.. {
+        let text = scrape(metrics).await?;
+        if text.contains(series) {
+            break;
+        }
+        ensure!(attempt < 10, "{text}");
+        wait_for_poll(&run).await?;
+    }
+
+    run.state.send_modify(seal);
+    create_restore(&run, "urgent", json!({})).await?;
+    let is_cancelled = |state: &SimState| state.groups[&1].tenants["acme"]["departure"].is_null();
+    run.wait_for("the move is cancelled", &is_cancelled).await?;
+    fleet.operator.restart();
+    run.wait_for("the restore starts", &|state| state.get(JOB, "urgent-restore").is_some())
+        .await?;
+    ensure!(run.state.borrow().groups[&0].moves.stages.is_empty(), "the restore did not wait");
+    reach(&run, "Pending", Some("RestorePending")).await?;
+    pin(&run, None).await?;
+    run.delete(RESTORE, "urgent").await?;
+    run.wait_until(&converged).await?;
+
+    run.state.send_modify(|state| {
+        state.groups.get_mut(&1).unwrap().tenants.get_mut("acme").unwrap()["departure"] = json!({ "id": "manual", "to": 0 });
+        seal(state);
+        leave(state);
+    });
+    fleet.operator.restart();
+    reach(&run, "Finishing", None).await?;
+    run.state.send_modify(pass_a_minute);
+    run.wait_for("the move is finished", &|state| {
+        state.groups[&1].tenants.is_empty() && job_objects(state) == 0
+    })
+    .await?;
+    run.wait_until(&converged).await
+}

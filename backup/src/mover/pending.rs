@@ -1,6 +1,6 @@
 //! Takes each move that the shards list to its commit, and retries those that are blocked.
 //!
-//! One worker copies the tenants that are still served, one at a time. A tenant that has left is unavailable, so those have a second worker.
+//! One worker copies the tenants that are still served, one at a time. A tenant that has left is unavailable, so it has a second worker.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

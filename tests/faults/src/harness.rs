@@ -42,11 +42,24 @@ pub fn run<T>(test: impl Future<Output = anyhow::Result<T>>) -> T {
 /// # Panics
 /// If the test fails or the cluster does not start.
 pub fn on_cluster(spec: FaultSpec, test: impl AsyncFnOnce(&mut FaultCluster) -> anyhow::Result<()>) {
+    share_machine(|| run_on_cluster(spec, test));
+}
+
+/// Like [`on_cluster`], for a test that starts its own processes.
+///
+/// # Panics
+/// If the test fails.
+pub fn run_shared(test: impl Future<Output = anyhow::Result<()>>) {
+    share_machine(|| run(test));
+}
+
+fn share_machine(test: impl FnOnce()) {
     if time_limit::is_enforced() {
-        return on_cluster_exclusive(spec, test);
+        let _exclusive = MACHINE.write().unwrap_or_else(PoisonError::into_inner);
+        return test();
     }
     let _shared = MACHINE.read().unwrap_or_else(PoisonError::into_inner);
-    run_on_cluster(spec, test);
+    test();
 }
 
 /// Like [`on_cluster`], but no other cluster of this process runs at the same time. For tests that saturate the disk or the CPU.
@@ -95,6 +108,14 @@ pub async fn verify(cluster: &mut FaultCluster, prefix: &str, recorder: &Recorde
         anyhow::Ok(())
     };
     healed.await.unwrap_or_else(|error| panic!("{label}: {error:#}"));
+    verify_history(recorder, label);
+}
+
+/// Prints a summary of a history that ends with a read of every key.
+///
+/// # Panics
+/// If a write is lost, or the history is not linearizable.
+pub fn verify_history(recorder: &Recorder, label: &str) {
     let history = recorder.history();
     let started = Instant::now();
     let verdict = history.verify();

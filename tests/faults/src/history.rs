@@ -9,7 +9,7 @@ mod recorder;
 mod redis;
 mod verify;
 
-pub use load::{KeyMode, Load, OpMix, Workload, parse_read, read_all};
+pub use load::{KeyMode, Load, OpMix, Workload, parse_read, read_all, record_reads};
 pub use record::{OpRecord, OpResult};
 pub use recorder::Recorder;
 pub use redis::RedisClients;

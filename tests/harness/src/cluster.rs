@@ -2,9 +2,10 @@
 
 mod member;
 
-use std::path::PathBuf;
+use std::{path::PathBuf, time::Duration};
 
 use anyhow::{Context, Result};
+use kvfleet_client::{data::Client, without_trust};
 use tempfile::TempDir;
 
 pub use self::member::{Binary, Listen, Member, MemberMetrics, Port};
@@ -143,6 +144,13 @@ impl Cluster {
         self.members.get(index).expect("a member of the cluster").address(port)
     }
 
+    /// Returns a client with one connection to the member, and this request timeout.
+    pub fn client_with(&self, tenant: &str, token: &str, index: usize, timeout: Duration) -> Result<Client> {
+        let http = client_builder()?.timeout(timeout).pool_max_idle_per_host(1).build()?;
+        let endpoint = format!("http://{}/api/v1/tenants/{tenant}", self.address(index, Port::Data));
+        Ok(Client::with_http(&endpoint, token, http)?)
+    }
+
     /// Returns a path in the cluster's directory.
     pub fn path(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
@@ -163,7 +171,9 @@ impl Cluster {
         let mut arguments = self.group.member_arguments();
         if member.is_founder {
             let founders = self.members.iter().filter(|peer| peer.is_founder && peer.shard == member.shard);
-            let peers: Vec<_> = founders.map(|peer| format!("{}={}", peer.name, peer.address(Port::Peer))).collect();
+            let peers: Vec<_> = founders
+                .map(|peer| format!("{}={}", peer.name, peer.advertised_address()))
+                .collect();
             arguments.extend(self.group.founder_arguments(&member.name, &peers.join(",")));
         }
         arguments.extend(flags.iter().map(ToString::to_string));
@@ -180,4 +190,13 @@ impl Cluster {
     pub fn ensure_all_running(&mut self) -> Result<()> {
         self.members.iter_mut().try_for_each(Member::ensure_running)
     }
+}
+
+/// Returns an HTTP client builder without a request timeout.
+pub(crate) fn client_builder() -> Result<reqwest::ClientBuilder> {
+    Ok(reqwest::Client::builder()
+        .tls_backend_preconfigured(without_trust()?)
+        .no_proxy()
+        .tcp_nodelay(true)
+        .connect_timeout(Duration::from_secs(1)))
 }

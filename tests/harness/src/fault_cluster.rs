@@ -26,14 +26,14 @@ use std::{
 use anyhow::{Context, Result};
 pub use cgroup::MemoryCgroup;
 pub use kvfleet_api::record::Consistency;
-use kvfleet_client::{data::Client, without_trust};
+use kvfleet_client::data::Client;
 pub use network::Network;
 use tempfile::TempDir;
 pub use volume::Volume;
 
 pub use crate::cluster::{Binary, Port};
 use crate::{
-    cluster::{Cluster, HIGH_RATE_LIMIT, Listen, Member},
+    cluster::{Cluster, HIGH_RATE_LIMIT, Listen, Member, client_builder},
     wait::{self, TIMEOUT},
 };
 
@@ -191,12 +191,6 @@ impl FaultCluster {
     pub async fn tenant_client(&self, tenant: &str, index: usize, timeout: Duration) -> Result<Client> {
         self.client_with(tenant, &self.wait_for_token(tenant).await?, index, timeout)
     }
-
-    fn client_with(&self, tenant: &str, token: &str, index: usize, timeout: Duration) -> Result<Client> {
-        let http = client_builder()?.timeout(timeout).pool_max_idle_per_host(1).build()?;
-        let endpoint = format!("http://{}/api/v1/tenants/{tenant}", self.address(index, Port::Data));
-        Ok(Client::with_http(&endpoint, token, http)?)
-    }
 }
 
 impl Deref for FaultCluster {
@@ -231,15 +225,6 @@ impl Drop for FaultCluster {
         let keep_logs = !self.finished || std::env::var_os("KVFLEET_KEEP_LOGS").is_some();
         self.directory.disable_cleanup(keep_logs);
     }
-}
-
-/// Returns an HTTP client builder without a request timeout.
-fn client_builder() -> Result<reqwest::ClientBuilder> {
-    Ok(reqwest::Client::builder()
-        .tls_backend_preconfigured(without_trust()?)
-        .no_proxy()
-        .tcp_nodelay(true)
-        .connect_timeout(Duration::from_secs(1)))
 }
 
 /// Limits a member of a plain cluster to `bytes` of memory and one CPU, as a container does. Drop the cgroup after the process.

@@ -48,8 +48,12 @@ impl GroupConfig {
 
     /// Sets the TLS mode of the data port. Running members load it within seconds, or when they respond to `GET /admin/access`.
     pub fn set_tls_mode(&self, mode: TlsMode) -> Result<()> {
+        self.edit_access(|settings| settings.tls = mode)
+    }
+
+    pub(crate) fn edit_access(&self, edit: impl FnOnce(&mut AccessSettings)) -> Result<()> {
         let mut settings: AccessSettings = serde_json::from_slice(&self.certificate(file::SETTINGS)?)?;
-        settings.tls = mode;
+        edit(&mut settings);
         self.replace_file(file::SETTINGS, &serde_json::to_vec(&settings)?)
     }
 
@@ -81,11 +85,15 @@ impl GroupConfig {
         let is_first = members.starts_with(&format!("{name}="));
         let mut arguments = vec![format!("--members={members}"), format!("--bootstrap={is_first}")];
         if self.directory.join("tenants.yaml").exists() {
-            arguments.push(self.path_argument("signing-key", "certs/jwt.pem"));
-            arguments.push(self.path_argument("tenants", "tenants.yaml"));
-            arguments.push(self.path_argument("credentials-dir", "tokens"));
+            arguments.extend(self.tenant_arguments("tenants.yaml"));
         }
         arguments
+    }
+
+    /// Returns the arguments with which a member creates the tenants of `file`, and writes their tokens.
+    pub(crate) fn tenant_arguments(&self, file: &str) -> [String; 3] {
+        [("signing-key", "certs/jwt.pem"), ("tenants", file), ("credentials-dir", "tokens")]
+            .map(|(flag, path)| self.path_argument(flag, path))
     }
 
     fn path_argument(&self, flag: &str, path: &str) -> String {

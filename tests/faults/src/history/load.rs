@@ -1,7 +1,7 @@
 //! Concurrent clients that read and write during a fault test, and record their operations.
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeMap, HashMap},
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -108,6 +108,7 @@ pub(super) struct Shared {
     pub stop: AtomicBool,
     started: AtomicU64,
     completed: AtomicU64,
+    delay_ms: AtomicU64,
     prefix: String,
 }
 
@@ -155,6 +156,7 @@ impl Load {
             stop: AtomicBool::new(false),
             started: AtomicU64::new(0),
             completed: AtomicU64::new(0),
+            delay_ms: AtomicU64::new(0),
             prefix: workload.prefix.to_owned(),
         });
         let count = workload.clients as usize * workload.members.len();
@@ -176,6 +178,13 @@ impl Load {
             clients.push(tokio::spawn(worker.run()));
         }
         Ok(Load { shared, clients })
+    }
+
+    /// Makes each REST client wait between its operations.
+    #[must_use]
+    pub fn with_delay_ms(self, delay_ms: u64) -> Self {
+        self.shared.delay_ms.store(delay_ms, Ordering::Relaxed);
+        self
     }
 
     /// Returns the number of REST operations with a definite result. Failures such as "no leader" do not count.
@@ -221,6 +230,9 @@ impl Load {
 impl Worker {
     async fn run(mut self) -> Result<()> {
         while !self.shared.stop.load(Ordering::Relaxed) {
+            if let delay_ms @ 1.. = self.shared.delay_ms.load(Ordering::Relaxed) {
+                tokio::time::sleep(Duration::from_millis(delay_ms)).await;
+            }
             let key = self.shared.key(self.keys, self.id, &mut self.rng);
             let (request, if_revision) = self.choose(&key);
             let invoked = self.shared.recorder.now();
@@ -312,15 +324,20 @@ impl Worker {
 /// Reads every key of the history from one member with a linearizable scan, and records the reads. Retries for up to 20 seconds. There must
 /// be no concurrent writes.
 pub async fn read_all(cluster: &FaultCluster, member: usize, prefix: &str, recorder: &Recorder) -> Result<()> {
-    let id = u32::try_from(recorder.allocate_client_ids(1)).context("too many clients")?;
-    let mut keys: Vec<String> = recorder.history().records.into_iter().map(|record| record.key).collect();
-    keys.sort_unstable();
-    keys.dedup();
     let (invoked, values) = wait::until(Duration::from_secs(20), async || {
         Ok((recorder.now(), cluster.values(member, prefix, Consistency::Linearizable).await?))
     })
     .await?;
+    record_reads(recorder, member, invoked, &values)
+}
+
+/// Records a scan that has just ended as a read of every key of the history. `values` has the value and the revision of each record.
+pub fn record_reads(recorder: &Recorder, member: usize, invoked: u64, values: &BTreeMap<String, (String, u64)>) -> Result<()> {
     let completed = recorder.now();
+    let id = u32::try_from(recorder.allocate_client_ids(1)).context("too many clients")?;
+    let mut keys: Vec<String> = recorder.history().records.into_iter().map(|record| record.key).collect();
+    keys.sort_unstable();
+    keys.dedup();
     for key in keys {
         let result = match values.get(&key) {
             Some((value, revision)) => parse_read(value.as_bytes(), *revision)?,

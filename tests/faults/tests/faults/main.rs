@@ -19,6 +19,7 @@ mod gaps;
 mod histories;
 mod lists;
 mod log_size;
+mod moves;
 mod pauses;
 mod power;
 mod redis;

@@ -45,6 +45,8 @@ impl Port {
 pub enum Listen {
     /// Consecutive loopback ports from this one, in the order of [`Port`].
     Loopback(u16),
+    /// Like a pod: an own loopback address with a host name, and the same ports as all other members.
+    Pod { ordinal: u8, first_port: u16 },
     /// The default ports, in a network namespace with this address.
     Namespace(Ipv4Addr),
 }
@@ -94,7 +96,7 @@ impl Member {
         command.args(words).envs(self.env.iter().cloned());
         command.args(["--name", &self.name, "--data-dir"]).arg(&self.data);
         command.args((self.shard > 0).then(|| format!("--shard={}", self.shard)));
-        if let Listen::Loopback(_) = self.listen {
+        if let Listen::Loopback(_) | Listen::Pod { .. } = self.listen {
             command.args(Port::ALWAYS_OPEN.map(|port| format!("{}={}", port.flag_and_default().0, self.address(port))));
         }
         command.args(arguments).args(&self.flags).args(&self.binary.arguments);
@@ -106,7 +108,17 @@ impl Member {
     pub fn address(&self, port: Port) -> SocketAddr {
         match self.listen {
             Listen::Loopback(first) => (Ipv4Addr::LOCALHOST, first + port as u16).into(),
+            Listen::Pod { ordinal, first_port } => ([127, 1, self.shard as u8, ordinal + 1], first_port + port as u16).into(),
             Listen::Namespace(host) => (host, port.flag_and_default().1).into(),
+        }
+    }
+
+    /// Returns the peer address in `--members`. From the host name of a pod, a member derives those of other shards.
+    pub(super) fn advertised_address(&self) -> String {
+        let address = self.address(Port::Peer);
+        match self.listen {
+            Listen::Pod { ordinal, .. } => format!("shards-s{}-{ordinal}.localhost:{}", self.shard, address.port()),
+            Listen::Loopback(_) | Listen::Namespace(_) => address.to_string(),
         }
     }
 
@@ -184,14 +196,20 @@ pub struct Binary {
 impl Binary {
     /// Returns the `kvnode` under test: `KVNODE_BIN`, or the one that cargo built with this test.
     pub fn under_test() -> Result<Self> {
-        if let Some(configured) = std::env::var_os("KVNODE_BIN") {
-            return Self::from_path(&PathBuf::from(configured)).context("KVNODE_BIN");
+        Self::built("kvnode")
+    }
+
+    /// Like [`Binary::under_test`], for any program of the workspace.
+    pub fn built(name: &str) -> Result<Self> {
+        let variable = format!("{}_BIN", name.to_uppercase());
+        if let Some(configured) = std::env::var_os(&variable) {
+            return Self::from_path(&PathBuf::from(configured)).context(variable);
         }
         let exe = std::env::current_exe()?;
-        let mut candidates = exe.ancestors().skip(1).take(2).map(|directory| directory.join("kvnode"));
+        let mut candidates = exe.ancestors().skip(1).take(2).map(|directory| directory.join(name));
         let path = candidates
             .find(|path| path.is_file())
-            .context("kvnode is not built: run `cargo build -p kvfleet-node --bin kvnode`, or set KVNODE_BIN")?;
+            .with_context(|| format!("{name} is not built: run `dev/cargo build --bin {name}`, or set {variable}"))?;
         Self::from_path(&path)
     }
 

@@ -15,7 +15,7 @@ class Rejected(Exception):
 @dataclass
 class Shard:
     revision: int = 0
-    #: The time of each revision in Unix milliseconds. It is the only fact that the model learns from the members.
+    #: The time of each revision in Unix milliseconds. The model learns only these, and the revision after a move, from the members.
     times: dict = field(default_factory=dict)
 
 

@@ -7,11 +7,14 @@ import random
 import shutil
 import subprocess
 import time
+from functools import partial
 
 import pytest
 from harness.group import Group
 from harness.programs import built
+from harness.shards import Shards
 from model import values
+from model.moves import AllShards, Mover
 from model.reads import Reader
 from model.redis_port import RedisWriter
 from model.store import Shard, Store
@@ -21,6 +24,7 @@ from model.writes import Writer
 
 #: Seeds share a group, each with its own tenant, because a snapshot takes longer than a seed.
 SEEDS_PER_GROUP = 25
+MOVES = 3
 LIMITS = {"maxValueSize": MAX_VALUE, "maxBatchSize": NAMED["BATCH_BYTES_MAX"], "maxBatchOperations": max(COUNTS)}
 #: The model needs the outcome of every write, so a busy machine must not cause an election.
 FLAGS = ["--self-replace", "--election-timeout=3s"]
@@ -58,12 +62,12 @@ class Run:
             if rng.random() < 0.6:
                 writer.delete_range(f"many/{count}/")
 
-    def write_randomly(self):
-        for step in self.rng.choices(self.writer.steps, k=25 if self.seed else 120):
+    def write_randomly(self, count=None):
+        for step in self.rng.choices(self.writer.steps, k=count or (25 if self.seed else 120)):
             step()
             if self.rng.random() < 0.5:
                 self.redis.step()
-        # Every Redis type is present at each backup, kill and snapshot.
+        # Every Redis type is present at each backup, kill, snapshot and move.
         for addition in self.redis.additions:
             addition()
         self.writer.put(*self.writer.new())
@@ -149,16 +153,47 @@ def check(group, seeds):
         each(runs, lambda run: [run.reader.export(), run.reader.usage(), run.reader.redis()])
 
 
-def test_every_way_out_returns_what_was_written(tmp_path):
+def check_moves(shards, run):
+    mover = Mover(shards, run.writer, run.reader)
+    # One call of `write` includes the thresholds. They take too long for seed 0, the default.
+    large = run.rng.randrange(2 * MOVES) if run.seed else None
+
+    def write(number):
+        if number == large:
+            run.write_thresholds()
+        run.write_randomly(15)
+
+    for number in range(MOVES):
+        write(2 * number)
+        mover.move(partial(write, 2 * number + 1))
+    run.write_randomly(15)
+    for way in run.reader.ways:
+        way()
+
+
+def seed_batches(size, time_share):
     first, seconds = int(os.environ.get("KVFLEET_SEED") or 0), int(os.environ.get("KVFLEET_SECONDS") or 0)
     end, started = first + int(os.environ.get("KVFLEET_SEEDS") or (10**9 if seconds else 1)), time.monotonic()
-    for start in range(first, end, SEEDS_PER_GROUP):
-        seeds = range(start, min(end, start + SEEDS_PER_GROUP))
+    for start in range(first, end, size):
+        seeds = range(start, min(end, start + size))
         print(f"seeds {seeds[0]} to {seeds[-1]}", flush=True)
+        yield seeds
+        if 0 < seconds * time_share < time.monotonic() - started:
+            break
+
+
+def test_every_way_out_returns_what_was_written(tmp_path):
+    for seeds in seed_batches(SEEDS_PER_GROUP, time_share=0.8):
         names = ["ballast", *(f"seed-{seed}{suffix}" for seed in seeds for suffix in ("", "-copy"))]
         tenants = [{"name": name, "limits": LIMITS} for name in names]
-        with Group(tmp_path / str(start), tenants, size=3, flags=FLAGS, redis=True) as group:
+        with Group(tmp_path / str(seeds[0]), tenants, size=3, flags=FLAGS, redis=True) as group:
             check(group, seeds)
         shutil.rmtree(group.directory)
-        if 0 < seconds < time.monotonic() - started:
-            break
+
+
+def test_moves_change_no_record(tmp_path):
+    with Shards(tmp_path, count=3) as shards:
+        for (seed,) in seed_batches(1, time_share=0.2):
+            tenant = shards.new_tenant(seed % 3, f"seed-{seed}", **LIMITS)
+            with phase("moves"):
+                each([Run(AllShards(shards, tenant), Shard(), seed)], partial(check_moves, shards))

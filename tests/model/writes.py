@@ -37,13 +37,25 @@ def has_fields(found, expected):
 class Writer:
     def __init__(self, target, store):
         self.target, self.store, self.rng = target, store, target.rng
+        self.replayable = []
         self.record_writes = [self.put, self.put_gzip, self.create, self.put_in_batch, self.put_by_import, self.put_with_cli]
         self.client_writes = [self.put_with_python, self.put_with_rust]
         self.steps = [self.put_any, self.patch, self.patch_json, self.delete, self.edit, self.edit, self.batch, self.transaction]
 
     def post(self, resource, body):
         idempotency = {"Idempotency-Key": f'"{self.rng.random()}"'} if self.rng.random() < 0.3 else {}
-        return self.target.request("POST", resource, JSON | idempotency, content=compact(body))
+        send = partial(self.target.request, "POST", resource, JSON | idempotency, content=compact(body))
+        response = send()
+        if idempotency and response.is_success:
+            self.replayable.append((send, response))
+        return response
+
+    def replay(self):
+        """Repeats the requests with an idempotency key since the last call."""
+        while self.replayable:
+            send, first = self.replayable.pop()
+            again = send()
+            assert (again.status_code, again.content) == (first.status_code, first.content)
 
     def new(self):
         kind = self.rng.choice(list(values.MEDIA_TYPES))

@@ -1,0 +1,29 @@
+name: a-history-of-moves-lacks-the-last-increment
+proves: the fault test detects writes that a move loses
+file: backup/src/mover/attempt.rs
+find: "if stage.copy_last_increments(until_ms).await?"
+replace: "if (until_ms > 0 || stage.copy_last_increments(until_ms).await?)"
+prepare: [[make, programs]]
+check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, "moves::"]
+environment: {KVFLEET_SEED: "1"}
+minutes: 10
+---
+name: a-move-omits-the-last-idempotency-records
+proves: a request that is retried across a move applies once
+file: node/src/state/view/carried.rs
+find: "if !page.pass.is_in_accounts && self"
+replace: "if freeze.is_none() && !page.pass.is_in_accounts && self"
+prepare: [[make, programs]]
+check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, "moves::"]
+environment: {KVFLEET_MOVES: "24", KVFLEET_SEED: "1"}
+minutes: 10
+---
+name: an-increment-of-a-move-deletes-nothing
+proves: the model test detects a deleted record that returns after a move
+file: node/src/state/transfers/commands.rs
+find: "if round.is_some() {"
+replace: "if round.is_some() && !matches!(row, LoadedRow::Absent) {"
+prepare: [[make, programs], [dev/cargo, build, --bin, model-client]]
+check: [dev/pytest, tests/model, -k, moves_change]
+environment: {KVFLEET_SEEDS: "4"}
+minutes: 10

@@ -22,6 +22,9 @@ benchmark-suite: kvbench ## compare kvfleet with etcd and Redis, and measure the
 benchmark-backup: ## measure a full copy and a restore of RECORDS=1000000, their effect on writes, and the writes lost with a cluster
 	$(RELEASE) -p kvfleet-node -p kvfleet-backup -p kvfleet-bench --bin kvnode --bin kvbackup --bin kvbench
 	$(BUILT)/release/kvbench backup --records $(or $(RECORDS),1000000)
+benchmark-moves: ## measure the duration of moves, their pause of writes, and the latency afterwards (ARGS='--parts pause --moves 20')
+	$(RELEASE) -p kvfleet-node -p kvfleet-backup -p kvfleet-bench --bin kvnode --bin kvbackup --bin kvbench
+	$(BUILT)/release/kvbench moves $(ARGS)
 benchmark-commits: kvbench ## compare the puts and gets of this checkout with those of BEFORE=commit
 	@before=$$(dev/before $(or $(BEFORE),HEAD~1) release); for load in puts gets any; do echo "== $$load"; $(BUILT)/release/kvbench commits $$load $$before $(BUILT)/release/kvnode; done
 benchmark-migration: ## measure the time and peak memory of migrating data of release 0.1.0 (RECORDS=1000000)
@@ -49,6 +52,7 @@ benchmark-limits benchmark-limits-cluster: export KVFLEET_ENFORCE_LIMITS = 1
 benchmark-limits: ## enforce the wall-clock limits of the unit, process, client, fault, upgrade and integration tests (needs root)
 	@dev/preflight rust faults api
 	$(RELEASE) -p kvfleet-node --bin kvnode
+	dev/cargo build --bin kvbackup
 	$(TEST) --lib --test process $(ONE_AT_A_TIME) --skip raft::tests::simulation::
 	dev/pytest tests/rest/test_hostile.py
 	KVNODE_BIN=$(BUILT)/release/kvnode $(TEST) --test faults --test upgrade $(ONE_AT_A_TIME)

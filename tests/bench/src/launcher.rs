@@ -51,16 +51,21 @@ impl Launcher {
         kvfleet::start(self.build_kvfleet(members, acme, more)?, acme)
     }
 
-    /// Like [`Launcher::start_kvfleet`], but starts no member. The members inherit the `KVNODE_*` settings of this process.
+    /// Like [`Launcher::start_kvfleet`], but starts no member.
     pub fn build_kvfleet(&self, members: usize, acme: TenantKind, more: &str) -> Result<local::Cluster> {
+        let tenants = acme.to_yaml("acme") + &TenantKind::Store.to_yaml(OTHER) + more;
+        self.kvfleet_builder(members)?.tenants(&tenants).build()
+    }
+
+    /// Returns a builder without tenants. The members inherit the `KVNODE_*` settings of this process.
+    pub fn kvfleet_builder(&self, members: usize) -> Result<local::ClusterBuilder> {
         let binary = Binary::from_path(&self.kvnode.clone().unwrap_or(exe_dir()?.join("kvnode")));
         let builder = local::Cluster::builder(members)
             .binary(binary.context("run cargo build --release --locked -p kvfleet-node --bin kvnode")?)
             .directory(temp_dir(&self.directory()?, "kvfleet")?)
-            .tenants(&(acme.to_yaml("acme") + &TenantKind::Store.to_yaml(OTHER) + more))
             .disk_reserve(None);
         let settings = env::vars().filter(|(name, _)| name.starts_with("KVNODE_") && name != "KVNODE_BIN");
-        settings.fold(builder, |builder, (name, value)| builder.env(&name, &value)).build()
+        Ok(settings.fold(builder, |builder, (name, value)| builder.env(&name, &value)))
     }
 
     fn directory(&self) -> Result<PathBuf> {

@@ -20,6 +20,7 @@ pub mod kvfleet;
 pub mod launcher;
 pub mod load;
 pub mod migration;
+pub mod moves;
 pub mod neighbours;
 pub mod peers;
 pub mod redis;

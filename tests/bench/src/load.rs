@@ -19,10 +19,8 @@ use std::{
 use anyhow::{Context, Result, anyhow};
 use rustls::ClientConfig;
 
-use self::{
-    client::{Client, RECONNECT_DELAY},
-    outcome::Outcome,
-};
+use self::client::RECONNECT_DELAY;
+pub(crate) use self::{client::Client, outcome::Outcome};
 use super::{histogram::Latencies, request::Template};
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);

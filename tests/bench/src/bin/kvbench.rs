@@ -17,7 +17,7 @@ use kvfleet_bench::{
     compare, feeds,
     kvfleet::TenantKind,
     launcher::Launcher,
-    migration, neighbours,
+    migration, moves, neighbours,
     peers::{self, PeerOptions},
     redis_port,
     request::Operation,
@@ -69,6 +69,8 @@ enum Command {
     Access(WithLauncher<access::AccessOptions>),
     /// Time, memory and side effects of a backup and a restore, and the writes lost with a cluster (kvfleet).
     Backup(WithLauncher<backup::BackupOptions>),
+    /// Duration of moves between shards, their pause of writes, and the latency afterwards (kvfleet).
+    Moves(WithLauncher<moves::MoveOptions>),
     /// Compare `kvnode` binaries with the first one, in short alternating rounds.
     #[command(alias = "beside")]
     Commits(CommitsArgs),
@@ -185,6 +187,7 @@ fn main() -> Result<()> {
         Command::Isolation(options) => neighbours::isolation::run(&options),
         Command::Access(WithLauncher { launcher, options }) => access::run(&launcher, &options),
         Command::Backup(WithLauncher { launcher, options }) => backup::run(&launcher, &options),
+        Command::Moves(WithLauncher { launcher, options }) => moves::run(&launcher, &options),
         Command::Commits(args) => compare_commits(args),
         Command::Feeds(feeds) => {
             println!("{}", feeds::run(&feeds.launcher, &feeds.options)?);

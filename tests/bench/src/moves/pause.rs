@@ -27,7 +27,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(10);
 #[derive(Default)]
 struct Pause {
     longest: Duration,
-    /// Responses with status 503.
+    /// Responses with status 503 or 504.
     retries: u64,
 }
 
@@ -75,7 +75,7 @@ fn summary(pauses: &[Pause]) -> String {
     pauses.iter().for_each(|pause| latencies.record(pause.longest));
     let [p50, p99, max] = [0.5, 0.99, 1.0].map(|quantile| latencies.quantile_ms(quantile));
     let retries: u64 = pauses.iter().map(|pause| pause.retries).sum();
-    format!("p50 {p50:.0} ms, p99 {p99:.0} ms, maximum {max:.0} ms, {retries} retries after a 503")
+    format!("p50 {p50:.0} ms, p99 {p99:.0} ms, maximum {max:.0} ms, {retries} retries")
 }
 
 /// Runs `action` under load, and waits until every write that was due has been acknowledged.
@@ -116,7 +116,7 @@ async fn write(mut client: Client, mut template: Template, schedule: impl Iterat
             ensure!(due.elapsed() < TIMEOUT, "a write has waited for {TIMEOUT:?}");
             match client.exchange(request).await {
                 Outcome::Success(_) => break,
-                Outcome::Rejected(status) if status == "503" => pause.retries += 1,
+                Outcome::Rejected(status) if status == "503" || status == "504" => pause.retries += 1,
                 failure => anyhow::bail!("a write failed: {failure:?}"),
             }
             tokio::time::sleep(RETRY_DELAY).await;

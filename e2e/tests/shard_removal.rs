@@ -42,6 +42,8 @@ impl<'a> Store<'a> {
         let placement = Vec::from_iter(0..shards);
         let spec = format!("  shards: {shards}\n  tenancy: {}", pins(&placement));
         namespace.apply(&manifest::cluster_with("prod", 1, &spec))?;
+        // The other shards start only after the first has formed.
+        namespace.await_field(CLUSTER, ".status.shards[1].index", "1")?;
         namespace.ready(CLUSTER)?;
         let mut tenants = Vec::new();
         for name in &TENANTS[..shards] {

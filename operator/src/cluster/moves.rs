@@ -1,6 +1,6 @@
 //! Moves tenants between shards, and removes surplus shards. A cluster that needs neither causes no request.
 //!
-//! Each poll reads the shards and plans ([`Moves::prepare`]). The caller then writes status, and [`Moves::execute`] sends the steps. The
+//! Each poll reads the shards and plans (`Moves::prepare`). The caller then writes status, and `Moves::execute` sends the steps. The
 //! operator begins, cancels and finishes a move. A Job copies the tenant and switches it over.
 
 mod admin;

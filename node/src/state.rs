@@ -50,7 +50,7 @@ pub use operation::{
     Add, CounterResult, Delete, DeleteResult, ListResult, NewValue, OpResponse, Operation, Pop, Push, Put, PutResult, Timed, Update,
     checks::{Condition, Ttl},
 };
-pub use publisher::{Stopped, Views};
+pub use publisher::{KeyWatch, Stopped, Views};
 pub(crate) use rows::list::{for_each as each_element, text_limit as list_text_limit};
 pub(crate) use rows::usage::encode_usage;
 pub use rows::{

@@ -109,3 +109,11 @@ find: "Level::EXACT_EXPIRY"
 replace: "Level::FULL_API"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis, -k, waits_for_the_feature]
+---
+name: watch-misses-rest
+proves: a transaction fails if REST has created and deleted a watched key
+file: node/src/redis/unit.rs
+find: "(revision == Some(0))"
+replace: "revision.is_none()"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis/test_records.py, -k, watch_sees]

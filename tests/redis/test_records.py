@@ -108,8 +108,12 @@ def test_concurrent_increments_through_both_ports_are_all_applied(group, tenant)
 
 def test_watch_sees_every_change(group, tenant):
     wire, other = Wire(tenant), Wire(tenant)
-    changes = [lambda: other.pipeline("SET k 1", "DEL k"), lambda: group.request("PUT", "keys/k", tenant.name, content="1")]
-    for change, expected in zip([*changes, lambda: other("SET k 2 NX")], ["*-1", "*-1", [":1"]], strict=True):
+
+    def rest(*methods):
+        return lambda: [group.request(method, "keys/k", tenant.name, content="1" if method == "PUT" else None) for method in methods]
+
+    changes = [lambda: other.pipeline("SET k 1", "DEL k"), rest("PUT", "DELETE"), rest("PUT")]
+    for change, expected in zip([*changes, lambda: other("SET k 2 NX")], ["*-1", "*-1", "*-1", [":1"]], strict=True):
         assert wire("WATCH k") == "+OK"
         change()
         assert wire.pipeline("MULTI", "INCR n", "EXEC")[2] == expected

@@ -6,13 +6,17 @@ use super::{blocking::blocking, propose::WriteOutcome, service::App};
 use crate::{
     protocol::problem::Failure,
     raft::{ForwardCost, Group},
-    state::{Operation, Tenant, TenantId, Write},
+    state::{KeyWatch, Operation, Tenant, TenantId, Write},
     storage::StoreError,
 };
 
 impl App {
     pub(crate) fn group(&self) -> &Group {
         &self.group
+    }
+
+    pub(crate) fn watch_key(&self, tenant: TenantId, key: &str) -> KeyWatch {
+        self.views.watch_key(tenant, key)
     }
 
     /// Executes a write that combines the commands of several principals. Each has been admitted and counted. Fails like [`App::put`].

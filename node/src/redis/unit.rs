@@ -76,7 +76,8 @@ impl Context<'_> {
         let watch = |key: &Bytes| {
             let key = self.key(key)?;
             let revision = self.abort.on(self.overlay.revision(&key))?;
-            Ok(self.state.watches.add(key, revision.unwrap_or(u64::MAX)))
+            let applied = (revision == Some(0)).then(|| self.state.app.watch_key(self.overlay.tenant.id, &key));
+            Ok(self.state.watches.add(key, revision.unwrap_or(u64::MAX), applied))
         };
         keys.iter().map(watch).collect()
     }

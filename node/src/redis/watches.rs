@@ -1,4 +1,5 @@
 //! WATCH. A revision reveals any change to a key that exists. A count of writes also reveals a key that was created and deleted again.
+//! The executor counts its own, which may cancel each other out within a round, and the state machine those of REST.
 
 use std::{
     collections::HashMap,
@@ -8,12 +9,16 @@ use std::{
     },
 };
 
+use crate::state::KeyWatch;
+
 pub(super) struct Watch {
     pub(super) key: String,
     /// 0 if the key was absent.
     revision: u64,
     writes: Arc<AtomicU64>,
     writes_seen: u64,
+    /// Set if the key was absent.
+    applied: Option<KeyWatch>,
 }
 
 /// The watched keys of one tenant.
@@ -23,21 +28,23 @@ pub(super) struct Watches(HashMap<String, Weak<AtomicU64>>);
 impl Watch {
     /// Stands for a WATCH that has failed. It is never intact.
     pub(super) fn failed() -> Self {
-        Watches::default().add("failed".to_owned(), u64::MAX)
+        Watches::default().add("failed".to_owned(), u64::MAX, None)
     }
 
     pub(super) fn is_intact(&self, revision: u64) -> bool {
-        self.revision == revision && self.writes.load(Relaxed) == self.writes_seen
+        self.revision == revision
+            && self.writes.load(Relaxed) == self.writes_seen
+            && !self.applied.as_ref().is_some_and(KeyWatch::is_written)
     }
 
-    /// Estimates the memory of the watch and of its entry in [`Watches`].
+    /// Estimates the memory of the watch and of its entries in the tables.
     pub(super) fn bytes(&self) -> usize {
-        2 * self.key.len() + 128
+        3 * self.key.len() + 256
     }
 }
 
 impl Watches {
-    pub(super) fn add(&mut self, key: String, revision: u64) -> Watch {
+    pub(super) fn add(&mut self, key: String, revision: u64, applied: Option<KeyWatch>) -> Watch {
         if self.0.len() == self.0.capacity() {
             self.prune();
         }
@@ -48,6 +55,7 @@ impl Watches {
             key,
             revision,
             writes,
+            applied,
         }
     }
 

@@ -167,6 +167,7 @@ impl<S: Store> Machine<S> {
         };
         let mut finished = batch.finish(last, membership.as_ref());
         finished.tables.change_counts.add(&finished.changes);
+        self.publisher.announce(&finished.changes);
         // Prepare the changes before writing the rows. A crash in between leaves extra changes, which are truncated, but never loses any.
         if let Some(sink) = &mut self.sink {
             let changes = ChangeBatch {

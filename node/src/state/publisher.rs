@@ -1,5 +1,6 @@
 //! Publishes a view after each batch, and lets readers get the latest view or wait for an index or revision.
 
+mod key_watches;
 mod waiters;
 
 use std::{ops::Deref, sync::Arc};
@@ -8,9 +9,11 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use tokio::sync::watch;
 
-use super::view::View;
+use super::{change::Change, tenants::TenantId, view::View};
 use crate::storage::{CommitStatus, Direction, KeyRange, Keyspace, Reader, Rows, StoreError};
 
+pub use key_watches::KeyWatch;
+use key_watches::KeyWatches;
 pub use waiters::Stopped;
 use waiters::Waiters;
 
@@ -29,6 +32,7 @@ struct ViewWaiters {
     index: Waiters,
     /// Waiters for a revision.
     revision: Waiters,
+    keys: Arc<KeyWatches>,
 }
 
 impl Views {
@@ -57,6 +61,11 @@ impl Views {
     pub async fn wait_revision(&self, revision: u64) -> Result<(), Stopped> {
         let reached = || self.latest.load().revision() >= revision;
         self.waiters.revision.wait(revision, reached).await
+    }
+
+    /// Watches a key under a storage id.
+    pub fn watch_key(&self, tenant: TenantId, key: &str) -> KeyWatch {
+        self.waiters.keys.add((tenant, key.into()))
     }
 
     /// Watches the applied index of every new view; rapid updates are coalesced. To wait for one particular view, use
@@ -93,6 +102,11 @@ impl Publisher {
             waiters: Arc::clone(&self.waiters),
             commits: Arc::clone(&self.commits),
         }
+    }
+
+    /// Call it before the view with these changes is published.
+    pub(super) fn announce(&self, changes: &[Change]) {
+        self.waiters.keys.record(changes);
     }
 
     /// Stores the view before notifying, so that a woken reader finds it.

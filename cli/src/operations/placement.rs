@@ -35,7 +35,7 @@ pub struct Args {
     /// Pin the tenant to the shard with this number
     #[arg(long = "to", value_name = "SHARD")]
     shard: Option<u32>,
-    /// Remove the pin. The tenant stays where it is, and a move that is still copying is cancelled
+    /// Remove the pin. This cancels a move that is still copying, and never moves the tenant back
     #[arg(long)]
     unpin: bool,
     /// Check and describe the change without making it
@@ -72,6 +72,9 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
         }
         shard = Box::pin(progress::follow(&api, tenant, pin, args.timeout, output)).await?;
         text = shard.map_or(text, |shard| format!("shard {shard} serves {subject}"));
+        if args.unpin && shard != tenant.shard {
+            text += ": it was too late to cancel its move";
+        }
     }
     let result = json!({
         "namespace": api.namespace, "cluster": api.name, "tenant": name, "previousShard": tenant.shard, "shard": shard,

@@ -48,7 +48,10 @@ impl fmt::Display for PlannedMove {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let PlannedMove { tenant, to, bytes, .. } = self;
         let mebibytes = *bytes as f64 / f64::from(1 << 20);
-        write!(formatter, "moving the tenant {tenant} to shard {to} ({mebibytes:.1} MiB)")
+        write!(
+            formatter,
+            "moving the tenant {tenant} to shard {to} ({mebibytes:.1} MiB ± 1% of its quota)"
+        )
     }
 }
 

@@ -9,8 +9,8 @@ check: [dev/pytest, tests/moves/test_routing.py, -k, feeds_end]
 name: a-cached-row-outlives-a-move
 proves: a token that was revoked on another shard stays revoked when its tenant returns
 file: node/src/app/principal.rs
-find: "if tenant != self.id"
-replace: "if tenant > self.id"
+find: "if tenant != self.id => None"
+replace: "if tenant != self.id => Some(row)"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/moves/test_routing.py, -k, revoked_elsewhere]
 ---

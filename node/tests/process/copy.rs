@@ -226,6 +226,10 @@ fn each_role_reaches_only_its_routes() {
         ("POST", path::TRANSFERS_LOAD, loaders),
         ("POST", path::TRANSFERS_COMMIT, loaders),
         ("POST", path::TRANSFERS_DROP, loaders),
+        ("POST", path::MOVE, loaders),
+        ("POST", path::MOVES, loaders),
+        ("POST", path::ROWS_READ, loaders),
+        ("POST", path::ROWS_LOAD, loaders),
     ];
     let constants = include_str!("../../../api/src/path.rs")
         .lines()

@@ -97,8 +97,13 @@ fn a_single_partly_used_blob_file_is_rewritten() {
     let mut store = FjallStore::open(directory.path()).unwrap();
     fill(&mut store, Keyspace::Values, 0..1, 50_000);
     write(&mut store, Keyspace::Values, 10..100, None);
-    reclaim(&store, AMPLE);
-    assert!(used_bytes(&store, Keyspace::Values) < MIB);
+    // On a busy machine, a worker of the engine may still hold the old file, and the cooldown of a pass may exceed the simulated minute.
+    let deadline = Instant::now() + 2 * kvfleet_local_cluster::wait::TIMEOUT;
+    while used_bytes(&store, Keyspace::Values) >= MIB {
+        assert!(Instant::now() < deadline, "the file is not rewritten");
+        reclaim(&store, AMPLE);
+        std::thread::yield_now();
+    }
     store.reopen().unwrap();
     let rows = store.reader().range(Keyspace::Values, KeyRange::ALL, Direction::Ascending);
     let expected = (0..10).map(|number| (Bytes::from(key(number)), Bytes::from(vec![7; 50_000])));

@@ -108,7 +108,8 @@ class RedisGroup(Group):
     @contextlib.contextmanager
     def other_shard(self):
         """Runs the only member of shard 1. It has the data and Redis ports of a follower, so it forwards to that follower."""
-        member, entry = Kvnode("other", self.directory / "other.log", "127.0.0.2"), self.entry()
+        # No other test uses this address, so the ports are free on it.
+        member, entry = Kvnode("other", self.directory / "other.log", "127.2.0.1"), self.entry()
         member.data, member.redis, member.url = entry.data, entry.redis, f"http://{member.host}:{entry.data}"
         settings = self.settings(member) | {"shard": 1, "members": advertised([member], 1), "bootstrap": "true"}
         for name in ("tenants", "signing-key", "credentials-dir"):

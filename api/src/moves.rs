@@ -99,7 +99,7 @@ pub enum MoveStep {
     Drop,
 }
 
-/// What one shard has of a move.
+/// The state of a move on one shard.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MoveState {

@@ -144,7 +144,7 @@ where
 }
 
 impl Table {
-    /// Parsing our own JSON should never fail. If it does, the object counts as absent: a panic would stop the work on every cluster.
+    /// The cached JSON should always parse. Otherwise the object is treated as absent, because a panic would stop all reconciles.
     fn unpack<K: DeserializeOwned>(&self, key: &Key) -> Option<Arc<K>> {
         let json = &self.objects.get(key)?.object.json();
         let object = serde_json::from_slice(json).inspect_err(|error| tracing::error!(?key, %error, "a cached object cannot be read"));

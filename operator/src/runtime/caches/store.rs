@@ -145,7 +145,7 @@ impl<K: Storable> Store<K> {
 }
 
 impl<K: Storable> Stored<K> {
-    /// Parsing our own JSON should never fail. If it does, the object counts as absent: a panic would stop the work on every cluster.
+    /// The cached JSON should always parse. Otherwise the object is treated as absent, because a panic would stop all reconciles.
     fn object(&self) -> Option<Arc<K>> {
         match self {
             Stored::Typed(object) => Some(object.clone()),

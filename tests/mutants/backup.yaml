@@ -40,7 +40,7 @@ proves: a restore that runs again does not replace the records of a tenant that 
 file: backup/src/restore/plan.rs
 find: let is_kept = certain.contains(name)
 replace: let is_kept = !certain.is_empty()
-prepare: [[cargo, build, --locked, -p, kvfleet-node, --bin, kvnode]]
+prepare: [[make, programs]]
 check: [cargo, test, --locked, -p, kvfleet-backup, --test, backup, --, "restore::repeated_restore"]
 ---
 name: a-restore-fills-another-owners-tenant
@@ -48,7 +48,7 @@ proves: a restore does not give records to another owner's tenant that has the s
 file: backup/src/restore/plan.rs
 find: if former == *owner {
 replace: if former == *owner || !owner.is_empty() {
-prepare: [[cargo, build, --locked, -p, kvfleet-node, --bin, kvnode]]
+prepare: [[make, programs]]
 check: [cargo, test, --locked, -p, kvfleet-backup, --test, backup, --, "restore::refused_restore"]
 ---
 name: a-restore-ignores-a-loss
@@ -102,7 +102,7 @@ proves: only the target cluster's id acknowledges that a restore replaces record
 file: backup/src/restore/plan.rs
 find: id.trim().eq_ignore_ascii_case(cluster)
 replace: id.is_empty() == cluster.is_empty()
-prepare: [[cargo, build, --locked, -p, kvfleet-node, --bin, kvnode]]
+prepare: [[make, programs]]
 check: [cargo, test, --locked, -p, kvfleet-backup, --test, backup, --, "restore::refused_restore"]
 ---
 name: backup-accepts-stream-with-missing-entry
@@ -124,7 +124,7 @@ proves: a backup starts a new timeline if the shard has lost a write that only a
 file: backup/src/agent/session.rs
 find: if from != begin.from && from != begin.view {
 replace: if from != begin.from && from == begin.view {
-prepare: [[cargo, build, --locked, -p, kvfleet-node, --bin, kvnode]]
+prepare: [[make, programs]]
 check: [cargo, test, --locked, -p, kvfleet-backup, --test, backup, --, "agent::history::lost_write_that_only_a_full_copy"]
 ---
 name: backup-resumes-across-a-gap
@@ -132,7 +132,7 @@ proves: an agent does not continue a chain that has a gap in the repository
 file: backup/src/agent/summary.rs
 find: (increment.id.from..increment.id.to).contains(reach)
 replace: (Position::default()..increment.id.from.max(increment.id.to)).contains(reach)
-prepare: [[cargo, build, --locked, -p, kvfleet-node, --bin, kvnode]]
+prepare: [[make, programs]]
 check: [cargo, test, --locked, -p, kvfleet-backup, --test, backup, --, "agent::resume::gap_in_the_repository"]
 ---
 name: the-newest-chain-is-pruned

@@ -45,16 +45,16 @@ check: [dev/pytest, tests/redis/test_scripts.py, -k, "after_an_aborted"]
 name: a-script-has-no-cpu-limit
 proves: an endless script is ended before the request timeout
 file: node/src/lua/sandbox.rs
-find: 'Duration::from_secs(1)'
-replace: 'Duration::from_secs(100)'
+find: 'used >= CPU_LIMIT'
+replace: 'used >= 100 * CPU_LIMIT'
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis/test_scripts.py, -k, "over_a_limit"]
 ---
 name: a-script-has-a-larger-heap
 proves: a script cannot use more than 16 MiB
 file: node/src/lua/interpreter.rs
-find: '16 << 20'
-replace: '64 << 20'
+find: 'limit(HEAP_BYTES)'
+replace: 'limit(4 * HEAP_BYTES)'
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis/test_scripts.py, -k, "memory"]
 ---
@@ -65,6 +65,7 @@ find: 'ChunkMode::Text'
 replace: 'if source.starts_with(b"\x1b") { ChunkMode::Binary } else { ChunkMode::Text }'
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis/test_scripts.py, -k, "are_refused"]
+rebuild: true
 ---
 name: a-child-has-no-filter
 proves: scripts run under a seccomp filter

@@ -31,7 +31,7 @@ proves: the tests detect a stale read from a stopped and replaced leader that sk
 file: node/src/raft/read/linearizable.rs
 find: "terms.confirm(core).await"
 replace: "terms.confirm(core).now_or_never().flatten().or(core.views.peek().applied().map(|applied| applied.term))"
-prepare: [[cargo, build, --locked, -p, kvfleet-node, --bin, kvnode]]
+prepare: [[make, programs]]
 check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, "pauses::a_leader_that_was_stopped_serves_no_stale_read"]
 environment: {KVFLEET_FREEZES: "40"}
 minutes: 10
@@ -102,8 +102,8 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::disk_f
 name: an-earlier-release-gets-the-short-lease
 proves: a leader of an earlier release keeps the full lease that its reads rely on
 file: node/src/raft/leadership/early_election.rs
-find: "const SHORT_LEASE_LEVEL: Level = Level::BACKUP;"
-replace: "const SHORT_LEASE_LEVEL: Level = Level::FIRST;"
+find: '< SHORT_LEASE_LEVEL'
+replace: '< Level::FIRST'
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::early_elections::leader_of_an_earlier_release"]
 ---
 name: apply-runs-ahead-of-the-disk
@@ -134,7 +134,7 @@ proves: followers whose disks pause together neither leave the Service nor exit,
 file: node/src/raft/leadership/disk_stall.rs
 find: is_stalled || self.leads_stalled_quorum()
 replace: is_stalled || (self.leads_stalled_quorum() && is_stalled)
-prepare: [[cargo, build, --locked, -p, kvfleet-node, --bin, kvnode]]
+prepare: [[make, programs]]
 check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, "pauses::followers_that_pause_together"]
 ---
 name: forwarded-requests-bypass-the-rate-limit

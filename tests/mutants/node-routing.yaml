@@ -49,6 +49,6 @@ check: [dev/pytest, tests/moves/test_routing.py, -k, outlive_their_shard]
 name: a-search-has-one-round
 proves: a search finds a tenant that moves during it
 file: node/src/http/relay/search.rs
-find: "EMPTY_ROUNDS: usize = 2"
-replace: "EMPTY_ROUNDS: usize = 1"
+find: '== EMPTY_ROUNDS.min'
+replace: '== 1.min'
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::relay::search"]

@@ -369,8 +369,8 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::multi
 name: few-expired-records-are-searched
 proves: a tenant's own expired records are found behind those of others
 file: node/src/state/view/expired.rs
-find: "const MAX_SEARCH_ROWS: usize = 100_000;"
-replace: "const MAX_SEARCH_ROWS: usize = 1_000;"
+find: 'scanned == MAX_SEARCH_ROWS'
+replace: 'scanned == 1_000'
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::bounds"]
 ---
 name: list-elements-are-missing-from-the-digest

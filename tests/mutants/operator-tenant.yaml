@@ -302,6 +302,6 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, "tenant_
 name: a-move-makes-its-tenant-unready
 proves: a Tenant stays Ready while it is frozen or between two shards
 file: operator/src/tenant/state.rs
-find: "Duration::from_secs(90)"
-replace: "Duration::ZERO"
+find: '>= MOVE_GRACE_PERIOD'
+replace: '>= Duration::ZERO'
 check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, "tenant_moves::"]

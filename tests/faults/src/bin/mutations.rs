@@ -1,16 +1,16 @@
 //! `make test-mutations`: applies each mutant in `tests/mutants` and expects its check to fail.
 
 use std::{
-    path::{Path, PathBuf},
-    time::Instant,
+    path::{self, PathBuf},
+    process::ExitCode,
+    sync::atomic::{AtomicUsize, Ordering},
 };
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use clap::Parser;
 use kvfleet_proof::mutation::{
-    copy,
     mutant::{self, Mutant},
-    run::{self, CheckOutcome, Sandbox},
+    run,
 };
 
 #[derive(Parser)]
@@ -25,61 +25,32 @@ struct Arguments {
     root: PathBuf,
 }
 
-fn main() -> Result<()> {
-    let arguments = Arguments::parse();
-    let root = arguments.root.canonicalize().context("root")?;
-    let is_selected = |mutant: &Mutant| arguments.names.is_empty() || arguments.names.iter().any(|name| mutant.name.contains(name));
-    let mut mutants = mutant::load_all(&root.join("tests/mutants"), &root)?;
-    if arguments.check {
-        return Ok(());
-    }
-    mutants.retain(is_selected);
-    let survivors = find_survivors(&root, &mutants)?;
-    println!("{} of {} mutants caught", mutants.len() - survivors.len(), mutants.len());
-    if !survivors.is_empty() || mutants.is_empty() {
-        // Print one line instead of returning an error: a backtrace of this binary would not help.
-        eprintln!("error: not caught: {}", survivors.join(", "));
-        std::process::exit(1);
-    }
-    Ok(())
-}
-
-fn find_survivors(root: &Path, mutants: &[Mutant]) -> Result<Vec<String>> {
-    let work_dir = run::work_dir(root);
-    let sandbox = Sandbox {
-        root: work_dir.join("tree"),
-        target: work_dir.join("target"),
-    };
-    std::fs::create_dir_all(&sandbox.root)?;
-    copy::sync_tree(root, &sandbox.root)?;
-    for check in run::distinct_checks(mutants) {
-        let started = Instant::now();
-        let tests = sandbox.baseline(check)?;
-        println!(
-            "baseline: {} ({tests} tests, {:.0} s)",
-            check.check.join(" "),
-            started.elapsed().as_secs_f64()
+fn main() -> Result<ExitCode> {
+    let Arguments { names, check, root } = Arguments::parse();
+    let root = root.canonicalize().context("--root")?;
+    let all = mutant::load_all(&root.join("tests/mutants"), &root)?;
+    for name in &names {
+        ensure!(
+            all.iter().any(|mutant| mutant.name.contains(name)),
+            "no mutant matches {name:?}: use a name from tests/mutants"
         );
     }
-    let mut survivors = Vec::new();
-    for mutant in mutants {
-        let started = Instant::now();
-        let outcome = sandbox.mutate(mutant);
-        let seconds = started.elapsed().as_secs_f64();
-        match outcome {
-            Ok(CheckOutcome::Failed { by }) => println!("caught   {} ({seconds:.0} s) by {by}: {}", mutant.name, mutant.proves),
-            Ok(CheckOutcome::Passed { tests }) => {
-                println!(
-                    "SURVIVED {} ({seconds:.0} s): {tests} tests passed, so nothing shows that {}",
-                    mutant.name, mutant.proves
-                );
-                survivors.push(mutant.name.clone());
-            }
-            Err(error) => {
-                println!("ERROR    {} ({seconds:.0} s): {error:#}", mutant.name);
-                survivors.push(mutant.name.clone());
-            }
-        }
+    if check {
+        return Ok(ExitCode::SUCCESS);
     }
-    Ok(survivors)
+    let is_selected = |mutant: &&Mutant| names.is_empty() || names.iter().any(|name| mutant.name.contains(name));
+    let selected: Vec<_> = all.iter().filter(is_selected).collect();
+    let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from);
+    let (directory, caught) = (path::absolute(target.join("mutations"))?, AtomicUsize::new(0));
+    println!("building in {}", directory.display());
+    run::run(&root, &directory, &all, &selected, |mutant, result| match result {
+        Ok(failure) => {
+            caught.fetch_add(1, Ordering::Relaxed);
+            println!("caught {} by {}: {:.200}", mutant.name, failure.test, failure.message);
+        }
+        Err(error) => println!("MISSED {}: {error:#}", mutant.name),
+    })?;
+    let caught = caught.into_inner();
+    println!("{caught} of {} mutants caught", selected.len());
+    Ok(ExitCode::from(u8::from(caught < selected.len())))
 }

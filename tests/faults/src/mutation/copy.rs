@@ -1,7 +1,7 @@
 //! Mirrors the files of the working tree into another directory.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fs,
     path::{Path, PathBuf},
     process::Command,
@@ -9,9 +9,9 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 
-/// Makes `to` a copy of the files under `root` that git does not ignore. Unchanged files are not touched, so their build artifacts stay
-/// valid.
-pub fn sync_tree(root: &Path, to: &Path) -> Result<()> {
+/// Makes `to` a copy of the files under `root` that git does not ignore, with other contents for those in `changed`. Files that are
+/// already correct are not touched, so their build artifacts stay valid.
+pub fn sync_tree(root: &Path, to: &Path, changed: &BTreeMap<PathBuf, String>) -> Result<()> {
     let output = Command::new("git")
         .arg("-C")
         .arg(root)
@@ -28,19 +28,18 @@ pub fn sync_tree(root: &Path, to: &Path) -> Result<()> {
         .collect();
     for name in &names {
         let (from, to) = (root.join(name), to.join(name));
-        let bytes = fs::read(&from)?;
+        let bytes = match changed.get(name) {
+            Some(text) => text.clone().into_bytes(),
+            None => fs::read(&from)?,
+        };
         if fs::read(&to).is_ok_and(|existing| existing == bytes) {
             continue;
         }
         if let Some(directory) = to.parent() {
             fs::create_dir_all(directory)?;
         }
-        fs::copy(&from, &to).with_context(|| format!("cannot copy {}", name.display()))?;
-        // cargo compares modification times, so mark the copy as new regardless of the original's age.
-        fs::File::options()
-            .write(true)
-            .open(&to)?
-            .set_modified(std::time::SystemTime::now())?;
+        fs::write(&to, bytes).with_context(|| format!("cannot copy {}", name.display()))?;
+        fs::set_permissions(&to, from.metadata()?.permissions())?;
     }
     remove_stale(to, to, &names)
 }

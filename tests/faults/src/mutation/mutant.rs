@@ -7,10 +7,7 @@
 //! find: |-
 //!   text that occurs exactly once in that file
 //! replace: the replacement text
-//! check: [cargo, test, -p, kvfleet-node, --lib, "log::tests::crash"]
-//! prepare: [[cargo, build, -p, kvfleet-node, --bin, kvnode]]   # optional: builds that the check needs besides its test binary
-//! environment: {CUTS: "20"}                                    # optional: environment variables of the check
-//! minutes: 10                                                  # optional: timeout, after which the check counts as failed; default 5
+//! check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "log::tests::crash"]
 //! ```
 
 use std::{
@@ -34,22 +31,27 @@ pub struct Mutant {
     /// Text that occurs exactly once in that file.
     pub find: String,
     pub replace: String,
+    /// Build the mutant separately, because its code cannot read a switch, for example in the Lua sandbox.
+    #[serde(default)]
+    pub rebuild: bool,
+    /// Part of the message of a failed assertion that mentions a timeout, but does not depend on the speed of the machine.
+    pub fails_with: Option<String>,
     #[serde(flatten)]
     pub check: Check,
 }
 
 /// A command that passes on the unmodified code and must fail on the mutant.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[derive(Clone, Debug, Deserialize)]
 pub struct Check {
-    /// Arguments of the command, starting with `cargo test` or `dev/pytest`.
-    pub check: Vec<String>,
-    /// Commands that run first. They must succeed on the mutant too.
+    /// The command that selects the tests.
+    pub check: Tests,
+    /// Commands that build the programs which the tests start.
     #[serde(default)]
     pub prepare: Vec<Vec<String>>,
-    /// Environment variables of the commands.
+    /// Environment variables of the tests.
     #[serde(default)]
     pub environment: BTreeMap<String, String>,
-    /// Timeout of the check.
+    /// Timeout of one Rust test, or of pytest.
     #[serde(default = "default_minutes")]
     pub minutes: u64,
 }
@@ -58,10 +60,33 @@ fn default_minutes() -> u64 {
     5
 }
 
-impl Check {
-    /// Whether the check runs Python tests, whose programs `prepare` builds.
-    pub fn is_pytest(&self) -> bool {
-        self.check.first().is_some_and(|program| program == "dev/pytest")
+/// The tests that a check selects.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(try_from = "Vec<String>")]
+pub enum Tests {
+    /// The unit tests of a crate, and filters.
+    Library(String, Vec<String>),
+    /// A test binary, and filters.
+    Binary(String, Vec<String>),
+    /// The arguments of `dev/pytest`.
+    Python(Vec<String>),
+}
+
+impl TryFrom<Vec<String>> for Tests {
+    type Error = &'static str;
+
+    fn try_from(command: Vec<String>) -> Result<Self, Self::Error> {
+        let owned = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
+        match command.iter().map(String::as_str).collect::<Vec<_>>().as_slice() {
+            ["cargo", "test", "--locked", "-p", package, "--lib", "--", filters @ ..] => {
+                Ok(Self::Library((*package).to_owned(), owned(filters)))
+            }
+            ["cargo", "test", "--locked", "-p", _, "--test", name, "--", filters @ ..] => {
+                Ok(Self::Binary((*name).to_owned(), owned(filters)))
+            }
+            ["dev/pytest", arguments @ ..] => Ok(Self::Python(owned(arguments))),
+            _ => Err("check: use `[cargo, test, --locked, -p, PACKAGE, --lib or --test, NAME, --, FILTER…]` or `[dev/pytest, …]`"),
+        }
     }
 }
 
@@ -69,9 +94,6 @@ impl Mutant {
     /// Parses and validates a mutant.
     pub fn parse(document: serde_yaml::Deserializer<'_>) -> Result<Mutant> {
         let mutant = Mutant::deserialize(document)?;
-        if !mutant.check.is_pytest() && !matches!(mutant.check.check.as_slice(), [cargo, test, ..] if cargo == "cargo" && test == "test") {
-            bail!("check: use `[cargo, test, …]` or `[dev/pytest, …]`: only tests report how many of them ran");
-        }
         if mutant.find.is_empty() || mutant.find == mutant.replace {
             bail!("find and replace: the mutant changes nothing");
         }
@@ -117,7 +139,7 @@ pub fn load_all(directory: &Path, root: &Path) -> Result<Vec<Mutant>> {
 mod tests {
     use super::*;
 
-    const TEXT: &str = "name: m\nproves: p\nfile: node/src/lib.rs\nfind: pub mod log;\nreplace: pub mod lag;\ncheck: [cargo, test, -p, kvfleet-node, log]\n";
+    const TEXT: &str = "name: m\nproves: p\nfile: node/src/lib.rs\nfind: pub mod log;\nreplace: pub mod lag;\ncheck: [cargo, test, --locked, -p, kvfleet-node, --lib, --, log]\n";
 
     #[test]
     fn apply_requires_exactly_one_match() {
@@ -134,7 +156,7 @@ mod tests {
     fn invalid_mutants_are_rejected() {
         for (text, expected) in [
             (TEXT.replace("pub mod lag;", "pub mod log;"), "changes nothing"),
-            (TEXT.replace("[cargo, test, -p", "[make, test, -p"), "only tests report"),
+            (TEXT.replace("[cargo, test", "[make, test"), "check: use"),
             (TEXT.replace("proves: p\n", ""), "proves"),
         ] {
             let error = Mutant::parse(serde_yaml::Deserializer::from_str(&text)).unwrap_err().to_string();

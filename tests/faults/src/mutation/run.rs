@@ -1,223 +1,232 @@
-//! Runs checks on the unmodified code, and then on each mutant.
+//! Builds the mutants, and looks for a test that fails with each and passes without it.
 
 use std::{
-    collections::BTreeSet,
-    fs::{self, File},
-    io::Read,
-    os::unix::process::CommandExt,
+    collections::{BTreeMap, BTreeSet},
+    ffi::OsStr,
+    fs,
     path::{Path, PathBuf},
-    process::{Command, Stdio},
+    process::Command,
+    sync::atomic::{AtomicUsize, Ordering},
     thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use serde_json::Value;
 
-use super::mutant::{Check, Mutant};
+use super::{
+    command::{self, Finished},
+    copy,
+    mutant::{Mutant, Tests},
+    outcome::{self, Outcome},
+    switch,
+};
 
-/// Generous, because builds are slow on a busy machine.
-const BUILD_TIMEOUT: Duration = Duration::from_secs(30 * 60);
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const BUILD_TIMEOUT: Duration = Duration::from_secs(60 * 60);
 
-/// The copy of the repository in which mutants are applied and built.
-pub struct Sandbox {
-    pub root: PathBuf,
-    /// cargo's target directory, shared by all mutants.
-    pub target: PathBuf,
+/// A test that failed by an assertion.
+pub struct Failure {
+    pub test: String,
+    pub message: String,
 }
 
-#[derive(Debug, PartialEq, Eq)]
-pub enum CheckOutcome {
-    /// All of the `tests` that ran passed.
-    Passed { tests: u64 },
-    /// The check failed. `by` names the first failed test, or describes the failure.
-    Failed { by: String },
+/// Runs the `selected` mutants in a copy of `root` under `directory`, and reports for each what caught it, or why nothing did.
+///
+/// The build has the switches of `all` mutants, so that another selection needs no new build.
+pub fn run(
+    root: &Path,
+    directory: &Path,
+    all: &[Mutant],
+    selected: &[&Mutant],
+    report: impl Fn(&Mutant, Result<Failure>) + Sync,
+) -> Result<()> {
+    let mut sandbox = Sandbox {
+        tree: directory.join("tree"),
+        target: directory.join("target"),
+        active: directory.join("active"),
+        binaries: BTreeMap::new(),
+    };
+    // An interrupted run may have left a switch on.
+    if sandbox.active.exists() {
+        fs::remove_dir_all(&sandbox.active)?;
+    }
+    fs::create_dir_all(&sandbox.active)?;
+    let (mut switched, mut separate) = (BTreeMap::new(), Vec::new());
+    for file in all.iter().map(|mutant| &mutant.file).collect::<BTreeSet<_>>() {
+        let mutants: Vec<_> = all.iter().filter(|mutant| mutant.file == *file).collect();
+        let source = fs::read_to_string(root.join(file))?;
+        let (text, others) = switch::insert(&source, &mutants, &sandbox.active)?;
+        switched.insert(file.clone(), text);
+        for mutant in others
+            .into_iter()
+            .filter(|other| selected.iter().any(|mutant| mutant.name == other.name))
+        {
+            separate.push((mutant, mutant.apply(&source)?));
+        }
+    }
+    copy::sync_tree(root, &sandbox.tree, &switched)?;
+    sandbox.build(selected)?;
+
+    // Other tests start programs without the environment. Their switch is a file, so they run one at a time.
+    let shared = selected
+        .iter()
+        .filter(|mutant| separate.iter().all(|(other, _)| other.name != mutant.name));
+    let (units, others): (Vec<&Mutant>, Vec<_>) = shared.partition(|mutant| matches!(mutant.check.check, Tests::Library(..)));
+    let next = AtomicUsize::new(0);
+    let next_unit = || units.get(next.fetch_add(1, Ordering::Relaxed));
+    thread::scope(|scope| {
+        for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
+            scope.spawn(|| {
+                while let Some(mutant) = next_unit() {
+                    report(mutant, sandbox.confirm(mutant, sandbox.find_failure(mutant)));
+                }
+            });
+        }
+        for mutant in others {
+            let file = sandbox.active.join(&mutant.name);
+            fs::write(&file, "")?;
+            let failure = sandbox.find_failure(mutant);
+            fs::remove_file(&file)?;
+            report(mutant, sandbox.confirm(mutant, failure));
+        }
+        anyhow::Ok(())
+    })?;
+
+    let mut failures = Vec::new();
+    for (mutant, mutated) in &separate {
+        let path = sandbox.tree.join(&mutant.file);
+        let original = fs::read(&path)?;
+        fs::write(&path, mutated)?;
+        failures.push(sandbox.build(&[mutant]).and_then(|()| sandbox.find_failure(mutant)));
+        fs::write(&path, original)?;
+    }
+    for ((mutant, _), failure) in separate.iter().zip(failures) {
+        sandbox.build(&[mutant])?;
+        report(mutant, sandbox.confirm(mutant, failure));
+    }
+    Ok(())
 }
 
-struct CommandResult {
-    success: bool,
-    timed_out: bool,
-    output: String,
+struct Sandbox {
+    tree: PathBuf,
+    /// cargo's target directory.
+    target: PathBuf,
+    /// The directory of the files that turn switches on.
+    active: PathBuf,
+    /// Test binaries and their working directories, by the name in [`Tests`].
+    binaries: BTreeMap<String, (PathBuf, PathBuf)>,
 }
 
 impl Sandbox {
-    /// Runs a check on the unmodified code and returns the number of tests. Fails unless the check passes and runs at least one test.
-    pub fn baseline(&self, check: &Check) -> Result<u64> {
-        self.build(check).context("building the unmodified code")?;
-        match self.check(check)? {
-            CheckOutcome::Passed { tests: 0 } => bail!("`{}` runs no test, so it can catch nothing", check.check.join(" ")),
-            CheckOutcome::Passed { tests } => Ok(tests),
-            CheckOutcome::Failed { by } => bail!("`{}` fails on the unmodified code: {by}", check.check.join(" ")),
+    fn command(&self, program: impl AsRef<OsStr>) -> Command {
+        let mut command = Command::new(program);
+        command.current_dir(&self.tree).env("CARGO_TARGET_DIR", &self.target);
+        command
+            .env("CARGO_TERM_COLOR", "never")
+            .env("CARGO_INCREMENTAL", "1")
+            .env_remove("RUST_BACKTRACE");
+        command
+    }
+
+    fn output(&self, program: impl AsRef<OsStr>, arguments: impl IntoIterator<Item: AsRef<OsStr>>) -> Result<String> {
+        let Finished { status, output } = command::run(self.command(&program).args(arguments), BUILD_TIMEOUT)?;
+        if !status.is_some_and(|status| status.success()) {
+            let errors: Vec<_> = output
+                .lines()
+                .filter(|line| !line.starts_with('{') && !line.contains("warning: "))
+                .collect();
+            bail!(
+                "{} failed in {}:\n{}",
+                program.as_ref().display(),
+                self.tree.display(),
+                errors.join("\n")
+            );
         }
+        Ok(output)
     }
 
-    /// Applies a mutant, runs its check and restores the file.
-    ///
-    /// # Errors
-    /// Fails if the mutant does not compile, which does not count as catching it.
-    pub fn mutate(&self, mutant: &Mutant) -> Result<CheckOutcome> {
-        let path = self.root.join(&mutant.file);
-        let original = fs::read_to_string(&path)?;
-        fs::write(&path, mutant.apply(&original)?)?;
-        let outcome = self.build(&mutant.check).and_then(|()| self.check(&mutant.check));
-        fs::write(&path, original).with_context(|| format!("cannot restore {}", path.display()))?;
-        outcome.with_context(|| mutant.name.clone())
-    }
-
-    fn build(&self, check: &Check) -> Result<()> {
-        let mut commands = check.prepare.clone();
-        let program = check.check.iter().take_while(|word| *word != "--").cloned();
-        commands.extend((!check.is_pytest()).then(|| program.chain(["--no-run".to_owned()]).collect()));
-        for command in commands {
-            let result = self.run(&command, check, BUILD_TIMEOUT)?;
-            if !result.success {
-                bail!("`{}` fails:\n{}", command.join(" "), tail(&result.output));
-            }
+    fn build(&mut self, mutants: &[&Mutant]) -> Result<()> {
+        let targets = mutants.iter().filter_map(|mutant| match &mutant.check.check {
+            Tests::Library(..) => Some("--lib".to_owned()),
+            Tests::Binary(name, _) => Some(format!("--test={name}")),
+            Tests::Python(_) => None,
+        });
+        let targets: BTreeSet<_> = targets.collect();
+        if !targets.is_empty() {
+            let arguments = ["test", "--no-run", "--message-format=json-render-diagnostics,json-diagnostic-short"];
+            let output = self.output("dev/cargo", arguments.into_iter().chain(targets.iter().map(String::as_str)))?;
+            self.binaries.extend(output.lines().filter_map(test_binary));
+        }
+        for command in mutants.iter().flat_map(|mutant| &mutant.check.prepare).collect::<BTreeSet<_>>() {
+            let (program, arguments) = command.split_first().context("prepare: a command is empty")?;
+            self.output(program, arguments)?;
         }
         Ok(())
     }
 
-    fn check(&self, check: &Check) -> Result<CheckOutcome> {
-        let result = self.run(&check.check, check, Duration::from_secs(check.minutes * 60))?;
-        if result.timed_out {
-            return Ok(CheckOutcome::Failed {
-                by: format!("a timeout after {} min", check.minutes),
-            });
-        }
-        if result.success {
-            return Ok(CheckOutcome::Passed {
-                tests: tests_run(&result.output),
-            });
-        }
-        Ok(CheckOutcome::Failed {
-            by: first_failure(&result.output).unwrap_or_else(|| tail(&result.output)),
-        })
+    fn binary(&self, name: &str) -> Result<&(PathBuf, PathBuf)> {
+        self.binaries.get(name).with_context(|| format!("check: {name} has no test binary"))
     }
 
-    fn run(&self, command: &[String], check: &Check, timeout: Duration) -> Result<CommandResult> {
-        let (program, arguments) = command.split_first().context("the command is empty")?;
-        fs::create_dir_all(&self.target)?;
-        let log = self.target.join("output.log");
-        let file = File::create(&log)?;
-        let mut child = Command::new(program)
-            .args(arguments)
-            .envs(&check.environment)
-            .env("CARGO_TARGET_DIR", &self.target)
-            .env("CARGO_TERM_COLOR", "never")
-            .env("CARGO_INCREMENTAL", "1")
-            .env_remove("RUST_BACKTRACE")
-            .current_dir(&self.root)
-            .stdin(Stdio::null())
-            .stdout(file.try_clone()?)
-            .stderr(file)
-            // Use a new process group, so that a hung command can be killed with all its children.
-            .process_group(0)
-            .spawn()
-            .with_context(|| program.clone())?;
-        let deadline = Instant::now() + timeout;
-        let status = loop {
-            if let Some(status) = child.try_wait()? {
-                break Some(status);
+    /// Runs tests of the mutant's check, with the switch named `active` on.
+    fn test(&self, mutant: &Mutant, tests: &[impl AsRef<OsStr>], active: &str) -> Result<Finished> {
+        let mut command;
+        if let Tests::Library(name, _) | Tests::Binary(name, _) = &mutant.check.check {
+            let (program, directory) = self.binary(name)?;
+            command = self.command(program);
+            command.current_dir(directory).arg("--exact");
+        } else {
+            command = self.command("dev/pytest");
+            command.args(["--exitfirst", "--tb=short", "--show-capture=no"]);
+        }
+        command.args(tests).envs(&mutant.check.environment).env(switch::VARIABLE, active);
+        command::run(&mut command, Duration::from_secs(mutant.check.minutes * 60))
+    }
+
+    /// Runs the tests of the check until one fails by an assertion. Each Rust test gets a process, so that one that hangs hides no other.
+    fn find_failure(&self, mutant: &Mutant) -> Result<Failure> {
+        let runs = match &mutant.check.check {
+            Tests::Python(arguments) => vec![arguments.clone()],
+            Tests::Library(name, filters) | Tests::Binary(name, filters) => {
+                let list = self.output(&self.binary(name)?.0, filters.iter().map(String::as_str).chain(["--list"]))?;
+                list.lines()
+                    .filter_map(|line| Some(vec![line.strip_suffix(": test")?.to_owned()]))
+                    .collect()
             }
-            if Instant::now() > deadline {
-                Command::new("sh")
-                    .args(["-c", &format!("kill -s KILL -- -{}", child.id())])
-                    .status()?;
-                child.wait()?;
-                break None;
+        };
+        ensure!(!runs.is_empty(), "check: no test matches");
+        let mut error = anyhow!("its tests pass, so nothing shows that {}", mutant.proves);
+        for arguments in runs {
+            let finished = self.test(mutant, &arguments, &mutant.name)?;
+            let test = outcome::failed_python_test(&finished.output).map_or_else(|| arguments.join(" "), str::to_owned);
+            match Outcome::of(&finished, mutant.fails_with.as_deref()) {
+                Outcome::Passed => {}
+                Outcome::Failed(message) => return Ok(Failure { test, message }),
+                Outcome::Inconclusive(message) => error = anyhow!("no assertion failed in {test}: {message}"),
             }
-            thread::sleep(POLL_INTERVAL);
-        };
-        let mut output = Vec::new();
-        File::open(&log)?.read_to_end(&mut output)?;
-        Ok(CommandResult {
-            success: status.is_some_and(|status| status.success()),
-            timed_out: status.is_none(),
-            output: String::from_utf8_lossy(&output).into_owned(),
-        })
+        }
+        Err(error)
     }
-}
 
-pub fn distinct_checks(mutants: &[Mutant]) -> BTreeSet<&Check> {
-    mutants.iter().map(|mutant| &mutant.check).collect()
-}
-
-/// Returns the directory for the copy and its builds, under the current target directory.
-pub fn work_dir(root: &Path) -> PathBuf {
-    let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from);
-    target.join("mutations")
-}
-
-fn tests_run(output: &str) -> u64 {
-    output
-        .lines()
-        .filter_map(|line| {
-            let count = line.strip_prefix("running ").or_else(|| Some(line.split_once(" passed")?.0))?;
-            count.split_whitespace().next()?.parse::<u64>().ok()
-        })
-        .sum()
-}
-
-fn first_failure(output: &str) -> Option<String> {
-    let mut names = BTreeSet::new();
-    for line in output.lines() {
-        // With --quiet a failed test has no result line, only a heading above its output.
-        let plain = line.strip_prefix("test ").and_then(|line| line.strip_suffix(" ... FAILED"));
-        let heading = line.strip_prefix("---- ").and_then(|line| line.strip_suffix(" stdout ----"));
-        names.extend(plain.or(heading).or(line.strip_prefix("FAILED ")).map(str::to_owned));
-    }
-    let more = names.len().saturating_sub(1);
-    let first = names.into_iter().next()?;
-    Some(if more > 0 { format!("{first} and {more} more") } else { first })
-}
-
-fn tail(output: &str) -> String {
-    let lines: Vec<&str> = output.lines().collect();
-    lines.get(lines.len().saturating_sub(25)..).unwrap_or_default().join("\n")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn check(words: &[&str]) -> Check {
-        Check {
-            check: words.iter().map(|word| (*word).to_owned()).collect(),
-            prepare: Vec::new(),
-            environment: std::collections::BTreeMap::new(),
-            minutes: 1,
+    /// Checks that the test that failed passes without the mutant.
+    fn confirm(&self, mutant: &Mutant, failure: Result<Failure>) -> Result<Failure> {
+        let failure = failure?;
+        match Outcome::of(&self.test(mutant, &[&failure.test], "")?, None) {
+            Outcome::Passed => Ok(failure),
+            Outcome::Failed(message) | Outcome::Inconclusive(message) => bail!("{} also fails without the mutant: {message}", failure.test),
         }
     }
+}
 
-    #[test]
-    fn parses_test_count_and_first_failure() {
-        let output = "running 2 tests\ntest a::b ... ok\ntest a::d ... FAILED\ntest a::c ... FAILED\n\nrunning 0 tests\n";
-        assert_eq!(tests_run(output), 2);
-        assert_eq!(tests_run("test result: ok. 2 passed; 0 failed\n3 passed, 9 deselected in 1s"), 3);
-        assert_eq!(first_failure(output).unwrap(), "a::c and 1 more");
-        assert_eq!(first_failure("---- x::y stdout ----\nthread panicked").unwrap(), "x::y");
-        assert_eq!(first_failure("error: could not compile"), None);
-    }
-
-    #[test]
-    fn hung_command_is_killed_with_its_children() {
-        let target = std::env::temp_dir().join(format!("mutations-{}", std::process::id()));
-        let sandbox = Sandbox {
-            root: std::env::temp_dir(),
-            target: target.clone(),
-        };
-        let command = ["sh", "-c", "sleep 600 & echo $!; wait"].map(str::to_owned);
-        let result = sandbox.run(&command, &check(&[]), Duration::from_millis(500)).unwrap();
-        fs::remove_dir_all(&target).unwrap();
-        assert!(result.timed_out && !result.success);
-        let has_exited = || {
-            let state = fs::read_to_string(format!("/proc/{}/stat", result.output.trim())).unwrap_or_default();
-            state.is_empty() || state.contains(") Z ")
-        };
-        let deadline = Instant::now() + Duration::from_secs(20);
-        while !has_exited() {
-            assert!(Instant::now() < deadline, "the child is still running");
-            thread::sleep(POLL_INTERVAL);
-        }
-    }
+/// Reads an entry of [`Sandbox::binaries`] from a line of cargo's JSON output.
+fn test_binary(line: &str) -> Option<(String, (PathBuf, PathBuf))> {
+    let message: Value = serde_json::from_str(line).ok()?;
+    let text = |pointer| message.pointer(pointer)?.as_str();
+    let name = match text("/target/kind/0")? {
+        "test" => text("/target/name")?,
+        "lib" => text("/package_id")?.rsplit_once('#')?.1.split_once('@')?.0,
+        _ => return None,
+    };
+    let directory = Path::new(text("/manifest_path")?).parent()?;
+    Some((name.to_owned(), (text("/executable")?.into(), directory.into())))
 }

@@ -157,7 +157,7 @@ impl Attempt<'_> {
             let has_all_rows = stage.copy_rows(None).await?;
             let increment = stage.copy_increment(None).await?;
             if increment.has_range_delete {
-                self.wait_for_range_delete().await?;
+                wait_for_range_delete(&mut self.range_delete_polls).await?;
             } else if has_all_rows {
                 let backlog = increment.begin.view.revision.saturating_sub(increment.begin.from.revision);
                 let has_shrunk = backlog < std::mem::replace(&mut previous_backlog, backlog);
@@ -174,22 +174,13 @@ impl Attempt<'_> {
         Err(writes_too_fast("the tenant changes as fast as it is copied"))
     }
 
-    async fn wait_for_range_delete(&mut self) -> MoveResult<()> {
-        self.range_delete_polls += 1;
-        if self.range_delete_polls > MAX_RANGE_DELETE_POLLS {
-            return Err(Cause::RangeDeletePending.with("the tenant has had pending range deletes for a minute; wait until they end"));
-        }
-        sleep(POLL_INTERVAL).await;
-        Ok(())
-    }
-
     /// Returns once the tenant has left, under a freeze with which the stage is sealed.
     async fn switch(&mut self, stage: &mut Stage<'_>) -> MoveResult<Left> {
         let (moving, mut timeouts) = (self.moving, 0);
         while timeouts < MAX_SETBACKS {
             self.catch_up(stage).await?;
             let Some(state) = self.freeze(stage.source_id).await? else {
-                self.wait_for_range_delete().await?;
+                wait_for_range_delete(&mut self.range_delete_polls).await?;
                 continue;
             };
             let departure = state.departure.filter(|_| state.storage_id == stage.source_id);
@@ -277,6 +268,30 @@ impl Attempt<'_> {
     }
 }
 
+async fn wait_for_range_delete(polls: &mut u32) -> MoveResult<()> {
+    *polls += 1;
+    if *polls > MAX_RANGE_DELETE_POLLS {
+        return Err(Cause::RangeDeletePending.with("the tenant has had pending range deletes for a minute; wait until they end"));
+    }
+    sleep(POLL_INTERVAL).await;
+    Ok(())
+}
+
 fn writes_too_fast(symptom: &str) -> Blocked {
     Cause::WritesTooFast.with(format!("{symptom}; lower the tenant's rate of writes, or the load of both shards"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn range_deletes_block_the_move_after_a_minute() {
+        let mut polls = u32::try_from(60_000 / POLL_INTERVAL.as_millis()).unwrap() - 1;
+        wait_for_range_delete(&mut polls).await.unwrap();
+        assert_eq!(
+            wait_for_range_delete(&mut polls).await.unwrap_err().cause,
+            Cause::RangeDeletePending
+        );
+    }
 }

@@ -130,7 +130,7 @@ impl Moves {
             reports: &reports,
             failures: &self.failures,
             hold: hold.clone(),
-            is_claimed: &|name| !context.caches.tenants_synced(&key(cluster).0) || placed_shard(context, cluster, name).is_some(),
+            is_claimed: &|name| !context.caches.all_tenants_synced() || placed_shard(context, cluster, name).is_some(),
             nonce: format!("{:x}", Timestamp::now().as_nanosecond()),
         });
         let blocker = hold.or(reports.first_missing()).filter(|_| has_surplus);

@@ -13,12 +13,12 @@ use kube::{
     Api, Client, ResourceExt,
     api::{Patch, PatchParams},
 };
-use kvfleet_crds::KvCluster;
+use kvfleet_crds::{KvCluster, cluster::Pin};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{
-    placement::{PlannedMove, plan_moves},
+    placement::{PlannedMove, ShardTenants, plan_moves},
     shard::{MAX_SHARDS, kept_count},
 };
 use crate::{
@@ -46,6 +46,8 @@ pub struct ShardPlan {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub moves: Vec<PlannedMove>,
     pub steps: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     /// The KvCluster as the API server would store it, with the number of shards that would remain.
     #[serde(skip)]
     pub edited: Arc<KvCluster>,
@@ -87,10 +89,11 @@ pub async fn plan_shards(client: &Client, config: &Config, namespace: &str, mani
             .map_or(requested, |status| kept_count(&edited, status, running));
         edited.spec.shards = desired.cast_signed();
         let edited = Arc::new(edited);
-        let moves = match running > desired || !edited.spec.tenancy.placement.is_empty() {
-            true => plan_moves(&edited.spec, &Box::pin(load::load_tenants(client, &edited)).await?),
+        let tenants = match running > desired || !edited.spec.tenancy.placement.is_empty() {
+            true => Box::pin(load::load_tenants(client, &edited)).await?,
             false => Vec::new(),
         };
+        let moves = plan_moves(&edited.spec, &tenants);
         for shard in 0..desired.max(running).min(MAX_SHARDS) {
             let mut sim = Box::pin(load::load_shard(client, config, live.as_ref().unwrap_or(&edited), shard)).await?;
             sim.cluster = edited.clone();
@@ -103,12 +106,14 @@ pub async fn plan_shards(client: &Client, config: &Config, namespace: &str, mani
                     "stops here: the volumes hold {running} shards: set shards to {running} before you lower it"
                 ));
             }
+            let pins = edited.spec.tenancy.placement.iter().filter(|pin| pin.shard == shard);
             plans.push(ShardPlan {
                 namespace: namespace.to_owned(),
                 cluster: name.to_owned(),
                 shard,
                 moves: moves.iter().filter(|planned| planned.from == shard).cloned().collect(),
                 steps,
+                warnings: pins.filter_map(|pin| unknown_tenant_warning(pin, &tenants)).collect(),
                 edited: edited.clone(),
             });
         }
@@ -120,7 +125,12 @@ pub async fn plan_shards(client: &Client, config: &Config, namespace: &str, mani
     }
 }
 
-/// Formats each plan as a heading and its numbered steps.
+fn unknown_tenant_warning(Pin { tenant, .. }: &Pin, shards: &[ShardTenants]) -> Option<String> {
+    let is_known = shards.iter().flat_map(|shard| &shard.tenants).any(|known| known.name == *tenant);
+    (!is_known).then(|| format!("tenancy.placement pins the unknown tenant {tenant}: check the name, unless you will create it"))
+}
+
+/// Formats each plan as a heading, its numbered steps and its warnings.
 pub fn render(plans: &[ShardPlan]) -> String {
     let mut lines = Vec::new();
     for plan in plans {
@@ -130,6 +140,7 @@ pub fn render(plans: &[ShardPlan]) -> String {
         }
         let steps = plan.moves.iter().map(ToString::to_string).chain(plan.steps.iter().cloned());
         lines.extend((1..).zip(steps).map(|(number, step)| format!("  {number}. {step}")));
+        lines.extend(plan.warnings.iter().map(|warning| format!("  warning: {warning}")));
     }
     lines.join("\n")
 }
@@ -161,10 +172,36 @@ async fn dry_run(api: &Api<KvCluster>, name: &str, document: &Value) -> Result<(
     let edited = api
         .patch(name, &PatchParams::apply("kvfleet-plan").dry_run().validation_strict(), &patch)
         .await;
+    if let (Err(kube::Error::Api(status)), Patch::Apply(sent) | Patch::Merge(sent)) = (&edited, &patch)
+        && status.message.contains("placement[].shard must be below shards")
+    {
+        check_pins(sent, &json!(live))?;
+    }
     Ok((
         live,
         edited.map_err(Error::kubernetes(format!("check KvCluster {name} in a dry run")))?,
     ))
+}
+
+/// Names the tenants whose pins the API server has refused, which its own message omits.
+fn check_pins(patch: &Value, live: &Value) -> Result<(), Error> {
+    let field = |pointer: &str| patch.pointer(pointer).or(live.pointer(pointer)).cloned().unwrap_or_default();
+    let shards = field("/spec/shards").as_u64().unwrap_or(1);
+    let pins: Vec<Pin> = serde_json::from_value(field("/spec/tenancy/placement")).unwrap_or_default();
+    let refused = pins.iter().filter(|pin| u64::from(pin.shard) >= shards);
+    let refused: Vec<_> = refused
+        .map(|pin| format!("{} is pinned to shard {}", pin.tenant, pin.shard))
+        .collect();
+    if refused.is_empty() {
+        return Ok(());
+    }
+    Err(Error::InvalidSpec {
+        field: "tenancy.placement",
+        problem: format!(
+            "shards is {shards}, but {}: raise shards, or remove each pin in the manifest or with `kubectl kv move TENANT --unpin`",
+            refused.join(", ")
+        ),
+    })
 }
 
 /// Makes a merge patch remove the fields that only `before` has.

@@ -1,10 +1,11 @@
 //! The Job of a cluster that runs `kvbackup move --pending`. It takes its work from the shards, so one Job serves all moves.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, collections::BTreeMap};
 
 use futures::{FutureExt, future::BoxFuture};
 use k8s_openapi::{
     api::{batch::v1::Job, networking::v1::NetworkPolicy},
+    apimachinery::pkg::api::resource::Quantity,
     jiff::{SignedDuration, Timestamp},
 };
 use kube::{Api, ResourceExt};
@@ -12,8 +13,10 @@ use kvfleet_api::moves::MoverStatus;
 use kvfleet_crds::{
     KvCluster,
     backup::{PodSettings, Repository},
+    cluster::Resources,
     names::{ANNOTATION_SPEC_HASH, ClusterNames},
 };
+use serde_json::json;
 
 use super::{
     diagnose,
@@ -26,7 +29,7 @@ use crate::{
     config::Config,
     error::Error,
     runtime::{
-        apply::{adoption::controller, controller_of, delete_owned},
+        apply::{adoption::controller, controller_of, delete_owned, quantity::amount},
         context::Context,
         key::key,
     },
@@ -34,6 +37,8 @@ use crate::{
 
 /// Time that a new Job has to respond. A failed Job is replaced at this age, because the Job controller's own backoff grows to minutes.
 const START_TIME: SignedDuration = SignedDuration::from_secs(30);
+/// The mover streams its copies, so its needs do not grow with the members' size.
+const MAX_RESOURCES: [(&str, &str); 3] = [("cpu", "500m"), ("memory", "512Mi"), ("ephemeral-storage", "1Gi")];
 
 static NO_REPOSITORY: Repository = Repository {
     s3: None,
@@ -71,6 +76,10 @@ fn workload<'a>(cluster: &'a KvCluster, config: &'a Config) -> Result<Workload<'
             service_account_name: spec.service_account_name.clone(),
             node_selector: spec.node_selector.clone(),
             tolerations: spec.tolerations.clone(),
+            resources: Resources {
+                requests: capped(&spec.resources.requests),
+                limits: capped(&spec.resources.limits),
+            },
             egress: spec.network_policy.enabled.then(Vec::new),
             ..PodSettings::default()
         }),
@@ -78,6 +87,16 @@ fn workload<'a>(cluster: &'a KvCluster, config: &'a Config) -> Result<Workload<'
         identity_secret: None,
         config,
     })
+}
+
+/// Keeps the requests or limits that the members have, because a ResourceQuota or a LimitRange may require them of every pod.
+fn capped(amounts: &BTreeMap<String, Quantity>) -> BTreeMap<String, Quantity> {
+    let entries = MAX_RESOURCES.into_iter().filter_map(|(name, max)| {
+        let own = amounts.get(name)?.0.as_str();
+        let lower = if amount(&json!(own)) < amount(&json!(max)) { own } else { max };
+        Some((name.to_owned(), Quantity(lower.to_owned())))
+    });
+    entries.collect()
 }
 
 fn build(workload: &Workload) -> Result<Job, Error> {
@@ -169,5 +188,18 @@ mod tests {
         );
         let egress = network_policy::build(&two).unwrap().spec.unwrap().egress.unwrap();
         assert!(egress.len() == 2 && egress.iter().all(|rule| rule.ports.is_some()), "{egress:?}");
+    }
+
+    #[test]
+    fn job_has_the_requests_and_limits_of_the_members_up_to_a_maximum() {
+        let resources = |spec: &str| {
+            let job = build(&workload(&cluster(spec), &config()).unwrap()).unwrap();
+            json!(job)["spec"]["template"]["spec"]["containers"][0]["resources"].clone()
+        };
+        assert_eq!(resources("shards: 2"), json!({"requests": {"cpu": "20m", "memory": "64Mi"}}));
+        assert_eq!(
+            resources("resources: {requests: {cpu: 100m, memory: 8Gi}, limits: {cpu: '4', memory: 16Gi, hugepages-2Mi: 2Mi}}"),
+            json!({"requests": {"cpu": "100m", "memory": "512Mi"}, "limits": {"cpu": "500m", "memory": "512Mi"}})
+        );
     }
 }

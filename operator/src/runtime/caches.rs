@@ -179,6 +179,11 @@ impl Caches {
             .is_some_and(|stores| stores.tenants.listed.load(Ordering::Relaxed))
     }
 
+    /// Like [`Caches::tenants_synced`], for every watched namespace. A cluster can have Tenants in any of them.
+    pub fn all_tenants_synced(&self) -> bool {
+        self.scopes.iter().all(|stores| stores.tenants.listed.load(Ordering::Relaxed))
+    }
+
     pub fn is_watched(&self, namespace: &str) -> bool {
         self.stores(namespace).is_some()
     }

@@ -64,7 +64,7 @@ pub async fn reinstate(context: &Context, observed: &Observed) -> Result<(), Err
 async fn mark(context: &Context, observed: &Observed, value: Option<&str>) -> Result<bool, Error> {
     let mut has_changed = false;
     for claim in &observed.claims {
-        if is_retired(claim) != value.is_some() && is_own(observed.status.cluster_id.as_deref(), claim) {
+        if needs_patch(observed.status.cluster_id.as_deref(), claim, value) {
             let api = Api::<PersistentVolumeClaim>::namespaced(context.client.clone(), &observed.namespace());
             let patch = Patch::Merge(json!({ "metadata": { "uid": claim.uid(), "annotations": { ANNOTATION_RETIRED: value } } }));
             let patched = api.patch_metadata(&claim.name_any(), &PatchParams::default(), &patch).await;
@@ -73,6 +73,10 @@ async fn mark(context: &Context, observed: &Observed, value: Option<&str>) -> Re
         }
     }
     Ok(has_changed)
+}
+
+fn needs_patch(cluster_id: Option<&str>, claim: &Claim, value: Option<&str>) -> bool {
+    is_retired(claim) != value.is_some() && is_own(cluster_id, claim)
 }
 
 /// Whether a shard that does not run must not be added yet. With only some of its PVCs, its old group could lack a quorum.
@@ -148,5 +152,25 @@ async fn confirm_spec(context: &Context, cluster: &KvCluster) -> Result<(), Erro
     match live.uid() == cluster.uid() && live.metadata.generation == cluster.metadata.generation {
         true => Ok(()),
         false => Err(Error::Stale),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::cluster::fixtures::claim;
+
+    #[test]
+    fn only_own_claims_are_retired_and_reinstated() {
+        let patches = |id: &str, claim: &Claim| [Some("true"), None].map(|value| needs_patch(Some(id), claim, value));
+        let mut claim = claim("data-prod-s1-0", Some("own"), true);
+        assert_eq!(patches("own", &claim), [true, false]);
+        assert_eq!(patches("other", &claim), [false, false]);
+        Arc::make_mut(&mut claim)
+            .annotations_mut()
+            .insert(ANNOTATION_RETIRED.to_owned(), "true".to_owned());
+        assert_eq!(patches("own", &claim), [false, true]);
     }
 }

@@ -41,6 +41,7 @@ pub fn progress(status: &KvClusterStatus, desired_shards: u32, waiting: usize) -
                 format!("shard {last} is removed when it has been empty for a minute"),
             ));
         }
+        ([], 1..) => format!("{waiting} queued for a move; a tenant that has just moved waits a minute"),
         ([], _) => "the targets serve the moved tenants, and the sources delete their copies after a minute".to_owned(),
         ([only], _) if only.phase == MovePhase::Cancelling => format!("cancelling the move of {}", describe(only)),
         ([only], 0) => format!("moving {}", describe(only)),
@@ -210,5 +211,16 @@ mod tests {
             );
             assert_eq!(is_stalled, blocked == Some("full"));
         }
+    }
+
+    #[test]
+    fn progress_counts_the_moves_that_wait_for_a_finishing_one() {
+        let mut status = KvClusterStatus::default();
+        status.moves.push(MoveStatus {
+            phase: MovePhase::Finishing,
+            ..MoveStatus::default()
+        });
+        assert!(progress(&status, 2, 0).unwrap().1.starts_with("the targets serve"));
+        assert!(progress(&status, 2, 1).unwrap().1.starts_with("1 queued"));
     }
 }

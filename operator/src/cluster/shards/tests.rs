@@ -70,6 +70,14 @@ fn merged_status_reports_worst_shard() {
 }
 
 #[test]
+fn transition_times_are_those_of_the_cluster_when_one_shard_remains() {
+    let parts = [part(0, true), part(1, false)];
+    let before = merge(&parts, &parts[0].status, 3, &at(5));
+    let after = merge(&parts[..1], &before, 3, &at(9));
+    assert_eq!(find(&after.conditions, ConditionType::READY).unwrap().last_transition_time, at(9));
+}
+
+#[test]
 fn shard_reads_and_writes_only_its_own_status() {
     let parts = [part(0, true), part(1, false)];
     let whole = merge(&parts, &KvClusterStatus::default(), 3, &at(0));

@@ -21,10 +21,12 @@ pub fn merge(parts: &[ShardPart], previous: &KvClusterStatus, replicas: i32, now
     let first = match parts {
         [] => return previous.clone(),
         [only] => {
-            return KvClusterStatus {
-                ready_members,
-                ..only.status.clone()
-            };
+            let mut status = only.status.clone();
+            if previous.shards.len() > 1 {
+                // The remaining shard may have been Ready while the cluster was not.
+                set_transition_times(&mut status.conditions, previous, now);
+            }
+            return KvClusterStatus { ready_members, ..status };
         }
         [first, ..] => &first.status,
     };
@@ -40,11 +42,7 @@ pub fn merge(parts: &[ShardPart], previous: &KvClusterStatus, replicas: i32, now
     if find(&conditions, ConditionType::STALLED).is_some() {
         conditions.retain(|condition| condition.type_ != ConditionType::RECONCILING.as_str());
     }
-    for condition in &mut conditions {
-        let mut before = previous.conditions.iter();
-        let unchanged = before.find(|old| old.type_ == condition.type_ && old.status == condition.status);
-        condition.last_transition_time = unchanged.map_or(now, |old| &old.last_transition_time).clone();
-    }
+    set_transition_times(&mut conditions, previous, now);
     let entry = |status: &KvClusterStatus| {
         Some(ShardStatus {
             conditions: status.conditions.clone(),
@@ -67,6 +65,14 @@ pub fn merge(parts: &[ShardPart], previous: &KvClusterStatus, replicas: i32, now
         tenants: serving().map(|status| status.tenants).sum(),
         shards: all().filter_map(entry).collect(),
         ..first.clone()
+    }
+}
+
+fn set_transition_times(conditions: &mut [Condition], previous: &KvClusterStatus, now: &Time) {
+    for condition in conditions {
+        let mut before = previous.conditions.iter();
+        let unchanged = before.find(|old| old.type_ == condition.type_ && old.status == condition.status);
+        condition.last_transition_time = unchanged.map_or(now, |old| &old.last_transition_time).clone();
     }
 }
 

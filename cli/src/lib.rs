@@ -82,6 +82,7 @@ pub fn main() -> ExitCode {
     let arguments = match command
         .try_get_matches()
         .and_then(|matches| Arguments::from_arg_matches(&matches))
+        .map_err(suggest_bare_flag)
         .map_err(redact::password)
         .map_err(suggest_incr)
     {
@@ -144,6 +145,17 @@ fn suggest_incr(mut error: clap::Error) -> clap::Error {
     error
 }
 
+/// Explains a value such as kubectl's `--dry-run=server`. Omits the usage, in which clap can list all arguments as alternatives.
+fn suggest_bare_flag(mut error: clap::Error) -> clap::Error {
+    let flag = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
+    if error.kind() == clap::error::ErrorKind::TooManyValues && flag.starts_with("--") && !flag.contains('<') {
+        let tip = format!("pass {flag} without a value");
+        error.remove(ContextKind::Usage);
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    }
+    error
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -153,5 +165,15 @@ mod tests {
         let message = |name| suggest_incr(Arguments::try_parse_from(["kv", name, "k"]).unwrap_err()).to_string();
         assert!(message("decr").contains("incr KEY -1") && !message("decr").contains("'del'"));
         assert!(message("dell").contains("'del'"));
+    }
+
+    #[test]
+    fn value_of_a_flag_gets_a_tip_instead_of_the_usage() {
+        let error = Arguments::try_parse_from(["kv", "move", "acme", "--to=1", "--dry-run=server"]).unwrap_err();
+        let message = suggest_bare_flag(error).to_string();
+        assert!(
+            message.contains("pass --dry-run without a value") && !message.contains('|'),
+            "{message}"
+        );
     }
 }

@@ -24,11 +24,13 @@ pub struct MoveSummary {
     pub copied_bytes: Option<u64>,
     /// Set while the move is blocked.
     pub reason: Option<String>,
+    /// The remedy of a blocked move, or what a pending one waits for.
     pub message: Option<String>,
 }
 
 impl MoveSummary {
     pub fn of(status: &MoveStatus) -> Self {
+        let wait = (status.phase == MovePhase::Pending).then(|| format!("waiting for shard {} to begin the move", status.from));
         MoveSummary {
             tenant: status.tenant.clone(),
             from: status.from,
@@ -37,8 +39,22 @@ impl MoveSummary {
             bytes: status.bytes,
             copied_bytes: Some(status.copied_bytes),
             reason: status.reason.clone(),
-            message: status.message.clone(),
+            message: status.message.clone().or(wait),
         }
+    }
+
+    /// Returns the move to `pin` that follows `earlier`. Status lists only one move of a tenant at a time.
+    pub(super) fn queued_after(earlier: &MoveStatus, pin: u32) -> Option<Self> {
+        let has_left = matches!(earlier.phase, MovePhase::Switching | MovePhase::Finishing);
+        (has_left && pin != earlier.to).then(|| MoveSummary {
+            from: earlier.to,
+            to: pin,
+            phase: MovePhase::Pending,
+            copied_bytes: Some(0),
+            reason: None,
+            message: Some("waiting for the tenant's earlier move to finish".to_owned()),
+            ..MoveSummary::of(earlier)
+        })
     }
 
     /// Returns the moves in the reports of all shards, and removes the copies that the target has replaced.
@@ -110,6 +126,10 @@ impl fmt::Display for MoveSummary {
             variant_name(phase),
             self.size()
         )?;
-        self.blocker().map_or(Ok(()), |blocker| write!(formatter, "; blocked by {blocker}"))
+        let cause = self
+            .blocker()
+            .map(|blocker| format!("blocked by {blocker}"))
+            .or(self.message.clone());
+        cause.map_or(Ok(()), |cause| write!(formatter, "; {cause}"))
     }
 }

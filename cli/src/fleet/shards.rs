@@ -128,7 +128,7 @@ impl<'a> ShardLoad<'a> {
     }
 
     fn row(&self, cluster: &ClusterSummary) -> Row {
-        let sum = |field: fn(&TenantLoad) -> Option<u64>| self.tenants.iter().copied().filter_map(field).fold(0, u64::saturating_add);
+        let (storage, keys) = usage(&self.tenants);
         // The members' own rates include the requests that they forward to other shards.
         let requests = self.tenants.iter().filter_map(|load| Some(load.rates?.requests_per_second));
         let (tone, note) = if self.surplus {
@@ -139,8 +139,8 @@ impl<'a> ShardLoad<'a> {
         let cells = vec![
             self.index.to_string(),
             number(self.tenants.len() as u64),
-            output::bytes(sum(|load| load.storage_bytes)),
-            number(sum(|load| load.keys)),
+            storage,
+            keys,
             or_unknown(requests.reduce(|sum, one| sum + one).map(rate)),
             or_unknown(self.cpu_cores.map(|cores| format!("{:.0}m", cores * 1e3))),
             share(self.used_bytes, cluster.volume_bytes, output::bytes),
@@ -149,6 +149,23 @@ impl<'a> ShardLoad<'a> {
         ];
         (tone, cells)
     }
+}
+
+/// Formats the total storage and keys. A Tenant's status rounds down to 1% of its quota, so a zero is shown as an upper bound.
+fn usage(loads: &[&TenantLoad]) -> (String, String) {
+    type Field = fn(&TenantLoad) -> Option<u64>;
+    let total = |used: Field, quota: Field, format: fn(u64) -> String| {
+        let used = loads.iter().copied().filter_map(used).fold(0, u64::saturating_add);
+        let quotas = loads.iter().copied().filter(|load| load.namespace.is_some()).filter_map(quota);
+        match (used, quotas.fold(0, u64::saturating_add) / 100) {
+            (0, step @ 2..) => format!("<{}", format(step)),
+            _ => format(used),
+        }
+    };
+    (
+        total(|load| load.storage_bytes, |load| load.storage_quota_bytes, output::bytes),
+        total(|load| load.keys, |load| load.key_quota, number),
+    )
 }
 
 fn page(cluster: &ClusterSummary, shards: &[ShardLoad<'_>], limit: usize) -> Page {
@@ -161,7 +178,10 @@ fn page(cluster: &ClusterSummary, shards: &[ShardLoad<'_>], limit: usize) -> Pag
         page.line(Tone::Plain, format_args!("… and {hidden} more; --shard N and -o json list all"));
     }
     if cluster.namespace.is_some() {
-        page.line(Tone::Plain, "STORAGE and KEYS change in steps of 1% of each tenant's quota.");
+        page.line(
+            Tone::Plain,
+            "STORAGE and KEYS are rounded down to steps of 1% of each tenant's quota.",
+        );
     }
     page
 }
@@ -179,12 +199,13 @@ fn tenant_row(cluster: &ClusterSummary, load: &TenantLoad) -> Row {
             pin.map(|pin| format!("pinned to shard {}", pin.shard)).unwrap_or_default(),
         ),
     };
+    let (storage, keys) = usage(&[load]);
     let cells = vec![
         or_unknown(load.shard),
         load.name.clone(),
         load.namespace.clone().unwrap_or_default(),
-        or_unknown(load.storage_bytes.map(output::bytes)),
-        or_unknown(load.keys.map(number)),
+        or_unknown(load.storage_bytes.and(Some(storage))),
+        or_unknown(load.keys.and(Some(keys))),
         or_unknown(load.rates.map(|rates| rate(rates.requests_per_second))),
         placement,
     ];

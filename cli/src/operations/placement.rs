@@ -70,9 +70,11 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
         if !output.is_json() {
             output.note(&text);
         }
-        shard = Box::pin(progress::follow(&api, tenant, pin, args.timeout, output)).await?;
+        if !pin.is_some_and(|pin| progress::is_settled_on(cluster, tenant, pin)) {
+            shard = Box::pin(progress::follow(&api, tenant, pin, args.timeout, output)).await?;
+        }
         text = shard.map_or(text, |shard| format!("shard {shard} serves {subject}"));
-        if args.unpin && shard != tenant.shard {
+        if args.unpin && shard.is_some() && shard != tenant.shard {
             text += ": it was too late to cancel its move";
         }
     }

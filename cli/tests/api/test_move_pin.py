@@ -47,6 +47,8 @@ def prod(api, namespace):
 def test_progress_and_its_blocker_are_shown_until_the_target_serves(kv, prod):
     with kv.background("move", "acme", "--to=1", "--timeout=5m", bufsize=0) as process:
         await_note(process, "reconcile generation 2")
+        prod.report(moves=[entry("Pending")])
+        await_note(process, "waiting for shard 0 to begin the move")
         prod.report(moves=[entry("Copying", **BLOCKED)])
         await_note(process, "Copying from shard 0 to shard 1, 25% of 8.00 MiB; blocked by WritesTooFast: lower the rate limit")
         prod.report(moves=[entry("Finishing")])
@@ -67,6 +69,23 @@ def test_timeout_keeps_the_pin_and_unpin_waits_for_the_cancellation(kv, prod):
         prod.report(moves=None)
         assert "shard 0 serves tenant acme" in finish(process, 0)[0]
     assert pins(prod) == {}
+
+
+def test_pin_to_the_current_shard_waits_only_if_a_move_was_requested(kv, prod):
+    assert "shard 0 serves tenant acme" in kv("move", "acme", "--to=0", "--timeout=1s").text
+    assert pins(prod) == {"acme": 0}
+    pin(prod, acme=1)
+    prod.report()
+    kv("move", "acme", "--to=0", "--timeout=1s", code=7)
+
+
+def test_unpin_succeeds_if_the_tenant_is_deleted_meanwhile(kv, prod):
+    pin(prod, acme=0)
+    with kv.background("move", "acme", "--unpin", "--timeout=5m", bufsize=0) as process:
+        await_note(process, "reconcile generation 3")
+        prod.api.kubectl("delete", "-n", prod.namespace, "tenant.kvfleet.dev/acme")
+        prod.report()
+        assert finish(process, 0)[0].endswith("is unpinned\n")
 
 
 def test_concurrent_commands_keep_each_others_pins(kv, prod):
@@ -144,6 +163,31 @@ def test_status_and_shards_show_moves_and_surplus_shards(kv_as, prod):
     assert "the load is" in shards.stderr
     assert "acme" not in viewer("shards", "--shard=2").text
     assert "no shard 3" in viewer("shards", "--shard=3", code=3).stderr
+
+
+def test_queued_move_and_the_bound_of_a_small_size_are_shown(kv_as, prod):
+    prod.api.apply(prod.namespace, tenant("acme", on=1, storage="0"))
+    pin(prod, acme=0)
+    prod.report(moves=[entry("Finishing")])
+    viewer = kv_as(VIEW)
+    assert "acme 1 0 Pending 8.00 MiB waiting for the tenant's earlier move to finish acme 0 1 Finishing" in words(viewer("status"))
+    shards = words(viewer("shards", "--interval=200ms"))
+    for part in ["0 0 0 B 0", "1 1 <10.2", f"acme {prod.namespace} <10.2", "to shard 0: Pending"]:
+        assert part in shards
+
+
+def test_plan_names_the_tenants_of_unknown_and_refused_pins(kv, prod):
+    def manifest(**spec):
+        return json.dumps(resource("KvCluster", "prod", {"replicas": 3, "storage": {"size": "1Gi"}, **spec}))
+
+    tenancy = {"placement": [{"tenant": "acme", "shard": 0}, {"tenant": "acne", "shard": 1}]}
+    text = kv("plan", "-f", "-", stdin=manifest(shards=2, tenancy=tenancy)).text
+    assert text.count("warning:") == 1 and "unknown tenant acne" in text
+    assert "shards is 1, but acne is pinned to shard 1:" in kv("plan", "-f", "-", stdin=manifest(tenancy=tenancy), code=2).stderr
+    # `kubectl apply` keeps a pin that no manifest has set.
+    prod.patch({"metadata": {"annotations": {"kubectl.kubernetes.io/last-applied-configuration": manifest(shards=2)}}})
+    pin(prod, acme=1)
+    assert "but acme is pinned to shard 1:" in kv("plan", "-f", "-", stdin=manifest(shards=1), code=2).stderr
 
 
 def test_plan_lists_the_moves_of_fewer_shards_and_of_a_pin(kv, prod):

@@ -14,7 +14,7 @@ fn tone(entry: &MoveSummary) -> Tone {
 
 fn details(entry: &MoveSummary) -> Markup {
     let state = match entry.phase {
-        MovePhase::Pending => "The move has not begun.",
+        MovePhase::Pending => entry.message.as_deref().unwrap_or_default(),
         MovePhase::Copying => "The source serves the tenant.",
         MovePhase::Switching => "Requests wait for the target.",
         MovePhase::Finishing => "The target serves the tenant.",

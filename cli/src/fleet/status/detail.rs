@@ -40,7 +40,7 @@ pub fn page(report: &StatusReport) -> Page {
     page.section(&members::HEADER, members::rows(cluster));
 
     let rows = cluster.moves.iter().take(SHOWN_MOVES).map(tenant_move).collect();
-    page.section(&["MOVE", "FROM", "TO", "PHASE", "SIZE", "BLOCKED BY"], rows);
+    page.section(&["MOVE", "FROM", "TO", "PHASE", "SIZE", "CAUSE"], rows);
     note_hidden(&mut page, cluster.moves.len().saturating_sub(SHOWN_MOVES));
 
     let mut tenants: Vec<_> = report.tenants.iter().collect();
@@ -120,7 +120,7 @@ fn tenant_move(entry: &MoveSummary) -> Row {
         entry.to.to_string(),
         variant_name(&entry.phase),
         entry.size(),
-        entry.blocker().unwrap_or_default(),
+        entry.blocker().or(entry.message.clone()).unwrap_or_default(),
     ];
     (if entry.reason.is_some() { Tone::Bad } else { Tone::Plain }, cells)
 }

@@ -7,7 +7,7 @@ use k8s_openapi::{
 use kube::{Resource, api::ListParams, core::DeserializeGuard};
 use kvfleet_crds::{
     KvCluster, KvClusterSpec, KvClusterStatus,
-    cluster::{MemberStatus, ShardStatus},
+    cluster::{MemberStatus, MoveStatus, ShardStatus},
     quantity::Quantity,
     variant_name,
 };
@@ -57,6 +57,8 @@ impl ClusterSummary {
         let shards: Vec<_> = status.shards.iter().map(|shard| summarise_shard(shard, spec)).collect();
         let surplus_members = shards.iter().filter(|shard| shard.surplus).flat_map(|shard| &shard.members).count() as u32;
         let mut moves: Vec<_> = status.moves.iter().map(MoveSummary::of).collect();
+        let queued = |entry: &MoveStatus| MoveSummary::queued_after(entry, spec.tenancy.pinned_shard(&entry.tenant)?);
+        moves.extend(status.moves.iter().filter_map(queued));
         moves.sort_by_key(MoveSummary::rank);
         ClusterSummary {
             warnings,

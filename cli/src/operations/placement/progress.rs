@@ -14,6 +14,12 @@ use crate::{
     output::Output,
 };
 
+/// Whether `shard` serves the tenant, and no move is requested or under way. `cluster` is from before the change of the pin.
+pub(super) fn is_settled_on(cluster: &KvCluster, tenant: &TenantSummary, shard: u32) -> bool {
+    let old_pin = cluster.spec.tenancy.pinned_shard(&tenant.name);
+    old_pin.is_none_or(|pin| pin == shard) && awaited(cluster, &tenant.name, Some(shard), tenant.shard).is_none()
+}
+
 /// Waits until `pin` has taken effect. Returns the shard that serves the tenant, or `None` if it has no Tenant.
 pub(super) async fn follow(
     api: &ClusterApi<'_>,
@@ -24,7 +30,7 @@ pub(super) async fn follow(
 ) -> Result<Option<u32>> {
     let followed = poll(output, limit, async || {
         let cluster = api.get().await?;
-        assess(&cluster, &tenant.name, pin, serving_shard(api, tenant).await?)
+        assess(&cluster, &tenant.name, pin, serving_shard(api, tenant, pin).await?)
     });
     let cause = match followed.await {
         Ok(Progress::Done(shard)) => return Ok(shard),
@@ -39,13 +45,14 @@ pub(super) async fn follow(
     Err(Error::new(ErrorKind::OutcomeUnknown, format!("{cause}; {remedy}")))
 }
 
-async fn serving_shard(api: &ClusterApi<'_>, tenant: &TenantSummary) -> Result<Option<u32>> {
+async fn serving_shard(api: &ClusterApi<'_>, tenant: &TenantSummary, pin: Option<u32>) -> Result<Option<u32>> {
     let (Some(namespace), Some(name)) = (&tenant.namespace, &tenant.object) else {
         return Ok(None);
     };
     match api.kubernetes.get::<Tenant>(namespace, name).await {
         Ok(object) if object.metadata.deletion_timestamp.is_none() => Ok(object.status.and_then(|status| status.shard)),
         Err(error) if error.kind != ErrorKind::NotFound => Err(error),
+        _ if pin.is_none() => Ok(None),
         _ => Err(Error::not_found(format!(
             "Tenant {name} was deleted; a pin stays until you run `kubectl kv move {} --unpin`",
             tenant.name

@@ -45,7 +45,7 @@ proves: claims that hold tenants again are not treated as empty
 file: operator/src/cluster/moves/removal.rs
 find: "is_retired(claim) != value.is_some()"
 replace: "!is_retired(claim) && value.is_some()"
-check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, surplus_shard_is_emptied]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, only_own_claims_are_retired_and_reinstated]
 ---
 name: a-second-copy-is-moved
 proves: an outdated copy does not become the current one by moving

@@ -4,14 +4,15 @@ use std::{
     fs::File,
     path::Path,
     process::{Command, Stdio},
-    time::Instant,
+    thread,
+    time::{Duration, Instant},
 };
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use crate::{
-    kubectl,
+    kubectl, manifest,
     namespace::{Namespace, TIMEOUT},
     process::PodProcess,
     wait,
@@ -76,6 +77,16 @@ impl Bucket {
         Ok(json!({ "s3": { "endpoint": self.endpoint(), "bucket": NAME, "credentialsSecret": "s3" } }))
     }
 
+    /// Creates a KvBackup without drills that has the cluster's name, and waits until it is current.
+    pub fn back_up(&self, namespace: &Namespace, cluster: &str) -> Result<()> {
+        let repository = self.repository(namespace)?;
+        let spec = json!({ "clusterRef": { "name": cluster }, "interval": "1s", "repository": repository, "drill": { "every": "0s" } });
+        namespace.apply(&manifest::resource("KvBackup", cluster, &spec))?;
+        namespace
+            .await_condition(&format!("kvbackup/{cluster}"), "Current", "True")
+            .map(drop)
+    }
+
     pub fn server(&self) -> Result<PodProcess> {
         PodProcess::find(&self.namespace.name, "s3", "versitygw")
     }
@@ -121,4 +132,16 @@ pub fn await_recovery_point(namespace: &Namespace) -> Result<()> {
         Ok(true)
     })
     .map(drop)
+}
+
+/// Returns a time for a KvRestore at which the backup has all earlier writes, and none that follow this call.
+pub fn await_recovery_time(namespace: &Namespace) -> Result<String> {
+    // The lag of a tenant without a point counts from the time at which the agent first saw it, which may be during the first wait.
+    await_recovery_point(namespace)?;
+    await_recovery_point(namespace)?;
+    // The time has whole seconds, and must lie between the recovery point and the next write.
+    thread::sleep(Duration::from_secs(2));
+    let time = manifest::now()?;
+    thread::sleep(Duration::from_secs(1));
+    Ok(time)
 }

@@ -12,11 +12,14 @@ pub mod chart;
 pub mod kubectl;
 pub mod load;
 pub mod manifest;
+pub mod mixed_load;
 pub mod namespace;
 pub mod operator;
 pub mod port_forward;
 pub mod probe;
 pub mod process;
+pub mod records;
+pub mod trend;
 pub mod wait;
 
 pub use kvfleet_proof::time_limit;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 use anyhow::Result;
 use kvfleet_client::data::Client;
 use kvfleet_proof::{
-    history::{self, KeyMode, Load, OpMix, OpRecord, OpResult, Recorder, Workload},
+    history::{self, History, KeyMode, Load, OpMix, OpRecord, OpResult, Recorder, Workload},
     linearizability::Request,
     rng::{self, SeededRng},
 };
@@ -24,7 +24,9 @@ const ROUND: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct LoadReport {
     pub acknowledged: u64,
-    /// Writes that were not acknowledged.
+    /// Reads whose results were checked.
+    pub reads: u64,
+    /// Operations that were not applied, or whose outcome is unknown.
     pub failed: u64,
     /// The longest period without an acknowledged write.
     pub largest_gap_ms: f64,
@@ -37,6 +39,31 @@ pub struct LoadReport {
 }
 
 impl LoadReport {
+    /// Counts the operations of a history, without checking it. Its load began at the Unix time `start`, and ran for `end` nanoseconds.
+    pub(crate) fn of(history: &History, start: Duration, end: u64) -> Self {
+        let count = |filter: fn(OpResult) -> bool| history.records.iter().filter(|record| filter(record.result)).count() as u64;
+        let (gap, gap_start) = largest_gap(history.acknowledged().map(|record| record.completed).collect(), end);
+        LoadReport {
+            acknowledged: history.acknowledged().count() as u64,
+            reads: count(|result| matches!(result, OpResult::Found { .. } | OpResult::Absent)),
+            failed: count(|result| matches!(result, OpResult::NotApplied | OpResult::Unknown)),
+            largest_gap_ms: gap as f64 / 1e6,
+            largest_gap_at: (start + Duration::from_nanos(gap_start)).as_secs_f64(),
+            ..LoadReport::default()
+        }
+    }
+
+    pub(crate) fn merge(&mut self, round: LoadReport) {
+        self.acknowledged += round.acknowledged;
+        self.reads += round.reads;
+        self.failed += round.failed;
+        self.lost.extend(round.lost);
+        self.contradiction = self.contradiction.take().or(round.contradiction);
+        if round.largest_gap_ms > self.largest_gap_ms {
+            (self.largest_gap_ms, self.largest_gap_at) = (round.largest_gap_ms, round.largest_gap_at);
+        }
+    }
+
     /// Asserts that no write was lost, that the history is linearizable, and that enough writes were acknowledged.
     pub fn assert_consistent(&self) {
         assert!(
@@ -44,22 +71,6 @@ impl LoadReport {
             "{self:?}"
         );
     }
-}
-
-/// Writes keys under `prefix` from `workers` connections until `until` resolves, then reads back every acknowledged key. Calls `on_start`
-/// after the first `MIN_WRITES` acknowledgements.
-///
-/// # Errors
-/// Fails if the endpoint is invalid, or a key cannot be read back within a minute.
-pub async fn run(
-    endpoint: &str,
-    token: &str,
-    prefix: &str,
-    workers: u32,
-    until: impl Future<Output = ()>,
-    on_start: impl FnOnce(),
-) -> Result<LoadReport> {
-    run_with(|| Ok(Client::new(endpoint, token)?), prefix, workers, until, on_start).await
 }
 
 /// Like [`run`], but replaces its clients and their connections after every round. An open connection would hide a change of the endpoint
@@ -78,14 +89,8 @@ pub async fn run_in_rounds(
     for round in 0.. {
         let is_last = until.is_finished();
         let started = || on_start.take().into_iter().for_each(|on_start| on_start());
-        let report = run_with(&connect, &format!("{prefix}-{round}"), workers, tokio::time::sleep(ROUND), started).await?;
-        total.acknowledged += report.acknowledged;
-        total.failed += report.failed;
-        total.lost.extend(report.lost);
-        total.contradiction = total.contradiction.or(report.contradiction);
-        if report.largest_gap_ms > total.largest_gap_ms {
-            (total.largest_gap_ms, total.largest_gap_at) = (report.largest_gap_ms, report.largest_gap_at);
-        }
+        let (prefix, end) = (format!("{prefix}-{round}"), tokio::time::sleep(ROUND));
+        total.merge(run(&connect, &prefix, workers, 0, end, started).await?);
         if is_last {
             break;
         }
@@ -93,10 +98,16 @@ pub async fn run_in_rounds(
     Ok(total)
 }
 
-async fn run_with(
+/// Writes keys under `prefix` from `workers` connections until `until` resolves, then reads back every acknowledged key. Each worker waits
+/// `delay_ms` between its writes. Calls `on_start` after the first `MIN_WRITES` acknowledgements.
+///
+/// # Errors
+/// Fails if `connect` does, or a key cannot be read back within a minute.
+pub async fn run(
     connect: impl Fn() -> Result<Client>,
     prefix: &str,
     workers: u32,
+    delay_ms: u64,
     until: impl Future<Output = ()>,
     on_start: impl FnOnce(),
 ) -> Result<LoadReport> {
@@ -110,7 +121,7 @@ async fn run_with(
         prefix,
     };
     // Each worker has its own client and connection, so that the load is spread over the members.
-    let mut load = Load::start_with(|_| connect(), &plan, &SeededRng::new(rng::seed()), &recorder)?;
+    let mut load = Load::start_with(|_| connect(), &plan, &SeededRng::new(rng::seed()), &recorder)?.with_delay_ms(delay_ms);
     load.wait_for(MIN_WRITES.into()).await?;
     on_start();
     until.await;
@@ -118,19 +129,12 @@ async fn run_with(
     load.stop().await?;
 
     let history = recorder.history();
-    let (gap, gap_start) = largest_gap(history.acknowledged().map(|record| record.completed).collect(), end);
-    let mut report = LoadReport {
-        acknowledged: history.acknowledged().count() as u64,
-        largest_gap_ms: gap as f64 / 1e6,
-        largest_gap_at: (start + Duration::from_nanos(gap_start)).as_secs_f64(),
-        ..LoadReport::default()
-    };
-    report.failed = history.records.len() as u64 - report.acknowledged;
     let client = connect()?;
     for written in history.acknowledged() {
         recorder.add(read_back(&client, written, &recorder).await?);
     }
     let history = recorder.history();
+    let mut report = LoadReport::of(&history, start, end);
     report.lost = history.lost_writes().into_iter().map(|record| record.key.clone()).collect();
     report.contradiction = history.verify().err();
     Ok(report)

@@ -23,7 +23,7 @@ pub fn store(name: &str, replicas: u32, extra: &str) -> String {
     format!("{}---\n{}", cluster(name, replicas), tenant("acme", name, extra))
 }
 
-/// A KvBackup or KvRestore, as JSON.
+/// A custom resource, as JSON.
 pub fn resource(kind: &str, name: &str, spec: &serde_json::Value) -> String {
     serde_json::json!({ "apiVersion": "kvfleet.dev/v1alpha1", "kind": kind, "metadata": { "name": name }, "spec": spec }).to_string()
 }

@@ -116,11 +116,20 @@ impl Namespace {
     /// Waits for the status fields that change one reconcile after Ready: the tenant count, and the feature level, which a new group
     /// raises.
     pub fn await_settled(&self, cluster: &str, tenants: u32) -> Result<Duration> {
-        wait::until_true("the level and the tenants in status", TIMEOUT, || {
+        self.await_highest_level(cluster)?;
+        self.await_field(&format!("kvcluster/{cluster}"), ".status.tenants", &tenants.to_string())
+    }
+
+    /// Waits until every shard has the highest feature level that its members support. Status then omits `supportedLevel`.
+    pub fn await_highest_level(&self, cluster: &str) -> Result<()> {
+        wait::until_true("the highest feature level", TIMEOUT, || {
             let object = self.json(&["get", "kvcluster", cluster])?;
-            Ok(object.pointer("/status/shards/0/level").and_then(|level| level.as_u64()) >= Some(6)
-                && object.pointer("/status/tenants") == Some(&tenants.into()))
+            let shards = object.pointer("/status/shards").and_then(Value::as_array).context("no shards")?;
+            Ok(shards
+                .iter()
+                .all(|shard| shard.get("level").is_some() && shard.get("supportedLevel").is_none()))
         })
+        .map(drop)
     }
 
     /// Sets a Tenant's requests per second, and waits until the limit is enforced.

@@ -129,6 +129,12 @@ impl RunningLoad {
         self.child.stdin = None;
     }
 
+    /// Fails if the run has ended by itself.
+    pub fn ensure_running(&mut self) -> Result<()> {
+        anyhow::ensure!(self.child.try_wait()?.is_none(), "the load run failed: see its error above");
+        Ok(())
+    }
+
     /// Ends the run, prints its report, and asserts that it is consistent.
     pub fn verify(mut self) -> Result<load::LoadReport> {
         self.end();
@@ -290,6 +296,23 @@ impl<'a> Probe<'a> {
                 &seconds,
             ],
         )
+    }
+
+    /// Starts a load run of at most 100 writes per second until [`RunningLoad::end`]. Its keys can be read back even after many minutes.
+    pub fn paced_load(&self, Credentials { endpoint, token }: &Credentials) -> Result<RunningLoad> {
+        let pace = ["load", "--workers=2", "--delay-ms=20", "--seconds=0"];
+        self.start_load(
+            "--stdin",
+            &[pace, ["--endpoint", endpoint.as_str(), "--token", token.as_str()]].concat(),
+        )
+    }
+
+    /// Starts REST and Redis load on an empty tenant until [`RunningLoad::end`].
+    pub fn mixed_load(&self, tenant: &str, seed: u64) -> Result<RunningLoad> {
+        let secret = self.namespace.secret(&format!("{tenant}-kv-credentials"))?;
+        let urls = secret.get("endpoint").zip(secret.get("redisUrl"));
+        let (endpoint, url) = urls.context("the Secret has no `redisUrl`: set spec.redis.enabled")?;
+        self.start_load("--stdin", &["mixed", endpoint, url, &seed.to_string()])
     }
 
     /// Starts a load run that follows the mounted Secret until [`RunningLoad::end`]. Needs [`Probe::start_with_account`].

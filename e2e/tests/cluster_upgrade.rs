@@ -1,5 +1,7 @@
 //! Upgrades the chart, operator and members from the release in `KVFLEET_RELEASE` to this version: `make test-upgrade-cluster`.
 //!
+//! The clusters are under write load throughout. Afterwards every acknowledged write, token and backup must still work.
+//!
 //! This is a separate test binary because it replaces the operator and the CRDs.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 
@@ -7,9 +9,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use kvfleet_e2e::{
+    bucket::{AGENT, Bucket, await_recovery_point, await_recovery_time},
     chart, manifest,
     namespace::{Namespace, TIMEOUT},
-    probe::{Credentials, Probe, UNTIL_ENDED},
+    probe::{Credentials, HttpResponse, Probe, RunningLoad},
+    records::TenantSnapshot,
     time_limit, wait,
 };
 use serde_json::json;
@@ -28,20 +32,29 @@ fn a_release_is_upgraded() -> Result<()> {
     // Dropped last, so that a failing test prints the log of the operator that failed.
     let _restore = chart::RestoreGuard;
     install(&release)?;
-    match release.as_str() {
-        FULL_STOP_RELEASE => upgrade_with_full_stop(),
-        _ => upgrade_and_roll_back(&release),
-    }
+    let bucket = Bucket::start()?;
+    let (first, second) = (Namespace::new("upgrade")?, Namespace::new("upgrade")?);
+    first.check(|| match release.as_str() {
+        FULL_STOP_RELEASE => upgrade_with_full_stop(&bucket, &first, &second),
+        _ => upgrade_and_roll_back(&release, &bucket, &first, &second),
+    });
+    Ok(())
+}
+
+/// Whether the release has backups, grants and issued tokens.
+fn has_backups(release: &str) -> bool {
+    ![FULL_STOP_RELEASE, "0.2.0"].contains(&release)
 }
 
 /// Installs the chart of a release, with the images that `dev/images/build release` has tagged with its version.
 fn install(release: &str) -> Result<()> {
     let source = format!("{}/release-{}", env!("CARGO_TARGET_TMPDIR"), std::process::id());
     chart::script("dev/source-before", &[release, &source, "charts"])?;
-    let (path, tags) = (
-        format!("{source}/charts/kvfleet"),
-        format!("--set-string=image.tag={release},node.image.tag={release}"),
-    );
+    let path = format!("{source}/charts/kvfleet");
+    let mut tags = format!("--set-string=image.tag={release},node.image.tag={release}");
+    if has_backups(release) {
+        tags = format!("{tags},backup.image.tag={release}");
+    }
     let options = ["--install", "--create-namespace", "--reset-values", "--force-conflicts"];
     chart::helm(&[&["upgrade", "kvfleet", &path, &tags][..], &options].concat())?;
     std::fs::remove_dir_all(source)?;
@@ -92,71 +105,148 @@ fn set_member_images(tags: &[(&Namespace, &str)]) -> Result<()> {
     tags.iter().try_for_each(|(namespace, tag)| await_image(namespace, 3, tag))
 }
 
-/// A rolling upgrade and rollback under write load. Two clusters take the steps in different orders, so that each operator version manages
-/// members of each version.
-fn upgrade_and_roll_back(release: &str) -> Result<()> {
+/// A rolling upgrade, a rollback, and the final upgrade that raises the feature level. Two clusters take the steps in different orders, so
+/// that each version of the operator and of the backup agent works with members of each version.
+fn upgrade_and_roll_back(release: &str, bucket: &Bucket, operator_first: &Namespace, members_first: &Namespace) -> Result<()> {
     let start = Instant::now();
     let log_step = |step: &str| println!("{:>4} s: {step}", start.elapsed().as_secs());
-    let (operator_first, members_first) = (Namespace::new("operator-first")?, Namespace::new("members-first")?);
-    let both = [&operator_first, &members_first];
+    let both = [operator_first, members_first];
     for namespace in both {
         namespace.apply(&manifest::store("store", 3, ""))?;
     }
-    let mut loads = Vec::new();
+    let (mut applications, mut loads) = (Vec::new(), Vec::new());
     for namespace in both {
-        let probe = Probe::start(namespace)?;
         await_image(namespace, 3, release)?;
-        // Set after formation, so that the group first reaches the highest feature level of its version, like a cluster in production.
+        namespace.await_highest_level("store")?;
         namespace.patch(CLUSTER, r#"{"spec":{"maintenance":{"holdLevel":true}}}"#)?;
         namespace.ready(CLUSTER)?;
-        namespace.ready("tenant/acme")?;
-        loads.push(probe.load(&Credentials::of(namespace, "acme")?, "upgrade", 1, UNTIL_ENDED)?);
+        let mut application = Application::start(namespace)?;
+        application.write("released")?;
+        if has_backups(release) {
+            application.issue_tokens()?;
+            application.start_backup(bucket)?;
+        }
+        loads.push(application.start_load()?);
+        applications.push(application);
     }
-    log_step("the release serves");
+    let check_step = |agent_tag: &str, step: &str| {
+        applications
+            .iter()
+            .try_for_each(|application| application.assert_served(agent_tag))?;
+        log_step(step);
+        anyhow::Ok(())
+    };
+    check_step(release, "the release serves")?;
 
-    set_member_images(&[(&members_first, "dev")])?;
-    log_step("new members under the old operator");
+    set_member_images(&[(members_first, "dev")])?;
+    check_step(release, "new members under the old operator")?;
     change_operator(&both, 1, || chart::install(&[]))?;
-    await_image(&operator_first, 3, release)?;
-    log_step("the new operator has restarted no member");
-    set_member_images(&[(&operator_first, "dev"), (&members_first, release)])?;
-    log_step("members upgraded, and members rolled back, under the new operator");
+    await_image(operator_first, 3, release)?;
+    check_step("dev", "the new operator has restarted no member")?;
+    set_member_images(&[(operator_first, "dev"), (members_first, release)])?;
+    check_step("dev", "members upgraded, and members rolled back, under the new operator")?;
     change_operator(&both, 2, || {
         chart::helm(&["rollback", "kvfleet", "--force-conflicts"])?;
         chart::await_rollout()
     })?;
     assert!(chart::helm(&["get", "manifest", "kvfleet"])?.contains(&format!("kvfleet-operator:{release}")));
-    log_step("the chart is rolled back, and the old operator has restarted no member");
+    check_step(release, "the chart is rolled back, and the old operator has restarted no member")?;
 
-    for load in &mut loads {
-        load.end();
+    change_operator(&both, 3, || chart::install(&[]))?;
+    set_member_images(&[(members_first, "dev")])?;
+    for namespace in both {
+        namespace.patch(CLUSTER, r#"{"spec":{"maintenance":{"holdLevel":false}}}"#)?;
+        namespace.ready(CLUSTER)?;
+        namespace.await_highest_level("store")?;
     }
-    for load in loads {
-        let report = load.report()?;
-        log_step(&format!("{report:?}"));
-        report.assert_consistent();
-        let gap = Duration::from_secs_f64(report.largest_gap_ms / 1e3);
-        time_limit::check("largest gap between acknowledged writes", gap, Duration::from_secs(10));
+    check_step("dev", "everything is upgraded, and the feature level is raised")?;
+
+    loads.iter_mut().for_each(RunningLoad::end);
+    let mut gap = Duration::ZERO;
+    for (application, load) in applications.iter_mut().zip(loads) {
+        gap = gap.max(Duration::from_secs_f64(load.verify()?.largest_gap_ms / 1e3));
+        application.verify_backup(bucket)?;
     }
+    log_step("no write is lost, and the backups are restored");
+    time_limit::check("largest gap between acknowledged writes", gap, Duration::from_secs(10));
     Ok(())
 }
 
-/// A client that keeps its first token and remembers each acknowledged record.
+/// A client that keeps its first tokens and remembers each acknowledged record.
 struct Application<'a> {
+    namespace: &'a Namespace,
     probe: Probe<'a>,
     credentials: Credentials,
+    /// Further tokens, and the status that a read with each must get.
+    tokens: Vec<(Credentials, u16)>,
     /// Key, value and ETag.
     records: Vec<(String, String, String)>,
+    /// A time soon after the start of the backup, and the tenant's records at that time.
+    first_point: Option<(String, TenantSnapshot<'a>)>,
 }
 
 impl<'a> Application<'a> {
     fn start(namespace: &'a Namespace) -> Result<Self> {
         namespace.ready("tenant/acme")?;
         Ok(Application {
+            namespace,
             probe: Probe::start(namespace)?,
             credentials: Credentials::of(namespace, "acme")?,
+            tokens: Vec::new(),
             records: Vec::new(),
+            first_point: None,
         })
+    }
+
+    /// The load fails if its token is ever rejected.
+    fn start_load(&self) -> Result<RunningLoad> {
+        self.probe.paced_load(&self.credentials)
+    }
+
+    /// Adds the token of a grant, and three that the members issue: a valid one, one for other keys, and a revoked one.
+    fn issue_tokens(&mut self) -> Result<()> {
+        let grant = r#"{"spec":{"grants":[{"name":"ops","secretName":"admin-kv-credentials","admin":true}]}}"#;
+        self.namespace.patch("tenant/acme", grant)?;
+        self.namespace.ready("tenant/acme")?;
+        let admin = Credentials::of(self.namespace, "admin")?;
+        for (prefix, status) in [("released", 200), ("other", 403), ("released", 401)] {
+            let body = json!({ "name": "reader", "rules": [{ "scopes": ["read"], "prefix": prefix }] }).to_string();
+            let (created, _) = wait::until("a token is issued", TIMEOUT, || {
+                let response = self
+                    .probe
+                    .tenant(&admin, "POST", "tokens", &["-H", "Content-Type: application/json", "--body", &body])?;
+                ensure!(response.status == 201, "{response:?}");
+                response.json().map(Some)
+            })?;
+            let [id, token] = ["id", "token"].map(|field| created[field].as_str().unwrap().to_owned());
+            if status == 401 {
+                assert_eq!(self.probe.tenant(&admin, "DELETE", &format!("tokens/{id}"), &[])?.status, 204);
+            }
+            self.tokens.push((Credentials { token, ..admin.clone() }, status));
+        }
+        self.tokens.push((admin, 200));
+        Ok(())
+    }
+
+    /// Records a recovery point that needs a full copy and increments. No load may run.
+    fn start_backup(&mut self, bucket: &Bucket) -> Result<()> {
+        bucket.back_up(self.namespace, "store")?;
+        self.write("increment")?;
+        let snapshot = TenantSnapshot::read(self.namespace, "store", "acme")?;
+        self.first_point = Some((await_recovery_time(self.namespace)?, snapshot));
+        Ok(())
+    }
+
+    /// Starts the backup unless it runs, and restores its first recorded point and its newest. No load may run.
+    fn verify_backup(&mut self, bucket: &Bucket) -> Result<()> {
+        if self.first_point.is_none() {
+            self.start_backup(bucket)?;
+        }
+        self.write("last")?;
+        await_recovery_point(self.namespace)?;
+        let (time, snapshot) = self.first_point.as_ref().unwrap();
+        snapshot.verify_restore("first-point", Some(time))?;
+        TenantSnapshot::read(self.namespace, "store", "acme")?.verify_restore("newest-point", None)
     }
 
     /// Writes eight records. Some values exceed 1,024 bytes, so that the migration stores them separately from their header.
@@ -175,11 +265,27 @@ impl<'a> Application<'a> {
         Ok(())
     }
 
-    fn assert_all_readable(&self) -> Result<()> {
-        for (key, value, etag) in &self.records {
-            let (response, _) = wait::until(&format!("{key} is read"), TIMEOUT, || {
-                Ok(Some(self.probe.key(&self.credentials, "GET", key, &[])?).filter(|response| response.status != 503))
+    fn read(&self, credentials: &Credentials, key: &str) -> Result<HttpResponse> {
+        let get = || Ok(Some(self.probe.key(credentials, "GET", key, &[])?).filter(|response| ![503, 504].contains(&response.status)));
+        Ok(wait::until(&format!("{key} is read"), TIMEOUT, get)?.0)
+    }
+
+    /// Checks each token and record. If the backup has started, an agent with the image tag `agent_tag` must continue it.
+    fn assert_served(&self, agent_tag: &str) -> Result<()> {
+        if self.first_point.is_some() {
+            let image = format!("localhost/kvfleet-backup:{agent_tag}");
+            wait::until_true(&format!("the agent runs {image}"), TIMEOUT, || {
+                Ok(self.namespace.field_of_pods(AGENT, ".spec.containers[0].image")? == image)
             })?;
+            await_recovery_point(self.namespace)?;
+            self.namespace.await_condition("kvbackup/store", "Current", "True")?;
+        }
+        for (index, (credentials, status)) in self.tokens.iter().enumerate() {
+            let response = self.read(credentials, "released-0")?;
+            assert_eq!(response.status, *status, "token {index}: {response:?}");
+        }
+        for (key, value, etag) in &self.records {
+            let response = self.read(&self.credentials, key)?;
             assert_eq!(
                 (response.status, &response.body, response.headers.get("etag")),
                 (200, value, Some(etag)),
@@ -191,54 +297,62 @@ impl<'a> Application<'a> {
 }
 
 /// The upgrade from 0.1.0, which stops all members: a three-member cluster hibernates, and a single member restarts.
-fn upgrade_with_full_stop() -> Result<()> {
+fn upgrade_with_full_stop(bucket: &Bucket, three: &Namespace, single: &Namespace) -> Result<()> {
     let start = Instant::now();
     let log_step = |step: &str| println!("{:>4} s: {step}", start.elapsed().as_secs());
-    let (three, single) = (Namespace::new("stop-all")?, Namespace::new("single")?);
-    for (namespace, replicas) in [(&three, 3), (&single, 1)] {
+    for (namespace, replicas) in [(three, 3), (single, 1)] {
         namespace.apply(&manifest::cluster("store", replicas))?;
         namespace.apply(TENANT)?;
     }
-    await_image(&three, 3, FULL_STOP_RELEASE)?;
-    await_image(&single, 1, FULL_STOP_RELEASE)?;
-    let (mut three_app, mut single_app) = (Application::start(&three)?, Application::start(&single)?);
+    await_image(three, 3, FULL_STOP_RELEASE)?;
+    await_image(single, 1, FULL_STOP_RELEASE)?;
+    let (mut three_app, mut single_app) = (Application::start(three)?, Application::start(single)?);
     three_app.write("released")?;
     single_app.write("released")?;
+    let mut loads = [three_app.start_load()?, single_app.start_load()?];
     let voters = three.voters("store")?;
     log_step("the release serves");
 
-    change_operator(&[&three, &single], 1, || {
-        let tags = "--set=image.tag=dev,node.image.tag=dev";
+    change_operator(&[three, single], 1, || {
+        let tags = "--set=image.tag=dev,node.image.tag=dev,backup.image.tag=dev,backup.image.repository=localhost/kvfleet-backup";
         chart::helm(&["upgrade", "kvfleet", CHART, "--reuse-values", "--force-conflicts", tags])?;
         chart::await_rollout()
     })?;
     log_step("the new operator applies edits, and has restarted no member");
 
-    let before = pod_restarts(&three)?;
+    let before = pod_restarts(three)?;
     three.patch(CLUSTER, r#"{"spec":{"podLabels":{"restarted":"yes"}}}"#)?;
-    await_image(&three, 3, FULL_STOP_RELEASE)?;
-    assert!(pod_restarts(&three)?[0].split(' ').all(|uid| !before[0].contains(uid)));
+    await_image(three, 3, FULL_STOP_RELEASE)?;
+    assert!(pod_restarts(three)?[0].split(' ').all(|uid| !before[0].contains(uid)));
     three_app.write("managed")?;
     log_step("the members are restarted on their own image");
 
-    assert_new_image_is_held_back(&three)?;
+    assert_new_image_is_held_back(three)?;
     three_app.write("held")?;
     log_step("the new image is held back");
 
     three.patch(CLUSTER, r#"{"spec":{"maintenance":{"hibernated":true}}}"#)?;
-    set_tag(&single, "dev")?;
+    set_tag(single, "dev")?;
     three.await_reason(CLUSTER, "Progressing", "Hibernated", TIMEOUT)?;
     assert_eq!(three.field_of_pods(MEMBERS, ".metadata.name")?, "");
     three.patch(CLUSTER, r#"{"spec":{"maintenance":{"hibernated":false}}}"#)?;
-    for (namespace, replicas, application) in [(&three, 3, &mut three_app), (&single, 1, &mut single_app)] {
+    for (namespace, replicas, application) in [(three, 3, &mut three_app), (single, 1, &mut single_app)] {
         await_image(namespace, replicas, "dev")?;
         namespace.ready("tenant/acme")?;
+        namespace.await_highest_level("store")?;
         application.write("migrated")?;
-        application.assert_all_readable()?;
+        application.assert_served("dev")?;
         assert_eq!(Credentials::of(namespace, "acme")?.token, application.credentials.token);
     }
     assert_eq!(three.voters("store")?, voters);
     log_step("the members are migrated, and the first token reads every record");
+
+    loads.iter_mut().for_each(RunningLoad::end);
+    for (mut application, load) in [three_app, single_app].into_iter().zip(loads) {
+        load.verify()?;
+        application.verify_backup(bucket)?;
+    }
+    log_step("no write is lost, and new backups are restored");
     Ok(())
 }
 

@@ -5,7 +5,7 @@ use std::{thread, time::Duration};
 
 use anyhow::{Result, ensure};
 use kvfleet_e2e::{
-    bucket::{Bucket, await_recovery_point},
+    bucket::{Bucket, await_recovery_time},
     manifest,
     namespace::{Namespace, TIMEOUT},
     operator,
@@ -135,14 +135,7 @@ impl<'a> Store<'a> {
     /// Writes the markers, and returns them with a time at which the backup has them.
     fn back_up(&self, text: &str) -> Result<(String, Markers)> {
         let markers = self.write(text)?;
-        // The lag of a tenant without a point counts from the time at which the agent first saw it, which may be during the first wait.
-        await_recovery_point(self.namespace)?;
-        await_recovery_point(self.namespace)?;
-        // The time has whole seconds, and must lie between the recovery point and the next write.
-        thread::sleep(Duration::from_secs(2));
-        let time = manifest::now()?;
-        thread::sleep(Duration::from_secs(1));
-        Ok((time, markers))
+        Ok((await_recovery_time(self.namespace)?, markers))
     }
 }
 
@@ -198,10 +191,7 @@ fn every_tenant_is_restored_to_times_before_during_and_after_a_move() -> Result<
     let namespace = Namespace::new("move-restore")?;
     namespace.check(|| {
         let store = Store::deploy(&namespace, 2)?;
-        let repository = bucket.repository(&namespace)?;
-        let spec = json!({ "clusterRef": { "name": "prod" }, "interval": "1s", "repository": repository, "drill": { "every": "0s" } });
-        namespace.apply(&manifest::resource("KvBackup", "prod", &spec))?;
-        namespace.await_condition("kvbackup/prod", "Current", "True")?;
+        bucket.back_up(&namespace, "prod")?;
 
         let before = store.back_up("before")?;
         let copying = store.during_move(2, &[0, 0], || store.back_up("copying"))?;

@@ -10,8 +10,11 @@ use std::{
 
 use anyhow::{Context, Result};
 use clap::{Parser, Subcommand};
-use kvfleet_client::{data::ClientBuilder, without_trust};
-use kvfleet_e2e::load;
+use kvfleet_client::{
+    data::{Client, ClientBuilder},
+    without_trust,
+};
+use kvfleet_e2e::{load, mixed_load::MixedLoad};
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -65,9 +68,21 @@ enum Command {
         /// Number of concurrent writers.
         #[arg(long, default_value_t = 8)]
         workers: u32,
+        /// The pause of each writer between its writes, in milliseconds.
+        #[arg(long, default_value_t = 0)]
+        delay_ms: u64,
         /// Duration in seconds. 0 runs until standard input is closed.
         #[arg(long, default_value_t = 10)]
         seconds: u64,
+    },
+    /// Generates REST and Redis load until standard input is closed, and prints like `load`. Exits at the first wrong read.
+    Mixed {
+        /// The tenant's URL.
+        endpoint: String,
+        /// `redis://USER:TOKEN@HOST:PORT`.
+        url: reqwest::Url,
+        /// The seed of all random choices.
+        seed: u64,
     },
     /// Like `load` until standard input is closed, but follows the endpoint, the CA and the token in a mounted Secret.
     Follow {
@@ -102,6 +117,7 @@ async fn main() -> Result<()> {
             token_file,
             prefix,
             workers,
+            delay_ms,
             seconds,
         } => {
             let token = match (token, token_file) {
@@ -109,7 +125,17 @@ async fn main() -> Result<()> {
                 (None, Some(file)) => std::fs::read_to_string(&file).with_context(|| format!("{} cannot be read", file.display()))?,
                 (None, None) => anyhow::bail!("--token, KVPROBE_TOKEN or --token-file is required"),
             };
-            let report = load::run(&endpoint, &token, &prefix, workers, wait_for_end(seconds), || println!("started")).await?;
+            let connect = || Ok(Client::new(&endpoint, &token)?);
+            let report = load::run(connect, &prefix, workers, delay_ms, wait_for_end(seconds), || println!("started")).await?;
+            println!("{}", serde_json::to_string(&report)?);
+        }
+        Command::Mixed { endpoint, url, seed } => {
+            let load = MixedLoad {
+                endpoint: &endpoint,
+                redis: url.socket_addrs(|| None)?.pop().context("the host has no address")?,
+                token: url.password().context("the URL has no password")?,
+            };
+            let report = Box::pin(load.run(seed, wait_for_end(0), || println!("started"))).await?;
             println!("{}", serde_json::to_string(&report)?);
         }
         Command::Follow {
@@ -128,7 +154,13 @@ async fn main() -> Result<()> {
 
 async fn wait_for_end(seconds: u64) {
     match seconds {
-        0 => drop(tokio::task::spawn_blocking(|| std::io::copy(&mut std::io::stdin(), &mut std::io::sink())).await),
+        0 => {
+            // A blocking task would keep the process from exiting after an error.
+            let reader = std::thread::spawn(|| std::io::copy(&mut std::io::stdin(), &mut std::io::sink()));
+            while !reader.is_finished() {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        }
         _ => tokio::time::sleep(Duration::from_secs(seconds)).await,
     }
 }

@@ -103,7 +103,7 @@ smoke-uninstall:
 	@dev/cluster/run dev/expect-tests 1 $(TEST) --test uninstall -- --exact uninstalling_the_operator_leaves_data_alone
 e2e: programs ## run all end-to-end tests on kind, with freshly built images
 	@$(CLUSTER_STEPS) cluster-up images load install probe s3
-	@dev/cluster/run $(TEST) $(call select,$(filter-out nodes cluster_upgrade lost_cluster,$(shell dev/crates --tests e2e))) -- --test-threads=4
+	@dev/cluster/run $(TEST) --no-fail-fast $(call select,$(filter-out nodes cluster_upgrade lost_cluster soak,$(shell dev/crates --tests e2e))) -- --test-threads=4
 
 # The operator with simulated pods and members (docs/internals/testing.md, "The operator"). KVFLEET_SEED repeats the random choices of a run.
 FLEET := $(HELM) KVFLEET_ENFORCE_LIMITS=1 KVFLEET_OPERATOR_BIN=$${KVFLEET_OPERATOR_BIN:-$(BUILT)/release/kvfleet-operator} \
@@ -185,10 +185,11 @@ upgrade-cases:
 	$(UPGRADE) $(call skip_slow,upgrade)
 	[ $(FULL) = no ] || KVFLEET_RELEASE=0.2.0 $(UPGRADE) previous_release_and
 test-upgrade-cluster: ## upgrade chart, operator and members from each release on kind (RELEASES=0.1.0: only that release)
-	@$(CLUSTER_STEPS) cluster-up images load probe
+	@$(CLUSTER_STEPS) cluster-up images load probe s3
 	@for release in $(or $(RELEASES),$$(awk '/^[0-9]/ {print $$1}' tests/compat/releases)); do \
 	  dev/images/build release "$$release"; \
 	  KUBECONFIG="$(OWN_KUBECONFIG)" dev/cluster/load localhost/kvfleet-{operator,node}:"$$release"; \
+	  [[ $$release = 0.[12].0 ]] || KUBECONFIG="$(OWN_KUBECONFIG)" dev/cluster/load localhost/kvfleet-backup:"$$release"; \
 	  KVFLEET_ENFORCE_LIMITS=1 KVFLEET_RELEASE=$$release dev/cluster/run $(TEST) --test cluster_upgrade -- --nocapture; \
 	done
 test-upgrade: test-upgrade-cluster
@@ -205,6 +206,11 @@ test-lost-cluster: ## delete a temporary kind cluster, and recover its tenants i
 	dev/images/build s3
 	@export CLUSTER=$(CLUSTER)-lost KUBECONFIG="$(KIND_CACHE)/$(CLUSTER)-lost.kubeconfig"; trap dev/cluster/down EXIT; \
 	  dev/cluster/run $(TEST) --test lost_cluster -- --nocapture
+
+test-soak: ## run REST and Redis load on kind with kills, moves and a backup, and check reads, memory and descriptors (MINUTES=60)
+	$(TEST) --quiet --test soak --no-run
+	@$(CLUSTER_STEPS) cluster-up images load install probe s3
+	@KVFLEET_MINUTES=$(or $(MINUTES),60) dev/cluster/run $(TEST) --test soak -- --nocapture
 
 test-nodes: export KUBECONFIG = $(KIND_CACHE)/$(CLUSTER)-nodes.kubeconfig
 test-nodes: ## test pod spreading, a drain and a lost node under load, on a temporary kind cluster of four nodes

@@ -113,6 +113,12 @@ pub(super) struct Shared {
 }
 
 impl Shared {
+    pub(super) async fn delay(&self) {
+        if let delay_ms @ 1.. = self.delay_ms.load(Ordering::Relaxed) {
+            tokio::time::sleep(Duration::from_millis(delay_ms)).await;
+        }
+    }
+
     /// Picks the key of a client's next operation.
     pub(super) fn key(&self, mode: KeyMode, client: u32, rng: &mut SeededRng) -> String {
         let prefix = &self.prefix;
@@ -180,7 +186,7 @@ impl Load {
         Ok(Load { shared, clients })
     }
 
-    /// Makes each REST client wait between its operations.
+    /// Makes each client wait between its operations.
     #[must_use]
     pub fn with_delay_ms(self, delay_ms: u64) -> Self {
         self.shared.delay_ms.store(delay_ms, Ordering::Relaxed);
@@ -230,9 +236,7 @@ impl Load {
 impl Worker {
     async fn run(mut self) -> Result<()> {
         while !self.shared.stop.load(Ordering::Relaxed) {
-            if let delay_ms @ 1.. = self.shared.delay_ms.load(Ordering::Relaxed) {
-                tokio::time::sleep(Duration::from_millis(delay_ms)).await;
-            }
+            self.shared.delay().await;
             let key = self.shared.key(self.keys, self.id, &mut self.rng);
             let (request, if_revision) = self.choose(&key);
             let invoked = self.shared.recorder.now();

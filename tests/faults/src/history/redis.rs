@@ -4,6 +4,7 @@ mod connection;
 
 use std::{
     collections::BTreeMap,
+    net::SocketAddr,
     sync::{Arc, Mutex, PoisonError, atomic::Ordering},
     time::{Duration, Instant},
 };
@@ -67,18 +68,24 @@ pub struct RedisClients {
 impl RedisClients {
     /// Adds clients of every member to a load on shared keys. They stop with it.
     pub fn join(load: &mut Load, cluster: &FaultCluster, rng: &SeededRng) -> Result<Self> {
-        let pairs = (0..cluster.size()).flat_map(|member| ALL.iter().map(move |action| ((member, *action), 0)));
+        let addresses: Vec<_> = (0..cluster.size()).map(|member| cluster.address(member, Port::Redis)).collect();
+        Self::join_at(load, &addresses, &cluster.group.token(TENANT)?, rng)
+    }
+
+    /// Like `join`, with the address of each member's Redis port.
+    pub fn join_at(load: &mut Load, addresses: &[SocketAddr], token: &str, rng: &SeededRng) -> Result<Self> {
+        let pairs = (0..addresses.len()).flat_map(|member| ALL.iter().map(move |action| ((member, *action), 0)));
         let clients = RedisClients {
             successes: Arc::new(Mutex::new(pairs.collect())),
         };
-        let token = cluster.group.token(TENANT)?;
-        for (member, actions) in (0..cluster.size()).flat_map(|member| CLIENTS.map(|actions| (member, actions))) {
+        let members = addresses.iter().copied().enumerate();
+        for ((member, address), actions) in members.flat_map(|member| CLIENTS.map(|actions| (member, actions))) {
             let id = load.shared.recorder.allocate_client_ids(1);
             let worker = Worker {
                 shared: Arc::clone(&load.shared),
                 id: id.try_into()?,
                 member,
-                connection: Connection::new(cluster.address(member, Port::Redis), token.clone(), TIMEOUT),
+                connection: Connection::new(address, token.to_owned(), TIMEOUT),
                 rng: rng.fork(id),
                 last_value: id * 1_000_000,
             };
@@ -150,6 +157,7 @@ struct Worker {
 impl Worker {
     async fn run(mut self, actions: &[Action], clients: RedisClients) -> Result<()> {
         while !self.shared.stop.load(Ordering::Relaxed) {
+            self.shared.delay().await;
             let action = *actions.get(self.rng.index(actions.len())).context("a client has no actions")?;
             let result = match self.connection.open().await? {
                 true => self.execute(action).await?,

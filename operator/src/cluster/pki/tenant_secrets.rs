@@ -22,7 +22,7 @@ const UNWRITABLE: [Reason; 4] = [
 ];
 
 pub fn state(caches: &Caches, observed: &Observed) -> TenantSecrets {
-    if !caches.tenants_synced(&observed.namespace()) {
+    if !caches.all_tenants_synced() {
         return TenantSecrets::Outdated("the list of Tenants".to_owned());
     }
     let (tenants, expected) = (caches.tenants(&observed.key()), hash::of_tls(observed.status.tls.as_ref()));

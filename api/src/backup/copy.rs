@@ -53,12 +53,40 @@ pub struct ShardListing {
     /// Absent below [`LEVEL_MOVES`](crate::moves::LEVEL_MOVES).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moves: Option<MovedTenants>,
+    /// The details of each served tenant, by name. Members of release 0.3.0 omit them.
+    #[serde(default)]
+    pub details: BTreeMap<String, TenantDetails>,
 }
 
 impl ShardListing {
     /// Combines the parts of a listing.
-    pub fn new(served: ShardTenants, moves: Option<MovedTenants>) -> Self {
-        ShardListing { served, moves }
+    pub fn new(served: ShardTenants, moves: Option<MovedTenants>, details: BTreeMap<String, TenantDetails>) -> Self {
+        ShardListing { served, moves, details }
+    }
+}
+
+/// The facts about a tenant that a restore needs in addition to its [`TenantSummary`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct TenantDetails {
+    /// The quota of [`TenantSummary::bytes`].
+    pub quota_storage: u64,
+    /// The quota of [`TenantSummary::keys`].
+    pub quota_keys: u64,
+    /// The time of the recovery point from which this storage id was restored, while the shard remembers the transfer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restored_point_ms: Option<u64>,
+}
+
+impl TenantDetails {
+    /// Takes the quotas from `config`.
+    pub fn new(config: &TenantConfig, restored_point_ms: Option<u64>) -> Self {
+        TenantDetails {
+            quota_storage: config.limits.quota_storage,
+            quota_keys: config.limits.quota_keys,
+            restored_point_ms,
+        }
     }
 }
 
@@ -105,15 +133,6 @@ pub struct TenantSummary {
     pub bytes: u64,
     /// Number of records.
     pub keys: u64,
-    /// The quota of `bytes`. Members of release 0.3.0 omit it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub quota_storage: Option<u64>,
-    /// The quota of `keys`, likewise.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub quota_keys: Option<u64>,
-    /// The time of the recovery point from which this storage id was restored, while the shard remembers the transfer.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub restored_point_ms: Option<u64>,
 }
 
 /// Body of `POST /admin/copy/full`, which returns one page of a tenant's records and tombstones: about 4 MiB, from the current view.

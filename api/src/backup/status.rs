@@ -1,10 +1,12 @@
 //! The status of a `kvbackup` process. It has no access to the Kubernetes API, so the operator polls it.
 
+use std::ops::Deref;
+
 use serde::{Deserialize, Serialize};
 
 /// The port of the status server in a pod.
 pub const STATUS_PORT: u16 = 8081;
-/// The path that returns the [`AgentStatus`] of `kvbackup run`, or the [`RestoreReport`] of `restore` and `drill`. It never waits for I/O.
+/// The path that returns the [`AgentReport`] of `kvbackup run`, or the [`RestoreStatus`] of `restore` and `drill`. It never waits for I/O.
 pub const STATUS_PATH: &str = "/status";
 /// The exit code of a failure that running the command again cannot fix. Other failures exit with 1, and usage errors with 2.
 pub const EXIT_REFUSED: u8 = 3;
@@ -42,12 +44,41 @@ pub struct AgentStatus {
     pub bytes_written: u64,
     /// The most recent chain restarts, oldest first.
     pub restarts: Vec<ChainRestart>,
+}
+
+/// The whole response of `kvbackup run`: an [`AgentStatus`], and the fields that release 0.3.0 omits.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct AgentReport {
+    /// The lag and the progress.
+    #[serde(flatten)]
+    pub status: AgentStatus,
     /// The repeated failure of a task that the lag may not show, such as pruning or a periodic full copy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lasting_problem: Option<Failure>,
     /// The clusters of the repository whose backups ended before this one started, newest first. Absent until they are listed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub earlier_clusters: Option<Vec<ClusterPeriod>>,
+}
+
+impl AgentReport {
+    /// Combines the parts of a response.
+    pub fn new(status: AgentStatus, lasting_problem: Option<Failure>, earlier_clusters: Option<Vec<ClusterPeriod>>) -> Self {
+        AgentReport {
+            status,
+            lasting_problem,
+            earlier_clusters,
+        }
+    }
+}
+
+impl Deref for AgentReport {
+    type Target = AgentStatus;
+
+    fn deref(&self) -> &AgentStatus {
+        &self.status
+    }
 }
 
 /// The period that the backup of a cluster covers, in Unix milliseconds.
@@ -92,9 +123,33 @@ pub struct RestoreReport {
     pub seconds: u64,
     /// The first failures.
     pub failures: Vec<Failure>,
+}
+
+/// The whole response or report file of a restore or a drill: a [`RestoreReport`], and the fields that release 0.3.0 omits.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RestoreStatus {
+    /// The progress or result.
+    #[serde(flatten)]
+    pub report: RestoreReport,
     /// The first warnings.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+}
+
+impl RestoreStatus {
+    /// Adds warnings to a report.
+    pub fn new(report: RestoreReport, warnings: Vec<String>) -> Self {
+        RestoreStatus { report, warnings }
+    }
+}
+
+impl Deref for RestoreStatus {
+    type Target = RestoreReport;
+
+    fn deref(&self) -> &RestoreReport {
+        &self.report
+    }
 }
 
 /// An error of `kvbackup`.

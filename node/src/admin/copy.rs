@@ -12,7 +12,7 @@ mod stream;
 #[cfg(test)]
 mod tests;
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use axum::{
     Json,
@@ -24,7 +24,7 @@ use kvfleet_api::{
     Code,
     backup::{
         Fingerprint, FingerprintRequest, FullRequest, IncrementRequest, MARGIN_PARAMETER, MovedTenants, ShardListing, ShardTenants,
-        TenantSummary,
+        TenantDetails, TenantSummary,
     },
 };
 use serde::de::DeserializeOwned;
@@ -64,7 +64,10 @@ pub(super) async fn tenants(State(member): State<AdminContext>) -> Result<Json<S
             moves.arrived_ms.extend(arrival.map(|arrival| (tenant.name.clone(), arrival.at_ms)));
         }
     }
+    let mut details = BTreeMap::new();
     let tenants = view.all_tenants().filter(|tenant| tenant.left_for().is_none()).map(|tenant| {
+        let restored_point_ms = restored.get(&tenant.id.0).copied();
+        details.insert(tenant.name.clone(), TenantDetails::new(&tenant.config, restored_point_ms));
         let (bytes, keys) = view.stored_size(tenant.id);
         TenantSummary {
             id: tenant.id.0,
@@ -73,9 +76,6 @@ pub(super) async fn tenants(State(member): State<AdminContext>) -> Result<Json<S
             owner: tenant.config.owner.clone(),
             bytes,
             keys,
-            quota_storage: Some(tenant.config.limits.quota_storage),
-            quota_keys: Some(tenant.config.limits.quota_keys),
-            restored_point_ms: restored.get(&tenant.id.0).copied(),
         }
     });
     let served = ShardTenants {
@@ -84,7 +84,8 @@ pub(super) async fn tenants(State(member): State<AdminContext>) -> Result<Json<S
         read_at_ms: now_ms,
         tenants: tenants.collect(),
     };
-    Ok(Json(ShardListing::new(served, (view.level() >= Level::MOVES).then_some(moves))))
+    let moves = (view.level() >= Level::MOVES).then_some(moves);
+    Ok(Json(ShardListing::new(served, moves, details)))
 }
 
 pub(super) async fn full(State(member): State<AdminContext>, body: Bytes) -> Result<Response, Failure> {

@@ -4,12 +4,14 @@
 #   docker build --file Containerfile --target node --tag localhost/kvfleet-node:dev .
 #   docker build --file Containerfile --target backup --tag localhost/kvfleet-backup:dev .
 
-# A glibc-based image with cargo, a C compiler and bash. The default has the Rust version of rust-toolchain.toml.
+# A glibc-based image with cargo, a C compiler, bash and unzip. The default has the Rust version of rust-toolchain.toml.
 ARG BUILDER=docker.io/library/rust:1.95.0-bookworm
 
 FROM ${BUILDER} AS build
 # The releases before 0.3.0 have no backup image.
 ARG IMAGES="operator node backup"
+# Empty for the test images of earlier releases, which get no licence texts.
+ARG LICENSES=/licenses
 WORKDIR /src
 COPY . .
 # Cargo detects changes by modification time, and all checkouts on a host share the cache. `touch` prevents it from reusing workspace
@@ -19,9 +21,10 @@ RUN --mount=type=cache,id=kvfleet-registry,target=/usr/local/cargo/registry,shar
     target="/cache/$(uname -m)" \
     && find . -type f -exec touch {} + \
     && cargo build --release --locked --target-dir "$target" $(printf -- '-p kvfleet-%s ' $IMAGES) \
-    && bash dev/images/stage operator "$target/release/kvfleet-operator" /image \
-    && bash dev/images/stage node "$target/release/kvnode" /image \
-    && case $IMAGES in *backup*) bash dev/images/stage backup "$target/release/kvbackup" /image ;; esac
+    && if [ -n "$LICENSES" ]; then bash dev/release/licenses "$LICENSES" $(printf 'kvfleet-%s ' $IMAGES); fi \
+    && bash dev/images/stage operator "$target/release/kvfleet-operator" /image "$LICENSES" \
+    && bash dev/images/stage node "$target/release/kvnode" /image "$LICENSES" \
+    && case $IMAGES in *backup*) bash dev/images/stage backup "$target/release/kvbackup" /image "$LICENSES" ;; esac
 
 # When dev/images/build compiles on the host, it uses the stages below without `--from=build /image/`.
 FROM scratch AS operator

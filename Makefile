@@ -100,6 +100,7 @@ verify: ## check formatting, lints, imports, docs, generated files, packages, th
 	  --target es2023 --module es2022 --lib es2023,dom cli/assets/console.js
 	dev/lint/named-tests
 	dev/lint/links
+	dev/benchmark-charts --check
 	python3 dev/imports_test.py --quiet
 	python3 dev/messages_test.py --quiet
 	dev/imports $$(dev/crates | sed 's/.*/--most &=0,0,0/')
@@ -119,6 +120,7 @@ verify: ## check formatting, lints, imports, docs, generated files, packages, th
 fix: ## format the code, apply lint fixes and write the generated files
 	dev/cargo run crdgen --write
 	dev/release/chart-defaults --write
+	dev/benchmark-charts --write
 	dev/cargo clippy --all-targets --fix --allow-dirty --allow-staged
 	cargo fmt --all
 lint-openapi: ## check the OpenAPI document with Redocly (needs npm)

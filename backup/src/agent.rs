@@ -30,7 +30,7 @@ mod ticks;
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
-use kvfleet_api::backup::AgentStatus;
+use kvfleet_api::backup::AgentReport;
 
 pub use self::context::AgentOptions;
 use self::context::Context;
@@ -52,7 +52,7 @@ impl Agent {
         Agent(Arc::new(Context::new(options, members)))
     }
 
-    pub fn status(&self) -> AgentStatus {
+    pub fn status(&self) -> AgentReport {
         self.0.board().status()
     }
 

@@ -6,7 +6,7 @@ use std::{
     time::Instant,
 };
 
-use kvfleet_api::backup::{Failure, MAX_LISTED, MAX_REPORT_BYTES, RestoreReport, TransferSummary};
+use kvfleet_api::backup::{Failure, MAX_LISTED, MAX_REPORT_BYTES, RestoreReport, RestoreStatus, TransferSummary};
 
 use crate::{
     error::{Error, Result},
@@ -88,10 +88,10 @@ impl Progress {
         }
     }
 
-    pub fn report(&self) -> RestoreReport {
+    pub fn report(&self) -> RestoreStatus {
         let state = self.state();
         let summaries = || state.restored.values();
-        RestoreReport {
+        let report = RestoreReport {
             finished: state.is_finished,
             total: state.total,
             restored: state.restored.len() as u64,
@@ -103,8 +103,8 @@ impl Progress {
             oldest_point_ms: summaries().map(|summary| summary.point_ms).min(),
             seconds: self.started.elapsed().as_secs(),
             failures: state.failures.clone(),
-            warnings: self.findings.warnings(),
-        }
+        };
+        RestoreStatus::new(report, self.findings.warnings())
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -118,11 +118,12 @@ pub fn interrupted(remedy: &str) -> Error {
 }
 
 /// Encodes a report in at most [`MAX_REPORT_BYTES`]. Drops the last warnings and failures, and then shortens the first one.
-pub fn encode_report(mut report: RestoreReport) -> Vec<u8> {
+pub fn encode_report(mut status: RestoreStatus) -> Vec<u8> {
     loop {
-        let json = serde_json::to_vec(&report).unwrap_or_default();
+        let json = serde_json::to_vec(&status).unwrap_or_default();
+        let RestoreStatus { report, warnings, .. } = &mut status;
         match report.failures.as_mut_slice() {
-            _ if json.len() > MAX_REPORT_BYTES && !report.warnings.is_empty() => drop(report.warnings.pop()),
+            _ if json.len() > MAX_REPORT_BYTES && !warnings.is_empty() => drop(warnings.pop()),
             [_, _, ..] if json.len() > MAX_REPORT_BYTES => drop(report.failures.pop()),
             [only] if json.len() > MAX_REPORT_BYTES => {
                 for text in only.tenant.iter_mut().filter(|name| name.len() > 63).chain([&mut only.message]) {

@@ -72,11 +72,12 @@ pub async fn run(
 async fn check_quotas(members: &Members, transfer: &str, progress: &Progress) -> Result<()> {
     let cluster = TargetCluster::read(members, transfer).await?;
     for (name, (_, tenant)) in cluster.tenants.iter().filter(|(name, _)| cluster.transfers.contains_key(*name)) {
+        let Some(details) = cluster.details(name) else { continue };
         for (used, quota, unit, field) in [
-            (tenant.bytes, tenant.quota_storage, "bytes", "storage"),
-            (tenant.keys, tenant.quota_keys, "records", "keys"),
+            (tenant.bytes, details.quota_storage, "bytes", "storage"),
+            (tenant.keys, details.quota_keys, "records", "keys"),
         ] {
-            if let Some(quota) = quota.filter(|quota| used > *quota) {
+            if used > quota {
                 progress.findings.warn(format!(
                     "the tenant {name:?} has {used} {unit}, above its quota of {quota}, so it rejects new records or evicts old ones; raise \
                      quota.{field}"

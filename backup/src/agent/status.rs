@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use kvfleet_api::backup::{AgentStatus, ChainRestart, ClusterPeriod, MAX_LISTED};
+use kvfleet_api::backup::{AgentReport, AgentStatus, ChainRestart, ClusterPeriod, MAX_LISTED};
 
 use super::{
     problem::Problem,
@@ -69,7 +69,7 @@ impl Board {
         })
     }
 
-    pub(super) fn status(&self) -> AgentStatus {
+    pub(super) fn status(&self) -> AgentReport {
         let (damage, retried) = (self.find_damage(), self.repository.as_ref().and_then(Repository::problem));
         let problem = damage
             .clone()
@@ -81,8 +81,6 @@ impl Board {
             last_full_ms: self.last_full_ms,
             bytes_written: self.repository.as_ref().map_or(0, Repository::bytes_written),
             restarts: self.restarts.iter().cloned().collect(),
-            lasting_problem: self.find_lasting_problem().map(|error| error.into_failure(None)),
-            earlier_clusters: self.earlier_clusters.clone(),
             ..AgentStatus::default()
         };
         let (mut is_known, mut oldest) = (self.has_all_shards && damage.is_none(), Tick::now());
@@ -103,7 +101,8 @@ impl Board {
         }
         status.lag_ms = is_known.then(|| u64::try_from(oldest.elapsed().as_millis()).unwrap_or(u64::MAX));
         status.slowest_tenant.take_if(|_| !is_known);
-        status
+        let lasting_problem = self.find_lasting_problem().map(|error| error.into_failure(None));
+        AgentReport::new(status, lasting_problem, self.earlier_clusters.clone())
     }
 
     /// Whether every tenant has a full copy that is not due, and a recovery point with a fingerprint from this process.

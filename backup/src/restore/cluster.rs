@@ -6,7 +6,7 @@ use std::{
 };
 
 use futures::future::try_join_all;
-use kvfleet_api::backup::{MovedTenants, TenantSummary, Transfer, TransferSelector};
+use kvfleet_api::backup::{MovedTenants, TenantDetails, TenantSummary, Transfer, TransferSelector};
 
 use crate::{
     error::{Error, Result},
@@ -25,6 +25,8 @@ pub(super) struct TargetCluster {
     pub(super) left: BTreeSet<String>,
     /// The tenants whose storage id a move has created.
     pub(super) arrived: BTreeSet<String>,
+    /// By shard and name.
+    details: BTreeMap<u32, BTreeMap<String, TenantDetails>>,
     /// The highest number of moves among the copies of each tenant.
     move_counts: BTreeMap<String, u64>,
     /// The bytes and the number of tenants of each shard.
@@ -41,8 +43,15 @@ impl TargetCluster {
         let (shards, mut cluster) = (members.all_shards(DISCOVERY_TIMEOUT).await?, TargetCluster::default());
         for (shard, listing, transfers) in try_join_all(shards.iter().map(read)).await? {
             cluster.add(shard, listing.served.tenants, listing.moves.unwrap_or_default(), transfers);
+            cluster.details.insert(shard, listing.details);
         }
         Ok(cluster)
+    }
+
+    /// Returns `None` also if the tenant's shard runs release 0.3.0.
+    pub(super) fn details(&self, name: &str) -> Option<&TenantDetails> {
+        let (shard, _) = self.tenants.get(name)?;
+        self.details.get(shard)?.get(name)
     }
 
     fn add(&mut self, shard: u32, tenants: Vec<TenantSummary>, moves: MovedTenants, transfers: Vec<Transfer>) {
@@ -95,9 +104,6 @@ mod tests {
             owner: String::new(),
             bytes: 100,
             keys: 1,
-            quota_storage: None,
-            quota_keys: None,
-            restored_point_ms: None,
         };
         let staged = Transfer {
             id: "t".to_owned(),

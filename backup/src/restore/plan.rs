@@ -255,9 +255,10 @@ impl Planner<'_> {
         let is_successor = |(shard, tenant): &&(u32, TenantSummary)| (*shard, tenant.id) != (chain.timeline().shard, chain.tenant.id);
         let successor = self.cluster.tenants.get(name).filter(is_successor);
         let successor = successor.filter(|_| is_same_cluster && !self.cluster.arrived.contains(name));
-        if let Some((_, successor)) = successor.filter(|_| self.options.time_ms.is_none()) {
+        if successor.is_some() && self.options.time_ms.is_none() {
+            let restored_point_ms = self.cluster.details(name).and_then(|details| details.restored_point_ms);
             // The agent has not noticed it yet. Repeating the same restore returns no discarded record.
-            if successor.restored_point_ms.is_some_and(|point_ms| point_ms != chain.point_ms()) {
+            if restored_point_ms.is_some_and(|point_ms| point_ms != chain.point_ms()) {
                 return Err(replaced(name, chain.point_ms()));
             }
             let warning =

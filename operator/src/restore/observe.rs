@@ -13,7 +13,7 @@ use k8s_openapi::{
     jiff::Timestamp,
 };
 use kube::{Api, ResourceExt};
-use kvfleet_api::backup::RestoreReport;
+use kvfleet_api::backup::RestoreStatus;
 use kvfleet_crds::{KvBackup, KvCluster, KvRestore, backup::PodSettings, restore::KvRestoreStatus};
 
 use crate::{
@@ -167,12 +167,12 @@ pub const POLL_INTERVAL: Duration = Duration::from_secs(3);
 /// Polls the progress of a running restore at a bounded rate. Each status write triggers a reconcile, which must not poll again at once.
 #[derive(Default)]
 pub struct ProgressPoller {
-    last: Option<(Instant, Result<RestoreReport, PollError>)>,
+    last: Option<(Instant, Result<RestoreStatus, PollError>)>,
 }
 
 impl ProgressPoller {
     /// Returns the pod's report, which is at most [`POLL_INTERVAL`] old.
-    pub async fn get(&mut self, pod: &Pod) -> Result<RestoreReport, PollError> {
+    pub async fn get(&mut self, pod: &Pod) -> Result<RestoreStatus, PollError> {
         if let Some((_, result)) = self.last.as_ref().filter(|(time, _)| time.elapsed() < POLL_INTERVAL) {
             return result.clone();
         }

@@ -131,7 +131,12 @@ def children(node):
 def start_child(node, client):
     """Returns the process of a tenant that had none."""
     before = children(node)
-    return wait_for("a new child", lambda: client.eval("return 1", 0) and children(node) - before, TIMEOUT / 3).pop()
+    # A child that was slow is ended after its script.
+    for _ in range(200):
+        wait_for("a script's result", lambda: client.eval("return 1", 0))
+        if new := children(node) - before:
+            return new.pop()
+    pytest.fail("the scripts ran without a new child")
 
 
 def stop_slow_child(node):

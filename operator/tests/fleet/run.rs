@@ -222,7 +222,10 @@ impl<'a> TestRun<'a> {
             if events.iter().any(|message| message.contains(fragment)) {
                 return Ok(());
             }
-            ensure!(Instant::now() < deadline, "no {reason} event contains `{fragment}`: {events:#?}");
+            ensure!(
+                Instant::now() < deadline,
+                "timed out: no {reason} event contains `{fragment}`: {events:#?}"
+            );
             sleep(Duration::from_millis(100)).await;
         }
     }

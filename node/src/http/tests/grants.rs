@@ -236,9 +236,11 @@ async fn end_of_feed(client: Client, writer: Client, lapse: impl Future<Output =
     assert_eq!(response.status(), 200);
     lapse.await;
     assert!(writer.put("a/late", "v").await.status.is_success());
-    let body = tokio::time::timeout(TEST_TIMEOUT, response.into_body().collect()).await;
-    let text = String::from_utf8(body.unwrap().unwrap().to_bytes().to_vec()).unwrap();
-    assert!(!text.contains("a/late"), "{text}");
+    let (mut body, mut text, deadline) = (response.into_body(), String::new(), tokio::time::Instant::now() + TEST_TIMEOUT);
+    while let Some(frame) = tokio::time::timeout_at(deadline, body.frame()).await.unwrap() {
+        text += std::str::from_utf8(&frame.unwrap().into_data().unwrap()).unwrap();
+        assert!(!text.contains("a/late"), "{text}");
+    }
     let end: Value = serde_json::from_str(text.lines().last().unwrap()).unwrap();
     assert!(end["revision"].is_u64(), "{end}");
     end["problem"]["code"].as_str().unwrap_or_else(|| panic!("{end}")).to_owned()

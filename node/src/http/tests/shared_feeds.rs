@@ -61,6 +61,10 @@ async fn feed_text(client: &Client, query: &str, accept: &str) -> String {
         if !chunk.contains("\"type\":\"bookmark\"") {
             text += chunk;
         }
+        assert!(
+            !(query.ends_with("prefix=a/") && text.contains("\"b/")),
+            "a key outside the prefix: {text}"
+        );
     }
     text
 }

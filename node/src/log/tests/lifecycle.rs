@@ -102,7 +102,7 @@ fn idle_log_flushes_mark_and_commit_index_only_once() {
     wal.save_committed(Some(id(1, 0)));
     let deadline = std::time::Instant::now() + Duration::from_secs(20);
     while wal.metrics().groups < 2 {
-        assert!(std::time::Instant::now() < deadline, "the commit index is never written");
+        assert!(std::time::Instant::now() < deadline, "timed out: the commit index is never written");
         std::thread::yield_now();
     }
     assert_eq!(open(&disk.copy()).committed(), Some(id(1, 0)));

@@ -113,7 +113,7 @@ async fn follower_learns_that_tenants_compete_on_the_leader() {
     let limit = deadline();
     // Activity expires after a second.
     while cluster.group(follower).scheduler().active_tenants() == 0 {
-        assert!(tokio::time::Instant::now() < limit, "the follower was not told");
+        assert!(tokio::time::Instant::now() < limit, "timed out: the follower was not told");
         (1..=2).for_each(|tenant| cluster.group(leader).scheduler().mark_active(TenantId(tenant)));
         cluster.put(follower, "k", "v").await;
     }

@@ -173,7 +173,7 @@ async fn restarted_member_grants_no_vote_for_one_lease() {
     };
     let limit = deadline();
     while !request_pre_vote().await {
-        assert!(Instant::now() < limit);
+        assert!(Instant::now() < limit, "timed out");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     let voted = before_start.elapsed();
@@ -297,6 +297,6 @@ async fn expired_record_does_not_reappear() {
             break;
         }
         expired = found.is_none();
-        assert!(tokio::time::Instant::now() < limit);
+        assert!(tokio::time::Instant::now() < limit, "timed out");
     }
 }

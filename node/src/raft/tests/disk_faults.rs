@@ -29,7 +29,7 @@ impl TestCluster {
             if accept(&result) {
                 return;
             }
-            assert!(Instant::now() < limit, "through {idx}: {result:?}");
+            assert!(Instant::now() < limit, "timed out: through {idx}: {result:?}");
             tokio::task::yield_now().await;
         }
     }
@@ -45,7 +45,11 @@ impl TestCluster {
             if let Some(idx) = self.running().into_iter().find(leads) {
                 return idx;
             }
-            assert!(Instant::now() < limit, "member {old} still leads: {:?}", self.group(old).status());
+            assert!(
+                Instant::now() < limit,
+                "timed out: member {old} still leads: {:?}",
+                self.group(old).status()
+            );
             let _ = tokio::time::timeout(Duration::from_millis(10), self.group(old).watch().changed()).await;
         }
     }

@@ -229,7 +229,7 @@ async fn leader_that_reconnects_has_the_full_lease_again() {
         proxied.set(follower, mode);
         let limit = deadline();
         while lease.lost_leader().await.is_some() != is_lost {
-            assert!(Instant::now() < limit, "the leader's loss is not {is_lost}");
+            assert!(Instant::now() < limit, "timed out: the leader's loss is not {is_lost}");
             sleep(Duration::from_millis(5)).await;
         }
     }
@@ -260,7 +260,7 @@ async fn follower_votes_only_after_its_own_loss_and_the_short_lease() {
     proxied.set(voter, ProxyMode::Reset);
     let limit = deadline();
     while !is_granted().await {
-        assert!(Instant::now() < limit);
+        assert!(Instant::now() < limit, "timed out");
         sleep(Duration::from_millis(5)).await;
     }
     let voted = cut.elapsed();

@@ -51,7 +51,10 @@ async fn wait_until_held(cluster: &TestCluster, reason: &str) {
         if held == [reason] {
             return;
         }
-        assert!(tokio::time::Instant::now() < limit, "held by {held:?} and not by {reason}");
+        assert!(
+            tokio::time::Instant::now() < limit,
+            "timed out: held by {held:?} and not by {reason}"
+        );
         let mut updates = cluster.group(leader).parts.level.held_by.subscribe();
         let _ = tokio::time::timeout(TIMEOUT / 100, updates.changed()).await;
     }

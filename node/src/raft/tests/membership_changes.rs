@@ -26,7 +26,7 @@ async fn add_voter(cluster: &TestCluster, via: usize, idx: usize) {
     };
     let limit = deadline();
     while let Err(error) = cluster.group(via).change_members(promote.clone(), deadline()).await {
-        assert!(Instant::now() < limit, "{error:?}");
+        assert!(Instant::now() < limit, "timed out: {error:?}");
         assert_refused(Err::<(), _>(error), Refusal::NotCaughtUp, &[]);
     }
 }

@@ -334,7 +334,7 @@ impl TestCluster {
             {
                 return *idx;
             }
-            assert!(Instant::now() < limit, "no leader: {leaders:x?}");
+            assert!(Instant::now() < limit, "timed out: no leader: {leaders:x?}");
             let _ = tokio::time::timeout(Duration::from_millis(20), self.group(running[0]).watch().changed()).await;
         }
     }
@@ -344,7 +344,11 @@ impl TestCluster {
         let limit = deadline();
         let mut status = self.group(idx).watch();
         while !condition(self.group(idx)) {
-            assert!(Instant::now() < limit, "member {idx} is not {what}: {:?}", self.group(idx).status());
+            assert!(
+                Instant::now() < limit,
+                "timed out: member {idx} is not {what}: {:?}",
+                self.group(idx).status()
+            );
             let _ = tokio::time::timeout(Duration::from_millis(10), status.changed()).await;
         }
     }

@@ -59,7 +59,10 @@ impl<T: Send + 'static> Workload<T> {
             for done in 0..times {
                 let limit = deadline();
                 while count.load(Ordering::Relaxed) <= start + done {
-                    assert!(Instant::now() < limit, "client {client} stopped after {done} of {times} iterations");
+                    assert!(
+                        Instant::now() < limit,
+                        "timed out: client {client} stopped after {done} of {times} iterations"
+                    );
                     tokio::time::sleep(Duration::from_millis(5)).await;
                 }
             }

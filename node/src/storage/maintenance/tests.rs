@@ -100,7 +100,7 @@ fn a_single_partly_used_blob_file_is_rewritten() {
     // On a busy machine, a worker of the engine may still hold the old file, and the cooldown of a pass may exceed the simulated minute.
     let deadline = Instant::now() + 2 * kvfleet_local_cluster::wait::TIMEOUT;
     while used_bytes(&store, Keyspace::Values) >= MIB {
-        assert!(Instant::now() < deadline, "the file is not rewritten");
+        assert!(Instant::now() < deadline, "timed out: the file is not rewritten");
         reclaim(&store, AMPLE);
         std::thread::yield_now();
     }
@@ -221,7 +221,7 @@ fn a_full_journal_is_deleted_although_a_keyspace_in_it_was_compacted_to_nothing(
     let mut now = Instant::now();
     let (mut flusher, deadline) = (Flusher::new(now), now + 60 * INTERVAL);
     while engine.database.journal_count() > 1 {
-        assert!(Instant::now() < deadline, "the journal file is never deleted");
+        assert!(Instant::now() < deadline, "timed out: the journal file is never deleted");
         now += INTERVAL;
         flusher.run(&engine, VolumeBudget::new(None), now).unwrap();
         std::thread::sleep(Duration::from_millis(10));

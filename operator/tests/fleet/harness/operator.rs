@@ -20,8 +20,8 @@ pub struct OperatorProcess {
 
 /// Returns a command for the operator binary with only `KUBECONFIG` in its environment.
 pub fn command(kubeconfig: &Path) -> Command {
-    let binary = std::env::var("KVFLEET_OPERATOR_BIN").or_else(|_| std::env::var("CARGO_BIN_EXE_kvfleet-operator"));
-    let mut command = Command::new(binary.expect("run the test with cargo, or set KVFLEET_OPERATOR_BIN"));
+    let binary = std::env::var("KVFLEET_OPERATOR_BIN");
+    let mut command = Command::new(binary.as_deref().unwrap_or(env!("CARGO_BIN_EXE_kvfleet-operator")));
     command.env_clear().env("KUBECONFIG", kubeconfig);
     command
 }

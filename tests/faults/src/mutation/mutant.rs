@@ -34,7 +34,7 @@ pub struct Mutant {
     /// Build the mutant separately, because its code cannot read a switch, for example in the Lua sandbox.
     #[serde(default)]
     pub rebuild: bool,
-    /// Part of the message of a failed assertion that mentions a timeout, but does not depend on the speed of the machine.
+    /// Part of the message of the one timeout that counts as a catch. Only for a bug whose sole effect is that something never happens.
     pub fails_with: Option<String>,
     #[serde(flatten)]
     pub check: Check,

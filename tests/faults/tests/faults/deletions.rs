@@ -118,7 +118,10 @@ async fn wait_for_idle_log(cluster: &FaultCluster, member: usize) -> Result<()> 
     let started = Instant::now();
     let (mut last, mut since) = (0, Instant::now());
     while since.elapsed() < Duration::from_secs(1) {
-        ensure!(started.elapsed() < TIMEOUT, "the log still grows {TIMEOUT:?} after the last write");
+        ensure!(
+            started.elapsed() < TIMEOUT,
+            "timed out: the log still grows {TIMEOUT:?} after the last write"
+        );
         tokio::time::sleep(Duration::from_millis(50)).await;
         let now = cluster.metrics(member).await.map_or(0, |metrics| metrics.last_log_index);
         if now != last {

@@ -55,7 +55,10 @@ impl FaultCluster {
         let started = Instant::now();
         while self.metrics(index).await.is_none_or(|metrics| !metrics.ready) {
             self.member(index).ensure_running()?;
-            ensure!(started.elapsed() < TIMEOUT, "member {index} is not ready within {TIMEOUT:?}");
+            ensure!(
+                started.elapsed() < TIMEOUT,
+                "timed out: member {index} is not ready within {TIMEOUT:?}"
+            );
             tokio::time::sleep(wait::POLL_INTERVAL).await;
         }
         Ok(started.elapsed())

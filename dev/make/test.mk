@@ -151,8 +151,8 @@ test-image: ## test the node image without Kubernetes, started as in docs/gettin
 
 test-push: ## test make push against a registry on loopback, and run the pulled images
 	@dev/images/test
-test-install: ## package the workspace, install kvnode and kubectl-kv from the packages and from a Git URL, and test a put and a get
-	@dev/preflight rust curl fuzz disk=6
+test-install: ## install the binaries from the packages and from a Git URL, both clients, and the plugin through krew, and use each
+	@dev/preflight rust python api disk=6
 	@dev/test-install
 
 test-arm64: ## cross-compile kvnode for arm64 and test it under emulation (needs root)

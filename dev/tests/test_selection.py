@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-TARGETS = ["test-processes", "test-api", "test-fleet", "faults", "upgrade", "e2e", "test-upgrade-cluster", "test-lost-cluster"]
+TARGETS = ["test-processes", "test-api", "test-fleet", "faults", "upgrade", "e2e", "test-upgrade-cluster", "test-lost-cluster", "test-soak"]
 
 
 def output(*command):

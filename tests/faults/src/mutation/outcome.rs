@@ -2,7 +2,7 @@
 
 use super::command::Finished;
 
-/// How tests, Tokio, the standard library and Python report a wait that ran out of time, in lower case. A slow machine causes these too.
+/// Lower-case fragments of the timeout messages of tests, Tokio, the standard library and Python. A slow machine causes these too.
 const TIMEOUTS: [&str; 7] = [
     "timed out",
     "timedout",

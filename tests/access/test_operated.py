@@ -64,7 +64,9 @@ def test_prefix_that_kubectl_drops_does_not_open_all_keys(cluster):
         cluster.api.kubectl("apply", "--validate=false", "-f", "-", stdin=tenant("shop", serviceAccount="web", rules=[{**READ, **rule}]))
 
         def is_reported(expected=(state, allows)):
-            return [(one["state"], one.get("allows")) for one in cluster.get("tenants/shop")["status"].get("grants", [])] == [expected]
+            grants = [(one["state"], one.get("allows")) for one in cluster.get("tenants/shop")["status"].get("grants", [])]
+            assert grants == [expected] or ("Active", "read all keys") not in grants
+            return grants == [expected]
 
         wait_for(f"{state} for {rule}", is_reported)
         cluster.wait_for_condition("tenants/shop", "Ready", str(state == "Active"))

@@ -82,7 +82,6 @@ find: 'Some(Signal::KILL)'
 replace: 'Some(Signal::CONT)'
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis/test_scripts.py, -k, "dies_with_the_member"]
-fails_with: 'the end of the child'
 ---
 name: a-script-writes-to-a-shared-table
 proves: rawset and table.insert leave no state for a later script

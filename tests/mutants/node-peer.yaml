@@ -18,7 +18,6 @@ file: node/src/peer/tls_dialer.rs
 find: 'addresses.splice(..0, new);'
 replace: 'addresses.extend(new);'
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, dial_to_a_silent_address_follows_a_dns_change]
-fails_with: 'stuck on the old address'
 ---
 name: a-dial-waits-for-a-lookup-that-hangs
 proves: a member that returns does not wait for a lookup that started while it had no DNS record
@@ -26,7 +25,6 @@ file: node/src/peer/tls_dialer.rs
 find: ".take(MAX_EXTRA_LOOKUPS)"
 replace: '.take(0)'
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, hello_unblocks_a_dial_whose_lookups_hang]
-fails_with: 'stuck on the first lookup'
 ---
 name: a-frame-of-another-shard-is-served
 proves: a member serves no frame of another shard

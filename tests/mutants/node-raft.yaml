@@ -148,7 +148,7 @@ name: forwarded-writes-are-not-counted
 proves: one tenant's writes that wait at the leader are bounded, whichever members forward them
 file: node/src/raft/write/forward_budget.rs
 find: ".try_acquire(tenant, cost.bytes.saturating_add(COMMAND_OVERHEAD))"
-replace: ".try_acquire(tenant, 0)"
+replace: '.try_acquire(tenant, COMMAND_OVERHEAD)'
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::rate_limits::only_the_tenant"]
 ---
 name: late-writes-are-proposed

@@ -272,6 +272,10 @@ def test_child_starts_from_a_deleted_binary_and_dies_with_the_member(tmp_path):
         os.kill(child, signal.SIGCONT)
         node.members[0].kill()
         try:
+            # The kernel sends the signal before the member can be reaped, and it stays pending until the child is reaped too.
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                pending = int(re.search(r"ShdPnd:\s+(\w+)", Path(f"/proc/{child}/status").read_text())[1], 16)
+                assert pending >> (signal.SIGKILL - 1) & 1 or stat(child)[:1] in ([], ["X"])
             wait_for("the end of the child", lambda: stat(child)[:1] in ([], ["Z"]), TIMEOUT / 3)
         except BaseException:
             os.kill(child, signal.SIGKILL)

@@ -622,7 +622,16 @@ fn deleted_tenant_is_erased_from_disk() {
                 ..batch(ACME, 5, 6, 0)
             });
         }
-        fixture.wait_until("free of the tenant's values", |fixture| !fixture.contains_bytes(&[b'v'; 100]));
+        fixture.wait_until("compacted", |fixture| {
+            fixture
+                .feeds
+                .0
+                .files
+                .index()
+                .next_task(u64::MAX, u64::MAX, u64::MAX, u64::MAX)
+                .is_none()
+        });
+        assert!(!fixture.contains_bytes(&[b'v'; 100]));
         assert_eq!(fixture.revisions(OTHER, 0, ALL), Ok(vec![4]));
         assert_eq!(fixture.feeds.used(ACME), 0);
     }

@@ -169,17 +169,11 @@ mod tests {
         let (old, new) = (silent.local_addr().unwrap(), listening.local_addr().unwrap());
         let _backlog = TcpStream::connect(old).await.unwrap();
 
-        let results = RefCell::new([Ok(vec![old]), Ok(vec![old]), Err(io::ErrorKind::NotFound.into())].into_iter());
-        let resolve = || ready(results.borrow_mut().next().unwrap_or_else(|| Ok(vec![new])));
-        let connected = tokio::time::timeout(Duration::from_secs(20), connect(Lane::Calls, resolve, stream::pending())).await;
-        assert_eq!(
-            connected
-                .expect("the dial is stuck on the old address")
-                .unwrap()
-                .peer_addr()
-                .unwrap(),
-            new
-        );
+        let results = [Ok(vec![old]), Ok(vec![old]), Err(io::ErrorKind::NotFound.into())];
+        let results = RefCell::new(results.into_iter().chain((0..5).map(|_| Ok(vec![new]))));
+        let resolve = || ready(results.borrow_mut().next().expect("the dial is stuck on the old address"));
+        let connected = connect(Lane::Calls, resolve, stream::pending()).await.unwrap();
+        assert_eq!(connected.peer_addr().unwrap(), new);
     }
 
     #[tokio::test]
@@ -188,15 +182,10 @@ mod tests {
         let address = listening.local_addr().unwrap();
         let results = RefCell::new([pending().boxed(), pending().boxed(), ready(Ok(vec![address])).boxed()].into_iter());
         let resolve = || results.borrow_mut().next().unwrap_or_else(|| pending().boxed());
-        let connected = tokio::time::timeout(Duration::from_secs(20), connect(Lane::Calls, resolve, stream::iter([(); 2]))).await;
-        assert_eq!(
-            connected
-                .expect("the dial is stuck on the first lookup")
-                .unwrap()
-                .peer_addr()
-                .unwrap(),
-            address
-        );
+        let mut dial = pin!(connect(Lane::Calls, resolve, stream::iter([(); 2])));
+        assert!(dial.as_mut().now_or_never().is_none());
+        assert_eq!(results.borrow().len(), 0, "each hello starts a lookup");
+        assert_eq!(dial.await.unwrap().peer_addr().unwrap(), address);
     }
 
     #[tokio::test]

@@ -208,10 +208,9 @@ mod tests {
         });
         let client = build(config, &purpose, &Metrics::default()).unwrap();
         let sent = client.request_text(Request::delete("/api/v1/x").body(Vec::new()).unwrap());
-        tokio::time::timeout(READ_TIMEOUT, sent)
-            .await
-            .expect("the request did not time out")
-            .unwrap_err();
+        let result = tokio::time::timeout(READ_TIMEOUT, sent).await;
+        assert!(received.lock().len() <= 1, "the write was sent again");
+        result.expect("the request did not time out").unwrap_err();
         received.lock().clone()
     }
 

@@ -318,7 +318,7 @@ mod tests {
 
     use super::{store::Store, *};
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn sync_wakes_all_waiters() {
         let store = Store::<KvCluster>::default();
         let (sender, synced) = tokio::sync::watch::channel(false);
@@ -338,9 +338,7 @@ mod tests {
         waiting.spawn(waiter.wait());
         tokio::task::yield_now().await;
         store.fill(&Store::default());
-        let all = async { while waiting.join_next().await.is_some() {} };
-        tokio::time::timeout(Duration::from_secs(10), all)
-            .await
-            .expect("a waiter was not woken");
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        assert_eq!(std::iter::from_fn(|| waiting.try_join_next()).flatten().count(), 6);
     }
 }

@@ -199,6 +199,8 @@ async fn new_cluster_waits_for_its_initial_restore_once() -> Result<()> {
 
     let completed = run.get(RESTORE, "first")?;
     delete_job(&run, &job).await?;
+    // A restarted operator reconciles every restore, also a completed one.
+    erase_status(&run).await?;
     run.fixed_point(converged).await?;
     ensure!(
         run.get(JOB, job.name()).is_err() && run.get(RESTORE, "first")? == completed,

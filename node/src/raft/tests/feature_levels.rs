@@ -48,6 +48,7 @@ async fn wait_until_held(cluster: &TestCluster, reason: &str) {
     loop {
         let leader = cluster.leader().await;
         let held = cluster.group(leader).level_held_by();
+        assert!(level(cluster.group(leader)) <= Level(1), "the level rose although {reason}");
         if held == [reason] {
             return;
         }

@@ -96,11 +96,19 @@ async fn leader_without_quorum_lets_follower_leases_expire() {
             let _ = reader.read_barrier(Instant::now() + Duration::from_millis(50)).await;
         }
     });
-    let silent = |group: &crate::raft::Group| {
-        let core = &group.parts.core;
-        core.leader_contact()
-            .is_some_and(|contact| contact.elapsed() > 2 * core.settings.lease())
-    };
-    cluster.wait_for((leader + 1) % 4, "without heartbeats", silent).await;
+    // Counted in ticks, like the leader's silence. A slow machine only makes the follower's last contact older.
+    let core = &cluster.group((leader + 1) % 4).parts.core;
+    let (settings, mut ticks) = (&core.settings, 0);
+    while core
+        .leader_contact()
+        .is_none_or(|contact| contact.elapsed() <= 2 * settings.lease())
+    {
+        assert!(
+            ticks * settings.heartbeat_interval < 30 * settings.election_timeout,
+            "the leader still renews the lease"
+        );
+        tokio::time::sleep(settings.heartbeat_interval).await;
+        ticks += 1;
+    }
     reads.abort();
 }

@@ -156,6 +156,8 @@ async fn only_the_tenant_over_its_forward_budget_is_rejected() {
         cluster.faults(idx).set(DiskMode::Hung);
     }
     let first = forward(followers[0], put("a", "v"));
+    cluster.wait_for(leader, "holding the first", holds_over(0)).await;
+    assert!(holds_over(WRITE_BYTES)(cluster.group(leader)));
     let second = forward(followers[1], put("b", "v"));
     cluster.wait_for(leader, "holding both", holds_over(2 * WRITE_BYTES)).await;
     for idx in followers {

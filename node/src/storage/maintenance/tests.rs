@@ -4,6 +4,7 @@ use std::{ops::Range, path::Path};
 
 use bytes::Bytes;
 use fjall::AbstractTree as _;
+use kvfleet_local_cluster::wait;
 
 use super::*;
 use crate::storage::{Direction, FjallStore, KeyRange, Keyspace, Reader, RowWrite, Store as _, reclaim::Compactor};
@@ -219,9 +220,12 @@ fn a_full_journal_is_deleted_although_a_keyspace_in_it_was_compacted_to_nothing(
     assert_eq!(engine.database.journal_count(), 2);
 
     let mut now = Instant::now();
-    let (mut flusher, deadline) = (Flusher::new(now), now + 60 * INTERVAL);
+    let (mut flusher, deadline) = (Flusher::new(now), now + 120 * INTERVAL);
     while engine.database.journal_count() > 1 {
-        assert!(Instant::now() < deadline, "timed out: the journal file is never deleted");
+        // The simulated clock advances only between flushes.
+        let is_idle = || !Keyspace::ALL.into_iter().any(|keyspace| engine.is_flushing(keyspace));
+        wait::blocking(wait::TIMEOUT, || is_idle().then_some(())).unwrap();
+        assert!(now < deadline, "the journal file is never deleted");
         now += INTERVAL;
         flusher.run(&engine, VolumeBudget::new(None), now).unwrap();
         std::thread::sleep(Duration::from_millis(10));

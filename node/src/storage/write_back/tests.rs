@@ -3,11 +3,7 @@
 use std::{
     collections::BTreeMap,
     ops::{Bound, RangeBounds as _},
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-        mpsc,
-    },
+    sync::{Arc, mpsc},
     time::Duration,
 };
 
@@ -174,17 +170,13 @@ fn commit_that_is_lost_in_a_reopen_is_damage() {
 #[cfg(target_os = "linux")]
 fn commit_that_needs_only_the_cpu_is_not_pending_io() {
     let (_directory, mut store, status) = open();
-    let (control, is_done, (report, spinning)) = (store.control(), Arc::new(AtomicBool::new(false)), mpsc::channel());
-    let (must_stop, _done) = (Arc::clone(&is_done), wait::SetOnDrop(&is_done));
+    let (control, (report, is_pending)) = (store.control(), mpsc::channel());
     control.at(CommitStage::BeforeWrite, move || {
-        report.send(()).unwrap();
-        while !must_stop.load(Ordering::Relaxed) {
-            std::hint::spin_loop();
-        }
+        // The thread that reads its own state is running.
+        report.send(status.calls().pending().is_some()).unwrap();
         Ok(())
     });
     store.write(put(Keyspace::Records, "v"));
     control.start_commit();
-    spinning.recv().unwrap();
-    wait::blocking(wait::TIMEOUT, || status.calls().pending().is_none().then_some(())).unwrap();
+    assert!(!is_pending.recv().unwrap());
 }

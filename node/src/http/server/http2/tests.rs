@@ -69,8 +69,9 @@ async fn stalled_response_ends_the_connection_and_frees_its_memory() {
     }
 
     let (stalled, since) = (get(&mut sender, "/").await.unwrap(), Instant::now());
-    timeout(HOUR, connection.task).await.unwrap().unwrap();
-    assert!((30..=35).contains(&since.elapsed().as_secs()), "{:?}", since.elapsed());
+    let ended = timeout(HOUR, connection.task).await;
+    assert!(matches!(since.elapsed().as_secs(), 30..=35), "open for {:?}", since.elapsed());
+    ended.unwrap().unwrap();
     assert!(value.is_unique());
     assert!(stalled.into_body().collect().await.is_err());
 }

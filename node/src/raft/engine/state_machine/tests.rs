@@ -188,9 +188,12 @@ fn hanging_commit_is_a_stall() {
     let directory = tempfile::tempdir().unwrap();
     let (mut machine, _) = Machine::open(FjallStore::open(directory.path()).unwrap()).unwrap();
     let (progress, control) = (ApplyProgress::new(machine.calls()), machine.store_mut().control());
-    let _pause = control.pause_at(CommitStage::BeforeWrite);
+    let ((paused, _resume), [_, commit]) = (control.pause_at(CommitStage::BeforeWrite), machine.calls());
     machine.apply(vec![super::input::input(&entry(1, put("k", 1))).unwrap()]).unwrap();
     control.start_commit();
+    paused.recv().unwrap();
+    wait::blocking(wait::TIMEOUT, || commit.pending()).unwrap();
+    assert!(progress.stalled_for().is_some());
     wait::blocking(wait::TIMEOUT, || progress.stalled_for().filter(|stall| stall.as_millis() > 50)).unwrap();
 }
 

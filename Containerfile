@@ -20,7 +20,7 @@ RUN --mount=type=cache,id=kvfleet-registry,target=/usr/local/cargo/registry,shar
     --mount=type=cache,id=kvfleet-target,target=/cache \
     target="/cache/$(uname -m)" \
     && find . -type f -exec touch {} + \
-    && cargo build --release --locked --target-dir "$target" $(printf -- '-p kvfleet-%s ' $IMAGES) \
+    && for name in $IMAGES; do cargo build --release --locked --target-dir "$target" -p "kvfleet-$name" || exit; done \
     && if [ -n "$LICENSES" ]; then bash dev/release/licenses "$LICENSES" $(printf 'kvfleet-%s ' $IMAGES); fi \
     && bash dev/images/stage operator "$target/release/kvfleet-operator" /image "$LICENSES" \
     && bash dev/images/stage node "$target/release/kvnode" /image "$LICENSES" \

@@ -19,11 +19,11 @@ benchmark-suite: kvbench ## compare kvfleet with etcd and Redis, and measure the
 	cargo bench --locked -p kvfleet-node --bench reads -- $(BUILT) --json $(abspath target/bench-reads.json)
 	$(BUILT)/release/kvbench all --log target/bench-log.json --point-reads target/bench-reads.json --output target/bench.json
 	$(BUILT)/release/kvbench access
-benchmark-backup: ## measure a full copy and a restore of RECORDS=1000000, their effect on writes, and the writes lost with a cluster
-	$(RELEASE) -p kvfleet-node -p kvfleet-backup -p kvfleet-bench --bin kvnode --bin kvbackup --bin kvbench
+benchmark-backup: kvbench ## measure a full copy and a restore of RECORDS=1000000, their effect on writes, and the writes lost with a cluster
+	$(RELEASE) -p kvfleet-backup --bin kvbackup
 	$(BUILT)/release/kvbench backup --records $(or $(RECORDS),1000000)
-benchmark-moves: ## measure the duration of moves, their pause of writes, and the latency afterwards (ARGS='--parts pause --moves 20')
-	$(RELEASE) -p kvfleet-node -p kvfleet-backup -p kvfleet-bench --bin kvnode --bin kvbackup --bin kvbench
+benchmark-moves: kvbench ## measure the duration of moves, their pause of writes, and the latency afterwards (ARGS='--parts pause --moves 20')
+	$(RELEASE) -p kvfleet-backup --bin kvbackup
 	$(BUILT)/release/kvbench moves $(ARGS)
 benchmark-commits: kvbench ## compare the puts and gets of this checkout with those of BEFORE=commit
 	@before=$$(dev/before $(or $(BEFORE),HEAD~1) release); for load in puts gets any; do echo "== $$load"; $(BUILT)/release/kvbench commits $$load $$before $(BUILT)/release/kvnode; done

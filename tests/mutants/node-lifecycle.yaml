@@ -20,6 +20,7 @@ find: |2-
 replace: |2-
   false
 check: [cargo, test, --locked, -p, kvfleet-node, --test, process, --, "shutdown::sigterm_stops_startup_blocked_on_a_file"]
+fails_with: 'did not exit'
 ---
 name: caches-outgrow-the-memory-limit
 proves: the sizes of a member's caches and buffers fit its memory limit

@@ -265,7 +265,7 @@ proves: a certificate that no peer accepts is replaced without the admin channel
 file: operator/src/cluster/plan/trust.rs
 find: "own.is_valid_under(cert, input.now)"
 replace: "own.is_signed_by(cert)"
-check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, old_ca_recovers_cluster]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, rotation_replaces_at_once_only]
 ---
 name: a-reported-leader-is-not-confirmed
 proves: no pod is removed on the report of a member that others name as leader but that does not report itself as leader

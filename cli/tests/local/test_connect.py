@@ -109,8 +109,9 @@ def slow_member(delay, outcome):
 def test_rejected_write_keeps_its_outcome(command, timeout, delay, outcome, code):
     with slow_member(delay, outcome) as member:
         kv = command.with_env(KVFLEET_ENDPOINT=member.url, KVFLEET_TOKEN="token")
-        assert "(no-leader)" in kv("put", "a", "x", "--request-timeout", timeout, code=code).stderr
+        result = kv("put", "a", "x", "--request-timeout", timeout, code=None)
         assert member.seen == ["PUT"]
+        assert result.code == code and "(no-leader)" in result.stderr
 
 
 def test_commands_work_without_a_time_limit(kv):

@@ -64,8 +64,10 @@ fn damaged_old_data_exits_without_quarantine_or_replacement() {
 
     let members = format!("--members=a={}", stored.cluster.address(0, Port::Peer));
     stored.cluster.spawn(0, &["--self-replace=true", &members]);
-    assert_eq!(stored.cluster.member(0).wait_for_exit().unwrap().code(), Some(1));
+    let exit = stored.cluster.member(0).wait_for_exit();
     let log = stored.cluster.members[0].log();
+    assert!(!log.contains("quarantined"), "the member is quarantined");
+    assert_eq!(exit.unwrap().code(), Some(1));
     for part in ["release 0.1.0 is damaged", "restore the directory", "00000000000000000001.seg"] {
         assert!(log.contains(part), "`{part}` is missing in {log}");
     }

@@ -239,8 +239,15 @@ fn member_without_leader_closes_its_feeds() {
     cluster.kill(2);
 
     let poll = |path: &str| acme.request(port, "GET", path, &[], b"").expect("a response");
+    let alone_since = std::time::Instant::now();
     let refused = eventually("a refused poll", || {
-        Some(poll("changes?timeout=1s")).filter(|poll| !matches!(poll.status, 200 | 504))
+        // A delay only makes the member more stale.
+        let (alone, response) = (alone_since.elapsed(), poll("changes?timeout=1s"));
+        assert!(
+            response.status != 200 || alone.as_secs() < 30,
+            "served after {alone:?} without a leader"
+        );
+        Some(response).filter(|poll| !matches!(poll.status, 200 | 504))
     });
     refused.assert_refused(503, "no-leader");
     for path in ["changes", "changes?initial=true"] {

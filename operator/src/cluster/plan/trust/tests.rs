@@ -42,6 +42,16 @@ fn reissued(input: &TrustInput) -> [bool; 2] {
     }
 }
 
+#[test]
+fn rotation_replaces_at_once_only_the_certificates_that_peers_reject() {
+    let mut input = settled(3_650);
+    input.authority = authority(3_650).1;
+    assert_eq!(reissued(&input), [false; 2]);
+    // The certificates are not valid yet.
+    input.now -= 2 * DAY;
+    assert_eq!(reissued(&input), [true; 2]);
+}
+
 /// The operator crashes after every write, and the members load the Secret one by one, as late as possible.
 #[test]
 fn all_parties_trust_each_other_throughout_a_rotation() {

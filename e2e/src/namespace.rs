@@ -239,6 +239,7 @@ impl Namespace {
             &["get", "kvbackups,kvrestores", "-o", "yaml"],
             &["get", "events", "--sort-by=.lastTimestamp"],
             &["logs", members, "--tail=60", "--prefix", "--all-containers"],
+            &["logs", members, "--tail=10", "--prefix", "--previous", "--ignore-errors"],
             &["describe", "pods", backups],
             &["logs", backups, "--tail=60", "--prefix", "--all-containers", "--ignore-errors"],
             // The last `--namespace` flag wins.

@@ -21,6 +21,9 @@ const BLOCKED: Duration = Duration::from_secs(3);
 fn leader_is_stable_while_tenant_threads_are_blocked() {
     let runtimes = Runtimes::start().unwrap();
     let tenants = runtimes.tenants();
+    let spawn_for_raft = async { crate::runtime::spawn(async { std::thread::current() }).await };
+    let thread = runtimes.block_on(tenants.spawn(spawn_for_raft)).unwrap().unwrap();
+    assert!(thread.name().unwrap().starts_with("raft-"), "{thread:?}");
     let cluster = runtimes.block_on(tenants.spawn(TestCluster::formed(3))).unwrap();
     runtimes.block_on(async {
         let leader = cluster.leader().await;

@@ -79,7 +79,9 @@ impl Bucket {
 
     /// Creates a KvBackup without drills that has the cluster's name, and waits until it is current.
     pub fn back_up(&self, namespace: &Namespace, cluster: &str) -> Result<()> {
-        let repository = self.repository(namespace)?;
+        // In a shared repository, a restore could not tell two clusters with the same tenants from a cluster and its replacement.
+        let mut repository = self.repository(namespace)?;
+        repository["s3"]["path"] = json!(namespace.name);
         let spec = json!({ "clusterRef": { "name": cluster }, "interval": "1s", "repository": repository, "drill": { "every": "0s" } });
         namespace.apply(&manifest::resource("KvBackup", cluster, &spec))?;
         namespace

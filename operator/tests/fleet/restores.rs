@@ -263,9 +263,12 @@ async fn restores_run_one_at_a_time_and_recover_from_failures() -> Result<()> {
         .await?;
     run.create_tenant("gone", "Retain").await?;
     run.create_tenant("unrelated", "Retain").await?;
-    let has_status = |state: &SimState| state.get(TENANT, "gone").is_some_and(|tenant| !tenant["status"].is_null());
-    run.wait_for("the Tenant has a status", &has_status).await?;
-    ensure!(run.get(TENANT, "gone")?["status"]["shard"].is_null(), "placed during its restore");
+    let is_decided = |tenant: &Value| tenant.is_ready() || tenant.items("/status/conditions").any(|one| one["reason"] == "Restoring");
+    run.wait_for("the Tenant is placed or waits", &|state| {
+        state.get(TENANT, "gone").is_some_and(is_decided)
+    })
+    .await?;
+    ensure!(!run.get(TENANT, "gone")?.is_ready(), "the Tenant was placed during its restore");
     run.wait_for_condition(TENANT, "gone", "Accepted", "Restoring", "KvRestore a")
         .await?;
     run.wait_for_condition(TENANT, "unrelated", "Ready", "Ready", "").await?;

@@ -110,6 +110,8 @@ fn unusable(file: &'static str, wanted: &'static str) -> MaterialError {
 
 #[cfg(test)]
 mod tests {
+    use rustls::sign::{CertifiedKey, SingleCertAndKey};
+
     use super::*;
     use crate::{Authority, handshake::handshake};
 
@@ -167,5 +169,20 @@ mod tests {
         assert_eq!(error, "tls.key holds no usable private key in PEM form");
         let mixed = read(&one.certificate, &other.key).unwrap();
         assert!(matches!(mixed.client("one"), Err(MaterialError::Mismatch(_))));
+    }
+
+    #[test]
+    fn certificate_without_its_private_key_is_rejected() {
+        let authority = Authority::create("one", None).unwrap();
+        let [member, other] = [(); 2].map(|()| material(&authority, MEMBER));
+        let key = ring::sign::any_supported_type(&other.key).unwrap();
+        let copied = Arc::new(SingleCertAndKey::from(CertifiedKey::new(member.chain.clone(), key)));
+        let (client, server) = (member.client("one").unwrap(), member.server("one", &[Role::Member]).unwrap());
+        let (mut bad_client, mut bad_server) = (client.clone(), server.clone());
+        bad_client.client_auth_cert_resolver = copied.clone();
+        bad_server.cert_resolver = copied;
+        for result in [handshake(bad_client, server), handshake(client, bad_server)] {
+            assert_eq!(result, Err(rustls::CertificateError::BadSignature.into()));
+        }
     }
 }

@@ -296,3 +296,37 @@ pub struct GrantClaims {
     /// The revision that added the grant. A later grant with the same name has a different one.
     pub rev: u64,
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn invalid_path(grants: &[Grant]) -> Option<String> {
+        TenantAccess::new(grants.to_vec()).validate().err().map(|error| error.path())
+    }
+
+    #[test]
+    fn grants_are_bounded_in_number_and_size() {
+        let grant = |number| Grant::new(format!("g{number}"), Holder::Token, Permissions::rules(vec![Rule::read(""); 4]));
+        let mut grants: Vec<_> = (0..33).map(grant).collect();
+        assert_eq!(invalid_path(&grants).as_deref(), Some("grants"));
+        grants.pop();
+        let mut padding = std::iter::repeat_n('x', 32_768 - serde_json::to_vec(&grants).unwrap().len());
+        for rule in grants.iter_mut().flat_map(|grant| &mut grant.rules) {
+            rule.prefix.extend(padding.by_ref().take(256));
+        }
+        assert_eq!(invalid_path(&grants), None);
+        grants[0].name.push('x');
+        assert_eq!(invalid_path(&grants).as_deref(), Some("grants"));
+    }
+
+    /// Without any claim, a grant would match every token of its issuer.
+    #[test]
+    fn grant_with_several_claims_has_two_to_nine() {
+        for (count, is_valid) in [(0, false), (1, false), (2, true), (9, true), (10, false)] {
+            let (issuer, claims) = ("corp".to_owned(), vec![RequiredClaim::new("ref", "main"); count]);
+            let path = invalid_path(&[Grant::new("ci", Holder::OidcClaims { issuer, claims }, Permissions::admin())]);
+            assert_eq!(path.as_deref(), (!is_valid).then_some("grants[0].oidc.requiredClaims"), "{count}");
+        }
+    }
+}

@@ -138,3 +138,22 @@ fn algorithm_of_an_rsa_key_survives_publishing() {
         "{result:?}"
     );
 }
+
+#[test]
+fn curve_allows_only_its_own_algorithm() {
+    for (kty, crv, length, expected) in [
+        ("EC", "P-256", 32, Some("ES256")),
+        ("EC", "P-384", 48, Some("ES384")),
+        ("EC", "P-521", 66, Some("ES512")),
+        ("OKP", "Ed25519", 32, Some("EdDSA")),
+        ("EC", "brainpoolP384r1", 48, None),
+        ("OKP", "X25519", 32, None),
+    ] {
+        let x = URL_SAFE_NO_PAD.encode(vec![1; length]);
+        let keys = ExternalKeys::from_jwks(&json!({"keys": [{"kty": kty, "crv": crv, "x": x, "y": x}]}));
+        for algorithm in ["ES256", "ES384", "ES512", "EdDSA", "RS256"] {
+            let is_allowed = keys.as_ref().is_ok_and(|keys| keys.allows(algorithm));
+            assert_eq!(is_allowed, expected == Some(algorithm), "{crv} {algorithm}");
+        }
+    }
+}

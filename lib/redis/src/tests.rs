@@ -181,3 +181,22 @@ fn glob_with_many_stars_does_not_take_exponential_time() {
     assert!(!glob::matches(pattern.as_bytes(), &[b'a'; 2000]));
     assert!(glob::matches(pattern.as_bytes(), ("a".repeat(2000) + "b").as_bytes()));
 }
+
+#[test]
+fn reply_size_is_a_close_upper_bound_of_its_encoding() {
+    let text = || Reply::bulk(vec![b'x'; 1_000]);
+    for reply in [
+        Reply::Integer(i64::MIN),
+        Reply::Array(vec![text(), text()]),
+        Reply::Pairs(vec![(text(), text())]),
+    ] {
+        let mut out = Vec::new();
+        reply.encode(Protocol::Resp3, &mut out);
+        assert!(
+            (out.len()..out.len() + 200).contains(&reply.size()),
+            "{} for {}",
+            reply.size(),
+            out.len()
+        );
+    }
+}

@@ -197,3 +197,14 @@ impl TokenSigner<'_> {
         self.signer.sign_as(purpose.typ(), &claims)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn uuid_is_random_except_for_version_and_variant() {
+        let uuids = (0..100).map(|_| super::random_uuid().unwrap());
+        let (always_set, ever_set) = uuids.fold((u128::MAX, 0), |(all, any), uuid| (all & uuid, any | uuid));
+        assert_eq!(format!("{always_set:032x}"), "00000000000040008000000000000000");
+        assert_eq!(format!("{ever_set:032x}"), "ffffffffffff4fffbfffffffffffffff");
+    }
+}

@@ -206,4 +206,32 @@ mod tests {
         let order: Vec<_> = served.try_iter().collect();
         assert_eq!((order.len(), order[1]), (MAX_QUEUED, "other"));
     }
+
+    #[test]
+    fn full_queue_displaces_a_job_only_to_make_lanes_more_equal() {
+        let mut queue = Queue::default();
+        let mut flood = |tenant| {
+            (0..100)
+                .filter(|_| queue.push(Lane::Login(Some(TenantId(tenant))), Box::new(|| ())).is_ok())
+                .count()
+        };
+        assert_eq!([flood(1), flood(2), flood(3)], [MAX_QUEUED, MAX_QUEUED / 2, MAX_QUEUED / 3]);
+    }
+
+    #[test]
+    fn restored_hash_must_be_argon2id_within_the_cost_limits() {
+        let costliest = "$argon2id$v=19$m=65536,t=10,p=4$c2FsdHNhbHQ$aGFzaGhhc2hoYXNo";
+        assert!(is_supported_hash(costliest));
+        for (from, to) in [
+            ("2id", "2i"),
+            ("65536", "65537"),
+            ("t=10", "t=11"),
+            ("p=4", "p=5"),
+            ("p=4", "p=0"),
+            ("c2FsdHNhbHQ", ""),
+            ("aGFz", "!"),
+        ] {
+            assert!(!is_supported_hash(&costliest.replace(from, to)), "{from} as {to}");
+        }
+    }
 }

@@ -6,8 +6,10 @@ use ring::{
     rand::SystemRandom,
     signature::{Ed25519KeyPair, KeyPair},
 };
+use serde_json::{Value, json};
 
 use super::*;
+use crate::state::access::{Holder, Permissions, RequiredClaim, Rule};
 
 pub(crate) const CLUSTER: ClusterId = ClusterId::from_bytes([0x7b; 16]);
 
@@ -299,4 +301,175 @@ async fn remembered_token_ends_with_its_expiry_or_its_key() {
     write_keys(&fixture.directory.path().join("jwks.json"), &[&Signer::new("another")]);
     assert!(fixture.auth.report().errors.is_empty());
     assert!(fixture.check(&token).is_err());
+}
+
+#[test]
+fn remembered_token_differs_from_its_permutation() {
+    let (last, credential) = (LastToken::default(), Credential::from_claims(claims()));
+    last.set(b"Bearer ab", &credential);
+    assert!(last.get(b"Bearer ab").is_some() && last.get(b"Bearer ba").is_none());
+}
+
+#[tokio::test]
+async fn token_may_have_16_kib() {
+    let fixture = Fixture::new();
+    let is_too_long = |length| {
+        fixture
+            .check(&"A".repeat(length))
+            .unwrap_err()
+            .to_string()
+            .contains("exceeds 16 KiB")
+    };
+    assert_eq!([16_384, 16_385].map(is_too_long), [false, true]);
+}
+
+#[tokio::test]
+async fn cached_token_is_accepted_again_when_its_key_returns() {
+    let fixture = Fixture::new();
+    let token = fixture.signer.token(&claims());
+    for (signer, is_accepted) in [(&fixture.signer, true), (&Signer::new("another"), false), (&fixture.signer, true)] {
+        write_keys(&fixture.directory.path().join("jwks.json"), &[signer]);
+        assert!(fixture.auth.report().errors.is_empty());
+        assert_eq!(fixture.check(&token).is_ok(), is_accepted);
+    }
+}
+
+/// Returns an entry of `access.json` whose name, URL and audience are all `name`.
+fn issuer(name: &str, signer: &Signer) -> Value {
+    json!({"name": name, "url": name, "audience": name, "jwks": {"keys": [signer.jwk()]}})
+}
+
+/// Returns the headers of a request with a token of `issuer`, which also has these claims.
+fn external_token(issuer: &str, signer: &Signer, mut claims: Value) -> HeaderMap {
+    (claims["iss"], claims["aud"], claims["exp"]) = (issuer.into(), issuer.into(), (unix_seconds() + 3_600).into());
+    authorization(&format!("Bearer {}", signer.token(&claims)))
+}
+
+impl Fixture {
+    fn write(&self, file: &str, content: impl ToString) {
+        std::fs::write(self.directory.path().join(file), content.to_string()).unwrap();
+        assert_eq!(self.auth.report().errors, [""; 0]);
+    }
+
+    fn push_key(&self, issuer: &str, signer: &Signer) {
+        self.auth
+            .push_keys(&IssuerKeySet::new(issuer, issuer, json!({"keys": [signer.jwk()]})))
+            .unwrap();
+    }
+}
+
+#[tokio::test]
+async fn replacing_the_token_key_ends_its_cached_tokens() {
+    let (fixture, new_key) = (Fixture::new(), || kvfleet_identity::Signer::generate().unwrap());
+    fixture.write("token.key", new_key());
+    let (own, id) = (Credential::from_claims(claims()), crate::state::accounts::CredentialId::Token(1));
+    let mut permissions = Permissions::default();
+    let (scopes, prefix) = (Vec::new(), "x".repeat(256));
+    permissions.rules.resize(16, Rule { scopes, prefix });
+    let template = TokenTemplate::new(own.tenant().unwrap(), &id, &permissions, u64::MAX, 1);
+    let token = fixture.auth.trust().signer().unwrap().token(&template, 1);
+    let headers = authorization(&format!("Bearer {}", token.expose()));
+    let credential = fixture.auth.authenticate(&headers).unwrap();
+    assert!((4_096..8_192).contains(&credential.bytes()), "the cache must count the rules");
+    // A different length reveals the change even if timestamps are coarse.
+    fixture.write("token.key", new_key() + "\n");
+    assert!(credential.check_current().is_err() && fixture.auth.authenticate(&headers).is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn pushed_keys_replace_earlier_ones_of_their_issuer_and_expire() {
+    let (fixture, signers) = (Fixture::new(), ["stored", "first", "second"].map(Signer::new));
+    fixture.write(
+        "access.json",
+        json!({"issuers": [issuer("a", &signers[0]), issuer("b", &signers[0])]}),
+    );
+    let tokens = ["a", "b"].map(|name| signers.each_ref().map(|signer| external_token(name, signer, json!({}))));
+    let accepted = |issuer: usize| tokens[issuer].each_ref().map(|token| fixture.auth.authenticate(token).is_ok());
+    for (name, signer) in [("a", 1), ("b", 1), ("a", 2)] {
+        fixture.push_key(name, &signers[signer]);
+    }
+    for (seconds, expected) in [(299, [[false, false, true], [false, true, false]]), (1, [[true, false, false]; 2])] {
+        tokio::time::advance(Duration::from_secs(seconds)).await;
+        assert!(fixture.auth.report().errors.is_empty());
+        assert_eq!([accepted(0), accepted(1)], expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn request_waits_for_an_unknown_key_until_it_arrives() {
+    let (fixture, [old, new]) = (Fixture::new(), ["old", "new"].map(Signer::new));
+    // This entry has the new key, but rejects the audience.
+    let mut other = issuer("other", &new);
+    other["url"] = "corp".into();
+    fixture.write(
+        "access.json",
+        json!({"kubernetes": issuer("pods", &old), "issuers": [issuer("corp", &old), other]}),
+    );
+    let (auth, token) = (&fixture.auth, external_token("corp", &new, json!({})));
+    let wait = async || {
+        let started = Instant::now();
+        auth.wait_for_key(&token, started + 2 * KEY_WAIT).await;
+        started.elapsed()
+    };
+    assert!(auth.outdated_issuers().is_empty());
+    assert_eq!(wait().await, KEY_WAIT);
+    assert_eq!(auth.outdated_issuers(), ["corp"]);
+    assert_eq!(tokio::join!(wait(), async { fixture.push_key("corp", &new) }).0, KEY_CHECK_INTERVAL);
+    assert!(auth.authenticate(&token).is_ok() && auth.outdated_issuers().is_empty());
+}
+
+#[tokio::test]
+async fn oidc_grant_needs_its_issuer_and_all_claims_of_any_scalar_type() {
+    let (fixture, signer, longest) = (Fixture::new(), Signer::new("key"), "n".repeat(256));
+    fixture.write("access.json", json!({"issuers": [issuer("corp", &signer)]}));
+    let claims = json!({"id": 7, "staff": true, &longest: "x", "nested": {&longest: "x"}, "sub": "x".repeat(8_000)});
+    let credential = fixture.auth.authenticate(&external_token("corp", &signer, claims)).unwrap();
+    assert!(
+        (17_000..20_000).contains(&credential.bytes()),
+        "the cache must count the subject and the claims"
+    );
+    let CredentialKind::External(identity) = &credential.kind else {
+        panic!("{credential:?}")
+    };
+    let is = |issuer: &str, claim: &str, value: &str| {
+        let claims = [("id", "7"), (claim, value)].map(|(claim, value)| RequiredClaim {
+            claim: claim.into(),
+            value: value.into(),
+        });
+        let (issuer, claims) = (issuer.into(), claims.into());
+        identity.is(&Holder::OidcClaims { issuer, claims })
+    };
+    assert!(is("corp", "staff", "true") && is("corp", &longest, "x"));
+    assert!(!is("other", "staff", "true") && !is("corp", "staff", "false") && !is("corp", &format!("nested.{longest}"), "x"));
+}
+
+#[test]
+fn settings_bound_the_issuers_and_reject_empty_fields() {
+    let entry = issuer("corp", &Signer::new("key"));
+    let error = |settings: Value| files::parse_settings(&settings.to_string()).err();
+    for (field, item) in [("issuers", &entry), ("previousKubernetes", &json!({"url": "old", "validUntil": 1}))] {
+        let errors = [32, 33].map(|count| error(json!({"kubernetes": entry, field: vec![item; count]})));
+        assert_eq!(errors, [None, Some(format!("{field}: at most 32 are allowed"))]);
+    }
+    for field in ["url", "audience", "audienceClaim"] {
+        let mut entry = entry.clone();
+        entry[field] = "".into();
+        assert!(
+            error(json!({"issuers": [entry]})).is_some_and(|error| error.contains("must not be empty")),
+            "{field}"
+        );
+    }
+}
+
+/// The defaults would turn TLS off.
+#[test]
+fn unreadable_settings_do_not_count_as_absent() {
+    let directory = tempfile::tempdir().unwrap();
+    let jwks = directory.path().join("jwks.json");
+    write_keys(&jwks, &[&Signer::new("one")]);
+    std::fs::create_dir(directory.path().join("access.json")).unwrap();
+    assert_eq!(
+        Files::open(&jwks, directory.path()).err().map(|error| error.setting()),
+        Some("tlsDir")
+    );
 }

@@ -19,10 +19,13 @@ fn reader() -> Permissions {
 async fn grant_edits_apply_to_its_token_and_removal_is_final() {
     let (mut tenant, _) = TestTenant::start(vec![token_grant("report", reader())]).await;
     let report = tenant.grant("report");
-    let refused = report.put("a/1", "v").await.problem();
+    let response = report.put("a/1", "v").await;
+    assert!(response.header("www-authenticate").unwrap().contains("insufficient_scope"));
+    let refused = response.problem();
     assert_eq!((refused.code, refused.pointer.as_deref()), (Code::ScopeMissing, Some("key")));
 
     let mut wider = token_grant("report", Permissions::rules([Rule::read_write("a/")]));
+    wider.expires_at = Some(unix_seconds() + 3_600);
     tenant.declare(vec![wider.clone()], |_, _| {}).await;
     assert_eq!(report.put("a/1", "v").await.status, 201);
     let whoami = report.run("GET /api/v1/whoami").await.json();

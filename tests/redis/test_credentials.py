@@ -105,3 +105,11 @@ def test_external_tokens_tls_and_disabled_scripts(tmp_path):
         assert plain.read() == ""
         with redis.Redis.from_url(tenant.url.replace("redis:", "rediss:"), ssl_ca_certs=group.certs / "data-ca.crt") as secure:
             assert secure.get("a") == b"1"
+
+
+def test_hello_checks_its_options_and_quit_needs_no_token(tenant):
+    wire, login, name = Wire(tenant, login=False), f"default {tenant.token}", "n" * 1024
+    refused = ["HELLO 4", f"HELLO 2 LOGIN {login}", "HELLO 2 NAME a", f"HELLO 2 SETNAME {name}n", "HELLO 2 SETNAME é"]
+    assert kinds(wire.pipeline(*refused, f"DEL 2 AUTH {login}")) == ["-NOPROTO"] + ["-ERR"] * 4 + ["-NOAUTH"]
+    assert wire.pipeline(f"HELLO 2 SETNAME {name} AUTH {login}", "CLIENT GETNAME")[1] == name.encode()
+    assert Wire(tenant, login=False).pipeline("QUIT", "PING") == ["+OK", ""]

@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use crate::{
@@ -81,7 +81,11 @@ impl Bucket {
     pub fn back_up(&self, namespace: &Namespace, cluster: &str) -> Result<()> {
         // In a shared repository, a restore could not tell two clusters with the same tenants from a cluster and its replacement.
         let mut repository = self.repository(namespace)?;
-        repository["s3"]["path"] = json!(namespace.name);
+        let s3 = repository
+            .get_mut("s3")
+            .and_then(Value::as_object_mut)
+            .context("no S3 repository")?;
+        s3.insert("path".to_owned(), json!(namespace.name));
         let spec = json!({ "clusterRef": { "name": cluster }, "interval": "1s", "repository": repository, "drill": { "every": "0s" } });
         namespace.apply(&manifest::resource("KvBackup", cluster, &spec))?;
         namespace

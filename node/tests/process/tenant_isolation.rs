@@ -198,13 +198,15 @@ fn slow_uploads_do_not_block_other_tenants() {
     time_limit::check("put of the other tenant beside slow uploads", elapsed, Duration::from_secs(3));
     // Received bytes count against the tenant's share. Fill it with uploads that lack only their last byte.
     let partial_body = vec![b'x'; MIB as usize - 1];
-    let full: Vec<TcpStream> = (0..64)
-        .map(|number| shard.start_request(&format!("PUT /api/v1/tenants/busy/keys/full{number}"), MIB, &partial_body))
-        .collect();
-    // Bytes that are still in kernel buffers do not count yet.
+    let mut full = Vec::new();
+    // Uploads that are rejected or time out release their memory, so each attempt starts new ones.
     let refused = eventually("a refusal", || {
-        let put = shard.request("PUT", "keys/one-more", &[], &vec![b'x'; MIB as usize]);
-        (put.status >= 300).then_some(put)
+        full.clear();
+        full.extend((0..64).map(|number| shard.start_request(&format!("PUT /api/v1/tenants/busy/keys/full{number}"), MIB, &partial_body)));
+        // Bytes that are still in kernel buffers do not count yet.
+        (0..20)
+            .map(|_| shard.request("PUT", "keys/one-more", &[], &vec![b'x'; MIB as usize]))
+            .find(|put| put.status >= 300)
     });
     refused.assert_refused(503, "overloaded");
     assert_eq!(refused.header("retry-after"), Some("1"));

@@ -338,6 +338,7 @@ mod tests {
         waiting.spawn(waiter.wait());
         tokio::task::yield_now().await;
         store.fill(&Store::default());
+        // The paused clock advances only when no task can run.
         tokio::time::sleep(Duration::from_secs(1)).await;
         assert_eq!(std::iter::from_fn(|| waiting.try_join_next()).flatten().count(), 6);
     }

@@ -179,8 +179,8 @@ impl Sandbox {
             command = self.command("dev/pytest");
             command.args(["--exitfirst", "--tb=short", "--show-capture=no"]);
         }
-        // A fleet test must give up before it is killed, so that it stops its control plane.
-        command.env("KVFLEET_TIMEOUT_SECONDS", (mutant.check.minutes * 20).to_string());
+        // Each wait of a fleet test gets a third of the check's timeout, because a killed test leaves its control plane running.
+        command.env("KVFLEET_TIMEOUT_SECONDS", (mutant.check.minutes * 60 / 3).to_string());
         command.args(tests).envs(&mutant.check.environment).env(switch::VARIABLE, active);
         command::run(&mut command, Duration::from_secs(mutant.check.minutes * 60))
     }

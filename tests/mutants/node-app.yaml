@@ -281,3 +281,38 @@ file: node/src/limits/scheduler/account.rs
 find: self.gate.enqueue(self.tenant, cost, self.weight.load(Relaxed))
 replace: self.gate.enqueue(self.tenant, cost, 1)
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "limits::scheduler"]
+---
+name: a-check-reveals-a-foreign-key
+proves: a transaction checks only keys that its caller may read or write
+file: node/src/app/action.rs
+find: "if !permissions.allows(Scope::Write, &check.key) {"
+replace: "if false {"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::matrix::no_credential_exceeds_its_rules_on"]
+---
+name: an-upload-outlives-its-grant
+proves: a write is refused if its grant expires while its body arrives
+file: node/src/app/admission.rs
+find: " && !self.principal.depends_on_grants()"
+replace: ""
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::grants::write_is_refused_if_its_grant"]
+---
+name: a-released-tenant-is-served
+proves: the retained data of a deleted Tenant is closed to its credentials
+file: node/src/app/principal.rs
+find: "if tenant.state == TenantState::Active =>"
+replace: "if matches!(tenant.state, TenantState::Active | TenantState::Released) =>"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::grants::released_tenant"]
+---
+name: a-revoked-token-consumes-bytes
+proves: a revoked token cannot use up its tenant's byte rate
+file: node/src/app/admission.rs
+find: "self.admit_cached(principal, &action).is_ok()"
+replace: "self.admit_cached(principal, &action).is_ok() || true"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::rates::malformed_request_with"]
+---
+name: whoami-hides-the-expiry-of-a-grant
+proves: whoami reports when a grant expires
+file: node/src/app/principal.rs
+find: "expiries?.into_iter().max()"
+replace: "expiries.and(None)"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::grants::grant_edits"]

@@ -9,7 +9,10 @@ use kvfleet_api::{
 use serde_json::json;
 
 use super::{credentials::*, shards::Shards, *};
-use crate::auth::{tests::CLUSTER, unix_seconds};
+use crate::{
+    auth::{tests::CLUSTER, unix_seconds},
+    state::Command,
+};
 
 fn reader() -> Permissions {
     Permissions::rules([Rule::read("a/")])
@@ -25,7 +28,7 @@ async fn grant_edits_apply_to_its_token_and_removal_is_final() {
     assert_eq!((refused.code, refused.pointer.as_deref()), (Code::ScopeMissing, Some("key")));
 
     let mut wider = token_grant("report", Permissions::rules([Rule::read_write("a/")]));
-    wider.expires_at = Some(unix_seconds() + 3_600);
+    wider.expires_at = Some(4_102_444_800);
     tenant.declare(vec![wider.clone()], |_, _| {}).await;
     assert_eq!(report.put("a/1", "v").await.status, 201);
     let whoami = report.run("GET /api/v1/whoami").await.json();
@@ -34,8 +37,9 @@ async fn grant_edits_apply_to_its_token_and_removal_is_final() {
         (&json!("grant:report"), &json!(false), &json!([]))
     );
     assert_eq!(whoami["rules"], json!([{"scopes": ["read", "write"], "prefix": "a/"}]));
+    assert_eq!(whoami["expires_at"], "2100-01-01T00:00:00.000Z");
 
-    wider.expires_at = Some(unix_seconds());
+    wider.expires_at = Some(1_700_000_000);
     tenant.declare(vec![wider], |_, _| {}).await;
     assert_eq!(report.get("a/1").await.error(), (401, Code::TokenExpired));
 
@@ -232,6 +236,50 @@ async fn write_is_refused_if_its_token_is_revoked_during_the_upload() {
     }
 }
 
+async fn sleep_until(seconds: u64) {
+    while unix_seconds() < seconds {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// Unlike a revocation, an expiry has no log entry.
+#[tokio::test]
+async fn write_is_refused_if_its_grant_expires_during_the_upload() {
+    let (mut tenant, _) = TestTenant::start(Vec::new()).await;
+    let (mut grant, expiry) = (token_grant("web", Permissions::admin()), unix_seconds() + 3);
+    grant.expires_at = Some(expiry);
+    tenant.declare(vec![grant], |_, _| {}).await;
+    let body = futures::stream::once(Box::pin(async move {
+        sleep_until(expiry).await;
+        Ok::<_, std::io::Error>("v")
+    }));
+    let response = tenant.grant("web").call("PUT", "keys/a", &[], Body::from_stream(body)).await;
+    assert_eq!(tenant.admin.get("a").await.status, 404);
+    assert_eq!(response.error(), (401, Code::TokenExpired));
+}
+
+#[tokio::test]
+async fn released_tenant_accepts_no_credential() {
+    let (tenant, issuers) = TestTenant::start(vec![service_account_grant("web", reader())]).await;
+    let (issued, pod) = (tenant.issue(&reader()).await.0, tenant.with_token(issuers.service_account("web")));
+    let clients = [(tenant.own(), 401), (tenant.admin.clone(), 401), (issued, 401), (pod, 403)];
+    assert_eq!(tenant.admin.put("a/1", "v").await.status, 201);
+    for (client, _) in &clients {
+        assert_eq!(client.get("a/1").await.status, 200);
+    }
+    let status = tenant.home.app.latest_view().tenant_status("acme").unwrap();
+    let (name, uid) = (status.name, status.config.uid);
+    let open = tenant.admin.request("GET", "changes", &[("accept", "application/x-ndjson")], "");
+    let feed = Arc::clone(&tenant.admin.port).handle(open).await;
+    assert_eq!(feed.status(), 200);
+    tenant.home.command(Command::ReleaseTenant { name, uid }).await;
+    for (client, status) in &clients {
+        assert_eq!(client.get("a/1").await.status, *status);
+    }
+    let end = tokio::time::timeout(TEST_TIMEOUT, feed.into_body().collect()).await;
+    assert!(end.is_ok(), "the feed stays open");
+}
+
 /// Opens a feed, runs `lapse`, writes a record, and returns the code with which the feed ends.
 async fn end_of_feed(client: Client, writer: Client, lapse: impl Future<Output = ()>) -> String {
     let request = client.request("GET", "changes?prefix=a/", &[("accept", "application/x-ndjson")], "");
@@ -269,11 +317,7 @@ async fn feed_ends_before_the_next_change_when_its_credential_lapses() {
     // With the leeway of 60 s, this token lasts for a few more seconds.
     let (mut claims, valid_until) = (Issuers::service_account_claims("apps", "web"), unix_seconds() + 5);
     claims["exp"] = (valid_until - 60).into();
-    let expire = async {
-        while unix_seconds() < valid_until {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    };
+    let expire = sleep_until(valid_until);
     let expiring = tenant.with_token(issuers.kubernetes.sign(&claims));
     assert_eq!(Box::pin(end_of_feed(expiring, admin.clone(), expire)).await, "token-expired");
 

@@ -143,6 +143,21 @@ async fn invalid_token_does_not_consume_the_rate() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn malformed_request_with_an_invalid_token_consumes_no_bytes() {
+    let client = rate_limited(RateLimit {
+        bytes_per_second: Some(2_000),
+        ..RateLimit::HIGHEST
+    })
+    .await;
+    assert_eq!(client.put("a", "1").await.status, 201);
+    let old = client.with_claims(|claims| claims.r#gen += 1);
+    for _ in 0..200 {
+        assert_eq!(old.run("GET keys/a?consistency=none").await.status, 400);
+    }
+    assert_eq!(client.get("a").await.status, 200);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_rate_limit_applies_immediately() {
     let client = rate_limited(RateLimit { burst: 1, ..SLOW }).await;
     while client.get("a").await.status != 429 {}

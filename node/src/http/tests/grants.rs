@@ -37,7 +37,7 @@ async fn grant_edits_apply_to_its_token_and_removal_is_final() {
         (&json!("grant:report"), &json!(false), &json!([]))
     );
     assert_eq!(whoami["rules"], json!([{"scopes": ["read", "write"], "prefix": "a/"}]));
-    assert_eq!(whoami["expires_at"], "2100-01-01T00:00:00.000Z");
+    assert_eq!(whoami["expires_at"], "2100-01-01T00:00:00Z");
 
     wider.expires_at = Some(1_700_000_000);
     tenant.declare(vec![wider], |_, _| {}).await;

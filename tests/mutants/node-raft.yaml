@@ -324,3 +324,10 @@ file: node/src/raft/read/freshness.rs
 find: "coverage.complete_at(applied);"
 replace: "coverage.complete_at(applied.min(1));"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::read::freshness"]
+---
+name: ticks-fill-the-queue-during-a-stall
+proves: a member recovers without a restart after its state machine has stalled for more than an hour
+file: node/src/raft/maintenance/pause_ticks.rs
+find: "tick(false)"
+replace: "tick(true)"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::disk_faults::member_recovers_from_a_stall"]

@@ -16,7 +16,7 @@ use super::{
     },
     error::{InitializeError, MembershipError, NotFullyApplied, ProposeError, ReadError, StartError, TransferError},
     leadership::{disk_stall::Stall, early_election, heartbeats, status::GroupStatus, transfer::transfer},
-    maintenance::{purge_log::LogRetention, sweep::sweep},
+    maintenance::{pause_ticks::pause_ticks, purge_log::LogRetention, sweep::sweep},
     membership::{finish::finish_changes, form::initialize, join::JoinTokenVerifier, removal::detect_removal, report},
     network::RaftNetwork,
     parts::GroupParts,
@@ -127,6 +127,7 @@ impl Group {
         core.track_tasks([
             runtime::spawn(Arc::clone(&parts.status).watch_metrics()),
             runtime::spawn(heartbeats::run(Arc::clone(core))),
+            runtime::spawn(pause_ticks(Arc::clone(core))),
             runtime::spawn(early_election::run(Arc::clone(core))),
             runtime::spawn(Arc::clone(core).watch_recovery()),
             runtime::spawn(parts.writes.proposer()),

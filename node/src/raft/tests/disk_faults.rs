@@ -235,3 +235,26 @@ async fn skewed_leader_transfers_once_to_member_with_correct_clock() {
     cluster.put_many(50).await;
     assert_eq!((cluster.leader().await, cluster.group(next).status().term), (next, term));
 }
+
+#[tokio::test]
+async fn member_recovers_from_a_stall_of_more_than_an_hour() {
+    let cluster = TestCluster::formed(1).await;
+    let (group, (resume, stalled)) = (cluster.group(0), tokio::sync::oneshot::channel::<()>());
+    let raft = &group.parts.core.raft;
+    let stall = raft.external_state_machine_request(|_| Box::pin(async { stalled.await.unwrap() }));
+    stall.await.unwrap();
+    // The first entry waits in the state machine's queue, and the second finds it full.
+    let write = |key| group.propose(put(key, "v"), Instant::now() + Duration::from_millis(500));
+    assert!(write("first").await.is_err());
+    let enqueue = || raft.external_state_machine_request(|_| Box::pin(async {}));
+    while tokio::time::timeout(Duration::from_millis(200), enqueue()).await.is_ok() {}
+    assert!(write("second").await.is_err());
+
+    tokio::time::pause();
+    tokio::time::sleep(Duration::from_secs(75 * 60)).await;
+    tokio::time::resume();
+    resume.send(()).unwrap();
+    let responds = tokio::time::timeout(TIMEOUT, raft.with_raft_state(|_| ())).await.is_ok();
+    assert!(responds, "openraft and the state machine wait for each other");
+    cluster.propose_until(0, put("after", "v"), Result::is_ok).await;
+}

@@ -46,3 +46,10 @@ file: operator/src/restore/validate.rs
 find: "normalized(id) != cluster_id"
 replace: "normalized(id).len() != cluster_id.len()"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, acknowledgement_must_be_the_id_of_the_target]
+---
+name: the-status-hides-earlier-recovery-points
+proves: after the removal of a shard, the status shows its recovery points as soon as the agent has found them
+file: operator/src/backup/progress.rs
+find: 'earliest < self.earliest_point.value;'
+replace: 'false;'
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "backup::progress::tests::earlier_earliest_point"]

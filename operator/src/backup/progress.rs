@@ -84,7 +84,10 @@ impl Progress {
             let earliest = status
                 .earliest_point_ms
                 .and_then(|millis| whole_seconds(millis.saturating_add(999)));
-            self.earliest_point.update(earliest, EARLIEST_POINT_INTERVAL, now);
+            // A restarted agent finds the points of removed or rebuilt shards in its first prune. Clients refuse times before the status.
+            let is_earlier = earliest < self.earliest_point.value;
+            let interval = if is_earlier { Duration::ZERO } else { EARLIEST_POINT_INTERVAL };
+            self.earliest_point.update(earliest, interval, now);
             self.last_full
                 .update(status.last_full_ms.and_then(whole_seconds), LAST_FULL_INTERVAL, now);
             let recent = u64::try_from(now.as_millisecond() - RECENT_RESTART_MS).unwrap_or_default();
@@ -308,6 +311,20 @@ mod tests {
         }
         shown.dedup();
         assert_eq!(shown, [1, 6, 3_306, 6_606]);
+    }
+
+    #[test]
+    fn earlier_earliest_point_is_shown_at_once() {
+        let progress = &mut Progress::default();
+        for (second, restarts, earliest) in [(0, 0, 100), (5, 1, 200), (20, 1, 100)] {
+            poll(
+                progress,
+                second,
+                restarts,
+                json!({ "lagMs": 0, "earliestPointMs": earliest * 1_000 }),
+            );
+        }
+        assert_eq!(progress.earliest_point().unwrap().0.as_second(), 100);
     }
 
     #[test]

@@ -39,9 +39,11 @@ async fn grant_edits_apply_to_its_token_and_removal_is_final() {
     assert_eq!(whoami["rules"], json!([{"scopes": ["read", "write"], "prefix": "a/"}]));
     assert_eq!(whoami["expires_at"], "2100-01-01T00:00:00Z");
 
-    wider.expires_at = Some(1_700_000_000);
-    tenant.declare(vec![wider], |_, _| {}).await;
-    assert_eq!(report.get("a/1").await.error(), (401, Code::TokenExpired));
+    for expiry in [unix_seconds(), 1_700_000_000] {
+        wider.expires_at = Some(expiry);
+        tenant.declare(vec![wider.clone()], |_, _| {}).await;
+        assert_eq!(report.get("a/1").await.error(), (401, Code::TokenExpired));
+    }
 
     tenant.declare(Vec::new(), |_, _| {}).await;
     tenant.declare(vec![token_grant("report", reader())], |_, _| {}).await;

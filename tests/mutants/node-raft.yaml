@@ -331,3 +331,10 @@ file: node/src/raft/maintenance/pause_ticks.rs
 find: "tick(false)"
 replace: "tick(true)"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::disk_faults::member_recovers_from_a_stall"]
+---
+name: ticks-stay-paused-after-a-stall
+proves: a member takes part in elections again after a stall
+file: node/src/raft/maintenance/pause_ticks.rs
+find: "tick(true)"
+replace: "tick(false)"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::disk_faults::member_recovers_from_a_stall"]

@@ -257,4 +257,17 @@ async fn member_recovers_from_a_stall_of_more_than_an_hour() {
     let responds = tokio::time::timeout(TIMEOUT, raft.with_raft_state(|_| ())).await.is_ok();
     assert!(responds, "openraft and the state machine wait for each other");
     cluster.propose_until(0, put("after", "v"), Result::is_ok).await;
+
+    // Only the timer makes a deposed member campaign again.
+    let term = group.status().term + 1;
+    let depose = openraft::raft::AppendEntriesRequest {
+        vote: openraft::Vote::new_committed(term, 7),
+        prev_log_id: None,
+        entries: Vec::new(),
+        leader_commit: None,
+    };
+    raft.append_entries(depose).await.unwrap();
+    let wait = raft.wait(Some(TIMEOUT));
+    let campaigns = wait.metrics(|metrics| metrics.current_term > term, "a new term").await.is_ok();
+    assert!(campaigns, "the timer stays paused");
 }

@@ -23,7 +23,7 @@ const ROUND: Duration = Duration::from_secs(10);
 const DELAY_MS: u64 = 100;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const LEDGER: &str = "ledger/";
-/// The block cache fills last, with the blocks of each flushed version of the ledger. A smaller ledger would not fill it during the warm-up.
+/// Large enough to fill the members' block caches during the warm-up.
 const LEDGER_KEYS: u64 = 2_048;
 const LEDGER_WRITES: usize = 1_000;
 /// Half of the values exceed 1 KiB, and are stored separately from their header.

@@ -84,7 +84,8 @@ impl Progress {
             let earliest = status
                 .earliest_point_ms
                 .and_then(|millis| whole_seconds(millis.saturating_add(999)));
-            // A restarted agent finds the points of removed or rebuilt shards in its first prune. Clients refuse times before the status.
+            // A restarted agent finds the points of removed or rebuilt shards in its first prune.
+            // They are shown at once, because `kubectl kv restore` refuses any time before `earliestPoint`.
             let is_earlier = earliest < self.earliest_point.value;
             let interval = if is_earlier { Duration::ZERO } else { EARLIEST_POINT_INTERVAL };
             self.earliest_point.update(earliest, interval, now);

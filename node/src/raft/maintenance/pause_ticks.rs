@@ -1,4 +1,4 @@
-//! Pauses openraft's timer while its main loop is blocked, so that the member recovers from a stall of any length.
+//! Pauses openraft's timer while its main loop is blocked, so that the member recovers from a long stall.
 //!
 //! The loop blocks when the state machine's queue is full, for example on a full disk. Ticks would then fill the loop's own queue in about
 //! an hour. The state machine reports its progress through that queue, so neither could continue.

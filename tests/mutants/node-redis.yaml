@@ -117,3 +117,11 @@ find: "(revision == Some(0))"
 replace: "revision.is_none()"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis/test_records.py, -k, watch_sees]
+---
+name: a-later-blocked-pop-is-woken-first
+proves: blocked pops are served in order of arrival
+file: node/src/redis/blocked.rs
+find: "|blocked| blocked.ticket)"
+replace: "|blocked| u64::MAX - blocked.ticket)"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis, -k, after_a_slow_push]

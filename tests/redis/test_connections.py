@@ -31,12 +31,17 @@ def test_a_pipeline_larger_than_the_socket_buffers_is_written_before_any_read(gr
     assert kinds(Wire(tenant).pipeline("MGET" + " k" * 100, "STRLEN k")) == ["-ERR", f":{1 << 20}"]
 
 
-def test_blocked_pops_are_served_in_order_and_also_by_rest(group, tenant):
-    wire, waiting = Wire(tenant), [Wire(tenant) for _ in range(4)]
+def blocked_pops(tenant, count):
+    waiting = [Wire(tenant) for _ in range(count)]
     for one in waiting:
         # The pop enters the queue before the reply to PING is sent.
         one.send("PING", "BLPOP other queue 0", "PING")
         assert one.read() == "+PONG"
+    return waiting
+
+
+def test_blocked_pops_are_served_in_order_and_also_by_rest(group, tenant):
+    wire, waiting = Wire(tenant), blocked_pops(tenant, 4)
     gone = waiting.pop(1)
     gone.socket.shutdown(socket.SHUT_WR)
     assert gone.read() == ""
@@ -44,6 +49,32 @@ def test_blocked_pops_are_served_in_order_and_also_by_rest(group, tenant):
     assert group.request("POST", "lists/queue", tenant.name, json={"op": "push", "values": ["c"]}).is_success
     assert [(one.read(), one.read()) for one in waiting] == [([b"queue", element], "+PONG") for element in (b"a", b"b", b"c")]
     assert group.request("GET", "keys/queue", tenant.name).status_code == 404
+
+
+def test_blocked_pops_keep_their_order_after_a_slow_push(group, tenant):
+    tenant, followers = tenant.through(group.leader()), group.followers()
+    wire, waiting = Wire(tenant), blocked_pops(tenant, 4)
+    try:
+        for member in followers:
+            member.process.send_signal(signal.SIGSTOP)
+        wire.send("RPUSH queue a b")
+        # The poll for REST pushes becomes due during the commit, and wakes the other two pops as well.
+        time.sleep(0.2)
+    finally:
+        for member in followers:
+            member.process.send_signal(signal.SIGCONT)
+    assert wire.read() == ":2"
+    wire("RPUSH queue c d")
+    assert [one.read()[1] for one in waiting] == [b"a", b"b", b"c", b"d"]
+
+
+def test_blocked_pops_keep_their_order_when_they_conflict_with_rest(group, new_tenant):
+    for _ in range(3):
+        tenant = new_tenant()
+        waiting = blocked_pops(tenant, 16)
+        for number in range(24):
+            assert group.request("POST", "lists/queue", tenant.name, json={"op": "push", "values": [str(number)]}).is_success
+        assert [int(one.read()[1]) for one in waiting] == list(range(16))
 
 
 def test_a_pop_whose_client_stops_sending_returns_its_element_or_leaves_it(tenant):

@@ -8,7 +8,7 @@ use std::{
 use kvfleet_redis::escape::record_key;
 use tokio::time::Instant;
 
-use super::job::{Blocked, Queued, Unit};
+use super::job::{Blocked, Job, Queued, Unit};
 
 /// Interval at which a connection that only waits has its credential checked again.
 pub(super) const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -40,7 +40,7 @@ impl BlockedPops {
                 until,
             })
             .ticket;
-        let keys = pop.keys.iter().map(|key| record_key(job.database, key)).collect();
+        let keys = awaited_keys(job);
         self.jobs.insert(ticket, (queued, keys));
     }
 
@@ -63,12 +63,18 @@ impl BlockedPops {
         let served = self
             .jobs
             .extract_if(.., |_, (queued, keys)| queued.is_abandoned() || keys.iter().any(&mut take_element));
-        let (served, before) = (served.collect::<Vec<_>>(), queue.len());
-        for (_, (mut queued, _)) in served.into_iter().rev() {
+        let before = queue.len();
+        for (_, (mut queued, _)) in served {
             queued.job.queued_at = Instant::now();
-            queue.push_front(queued);
+            queue.push_back(queued);
         }
-        queue.len() > before
+        let has_woken = queue.len() > before;
+        if has_woken {
+            // Pops that were woken earlier may still be in the queue.
+            let ticket = |queued: &Queued| queued.job.blocked.map_or(u64::MAX, |blocked| blocked.ticket);
+            queue.make_contiguous().sort_by_key(ticket);
+        }
+        has_woken
     }
 
     /// Hands back the jobs that have timed out or are due for a check of their credential, or `all`. Their connections submit them again.
@@ -82,4 +88,19 @@ impl BlockedPops {
             .extract_if(.., |_, (queued, _)| is_due(queued))
             .for_each(|(_, (queued, _))| queued.hand_back());
     }
+}
+
+/// Moves the first job to the end of `queue`. The pops that have waited for the same lists stay behind it.
+pub(super) fn postpone_first(queue: &mut VecDeque<Queued>) {
+    let Some(first) = queue.pop_front() else { return };
+    let keys: HashSet<_> = awaited_keys(&first.job).into_iter().collect();
+    let follows = |queued: &Queued| awaited_keys(&queued.job).iter().any(|key| keys.contains(key));
+    let (following, others): (Vec<_>, Vec<_>) = queue.drain(..).partition(follows);
+    queue.extend(others.into_iter().chain([first]).chain(following));
+}
+
+/// The lists of a pop that has found nothing. Empty for any other job.
+fn awaited_keys(job: &Job) -> Vec<String> {
+    let pop = job.blocked.and(job.units.front()).and_then(Unit::blocking);
+    pop.map_or_else(Vec::new, |pop| pop.keys.iter().map(|key| record_key(job.database, key)).collect())
 }

@@ -10,7 +10,7 @@ use tokio::{
 };
 
 use super::{
-    blocked::BlockedPops,
+    blocked::{BlockedPops, postpone_first},
     job::{Queued, Unit},
     keyspace::{Effect, TenantState},
     outcome::is_unknown,
@@ -172,7 +172,7 @@ impl Executor {
                 self.max_units = round.units.max(1);
                 self.discard(round);
                 if lacks_memory {
-                    self.queue.rotate_left(1);
+                    postpone_first(&mut self.queue);
                     tokio::time::sleep(MEMORY_RETRY_DELAY).await;
                 }
                 return Ok(());
@@ -251,7 +251,7 @@ impl Executor {
                 (self.had_conflict, self.max_units) = (true, round.units.div_ceil(2));
                 if round.units == 1 {
                     // Other connections must not wait for a key that REST keeps writing.
-                    self.queue.rotate_left(1);
+                    postpone_first(&mut self.queue);
                 }
                 self.discard(round);
             }

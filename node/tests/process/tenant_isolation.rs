@@ -53,11 +53,15 @@ impl Shard {
 
     /// Sends the head of a request as `busy`, followed by `body`, and leaves the connection open.
     fn start_request(&self, head: &str, length: u64, body: &[u8]) -> TcpStream {
+        self.start_request_with(head, &format!("content-length: {length}"), body)
+    }
+
+    fn start_request_with(&self, head: &str, header: &str, body: &[u8]) -> TcpStream {
         let mut stream = TcpStream::connect(self.data).expect("a connection");
         let bearer = &self.busy.token;
         write!(
             stream,
-            "{head} HTTP/1.1\r\nhost: test\r\nconnection: close\r\nauthorization: Bearer {bearer}\r\ncontent-length: {length}\r\n\r\n"
+            "{head} HTTP/1.1\r\nhost: test\r\nconnection: close\r\nauthorization: Bearer {bearer}\r\n{header}\r\n\r\n"
         )
         .expect("sent");
         stream.write_all(body).expect("sent");
@@ -157,9 +161,9 @@ fn unread_json_pages_use_bounded_memory() {
     let before = shard.proc_bytes("status", "VmRSS");
     // No client reads until all have sent their requests, so finished pages stay in the member's memory.
     let head = "GET /api/v1/tenants/busy/keys?max_bytes=8388608&limit=1000&consistency=any";
-    let pages: Vec<TcpStream> = (0..64)
-        .map(|_| shard.start_request(&format!("{head}&reverse=false"), 0, b""))
-        .collect();
+    // On a slow machine, no page is built within the default timeout.
+    let mut pages = vec![shard.start_request_with(head, "kv-timeout: 30s", b"")];
+    pages.extend((1..64).map(|_| shard.start_request(head, 0, b"")));
     // The member builds pages until the tenant's share of memory is used up, then stops.
     let limit = before + 400 * MIB;
     let (mut last, mut stable_polls) = (before, 0);

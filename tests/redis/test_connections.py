@@ -37,6 +37,8 @@ def blocked_pops(tenant, count):
         # The pop enters the queue before the reply to PING is sent.
         one.send("PING", "BLPOP other queue 0", "PING")
         assert one.read() == "+PONG"
+    # This command runs after the last pop.
+    assert Wire(tenant)("EXISTS queue") == ":0"
     return waiting
 
 
@@ -58,7 +60,7 @@ def test_blocked_pops_keep_their_order_after_a_slow_push(group, tenant):
         for member in followers:
             member.process.send_signal(signal.SIGSTOP)
         wire.send("RPUSH queue a b")
-        # The poll for REST pushes becomes due during the commit, and wakes the other two pops as well.
+        # The poll for REST pushes becomes due during the commit, so it runs before the two woken pops.
         time.sleep(0.2)
     finally:
         for member in followers:

@@ -48,7 +48,7 @@ impl BlockedPops {
         self.jobs.values().flat_map(|(_, keys)| keys).cloned().collect()
     }
 
-    /// Moves one job for each element of these lists to the front of `queue`. Returns whether there was any.
+    /// Moves one job for each element of these lists to the front of `queue`. Returns whether a job in `queue` expects one.
     pub(super) fn wake(&mut self, mut lengths: HashMap<&str, usize>, queue: &mut VecDeque<Queued>) -> bool {
         if lengths.is_empty() {
             return false;
@@ -60,6 +60,11 @@ impl BlockedPops {
                 .map(|left| *left -= 1)
                 .is_some()
         };
+        // Pops that were woken earlier may still be in the queue.
+        let mut has_woken = false;
+        for queued in &*queue {
+            has_woken |= awaited_keys(&queued.job).iter().any(&mut take_element);
+        }
         let served = self
             .jobs
             .extract_if(.., |_, (queued, keys)| queued.is_abandoned() || keys.iter().any(&mut take_element));
@@ -68,13 +73,11 @@ impl BlockedPops {
             queued.job.queued_at = Instant::now();
             queue.push_back(queued);
         }
-        let has_woken = queue.len() > before;
-        if has_woken {
-            // Pops that were woken earlier may still be in the queue.
+        if queue.len() > before {
             let ticket = |queued: &Queued| queued.job.blocked.map_or(u64::MAX, |blocked| blocked.ticket);
             queue.make_contiguous().sort_by_key(ticket);
         }
-        has_woken
+        has_woken || queue.len() > before
     }
 
     /// Hands back the jobs that have timed out or are due for a check of their credential, or `all`. Their connections submit them again.

@@ -28,5 +28,6 @@ pub mod redis_port;
 pub mod report;
 pub mod request;
 pub mod response;
+pub mod steal;
 pub mod suite;
 pub mod workload;

@@ -21,6 +21,7 @@ use kvfleet_bench::{
     peers::{self, PeerOptions},
     redis_port,
     request::Operation,
+    steal::CpuTime,
     suite::{self, SuiteOptions},
     workload::{self, Workload},
 };
@@ -170,7 +171,17 @@ struct All {
 }
 
 fn main() -> Result<()> {
-    match Arguments::parse().command {
+    let command = Arguments::parse().command;
+    let start = CpuTime::now()?;
+    run_command(command)?;
+    if let Some(warning) = CpuTime::now()?.warning_since(&start) {
+        eprintln!("warning: {warning}");
+    }
+    Ok(())
+}
+
+fn run_command(command: Command) -> Result<()> {
+    match command {
         Command::Puts(args) => run(&args, Operation::Puts),
         Command::Gets(args) => run(&args, Operation::Gets),
         Command::Any(args) => run(&args, Operation::Any),

@@ -66,8 +66,8 @@ fn exit_after(limit: Duration) {
     });
 }
 
-/// A seed takes about a second.
-const SEED_TIMEOUT: Duration = Duration::from_secs(180);
+/// A seed can take 20 s of CPU time in a debug build, and other tests may leave it only a small part of a core.
+const SEED_TIMEOUT: Duration = Duration::from_secs(900);
 
 const BEGIN: &str = "-- begin\n";
 const END: &str = "-- end\n";

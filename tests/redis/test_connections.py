@@ -73,10 +73,14 @@ def test_blocked_pops_keep_their_order_after_a_slow_push(group, tenant):
 def test_blocked_pops_keep_their_order_when_they_conflict_with_rest(group, new_tenant):
     for _ in range(3):
         tenant = new_tenant()
+        started = time.monotonic()
         waiting = blocked_pops(tenant, 16)
         for number in range(24):
             assert group.request("POST", "lists/queue", tenant.name, json={"op": "push", "values": [str(number)]}).is_success
-        assert [int(one.read()[1]) for one in waiting] == list(range(16))
+        popped = [int(one.read()[1]) for one in waiting]
+        assert sorted(popped) == list(range(16))
+        # After 5 s a pop has its credential checked, and may be overtaken meanwhile.
+        assert popped == sorted(popped) or time.monotonic() - started >= 5
 
 
 def test_a_pop_whose_client_stops_sending_returns_its_element_or_leaves_it(tenant):

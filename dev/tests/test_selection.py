@@ -21,7 +21,7 @@ def test_every_test_program_has_a_unique_name_and_one_target():
     # A dry run of test-nodes would not be dry: make runs recipe lines that call $(MAKE).
     selected = ["nodes"]
     for target in TARGETS:
-        selected += set(re.findall(r"--test (\w+)", output("make", "--dry-run", target)))
+        selected += set(re.findall(r"--test (\w+)", output("make", "--dry-run", target, "FULL=no")))
     assert sorted(selected) == sorted(programs)
     assert len(set(programs)) == len(programs)
 

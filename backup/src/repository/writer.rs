@@ -78,7 +78,7 @@ impl Parts {
             let mut encoder = self.take_encoder()?;
             let line_end = |slice: &[u8]| match self.at_line_start {
                 true => Some(0),
-                false => slice.iter().position(|byte| *byte == b'\n').map(|line_break| line_break + 1),
+                false => memchr::memchr(b'\n', slice).map(|line_break| line_break + 1),
             };
             if encoder.len() >= PART_BYTES
                 && let Some(end) = line_end(slice)

@@ -3,6 +3,7 @@
 use futures::{FutureExt, StreamExt, stream};
 use kvfleet_api::tenant::TenantLimits;
 use kvfleet_backup::{clock, repository::names::EndCause};
+use kvfleet_client::data::PutOptions;
 
 use super::*;
 
@@ -96,9 +97,10 @@ async fn tenant_that_is_too_large_for_an_increment_gets_its_own_and_joins_again(
         cluster.create_tenant(0, "small").await,
     );
     run_once(&cluster).await;
-    let value = "x".repeat((15 << 20) / 2);
+    // Not text: a debug build needs over 10 s of CPU to escape that much, and on a busy machine exceeds the member's timeout.
+    let (value, options) = (vec![0xff; (15 << 20) / 2], PutOptions::default());
     for number in 0..9 {
-        put(&large, &format!("k{number}"), &value).await;
+        large.put(&format!("k{number}"), value.clone(), &options).await.unwrap();
     }
     put(&small, "a", "1").await;
 
@@ -117,7 +119,7 @@ async fn tenant_that_is_too_large_for_an_increment_gets_its_own_and_joins_again(
     let backup = Backup::load(&repository(&cluster)).await.unwrap();
     let chain = backup.catalog.select("large", None).unwrap();
     assert!(!chain.point.is_own && chain.increments.iter().any(|increment| increment.is_own));
-    let records = backup.records("large", None).await.unwrap();
+    let records = backup.binary_records("large", None).await.unwrap();
     assert!(records.len() == 10 && records["k8"] == value && backup.count_fulls("large") == 1);
 }
 

@@ -38,6 +38,12 @@ impl Backup {
     /// Returns the keys and text values of a tenant at its newest recovery point, or at the newest one up to a time. Verifies the point's
     /// fingerprint if it has one.
     pub async fn records(&self, tenant: &str, time_ms: Option<u64>) -> Result<BTreeMap<String, String>> {
+        let records = self.binary_records(tenant, time_ms).await?.into_iter();
+        records.map(|(key, value)| Ok((key, String::from_utf8(value)?))).collect()
+    }
+
+    /// Like [`Self::records`], for values of any bytes.
+    pub async fn binary_records(&self, tenant: &str, time_ms: Option<u64>) -> Result<BTreeMap<String, Vec<u8>>> {
         let source = Source::new(self.repository.clone(), Identities::default());
         let chain = self.catalog.select(tenant, time_ms)?;
         let options = MergeOptions {
@@ -50,9 +56,9 @@ impl Backup {
             for line in serde_json::Deserializer::from_slice(&batch.lines).into_iter::<Value>() {
                 let line = line?;
                 let value = match (line["value_base64"].as_str(), line["value"].as_str()) {
-                    (Some(encoded), _) => String::from_utf8(STANDARD.decode(encoded)?)?,
-                    (None, Some(text)) => text.to_owned(),
-                    (None, None) => line["value"].to_string(),
+                    (Some(encoded), _) => STANDARD.decode(encoded)?,
+                    (None, Some(text)) => text.into(),
+                    (None, None) => line["value"].to_string().into(),
                 };
                 records.insert(line["key"].as_str().unwrap().to_owned(), value);
             }

@@ -86,13 +86,19 @@ class Handler(BaseHTTPRequestHandler):
         fault = bucket.rule(request) if len(request.body) == length else DROP
         with bucket.lock:
             status, body = bucket.execute(request, query) if fault in (None, CUT) else (0, b"") if fault == DROP else fault
+            headers = [("ETag", '"1"'), ("Last-Modified", self.date_time_string())]
+            # A client resumes an interrupted download with a range.
+            if status == 200 and "Range" in self.headers:
+                first, last = map(int, self.headers["Range"].removeprefix("bytes=").split("-"))
+                headers.append(("Content-Range", f"bytes {first}-{last}/{len(body)}"))
+                status, body = 206, body[first : last + 1]
             sent = body[: len(body) // 2] if fault == CUT else body
             bucket.requests.append(request)
             bucket.transferred += len(request.body) + len(sent)
         self.close_connection = fault in (DROP, CUT)
         if fault != DROP:
             self.send_response(status)
-            for header in [("Content-Length", len(body)), ("ETag", '"1"'), ("Last-Modified", self.date_time_string())]:
+            for header in [("Content-Length", len(body)), *headers]:
                 self.send_header(*header)
             self.end_headers()
             self.wfile.write(sent)

@@ -130,6 +130,7 @@ def test_bucket_that_fails_three_in_ten_requests_and_stalls(site, bucket):
     healthy = transfer("healthy") if stall else None
     bucket.rule = rule
     faulty = transfer("faulty")
+    assert any("Range" in request.headers for request in bucket.requests)
     if healthy:
         ratios = [round(one / other, 2) for one, other in zip(faulty, healthy, strict=True)]
         print(f"bytes of the backup and of the restore, over those without faults: {ratios}")

@@ -3,8 +3,8 @@
 import json
 import os
 import time
+from pathlib import Path
 
-from harness.cli.imports import ndjson
 from harness.cli.streams import Lines
 from harness.kubernetes import resource
 from harness.programs import TIMEOUT, wait_for
@@ -27,6 +27,13 @@ def settled(kv, *arguments, code=0, **options):
 def account(kv, demo, rights):
     rules = [{"apiGroups": ["kvfleet.dev" if name == "tenants" else ""], "resources": [name], "verbs": [verb]} for verb, name in rights]
     return kv.with_env(KUBECONFIG=demo.kind.kubeconfig_for(demo.namespace, kv.home, rules))
+
+
+def port_forward_capacity():
+    """Returns an upper bound of the bytes between a member and a command that does not read them."""
+    per_connection = sum(int(Path("/proc/sys/net/ipv4", name).read_text().split()[-1]) for name in ["tcp_rmem", "tcp_wmem"])
+    # Four relays (containerd, the kubelet, the API server and the command's tunnel) make five connections, and have buffers of their own.
+    return 5 * per_connection + (24 << 20)
 
 
 def test_documented_rights_suffice(kv, kind_demo):
@@ -57,9 +64,11 @@ def test_watch_and_export_survive_the_deletion_of_their_pod(kv, kind_demo, capsy
         return kind_demo.kind.kubectl("get", "-n", kind_demo.namespace, pod, "--ignore-not-found", "-o", "jsonpath={.metadata.uid}")
 
     times = [time.monotonic()]
-    # More than the buffers between the member and the pipe hold.
-    keys, value = [f"bulk/{index:02}" for index in range(48)], "x" * (1 << 20)
-    settled(kv, "import", "-", "--on-conflict", "overwrite", stdin=ndjson({"key": key, "value": value} for key in keys))
+    # A control character takes six bytes in an export, so little data fills the buffers.
+    value = "\x01" * (1 << 20)
+    keys = [f"bulk/{index:03}" for index in range(1 + port_forward_capacity() // len(json.dumps(value)))]
+    for key in keys:
+        settled(kv, "put", key, stdin=value.encode())
     # A port-forward prefers the primary.
     (pod,) = wait_for("a primary", primary)
     flags = ("-o", "json", "--request-timeout", "20s")

@@ -52,7 +52,7 @@ impl AdminPort {
     }
 
     pub(super) async fn chunk(&self, response: &mut Response) -> RequestResult<Option<Bytes>> {
-        self.watch(async { response.chunk().await.map_err(|error| self.unreachable(error)) })
+        self.watch(async { response.chunk().await.map_err(|error| self.truncated(error)) })
             .await
     }
 
@@ -79,7 +79,7 @@ impl AdminPort {
 
     async fn read(&self, mut response: Response) -> RequestResult<Vec<u8>> {
         let mut body = Vec::new();
-        while let Some(chunk) = response.chunk().await.map_err(|error| self.unreachable(error))? {
+        while let Some(chunk) = response.chunk().await.map_err(|error| self.truncated(error))? {
             if body.len() + chunk.len() > MAX_JSON_BYTES {
                 return Err(self.malformed("is too large"));
             }
@@ -115,6 +115,11 @@ impl AdminPort {
         RequestError::unavailable(format!(
             "the member at {address} has not responded for {duration:?}; check the member and the network"
         ))
+    }
+
+    /// A member breaks the connection to report an error after the first chunk, so the network may not be the cause.
+    fn truncated(&self, error: reqwest::Error) -> RequestError {
+        self.malformed(format_args!("ended early: {}", describe(&error.without_url())))
     }
 
     fn unreachable(&self, error: reqwest::Error) -> RequestError {

@@ -1,7 +1,8 @@
-//! Discovery of shards, and the errors of wrong certificates.
+//! Discovery of shards, and the errors of wrong certificates and broken responses.
 
 use std::time::Duration;
 
+use kvfleet_api::backup::IncrementRequest;
 use kvfleet_backup::{
     error::Reason,
     members::{MemberOptions, Members},
@@ -59,4 +60,35 @@ async fn wrong_certificates_are_named_and_replaced_ones_are_reloaded() {
     assert!(members.discover().await.incomplete.is_some());
     cluster.issue(Role::Operator, &certs);
     assert_eq!(members.discover().await.incomplete, None);
+}
+
+#[tokio::test]
+async fn copy_that_ends_early_refers_to_the_log_of_its_member() {
+    let mut cluster = Cluster::start(1, 1).await;
+    let client = cluster.create_tenant(0, "acme").await;
+    let members = Members::new(&cluster.member_options(Role::Operator, None), Role::Backup).unwrap();
+    let request = IncrementRequest {
+        from: members.shard(0).tenants().await.unwrap().view,
+        ..IncrementRequest::default()
+    };
+    // A send buffer holds 4 MiB, and a receive buffer grows only while it is read.
+    for key in 0..16 {
+        client
+            .put(&key.to_string(), vec![0xff_u8; 1 << 20], &PutOptions::default())
+            .await
+            .unwrap();
+    }
+    let mut stream = members.shard(0).increment(&request).await.unwrap();
+    cluster.member(0).kill().unwrap();
+    let error = loop {
+        match stream.next().await {
+            Ok(chunk) => assert!(chunk.is_some(), "the copy is complete"),
+            Err(failed) => break failed.error,
+        }
+    };
+    assert_eq!(error.reason, Reason::ClusterUnavailable);
+    assert!(
+        error.message.contains("ended early") && error.message.ends_with("check the member's log"),
+        "{error}"
+    );
 }

@@ -99,6 +99,8 @@ pub(super) async fn respond(
     let chunks = stream::iter([first]).chain(stream::poll_fn(move |context| chunks.poll_recv(context)));
     let chunks = chunks.inspect(move |chunk| copier.count_sent(chunk.len())).map(Ok);
     let error = stream::once(outcome).filter_map(|outcome| std::future::ready(outcome.err()));
+    // The client sees only a broken connection.
+    let error = error.inspect(|Failure(problem)| tracing::warn!(error = problem.detail, "a copy for a backup or a move failed"));
     let body = chunks.chain(error.map(|Failure(problem)| Err(io::Error::other(problem.detail))));
     Ok(([(header::CONTENT_TYPE, "application/x-ndjson")], Body::from_stream(body)).into_response())
 }

@@ -307,8 +307,12 @@ async fn client_that_does_not_read_gets_a_broken_stream_and_frees_its_slot() {
     });
     let body = response.await.unwrap().into_body();
     is_finished.await.unwrap();
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let _logging = tracing::subscriber::set_default(tracing_subscriber::fmt().with_writer(log.reopen().unwrap()).finish());
     let chunks: Vec<_> = body.into_data_stream().collect().await;
     assert!(chunks.len() <= 6 && chunks[0].is_ok() && chunks.last().unwrap().is_err());
+    let logged = std::fs::read_to_string(&log).unwrap();
+    assert!(logged.contains("WARN") && logged.contains("did not finish in time"), "{logged}");
     let mut slots = Vec::new();
     while slots.len() < 4 {
         slots.extend(copier.acquire(CopyClass::Increment).await.ok());

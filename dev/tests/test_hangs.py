@@ -44,14 +44,26 @@ def test_python_test_that_hangs_fails_with_its_stack(tmp_path):
     assert "Timeout" in result.stderr and "most recent call first" in result.stderr
 
 
-@pytest.mark.parametrize(("steps", "status"), [("true", 0), ("false", 1), ("kill -TERM $PPID", 143)])
-def test_ci_passes_only_if_its_steps_end_with_success(tmp_path, steps, status):
+def run_ci(tmp_path, steps):
     scripts = {"dev/preflight": "true", "dev/steps": "true", "dev/in-memory": steps, "bin/rsync": "true"}
     source = tmp_path / "kvfleet-ci/source"
     source.mkdir(parents=True)
-    checkout(source, [".ci/run"], {name: f"#!/bin/sh\n{text}\n" for name, text in scripts.items()})
-    result = run(source, "bash", ".ci/run", KVFLEET_CI_STARTED="1", XDG_CACHE_HOME=str(tmp_path), PATH=f"{source}/bin:/usr/bin:/bin")
+    checkout(source, [".ci/run", "dev/beside"], {name: f"#!/bin/sh\n{text}\n" for name, text in scripts.items()})
+    variables = {"KVFLEET_CI_STARTED": "1", "XDG_CACHE_HOME": str(tmp_path), "PATH": f"{source}/bin:/usr/bin:/bin"}
+    return run(source, "bash", "-c", "CI_PID=$$ exec bash .ci/run", **variables)
+
+
+@pytest.mark.parametrize(("steps", "status"), [("true", 0), ("false", 1), ("kill -TERM $$", 143), ("kill -TERM $CI_PID", 143)])
+def test_ci_passes_only_if_its_steps_end_with_success(tmp_path, steps, status):
+    result = run_ci(tmp_path, steps)
     assert (result.returncode, "passed" in result.stdout) == (status, status == 0)
+
+
+def test_ci_runs_its_steps_in_a_new_process_session_at_the_same_priority(tmp_path):
+    result = run_ci(tmp_path, "cut -d ' ' -f 6,19 /proc/self/stat")
+    session, niceness = map(int, result.stdout.splitlines()[0].split())
+    assert session not in (0, os.getsid(0))
+    assert niceness == os.nice(0)
 
 
 @pytest.mark.parametrize("script", ["dev/preflight", "dev/pytest"])

@@ -174,8 +174,9 @@ test-faults:
 # Two versions in one group: the last release of tests/compat/releases and this one. KVFLEET_SEED repeats a round.
 UPGRADE := $(TEST) --test upgrade -- --nocapture --test-threads=1
 # On disk, also under dev/in-memory: a fault must be able to interrupt a flush.
+# Each suite saturates two cores, so they run one after the other.
 faults-and-upgrade:
-	@TMPDIR=/tmp dev/steps --keep-going fault-cases+previous-release,upgrade-cases
+	@TMPDIR=/tmp dev/steps --keep-going fault-cases+previous-release upgrade-cases
 previous-release:
 	@dev/before "$$(awk 'END {print $$2}' tests/compat/releases)"
 upgrade: upgrade-cases $(call if_full,test-upgrade) ## test an upgrade from the previous release (needs root; FULL=yes: from every release, also on kind, for 70 min)

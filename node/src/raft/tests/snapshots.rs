@@ -8,8 +8,12 @@ use super::{
     workload::all_acknowledged,
 };
 use crate::{
-    raft::{Group, MemberChange},
-    state::{Level, TenantId, rows::keys},
+    peer::{Lane, RpcMethod},
+    raft::{
+        Group, MemberChange,
+        engine::encoding::{RpcBody as _, SnapshotRequest, SnapshotResponse, SnapshotStep},
+    },
+    state::{Level, TenantId, rows::keys, snapshot::SnapshotStream},
     storage::{Keyspace, RowWrite, Store as _},
 };
 
@@ -228,4 +232,35 @@ async fn lost_state_machine_fails_startup() {
     std::fs::remove_dir_all(cluster.home(0).join("sm")).unwrap();
     let error = cluster.try_start(0).await.unwrap_err().to_string();
     assert!(error.contains("replace this member"), "{error}");
+}
+
+/// A leader without a quorum suspends its heartbeats, but not its transfer. The receiver must then grant pre-votes.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn snapshot_frame_does_not_count_as_a_heartbeat() {
+    let (mut cluster, leader, [receiver, other]) = TestCluster::with_stable_leader().await;
+    let parts = &cluster.group(leader).parts;
+    let address = parts.core.address_of(cluster.members[receiver].id).unwrap();
+    let frame = SnapshotStream::new(parts.core.views.latest(), parts.transfers.origin)
+        .unwrap()
+        .next();
+    let request = SnapshotRequest {
+        vote: parts.core.raft.metrics().borrow_watched().vote,
+        transfer_id: 1,
+        sequence: 0,
+        step: SnapshotStep::Frame(frame.unwrap().unwrap()),
+    };
+    for idx in [receiver, other, leader] {
+        cluster.stop(idx).await;
+    }
+    cluster.start(receiver).await;
+
+    let sender = cluster.standalone_transport(leader).await;
+    let response = sender.call(&address, Lane::Snapshot, RpcMethod::Snapshot, request.encode(), deadline());
+    assert_eq!(
+        SnapshotResponse::decode(response.await.unwrap()).unwrap(),
+        SnapshotResponse::Accepted
+    );
+    assert_eq!(cluster.group(receiver).status().last_heartbeat_age, None);
+    let grants = |group: &Group| group.parts.core.silence.allows_pre_vote();
+    cluster.wait_for(receiver, "granting pre-votes", grants).await;
 }

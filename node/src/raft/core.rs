@@ -24,7 +24,11 @@ use tokio::{
 
 use self::{commit_gate::CommitGate, data_faults::DataFaults, follower_lease::FollowerLease, leader::Leadership, silence::SilenceCounter};
 use super::{
-    engine::{state_machine::StateMachine, types::Types},
+    engine::{
+        log_store::{DurableEnd, LogStore},
+        state_machine::StateMachine,
+        types::Types,
+    },
     settings::GroupSettings,
 };
 use crate::{
@@ -42,6 +46,7 @@ pub(crate) struct Core {
     pub(super) settings: GroupSettings,
     pub(super) raft: Raft,
     pub(super) wal: Wal,
+    pub(super) durable_end: watch::Receiver<DurableEnd>,
     pub(super) transport: Transport,
     pub(super) views: Views,
     pub(super) commits: CommitGate,
@@ -67,7 +72,7 @@ impl Core {
         settings: GroupSettings,
         raft: Raft,
         started: Instant,
-        wal: Wal,
+        log: &LogStore,
         transport: Transport,
         commits: CommitGate,
         faults: Arc<DataFaults>,
@@ -77,7 +82,8 @@ impl Core {
             follower_lease: FollowerLease::default(),
             settings,
             raft,
-            wal,
+            wal: log.wal().clone(),
+            durable_end: log.durable_end(),
             transport,
             views: commits.views().clone(),
             commits,

@@ -92,7 +92,7 @@ impl Group {
             StagingArea::of(&machine),
             Arc::clone(&faults),
         ));
-        let log = LogStore::new(wal.clone());
+        let log = LogStore::new(wal);
         let progress = Arc::new(ApplyProgress::new(machine.calls()));
         let applying = state_machine::start(machine, log.durable_end(), Arc::clone(&progress), {
             let faults = Arc::clone(&faults);
@@ -110,7 +110,7 @@ impl Group {
             Arc::clone(&transfers),
         );
         let started = Instant::now();
-        let raft = runtime::run_on_raft(Raft::new(settings.id, config, network, log, machine)).await;
+        let raft = runtime::run_on_raft(Raft::new(settings.id, config, network, log.clone(), machine)).await;
         let raft = raft.map_err(|error| StartError::Recover { reason: error.to_string() })?;
         let raft = raft.map_err(|fatal| match faults.level_error() {
             Some(error) => StartError::NewerLevel(error),
@@ -121,7 +121,7 @@ impl Group {
         let _ = raft.with_raft_state(|_| ()).await;
         freshness.set_metrics(raft.metrics());
 
-        let core = Core::new(settings, raft, started, wal, transport, commits, faults);
+        let core = Core::new(settings, raft, started, &log, transport, commits, faults);
         let parts = Arc::new(GroupParts::new(core, progress, exit, freshness, retention, transfers));
         let core = &parts.core;
         core.track_tasks([

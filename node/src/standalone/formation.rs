@@ -26,13 +26,14 @@ pub async fn form(group: &Group, transport: &Transport, local: &MemberAddress, m
     let mut last_logged = None;
     loop {
         match probe(transport, local, members).await {
-            ProbeResult::AllBlank(voters) => match group.initialize(voters).await {
-                Ok(()) => {
-                    tracing::info!(members = members.len(), "the group is formed");
-                    return;
+            ProbeResult::AllBlank(voters) => {
+                // Logged first, because this future is dropped once the member is no longer blank.
+                tracing::info!(members = members.len(), "forming the group");
+                match group.initialize(voters).await {
+                    Ok(()) => return,
+                    Err(error) => tracing::warn!(%error, "the group could not be formed; trying again"),
                 }
-                Err(error) => tracing::warn!(%error, "the group could not be formed; trying again"),
-            },
+            }
             ProbeResult::Formed(name) => {
                 tracing::error!(
                     name,

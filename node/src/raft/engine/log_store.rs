@@ -53,6 +53,10 @@ impl LogStore {
         }
     }
 
+    pub(crate) fn wal(&self) -> &Wal {
+        &self.wal
+    }
+
     pub(crate) fn durable_end(&self) -> watch::Receiver<DurableEnd> {
         self.durable.subscribe()
     }

@@ -271,3 +271,17 @@ async fn member_recovers_from_a_stall_of_more_than_an_hour() {
     let campaigns = wait.metrics(|metrics| metrics.current_term > term, "a new term").await.is_ok();
     assert!(campaigns, "the timer stays paused");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn formation_succeeds_only_after_its_flush() {
+    for mode in [DiskMode::Healthy, DiskMode::Failing] {
+        let cluster = TestCluster::blank(1).await;
+        cluster.faults(0).set(DiskMode::Hung);
+        let mut forming = std::pin::pin!(cluster.group(0).initialize(cluster.addresses()));
+        let early = tokio::time::timeout(Duration::from_millis(300), &mut forming).await;
+        cluster.faults(0).set(mode);
+        assert!(early.is_err(), "responded before the flush: {early:?}");
+        let result = tokio::time::timeout(TIMEOUT, forming).await.unwrap();
+        assert_eq!(result.is_ok(), mode == DiskMode::Healthy, "{mode:?}: {result:?}");
+    }
+}

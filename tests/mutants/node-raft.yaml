@@ -43,6 +43,20 @@ find: core.silence.tick();
 replace: core.silence.reset();
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, leader_without_quorum_lets_follower_leases_expire]
 ---
+name: a-snapshot-frame-counts-as-a-heartbeat
+proves: a snapshot from a leader without a quorum does not block pre-votes
+file: node/src/raft/snapshot/receive.rs
+find: let active = current
+replace: core.record_leader_contact(); let active = current
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, snapshot_frame_does_not_count_as_a_heartbeat]
+---
+name: formation-responds-before-its-flush
+proves: a group is reported as formed only once its member list is on disk
+file: node/src/raft/membership/form.rs
+find: "*end != DurableEnd::Below(0)"
+replace: "*end != DurableEnd::Below(u64::MAX)"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, formation_succeeds_only_after_its_flush]
+---
 name: a-learner-is-promoted-by-entry-count-alone
 proves: a learner that lags by few entries but many bytes is not promoted
 file: node/src/raft/membership/check.rs

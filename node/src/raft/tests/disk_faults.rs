@@ -279,8 +279,10 @@ async fn formation_succeeds_only_after_its_flush() {
         cluster.faults(0).set(DiskMode::Hung);
         let mut forming = std::pin::pin!(cluster.group(0).initialize(cluster.addresses()));
         let early = tokio::time::timeout(Duration::from_millis(300), &mut forming).await;
+        let retry = tokio::time::timeout(Duration::from_millis(300), cluster.group(0).initialize(cluster.addresses())).await;
         cluster.faults(0).set(mode);
         assert!(early.is_err(), "responded before the flush: {early:?}");
+        assert_ne!(retry, Ok(Ok(())), "a retry succeeded before the flush");
         let result = tokio::time::timeout(TIMEOUT, forming).await.unwrap();
         assert_eq!(result.is_ok(), mode == DiskMode::Healthy, "{mode:?}: {result:?}");
     }

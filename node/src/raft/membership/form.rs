@@ -57,7 +57,9 @@ async fn wait_for_first_flush(core: &Core) -> Result<(), InitializeError> {
     let mut durable = core.durable_end.clone();
     match durable.wait_for(|end| *end != DurableEnd::Below(0)).await.as_deref() {
         Ok(DurableEnd::Below(_)) => Ok(()),
-        Ok(DurableEnd::Failed) | Err(_) => Err(InitializeError::Failed("the member list was not written to the log".to_owned())),
+        Ok(DurableEnd::Failed) | Err(_) => Err(InitializeError::Failed(
+            "the member list could not be flushed; check the member's disk and restart it".to_owned(),
+        )),
     }
 }
 

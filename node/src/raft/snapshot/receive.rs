@@ -98,7 +98,7 @@ async fn handle_step(
     if own_vote.leader_id.term > vote.leader_id.term {
         return SnapshotResponse::HigherVote(own_vote);
     }
-    // A step is not recorded as contact with the leader: one without a quorum keeps sending, and would block pre-votes until the end.
+    // Frames do not count as heartbeats. A leader without a quorum keeps sending them, which would block pre-votes during the transfer.
     let active = current
         .take()
         .filter(|active| active.sender == sender && active.transfer_id == transfer_id);

@@ -64,16 +64,19 @@ def repeatedly(action, interval=0):
 
 
 def free_ports(count):
-    with contextlib.ExitStack() as stack:
-        sockets = [stack.enter_context(socket.socket()) for _ in range(count)]
-        for one in sockets:
-            one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            one.bind(("127.0.0.1", 0))
-            # This leaves the port in TIME_WAIT. For a minute the kernel gives it to no other test, but a server can bind it.
-            one.listen()
-            with socket.create_connection(one.getsockname()):
-                one.accept()[0].close()
-        return [one.getsockname()[1] for one in sockets]
+    """Returns ports that are free on every address, because the members of a shard listen on their own."""
+    return [reserve_port() for _ in range(count)]
+
+
+def reserve_port():
+    with socket.socket() as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        probe.bind(("", 0))
+        address = ("127.0.0.1", probe.getsockname()[1])
+        # This leaves the port in TIME_WAIT. For a minute the kernel gives it to no other test, but a server can bind it.
+        with socket.create_server(address) as server, socket.create_connection(address):
+            server.accept()[0].close()
+        return address[1]
 
 
 def wait_for(description, condition, timeout=TIMEOUT, retry_on=()):

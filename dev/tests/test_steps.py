@@ -1,7 +1,9 @@
-"""dev/steps fails when any of its targets fails, also one that runs beside another."""
+"""dev/steps reports the failure and the CPU time of each target, also of one that runs beside another."""
 
+import re
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -18,6 +20,8 @@ def run(directory, *steps):
         "bad": r"@printf 'failures:\n    raft::election\n\n'; false",
         "nested": "dev/steps python",
         "python": "@echo FAILED test_scan.py::test_page; false",
+        "busy": f"{sys.executable} -c 'from time import process_time as cpu; any(cpu() > 2.2 for _ in iter(int, 1))'; touch done",
+        "idle": "@until [ -e done ]; do sleep 0.5; done; echo waited >&2",
         "last": "touch reached",
     }
     (directory / "Makefile").write_text("".join(f"{target}:\n\t{recipe}\n" for target, recipe in recipes.items()))
@@ -34,3 +38,10 @@ def test_keep_going_runs_every_target_and_lists_the_failures_last(tmp_path):
     result = run(tmp_path, "--keep-going", "bad+good", "good+nested,last")
     assert (result.returncode, (tmp_path / "reached").exists()) == (1, True)
     assert result.stderr.endswith("Failed:\n  make bad\n    raft::election\n  make nested\n    test_scan.py::test_page\n")
+
+
+def test_cpu_time_of_a_target_excludes_waiting_and_concurrent_targets(tmp_path):
+    result = run(tmp_path, "idle+busy,good")
+    seconds = dict(re.findall(r"^== (\w+) +\d+ s +(\d+) s CPU$", result.stdout, re.MULTILINE))
+    assert int(seconds["busy"]) >= 1
+    assert (seconds["idle"], seconds["good"], result.stderr) == ("0", "0", "waited\n")

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use super::arguments::{TABLE, is_switch};
 
-/// Renders the page. A test compares it with the committed file, and `KVNODE_BLESS=1 dev/cargo test --test config` updates
+/// Renders the page. A test compares it with the committed file, and `KVNODE_BLESS=1 dev/cargo test --test process config::` updates
 /// that.
 pub fn markdown() -> String {
     let mut page = String::from(

@@ -1,8 +1,6 @@
 //! Checks that the chart and this crate use the same names. The chart grants RBAC permissions by name, so a mismatch means a missing
 //! permission.
 
-#![allow(clippy::unwrap_used, reason = "a test may panic")]
-
 use std::{fs, path::Path};
 
 use kvfleet_crds::{GROUP, VERSION, names};

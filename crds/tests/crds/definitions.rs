@@ -1,7 +1,5 @@
 //! Checks that the CRDs are complete, small enough, up to date and consistent with the Rust types.
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
-
 use std::{fs, path::Path};
 
 use kvfleet_crds::{KvBackup, KvCluster, Tenant, cluster, definition, reference};

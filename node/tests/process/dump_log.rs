@@ -1,11 +1,5 @@
 //! Tests the output of `kvnode dump-log`: golden lines for every kind of entry, and partial output for a damaged log.
 
-#![allow(
-    clippy::indexing_slicing,
-    clippy::unwrap_used,
-    reason = "a test may panic; its helper functions are not seen as tests"
-)]
-
 use std::{path::Path, sync::mpsc};
 
 use bytes::Bytes;
@@ -168,7 +162,7 @@ fn every_entry_kind_matches_golden_output() {
     assert_eq!(
         lines,
         std::fs::read_to_string(golden).unwrap(),
-        "KVNODE_BLESS=1 dev/cargo test --test dump_log"
+        "KVNODE_BLESS=1 dev/cargo test --test process dump_log::"
     );
     // Values are printed only on request.
     let (hidden, _) = dump(directory.path(), 0..=u64::MAX, false);

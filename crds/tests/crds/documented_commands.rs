@@ -1,7 +1,5 @@
 //! Checks that commands in docs, chart notes, scripts and status messages select only kvfleet's objects.
 
-#![allow(clippy::unwrap_used, reason = "a test may panic")]
-
 use std::{fs, path::Path};
 
 /// Helm gives `app.kubernetes.io/instance` to the objects of every release, and other products have a kind named Tenant.

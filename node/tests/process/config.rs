@@ -215,6 +215,6 @@ fn flag_reference_is_up_to_date() {
     let committed = std::fs::read_to_string(path).expect("the page is committed");
     assert!(
         committed == page,
-        "docs/reference/node-flags.md is out of date: run `KVNODE_BLESS=1 dev/cargo test --test config`"
+        "docs/reference/node-flags.md is out of date: run `KVNODE_BLESS=1 dev/cargo test --test process config::`"
     );
 }

@@ -39,7 +39,7 @@ struct Scenario {
 }
 
 #[test]
-fn deleting_a_tenant_with_1_mib_values_does_not_disturb_another() {
+fn deleting_a_tenant_with_1_mib_values_fits_in_memory_and_keeps_the_writes_of_another() {
     run_deletion(Scenario {
         rows: if is_full_size() { 1_000 } else { 352 },
         bytes: MIB,
@@ -48,7 +48,7 @@ fn deleting_a_tenant_with_1_mib_values_does_not_disturb_another() {
 }
 
 #[test]
-fn deleting_a_tenant_with_4_mib_values_does_not_disturb_another() {
+fn deleting_a_tenant_with_4_mib_values_fits_in_memory_and_keeps_the_writes_of_another() {
     run_deletion(Scenario {
         rows: if is_full_size() { 1_001 } else { 88 },
         bytes: 4 * MIB,

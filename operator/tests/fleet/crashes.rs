@@ -9,7 +9,7 @@ use crate::{
     harness::Fleet,
     params::{env_or, seeded_rng},
     run::TestRun,
-    workflows::{SCENARIOS, run_scenario, with_baseline},
+    workflows::{SCENARIOS, Workflow, run_scenario, with_baseline},
 };
 
 #[test]
@@ -17,9 +17,17 @@ fn crash_at_any_write_leads_to_the_same_fixed_point() -> Result<()> {
     with_baseline(async {
         let fleet = Fleet::start().await?;
         match env_or("KVFLEET_CRASH_ONE_IN", 16) {
-            1 => crash_at_every_write(&fleet).await,
+            1 => crash_at_every_write(&fleet, &SCENARIOS).await,
             one_in => crash_at_random_writes(&fleet, one_in).await,
         }
+    })
+}
+
+#[test]
+fn cluster_and_tenants_are_created_despite_a_crash_at_every_write() -> Result<()> {
+    with_baseline(async {
+        let fleet = Fleet::start().await?;
+        crash_at_every_write(&fleet, &[&[Workflow::Formation, Workflow::TenantCreation]]).await
     })
 }
 
@@ -33,9 +41,10 @@ async fn crash_at_random_writes(fleet: &Fleet, one_in: u64) -> Result<()> {
 }
 
 /// Runs the scenarios sequentially. Each operator process reaches only one write, so concurrent scenarios would starve each other.
-async fn crash_at_every_write(fleet: &Fleet) -> Result<()> {
+/// Each of `scenarios` is a prefix of the one at the same position in [`SCENARIOS`].
+async fn crash_at_every_write(fleet: &Fleet, scenarios: &[&[Workflow]]) -> Result<()> {
     let mut visited = BTreeSet::new();
-    for (scenario, workflows) in SCENARIOS.into_iter().enumerate() {
+    for (scenario, workflows) in scenarios.iter().copied().enumerate() {
         let run = TestRun::new(fleet, scenario as u64).await?;
         for workflow in workflows {
             if !visited.insert(workflow) {

@@ -22,8 +22,9 @@ def prebuilt(tmp_path):
     (tmp_path / "micromamba").write_text(MICROMAMBA)
     (tmp_path / "micromamba").chmod(0o755)
 
-    def run(setting="", *arguments):
+    def run(setting="", *arguments, no_tools=""):
         environment = {**os.environ, "PATH": f"{tmp_path}:{os.environ['PATH']}", "PREBUILT": setting, "KIND_CACHE": tmp_path}
+        environment["KVFLEET_NO_TOOLS"] = no_tools
         command = [SCRIPT, *(arguments or ["--conda", tmp_path / "bin", "package=1.2.3", "cargo-deny"])]
         return subprocess.run(command, env=environment, check=False, capture_output=True, text=True)
 
@@ -56,3 +57,10 @@ def test_a_tool_is_installed_whole_and_once(prebuilt):
     assert (interrupted.returncode, interrupted.stdout) == (1, "")
     assert Path(completed.stdout.strip()).read_text().startswith("all of cargo-deny==")
     assert (repeated.stdout, repeated.stderr) == (completed.stdout, "")
+
+
+def test_make_test_gets_no_tool(prebuilt, tmp_path):
+    result = prebuilt("", "cargo-deny", no_tools="1")
+    assert result.returncode == 1
+    assert "make test must not need cargo-deny" in result.stderr
+    assert not (tmp_path / "micromamba.ran").exists()

@@ -210,6 +210,7 @@ def connect(tenant, tmp_path):
 
 
 @pytest.mark.parametrize("protocol", ["2", "3"])
+@pytest.mark.needs_redis
 def test_random_commands_get_the_replies_of_redis(connect, protocol):
     rng, sent = random.Random(f"{SEED}/{protocol}"), 0
     # Two clients take turns, so that each changes keys that the other watches.
@@ -223,6 +224,7 @@ def test_random_commands_get_the_replies_of_redis(connect, protocol):
         sent += len(commands)
 
 
+@pytest.mark.needs_redis
 def test_every_command_has_the_arity_and_keys_of_redis_and_is_compared(connect):
     ours, theirs = ({entry[0][1].upper(): [entry[1], *entry[3:6]] for _, entry in one.run(["COMMAND"])[0][1]} for one in connect())
     assert ours == {name: theirs[name] for name in ours}
@@ -237,6 +239,7 @@ def test_random_members_are_distinct_and_cover_the_set(tenant):
     assert sorted([*client.spop("set", 2), client.spop("set"), *client.smembers("set")]) == sorted(members)
 
 
+@pytest.mark.needs_redis
 def test_replies_and_patterns_are_bounded_unlike_in_redis(connect):
     ours, large = connect()[0], "x" * 2**19
     ours.run(["SET", "string", large], ["HSET", "hash", "field", large], ["SADD", "set", large])

@@ -7,6 +7,8 @@ import subprocess
 import pytest
 from harness.programs import TIMEOUT, tool
 
+pytestmark = pytest.mark.needs_redis
+
 #: All tests of redis-benchmark except XADD and the longer LRANGEs.
 BENCHMARKS = "PING_INLINE,PING_MBULK,SET,GET,INCR,LPUSH,RPUSH,LPOP,RPOP,SADD,HSET,SPOP,ZADD,ZPOPMIN,LRANGE_100,MSET"
 

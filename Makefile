@@ -9,11 +9,11 @@ MAKEFLAGS += --no-print-directory
 
 CLUSTER ?= kvfleet
 KIND_CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/kvfleet-kind
-FULL ?= no
 OPTIMIZE ?= no
+FULL ?= no
 $(foreach name,FULL OPTIMIZE,$(eval override $(name) := $(patsubst 1,yes,$(patsubst 0,no,$($(name))))))
 $(foreach name,FULL OPTIMIZE,$(if $(filter _yes_ _no_,_$($(name))_),,$(error $(name) is "$($(name))": use $(name)=yes or $(name)=no)))
-export CLUSTER KIND_CACHE FULL OPTIMIZE
+export CLUSTER KIND_CACHE OPTIMIZE
 # Tests and the demo use only this file and ignore KUBECONFIG, so they never touch the user's current context.
 OWN_KUBECONFIG := $(KIND_CACHE)/$(CLUSTER).kubeconfig
 HELM := PATH="$(KIND_CACHE)/helm:$$PATH"
@@ -21,7 +21,7 @@ BUILT := $(abspath $(or $(CARGO_TARGET_DIR),target))
 RELEASE := cargo build --locked --release
 CLUSTER_STEPS := KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps
 CLI_DIRECTORY = $(patsubst ~/%,$(HOME)/%,$(or $(BIN),$(KIND_CACHE)/cli))
-include dev/make/test.mk dev/make/bench.mk
+include dev/make/size.mk dev/make/test.mk dev/make/bench.mk
 # No target is a file, although some have the name of a folder.
 .PHONY: $(shell sed -nE 's/^([a-z0-9-]+):.*/\1/p' $(MAKEFILE_LIST))
 
@@ -34,7 +34,8 @@ help:
 	@$(call describe,test t integration smoke faults upgrade test-all bench,Test)
 	@$(call describe,cli images push,Package)
 	@$(call describe,cluster-up cluster-down,Local cluster)
-	@echo 'FULL=yes runs all cases of a test target. OPTIMIZE=yes puts release builds into the images. make help-all lists the other targets.'
+	@echo 'SIZE=quick (the default), full or long sets the size of a test run. OPTIMIZE=yes puts release builds into the images.'
+	@echo 'make help-all lists the other targets.'
 help-all:
 	@$(call describe_file,Makefile,Build and run)
 	@$(call describe_file,dev/make/test.mk,Test)
@@ -72,7 +73,7 @@ cluster-downloads:
 	@dev/cluster/build downloads
 # At idle priority, to use only the CPU time that concurrent tests leave.
 idle-tools:
-	@dev/beside 'dev/cluster/build programs versitygw age age-keygen' -- true
+	@dev/beside 'dev/cluster/build programs' -- true
 cluster-up: ## create the kind cluster, on Docker or else on podman (PREBUILT=no: build Kubernetes and helm from source)
 	@dev/preflight cluster
 	@dev/cluster/up

@@ -6,6 +6,7 @@ bench: $(if $(filter-out $(BENCHMARKS),$(BENCHMARK)),unknown-benchmark,$(BENCHMA
 unknown-benchmark:
 	$(error NAME is "$(NAME)": use one of $(BENCHMARKS))
 benchmark-%: export override OPTIMIZE = yes
+benchmark-%: export override KVFLEET_SIZE = $(FULL_BY_DEFAULT)
 kvbench:
 	$(RELEASE) -p kvfleet-node --bin kvnode
 	$(RELEASE) -p kvfleet-bench --bin kvbench

@@ -5,26 +5,24 @@ select = $(addprefix --test ,$(1))
 INTEGRATION_PROGRAMS = $(shell dev/crates --tests operator)
 # Every test binary that needs no API server, cluster or root. New ones are included automatically.
 UNIT_PROGRAMS = $(filter-out $(shell dev/crates --tests operator e2e) faults upgrade,$(shell dev/crates --tests))
-# Without FULL=yes, tests run fewer seeds (tests/harness/src/cases.rs), and those in dev/slow-tests.txt are left out.
-unless_full = $(if $(filter no,$(FULL)),$(1))
-if_full = $(if $(filter yes,$(FULL)),$(1))
-TIERED_TEST = $(call unless_full,KVFLEET_QUICK=1) $(TEST) --no-fail-fast
-skip_slow = $(call unless_full,$(shell awk '$$1 == "$(1)" {print "--skip", $$2}' dev/slow-tests.txt))
 # The tests of test-interop, which run other projects' programs.
 INTEROP_RUST := behind_nginx s3:: printed_curl_command
 INTEROP_CLIENTS := clients/tests/test_access.py $(patsubst %,tests/rest/test_%.py,demo_local generated guide proxy schema)
 INTEROP_CLI := cli/tests/local/test_local_examples.py
 
-test: export KVFLEET_TEST_TIMEOUT ?= $(call unless_full,1800)
+test: export KVFLEET_TEST_TIMEOUT ?= $(call if_quick,1800)
+# The README lists what this target needs, so its tests must not install other programs.
+test: export KVFLEET_NO_TOOLS = 1
 test: ## run the script, unit, process, model, backup, client and command-line tests; needs no root or cluster
 	@dev/preflight rust python disk=10
 	@dev/steps python-packages+build-tests
-	@dev/in-memory dev/steps --keep-going test-libraries,test-processes+test-cli,test-clients,test-moves+test-backups,test-model,test-redis,test-scripts,test-doc
-test-all: export override FULL = yes
-test-all: ## run the tests of CI with all their cases, and the image, installation and e2e tests
+	@dev/in-memory dev/steps --keep-going test-libraries,test-processes+test-cli,test-clients,test-moves+test-backups,test-model,test-redis-alone,test-scripts,test-doc
+test-all: ## run the checks of CI with SIZE=full, and the interoperability, fuzz, browser, image, installation and e2e tests
+	@$(MAKE) SIZE=full all-suites
+all-suites:
 	@dev/preflight rust python interop fuzz faults api browser cluster disk=25
 	@dev/steps cluster-downloads
-	@dev/steps --keep-going test test-interop test-compat-clients test-compat-members fuzz test-simulation fault-cases upgrade-cases integration \
+	@dev/steps --keep-going test test-interop test-compat-clients test-compat-members fuzz test-simulation faults upgrade integration \
 	  test-cli-servers test-redis-libraries test-optimized
 test-optimized test-upgrade-cluster test-nodes: export override OPTIMIZE = yes
 test-optimized:
@@ -32,7 +30,7 @@ test-optimized:
 	@dev/steps --keep-going test-image test-push test-install e2e test-cli-kind
 
 build-tests:
-	@dev/cargo test --no-run --lib --bins $(call select,$(UNIT_PROGRAMS)) 2>&1 | sed --unbuffered '/^ *Executable /d'
+	@dev/cargo test --no-run --lib $(call select,$(UNIT_PROGRAMS)) 2>&1 | sed --unbuffered '/^ *Executable /d'
 	@$(MAKE) programs
 python-packages:
 	@dev/pytest --version
@@ -43,12 +41,13 @@ unit: ## run the Rust tests that need only loopback
 # Many tests wait for timers, so they get more threads than there are cores. A process test starts up to three members.
 test-libraries t: export RUST_TEST_THREADS ?= 5
 test-libraries:
-	@$(TIERED_TEST) --quiet --lib --bins -- --skip raft::tests::simulation:: $(call skip_slow,unit)
+	@$(TEST) --no-fail-fast --quiet --lib -- --skip raft::tests::simulation:: $(call skip_slow,unit)
 # The backup tests start the kvnode that is beside kvbackup.
 test-processes: programs
-	@$(TIERED_TEST) --quiet $(call select,$(UNIT_PROGRAMS)) -- --test-threads=4 $(INTEROP_RUST:%=--skip %) $(call skip_slow,unit)
+	@$(TEST) --no-fail-fast --quiet $(call select,$(UNIT_PROGRAMS)) -- --test-threads=4 $(INTEROP_RUST:%=--skip %) $(call skip_slow,unit)
 test-doc:
-	@$(TIERED_TEST) --quiet --doc | sed '/^$$/d; /^running 0 tests/d; /ok. 0 passed/d'
+	@$(TEST) --no-fail-fast --quiet --doc | sed '/^$$/d; /^running 0 tests/d; /ok. 0 passed/d'
+t test-mutations: export override KVFLEET_SIZE = $(FULL_BY_DEFAULT)
 t: ## run the library tests whose names contain T, for example make t T=log::
 	@dev/expect-tests 1 $(TEST) --quiet --lib -- $(T)
 test-scripts: ## test the scripts in dev, with bad input and missing tools
@@ -60,14 +59,14 @@ test-interop: programs ## test with other projects' programs: nginx, an S3 serve
 interop-rust:
 	@dev/expect-tests 7 $(TEST) --no-fail-fast --quiet --test backup --test conformance --test process -- $(INTEROP_RUST)
 interop-clients:
-	$(call unless_full,KVFLEET_FUZZ_SECONDS=15) dev/pytest $(INTEROP_CLIENTS)
+	$(call if_quick,KVFLEET_FUZZ_SECONDS=15) dev/pytest $(INTEROP_CLIENTS)
 interop-cli:
 	dev/pytest $(INTEROP_CLI)
 interop-clouds:
 	dev/pytest tests/backups/test_clouds.py
-fuzz: ## fuzz each parser for SECONDS=2, or 5 with FULL=yes (PARSERS='patch cursor': only those)
+fuzz: ## fuzz each parser for SECONDS=2, or 5 with SIZE=full (PARSERS='patch cursor': only those)
 	@dev/preflight rust fuzz
-	@tests/fuzz/run $(or $(SECONDS),$(call unless_full,2),5) $(PARSERS)
+	@tests/fuzz/run $(or $(SECONDS),$(call if_quick,2),5) $(PARSERS)
 integration: ## test the operator against a temporary Kubernetes API server
 	@dev/preflight rust python api interop
 	@dev/cluster/build helm kubectl kube-apiserver kube-controller-manager etcd
@@ -76,29 +75,23 @@ integration: ## test the operator against a temporary Kubernetes API server
 test-api:
 	@dev/cluster/api-server run $(TEST) --no-fail-fast $(call select,$(filter-out fleet,$(INTEGRATION_PROGRAMS))) -- --test-threads=6 $(call skip_slow,api)
 test-fleet:
-	@$(HELM) $(TIERED_TEST) --test fleet -- --test-threads=4 $(call skip_slow,fleet)
+	@$(HELM) $(TEST) --no-fail-fast --test fleet -- --test-threads=4 $(call skip_slow,fleet)
 test-access: programs
 	dev/cargo build --bin secret-client
 	dev/pytest tests/access
 test-manifests:
 	@dev/cluster/api-server run dev/pytest tests/compat/tests/api
 
-SMOKE_TESTS := keys::tenant_serves_put_get_and_delete limits::limits_are_enforced_and_editable \
-	failover::killed_primary_loses_no_writes rollouts::members_restart_on_request scaling::a_member_that_lost_its_volume_is_replaced \
-	access::pod_uses_tls_and_its_service_account_until_the_grant_is_removed \
-	redis::redis_url_runs_a_script_on_both_shards guides::a_wrong_delete_is_undone_while_another_tenant_is_served \
-	backups::drill_passes_and_a_stopped_backup_is_not_current
-smoke: programs ## run the main e2e tests on kind: create, limits, failover, rollout, lost volume, access, backup, restore, uninstall
-	@dev/steps smoke-cluster smoke-e2e smoke-uninstall
-smoke-suites:
-	@dev/steps smoke-cluster
-	@dev/steps --keep-going smoke-e2e+smoke-cli smoke-uninstall
-smoke-cluster:
-	@$(CLUSTER_STEPS) cluster-up images load install probe s3
+SMOKE_TESTS := keys::tenant_serves_put_get_and_delete failover::killed_primary_loses_no_writes rollouts::members_restart_on_request \
+	guides::a_wrong_delete_is_undone_while_another_tenant_is_served \
+	$(call unless_quick,limits::limits_are_enforced_and_editable scaling::a_member_that_lost_its_volume_is_replaced \
+	access::pod_uses_tls_and_its_service_account_until_the_grant_is_removed redis::redis_url_runs_a_script_on_both_shards \
+	backups::drill_passes_and_a_stopped_backup_is_not_current)
+smoke: programs ## run the main e2e tests on kind: keys, failover, rollout, restore, uninstall (SIZE=full: also limits, lost volume, access, Redis, S3)
+	@$(CLUSTER_STEPS) cluster-up images load install probe $(call unless_quick,s3)
+	@dev/steps --keep-going smoke-e2e smoke-uninstall
 smoke-e2e:
-	@dev/cluster/run dev/expect-tests $(words $(SMOKE_TESTS)) $(TEST) --test e2e -- --test-threads=3 --exact $(SMOKE_TESTS)
-smoke-cli:
-	@dev/cluster/run dev/pytest cli/tests/kind $(subst --skip,--deselect,$(call skip_slow,kind))
+	@dev/cluster/run dev/expect-tests $(words $(SMOKE_TESTS)) $(TEST) --test e2e -- --test-threads=4 --exact $(SMOKE_TESTS)
 smoke-uninstall:
 	@dev/cluster/run dev/expect-tests 1 $(TEST) --test uninstall -- --exact uninstalling_the_operator_leaves_data_alone
 e2e: programs ## run all end-to-end tests on kind, with freshly built images
@@ -116,17 +109,22 @@ test-operator: fleet-programs ## test the operator under crashes at every write,
 test-scale: fleet-programs ## measure the operator's memory, CPU, writes and latency (CLUSTERS=500 TENANTS=10000 FOREIGN=5000; IDLE=60 s)
 	ulimit -n "$$(ulimit -Hn)"; KVFLEET_CLUSTERS=$(or $(CLUSTERS),500) KVFLEET_TENANTS=$(or $(TENANTS),10000) KVFLEET_FOREIGN=$(or $(FOREIGN),5000) KVFLEET_IDLE_SECONDS=$(or $(IDLE),$(REST),60) $(FLEET) scale::
 
-test-model: programs ## compare every read of three members with a model (KVFLEET_SEED=0, KVFLEET_SEEDS=1; FULL=yes: for 10 min)
+test-model: programs ## compare every read of three members with a model (KVFLEET_SEED=0, KVFLEET_SEEDS=1; SIZE=full: for 10 min)
 	dev/cargo build --bin model-client
-	$(call if_full,KVFLEET_SECONDS=600) dev/pytest tests/model --capture=no
+	$(call unless_quick,KVFLEET_SECONDS=600) dev/pytest tests/model --capture=no
 test-moves: programs ## test moves of tenants between shards, without Kubernetes
 	dev/pytest tests/moves
 test-redis: programs ## test the Redis port, also against a real Redis
+	@dev/tool redis-7.0 redis-cli redis-benchmark > /dev/null
 	dev/pytest tests/redis
+test-redis-alone: programs
+	dev/pytest tests/redis -m 'not needs_redis'
+test-redis-compared: programs
+	dev/pytest tests/redis -m needs_redis
 test-redis-libraries: programs ## test the Redis port with libraries from PyPI, npm, Go and Maven, also during a failover
 	dev/pytest tests/redis/libraries
 test-backups: programs ## test ambiguous restores, damaged objects and failing buckets
-	$(call if_full,KVFLEET_FLIPS=200 KVFLEET_STALL_SECONDS=60 KVFLEET_INCREMENTS=500000 KVFLEET_TENANTS=1000) dev/pytest tests/backups -k 'not test_clouds'
+	$(call unless_quick,KVFLEET_FLIPS=200 KVFLEET_STALL_SECONDS=60 KVFLEET_INCREMENTS=500000 KVFLEET_TENANTS=1000) dev/pytest tests/backups -k 'not test_clouds'
 
 test-clients: programs ## test the REST API, the Python client, and the surface, accounts and backups of each release
 	dev/pytest clients/tests tests/rest $(INTEROP_CLIENTS:%=--ignore=%) tests/compat/tests --ignore=tests/compat/tests/api
@@ -137,8 +135,12 @@ test-cli-servers: programs ## test kubectl kv against an API server, its importe
 	@dev/preflight python api browser
 	@dev/cluster/build kubectl kube-apiserver etcd
 	dev/pytest cli/tests/{api,stores,browser}
+test-cli-api: programs
+	@dev/cluster/build kubectl kube-apiserver etcd
+	dev/pytest cli/tests/api
 test-cli-kind: programs ## test kubectl kv and its documented examples on kind
-	@dev/steps smoke-cluster smoke-cli
+	@$(CLUSTER_STEPS) cluster-up images load install probe s3
+	@dev/cluster/run dev/pytest cli/tests/kind $(subst --skip,--deselect,$(call skip_slow,kind))
 
 test-compat-clients: ## test the Rust and Python clients of each release in tests/compat/releases against this kvnode
 	dev/cargo build --bin kvnode
@@ -159,32 +161,34 @@ test-arm64: ## cross-compile kvnode for arm64 and test it under emulation (needs
 	@dev/images/arm64
 
 # Three processes in network namespaces, under faults. Needs root. Each run prints its seed, and KVFLEET_SEED repeats it.
-FAULTS := $(TEST) --test faults --
-faults: $(or $(call if_full,test-faults),fault-cases) ## kill, freeze and partition real processes, and cut their power (needs root; FULL=yes: for 90 min)
-fault-cases:
+LONG_RUN = $(call if_long,KVNODE_BIN=$(BUILT)/release/kvnode KVBACKUP_BIN=$(BUILT)/release/kvbackup KVFLEET_ENFORCE_LIMITS=1)
+# build_program PACKAGE,PROGRAM
+build_program = $(or $(call if_long,$(RELEASE) -p $(1)),dev/cargo build) --bin $(2)
+faults: ## kill, freeze and partition real processes, and cut their power (needs root; SIZE=long: for 90 min)
 	@dev/preflight rust faults
-	dev/cargo build --bin kvnode --bin kvbackup
-	@$(call unless_full,KVFLEET_QUICK=1) $(FAULTS) --test-threads=4 $(call skip_slow,faults)
-test-faults:
-	$(RELEASE) -p kvfleet-node --bin kvnode
-	$(RELEASE) -p kvfleet-backup --bin kvbackup
-	KVNODE_BIN=$(BUILT)/release/kvnode KVBACKUP_BIN=$(BUILT)/release/kvbackup \
-	  KVFLEET_ENFORCE_LIMITS=1 KVFLEET_FULL=1 $(FAULTS) --nocapture --test-threads=1
+	$(call build_program,kvfleet-node,kvnode)
+	$(call build_program,kvfleet-backup,kvbackup)
+	@$(LONG_RUN) $(TEST) --test faults -- $(or $(call if_long,--nocapture --test-threads=1),--test-threads=4) $(call skip_slow,faults)
 
 # Two versions in one group: the last release of tests/compat/releases and this one. KVFLEET_SEED repeats a round.
 UPGRADE := $(TEST) --test upgrade -- --nocapture --test-threads=1
+# The releases before the last that allow a rolling upgrade. Each gets one round.
+OLDER_RELEASES = $(shell awk '/^[0-9]/ && $$1 != "0.1.0" {if (last) print last; last = $$1}' tests/compat/releases)
+upgrade: $(call if_long,test-upgrade-cluster) ## test an upgrade from the previous release (needs root; SIZE=full: from every release; SIZE=long: ROUNDS=20, and on kind)
+	@dev/preflight rust faults
+	dev/cargo build --bin kvnode
+	$(call if_long,$(call build_program,kvfleet-node,kvnode))
+	$(LONG_RUN) $(ROUNDS:%=KVFLEET_UPGRADES=%) $(SECONDS:%=KVFLEET_MIXED_SECONDS=%) $(UPGRADE) $(call skip_slow,upgrade)
+	$(call unless_quick,for release in $(OLDER_RELEASES); do KVFLEET_SIZE=full KVFLEET_RELEASE=$$release $(UPGRADE) previous_release_and; done)
+# Names of earlier releases.
+test-faults test-upgrade: test-%:
+	@$(MAKE) SIZE=long $*
 # On disk, also under dev/in-memory: a fault must be able to interrupt a flush.
 # Each suite saturates two cores, so they run one after the other.
 faults-and-upgrade:
-	@TMPDIR=/tmp dev/steps --keep-going fault-cases+previous-release upgrade-cases
+	@TMPDIR=/tmp dev/steps --keep-going faults+previous-release upgrade
 previous-release:
 	@dev/before "$$(awk 'END {print $$2}' tests/compat/releases)"
-upgrade: upgrade-cases $(call if_full,test-upgrade) ## test an upgrade from the previous release (needs root; FULL=yes: from every release, also on kind, for 70 min)
-upgrade-cases:
-	@dev/preflight rust faults
-	dev/cargo build --bin kvnode
-	$(UPGRADE) $(call skip_slow,upgrade)
-	[ $(FULL) = no ] || KVFLEET_RELEASE=0.2.0 $(UPGRADE) previous_release_and
 test-upgrade-cluster: ## upgrade chart, operator and members from each release on kind (RELEASES=0.1.0: only that release)
 	@$(CLUSTER_STEPS) cluster-up images load probe s3
 	@for release in $(or $(RELEASES),$$(awk '/^[0-9]/ {print $$1}' tests/compat/releases)); do \
@@ -193,12 +197,9 @@ test-upgrade-cluster: ## upgrade chart, operator and members from each release o
 	  [[ $$release = 0.[12].0 ]] || KUBECONFIG="$(OWN_KUBECONFIG)" dev/cluster/load localhost/kvfleet-backup:"$$release"; \
 	  KVFLEET_ENFORCE_LIMITS=1 KVFLEET_RELEASE=$$release dev/cluster/run $(TEST) --test cluster_upgrade -- --nocapture; \
 	done
-test-upgrade: test-upgrade-cluster
-	$(RELEASE) -p kvfleet-node --bin kvnode
-	KVNODE_BIN=$(BUILT)/release/kvnode KVFLEET_ENFORCE_LIMITS=1 KVFLEET_FULL=1 $(ROUNDS:%=KVFLEET_UPGRADES=%) $(SECONDS:%=KVFLEET_MIXED_SECONDS=%) $(UPGRADE)
 
-test-simulation: ## run the deterministic cluster simulation (SEEDS=12, or 60 with FULL=yes; SEED=7: replay one seed)
-	$(call unless_full,SEEDS=$(or $(SEEDS),12)) dev/expect-tests 1 $(TEST) --quiet --lib raft::tests::simulation:: -- --nocapture
+test-simulation: ## run the deterministic cluster simulation (SEEDS=12, or 60 with SIZE=full; SEED=7: replay one seed)
+	$(call if_quick,SEEDS=$(or $(SEEDS),12)) dev/expect-tests 1 $(TEST) --quiet --lib raft::tests::simulation:: -- --nocapture
 
 test-lost-cluster: ## delete a temporary kind cluster, and recover its tenants in a new one from the bucket's files and the key
 	@dev/preflight rust backup cluster disk=10

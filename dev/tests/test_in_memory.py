@@ -25,7 +25,7 @@ def test_directory_is_removed_after_a_failure(tmp_path):
     assert (used.parent, used.exists()) == (Path("/dev/shm"), False)
 
 
-@pytest.mark.parametrize(("free_gib", "variables"), [(7, {}), (8, {"FULL": "yes"}), (8, {"TMPDIR": "."})])
+@pytest.mark.parametrize(("free_gib", "variables"), [(7, {}), (8, {"KVFLEET_SIZE": "full"}), (8, {"TMPDIR": "."})])
 def test_disk_is_used_with_little_memory_or_on_request(tmp_path, free_gib, variables):
     assert temporary_directory(tmp_path, free_gib, **variables) == variables.get("TMPDIR", "")
     assert (tmp_path / "data").exists()

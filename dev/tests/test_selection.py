@@ -21,7 +21,7 @@ def test_every_test_program_has_a_unique_name_and_one_target():
     # A dry run of test-nodes would not be dry: make runs recipe lines that call $(MAKE).
     selected = ["nodes"]
     for target in TARGETS:
-        selected += set(re.findall(r"--test (\w+)", output("make", "--dry-run", target, "FULL=no")))
+        selected += set(re.findall(r"--test (\w+)", output("make", "--dry-run", target, "SIZE=quick")))
     assert sorted(selected) == sorted(programs)
     assert len(set(programs)) == len(programs)
 
@@ -47,9 +47,17 @@ def test_too_few_tests_fail_the_run(count, script, status, error):
 
 
 def test_only_a_quick_run_leaves_out_cases():
-    targets = ["test-libraries", "test-processes", "test-fleet", "test-api", "faults", "upgrade", "smoke-cli"]
-    quick, full = (output("make", "--dry-run", *targets, f"FULL={setting}") for setting in ("no", "yes"))
+    targets = ["test-libraries", "test-processes", "test-fleet", "test-api", "faults", "upgrade", "test-cli-kind"]
+    quick, full = (output("make", "--dry-run", *targets, f"SIZE={size}") for size in ("quick", "full"))
     slow = re.findall(r"^\w+ (\S+)$", (ROOT / "dev/slow-tests.txt").read_text(), re.MULTILINE)
     assert slow
-    for option in ["KVFLEET_QUICK", *(f" {name}" for name in slow)]:
-        assert option in quick and option not in full
+    for name in slow:
+        assert f" {name}" in quick and f" {name}" not in full
+
+
+def test_no_program_has_unit_tests():
+    """The make targets run only the unit tests of libraries."""
+    packages = json.loads(output("cargo", "metadata", "--no-deps", "--format-version=1"))["packages"]
+    sources = [Path(target["src_path"]) for package in packages for target in package["targets"] if target["kind"] == ["bin"]]
+    assert sources
+    assert [source for source in sources if re.search(r"#\[(cfg\(test|(tokio::)?test)", source.read_text())] == []

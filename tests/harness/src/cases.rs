@@ -1,17 +1,31 @@
 //! The number of seeds or repetitions of a test.
 
-/// Returns `quick` if `KVFLEET_QUICK` is 1, as in `make test` and CI. `make test-all`, the mutants and plain `cargo test` get `full`.
-pub fn count<T>(quick: T, full: T) -> T {
-    if std::env::var_os("KVFLEET_QUICK").is_some_and(|value| value == "1") {
-        quick
-    } else {
-        full
+/// The size of a test run, which `make SIZE=…` passes in `KVFLEET_SIZE`.
+#[derive(PartialEq)]
+enum RunSize {
+    Quick,
+    Full,
+    Long,
+}
+
+/// Defaults to `Full`, so that a plain `cargo test` loses no case.
+fn run_size() -> RunSize {
+    match &*std::env::var_os("KVFLEET_SIZE").unwrap_or_default().to_string_lossy() {
+        "quick" => RunSize::Quick,
+        "full" | "" => RunSize::Full,
+        "long" => RunSize::Long,
+        other => panic!("KVFLEET_SIZE is {other:?}: use quick, full or long"),
     }
 }
 
-/// Returns a size of a fault or upgrade test: the value of `name` if that is set, `full` if `KVFLEET_FULL` is 1, and otherwise `default`.
-pub fn size(name: &str, default: usize, full: usize) -> usize {
-    let fallback = if variable("KVFLEET_FULL") == Some(1) { full } else { default };
+/// Returns `quick` in a quick run, as in `make test` and CI, and otherwise `full`.
+pub fn count<T>(quick: T, full: T) -> T {
+    if run_size() == RunSize::Quick { quick } else { full }
+}
+
+/// Returns a size of a fault or upgrade test: the value of `name` if that is set, `long` in a long run, and otherwise `default`.
+pub fn size(name: &str, default: usize, long: usize) -> usize {
+    let fallback = if run_size() == RunSize::Long { long } else { default };
     variable(name).map_or(fallback, |size| size as usize)
 }
 

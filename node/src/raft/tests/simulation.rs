@@ -3,8 +3,8 @@
 //!
 //! [`Group`](crate::raft::Group), openraft, the log down to [`Disk`](crate::log::Disk), the transport above its sockets, and the state
 //! machine down to [`Store`](crate::storage::Store) are the real code. The layers below them (`log::disk::fake`, `store`, turmoil's
-//! sockets), threads (run as tasks) and the wall clock are simulated. HTTP, TLS, fjall and the file system are covered by `make
-//! test-faults` instead.
+//! sockets), threads (run as tasks) and the wall clock are simulated. HTTP, TLS, fjall and the file system are covered by
+//! `make faults` instead.
 //!
 //! `SEED=7 make test-simulation` runs one seed and prints its trace. `SEEDS=2000` runs that many seeds.
 

@@ -1,6 +1,6 @@
 //! Upgrade tests: the previous release and this version run in one group, under load and faults.
 //!
-//! A test runs `KVFLEET_UPGRADES` rounds, in each of which the group has mixed versions for `KVFLEET_MIXED_SECONDS`. `KVFLEET_FULL=1`
+//! A test runs `KVFLEET_UPGRADES` rounds, in each of which the group has mixed versions for `KVFLEET_MIXED_SECONDS`. `KVFLEET_SIZE=long`
 //! raises the defaults of both. Every round prints its seed. `KVFLEET_SEED` repeats the same member order and the same faults, though not
 //! the same interleaving. The requirements are those of the fault tests (CONTRIBUTING.md).
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]

@@ -1,0 +1,16 @@
+# The size of a test run (CONTRIBUTING.md, "Test tiers"). Tests and scripts read it from KVFLEET_SIZE.
+#   SIZE=quick   fewer seeds and rounds, and none of the tests in dev/slow-tests.txt
+#   SIZE=full    every test, with all its cases
+#   SIZE=long    the same, and the fault and upgrade tests run many more rounds, with release builds and their wall-clock limits
+# Cross toolchains and conda set SIZE in the environment to the path of size(1). FULL=yes is how release 0.4.0 spells SIZE=long.
+GIVEN_SIZE := $(if $(findstring environment,$(origin SIZE)),$(filter quick full long,$(SIZE)),$(SIZE))
+REQUESTED_SIZE := $(strip $(or $(GIVEN_SIZE),$(KVFLEET_SIZE),$(if $(filter yes,$(FULL)),long)))
+$(if $(filter __ _quick_ _full_ _long_,_$(REQUESTED_SIZE)_),,$(error the test size is "$(REQUESTED_SIZE)": use SIZE=quick, SIZE=full or SIZE=long))
+export override KVFLEET_SIZE := $(or $(REQUESTED_SIZE),quick)
+
+if_quick = $(if $(filter quick,$(KVFLEET_SIZE)),$(1))
+unless_quick = $(if $(filter quick,$(KVFLEET_SIZE)),,$(1))
+if_long = $(if $(filter long,$(KVFLEET_SIZE)),$(1))
+skip_slow = $(call if_quick,$(shell awk '$$1 == "$(1)" {print "--skip", $$2}' dev/slow-tests.txt))
+# For the targets whose default is SIZE=full.
+FULL_BY_DEFAULT := $(or $(REQUESTED_SIZE),full)

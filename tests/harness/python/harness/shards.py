@@ -100,7 +100,8 @@ class Shard(Group):
         }
 
     def start(self, member):
-        member.start(self.command(member), env=os.environ | {"LD_PRELOAD": str(self.cluster.resolver)})
+        libraries = f"{self.cluster.resolver} {os.environ.get('LD_PRELOAD', '')}"
+        member.start(self.command(member), env=os.environ | {"LD_PRELOAD": libraries})
 
     def member(self):
         """Returns the first running member."""
@@ -147,7 +148,7 @@ class Shards:
 
     def __enter__(self):
         self.directory.mkdir(parents=True, exist_ok=True)
-        self.cluster_id, self.resolver = output(*self.program, "certs", "--out", self.certs), build_resolver(self.directory)
+        self.cluster_id, self.resolver = self.write_certs(), build_resolver(self.directory)
         self.http = self.stack.enter_context(httpx.Client(trust_env=False, timeout=TIMEOUT))
         self.ports = free_ports(2)
         for port in self.ports:
@@ -172,6 +173,10 @@ class Shards:
     def members(self):
         return [member for shard in self.shards for member in shard.members]
 
+    def write_certs(self, *flags):
+        """Returns the cluster's id."""
+        return output(*self.program, "certs", "--out", self.certs, *flags)
+
     def resize(self, count):
         """Adds empty shards, or deletes the highest ones with their data."""
         self.set_access(shards=count)
@@ -195,10 +200,11 @@ class Shards:
                 if member.process:
                     checked(shard.call("GET", "access", member=member))
 
-    def new_tenant(self, shard=0, name=None, **limits):
+    def new_tenant(self, shard=0, name=None, uid=None, **limits):
         """Creates a tenant, whose requests go to its first shard. `limits` are those of the admin API, such as `quotaKeys=3`."""
         name = name or f"tenant-{next(self.numbers)}"
-        config = {"uid": str(uuid.uuid4()), "owner": f"test/{name}", "generation": 1, "clusterGeneration": 1, "credentialGeneration": 1}
+        uid = uid or str(uuid.uuid4())
+        config = {"uid": uid, "owner": f"test/{name}", "generation": 1, "clusterGeneration": 1, "credentialGeneration": 1}
         report = checked(self[shard].call("PUT", f"tenants/{name}", json=config | {"limits": LIMITS | limits, "access": ACCESS}))
         claims = {"iss": self.cluster_id, "sub": name, "shard": shard, "tid": report["id"], "gen": 1, "iat": report["credentialIssuedAt"]}
         admin = self.sign(claims | {"scope": "", "grant": "admin", "rev": report["grantRevisions"]["admin"]})

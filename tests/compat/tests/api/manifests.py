@@ -27,11 +27,18 @@ VALID = {
     ("from", "repository"): {"volume": {"claimName": "backups"}},
     ("spec", "from"): {"backupRef": "prod"},
     ("s3",): {"bucket": "backups", "credentialsSecret": "s3"},
+    ("azure",): {"account": "acme", "container": "backups", "credentialsSecret": "azure"},
+    ("gcs",): {"bucket": "backups", "credentialsSecret": "gcs"},
+    ("proxy",): {"url": "http://proxy.example.org:3128"},
+    ("serverSideEncryption",): {"algorithm": "aws:kms"},
     ("grants", 0): {"name": "web", "admin": True, "secretName": "web"},
 }
 #: The sibling that a field replaces.
 REPLACES = {
     "s3": "volume",
+    "azure": "volume",
+    "gcs": "volume",
+    "urlSecret": "url",
     "repository": "backupRef",
     "workloadIdentity": "credentialsSecret",
     "rules": "admin",

@@ -11,11 +11,13 @@ from harness.group import Group
 from harness.programs import RELEASES, output
 
 HIGHEST_RATE = {"requestsPerSecond": 1_000_000, "burst": 1_000_000, "bytesPerSecond": None}
+#: The releases whose client programs are built and run.
+VERSIONS = list(RELEASES)[-1:] if os.environ.get("KVFLEET_SIZE") == "quick" else list(RELEASES)
 
 
 @pytest.fixture(scope="session")
 def programs():
-    return Path(output("tests/compat/clients/build"))
+    return Path(output("tests/compat/clients/build", *VERSIONS))
 
 
 def run(programs, version, variant, kvnode, directory):
@@ -27,12 +29,12 @@ def run(programs, version, variant, kvnode, directory):
 
 
 @pytest.mark.parametrize("variant", ["release", "current"])
-@pytest.mark.parametrize("version", RELEASES)
+@pytest.mark.parametrize("version", VERSIONS)
 def test_rust_program_works_with_todays_member(programs, tmp_path, version, variant):
     assert run(programs, version, variant, members.program(tmp_path), tmp_path)["rateLimit"] == HIGHEST_RATE
 
 
-@pytest.mark.parametrize("version", [version for version in RELEASES if version != "0.1.0"])
+@pytest.mark.parametrize("version", [version for version in VERSIONS if version != "0.1.0"])
 def test_python_client_passes_its_own_scenarios_with_todays_member(tmp_path, version):
     # After 0.3.0, a release's fixtures are in its harness.
     paths = output("git", "ls-tree", "--name-only", RELEASES[version], "clients", "tests").split()
@@ -49,11 +51,11 @@ def test_python_client_passes_its_own_scenarios_with_todays_member(tmp_path, ver
     subprocess.run([sys.executable, "-m", "pytest", "--quiet", *plugins, "test_conformance.py"], cwd=tests, env=environment, check=True)
 
 
-@pytest.mark.parametrize("version", RELEASES)
+@pytest.mark.parametrize("version", VERSIONS)
 def test_todays_rust_client_works_with_an_earlier_member(programs, tmp_path, version):
     built = os.environ.get("KVNODE_RELEASES")
     kvnode = f"{built}/kvnode-{version}" if built else output("dev/before", RELEASES[version])
-    for written_for in list(RELEASES)[: list(RELEASES).index(version) + 1]:
+    for written_for in VERSIONS[: VERSIONS.index(version) + 1]:
         limits = run(programs, written_for, "current", [kvnode], tmp_path / written_for)
         if written_for == "0.1.0":
             # That program puts the default limits.

@@ -1,6 +1,7 @@
 """Lists the public surface of one version, one item per line: `surface.py SOURCE_TREE KVNODE`.
 
-Routes, the OpenAPI document and the node's metrics come from a running member. The other items come from the version's files.
+Routes, the OpenAPI document, the node's metrics and the Redis commands come from a running member. The other items come from the version's
+files.
 """
 
 import contextlib
@@ -13,6 +14,8 @@ from pathlib import Path
 import httpx
 import yaml
 from harness.group import Group
+from harness.redis_group import Tenant
+from harness.redis_wire import Wire
 
 METHODS = ("GET", "PUT", "POST", "PATCH", "DELETE")
 
@@ -22,6 +25,9 @@ def of(tree, kvnode):
     # Releases before 0.3.0 have neither program.
     if (tree / "cli").is_dir():
         items |= {*commands(Path(kvnode).with_name("kvbackup")), *commands(Path(kvnode).with_name("kubectl-kv")), *exit_codes(tree)}
+    # Releases before 0.4.0 have no Redis port.
+    if (tree / "lib/redis").is_dir():
+        items |= {*redis_commands(kvnode)}
     with running(kvnode) as ports:
         items |= {*routes(tree, ports), *openapi(ports["data"]), *metrics(ports["metrics"])}
     return sorted(items)
@@ -176,6 +182,13 @@ def metrics(port):
     for name, labels in re.findall(r"^(\w+)(?:\{(.*)\})? ", port.get("/metrics").text, re.MULTILINE):
         yield f"metric kvnode {name}"
         yield from (f"metric kvnode {name} {label}" for label in re.findall(r'(\w+)="', labels))
+
+
+def redis_commands(kvnode):
+    """Yields the commands in the table from which the member dispatches."""
+    with tempfile.TemporaryDirectory() as home, Group(Path(home), grant=None, program=[kvnode], redis=True) as group:
+        wire = Wire(Tenant("acme", group.token(), ()).through(group.members[0]))
+        yield from (f"redis {name.decode().upper()}" for name, *_ in wire("COMMAND"))
 
 
 if __name__ == "__main__":

@@ -1,37 +1,15 @@
 """The accounts and backups that each release has written (tests/compat/make-data) work in this version, at the time of their recording."""
 
 import json
-import subprocess
-import time
 
 import pytest
 from compat import accounts
 from compat.lone_member import FORMATION, PROVISIONING, Member
-from harness.programs import RELEASES, ROOT, built
+from compat.recording import as_recorded
+from harness.programs import RELEASES, built
 
 # Earlier releases have neither.
 pytestmark = pytest.mark.parametrize("release", [version for version in RELEASES if version not in ("0.1.0", "0.2.0")])
-
-
-@pytest.fixture
-def unpack(release, tmp_path, monkeypatch, shifted):
-    def unpack(name):
-        recorded = json.loads((ROOT / "tests/compat" / release / f"{name}.json").read_text())
-        subprocess.run(["tar", "-xzf", ROOT / "tests/compat" / release / f"{name}.tar.gz"], cwd=tmp_path, check=True)
-        for variable, value in shifted(recorded["recordedAt"] + 1 - int(time.time())).items():
-            monkeypatch.setenv(variable, value)
-        return recorded
-
-    return unpack
-
-
-def as_recorded(found, recorded):
-    """Drops the fields that later versions have added."""
-    if isinstance(recorded, dict):
-        return {name: as_recorded(found[name], value) for name, value in recorded.items()}
-    if isinstance(recorded, list):
-        return [as_recorded(*pair) for pair in zip(found, recorded, strict=True)]
-    return found
 
 
 def test_users_tokens_and_sessions_keep_their_rights(unpack, tmp_path):

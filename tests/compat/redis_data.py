@@ -1,0 +1,98 @@
+"""Writes and reads Redis keys of every type through the Redis port."""
+
+import hashlib
+from dataclasses import dataclass
+from typing import Any
+
+from harness.redis_wire import Wire, encode
+
+ADD = {"string": "SET", "hash": "HSET", "list": "RPUSH", "set": "SADD", "zset": "ZADD"}
+READ = {"string": ["GET"], "hash": ["HGETALL"], "list": ["LRANGE", 0, -1], "set": ["SMEMBERS"], "zset": ["ZRANGE", 0, -1, "WITHSCORES"]}
+#: In byte order. U+F701 is in the range to which binary data is escaped.
+ELEMENTS = [b"", bytes(range(256)), b'"\\\r\n', b"007", "grüß".encode(), "\uf701".encode(), b"\xff\xfe"]
+SCORES = [b"-inf", b"-1.5", b"0", b"0", b"0.10000000000000001", b"9007199254740992", b"inf"]
+
+
+@dataclass
+class Value:
+    type: str
+    #: The reply of the command in `READ`. A string is a list of one.
+    words: list[bytes]
+    #: In Unix milliseconds, or -1.
+    expires_at: int = -1
+
+
+#: The values by database and key.
+Keys = dict[tuple[int, bytes], Value]
+
+
+def interleave(first: list[bytes], second: list[bytes]) -> list[bytes]:
+    return [word for pair in zip(first, second, strict=True) for word in pair]
+
+
+def small(prefix: str, expires_at: int) -> Keys:
+    """Returns each type in database 0, and with a binary key and a TTL in another database."""
+    contents = [
+        (1, "string", [bytes(range(256))]),
+        (1, "hash", interleave(ELEMENTS, ELEMENTS[::-1])),
+        (2, "list", ELEMENTS[::-1] + ELEMENTS),
+        (10, "set", ELEMENTS),
+        (15, "zset", interleave(ELEMENTS, SCORES)),
+    ]
+    keys = {(database, f"{prefix}:text".encode()): Value("string", [f"grüß {database}".encode()]) for database in (0, 1)}
+    for database, name, words in contents:
+        keys[0, f"{prefix}:{name}".encode()] = Value(name, words)
+        keys[database, f"{prefix}:{name}".encode() + b"\x00\xff"] = Value(name, words, expires_at)
+    return keys
+
+
+def large(count: int, expires_at: int) -> Keys:
+    """Returns a collection of each type. Each of its `count` elements counts as 256 bytes towards the size limit."""
+
+    def elements(size: int) -> list[bytes]:
+        # The escapes of the two binary bytes add four bytes.
+        return [(b"%04d\x00\xff" % number).ljust(size - 4, b".") for number in range(count)]
+
+    scores = [b"%d.5" % (1000 + number) for number in range(count)]
+    return {
+        (0, b"large:hash"): Value("hash", interleave(elements(10), elements(240)), expires_at),
+        (0, b"large:list"): Value("list", elements(256)[::-1]),
+        (3, b"large:set"): Value("set", elements(253)),
+        (3, b"large:zset"): Value("zset", interleave(elements(246)[::-1], scores), expires_at),
+    }
+
+
+def call(wire: Wire, *words: object) -> Any:
+    """Fails if the reply is an error."""
+    reply = wire(*words)
+    assert not isinstance(reply, str) or reply.startswith(("+", ":")), f"{words[:2]}: {reply}"
+    return reply
+
+
+def write(wire: Wire, keys: Keys) -> None:
+    for (database, key), value in keys.items():
+        call(wire, "SELECT", database)
+        # ZADD takes each score before its member.
+        call(wire, ADD[value.type], key, *(value.words[::-1] if value.type == "zset" else value.words))
+        if value.expires_at != -1:
+            call(wire, "PEXPIREAT", key, value.expires_at)
+
+
+def read(wire: Wire) -> Keys:
+    """Returns all keys of all databases."""
+    keys = {}
+    for database in range(16):
+        call(wire, "SELECT", database)
+        for key in call(wire, "KEYS", "*"):
+            name = call(wire, "TYPE", key)[1:]
+            command, *arguments = READ[name]
+            reply = call(wire, command, key, *arguments)
+            keys[database, key] = Value(name, [reply] if name == "string" else reply, int(call(wire, "PEXPIRETIME", key)[1:]))
+    return keys
+
+
+def digests(keys: Keys) -> dict[str, str]:
+    return {
+        f"{database} {key!r}": f"{value.type} {len(value.words)} {value.expires_at} {hashlib.sha256(encode(*value.words)).hexdigest()}"
+        for (database, key), value in keys.items()
+    }

@@ -1,0 +1,81 @@
+"""Runs the programs of any release since 0.4.0 as shards of one member, to record their data or to open what was recorded."""
+
+import hashlib
+import json
+import signal
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote
+
+from compat import redis_data
+from harness.programs import TIMEOUT
+from harness.redis_wire import Wire
+from harness.shards import Shards, Tenant, checked
+
+#: The fields of an exported record that are compared. Later versions may add others.
+FIELDS = ("kind", "content_type", "meta", "revision", "create_revision", "created_at", "updated_at", "expires_at")
+
+
+class Cluster(Shards):
+    """Uses the kvbackup that is beside `kvnode`. With `recorded`, it has the id and the token keys of that recording."""
+
+    def __init__(self, kvnode: Path, home: Path, count: int = 2, recorded: Any = None) -> None:
+        super().__init__(home, count, program=[kvnode])
+        self.backup_program = kvnode.with_name("kvbackup")
+        self.recorded = recorded
+
+    def write_certs(self, *flags: str) -> str:
+        if not self.recorded:
+            return super().write_certs(*flags)
+        cluster_id = super().write_certs(*flags, f"--cluster-id={self.recorded['cluster']}")
+        for name, text in self.recorded["keyFiles"].items():
+            (self.certs / name).write_text(text)
+        return cluster_id
+
+    def recorded_tenant(self, name: str) -> Tenant:
+        """Returns a tenant with its recorded tokens. Its requests go to shard 0."""
+        tokens = self.recorded["tokens"][name]
+        return Tenant(name, tokens["own"], (), tokens["admin"], None, self.http).through(self[0])
+
+    def move_command(self, *arguments: object) -> list[Any]:
+        return [self.backup_program, "move", *arguments, *self.backup_flags()]
+
+    def kvbackup(self, command: str, *flags: str) -> None:
+        """Unlike `run_mover`, passes on the environment, which may shift the clock."""
+        members = self.backup_flags("backup" if command == "run" else "transfer")
+        subprocess.run([self.backup_program, command, *members, *flags], cwd=self.directory, check=True, timeout=4 * TIMEOUT)
+
+    def finish_move(self, name: str) -> None:
+        """Runs the remaining steps of a move to shard 1."""
+        self.kvbackup("move", name, "--to=1", "--linger=0s", "--freeze=1m")
+
+    @contextmanager
+    def stopped(self, number: int = signal.SIGKILL) -> Iterator[None]:
+        """Stops all members with this signal, and starts them at the end of the block."""
+        for member in self.members:
+            member.kill(number)
+        yield
+        for shard in self.shards:
+            shard.resume(*shard.members)
+
+    def reports(self) -> list[Any]:
+        return [{"tenants": checked(shard.call("GET", "tenants")), "moves": shard.moves()} for shard in self.shards]
+
+
+def contents(tenant: Tenant) -> dict[str, dict[str, str]]:
+    """Returns one line with a digest for each key on the Redis port, and for each record on the data port."""
+    *items, end = map(json.loads, tenant.call("GET", "export").content.splitlines())
+    assert end.get("count") == len(items), end
+    records = {}
+    for item in items:
+        value = tenant.call("GET", f"keys/{quote(item['key'])}").raise_for_status().content
+        records[ascii(item["key"])] = " ".join([*(str(item.get(field)) for field in FIELDS), hashlib.sha256(value).hexdigest()])
+    return {"redis": redis_data.digests(redis_data.read(Wire(tenant))), "rest": records}
+
+
+def count_once(tenant: Tenant) -> int:
+    """Increments a counter, always with the same idempotency key."""
+    return int(checked(tenant.call("POST", "counters/once", json={"add": 1}, headers={"Idempotency-Key": '"once"'}))["value"])

@@ -32,15 +32,15 @@ mod write;
 
 pub use accounts::{AccountCall, AccountOptions, AccountVerb, TokenRequest, UserChange};
 pub use action::{Action, CostEstimate, Keys, Verb};
-pub(crate) use admission::admit_blocking;
+pub use admission::admit_blocking;
 pub use admission::{Admission, Identity, SELF_ALIAS};
-pub(crate) use failure::{
+pub use failure::{
     batch_too_large, history_left_behind, is_moving, key_exists, key_not_found, moving, precondition_failed, refusal as refused,
     sweep_incomplete, unauthenticated, unexpected, value_too_large,
 };
 pub use feed::{EventFormat, Feed, FeedEvent, FeedPage, FeedStart};
 pub use memory::{TenantMemory, UNTRACKED_BYTES};
-pub(crate) use moves::HOLD_INTERVAL;
+pub use moves::HOLD_INTERVAL;
 pub use moves::{Presence, TenantRef};
 pub use operations::PatchOptions;
 pub(crate) use principal::no_tenant;

@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn every_parser_handles_its_seed_corpus() {
-        let seeds = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/fuzz/seeds");
+        let seeds = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fuzz/seeds");
         let mut folders = fs::read_dir(&seeds).unwrap().count();
         for (name, parse) in parsers() {
             let files: Vec<_> = fs::read_dir(seeds.join(name))

@@ -21,8 +21,8 @@ mod server;
 mod tests;
 
 pub use port::DataPort;
-pub(crate) use request::caller::{Caller, by_search, by_token, claimed_tenant};
+pub use request::caller::{Caller, by_search, by_token, claimed_tenant};
 pub use server::{PortTls, Server, ServerAborter, serve, serve_with_tls};
-pub(crate) use server::{starts_with_tls, watchdog};
+pub use server::{starts_with_tls, watchdog};
 #[cfg(any(test, fuzzing))]
 pub(crate) use {request::fuzzing, resource::accounts::fuzzing as account_fuzzing};

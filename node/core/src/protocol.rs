@@ -3,9 +3,9 @@
 pub(crate) mod accept;
 pub(crate) mod header_value;
 pub(crate) mod item;
-pub(crate) mod json;
+pub mod json;
 pub(crate) mod legacy_client;
 pub mod problem;
 pub(crate) mod sink;
 pub(crate) mod time;
-pub(crate) mod trace_id;
+pub mod trace_id;

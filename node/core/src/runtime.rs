@@ -3,17 +3,14 @@
 //!
 //! The simulation (`raft/tests/simulation`) substitutes an implementation with a single thread, pausable processes and skewed clocks.
 
-pub mod cgroup;
-pub mod descriptors;
 mod machine;
-pub mod memory;
 #[cfg(all(test, tokio_unstable))]
 pub(crate) mod simulated;
 mod threads;
 
+pub use kvfleet_node_state::resources::{cgroup, descriptors, lower_priority, memory};
 #[cfg(not(all(test, tokio_unstable)))]
 pub(crate) use machine::{blocking, run_on_raft, spawn, thread, wall_ms};
 #[cfg(all(test, tokio_unstable))]
 pub(crate) use simulated::{blocking, run_on_raft, spawn, thread, wall_ms};
 pub use threads::Runtimes;
-pub(crate) use threads::{lower_priority, lower_priority_of};

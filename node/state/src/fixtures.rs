@@ -1,9 +1,6 @@
 //! Values and assertions that the tests of several layers share.
 
-use std::{
-    path::Path,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use kvfleet_api::tenant::{RateLimit, TenantConfig, TenantLimits};
@@ -11,10 +8,10 @@ use kvfleet_api::tenant::{RateLimit, TenantConfig, TenantLimits};
 use crate::state::{Condition, Kind, Put, Ttl};
 
 /// Generous timeout for steps that take milliseconds on an idle machine.
-pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(30);
+pub const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Polls `condition` until it holds. Panics after [`TEST_TIMEOUT`].
-pub(crate) async fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
+pub async fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + TEST_TIMEOUT;
     while !condition() {
         assert!(Instant::now() < deadline, "timed out waiting until {what}");
@@ -23,7 +20,7 @@ pub(crate) async fn eventually(what: &str, mut condition: impl FnMut() -> bool) 
 }
 
 /// Like [`eventually`], but blocks the thread.
-pub(crate) fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
+pub fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + TEST_TIMEOUT;
     while !condition() {
         assert!(Instant::now() < deadline, "timed out waiting until {what}");
@@ -31,23 +28,23 @@ pub(crate) fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     }
 }
 
-pub(crate) fn hex(bytes: &[u8]) -> String {
+pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Compares the samples with a file of this crate that has each name and its bytes in hexadecimal on a line. `KVNODE_BLESS=1` rewrites it.
-pub(crate) fn assert_golden_file<'s>(path: &str, samples: impl Iterator<Item = (&'s str, impl AsRef<[u8]>)>) {
+/// Compares the samples with a file that has each name and its bytes in hexadecimal on a line. `KVNODE_BLESS=1` rewrites it.
+/// `path` is relative to the working directory, which Cargo sets to the crate of the test.
+pub fn assert_golden_file<'s>(path: &str, samples: impl Iterator<Item = (&'s str, impl AsRef<[u8]>)>) {
     let found: String = samples.map(|(name, bytes)| format!("{name}: {}\n", hex(bytes.as_ref()))).collect();
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
     if std::env::var_os("KVNODE_BLESS").is_some() {
-        std::fs::write(&path, &found).unwrap();
+        std::fs::write(path, &found).unwrap();
     }
     let expected = std::fs::read_to_string(path).unwrap_or_default();
     assert_eq!(found, expected, "KVNODE_BLESS=1 dev/cargo test --lib golden");
 }
 
 /// Returns a limit on requests, without one on bytes.
-pub(crate) const fn request_rate(requests_per_second: u64, burst: u64) -> RateLimit {
+pub const fn request_rate(requests_per_second: u64, burst: u64) -> RateLimit {
     RateLimit {
         requests_per_second,
         burst,
@@ -56,13 +53,13 @@ pub(crate) const fn request_rate(requests_per_second: u64, burst: u64) -> RateLi
 }
 
 /// Returns the default limits with `change` applied.
-pub(crate) fn limits(change: impl FnOnce(&mut TenantLimits)) -> TenantLimits {
+pub fn limits(change: impl FnOnce(&mut TenantLimits)) -> TenantLimits {
     let mut limits = TenantLimits::default();
     change(&mut limits);
     limits
 }
 
-pub(crate) fn config(uid: &str, limits: TenantLimits) -> TenantConfig {
+pub fn config(uid: &str, limits: TenantLimits) -> TenantConfig {
     TenantConfig {
         uid: uid.to_owned(),
         owner: "team/acme".to_owned(),
@@ -75,7 +72,7 @@ pub(crate) fn config(uid: &str, limits: TenantLimits) -> TenantConfig {
 }
 
 /// Builds a `Put` with all options at their defaults, for use in `Put { …, ..new_put(key, value) }`.
-pub(crate) fn new_put(key: &str, value: &str) -> Put {
+pub fn new_put(key: &str, value: &str) -> Put {
     Put {
         key: key.to_owned(),
         value: Bytes::copy_from_slice(value.as_bytes()),

@@ -14,15 +14,15 @@ mod batch;
 mod change;
 pub mod codec;
 mod entries;
-#[cfg(any(test, fuzzing))]
+#[cfg(any(feature = "testing", fuzzing))]
 #[allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::type_complexity)]
-pub(crate) mod fuzzing;
+pub mod fuzzing;
 mod level;
 mod machine;
 mod maintenance;
 mod operation;
 mod publisher;
-pub(crate) mod rows;
+pub mod rows;
 pub mod snapshot;
 mod tables;
 mod tenants;
@@ -33,7 +33,7 @@ mod view;
 
 pub use change::{Change, ChangeBatch, ChangeCounts, ChangeKind, ChangeSink};
 pub use codec::DecodeError;
-pub(crate) use entries::refusal::ApplyError;
+pub use entries::refusal::ApplyError;
 pub use entries::{
     command::{Command, Proposal},
     committed::{CommittedEntry, EntryBody},
@@ -45,15 +45,15 @@ pub use entries::{
 pub use level::{Level, LevelSupport};
 pub use machine::Machine;
 pub use maintenance::WorkLimit;
-pub(crate) use operation::checks;
-pub(crate) use operation::parse_counter;
+pub use operation::checks;
+pub use operation::parse_counter;
 pub use operation::{
     Add, CounterResult, Delete, DeleteResult, ListResult, NewValue, OpResponse, Operation, Pop, Push, Put, PutResult, Timed, Update,
     checks::{Condition, Ttl},
 };
 pub use publisher::{KeyWatch, Stopped, Views};
-pub(crate) use rows::list::{for_each as each_element, text_limit as list_text_limit};
-pub(crate) use rows::usage::encode_usage;
+pub use rows::list::{for_each as each_element, text_limit as list_text_limit};
+pub use rows::usage::encode_usage;
 pub use rows::{
     digest::{Checkpoint, Digest},
     list::ListEnd,
@@ -61,9 +61,9 @@ pub use rows::{
     ranges::RangeProgress,
     record::{Header, Kind, MAX_INLINE_BYTES, Record, ValueLocation},
 };
-pub(crate) use tenants::commands::first_level_limits;
+pub use tenants::commands::first_level_limits;
 pub use tenants::{Restored, Tenant, TenantId};
-pub(crate) use view::carried::RowsCursor;
+pub use view::carried::RowsCursor;
 pub use view::{
     View,
     copy::KeyState,

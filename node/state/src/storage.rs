@@ -37,5 +37,5 @@ pub(crate) use merge::merge_rows;
 pub use open_keyspaces::{FORMAT, FORMAT_KEY, check_format};
 pub(crate) use store::TrackedReader;
 pub use store::{BulkLoader, Direction, FlushRequest, KeyRange, Reader, ReopeningReader, Row, RowWrite, Rows, Store, StoreManager};
-#[cfg(test)]
-pub(crate) use write_back::CommitStage;
+#[cfg(any(test, feature = "testing"))]
+pub use write_back::CommitStage;

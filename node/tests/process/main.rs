@@ -33,7 +33,7 @@ mod tenant_isolation;
 #[path = "../../../tests/faults/src/time_limit.rs"]
 mod time_limit;
 mod tls;
-#[path = "../../src/http/tests/tls_client.rs"]
+#[path = "../../core/src/http/tests/tls_client.rs"]
 mod tls_client;
 mod transfers;
 mod unauthenticated;

@@ -1,10 +1,10 @@
-//! libFuzzer entry point for the parser of `kvfleet_node::fuzzing` that `KVFLEET_PARSER` names. An input fails if the parser panics, times
+//! libFuzzer entry point for the parser of `kvfleet_node_core::fuzzing` that `KVFLEET_PARSER` names. An input fails if the parser panics, times
 //! out, or allocates too much memory for the size of the input.
 #![no_main]
 
 use std::sync::OnceLock;
 
-use kvfleet_node::fuzzing::parsers;
+use kvfleet_node_core::fuzzing::parsers;
 use libfuzzer_sys::fuzz_target;
 use peak_alloc::PeakAlloc;
 

@@ -236,7 +236,7 @@ impl App {
 }
 
 /// Authorises an action in `view`. Blocks if the row of an issued token is not cached.
-pub(crate) fn admit_blocking(view: &View, principal: &Principal, action: &Action<'_>) -> Result<Admission, Failure> {
+pub fn admit_blocking(view: &View, principal: &Principal, action: &Action<'_>) -> Result<Admission, Failure> {
     let mut row = principal.cached_row(view);
     if let (None, Some(token)) = (&row, principal.issued())
         && let Some(permissions) = view.credential(principal.claimed_id(), &token.id, &token.hash)?

@@ -17,12 +17,12 @@ fn with_limit(code: Code, limit: u64, detail: impl Into<String>) -> Failure {
 }
 
 /// The value exceeds, or would exceed, the tenant's size limit.
-pub(crate) fn value_too_large(limit: u64) -> Failure {
+pub fn value_too_large(limit: u64) -> Failure {
     with_limit(Code::ValueTooLarge, limit, format!("the value may have at most {limit} bytes"))
 }
 
 /// A batch or a transaction exceeds one of the tenant's limits.
-pub(crate) fn batch_too_large(unit: &str, limit: u64) -> Failure {
+pub fn batch_too_large(unit: &str, limit: u64) -> Failure {
     with_limit(
         Code::BatchTooLarge,
         limit,
@@ -30,14 +30,14 @@ pub(crate) fn batch_too_large(unit: &str, limit: u64) -> Failure {
     )
 }
 
-pub(crate) fn key_exists(current: u64) -> Failure {
+pub fn key_exists(current: u64) -> Failure {
     let detail = format!("the record already exists, at revision {current}; use PUT to overwrite it");
     let Failure(mut problem) = Failure::new(Code::KeyExists, detail);
     problem.current_revision = Some(current);
     Failure(problem)
 }
 
-pub(crate) fn precondition_failed(current: u64) -> Failure {
+pub fn precondition_failed(current: u64) -> Failure {
     let detail = match current {
         0 => "the condition does not hold: the record is absent".to_owned(),
         _ => format!("the condition does not hold: the record has revision {current}; read it again and decide again"),
@@ -51,12 +51,12 @@ pub(crate) fn rate_limited(exceeded: RateExceeded) -> Failure {
     Failure::new(Code::RateLimited, exceeded.to_string())
 }
 
-pub(crate) fn key_not_found() -> Failure {
+pub fn key_not_found() -> Failure {
     Failure::new(Code::KeyNotFound, "there is no such key, or it has expired")
 }
 
 /// The tenant is at its quota and may have expired records, but this request could not find or sweep them within its limits.
-pub(crate) fn sweep_incomplete() -> Failure {
+pub fn sweep_incomplete() -> Failure {
     Failure::new(
         Code::Overloaded,
         "the tenant is at its quota, and too many records have expired at once to find and remove the tenant's own in time; try again",
@@ -72,18 +72,18 @@ pub(super) fn not_applied(failure: Failure) -> Failure {
 const MOVING_POINTER: &str = "tenant";
 
 /// A move has frozen the tenant or taken it away.
-pub(crate) fn moving() -> Failure {
+pub fn moving() -> Failure {
     let detail = "the tenant is moving to another shard, or has just been removed from this one; try again";
     not_applied(Failure::new(Code::Overloaded, detail).pointer(MOVING_POINTER))
 }
 
 /// Whether a request has failed with [`moving`] before it had any effect, so that it can be routed again.
-pub(crate) fn is_moving(problem: &Problem) -> bool {
+pub fn is_moving(problem: &Problem) -> bool {
     problem.code == Code::Overloaded && problem.pointer.as_deref() == Some(MOVING_POINTER) && problem.outcome != Some(Outcome::Unknown)
 }
 
 /// Converts the state machine's refusal of a command on records.
-pub(crate) fn refusal(refusal: Refusal) -> Failure {
+pub fn refusal(refusal: Refusal) -> Failure {
     match refusal {
         Refusal::TenantUnknown => Failure::new(
             Code::TokenInvalid,
@@ -212,7 +212,7 @@ pub(crate) fn refusal(refusal: Refusal) -> Failure {
 }
 
 /// The token is missing, invalid or expired.
-pub(crate) fn unauthenticated(error: AuthError) -> Failure {
+pub fn unauthenticated(error: AuthError) -> Failure {
     let code = match error {
         AuthError::Missing => Code::TokenMissing,
         AuthError::Invalid(_) | AuthError::UnknownIssuerKey => Code::TokenInvalid,
@@ -240,7 +240,7 @@ pub(super) fn unexpected_response(response: &Response) -> Failure {
     unexpected(found)
 }
 
-pub(crate) fn unexpected(found: &str) -> Failure {
+pub fn unexpected(found: &str) -> Failure {
     let detail = format!("the state machine responded with {found}; please report this");
     Failure::new(Code::Internal, detail).outcome(Outcome::Unknown)
 }
@@ -284,7 +284,7 @@ pub(super) fn compacted(oldest: u64, what: &str) -> Failure {
 }
 
 /// A feed's tenant has left the shard, which keeps the history.
-pub(crate) fn history_left_behind() -> Failure {
+pub fn history_left_behind() -> Failure {
     let detail = "the tenant has moved to another shard, without its history. Read the records again (initial=true does it in one \
                   request), and continue from there";
     Failure::new(Code::RevisionCompacted, detail)

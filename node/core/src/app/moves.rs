@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// Interval at which a held request checks its tenant. A subscription to the views would wake it for every write of the shard.
-pub(crate) const HOLD_INTERVAL: Duration = Duration::from_millis(10);
+pub const HOLD_INTERVAL: Duration = Duration::from_millis(10);
 /// Interval at which a tenant without a move is checked for one.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -90,18 +90,18 @@ impl App {
     }
 
     /// Fails if the tenant with this permanent id has left in `view`, or may have.
-    pub(crate) fn check_not_moved(&self, view: &View, id: TenantId) -> Result<(), Failure> {
+    pub fn check_not_moved(&self, view: &View, id: TenantId) -> Result<(), Failure> {
         let has_moved = by_permanent_id(view, id).map_or_else(|| self.may_move_tenants(), |tenant| tenant.left_for().is_some());
         if has_moved { Err(failure::moving()) } else { Ok(()) }
     }
 
     /// Whether [`App::check_not_moved`] fails for the latest view. That is final, because a tenant that returns gets a new id.
-    pub(crate) fn has_moved(&self, id: TenantId) -> bool {
+    pub fn has_moved(&self, id: TenantId) -> bool {
         self.check_not_moved(&self.views.peek(), id).is_err()
     }
 
     /// Resolves once [`App::has_moved`] is true.
-    pub(crate) async fn moved(&self, id: TenantId) {
+    pub async fn moved(&self, id: TenantId) {
         while !self.has_moved(id) {
             let has_move = by_permanent_id(&self.views.peek(), id).is_some_and(|tenant| tenant.departure.is_some());
             sleep(if has_move { HOLD_INTERVAL } else { WATCH_INTERVAL }).await;
@@ -118,7 +118,7 @@ impl App {
     }
 
     /// Whether a move has frozen the tenant with this permanent id.
-    pub(crate) fn is_frozen(&self, id: TenantId) -> bool {
+    pub fn is_frozen(&self, id: TenantId) -> bool {
         let moving = by_permanent_id(&self.views.peek(), id).filter(|tenant| tenant.departure.is_some());
         moving.is_some_and(|tenant| tenant.frozen_until(self.now_ms()).is_some())
     }

@@ -11,16 +11,16 @@ use crate::{
 };
 
 impl App {
-    pub(crate) fn group(&self) -> &Group {
+    pub fn group(&self) -> &Group {
         &self.group
     }
 
-    pub(crate) fn watch_key(&self, tenant: TenantId, key: &str) -> KeyWatch {
+    pub fn watch_key(&self, tenant: TenantId, key: &str) -> KeyWatch {
         self.views.watch_key(tenant, key)
     }
 
     /// Executes a write that combines the commands of several principals. Each has been admitted and counted. Fails like [`App::put`].
-    pub(crate) async fn commit(&self, tenant: &Tenant, write: &Write, deadline: Instant) -> Result<WriteOutcome, Failure> {
+    pub async fn commit(&self, tenant: &Tenant, write: &Write, deadline: Instant) -> Result<WriteOutcome, Failure> {
         if let Some(Operation::Put(first)) = write.operations.first()
             && !tenant.config.limits.evicts()
             && self.views.peek().check_quota(tenant, first.charge()).is_err()
@@ -32,7 +32,7 @@ impl App {
     }
 
     /// Runs a short read of a view on a blocking thread.
-    pub(crate) async fn read_blocking<T: Send + 'static>(
+    pub async fn read_blocking<T: Send + 'static>(
         &self,
         tenant: TenantId,
         read: impl FnOnce() -> Result<T, StoreError> + Send + 'static,

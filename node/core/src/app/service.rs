@@ -113,7 +113,7 @@ impl App {
     }
 
     /// Counts one request against the tenant's rate limit, if it has one.
-    pub(crate) fn try_acquire_rate(&self, tenant: TenantId, scope: RateScope) -> Result<(), RateExceeded> {
+    pub fn try_acquire_rate(&self, tenant: TenantId, scope: RateScope) -> Result<(), RateExceeded> {
         let view = self.views.peek();
         let limit = view.rate_limit(tenant);
         limit.map_or(Ok(()), |limit| self.group.rates().try_acquire(tenant, limit, scope))

@@ -128,7 +128,7 @@ impl Credential {
     }
 
     /// Whether verifying the token again may give another result. A removed key may have been added again.
-    pub(crate) fn is_outdated(&self) -> bool {
+    pub fn is_outdated(&self) -> bool {
         self.key.is_removed() || matches!(&self.kind, CredentialKind::External(identity) if identity.settings.is_removed())
     }
 

@@ -76,8 +76,8 @@ pub enum ResponseKind {
 /// The shard that a request is forwarded to, and the share of the relay that it is charged to.
 #[derive(Clone, Copy, Debug)]
 pub struct Destination {
-    pub(crate) shard: u32,
-    pub(crate) share_key: TenantId,
+    pub shard: u32,
+    pub share_key: TenantId,
 }
 
 /// The parameters of a search for a tenant.
@@ -143,12 +143,12 @@ impl Relay {
         claimed == 0 && self.links.is_none() && !is_forwarded()
     }
 
-    pub(crate) fn knows_other_shards(&self) -> bool {
+    pub fn knows_other_shards(&self) -> bool {
         self.links.is_some()
     }
 
     /// Returns the host of a member of `shard`, and a future that resolves when that member is lost.
-    pub(crate) async fn member_of(&self, shard: u32) -> Option<(std::net::IpAddr, impl Future<Output = ()> + Send + use<>)> {
+    pub async fn member_of(&self, shard: u32) -> Option<(std::net::IpAddr, impl Future<Output = ()> + Send + use<>)> {
         let link = self.links.as_ref()?.get(shard).await?;
         // The health check runs only while the link is held.
         Some((link.address.ip(), async move { link.lost().await }))
@@ -197,7 +197,7 @@ impl Relay {
     }
 
     /// Asks another shard whether it serves a tenant.
-    pub(crate) async fn is_served_by(&self, shard: u32, tenant: TenantRef<&str>) -> bool {
+    pub async fn is_served_by(&self, shard: u32, tenant: TenantRef<&str>) -> bool {
         let Some(links) = &self.links else { return false };
         lookup::send(links, shard, tenant).await.is_some_and(|presence| presence.is_served)
     }

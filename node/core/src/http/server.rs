@@ -47,13 +47,13 @@ use tokio::{
 pub(super) use head::check_size;
 use head::{HEAD_TIMEOUT, MAX_HEAD_BYTES};
 use idle::IdleTimer;
-pub(crate) use idle::watchdog;
+pub use idle::watchdog;
 pub(super) use plain::check_tls;
 use request_body::{BodyReturn, BodyState};
 use shutdown::Shutdown;
 use socket::Socket;
 pub use tls::PortTls;
-pub(crate) use tls::starts_with_tls;
+pub use tls::starts_with_tls;
 use tls::{Peer, Preference};
 
 use crate::{

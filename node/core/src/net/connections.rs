@@ -22,10 +22,10 @@ use std::{
 use tokio::net::{TcpListener, TcpSocket};
 
 pub use activity::ConnectionActivity;
-pub(crate) use activity::WRITE_TIMEOUT;
+pub use activity::WRITE_TIMEOUT;
 pub use limiter::{ConnectionLimiter, ConnectionSlot, ConnectionStats};
-pub(crate) use throttle::{Allowance, RefusalThrottle};
-pub(crate) use tracked::{StreamedBody, TrackedStream};
+pub use throttle::{Allowance, RefusalThrottle};
+pub use tracked::{StreamedBody, TrackedStream};
 
 /// Idle time before TCP keepalive starts probing for a dead client (power loss, unplugged cable).
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
@@ -37,7 +37,7 @@ const USER_TIMEOUT: Duration = Duration::from_secs(60);
 const BACKLOG: i32 = 4_096;
 
 /// Sets a backlog for connection bursts, and keepalive options to detect dead clients. Accepted connections inherit the options.
-pub(crate) fn configure_listener(listener: impl AsFd) -> io::Result<()> {
+pub fn configure_listener(listener: impl AsFd) -> io::Result<()> {
     use rustix::net::sockopt;
     let listener = listener.as_fd();
     rustix::net::listen(listener, BACKLOG)?;
@@ -49,7 +49,7 @@ pub(crate) fn configure_listener(listener: impl AsFd) -> io::Result<()> {
 }
 
 /// Listens on `host:port`. `[::]` listens on both IPv6 and IPv4, or on IPv4 alone if the kernel has no IPv6.
-pub(crate) async fn bind(address: String) -> io::Result<TcpListener> {
+pub async fn bind(address: String) -> io::Result<TcpListener> {
     match address.parse::<SocketAddrV6>() {
         Ok(wildcard) if wildcard.ip().is_unspecified() => or_ipv4(dual_stack(wildcard), wildcard.port()).await,
         _ => TcpListener::bind(address).await,

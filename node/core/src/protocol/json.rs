@@ -4,7 +4,7 @@ mod embed;
 mod encoding;
 mod object;
 
-pub(crate) use embed::{OneLine, embeds_verbatim, is_interoperable, to_line};
+pub use embed::{OneLine, embeds_verbatim, is_interoperable, to_line};
 pub(crate) use encoding::{Transcoder, strip_bom, to_utf8};
 use kvfleet_api::Code;
 pub(crate) use object::{Object, ObjectDeserializer};

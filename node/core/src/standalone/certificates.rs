@@ -256,7 +256,7 @@ fn write_error(path: &Path) -> impl FnOnce(std::io::Error) -> CertificatesError 
 }
 
 /// Returns the directory of a single node's certificates, after generating the missing ones.
-pub(crate) fn ensure_in_data_dir(data_dir: &Path, cluster: ClusterId) -> Result<PathBuf, CertificatesError> {
+pub fn ensure_in_data_dir(data_dir: &Path, cluster: ClusterId) -> Result<PathBuf, CertificatesError> {
     let directory = data_dir.join("certs");
     if directory.exists() {
         create(&directory, &missing_access_files(&directory, cluster, &[])?)?;
@@ -272,7 +272,7 @@ pub(crate) fn ensure_in_data_dir(data_dir: &Path, cluster: ClusterId) -> Result<
 }
 
 /// Sets the TLS mode in `access.json`, and keeps the other settings.
-pub(crate) fn set_tls_mode(directory: &Path, mode: TlsMode) -> Result<(), CertificatesError> {
+pub fn set_tls_mode(directory: &Path, mode: TlsMode) -> Result<(), CertificatesError> {
     let (path, temporary) = (directory.join(file::SETTINGS), directory.join(".access.json.tmp"));
     let mut settings: AccessSettings = serde_json::from_str(&read(&path)?).map_err(|error| unusable(&path, error))?;
     if settings.tls == mode {

@@ -7,7 +7,7 @@
 //!   There is no label for a key or client, and only the opt-in, bounded metrics of `tenants` name a tenant.
 //! - A scrape never waits for any work, because anyone who can reach the port may scrape at any rate.
 
-pub(crate) mod components;
+pub mod components;
 mod member;
 mod observation;
 mod requests;

@@ -9,8 +9,8 @@ mod editor;
 pub(super) mod keys;
 pub(super) mod moved;
 pub(super) mod rows;
-#[cfg(test)]
-pub(crate) mod samples;
+#[cfg(any(test, feature = "testing"))]
+pub mod samples;
 mod sessions;
 pub(super) mod table;
 mod tokens;

@@ -6,7 +6,7 @@
 
 mod configuration;
 pub mod entry;
-pub(crate) mod fields;
+pub mod fields;
 pub(crate) mod numbered;
 
 /// The format byte of messages with numbered fields. Format 1 is migrated at startup, and 3 marks a multi-write entry.

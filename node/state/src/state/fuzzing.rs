@@ -24,7 +24,7 @@ use super::{
 };
 use crate::storage::{BulkLoader, Keyspace, Row, StoreError};
 
-pub(crate) const PARSERS: &[(&str, fn(&[u8]))] = &[("entry", entry), ("row", row), ("row-key", row_key), ("snapshot", snapshot)];
+pub const PARSERS: &[(&str, fn(&[u8]))] = &[("entry", entry), ("row", row), ("row-key", row_key), ("snapshot", snapshot)];
 
 fn entry(bytes: &[u8]) {
     let bytes = Bytes::copy_from_slice(bytes);

@@ -323,8 +323,8 @@ impl<S: Store> Machine<S> {
         self.store.space()
     }
 
-    #[cfg(test)]
-    pub(crate) fn store_mut(&mut self) -> &mut S {
+    #[cfg(any(test, feature = "testing"))]
+    pub fn store_mut(&mut self) -> &mut S {
         &mut self.store
     }
 

@@ -23,8 +23,8 @@ impl WorkLimit {
     pub const STEP: WorkLimit = WorkLimit { rows: 500, bytes: 2 << 20 };
 
     /// Returns the default limit with a different row count.
-    #[cfg(test)]
-    pub(crate) const fn rows(rows: u32) -> WorkLimit {
+    #[cfg(any(test, feature = "testing"))]
+    pub const fn rows(rows: u32) -> WorkLimit {
         WorkLimit { rows, ..WorkLimit::STEP }
     }
 }

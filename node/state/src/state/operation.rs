@@ -2,7 +2,7 @@
 //! `docs/internals/contributing/add-an-operation.md`.
 
 mod add;
-pub(crate) mod checks;
+pub mod checks;
 mod delete;
 mod key_slot;
 mod list_result;
@@ -12,7 +12,7 @@ mod push;
 mod put;
 mod update;
 
-pub(crate) use add::parse_counter;
+pub use add::parse_counter;
 pub use add::{Add, CounterResult};
 pub use delete::{Delete, DeleteResult};
 pub use key_slot::PutResult;
@@ -201,7 +201,7 @@ impl Operation {
     }
 
     /// Returns an upper bound on the bytes that the operation adds.
-    pub(crate) fn charge(&self) -> u64 {
+    pub fn charge(&self) -> u64 {
         match self {
             Operation::Put(put) => put.charge(),
             Operation::Delete(delete) => delete.key.len() as u64,
@@ -214,7 +214,7 @@ impl Operation {
     }
 
     /// Returns the size of the value in the operation.
-    pub(crate) fn value_bytes(&self) -> u64 {
+    pub fn value_bytes(&self) -> u64 {
         let length = match self.inner() {
             Operation::Put(put) => put.value.len(),
             Operation::Update(update) => update.value.as_ref().map_or(0, |new| new.value.len()),
@@ -248,7 +248,7 @@ impl Operation {
     }
 
     /// Whether the operation may add data. Such operations are refused while the disks are full.
-    pub(crate) fn may_grow(&self) -> bool {
+    pub fn may_grow(&self) -> bool {
         match self {
             Operation::Put(_) | Operation::Update(_) | Operation::Add(_) | Operation::Push(_) => true,
             Operation::Delete(_) | Operation::Pop(_) => false,
@@ -257,7 +257,7 @@ impl Operation {
     }
 
     /// Whether the operation may read or return far more than its own size, in which case its write shares no log entry.
-    pub(crate) fn needs_own_entry(&self) -> bool {
+    pub fn needs_own_entry(&self) -> bool {
         match self.inner() {
             Operation::Pop(_) => true,
             Operation::Push(push) => push.end == ListEnd::Head,

@@ -1,9 +1,9 @@
 //! The stored form of the state: the key layout, the rows of records and of their bookkeeping, and the digest over them.
 
 pub(super) mod digest;
-pub(crate) mod keys;
+pub mod keys;
 pub(super) mod list;
-pub(crate) mod meta;
+pub mod meta;
 pub(super) mod ranges;
 pub(super) mod record;
 pub(super) mod tombstone;

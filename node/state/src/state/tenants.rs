@@ -159,7 +159,7 @@ impl Tenant {
         }
     }
 
-    pub(crate) fn encode(&self) -> Bytes {
+    pub fn encode(&self) -> Bytes {
         fields::encode(self)
     }
 

@@ -9,8 +9,8 @@ pub(super) mod commands;
 mod commit;
 mod moves;
 mod name;
-#[cfg(test)]
-pub(crate) mod samples;
+#[cfg(any(test, feature = "testing"))]
+pub mod samples;
 mod stages;
 pub(super) mod table;
 mod types;

@@ -321,7 +321,7 @@ impl View {
     }
 
     /// Predicts the quota check for a new record of `charge` bytes, ignoring any record that it would replace. No I/O.
-    pub(crate) fn check_quota(&self, tenant: &Tenant, charge: u64) -> Result<(), Refusal> {
+    pub fn check_quota(&self, tenant: &Tenant, charge: u64) -> Result<(), Refusal> {
         checks::quota(&tenant.config.limits, self.quota_usage(tenant.id), None, charge)
     }
 

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     locked::Locked,
-    runtime::{descriptors::FdBudget, memory::MemoryBudget},
+    resources::{descriptors::FdBudget, memory::MemoryBudget},
 };
 
 /// Independent of the CPU count, because a single worker deadlocks when it waits for space in the queue that only it drains. With several

@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::keyspace::Keyspace;
-use crate::runtime::descriptors;
+use crate::resources::descriptors;
 
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {

@@ -21,7 +21,7 @@ use super::{
     store::{FlushRequest, Reader, ReopeningReader, RowWrite, Store, StoreManager},
     write_back::{CommitQueue, CommitThreads, LayeredReader},
 };
-use crate::runtime::memory::MemoryBudget;
+use crate::resources::memory::MemoryBudget;
 
 /// A fjall database with the state machine's keyspaces.
 pub struct FjallStore {
@@ -65,8 +65,8 @@ impl FjallStore {
     }
 
     /// Stops the periodic commits.
-    #[cfg(test)]
-    pub(crate) fn control(&self) -> super::write_back::CommitControl {
+    #[cfg(any(test, feature = "testing"))]
+    pub fn control(&self) -> super::write_back::CommitControl {
         super::write_back::CommitControl::hold(&self.queue)
     }
 
@@ -155,7 +155,7 @@ impl Store for FjallStore {
         let persisted = engine.database.persist(PersistMode::SyncAll);
         persisted.map_err(|source| StoreError::Persist { source })?;
         // The workers could inherit the priority, but recovery would then run at it too.
-        crate::runtime::lower_priority_of("fjall:worker");
+        crate::resources::lower_priority_of("fjall:worker");
         let cache = Arc::new(RowCache::new(MemoryBudget::current().row_cache));
         self.opened = Some(OpenDatabase { threads, engine, cache });
         self.attach_monitor();

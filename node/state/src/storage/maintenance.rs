@@ -22,7 +22,7 @@ use super::{
     keyspace::MEMTABLE_BYTES,
     reclaim::CompactionLimits,
 };
-use crate::runtime::memory::MemoryBudget;
+use crate::resources::memory::MemoryBudget;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The flusher's interval with a small volume or small memtables, which a second of writes can fill.
@@ -84,7 +84,7 @@ impl Maintenance {
         let mut reclaimer = Reclaimer::new(Instant::now());
         let first_run = std::sync::Once::new();
         self.spawn("store-reclaimer", &guard, move |engine| {
-            first_run.call_once(crate::runtime::lower_priority);
+            first_run.call_once(crate::resources::lower_priority);
             let limits = || this.limits(engine).filter(|_| !stopped.load(Ordering::Relaxed));
             reclaimer.run(engine, &limits, Instant::now()).map(|()| INTERVAL)
         })?;

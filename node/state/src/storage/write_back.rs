@@ -10,6 +10,6 @@ mod tests;
 
 pub(super) use committer::CommitThreads;
 pub(super) use queue::CommitQueue;
-#[cfg(test)]
-pub(crate) use queue::control::{CommitControl, CommitStage};
+#[cfg(any(test, feature = "testing"))]
+pub use queue::control::{CommitControl, CommitStage};
 pub(super) use reader::LayeredReader;

@@ -25,7 +25,7 @@ const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An authenticated caller.
 #[derive(Clone, Debug)]
-pub(crate) enum Caller {
+pub enum Caller {
     Local(Principal),
     /// The tenant is on another shard.
     Remote(Destination),
@@ -44,7 +44,7 @@ pub(crate) fn other_shard() -> Failure {
 }
 
 /// Returns the tenant that a token names, or `None` for a ServiceAccount or OIDC token.
-pub(crate) fn claimed_tenant<'c>(
+pub fn claimed_tenant<'c>(
     port: &DataPort,
     credential: &'c Credential,
     forwarded: impl FnOnce() -> Option<Forwarded>,
@@ -62,7 +62,7 @@ pub(crate) fn claimed_tenant<'c>(
 }
 
 /// Identifies the bearer of a token without I/O. Returns `None` if that needs [`by_search`].
-pub(crate) fn by_token(port: &DataPort, credential: &Arc<Credential>, forwarded: impl Fn() -> Option<Forwarded>) -> Option<Caller> {
+pub fn by_token(port: &DataPort, credential: &Arc<Credential>, forwarded: impl Fn() -> Option<Forwarded>) -> Option<Caller> {
     let (tenant, own) = (claimed_tenant(port, credential, &forwarded)?, port.relay.shard());
     let row = port.app.find_tenant(tenant, own);
     if let Some(row) = row.as_ref().filter(|row| row.left_for().is_none()) {
@@ -82,7 +82,7 @@ pub(crate) fn by_token(port: &DataPort, credential: &Arc<Credential>, forwarded:
 }
 
 /// Identifies the bearer of any token as a caller of `tenant`.
-pub(crate) async fn by_search(
+pub async fn by_search(
     port: &DataPort,
     credential: &Arc<Credential>,
     tenant: TenantRef<&str>,

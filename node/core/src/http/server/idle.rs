@@ -24,7 +24,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(15);
 pub(super) struct IdleTimer;
 
 /// Wakes its task periodically. Returns when the client has not read for too long.
-pub(crate) async fn watchdog(activity: &ConnectionActivity) {
+pub async fn watchdog(activity: &ConnectionActivity) {
     let mut ticks = tokio::time::interval_at(Instant::now() + CHECK_INTERVAL, CHECK_INTERVAL);
     while !activity.is_write_timed_out() {
         ticks.tick().await;

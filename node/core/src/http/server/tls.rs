@@ -63,7 +63,7 @@ impl PortTls {
     }
 
     /// Returns the state for a second port, which also accepts members of this shard. Both share their metrics.
-    pub(crate) fn with_members(&self, members: TlsDirectory) -> Arc<Self> {
+    pub fn with_members(&self, members: TlsDirectory) -> Arc<Self> {
         Arc::new(PortTls {
             members: Some(members),
             clients: Arc::clone(&self.clients),
@@ -73,7 +73,7 @@ impl PortTls {
     }
 
     /// Counts an open plain connection as a plain request every 5 s, so that it is noticed before TLS is required. Never returns.
-    pub(crate) async fn report_plain(&self, tenant: Option<&str>) {
+    pub async fn report_plain(&self, tenant: Option<&str>) {
         loop {
             self.plain.record(tenant);
             tokio::time::sleep(Duration::from_secs(5)).await;
@@ -112,7 +112,7 @@ impl PortTls {
     }
 
     /// Runs the handshake for a protocol other than HTTP. Also returns whether the peer is a member.
-    pub(crate) async fn accept_stream<S: AsyncRead + AsyncWrite + Unpin>(&self, stream: S) -> Option<(Box<TlsStream<S>>, bool)> {
+    pub async fn accept_stream<S: AsyncRead + AsyncWrite + Unpin>(&self, stream: S) -> Option<(Box<TlsStream<S>>, bool)> {
         let (stream, peer) = self.accept(stream, Preference::Http1).await?;
         Some((stream, matches!(peer, Peer::Member)))
     }
@@ -140,7 +140,7 @@ impl PortTls {
 }
 
 /// Waits for the first byte, and leaves it unread.
-pub(crate) async fn starts_with_tls(stream: &TcpStream) -> bool {
+pub async fn starts_with_tls(stream: &TcpStream) -> bool {
     let mut first = [0];
     stream.peek(&mut first).await.is_ok() && first == [HANDSHAKE_RECORD]
 }

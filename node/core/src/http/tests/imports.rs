@@ -157,7 +157,7 @@ async fn common_ndjson_media_types_are_accepted() {
 async fn other_formats_are_named_with_a_documented_conversion() {
     let limits = limits(|limits| limits.max_value_size = 1 << 10);
     let client = Client::upgraded_with(limits).await;
-    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/api/export-import.md")).unwrap();
+    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/api/export-import.md")).unwrap();
     let record = json!({"key": "a", "value": {"flags": 1}});
     let pair = json!({"key": "YQ==", "create_revision": 2, "mod_revision": 2, "version": 1, "value": "eA=="});
     let etcd = |count| {

@@ -19,7 +19,7 @@ const SLOW_AFTER: Duration = Duration::from_secs(1);
 /// A client that has not drained its responses within this time is slow, perhaps on purpose.
 const DRIP_AFTER: Duration = Duration::from_secs(10);
 /// A client that reads nothing for this long is disconnected, even if the port is not full.
-pub(crate) const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+pub const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The low bits of the state hold the phase. The remaining bits hold its start time in milliseconds.
 const PHASE_BITS: u32 = 3;
@@ -94,7 +94,7 @@ impl ConnectionActivity {
     }
 
     /// Records that only refusals are left to send, and that they have to wait. They need no token, so they must not prevent shedding.
-    pub(crate) fn refusal_waits(&self) {
+    pub fn refusal_waits(&self) {
         let refusing = self.now() << PHASE_BITS | REFUSING;
         self.transition(|phase| (phase == BUSY).then_some(refusing));
     }

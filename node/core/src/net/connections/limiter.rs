@@ -104,7 +104,7 @@ impl ConnectionSlot {
     }
 
     /// Creates the throttle for this connection's refusals.
-    pub(crate) fn throttle(&self, allowance: Allowance) -> RefusalThrottle {
+    pub fn throttle(&self, allowance: Allowance) -> RefusalThrottle {
         self.limiter.refusals.throttle(self.address, allowance)
     }
 
@@ -167,7 +167,7 @@ impl ConnectionLimiter {
     }
 
     /// Acquires a slot for a connection from `address`, shedding another connection if necessary.
-    pub(crate) async fn acquire_slot(self: &Arc<Self>, address: IpAddr) -> ConnectionSlot {
+    pub async fn acquire_slot(self: &Arc<Self>, address: IpAddr) -> ConnectionSlot {
         let permit = loop {
             if let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() {
                 break permit;

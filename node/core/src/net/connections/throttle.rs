@@ -26,7 +26,7 @@ const ADDRESS_SLOTS: usize = 1_024;
 
 /// The refusals that cause no delay.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Allowance {
+pub struct Allowance {
     burst: u64,
     /// Milliseconds after which one refusal leaves the backlog.
     interval_ms: u64,
@@ -34,7 +34,7 @@ pub(crate) struct Allowance {
 
 impl Allowance {
     /// For a connection that serves one request at a time.
-    pub(crate) const SEQUENTIAL: Self = Allowance {
+    pub const SEQUENTIAL: Self = Allowance {
         burst: 16,
         interval_ms: 250,
     };
@@ -106,7 +106,7 @@ impl PortRefusals {
 
 /// Tracks the refusals of one connection, without a lock.
 #[derive(Debug)]
-pub(crate) struct RefusalThrottle {
+pub struct RefusalThrottle {
     port: Arc<PortRefusals>,
     address_slot: usize,
     allowance: Allowance,
@@ -122,7 +122,7 @@ impl RefusalThrottle {
     }
 
     /// Records a request that was served. It cancels one refusal.
-    pub(crate) fn on_served(&self) {
+    pub fn on_served(&self) {
         self.backlog.remove(self.allowance);
         if let Some(address) = self.count_request() {
             address.remove(Allowance::ADDRESS);
@@ -130,7 +130,7 @@ impl RefusalThrottle {
     }
 
     /// Records the refusal of a request that declared a body of `body_bytes`. Returns the delay, if the allowance is used up.
-    pub(crate) fn on_refused(&self, body_bytes: u64) -> Option<Duration> {
+    pub fn on_refused(&self, body_bytes: u64) -> Option<Duration> {
         let now = u64::try_from(self.port.epoch.elapsed().as_millis()).ok()?;
         let of_address = self.count_request().map_or(0, |address| address.add(Allowance::ADDRESS, now));
         let doublings = self.backlog.add(self.allowance, now).max(of_address).checked_sub(1)?;

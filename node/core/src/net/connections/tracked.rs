@@ -17,13 +17,13 @@ use super::activity::ConnectionActivity;
 /// A stream wrapper that reports write progress to a [`ConnectionActivity`].
 ///
 /// Delegates every call to the inner stream, without buffering.
-pub(crate) struct TrackedStream<S> {
+pub struct TrackedStream<S> {
     stream: S,
     activity: Arc<ConnectionActivity>,
 }
 
 impl<S> TrackedStream<S> {
-    pub(crate) fn new(stream: S, activity: Arc<ConnectionActivity>) -> Self {
+    pub fn new(stream: S, activity: Arc<ConnectionActivity>) -> Self {
         TrackedStream { stream, activity }
     }
 
@@ -77,7 +77,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TrackedStream<S> {
 /// Wraps a response body of unknown length. Its request counts as in flight until the last chunk has been passed to hyper.
 ///
 /// Reports the end of the response to `activity` when dropped.
-pub(crate) struct StreamedBody {
+pub struct StreamedBody {
     body: Body,
     activity: Arc<ConnectionActivity>,
 }

@@ -9,7 +9,7 @@ use crate::protocol::sink::Sink;
 ///
 /// CR and LF can only be white space between tokens, and become a space. U+0085, U+2028 and U+2029 can only be inside strings, and are
 /// escaped: Python's `splitlines`, httpx and Java's `Scanner` split lines at them.
-pub(crate) struct OneLine<S>(pub(crate) S);
+pub struct OneLine<S>(pub(crate) S);
 
 impl<S: Sink> Sink for OneLine<S> {
     fn put(&mut self, bytes: &[u8]) {
@@ -29,7 +29,7 @@ impl<S: Sink> Sink for OneLine<S> {
 }
 
 /// Encodes a value as one line, with its line feed.
-pub(crate) fn to_line(value: &impl Serialize) -> Vec<u8> {
+pub fn to_line(value: &impl Serialize) -> Vec<u8> {
     let mut line = Vec::new();
     OneLine(&mut line).put_json(value);
     line.push(b'\n');
@@ -37,7 +37,7 @@ pub(crate) fn to_line(value: &impl Serialize) -> Vec<u8> {
 }
 
 /// Whether a parser gets exactly these bytes back when they are a member's value on a line. It drops surrounding white space.
-pub(crate) fn embeds_verbatim(json: &[u8]) -> bool {
+pub fn embeds_verbatim(json: &[u8]) -> bool {
     json.trim_ascii().len() == json.len() && split_at_break(json).is_none()
 }
 
@@ -67,7 +67,7 @@ const SAFE_DIGITS: usize = 308;
 /// Whether valid JSON is free of unpaired surrogate escapes, numbers beyond the range of a double, and very deep nesting.
 ///
 /// It runs for every JSON value of a page, so it scans the bytes once and allocates nothing.
-pub(crate) fn is_interoperable(json: &str) -> bool {
+pub fn is_interoperable(json: &str) -> bool {
     scan(json.as_bytes()).is_some()
 }
 

@@ -20,7 +20,7 @@ use crate::{
 const DIGEST_MASK: u128 = (1 << 53) - 1;
 
 /// Metrics of Raft and snapshots.
-pub(crate) fn raft(status: &GroupStatus, snapshots: &SnapshotCounters) -> Vec<MetricSample> {
+pub fn raft(status: &GroupStatus, snapshots: &SnapshotCounters) -> Vec<MetricSample> {
     let is_leader = status.role == Some(Role::Primary);
     vec![
         MetricSample::gauge("raft_term", "The current Raft term", status.term),
@@ -61,7 +61,7 @@ pub(crate) fn raft(status: &GroupStatus, snapshots: &SnapshotCounters) -> Vec<Me
 }
 
 /// Metrics of the state machine.
-pub(crate) fn state(view: &View) -> Vec<MetricSample> {
+pub fn state(view: &View) -> Vec<MetricSample> {
     let applied = view.applied().map_or(0, |applied| applied.index);
     let changes = view.change_counts();
     vec![
@@ -100,7 +100,7 @@ fn truncate_digest(digest: u128) -> u64 {
 }
 
 /// Metrics of the scheduling between tenants.
-pub(crate) fn scheduler(stats: SchedulerStats) -> Vec<MetricSample> {
+pub fn scheduler(stats: SchedulerStats) -> Vec<MetricSample> {
     vec![
         MetricSample::gauge(
             "scheduler_heavy_tenants",
@@ -116,7 +116,7 @@ pub(crate) fn scheduler(stats: SchedulerStats) -> Vec<MetricSample> {
 }
 
 /// Metrics of the write-ahead log.
-pub(crate) fn log(log: &log::WalMetrics) -> Vec<MetricSample> {
+pub fn log(log: &log::WalMetrics) -> Vec<MetricSample> {
     vec![
         MetricSample::gauge(
             "log_held_bytes",
@@ -131,7 +131,7 @@ pub(crate) fn log(log: &log::WalMetrics) -> Vec<MetricSample> {
 }
 
 /// Metrics of the change history and feeds.
-pub(crate) fn history(history: changefeed::FeedStats) -> Vec<MetricSample> {
+pub fn history(history: changefeed::FeedStats) -> Vec<MetricSample> {
     vec![
         MetricSample::gauge("history_bytes", "Size of the change history in bytes", history.bytes),
         MetricSample::gauge(
@@ -149,7 +149,7 @@ pub(crate) fn history(history: changefeed::FeedStats) -> Vec<MetricSample> {
 }
 
 /// Metrics of the storage engine.
-pub(crate) fn storage(flushes: FlushStats) -> Vec<MetricSample> {
+pub fn storage(flushes: FlushStats) -> Vec<MetricSample> {
     vec![
         MetricSample::gauge(
             "storage_memtable_bytes",
@@ -170,7 +170,7 @@ pub(crate) fn storage(flushes: FlushStats) -> Vec<MetricSample> {
 }
 
 /// Metrics of peer traffic, excluding TLS overhead.
-pub(crate) fn peers(traffic: Traffic, hellos_refused: u64) -> Vec<MetricSample> {
+pub fn peers(traffic: Traffic, hellos_refused: u64) -> Vec<MetricSample> {
     vec![
         MetricSample::counter("peer_sent_bytes", "Bytes sent to the other members", traffic.sent),
         MetricSample::counter(

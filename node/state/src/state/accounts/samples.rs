@@ -7,17 +7,17 @@ use crate::state::{
     tenants::TenantId,
 };
 
-pub(crate) fn hash(number: u128) -> TokenHash {
+pub fn hash(number: u128) -> TokenHash {
     let mut bytes = [0xab; 32];
     bytes[16..].copy_from_slice(&number.to_be_bytes());
     TokenHash(bytes)
 }
 
-pub(crate) fn password(text: &str) -> PasswordHash {
+pub fn password(text: &str) -> PasswordHash {
     PasswordHash(format!("$argon2id${text}"))
 }
 
-pub(crate) fn reader(prefix: &str) -> Permissions {
+pub fn reader(prefix: &str) -> Permissions {
     let (scopes, prefix) = (vec![Scope::Read], prefix.to_owned());
     Permissions {
         admin: false,
@@ -26,7 +26,7 @@ pub(crate) fn reader(prefix: &str) -> Permissions {
 }
 
 /// The pair with the access hash `number` and the refresh hash `!number`.
-pub(crate) fn pair(number: u128, now_ms: u64) -> SessionPair {
+pub fn pair(number: u128, now_ms: u64) -> SessionPair {
     SessionPair {
         access: hash(number),
         refresh: hash(!number),
@@ -35,12 +35,12 @@ pub(crate) fn pair(number: u128, now_ms: u64) -> SessionPair {
     }
 }
 
-pub(crate) fn session_id(user: &str, session: u128) -> CredentialId {
+pub fn session_id(user: &str, session: u128) -> CredentialId {
     let user = user.to_owned();
     CredentialId::Session { user, session }
 }
 
-pub(crate) fn command(tenant: TenantId, proof: Proof, change: AccountChange) -> Command {
+pub fn command(tenant: TenantId, proof: Proof, change: AccountChange) -> Command {
     let actor = Actor {
         subject: "grant:ops".to_owned(),
         trace_id: "trace".to_owned(),
@@ -50,7 +50,7 @@ pub(crate) fn command(tenant: TenantId, proof: Proof, change: AccountChange) -> 
 }
 
 /// Creates a token with the hash `id`, which may read `t/`.
-pub(crate) fn create_token(id: u128, expires_at_ms: u64) -> AccountChange {
+pub fn create_token(id: u128, expires_at_ms: u64) -> AccountChange {
     AccountChange::CreateToken(Token {
         id,
         name: "ci".to_owned(),
@@ -63,7 +63,7 @@ pub(crate) fn create_token(id: u128, expires_at_ms: u64) -> AccountChange {
 }
 
 /// Creates a user with the password `first`, who may read `u/`.
-pub(crate) fn create_user(name: &str, id: u128) -> AccountChange {
+pub fn create_user(name: &str, id: u128) -> AccountChange {
     AccountChange::CreateUser(User {
         id,
         name: name.to_owned(),
@@ -73,7 +73,7 @@ pub(crate) fn create_user(name: &str, id: u128) -> AccountChange {
     })
 }
 
-pub(crate) fn update_user(name: &str, verified: Option<&str>, new: Option<&str>, permissions: Option<Permissions>) -> AccountChange {
+pub fn update_user(name: &str, verified: Option<&str>, new: Option<&str>, permissions: Option<Permissions>) -> AccountChange {
     AccountChange::UpdateUser {
         name: name.to_owned(),
         verified: verified.map(password),
@@ -82,12 +82,12 @@ pub(crate) fn update_user(name: &str, verified: Option<&str>, new: Option<&str>,
     }
 }
 
-pub(crate) fn delete_user(name: &str) -> AccountChange {
+pub fn delete_user(name: &str) -> AccountChange {
     AccountChange::DeleteUser { name: name.to_owned() }
 }
 
 /// Logs in with the password `first`. The session's first pair has the number `session`.
-pub(crate) fn login(user: &str, session: u128, now_ms: u64, expires_at_ms: u64) -> AccountChange {
+pub fn login(user: &str, session: u128, now_ms: u64, expires_at_ms: u64) -> AccountChange {
     AccountChange::Login {
         user: user.to_owned(),
         verified: password("first"),
@@ -98,7 +98,7 @@ pub(crate) fn login(user: &str, session: u128, now_ms: u64, expires_at_ms: u64) 
 }
 
 /// Presents the refresh token of the pair `presented`, for the pair `next`.
-pub(crate) fn refresh(user: &str, session: u128, presented: u128, next: u128, now_ms: u64) -> AccountChange {
+pub fn refresh(user: &str, session: u128, presented: u128, next: u128, now_ms: u64) -> AccountChange {
     AccountChange::Refresh {
         user: user.to_owned(),
         session,
@@ -107,13 +107,13 @@ pub(crate) fn refresh(user: &str, session: u128, presented: u128, next: u128, no
     }
 }
 
-pub(crate) fn logout(user: &str, session: u128) -> AccountChange {
+pub fn logout(user: &str, session: u128) -> AccountChange {
     let user = user.to_owned();
     AccountChange::Logout { user, session }
 }
 
 /// One change of each kind, with every optional field set.
-pub(crate) fn every_change(now_ms: u64) -> [(&'static str, AccountChange); 9] {
+pub fn every_change(now_ms: u64) -> [(&'static str, AccountChange); 9] {
     [
         ("create token", create_token(1, now_ms + 1)),
         ("delete token", AccountChange::DeleteToken { id: 1 }),

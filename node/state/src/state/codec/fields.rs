@@ -35,7 +35,7 @@ pub(crate) trait Field: Sized + PartialEq {
 }
 
 /// A length-delimited field: a nested message, a string or bytes.
-pub(crate) trait Message: Sized + PartialEq {
+pub trait Message: Sized + PartialEq {
     fn missing() -> Option<Self> {
         None
     }
@@ -47,7 +47,7 @@ pub(crate) trait Message: Sized + PartialEq {
 }
 
 /// The destination of encoded fields. Without a buffer it only measures their size, which a length prefix needs in advance.
-pub(crate) struct Output<'b> {
+pub struct Output<'b> {
     bytes: Option<&'b mut Vec<u8>>,
     len: usize,
 }
@@ -89,7 +89,7 @@ impl Output<'_> {
 }
 
 /// Encodes the format byte followed by the message.
-pub(crate) fn encode(message: &impl Message) -> Bytes {
+pub fn encode(message: &impl Message) -> Bytes {
     let length = Output::count(|output| message.put_body(output));
     let mut bytes = Vec::with_capacity(1 + length);
     bytes.put_u8(FORMAT);
@@ -101,7 +101,7 @@ pub(crate) fn encode(message: &impl Message) -> Bytes {
 }
 
 /// Decodes the output of `encode`. Byte fields share the memory of `bytes`. `what` names the message in errors.
-pub(crate) fn decode<M: Message>(what: &'static str, bytes: &Bytes) -> Result<M, DecodeError> {
+pub fn decode<M: Message>(what: &'static str, bytes: &Bytes) -> Result<M, DecodeError> {
     match bytes.first().copied() {
         Some(FORMAT) => M::take_body(&mut bytes.slice(1..), 0),
         None => Err(DecodeError::Truncated { field: what }),

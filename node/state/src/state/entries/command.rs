@@ -274,8 +274,8 @@ impl Command {
     }
 
     /// Returns the operation of a single-operation write.
-    #[cfg(test)]
-    pub(crate) fn single_operation(&self) -> Option<&Operation> {
+    #[cfg(any(test, feature = "testing"))]
+    pub fn single_operation(&self) -> Option<&Operation> {
         match self {
             Command::Write(write) => write.operations.first().filter(|_| write.operations.len() == 1),
             _ => None,

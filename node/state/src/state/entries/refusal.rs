@@ -143,12 +143,12 @@ pub enum Refusal {
 
 impl Refusal {
     /// Whether a quota was exceeded, which eviction can resolve for a cache.
-    pub(crate) fn is_quota(&self) -> bool {
+    pub fn is_quota(&self) -> bool {
         matches!(self, Refusal::StorageQuotaExceeded { .. } | Refusal::KeyCountExceeded { .. })
     }
 
     /// Whether the write may succeed once the tenant's expired and range-deleted records have been removed.
-    pub(crate) fn waits_for_sweep(&self) -> bool {
+    pub fn waits_for_sweep(&self) -> bool {
         matches!(
             self,
             Refusal::StorageQuotaExceeded { sweep_pending: true, .. } | Refusal::KeyCountExceeded { sweep_pending: true, .. }
@@ -194,7 +194,7 @@ choice!("refusal", Refusal {
 
 /// An error that aborts a command.
 #[derive(Debug)]
-pub(crate) enum ApplyError {
+pub enum ApplyError {
     /// The command changed nothing, and the proposer receives the refusal.
     Refused(Refusal),
     /// Rows could not be read, so the member must restart.

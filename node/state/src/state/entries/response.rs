@@ -155,7 +155,7 @@ impl Response {
     ///
     /// # Errors
     /// Returns `Response::Refused` if the write or its operation was refused, and any other response unchanged.
-    #[cfg(test)]
+    #[cfg(any(test, feature = "testing"))]
     pub fn into_single(self) -> Result<OpResponse, Response> {
         match self {
             Response::Written { mut results } if results.len() == 1 => results.remove(0).map_err(Response::Refused),

@@ -94,13 +94,13 @@ impl Write {
     }
 
     /// Iterates over the operations of both branches.
-    pub(crate) fn all_operations(&self) -> impl Iterator<Item = &Operation> {
+    pub fn all_operations(&self) -> impl Iterator<Item = &Operation> {
         let fallback = self.otherwise.iter().flat_map(|otherwise| &otherwise.operations);
         self.operations.iter().chain(fallback)
     }
 
     /// Iterates over all keys that the write refers to. These are never evicted for it.
-    pub(crate) fn keys(&self) -> impl Iterator<Item = &str> {
+    pub fn keys(&self) -> impl Iterator<Item = &str> {
         let checked = self.checks.iter().map(|check| check.key.as_str());
         checked.chain(self.all_operations().map(Operation::key))
     }
@@ -118,7 +118,7 @@ impl Write {
 
     /// Returns the first operation that exceeds the tenant's size limits, independent of stored state. Returns `None` for a non-atomic
     /// write with several operations, because its other operations must still be applied.
-    pub(crate) fn find_oversized(&self, limits: &TenantLimits) -> Option<(WritePart, Refusal)> {
+    pub fn find_oversized(&self, limits: &TenantLimits) -> Option<(WritePart, Refusal)> {
         if !self.all_or_nothing && self.operations.len() > 1 {
             return None;
         }
@@ -129,7 +129,7 @@ impl Write {
     }
 
     /// Returns the required feature level.
-    pub(crate) fn level(&self) -> Level {
+    pub fn level(&self) -> Level {
         let required = self.operations.iter().map(Operation::level).max().unwrap_or(Level::FIRST);
         if self.request.is_some() || self.otherwise.is_some() || !self.victims.is_empty() {
             required.max(Level::FULL_API)

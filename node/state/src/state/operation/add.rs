@@ -78,7 +78,7 @@ impl Add {
 }
 
 /// Parses a counter, which must be an `i64` in canonical decimal form.
-pub(crate) fn parse_counter(digits: &[u8]) -> Option<i64> {
+pub fn parse_counter(digits: &[u8]) -> Option<i64> {
     let text = std::str::from_utf8(digits).ok()?;
     text.parse().ok().filter(|number: &i64| number.to_string() == text)
 }

@@ -52,7 +52,7 @@ pub(crate) fn condition(condition: Condition, revision: Option<u64>) -> Result<(
 }
 
 /// Checks the key length and the metadata size. Independent of stored state.
-pub(crate) fn sizes(limits: &TenantLimits, key: &str, metadata: &[(String, String)]) -> Result<(), Refusal> {
+pub fn sizes(limits: &TenantLimits, key: &str, metadata: &[(String, String)]) -> Result<(), Refusal> {
     if key.chars().count() > limits.max_key_length as usize {
         return Err(Refusal::KeyTooLong {
             limit: limits.max_key_length,
@@ -76,7 +76,7 @@ pub(crate) fn metadata_size(limits: &TenantLimits, metadata: &[(String, String)]
 }
 
 /// Checks the size of a value as sent. A list is checked again by its elements, because its JSON syntax is not charged.
-pub(crate) fn value_size(limits: &TenantLimits, is_list: bool, bytes: usize) -> Result<(), Refusal> {
+pub fn value_size(limits: &TenantLimits, is_list: bool, bytes: usize) -> Result<(), Refusal> {
     let limit = if is_list { list::text_limit(limits) } else { limits.max_value_size };
     if bytes as u64 > limit {
         return Err(Refusal::ValueTooLarge {
@@ -118,7 +118,7 @@ choice!("TTL", Ttl or Default { 1 = Never, 2 = For(milliseconds), 3 = Until(at_m
 
 /// Computes a record's expiry time. It is always after `now_ms`, so no record is written already expired and no `ttl`
 /// row is written before the sweep cursor.
-pub(crate) fn expiry(ttl: Ttl, now_ms: u64, limits: &TenantLimits) -> Result<Option<u64>, Refusal> {
+pub fn expiry(ttl: Ttl, now_ms: u64, limits: &TenantLimits) -> Result<Option<u64>, Refusal> {
     let ceiling = limits
         .ttl_max_ms
         .map_or(bounds::TTL_MAX_MS, |maximum| maximum.clamp(bounds::TTL_MIN_MS, bounds::TTL_MAX_MS));
@@ -167,7 +167,7 @@ impl QuotaUsage {
 }
 
 /// Whether a record with this charge would fit the quotas of an empty tenant.
-pub(crate) fn may_ever_fit(limits: &TenantLimits, charge: u64) -> bool {
+pub fn may_ever_fit(limits: &TenantLimits, charge: u64) -> bool {
     limits.quota_keys > 0 && charge <= limits.quota_storage
 }
 

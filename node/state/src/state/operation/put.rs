@@ -66,7 +66,7 @@ impl Put {
     }
 
     /// Predicts the result of the quota check from a view. The outer error is a store error. Blocks.
-    pub(crate) fn precheck_quota(&self, view: &View, tenant: &Tenant, now_ms: u64) -> Result<Result<(), Refusal>, StoreError> {
+    pub fn precheck_quota(&self, view: &View, tenant: &Tenant, now_ms: u64) -> Result<Result<(), Refusal>, StoreError> {
         // A record that has expired by the log's clock stays expired.
         let now_ms = now_ms.max(view.clock_ms());
         let mut usage = view.quota_usage_at(tenant.id, now_ms)?;
@@ -87,7 +87,7 @@ impl Put {
     }
 
     /// Returns the bytes that the record counts against the storage quota.
-    pub(crate) fn charge(&self) -> u64 {
+    pub fn charge(&self) -> u64 {
         let list_charge = (self.kind == Kind::List).then(|| list::charge(&self.value)).flatten();
         charge(&self.key, list_charge.unwrap_or(self.value.len() as u64), &self.metadata)
     }

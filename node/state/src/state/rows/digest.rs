@@ -33,7 +33,7 @@ pub struct Digest(u128);
 
 impl Digest {
     /// Adds a row. Rows of uncovered keyspaces are ignored.
-    pub(crate) fn add(&mut self, keyspace: Keyspace, key: &[u8], value: &[u8]) {
+    pub fn add(&mut self, keyspace: Keyspace, key: &[u8], value: &[u8]) {
         self.0 = self.0.wrapping_add(hash(keyspace, key, value));
     }
 
@@ -87,7 +87,7 @@ impl Digest {
         Digest(xxh3_128(bytes))
     }
 
-    pub(crate) fn encode(self) -> Bytes {
+    pub fn encode(self) -> Bytes {
         fields::encode(&(self.0,))
     }
 

@@ -122,7 +122,7 @@ impl List {
 }
 
 /// Returns the limit on a list's JSON text, which allows for quotes, commas and escapes in addition to the elements.
-pub(crate) fn text_limit(limits: &TenantLimits) -> u64 {
+pub fn text_limit(limits: &TenantLimits) -> u64 {
     limits.max_value_size.saturating_mul(2).clamp(64 << 10, MAX_TEXT_BYTES)
 }
 
@@ -141,7 +141,7 @@ fn element_charge(element: &str) -> u64 {
 ///
 /// # Errors
 /// Fails if the input is not an array of strings or has more than `MAX_ELEMENTS`. `visit` may already have been called by then.
-pub(crate) fn for_each(json: &[u8], visit: impl FnMut(&str)) -> Result<(), serde_json::Error> {
+pub fn for_each(json: &[u8], visit: impl FnMut(&str)) -> Result<(), serde_json::Error> {
     struct Strings<F>(F);
 
     impl<'de, F: FnMut(&str)> Visitor<'de> for Strings<F> {

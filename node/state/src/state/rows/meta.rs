@@ -45,7 +45,7 @@ pub(crate) fn check_format(reader: &dyn Reader) -> Result<bool, StoreError> {
     }
 }
 
-pub(crate) fn encode_number(value: u64) -> Bytes {
+pub fn encode_number(value: u64) -> Bytes {
     fields::encode(&(value,))
 }
 
@@ -58,20 +58,20 @@ pub(crate) fn decode_number(row: &Bytes) -> Result<u64, DecodeError> {
 }
 
 /// Encodes one field per token: its number, then its member and expiry.
-pub(crate) fn encode_tokens(tokens: &BTreeMap<u64, (u64, u64)>) -> Bytes {
+pub fn encode_tokens(tokens: &BTreeMap<u64, (u64, u64)>) -> Bytes {
     let list: Vec<_> = tokens.iter().map(|(token, holder)| (*token, *holder)).collect();
     fields::encode(&(list,))
 }
 
-pub(crate) fn encode_settings(status: &SettingsStatus) -> Bytes {
+pub fn encode_settings(status: &SettingsStatus) -> Bytes {
     fields::encode(status)
 }
 
-pub(crate) fn encode_applied(applied: EntryId) -> Bytes {
+pub fn encode_applied(applied: EntryId) -> Bytes {
     fields::encode(&applied)
 }
 
-pub(crate) fn encode_membership(id: EntryId, membership: &Bytes) -> Bytes {
+pub fn encode_membership(id: EntryId, membership: &Bytes) -> Bytes {
     fields::encode(&(id, membership.clone()))
 }
 

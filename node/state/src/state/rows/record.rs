@@ -156,7 +156,7 @@ impl Header {
     }
 
     /// Returns the list if it has element rows.
-    pub(crate) fn long_list(&self) -> Option<&List> {
+    pub fn long_list(&self) -> Option<&List> {
         match &self.value {
             ValueLocation::List(list) if list.rows().is_some() => Some(list),
             _ => None,
@@ -173,7 +173,7 @@ impl Header {
         Record { header: self, value }
     }
 
-    pub(crate) fn encode(&self) -> Bytes {
+    pub fn encode(&self) -> Bytes {
         fields::encode(self)
     }
 

@@ -62,7 +62,7 @@ impl Usage {
 }
 
 /// Encodes the usage row of a tenant that has only records.
-pub(crate) fn encode_usage(bytes: u64, rows: u64) -> Bytes {
+pub fn encode_usage(bytes: u64, rows: u64) -> Bytes {
     let usage = Usage {
         bytes,
         rows,
@@ -73,17 +73,17 @@ pub(crate) fn encode_usage(bytes: u64, rows: u64) -> Bytes {
 
 /// A tenant's usage for quota checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct QuotaUsage {
+pub struct QuotaUsage {
     /// Bytes charged, including expired records until they are swept.
     pub(crate) bytes: u64,
     /// Keys, excluding those counted as expired.
-    pub(crate) keys: u64,
+    pub keys: u64,
     /// Rows counted as expired.
     pub(crate) expired: u64,
     /// Whether more rows may have expired than are counted.
-    pub(crate) has_uncounted: bool,
+    pub has_uncounted: bool,
     /// Whether the usage includes records that a range delete hides.
-    pub(crate) has_hidden: bool,
+    pub has_hidden: bool,
 }
 
 impl QuotaUsage {

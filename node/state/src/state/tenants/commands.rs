@@ -25,7 +25,7 @@ pub(crate) fn level(limits: &TenantLimits) -> Level {
 }
 
 /// Reduces limits to those that every leader accepts at the first level. The remaining fields get the values that a row omits.
-pub(crate) fn first_level_limits(limits: &TenantLimits) -> TenantLimits {
+pub fn first_level_limits(limits: &TenantLimits) -> TenantLimits {
     let TenantLimits {
         max_list_length,
         max_batch_size,

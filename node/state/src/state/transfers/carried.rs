@@ -11,18 +11,18 @@ use crate::state::tenants::Tenant;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CarriedRows {
     pub name: TransferName,
-    pub(crate) requests: Vec<CarriedRequest>,
+    pub requests: Vec<CarriedRequest>,
     /// Whether the accounts of an earlier freeze are removed first.
     pub(crate) starts_accounts: bool,
     /// Rows of keyspace `accounts`. Their keys lack the tenant's id.
-    pub(crate) accounts: Vec<(Bytes, Bytes)>,
-    pub(crate) seal: Option<Box<Seal>>,
+    pub accounts: Vec<(Bytes, Bytes)>,
+    pub seal: Option<Box<Seal>>,
 }
 
 message!(CarriedRows { 1 = name, 2 = requests, 3 = starts_accounts, 4 = accounts, 5 = seal });
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct CarriedRequest {
+pub struct CarriedRequest {
     pub(crate) id: u128,
     pub(crate) expires_ms: u64,
     pub(crate) payload: Bytes,
@@ -32,8 +32,8 @@ message!(CarriedRequest { 1 = id, 2 = expires_ms, 3 = payload });
 
 /// The rows that take effect with the commit.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Seal {
-    pub(crate) freeze: u64,
+pub struct Seal {
+    pub freeze: u64,
     /// Its origin already counts this move.
     pub(crate) tenant: Tenant,
     pub(crate) accounts: AccountSummary,

@@ -10,28 +10,28 @@ use crate::state::{
     tenants::TenantId,
 };
 
-pub(crate) const SUMMARY: TransferSummary = TransferSummary {
+pub const SUMMARY: TransferSummary = TransferSummary {
     point_ms: 3,
     records: 2,
     expired: 1,
 };
 
-pub(crate) fn name(id: &str, tenant: &str) -> TransferName {
+pub fn name(id: &str, tenant: &str) -> TransferName {
     let (id, tenant) = (id.to_owned(), tenant.to_owned());
     TransferName { id, tenant }
 }
 
-pub(crate) fn stage(id: &str, tenant: &str) -> Command {
+pub fn stage(id: &str, tenant: &str) -> Command {
     let name = name(id, tenant);
     Command::Transfer(TransferCommand::Stage { name, bytes: 9 })
 }
 
-pub(crate) fn load(storage_id: TenantId, entries: impl IntoIterator<Item = LoadEntry>) -> Command {
+pub fn load(storage_id: TenantId, entries: impl IntoIterator<Item = LoadEntry>) -> Command {
     let entries = entries.into_iter().collect();
     Command::Transfer(TransferCommand::Load { storage_id, entries })
 }
 
-pub(crate) fn commit(name: TransferName, storage_id: TenantId, newest_revision: u64, target: Target) -> Command {
+pub fn commit(name: TransferName, storage_id: TenantId, newest_revision: u64, target: Target) -> Command {
     Command::Transfer(TransferCommand::Commit(Box::new(Commit {
         name,
         storage_id,
@@ -41,12 +41,12 @@ pub(crate) fn commit(name: TransferName, storage_id: TenantId, newest_revision: 
     })))
 }
 
-pub(crate) fn drop_transfers(id: &str, tenant: Option<&str>) -> Command {
+pub fn drop_transfers(id: &str, tenant: Option<&str>) -> Command {
     let (id, tenant) = (id.to_owned(), tenant.map(str::to_owned));
     Command::Transfer(TransferCommand::Drop { id, tenant })
 }
 
-pub(crate) fn existing(uid: &str, replace: bool) -> Target {
+pub fn existing(uid: &str, replace: bool) -> Target {
     let uid = uid.to_owned();
     Target::Existing { uid, replace }
 }
@@ -66,11 +66,11 @@ fn header(kind: Kind, value: &Bytes, revision: u64) -> Header {
     }
 }
 
-pub(crate) fn record(key: &str, value: &str, revision: u64) -> LoadEntry {
+pub fn record(key: &str, value: &str, revision: u64) -> LoadEntry {
     record_with(key, value, |header| header.revision = revision)
 }
 
-pub(crate) fn record_with(key: &str, value: &str, change: impl FnOnce(&mut Header)) -> LoadEntry {
+pub fn record_with(key: &str, value: &str, change: impl FnOnce(&mut Header)) -> LoadEntry {
     let value = Bytes::copy_from_slice(value.as_bytes());
     let mut header = header(Kind::String, &value, 1);
     change(&mut header);
@@ -81,7 +81,7 @@ pub(crate) fn record_with(key: &str, value: &str, change: impl FnOnce(&mut Heade
     }
 }
 
-pub(crate) fn list(key: &str, elements: Vec<String>, revision: u64) -> LoadEntry {
+pub fn list(key: &str, elements: Vec<String>, revision: u64) -> LoadEntry {
     let header = header(Kind::List, &Bytes::new(), revision);
     LoadEntry {
         key: key.to_owned(),
@@ -89,7 +89,7 @@ pub(crate) fn list(key: &str, elements: Vec<String>, revision: u64) -> LoadEntry
     }
 }
 
-pub(crate) fn tombstone(key: &str, timestamp_ms: u64, since_ms: u64) -> LoadEntry {
+pub fn tombstone(key: &str, timestamp_ms: u64, since_ms: u64) -> LoadEntry {
     LoadEntry {
         key: key.to_owned(),
         row: LoadedRow::Tombstone { timestamp_ms, since_ms },

@@ -31,7 +31,7 @@ const SKIP_COST: usize = 4;
 const MAX_KEY_BYTES: usize = 2_048;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct RowsCursor {
+pub struct RowsCursor {
     /// The start of the last complete pass.
     complete: Option<Mark>,
     current: Option<Pass>,
@@ -58,22 +58,22 @@ message!(Mark { 1 = settings, 2 = expiry_ms });
 message!(Pass { 1 = start, 2 = freeze, 3 = is_in_accounts, 4 = after });
 
 impl RowsCursor {
-    pub(crate) fn has_more(&self) -> bool {
+    pub fn has_more(&self) -> bool {
         self.current.is_some()
     }
 
-    pub(crate) fn is_valid(&self) -> bool {
+    pub fn is_valid(&self) -> bool {
         self.current.as_ref().is_none_or(|pass| pass.after.len() <= MAX_KEY_BYTES)
     }
 }
 
 impl CarriedRows {
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.requests.is_empty() && !self.starts_accounts && self.accounts.is_empty() && self.seal.is_none()
     }
 
     /// Whether the page is bounded, and every member can read its rows later.
-    pub(crate) fn is_valid(&self) -> bool {
+    pub fn is_valid(&self) -> bool {
         let is_own = |tenant: &Tenant| tenant.name == self.name.tenant && tenant.origin.is_some() && tenant.departure.is_none();
         self.requests.len() + self.accounts.len() <= PAGE_COST / ROW_COST
             && self.requests.iter().all(|request| CachedResponse::decode(&request.payload).is_ok())
@@ -93,7 +93,7 @@ struct Page {
 
 impl View {
     /// Returns the page after `cursor`, and its own cursor. Blocks.
-    pub(crate) fn carried_rows(
+    pub fn carried_rows(
         &self,
         name: TransferName,
         shard: u32,

@@ -50,7 +50,7 @@ impl View {
     ///
     /// Needs no I/O unless uncounted records may have expired. In that case it blocks while scanning up to 10,000 of them, across all
     /// tenants.
-    pub(crate) fn quota_usage_at(&self, tenant: TenantId, now_ms: u64) -> Result<QuotaUsage, StoreError> {
+    pub fn quota_usage_at(&self, tenant: TenantId, now_ms: u64) -> Result<QuotaUsage, StoreError> {
         let mut usage = QuotaUsage {
             has_uncounted: false,
             ..self.tables.quota_usage(tenant)

@@ -8,14 +8,14 @@ use std::{
 
 use fjall::PersistMode;
 
-#[cfg(test)]
+#[cfg(any(test, feature = "testing"))]
 use super::queue::control::CommitStage;
 use super::{
     layer::{Layer, Version},
     queue::{CommitJob, CommitQueue, Priority},
 };
 use crate::{
-    runtime,
+    resources,
     storage::{
         durable::io_error,
         engine::{BatchSnapshot, Engine},
@@ -85,7 +85,7 @@ impl Drop for CommitThreads {
 impl Committer {
     fn run(&self, priority: Priority) {
         if priority == Priority::Low {
-            runtime::lower_priority();
+            resources::lower_priority();
         }
         let thread = std::fs::read_link("/proc/thread-self").ok();
         let stat: Option<Arc<Path>> = thread.map(|thread| Path::new("/proc").join(thread).join("stat").into());
@@ -173,10 +173,10 @@ impl Committer {
         }
         let rows = batch.len();
         let failed = |source| StoreError::Write { rows, source };
-        #[cfg(test)]
+        #[cfg(any(test, feature = "testing"))]
         self.queue.hook.reach(CommitStage::BeforeWrite).map_err(failed)?;
         let snapshot = engine.commit(batch).map_err(failed)?;
-        #[cfg(test)]
+        #[cfg(any(test, feature = "testing"))]
         self.queue.hook.reach(CommitStage::AfterWrite).map_err(failed)?;
         engine.written_bytes.fetch_add(written as u64, Ordering::Relaxed);
         for (keyspace, bytes) in deleted {
@@ -194,7 +194,7 @@ impl Committer {
     }
 
     fn sync(&self) -> fjall::Result<()> {
-        #[cfg(test)]
+        #[cfg(any(test, feature = "testing"))]
         self.queue.hook.reach(CommitStage::BeforeSync)?;
         self.engine.database.persist(PersistMode::SyncAll)
     }

@@ -1,6 +1,6 @@
 //! The uncommitted layers of a store. Decides when a commit is due, which thread runs it, and when the writer waits.
 
-#[cfg(test)]
+#[cfg(any(test, feature = "testing"))]
 pub(super) mod control;
 
 use std::{
@@ -61,7 +61,7 @@ pub(crate) struct CommitQueue {
     state: Locked<State>,
     /// Notified after unlocking: a woken thread would preempt the low-priority thread while that holds the lock.
     changed: Condvar,
-    #[cfg(test)]
+    #[cfg(any(test, feature = "testing"))]
     pub(super) hook: control::Hook,
 }
 
@@ -84,7 +84,7 @@ struct State {
     phase: Phase,
     is_stopping: bool,
     status: Arc<CommitStatus>,
-    #[cfg(test)]
+    #[cfg(any(test, feature = "testing"))]
     is_held: bool,
 }
 
@@ -124,7 +124,7 @@ impl State {
         if !self.flushes.is_empty() || self.is_urgent() {
             return Some((now, Priority::Normal));
         }
-        #[cfg(test)]
+        #[cfg(any(test, feature = "testing"))]
         if self.is_held {
             return None;
         }

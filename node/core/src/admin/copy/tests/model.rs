@@ -66,11 +66,13 @@ impl Chain {
     }
 }
 
-impl PageSink for Entries {
+struct EntrySink<'a>(&'a mut Entries);
+
+impl PageSink for EntrySink<'_> {
     fn add(&mut self, key: &str, record: &Record) -> bool {
         let mut line = Vec::new();
         item::write(&mut line, key, record, 0, Detail::Export);
-        self.insert(key.to_owned(), parse_entry(&line));
+        self.0.insert(key.to_owned(), parse_entry(&line));
         true
     }
 }
@@ -84,7 +86,7 @@ fn expected_state(view: &View, tenant: TenantId, now_ms: u64) -> Entries {
         read_bytes: u64::MAX,
     };
     let end = view
-        .scan(tenant, &ScanRange::default(), limits, now_ms, &|| true, &mut state)
+        .scan(tenant, &ScanRange::default(), limits, now_ms, &|| true, &mut EntrySink(&mut state))
         .unwrap();
     assert_eq!(end, PageEnd::Complete);
     let prefix = keys::tombstone(tenant, "");

@@ -10,7 +10,7 @@ use super::{CommitQueue, Phase};
 use crate::locked::Locked;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum CommitStage {
+pub enum CommitStage {
     BeforeWrite,
     /// The engine has the rows, but readers still use the layer.
     AfterWrite,
@@ -29,7 +29,7 @@ impl Hook {
     }
 }
 
-pub(crate) struct CommitControl(Weak<CommitQueue>);
+pub struct CommitControl(Weak<CommitQueue>);
 
 impl CommitControl {
     /// From now on, a layer is committed only on request, for a flush, or when it is urgent.
@@ -39,16 +39,16 @@ impl CommitControl {
     }
 
     /// Runs `action` once, when a commit reaches `stage`.
-    pub(crate) fn at(&self, stage: CommitStage, action: impl FnOnce() -> fjall::Result<()> + Send + 'static) {
+    pub fn at(&self, stage: CommitStage, action: impl FnOnce() -> fjall::Result<()> + Send + 'static) {
         *self.0.upgrade().unwrap().hook.0.lock() = Some((stage, Box::new(action)));
     }
 
-    pub(crate) fn fill_disk_at(&self, stage: CommitStage) {
+    pub fn fill_disk_at(&self, stage: CommitStage) {
         self.at(stage, || Err(fjall::Error::Io(ErrorKind::StorageFull.into())));
     }
 
     /// Pauses the next commit at `stage`. The receiver reports the pause, and dropping the sender ends it.
-    pub(crate) fn pause_at(&self, stage: CommitStage) -> (mpsc::Receiver<()>, mpsc::Sender<()>) {
+    pub fn pause_at(&self, stage: CommitStage) -> (mpsc::Receiver<()>, mpsc::Sender<()>) {
         let ((report, paused), (resume, resumed)) = (mpsc::channel(), mpsc::channel());
         self.at(stage, move || {
             // Both fail if the test no longer waits.
@@ -59,7 +59,7 @@ impl CommitControl {
     }
 
     /// Returns once the commit of all batches has started, or a commit has failed.
-    pub(crate) fn start_commit(&self) {
+    pub fn start_commit(&self) {
         let queue = self.0.upgrade().unwrap();
         loop {
             let mut state = queue.state.lock();
@@ -74,7 +74,7 @@ impl CommitControl {
     }
 
     /// Returns once all batches are committed, or a commit has failed.
-    pub(crate) fn commit(&self) {
+    pub fn commit(&self) {
         self.start_commit();
         let queue = self.0.upgrade().unwrap();
         let mut state = queue.state.lock();

@@ -48,8 +48,9 @@ test-processes: programs
 test-doc:
 	@$(TEST) --no-fail-fast --quiet --doc | sed '/^$$/d; /^running 0 tests/d; /ok. 0 passed/d'
 t test-mutations: export override KVFLEET_SIZE = $(FULL_BY_DEFAULT)
-t: ## run the library tests whose names contain T, for example make t T=log::
-	@dev/expect-tests 1 $(TEST) --quiet --lib -- $(T)
+t: ## run the library tests whose names contain T, for example make t T=log:: (IN=node/state: compile only that crate)
+	$(if $(IN),$(if $(wildcard $(IN)/src/lib.rs),,$(error IN is "$(IN)": use the folder of a library crate, such as node/state)))
+	@dev/expect-tests 1 $(if $(IN),cargo test --locked --manifest-path $(IN)/Cargo.toml,$(TEST)) --quiet --lib -- $(T)
 test-scripts: ## test the scripts in dev, with bad input and missing tools
 	dev/pytest dev/tests
 test-interop: programs ## test with other projects' programs: nginx, an S3 server, Azurite, age, curl, a generated client and random requests

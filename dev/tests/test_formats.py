@@ -11,8 +11,8 @@ PAGE = (ROOT / "docs/internals/formats.md").read_text(encoding="utf-8")
 
 def read_sources():
     """The node's code, without test files and comments."""
-    source = ROOT / "node/src"
-    files = [file for file in sorted(source.rglob("*.rs")) if "tests" not in file.relative_to(source).with_suffix("").parts]
+    source = ROOT / "node"
+    files = [file for file in sorted(source.glob("**/src/**/*.rs")) if "tests" not in file.relative_to(source).with_suffix("").parts]
     return re.sub(r"//.*", "", "\n".join(file.read_text(encoding="utf-8") for file in files))
 
 

@@ -64,7 +64,7 @@ check: [dev/pytest, tests/moves/test_backups.py, -k, between_two]
 ---
 name: a-departed-tenant-gets-recovery-points
 proves: the rows that a tenant left behind are not backed up as its current state
-file: node/src/admin/copy/increment.rs
+file: node/core/src/admin/copy/increment.rs
 find: "tenant.left_for().is_none()"
 replace: "tenant.left_for() != Some(u32::MAX)"
 prepare: [[make, programs]]
@@ -88,7 +88,7 @@ check: [dev/pytest, tests/moves/test_mover.py, -k, outdated_rows]
 ---
 name: a-load-enters-another-stage
 proves: a load of a move reaches only the stage of its tenant
-file: node/src/state/transfers/commands.rs
+file: node/state/src/state/transfers/commands.rs
 find: "staged.name.tenant != tenant"
 replace: "staged.name.id == tenant"
 prepare: [[make, programs]]

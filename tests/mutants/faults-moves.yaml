@@ -10,7 +10,7 @@ minutes: 10
 ---
 name: a-move-omits-the-last-idempotency-records
 proves: a request that is retried across a move applies once
-file: node/src/state/view/carried.rs
+file: node/state/src/state/view/carried.rs
 find: "if !page.pass.is_in_accounts && self"
 replace: "if freeze.is_none() && !page.pass.is_in_accounts && self"
 prepare: [[make, programs]]
@@ -20,7 +20,7 @@ minutes: 10
 ---
 name: an-increment-of-a-move-deletes-nothing
 proves: the model test detects a deleted record that returns after a move
-file: node/src/state/transfers/commands.rs
+file: node/state/src/state/transfers/commands.rs
 find: "if round.is_some() {"
 replace: "if round.is_some() && !matches!(row, LoadedRow::Absent) {"
 prepare: [[make, programs], [dev/cargo, build, --bin, model-client]]

@@ -1,9 +1,9 @@
 name: a-member-is-ready-before-the-level
 proves: a new cluster is not ready before its feature level supports every request
-file: node/src/telemetry/health.rs
+file: node/core/src/telemetry/health.rs
 find: "provisioned: AtomicBool::new(false)"
 replace: "provisioned: AtomicBool::new(true)"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "telemetry::health::tests"]
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "telemetry::health::tests"]
 ---
 name: a-rebuild-leaves-the-old-group-running
 proves: members of the old group are quarantined by the fence
@@ -24,17 +24,17 @@ fails_with: 'did not exit'
 ---
 name: caches-outgrow-the-memory-limit
 proves: the sizes of a member's caches and buffers fit its memory limit
-file: node/src/runtime/memory.rs
+file: node/state/src/resources/memory.rs
 find: "limit.saturating_sub(DEFAULT_LIMIT) / MIB"
 replace: "limit / MIB"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "runtime::memory::tests::sizes_fit"]
+check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "resources::memory::tests::sizes_fit"]
 ---
 name: consensus-shares-threads-with-requests
 proves: a heartbeat never waits for a thread that runs a tenant's request
-file: node/src/runtime/machine.rs
+file: node/core/src/runtime/machine.rs
 find: "Some(raft) => raft.spawn(future),"
 replace: Some(_) => tokio::spawn(future),
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::threads"]
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "raft::tests::threads"]
 ---
 name: damaged-old-data-is-quarantined
 proves: a failed migration ends the process, so that no replacement moves the old data aside

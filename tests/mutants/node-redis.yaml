@@ -104,7 +104,7 @@ check: [dev/pytest, tests/redis, -k, external_tokens]
 ---
 name: an-exact-expiry-needs-no-level
 proves: members of the previous release never get an entry with Ttl::At
-file: node/src/state/operation.rs
+file: node/state/src/state/operation.rs
 find: "Level::EXACT_EXPIRY"
 replace: "Level::FULL_API"
 prepare: [[make, programs]]

@@ -1,6 +1,6 @@
 name: a-tenant-that-has-left-is-admitted
 proves: admission refuses a tenant that has left
-file: node/src/app/principal.rs
+file: node/core/src/app/principal.rs
 find: "Some(tenant) if tenant.left_for().is_some()"
 replace: "Some(tenant) if tenant.left_for() == Some(u32::MAX)"
 prepare: [[make, programs]]
@@ -8,7 +8,7 @@ check: [dev/pytest, tests/moves/test_routing.py, -k, feeds_end]
 ---
 name: a-cached-row-outlives-a-move
 proves: a token that was revoked on another shard stays revoked when its tenant returns
-file: node/src/app/principal.rs
+file: node/core/src/app/principal.rs
 find: "if tenant != self.id => None"
 replace: "if tenant != self.id => Some(row)"
 prepare: [[make, programs]]
@@ -16,7 +16,7 @@ check: [dev/pytest, tests/moves/test_routing.py, -k, revoked_elsewhere]
 ---
 name: a-finished-move-denies-an-upload
 proves: a request whose tenant disappears with a finished move gets no 401
-file: node/src/app/moves.rs
+file: node/core/src/app/moves.rs
 find: "shards > 1"
 replace: "shards > 16"
 prepare: [[make, programs]]
@@ -24,7 +24,7 @@ check: [dev/pytest, tests/moves/test_routing.py, -k, upload_that]
 ---
 name: a-consumed-body-is-replayed
 proves: a request is not handled again without a part of its body
-file: node/src/http/request/body.rs
+file: node/core/src/http/request/body.rs
 find: "Replay::Copied(_) | Replay::Consumed => return false"
 replace: "Replay::Copied(_) | Replay::Consumed => Vec::new()"
 prepare: [[make, programs]]
@@ -32,7 +32,7 @@ check: [dev/pytest, tests/moves/test_routing.py, -k, upload_that]
 ---
 name: a-new-token-names-the-current-shard
 proves: tokens that members issue name the tenant's origin
-file: node/src/auth/credential.rs
+file: node/core/src/auth/credential.rs
 find: "tenant.token_identity(own_shard)"
 replace: "(own_shard, tenant.permanent_id())"
 prepare: [[make, programs]]
@@ -40,7 +40,7 @@ check: [dev/pytest, tests/moves/test_routing.py, -k, credentials_and_cursors]
 ---
 name: a-silent-new-shard-counts-as-removed
 proves: a token of a shard that is not counted yet gets no 401 while that shard is silent
-file: node/src/http/relay.rs
+file: node/core/src/http/relay.rs
 find: "&& is_older_than(credential, SHARD_COUNT_DELAY)"
 replace: "&& SHARD_COUNT_DELAY > 0"
 prepare: [[make, programs]]
@@ -48,7 +48,7 @@ check: [dev/pytest, tests/moves/test_routing.py, -k, outlive_their_shard]
 ---
 name: a-search-has-one-round
 proves: a search finds a tenant that moves during it
-file: node/src/http/relay/search.rs
+file: node/core/src/http/relay/search.rs
 find: '== EMPTY_ROUNDS.min'
 replace: '== 1.min'
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::relay::search"]
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "http::relay::search"]

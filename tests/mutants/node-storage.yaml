@@ -1,23 +1,23 @@
 name: a-cached-row-keeps-its-block
 proves: a row in the row cache does not keep the block that it was read from
-file: node/src/storage/row_cache.rs
+file: node/state/src/storage/row_cache.rs
 find: "row: Some(key.split_off(lookup.key.len())),"
 replace: "row: Some(key.split_off(lookup.key.len())).map(|_| row.clone()),"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "storage::row_cache"]
+check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "storage::row_cache"]
 ---
 name: a-full-journal-is-never-deleted
 proves: a keyspace that was compacted to nothing does not keep the journal files forever
-file: node/src/storage/maintenance/flusher.rs
+file: node/state/src/storage/maintenance/flusher.rs
 find: engine.has_flushed(*keyspace)
 replace: engine.has_flushed(*keyspace) && *keyspace == Keyspace::Meta
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "storage::maintenance::tests::a_full_journal"]
+check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "storage::maintenance::tests::a_full_journal"]
 ---
 name: a-long-scan-keeps-later-writes-in-memory
 proves: the memory of a snapshot transfer or a scrub does not grow with the writes during it
-file: node/src/storage/write_back/reader.rs
+file: node/state/src/storage/write_back/reader.rs
 find: "tree.iter(snapshot.seqno(), None);"
 replace: "tree.iter(snapshot.seqno(), None); std::mem::forget(self.rows.stack());"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "storage::fjall_store"]
+check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "storage::fjall_store"]
 ---
 name: a-lost-old-log-is-migrated
 proves: a directory that has lost its log and vote is not migrated
@@ -42,12 +42,12 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "migration::tests::f
 ---
 name: a-rewritten-row-undoes-a-write
 proves: freeing disk space never puts an old value over a newer one
-file: node/src/storage/engine.rs
+file: node/state/src/storage/engine.rs
 find: |2-
           let _between_batches = self.latest.lock();
 replace: |2-
           drop(self.latest.lock());
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "storage::maintenance::tests::rewriting_a_row"]
+check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "storage::maintenance::tests::rewriting_a_row"]
 ---
 name: a-stale-staged-log-is-installed
 proves: entries appended after an interrupted migration are kept
@@ -58,17 +58,17 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "migration::tests::f
 ---
 name: an-old-reader-sees-later-batches
 proves: freeing disk space moves only the readers of the last batch to a newer snapshot
-file: node/src/storage/engine.rs
+file: node/state/src/storage/engine.rs
 find: "*latest = Arc::new(ArcSwap::from_pointee(self.database.snapshot()));"
 replace: "std::mem::replace(&mut *latest, Arc::new(ArcSwap::from_pointee(self.database.snapshot()))).store(Arc::new(self.database.snapshot()));"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "storage::maintenance::tests::a_reader_of_an_earlier_batch"]
+check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "storage::maintenance::tests::a_reader_of_an_earlier_batch"]
 ---
 name: back-pressure-is-a-stall
 proves: a write that is on disk and waits for the engine is not reported as a hung disk
-file: node/src/storage/io_tracker.rs
+file: node/state/src/storage/io_tracker.rs
 find: "is_some_and(|is_exempt| is_exempt())"
 replace: "is_some_and(|is_exempt| is_exempt() && id == 0)"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "storage::io_tracker"]
+check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "storage::io_tracker"]
 ---
 name: damaged-old-rows-get-a-valid-digest
 proves: the migration verifies the digest of the old rows
@@ -79,10 +79,10 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "migration::tests::f
 ---
 name: newer-rows-are-read
 proves: the row cache returns rows as of the reader's own snapshot
-file: node/src/storage/row_cache.rs
+file: node/state/src/storage/row_cache.rs
 find: "cached.since <= batch"
 replace: "cached.since <= batch.max(cached.since)"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "storage::row_cache"]
+check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "storage::row_cache"]
 ---
 name: old-rows-behind-the-log-are-migrated
 proves: rows that lack purged entries are not migrated
@@ -93,63 +93,63 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "migration::tests::f
 ---
 name: rows-of-an-older-format-are-read
 proves: a directory of an older format is refused before anything in it is touched
-file: node/src/storage/open_keyspaces.rs
+file: node/state/src/storage/open_keyspaces.rs
 find: "found if found < FORMAT => Err(StoreError::OlderFormat { found }),"
 replace: "found if found < FORMAT => Ok(true),"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::crash"]
+check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests::crash"]
 ---
 name: stale-rows-are-cached
 proves: a slow reader does not put an old row over a newer one in the row cache
-file: node/src/storage/row_cache.rs
+file: node/state/src/storage/row_cache.rs
 find: "if batch >= shard.last_write {"
 replace: "if batch >= shard.last_write.min(batch) {"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "storage::row_cache"]
+check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "storage::row_cache"]
 ---
 name: stalled-flushes-are-not-reported
 proves: a full memtable that grows and is not flushed makes the member unready
-file: node/src/storage/flush_monitor.rs
+file: node/state/src/storage/flush_monitor.rs
 find: "        *current = stall;"
 replace: "        *current = stall.filter(|_| false);"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "storage::flush_monitor"]
+check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "storage::flush_monitor"]
 ---
 name: a-layer-shows-later-batches
 proves: a reader sees no batch that was added to its layer later
-file: node/src/storage/write_back/layer.rs
+file: node/state/src/storage/write_back/layer.rs
 find: "if self.newest.0 <= batch {"
 replace: "if self.newest.0 <= batch + 1 {"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "storage::write_back::tests::readers_keep"]
+check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "storage::write_back::tests::readers_keep"]
 ---
 name: a-failed-commit-is-dropped
 proves: the rows of a failed commit are written again after a full disk
-file: node/src/storage/write_back/queue.rs
+file: node/state/src/storage/write_back/queue.rs
 find: "|stack| stack.snapshot = snapshot"
 replace: "|stack| (stack.sealed, stack.snapshot) = (None, snapshot)"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::disk_full"]
+check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests::disk_full"]
 ---
 name: layers-grow-without-limit
 proves: apply waits while the uncommitted rows are at their memory limit
-file: node/src/storage/write_back/queue.rs
+file: node/state/src/storage/write_back/queue.rs
 find: "state.pending_bytes() < MAX_PENDING_BYTES"
 replace: "state.pending_bytes() < usize::MAX"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "storage::write_back::tests::writer_waits"]
+check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "storage::write_back::tests::writer_waits"]
 ---
 name: layers-hide-a-lost-commit
 proves: a store that has lost a commit in a reopen is reported as damaged
-file: node/src/storage/write_back/committer.rs
+file: node/state/src/storage/write_back/committer.rs
 find: "is_stored &= "
 replace: "is_stored |= "
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "storage::write_back::tests::commit_that_is_lost"]
+check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "storage::write_back::tests::commit_that_is_lost"]
 ---
 name: a-starved-commit-is-a-stall
 proves: a commit that waits for a CPU is not reported as a hung disk
-file: node/src/storage/write_back/committer.rs
+file: node/state/src/storage/write_back/committer.rs
 find: "starts_with('R')"
 replace: "starts_with('Z')"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "storage::write_back::tests::commit_that_needs"]
+check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "storage::write_back::tests::commit_that_needs"]
 ---
 name: a-failed-flush-is-durable
 proves: the log is not purged after a failed flush
-file: node/src/storage/write_back/committer.rs
+file: node/state/src/storage/write_back/committer.rs
 find: "let is_durable = outcome.is_ok();"
 replace: "let is_durable = !matches!(outcome, Err(StoreError::Write { .. }));"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::engine::state_machine::tests::persisted_end"]
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "raft::engine::state_machine::tests::persisted_end"]

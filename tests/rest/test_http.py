@@ -164,16 +164,16 @@ REFUSALS = [
 ELSEWHERE = {
     "token-expired": "a tenant's own token does not expire",
     "scope-missing": "a tenant's own token has every scope",
-    "request-timeout": "it takes 10 seconds: node/src/http/tests/server.rs",
+    "request-timeout": "it takes 10 seconds: node/core/src/http/tests/server.rs",
     "rate-limited": "it has a test of its own below",
-    "too-many-feeds": "it takes more open requests than the limit: node/src/http/tests/feeds.rs",
-    "revision-compacted": "it takes changes that are no longer kept: node/src/http/tests/feeds.rs",
+    "too-many-feeds": "it takes more open requests than the limit: node/core/src/http/tests/feeds.rs",
+    "revision-compacted": "it takes changes that are no longer kept: node/core/src/http/tests/feeds.rs",
     "idempotency-mismatch": "the key must belong to another request: it has a test of its own below",
     "tenant-name-taken": "of the admin port",
     "login-failed": "it needs a user: clients/conformance/access.yaml",
     "user-exists": "it needs an admin: clients/conformance/access.yaml",
     "user-not-found": "it needs an admin: clients/conformance/access.yaml",
-    "too-many-credentials": "it needs 1,000 tokens: node/src/state/tests/accounts/tokens.rs",
+    "too-many-credentials": "it needs 1,000 tokens: node/state/src/state/tests/accounts/tokens.rs",
     "tls-required": "it needs a member that requires TLS: node/tests/process/tls.rs",
 }
 

@@ -90,7 +90,7 @@ def operator(tree):
 
 
 def request_names(tree):
-    source = rust(tree / "node/src/http", tree / "api/src")
+    source = rust(*tree.glob("node/**/src/http"), tree / "api/src")
     for name in re.findall(r'(?:query\s*\.\w+\(|bounded\(|\w\((?:&mut )?query, )"([a-z_]+)"', source):
         yield f"parameter {name}"
     for name in re.findall(r'"(kv-[a-z-]+)"', source, re.IGNORECASE):
@@ -152,7 +152,7 @@ def running(kvnode):
 def routes(tree, ports):
     """Tries each method on each path that the sources name. The parameter and the body are invalid, so that no call has an effect."""
     examples = {"tenant": "acme", "code": "invalid-key", "file": "index.html"}
-    source = rust(tree / "api/src", tree / "node/src")
+    source = rust(tree / "api/src", *tree.glob("node/**/src"))
     for path in set(re.findall(r'"(/(?:api/v1|admin|livez|readyz|startupz|metrics)(?:/[\w.-]+|/\{\w+\})*)"', source)):
         port = {"api": "data", "admin": "admin", "metrics": "metrics"}.get(path.split("/")[1], "health")
         url = re.sub(r"\{(\w+)\}", lambda name: examples.get(name[1], "1"), path)

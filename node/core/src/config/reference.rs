@@ -9,7 +9,7 @@ use super::arguments::{TABLE, is_switch};
 pub fn markdown() -> String {
     let mut page = String::from(
         "# Settings of `kvnode`\n\n\
-         Generated from the source (`node/src/config/arguments.rs`); a test keeps it up to date.\n\n\
+         Generated from the source (`node/core/src/config/arguments.rs`); a test keeps it up to date.\n\n\
          Every setting is a flag, an environment variable, and a field of the YAML file that `--config` (or `KVNODE_CONFIG`) names. The flag\n\
          overrides the variable, which overrides the file. `kvnode --print-config` prints the effective values and their sources.\n\n\
          - An unknown flag, an unknown field or an invalid value stops the process. The message names the setting and the remedy.\n\

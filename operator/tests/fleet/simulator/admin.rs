@@ -212,7 +212,7 @@ fn is_frozen_or_gone(tenant: &Value) -> bool {
     tenant["departure"]["freeze"].is_object() || tenant["departure"]["left"].is_object()
 }
 
-/// Follows the rules of `node/src/state/tenants/commands.rs`.
+/// Follows the rules of `node/state/src/state/tenants/commands.rs`.
 fn put_tenant(group: &mut SimGroup, name: &str, body: &Value) -> AdminResult {
     let mut config = body.clone();
     let access = config.as_object_mut().unwrap().remove("access").unwrap_or_default();

@@ -1,4 +1,4 @@
-//! The steps of moves on a simulated shard, after `node/src/state/transfers/moves.rs`. Tests take the steps of the Job themselves.
+//! The steps of moves on a simulated shard, after `node/state/src/state/transfers/moves.rs`. Tests take the steps of the Job themselves.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,11 +3,11 @@
 //! ```yaml
 //! name: ack-before-flush
 //! proves: the crash tests detect a log that acknowledges before it has flushed
-//! file: node/src/log/writer.rs
+//! file: node/core/src/log/writer.rs
 //! find: |-
 //!   text that occurs exactly once in that file
 //! replace: the replacement text
-//! check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "log::tests::crash"]
+//! check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "log::tests::crash"]
 //! ```
 
 use std::{

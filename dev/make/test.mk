@@ -20,9 +20,9 @@ test: ## run the script, unit, process, model, backup, client and command-line t
 test-all: ## run the checks of CI with SIZE=full, and the interoperability, fuzz, browser, image, installation and e2e tests
 	@$(MAKE) SIZE=full all-suites
 all-suites:
-	@dev/preflight rust python interop fuzz faults api browser cluster disk=25
+	@dev/preflight rust python verify interop fuzz faults api browser cluster disk=25
 	@dev/steps cluster-downloads
-	@dev/steps --keep-going test test-interop test-compat-clients test-compat-members fuzz test-simulation faults upgrade integration \
+	@dev/steps --keep-going verify test test-redis-compared test-interop test-compat-clients test-compat-members fuzz test-simulation faults upgrade integration \
 	  test-cli-servers test-redis-libraries test-optimized
 test-optimized test-upgrade-cluster test-nodes: export override OPTIMIZE = yes
 test-optimized:
@@ -47,7 +47,7 @@ test-processes: programs
 	@$(TEST) --no-fail-fast --quiet $(call select,$(UNIT_PROGRAMS)) -- --test-threads=4 $(INTEROP_RUST:%=--skip %) $(call skip_slow,unit)
 test-doc:
 	@$(TEST) --no-fail-fast --quiet --doc | sed '/^$$/d; /^running 0 tests/d; /ok. 0 passed/d'
-t test-mutations: export override KVFLEET_SIZE = $(FULL_BY_DEFAULT)
+t test-mutations test-compat-members: export override KVFLEET_SIZE = $(FULL_BY_DEFAULT)
 t: ## run the library tests whose names contain T, for example make t T=log:: (IN=node/state: compile only that crate)
 	$(if $(IN),$(if $(wildcard $(IN)/src/lib.rs),,$(error IN is "$(IN)": use the folder of a library crate, such as node/state)))
 	@dev/expect-tests 1 $(if $(IN),cargo test --locked --manifest-path $(IN)/Cargo.toml,$(TEST)) --quiet --lib -- $(T)

@@ -1,4 +1,4 @@
-//! Fuzz targets for the parsers of log entries, rows and snapshots (see `crate::fuzzing`).
+//! Fuzz targets for the parsers of log entries, rows and snapshots (see `kvfleet_node_core::fuzzing`).
 
 use std::{fmt::Debug, sync::Arc};
 

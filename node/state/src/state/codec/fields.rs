@@ -1,6 +1,6 @@
 //! Protobuf-compatible encoding of ordinary Rust types, built on the primitives of `prost`.
 //!
-//! Field numbers are declared next to each type with [`message!`], [`choice!`] or [`numbers!`]. The `prost` derive is not used, because it
+//! Field numbers are declared next to each type with `message!`, `choice!` or `numbers!`. The `prost` derive is not used, because it
 //! supports neither enum variants with zero or several fields nor types from crates that do not depend on `prost`. Every type would need a
 //! mirror type and conversions in both directions.
 //!

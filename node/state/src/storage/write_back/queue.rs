@@ -1,6 +1,7 @@
 //! The uncommitted layers of a store. Decides when a commit is due, which thread runs it, and when the writer waits.
 
 #[cfg(any(test, feature = "testing"))]
+#[allow(clippy::unwrap_used)]
 pub(super) mod control;
 
 use std::{

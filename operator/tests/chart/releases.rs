@@ -15,12 +15,13 @@ use crate::{ALL_VALUES, CHART, CRD_LOCK, dry_run, env::TestEnv, helm, kind, obje
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
+/// Returns all releases, or in a quick run the last one.
 fn versions() -> Result<Vec<String>> {
     let list = fs::read_to_string(format!("{ROOT}/tests/compat/releases"))?;
     let lines = list.lines().filter(|line| !line.starts_with('#'));
-    let versions: Vec<String> = lines.filter_map(|line| line.split(' ').next()).map(str::to_owned).collect();
+    let mut versions: Vec<String> = lines.filter_map(|line| line.split(' ').next()).map(str::to_owned).collect();
     ensure!(!versions.is_empty(), "tests/compat/releases lists no release");
-    Ok(versions)
+    Ok(versions.split_off(kvfleet_local_cluster::cases::count(versions.len() - 1, 0)))
 }
 
 /// Extracts the chart and the examples of a release from the git history.

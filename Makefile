@@ -89,6 +89,8 @@ uninstall: ## uninstall the chart from the cluster of $KUBECONFIG; CRDs and data
 features:
 	@dev/lint/named-tests
 
+# With the flags of dev/cluster/build, so that the standard library is compiled once.
+GO_RUN := CGO_ENABLED=0 go run -trimpath -gcflags all=-dwarf=false
 LINT := PATH="$(KIND_CACHE)/bin:$$PATH"
 verify: ## check formatting, lints, imports, docs, generated files, packages, the chart and its alerts; changes no file
 	@dev/preflight rust verify disk=5
@@ -107,7 +109,7 @@ verify: ## check formatting, lints, imports, docs, generated files, packages, th
 	dev/imports $$(dev/crates | sed 's/.*/--most &=0,0,0/')
 	dev/messages > /dev/null
 	! gofmt -l dev/cluster/tools/coredns | grep .
-	go run github.com/yuin/gopher-lua/cmd/glua@v1.1.1 examples/argocd/health_test.lua
+	$(GO_RUN) github.com/yuin/gopher-lua/cmd/glua@v1.1.1 examples/argocd/health_test.lua
 	dev/release/chart-defaults --check
 	$(HELM) helm lint --quiet --strict charts/kvfleet
 	$(LINT) promtool check rules charts/kvfleet/monitoring/alerts.yaml
@@ -115,6 +117,7 @@ verify: ## check formatting, lints, imports, docs, generated files, packages, th
 	$(LINT) cargo-deny --locked --log-level error check bans licenses sources
 	@! cargo tree --locked -p kvfleet-crds -e normal | grep 'kube-client' || { echo "error: crds pulls in a Kubernetes client: take kube with the feature derive only"; exit 1; }
 	dev/cargo package --quiet --no-verify --allow-dirty
+	python3 dev/lint/rust_test.py --quiet
 	dev/lint/rust
 	dev/cargo run mutations --check
 	dev/cargo run crdgen --check

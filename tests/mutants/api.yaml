@@ -21,4 +21,4 @@ proves: an import fails when records of the export are missing
 file: api/src/export.rs
 find: "if count != records =>"
 replace: "if count < records =>"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::imports::end_line"]
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "http::tests::imports::end_line"]

@@ -38,7 +38,7 @@ proves: a member of another cluster is refused, even when its certificate is of 
 file: identity/src/verifier.rs
 find: Ok(found) if accepted.iter().any(|name| canonical(name) == canonical(&found)) => return Ok(()),
 replace: Ok(found) if accepted.iter().any(|name| name.rsplit('/').next() == found.rsplit('/').next()) => return Ok(()),
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::peer_rejection"]
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "raft::tests::peer_rejection"]
 ---
 name: signature-is-not-checked
 proves: a token that the cluster has not signed is rejected
@@ -47,4 +47,4 @@ find: |2-
   .map_err(|_| "its signature is wrong")?;
 replace: |2-
           .or(Ok::<(), &'static str>(()))?;
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "auth::"]
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "auth::"]

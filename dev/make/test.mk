@@ -16,7 +16,7 @@ test: export KVFLEET_NO_TOOLS = 1
 test: ## run the script, unit, process, model, backup, client and command-line tests; needs no root or cluster
 	@dev/preflight rust python disk=10
 	@dev/steps python-packages+build-tests
-	@dev/in-memory dev/steps --keep-going test-libraries,test-processes+test-cli,test-clients,test-moves+test-backups,test-model,test-redis-alone,test-scripts,test-doc
+	@dev/in-memory dev/steps --keep-going test-libraries,test-processes,test-doc+test-cli,test-moves,test-scripts+test-backups,test-model,test-clients,test-redis-alone
 test-all: ## run the checks of CI with SIZE=full, and the interoperability, fuzz, browser, image, installation and e2e tests
 	@$(MAKE) SIZE=full all-suites
 all-suites:

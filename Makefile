@@ -34,8 +34,8 @@ help:
 	@$(call describe,test t integration smoke faults upgrade test-all bench,Test)
 	@$(call describe,cli images push,Package)
 	@$(call describe,cluster-up cluster-down,Local cluster)
-	@echo 'SIZE=quick (the default), full or long sets the size of a test run. OPTIMIZE=yes puts release builds into the images.'
-	@echo 'make help-all lists the other targets.'
+	@echo 'SIZE=quick, full or long sets the size of a test run. Most targets default to quick, and test-all is always full.'
+	@echo 'OPTIMIZE=yes puts release builds into the images. make help-all lists the other targets.'
 help-all:
 	@$(call describe_file,Makefile,Build and run)
 	@$(call describe_file,dev/make/test.mk,Test)

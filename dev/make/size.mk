@@ -2,9 +2,8 @@
 #   SIZE=quick   fewer seeds and rounds, and none of the tests in dev/slow-tests.txt
 #   SIZE=full    every test, with all its cases
 #   SIZE=long    the same, and the fault and upgrade tests run many more rounds, with release builds and their wall-clock limits
-# Cross toolchains and conda set SIZE in the environment to the path of size(1). FULL=yes is how release 0.4.0 spells SIZE=long.
-GIVEN_SIZE := $(if $(findstring environment,$(origin SIZE)),$(filter quick full long,$(SIZE)),$(SIZE))
-REQUESTED_SIZE := $(strip $(or $(GIVEN_SIZE),$(KVFLEET_SIZE),$(if $(filter yes,$(FULL)),long)))
+# FULL=yes is an alias of SIZE=long. Cross toolchains and conda set SIZE to the path of size(1), which is ignored.
+REQUESTED_SIZE := $(strip $(or $(filter-out %size,$(SIZE)),$(if $(filter yes,$(FULL)),long),$(KVFLEET_SIZE)))
 $(if $(filter __ _quick_ _full_ _long_,_$(REQUESTED_SIZE)_),,$(error the test size is "$(REQUESTED_SIZE)": use SIZE=quick, SIZE=full or SIZE=long))
 export override KVFLEET_SIZE := $(or $(REQUESTED_SIZE),quick)
 

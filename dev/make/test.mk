@@ -20,7 +20,7 @@ test: ## run the script, unit, process, model, backup, client and command-line t
 test-all: ## run the checks of CI with SIZE=full, and the interoperability, fuzz, browser, image, installation and e2e tests
 	@$(MAKE) SIZE=full all-suites
 all-suites:
-	@dev/preflight rust python verify interop fuzz faults api browser cluster disk=25
+	@dev/preflight rust python verify interop fuzz faults api browser maven cluster disk=25
 	@dev/steps cluster-downloads
 	@dev/steps --keep-going verify test test-redis-compared test-interop test-compat-clients test-compat-members fuzz test-simulation faults upgrade integration \
 	  test-cli-servers test-redis-libraries test-optimized
@@ -45,12 +45,13 @@ test-libraries:
 # The backup tests start the kvnode that is beside kvbackup.
 test-processes: programs
 	@$(TEST) --no-fail-fast --quiet $(call select,$(UNIT_PROGRAMS)) -- --test-threads=4 $(INTEROP_RUST:%=--skip %) $(call skip_slow,unit)
+HIDE_EMPTY := sed --unbuffered '/^$$/d; /^running 0 tests/d; /ok. 0 passed/d'
 test-doc:
-	@$(TEST) --no-fail-fast --quiet --doc | sed '/^$$/d; /^running 0 tests/d; /ok. 0 passed/d'
+	@$(TEST) --no-fail-fast --quiet --doc | $(HIDE_EMPTY)
 t test-mutations test-compat-members: export override KVFLEET_SIZE = $(FULL_BY_DEFAULT)
 t: ## run the library tests whose names contain T, for example make t T=log:: (IN=node/state: compile only that crate)
 	$(if $(IN),$(if $(wildcard $(IN)/src/lib.rs),,$(error IN is "$(IN)": use the folder of a library crate, such as node/state)))
-	@dev/expect-tests 1 $(if $(IN),cargo test --locked --manifest-path $(IN)/Cargo.toml,$(TEST)) --quiet --lib -- $(T)
+	@dev/expect-tests 1 $(if $(IN),cargo test --locked --manifest-path $(IN)/Cargo.toml,$(TEST)) --quiet --lib -- $(T) | $(HIDE_EMPTY)
 test-scripts: ## test the scripts in dev, with bad input and missing tools
 	dev/pytest dev/tests
 test-interop: programs ## test with other projects' programs: nginx, an S3 server, Azurite, age, curl, a generated client and random requests
@@ -120,7 +121,7 @@ test-redis: programs ## test the Redis port, also against a real Redis
 	dev/pytest tests/redis
 test-redis-alone: programs
 	dev/pytest tests/redis -m 'not needs_redis'
-test-redis-compared: programs
+test-redis-compared: programs ## run only the tests of the Redis port that need a real Redis
 	dev/pytest tests/redis -m needs_redis
 test-redis-libraries: programs ## test the Redis port with libraries from PyPI, npm, Go and Maven, also during a failover
 	dev/pytest tests/redis/libraries
@@ -136,7 +137,7 @@ test-cli-servers: programs ## test kubectl kv against an API server, its importe
 	@dev/preflight python api browser
 	@dev/cluster/build kubectl kube-apiserver etcd
 	dev/pytest cli/tests/{api,stores,browser}
-test-cli-api: programs
+test-cli-api: programs ## test kubectl kv against an API server
 	@dev/cluster/build kubectl kube-apiserver etcd
 	dev/pytest cli/tests/api
 test-cli-kind: programs ## test kubectl kv and its documented examples on kind

@@ -40,6 +40,7 @@ def sizes(tmp_path):
         ("test-all SIZE=quick", {}, "full"),
         ("test-all FULL=yes", {}, "full"),
         ("faults FULL=yes", {}, "long"),
+        ("faults FULL=yes", {"KVFLEET_SIZE": "quick"}, "long"),
         ("faults FULL=no", {}, "quick"),
         ("test-faults", {}, "long"),
         ("test-upgrade", {}, "long"),
@@ -51,9 +52,9 @@ def test_commands_get_the_requested_size(sizes, command, variables, size):
 
 @pytest.mark.parametrize("setting", ["SIZE=huge", "SIZE=quick full", "KVFLEET_SIZE=1"])
 def test_unknown_size_is_refused(setting):
-    result = make("help", setting)
-    assert result.returncode == 2
-    assert "use SIZE=quick, SIZE=full or SIZE=long" in result.stderr
+    for result in make("help", setting), make("help", **dict([setting.split("=")])):
+        assert result.returncode == 2
+        assert "use SIZE=quick, SIZE=full or SIZE=long" in result.stderr
 
 
 @pytest.mark.parametrize("target", ["faults", "upgrade"])

@@ -687,3 +687,13 @@ file: operator/src/cluster/objects/pod.rs
 find: 'redis.scripts.to_string()'
 replace: 'redis.enabled.to_string()'
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, redis_is_passed_in_a_form]
+---
+name: the-signing-key-is-created-only-with-the-ca
+proves: a cluster forms although the operator crashed between the writes of its CA and its signing key
+file: operator/src/cluster/pki.rs
+find: "let authority = manager.ensure_authority(authority?).await?;"
+replace: |-
+  if matches!((&authority, &signing_key), (Ok(Some(_)), Ok(None))) { return Ok(()); }
+  let authority = manager.ensure_authority(authority?).await?;
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, cluster_and_tenants_are_created_despite]
+fails_with: "Formation Caused by: timed out"

@@ -20,6 +20,7 @@ mod moves;
 mod own;
 mod problem;
 mod progress;
+mod recipients;
 mod resume;
 mod session;
 mod status;

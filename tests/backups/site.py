@@ -10,6 +10,9 @@ from harness.group import Group
 from harness.programs import background, built, free_ports
 
 REFUSED = 3
+#: Generated for these tests.
+IDENTITY = "AGE-SECRET-KEY-149YQMCNS7TS3CJT835ZUJ8P5R8Z4Y9QAQLE5NUF3M637M9S5SD4SUTP8T7"
+RECIPIENT = "age1pjtf9lkkmdu4tc4syf3skd9htggx9mxs9deumts89lgmmms5k4cqa230nc"
 
 
 class Site(Group):

@@ -10,12 +10,9 @@ from copy import copy
 from pathlib import Path
 
 import pytest
-from backups.site import REFUSED, flip, parse
+from backups.site import IDENTITY, RECIPIENT, REFUSED, flip, parse
 from harness.programs import TIMEOUT, wait_for
 
-#: Generated for these tests.
-IDENTITY = "AGE-SECRET-KEY-149YQMCNS7TS3CJT835ZUJ8P5R8Z4Y9QAQLE5NUF3M637M9S5SD4SUTP8T7"
-RECIPIENT = "age1pjtf9lkkmdu4tc4syf3skd9htggx9mxs9deumts89lgmmms5k4cqa230nc"
 FLIPS = int(os.environ.get("KVFLEET_FLIPS", "8"))
 
 

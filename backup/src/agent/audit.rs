@@ -6,6 +6,7 @@ use futures::TryStreamExt;
 use kvfleet_api::backup::Position;
 
 use super::{
+    recipients,
     session::Session,
     summary::{self, last_point},
     ticks::Tick,
@@ -72,6 +73,10 @@ async fn audit(session: &Session) -> Result<()> {
     };
     let timelines = summary::timelines(&session.context, &session.repository, session.timeline.shard).await?;
     let summary = summary::read(&session.context, &session.repository, &session.timeline, &timelines).await?;
+    // Another agent has written to the timeline for other recipients.
+    if recipients::differ(&session.context, &summary) {
+        recipients::reconcile(session, &summary).await?;
+    }
     for (key, generation, reach) in expected {
         let coverages = summary.tenants.get(&key).map_or(&[][..], Vec::as_slice);
         let cause = match summary.damage.get(&key.id) {

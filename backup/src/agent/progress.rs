@@ -16,6 +16,9 @@ use crate::repository::{
     names::{Moment, TenantKey},
 };
 
+/// The completion time of a full copy that must be replaced now.
+const OVERDUE: Tick = Tick(i64::MIN);
+
 #[derive(Clone)]
 pub(super) struct SharedProgress(Arc<Mutex<ShardProgress>>);
 
@@ -86,6 +89,8 @@ pub(super) struct TenantProgress {
     pub(super) increment_problem: Problem,
     /// The reason why its newest chain cannot be restored, until a new one has a recovery point.
     pub(super) damage: Option<String>,
+    /// The labels of the other recipients for which objects of its newest recovery point are encrypted.
+    pub(super) earlier_recipients: BTreeSet<String>,
     /// The number of chains that were abandoned.
     generation: u64,
 }
@@ -168,6 +173,7 @@ impl TenantProgress {
             full_problem: Problem::default(),
             increment_problem: Problem::default(),
             damage: None,
+            earlier_recipients: BTreeSet::new(),
             generation: 0,
         }
     }
@@ -208,6 +214,9 @@ impl TenantProgress {
         let Some(chain) = &mut self.chain else { return };
         if chain.is_completed_by(begin) {
             (chain.has_point, chain.awaits_point, self.damage) = (true, false, None);
+            if chain.full.is_some_and(|(_, completed)| completed != OVERDUE) {
+                self.earlier_recipients.clear();
+            }
         }
         if chain.has_point {
             self.point = self.point.max(Some(requested));
@@ -244,6 +253,14 @@ impl TenantProgress {
     pub(super) fn complete_full(&mut self, generation: u64, last_page: Moment, now: Tick) {
         if let Some(chain) = self.chain.as_mut().filter(|_| generation == self.generation) {
             (chain.full, chain.awaits_point, chain.fingerprinted) = (Some((last_page, now)), true, None);
+        }
+    }
+
+    /// Makes its full copy due, unless that was completed after `until_ms`. Its chain continues in the meantime.
+    pub(super) fn request_full(&mut self, until_ms: u64) {
+        let copy = self.chain.as_mut().and_then(|chain| chain.full.as_mut());
+        if let Some((_, completed)) = copy.filter(|(last_page, _)| last_page.time_ms <= until_ms) {
+            *completed = OVERDUE;
         }
     }
 

@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    mem,
     sync::Arc,
 };
 
@@ -12,6 +13,7 @@ use super::{
     context::Context,
     moves::{self, CONCURRENT_MARKERS, Locations},
     progress::{Chain, ShardProgress, TenantProgress},
+    recipients,
     session::{NO_TENANT, RETRY_TIMEOUT, Session},
     summary::{self, last_point, last_view, timelines},
     tenants,
@@ -37,7 +39,7 @@ pub(super) async fn resume(context: &Arc<Context>, repository: &Repository, shar
     else {
         return start(context, repository, shard, &BTreeMap::new()).await;
     };
-    let summary = Box::pin(summary::read(context, repository, &timeline, &timelines)).await?;
+    let mut summary = Box::pin(summary::read(context, repository, &timeline, &timelines)).await?;
     let Some(position) = summary.position else {
         return start(context, repository, shard, &BTreeMap::new()).await;
     };
@@ -53,9 +55,9 @@ pub(super) async fn resume(context: &Arc<Context>, repository: &Repository, shar
     summary.unlisted_since_ms.inspect(|time_ms| context.board().record_point(*time_ms));
     let progress = ShardProgress {
         position,
-        moved_ids: summary.moved_ids,
-        unscrubbed: summary.sample,
-        damage_markers: summary.damage_markers,
+        moved_ids: mem::take(&mut summary.moved_ids),
+        unscrubbed: mem::take(&mut summary.sample),
+        damage_markers: mem::take(&mut summary.damage_markers),
         clock_offset_ms: summary.clock_offset_ms,
         last_view: summary.last_view,
         newest_view: summary.newest_view,
@@ -64,22 +66,21 @@ pub(super) async fn resume(context: &Arc<Context>, repository: &Repository, shar
     };
     tracing::info!("resuming the timeline {timeline} at revision {}", position.revision);
     let session = Session::new(context, repository, timeline, progress);
-    for (key, coverages) in summary.tenants {
+    for (key, coverages) in &summary.tenants {
         // An agent that keeps failing during a tenant's first copy must not reset that tenant's lag.
         let first_seen_ms = summary
             .first_copies
             .get(&key.id)
             .map(|time_ms| session.timeline.started_ms.max(*time_ms));
-        let tenant = TenantProgress::new(key, first_seen_ms.map_or_else(Tick::now, Tick::from_unix_ms));
-        let mut tenant = resume_tenant(tenant, &coverages, position, &summary.omissions);
+        let tenant = TenantProgress::new(key.clone(), first_seen_ms.map_or_else(Tick::now, Tick::from_unix_ms));
+        let mut tenant = resume_tenant(tenant, coverages, position, &summary.omissions);
         let gap = (tenant.chain.is_none() && !coverages.is_empty()).then(|| "its increments in the repository have a gap".to_owned());
         if let Some(cause) = summary.damage.get(&tenant.key.id).cloned().or(gap) {
             session.record_restart(&tenant.key.name, &cause);
             (tenant.chain, tenant.damage) = (None, Some(cause));
         }
-        let copy = tenant.chain.as_mut().and_then(|chain| chain.full.as_mut());
-        if let Some((_, completed)) = copy.filter(|(last_page, _)| Some(last_page.time_ms) <= requested_ms) {
-            *completed = Tick(i64::MIN);
+        if let Some(requested_ms) = requested_ms {
+            tenant.request_full(requested_ms);
         }
         session.progress().tenants.insert(tenant.key.id, tenant);
         let mut board = context.board();
@@ -88,6 +89,7 @@ pub(super) async fn resume(context: &Arc<Context>, repository: &Repository, shar
             coverage.points.inspect(|(first, _)| board.record_point(first.time_ms));
         }
     }
+    recipients::reconcile(&session, &summary).await?;
     Ok(session)
 }
 
@@ -201,6 +203,9 @@ pub(super) async fn start(
         summary::note_divergence(repository, &timeline, other).await?;
     }
     full_request_ms(context, repository, &timeline, &[], listing.read_at_ms.saturating_sub(1)).await?;
+    if !context.options.recipients.is_empty() {
+        recipients::record(context, repository, &timeline, listing.read_at_ms.saturating_sub(1)).await?;
+    }
     let mut progress = ShardProgress {
         position: listing.view,
         last_view: listing.view,

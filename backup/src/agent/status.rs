@@ -1,12 +1,13 @@
 //! Computes the agent's status from the progress of its shards.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kvfleet_api::backup::{AgentReport, AgentStatus, ChainRestart, ClusterPeriod, MAX_LISTED};
 
 use super::{
     problem::Problem,
     progress::{SharedProgress, TenantProgress},
+    recipients,
     ticks::Tick,
 };
 use crate::{
@@ -101,7 +102,11 @@ impl Board {
         }
         status.lag_ms = is_known.then(|| u64::try_from(oldest.elapsed().as_millis()).unwrap_or(u64::MAX));
         status.slowest_tenant.take_if(|_| !is_known);
-        let lasting_problem = self.find_lasting_problem().map(|error| error.into_failure(None));
+        let lasting_problem = match (self.find_lasting_problem(), self.find_needed_keys()) {
+            (Some(failure), Some(keys)) => Some(Error::new(failure.reason, format!("{keys}; {failure}"))),
+            (failure, keys) => failure.or(keys),
+        };
+        let lasting_problem = lasting_problem.map(|error| error.into_failure(None));
         AgentReport::new(status, lasting_problem, self.earlier_clusters.clone())
     }
 
@@ -136,6 +141,21 @@ impl Board {
         self.shards
             .values()
             .find_map(|entry| entry.progress.as_ref()?.lock().tenants.values().find_map(describe))
+    }
+
+    fn find_needed_keys(&self) -> Option<Error> {
+        let mut labels = BTreeSet::new();
+        for progress in self.shards.values().filter_map(|entry| entry.progress.as_ref()) {
+            labels.extend(
+                progress
+                    .lock()
+                    .tenants
+                    .values()
+                    .flat_map(|tenant| &tenant.earlier_recipients)
+                    .cloned(),
+            );
+        }
+        recipients::needed_keys(&labels)
     }
 
     fn find_lasting_problem(&self) -> Option<Error> {

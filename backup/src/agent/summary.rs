@@ -40,6 +40,7 @@ pub(super) struct Summary {
     /// The start of each tenant's first full copy, which may be incomplete. Unix milliseconds.
     pub(super) first_copies: BTreeMap<u32, u64>,
     pub(super) notes: Vec<Note>,
+    pub(super) has_encrypted_increments: bool,
     pub(super) clock_offset_ms: i64,
     /// Random manifests and increments of the newest chains.
     pub(super) sample: Vec<PartRef>,
@@ -181,6 +182,7 @@ fn summarize(index: &TimelineIndex) -> Summary {
         damage_markers: markers.map(|marker| index.timeline.name(&marker)).collect(),
         sample: sample(index, &newest_copies),
         notes: index.notes.clone(),
+        has_encrypted_increments: index.increments.iter().any(|increment| increment.encrypted),
         clock_offset_ms: index.clock_offset_ms(u64::MAX),
         tenants,
         omissions,

@@ -1,19 +1,27 @@
 //! The age keys that encrypt and decrypt a backup: X25519 or post-quantum. No error quotes its input, which may be a private key.
 
-use std::{path::PathBuf, sync::Arc};
+use std::{collections::BTreeSet, path::PathBuf, sync::Arc};
 
 use age::{pq, x25519};
 
+use super::part::sha256;
 use crate::error::{Error, Result};
 
 const IDENTITY_PREFIX: &str = "AGE-SECRET-KEY-";
+pub const UNENCRYPTED_LABEL: &str = "none";
+/// A label must fit into a file name. The end of a key includes its checksum, and is not enough to encrypt for it.
+const LABEL_KEYS: usize = 16;
+const LABEL_CHARACTERS: usize = 12;
 
 type Recipient = Box<dyn age::Recipient + Send + Sync>;
 type Identity = Box<dyn age::Identity + Send + Sync>;
 
 /// The public keys for which objects are encrypted. Without any, objects are not encrypted.
 #[derive(Clone, Default)]
-pub struct Recipients(Arc<[Recipient]>);
+pub struct Recipients {
+    keys: Arc<[Recipient]>,
+    endings: Arc<BTreeSet<String>>,
+}
 
 impl Recipients {
     pub fn parse(texts: &[String]) -> Result<Self> {
@@ -30,7 +38,11 @@ impl Recipients {
                 ))
             })
         };
-        let recipients = Recipients(texts.iter().zip(1..).map(parse).collect::<Result<_>>()?);
+        let ending = |text: &str| Some(text.get(text.len().checked_sub(LABEL_CHARACTERS)?..)?.to_ascii_lowercase());
+        let recipients = Recipients {
+            keys: texts.iter().zip(1..).map(parse).collect::<Result<_>>()?,
+            endings: Arc::new(texts.iter().filter_map(|text| ending(text.trim())).collect()),
+        };
         if !recipients.is_empty() && recipients.encryptor().is_err() {
             return Err(Error::invalid(
                 "--recipient mixes post-quantum keys (age1pq1…) with others; use one kind",
@@ -40,12 +52,28 @@ impl Recipients {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.keys.is_empty()
+    }
+
+    /// Identifies the set of keys in an object name, whatever their order and spelling.
+    pub fn label(&self) -> String {
+        let endings: Vec<_> = self.endings.iter().map(String::as_str).collect();
+        match endings.split_at(endings.len().min(LABEL_KEYS)) {
+            ([], _) => UNENCRYPTED_LABEL.to_owned(),
+            (listed, []) => listed.join("-"),
+            (listed, others) => format!("{}.{:.12}", listed.join("-"), sha256(others.join("-").as_bytes())),
+        }
     }
 
     pub(super) fn encryptor(&self) -> Result<age::Encryptor, age::EncryptError> {
-        age::Encryptor::with_recipients(self.0.iter().map(|recipient| recipient.as_ref() as &dyn age::Recipient))
+        age::Encryptor::with_recipients(self.keys.iter().map(|recipient| recipient.as_ref() as &dyn age::Recipient))
     }
+}
+
+/// Abbreviates the keys of a [label](Recipients::label) for a message.
+pub fn describe_label(label: &str) -> String {
+    let listed = label.split_once('.').map_or(label, |(listed, _)| listed);
+    format!("age1…{}", listed.replace('-', " or age1…"))
 }
 
 #[allow(deprecated)] // age prefers post-quantum keys, but `age-keygen` creates X25519 keys by default.

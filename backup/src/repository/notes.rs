@@ -10,6 +10,8 @@ pub enum Note {
     Diverged { at_ms: u64, from: String },
     /// A user has requested new full copies. `request` is a hash of the request's value.
     FullRequested { at_ms: u64, request: String },
+    /// Later objects are encrypted for the recipients with this [label](super::keys::Recipients::label).
+    Recipients { at_ms: u64, label: String },
 }
 
 impl Note {
@@ -20,12 +22,14 @@ impl Note {
             "clock" => value.parse().ok().map(|offset_ms| Note::Clock { at_ms, offset_ms }),
             "diverged" => Some(Note::Diverged { at_ms, from: text }),
             "full" => Some(Note::FullRequested { at_ms, request: text }),
+            "recipients" => Some(Note::Recipients { at_ms, label: text }),
             _ => None,
         }
     }
 
     pub fn at_ms(&self) -> u64 {
-        let (Note::Clock { at_ms, .. } | Note::Diverged { at_ms, .. } | Note::FullRequested { at_ms, .. }) = self;
+        let (Note::Clock { at_ms, .. } | Note::Diverged { at_ms, .. } | Note::FullRequested { at_ms, .. } | Note::Recipients { at_ms, .. }) =
+            self;
         *at_ms
     }
 }
@@ -36,6 +40,7 @@ impl fmt::Display for Note {
             Note::Clock { at_ms, offset_ms } => write!(out, "clock_{at_ms:013}_{offset_ms}"),
             Note::Diverged { at_ms, from } => write!(out, "diverged_{at_ms:013}_{from}"),
             Note::FullRequested { at_ms, request } => write!(out, "full_{at_ms:013}_{request}"),
+            Note::Recipients { at_ms, label } => write!(out, "recipients_{at_ms:013}_{label}"),
         }
     }
 }

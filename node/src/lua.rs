@@ -1,7 +1,7 @@
 //! Runs the Lua scripts of the Redis port in sandboxed child processes.
 //!
 //! Lua 5.1 is not memory-safe and cannot be interrupted inside a pattern match, so the member treats each child as untrusted.
-//! `pool`, `sandbox` and `process` run in the member, `frame` and `script` on both sides, and the other modules in the child.
+//! `pool`, `sandbox` and `process` run in the member, `frame`, `script` and `shebang` on both sides, and the other modules in the child.
 
 mod cjson;
 mod confinement;
@@ -14,6 +14,7 @@ mod pool;
 mod process;
 mod sandbox;
 mod script;
+mod shebang;
 
 pub use interpreter::run_child;
 pub use pool::Sandboxes;

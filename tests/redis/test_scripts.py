@@ -301,7 +301,6 @@ def test_unsafe_and_unsupported_features_are_refused(client):
     names = ["os", "io", "debug", "require", "load", "loadstring", "loadfile", "dofile", "print", "getfenv", "setfenv", "newproxy"]
     refused = {f"return {name}": "nonexistent global" for name in names} | {
         "\x1bLuaQ\0\1\4\x08\4\x08\0": "attempt to load a binary chunk",
-        "#!lua flags=no-writes\nreturn 1": "remove the script's #! line",
         "(''):dump()": "a nil value",
         "redis.setresp(3)": "only RESP2",
         "collectgarbage('stop')": "supports only",

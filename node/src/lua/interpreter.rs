@@ -10,7 +10,7 @@ use super::{
     confinement, convert,
     frame::Kind,
     library::{self, CHUNK_NAME},
-    parent,
+    parent, shebang,
 };
 
 const HEAP_BYTES: usize = 16 << 20;
@@ -70,9 +70,10 @@ impl Interpreter {
     }
 
     fn compile(&mut self, sha: &Bytes, source: &[u8]) -> Result<Reply> {
-        if source.starts_with(b"#!") {
-            return Ok(Reply::error("ERR script flags are not supported: remove the script's #! line"));
-        }
+        let source = match shebang::parse(source) {
+            Ok(parsed) => parsed.code,
+            Err(error) => return Ok(error),
+        };
         self.trim()?;
         let chunk = self.lua.load(source).set_name(CHUNK_NAME).set_mode(ChunkMode::Text);
         match chunk.set_environment(self.environment.clone()).into_function() {

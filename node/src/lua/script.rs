@@ -4,6 +4,8 @@ use bytes::Bytes;
 use kvfleet_redis::reply::Reply;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 
+use super::shebang;
+
 /// A Lua script.
 #[derive(Clone, Debug)]
 pub struct Script {
@@ -11,6 +13,13 @@ pub struct Script {
     pub sha: String,
     /// Source text. Bytecode does not compile.
     pub source: Bytes,
+}
+
+impl Script {
+    /// Whether the `#!` line has the flag `no-writes`. The caller must then refuse the script's writes and `PUBLISH`.
+    pub fn is_read_only(&self) -> bool {
+        shebang::parse(&self.source).is_ok_and(|parsed| parsed.is_read_only)
+    }
 }
 
 /// Why a script has no reply. The caller discards its writes.

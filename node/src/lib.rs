@@ -12,7 +12,8 @@ pub mod panics;
 pub mod redis;
 
 pub use kvfleet_node_core::{
-    admin, app, auth, changefeed, config, data_dir, http, limits, log, logging, net, peer, protocol, raft, runtime, standalone, telemetry,
+    admin, app, auth, changefeed, config, data_dir, http, ingress, limits, log, logging, net, peer, protocol, raft, runtime, standalone,
+    telemetry,
 };
 use kvfleet_node_state::locked;
 pub use kvfleet_node_state::{state, storage};

@@ -42,7 +42,7 @@ check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "http::request:
 ---
 name: a-request-takes-a-third-hop
 proves: a request takes two hops between shards at most
-file: node/core/src/http/relay.rs
+file: node/core/src/ingress/relay.rs
 find: "head.headers.contains_key(SECOND_HOP)"
 replace: |2-
   false
@@ -50,7 +50,7 @@ check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "http::tests::s
 ---
 name: a-forwarded-write-is-repeated
 proves: a forwarded write whose outcome is unknown is not sent again
-file: node/core/src/http/relay.rs
+file: node/core/src/ingress/relay.rs
 find: |2-
   matches!(head.method, Method::GET | Method::HEAD)
 replace: |2-
@@ -73,14 +73,14 @@ check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "http::tests::r
 ---
 name: a-plain-feed-outlives-required-tls
 proves: an open plain feed sends nothing once TLS is required
-file: node/core/src/http/server/plain.rs
+file: node/core/src/ingress/plain.rs
 find: 'self.tls.mode() > TlsMode::Optional'
 replace: 'self.tls.mode() > TlsMode::Required'
 check: [cargo, test, --locked, -p, kvfleet-node, --test, process, --, "tls::required_tls_rejects"]
 ---
 name: a-plain-request-passes-required-tls
 proves: a plain request is rejected while TLS is required
-file: node/core/src/http/server/plain.rs
+file: node/core/src/ingress/plain.rs
 find: 'head.extensions.get::<LacksTls>().is_some()'
 replace: 'head.extensions.get::<LacksTls>().is_some() && head.method == "PUT"'
 check: [cargo, test, --locked, -p, kvfleet-node, --test, process, --, "tls::required_tls_rejects"]
@@ -136,7 +136,7 @@ check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "http::tests::t
 ---
 name: a-revoked-token-takes-its-tenants-permits
 proves: a revoked token takes none of its successor's relay permits
-file: node/core/src/http/relay/share_keys.rs
+file: node/core/src/ingress/relay/share_keys.rs
 find: "TenantId(newest.key ^ ALTERNATE_BIT)"
 replace: "TenantId(newest.key)"
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "http::tests::shards::earlier_tokens"]
@@ -150,7 +150,7 @@ check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "http::tests::m
 ---
 name: a-silent-shard-has-no-tenants
 proves: a tenant is not reported absent while a shard does not respond
-file: node/core/src/http/relay/search.rs
+file: node/core/src/ingress/relay/search.rs
 find: "is_complete &= has_tenant.is_some();"
 replace: "is_complete |= has_tenant.is_some();"
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "http::tests::grants::tenant_is_not_reported"]
@@ -182,7 +182,7 @@ check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "http::request:
 ---
 name: a-tls-client-counts-as-a-member
 proves: a client without a member's certificate is never treated as a member
-file: node/core/src/http/server/tls.rs
+file: node/core/src/ingress/tls.rs
 find: '(self.clients.http1(), Peer::Http1Client)'
 replace: '(self.clients.http1(), if wants_http2 { Peer::Http1Client } else { Peer::Member })'
 check: [cargo, test, --locked, -p, kvfleet-node, --test, process, --, "tls::only_a_member_certificate"]
@@ -203,7 +203,7 @@ check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "auth::rejected
 ---
 name: a-token-without-a-shard-opens-every-shard
 proves: where members forward between shards, a token without a shard opens only shard 0
-file: node/core/src/http/relay.rs
+file: node/core/src/ingress/relay.rs
 find: |2-
   claimed == 0 && self.links.is_none() &&
 replace: |2-
@@ -263,7 +263,7 @@ check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "http::request:
 ---
 name: tenants-share-one-relay-limit
 proves: a tenant's forwarded requests leave capacity for those of others
-file: node/core/src/http/relay/share_keys.rs
+file: node/core/src/ingress/relay/share_keys.rs
 find: |2-
   None => claims.shard.reverse_bits() ^ claims.tid
 replace: |2-
@@ -272,7 +272,7 @@ check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "http::tests::s
 ---
 name: the-data-port-takes-the-operator-for-a-member
 proves: the member's server name on the data port requires a member's certificate
-file: node/core/src/http/server/tls.rs
+file: node/core/src/ingress/tls.rs
 find: '?.peer_port()'
 replace: '?.admin_port()'
 check: [cargo, test, --locked, -p, kvfleet-node, --test, process, --, "tls::only_a_member_certificate"]

@@ -40,7 +40,7 @@ check: [dev/pytest, tests/moves/test_routing.py, -k, credentials_and_cursors]
 ---
 name: a-silent-new-shard-counts-as-removed
 proves: a token of a shard that is not counted yet gets no 401 while that shard is silent
-file: node/core/src/http/relay.rs
+file: node/core/src/ingress/relay.rs
 find: "&& is_older_than(credential, SHARD_COUNT_DELAY)"
 replace: "&& SHARD_COUNT_DELAY > 0"
 prepare: [[make, programs]]
@@ -48,7 +48,7 @@ check: [dev/pytest, tests/moves/test_routing.py, -k, outlive_their_shard]
 ---
 name: a-search-has-one-round
 proves: a search finds a tenant that moves during it
-file: node/core/src/http/relay/search.rs
+file: node/core/src/ingress/relay/search.rs
 find: '== EMPTY_ROUNDS.min'
 replace: '== 1.min'
-check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "http::relay::search"]
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "ingress::relay::search"]

@@ -9,8 +9,6 @@
 mod connection;
 mod fallback;
 mod handle;
-mod port;
-pub mod relay;
 mod request;
 mod resource;
 mod response;
@@ -20,9 +18,6 @@ mod server;
 #[cfg(test)]
 mod tests;
 
-pub use port::DataPort;
-pub use request::caller::{Caller, by_search, by_token, claimed_tenant};
-pub use server::{PortTls, Server, ServerAborter, serve, serve_with_tls};
-pub use server::{starts_with_tls, watchdog};
+pub use server::{Server, ServerAborter, serve, serve_with_tls};
 #[cfg(any(test, fuzzing))]
 pub(crate) use {request::fuzzing, resource::accounts::fuzzing as account_fuzzing};

@@ -14,6 +14,7 @@ pub mod data_dir;
 #[allow(clippy::unwrap_used, clippy::type_complexity)]
 pub mod fuzzing;
 pub mod http;
+pub mod ingress;
 pub mod limits;
 pub mod log;
 pub mod logging;

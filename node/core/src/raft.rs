@@ -33,6 +33,7 @@ pub(crate) use engine::encoding::fuzzing;
 pub use engine::encoding::{Barrier, JoinCredential, JoinRequest, JoinResponse, MemberChange, ReleaseRequest, ReleaseResponse};
 pub use error::{InitializeError, MembershipError, MembershipRefusal, NotFullyApplied, ProposeError, ReadError, StartError, TransferError};
 pub use group::Group;
+pub use leader_address::LeaderLocator;
 pub use leadership::{disk_stall::Stall, status::GroupStatus};
 pub use logged_entry::{LoggedEntry, membership_payload};
 pub use membership::{

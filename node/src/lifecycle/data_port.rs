@@ -11,8 +11,9 @@ use crate::{
     app::App,
     auth::Authenticator,
     changefeed::Feeds,
-    http::{
-        self, DataPort, PortTls, Server,
+    http::{self, Server},
+    ingress::{
+        DataPort, PortTls,
         relay::{self, Relay},
     },
     net::data_tls::DataTls,

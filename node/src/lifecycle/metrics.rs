@@ -14,7 +14,7 @@ use super::disk_monitor::DiskSpace;
 use crate::{
     admin::AdminContext,
     data_dir::DataDir,
-    http::{PortTls, relay::Relay},
+    ingress::{PortTls, relay::Relay},
     peer::Transport,
     runtime::memory,
     storage::FlushMonitor,

@@ -184,7 +184,7 @@ impl Executor {
                     return self.commit(round, write).await;
                 }
             } else if !is_checked && round.overlay.has_unrecorded_expiry {
-                point = self.app.group().record_time(point, self.app.deadline(None)?).await?;
+                point = self.app.recorded_point(point, self.app.deadline(None)?).await?;
             } else {
                 return self.commit(round, write).await;
             }
@@ -193,7 +193,7 @@ impl Executor {
     }
 
     async fn barrier(&self) -> Result<ReadPoint, Failure> {
-        Ok(self.app.group().read_barrier(self.app.deadline(None)?).await?)
+        self.app.read_barrier(self.app.deadline(None)?).await
     }
 
     async fn execute(&mut self, point: ReadPoint) -> Result<(Round, Result<Write, Failure>), Failure> {
@@ -201,7 +201,7 @@ impl Executor {
         let tenant = point.view.tenant_by_id(point.view.storage_id(self.tenant));
         let tenant = tenant.ok_or_else(|| app::refused(Refusal::TenantUnknown))?;
         let limits = &tenant.config.limits;
-        let size = match self.app.group().scheduler().is_contended() {
+        let size = match self.app.is_contended() {
             true => SLICE_LIMIT,
             false => WorkLimit {
                 rows: limits.max_batch_operations.min(1_024) as u32,
@@ -240,7 +240,7 @@ impl Executor {
                 succeeded: true,
                 results: Vec::new(),
             }),
-            false => self.app.commit(&round.overlay.tenant, &write, self.app.deadline(None)?).await,
+            false => self.app.commit(&round.overlay.tenant, &write, None, self.app.deadline(None)?).await,
         };
         match outcome {
             Ok(WriteOutcome::Applied { results, .. }) => self.finish(round, &write, &results),
@@ -346,7 +346,7 @@ impl Executor {
         if overlay.tenant.config.limits.evicts() {
             overlay
                 .used()
-                .for_each(|key| self.app.group().record_read(overlay.tenant.id, key, overlay.view.revision()));
+                .for_each(|key| self.app.record_use(overlay.tenant.id, key, overlay.view.revision()));
         }
         if !self.blocked.is_empty() {
             self.blocked.wake(
@@ -359,7 +359,7 @@ impl Executor {
 
     async fn poll_blocked(&mut self) {
         self.blocked
-            .expire(!self.app.group().is_leader() || self.app.has_moved(self.tenant));
+            .expire(self.app.leader().own_term().is_none() || self.app.has_moved(self.tenant));
         let view = self.app.latest_view();
         let (tenant, revision) = (view.storage_id(self.tenant), view.revision());
         if self.polled_revision == Some(revision) {

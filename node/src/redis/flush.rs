@@ -52,7 +52,7 @@ async fn delete_prefix(app: &App, principal: &Principal, prefix: String) -> Resu
 /// Deletes the next keys of database 0, and returns the key to continue after.
 async fn delete_page(app: &App, principal: &Principal, after: Option<String>) -> Result<Option<String>, Failure> {
     let deadline = app.deadline(None)?;
-    let view = app.group().read_barrier(deadline).await?.view;
+    let view = app.read_barrier(deadline).await?.view;
     let admission = app
         .admit_part(principal, Action::new(SELF_ALIAS, Verb::Delete, Keys::None, 0), deadline)
         .await?;

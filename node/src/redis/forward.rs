@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{
     app,
-    http::Caller,
+    ingress::Caller,
     limits::fair_share::Share,
     locked::Locked,
     net::{
@@ -64,7 +64,7 @@ impl Forwarder {
     /// Reads the opening of another member.
     pub(super) async fn accept(&self, stream: &mut Box<dyn Stream>) -> io::Result<Origin> {
         let (shard, expects_leader) = (stream.read_u32().await?, stream.read_u8().await? != 0);
-        if shard != self.port.data.relay.shard() || (expects_leader && !self.port.data.app.group().is_leader()) {
+        if shard != self.port.data.relay.shard() || (expects_leader && self.port.data.app.leader().own_term().is_none()) {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
         stream.write_u8(ACCEPTED).await?;
@@ -78,7 +78,7 @@ impl Forwarder {
         let deadline = data.app.deadline(None)?;
         loop {
             let share_key = match caller {
-                Caller::Local(_) if origin == Origin::Follower || data.app.group().is_leader() => return Ok(None),
+                Caller::Local(_) if origin == Origin::Follower || data.app.leader().own_term().is_some() => return Ok(None),
                 Caller::Local(principal) => data.app.storage_id(principal),
                 Caller::Remote(_) if !data.relay.knows_other_shards() => {
                     return Err(Failure::new(
@@ -124,18 +124,19 @@ impl Forwarder {
     }
 
     async fn connect(&self, caller: &Caller, deadline: Instant) -> Option<(Box<dyn Stream>, BoxFuture<'static, ()>)> {
-        let (relay, group) = (&self.port.data.relay, self.port.data.app.group());
+        let relay = &self.port.data.relay;
+        let locator = self.port.data.app.leader();
         if let Caller::Remote(destination) = caller {
             let (host, lost) = relay.member_of(destination.shard).await?;
             let (stream, _) = self.open((host, self.own_port), destination.shard, false).await.ok()?;
             return Some((stream, lost.boxed()));
         }
-        let leader = group.leader()?;
-        let (mut lost, known) = (group.replaced(leader).boxed(), self.leader.lock().filter(|(id, _)| *id == leader));
+        let leader = locator.id()?;
+        let (mut lost, known) = (locator.replaced(leader).boxed(), self.leader.lock().filter(|(id, _)| *id == leader));
         let open = async {
             let address = match known {
                 Some((_, address)) => address.to_string(),
-                None => group.redis_address(leader, deadline).await?,
+                None => locator.redis_address(leader, deadline).await?,
             };
             self.open(address, relay.shard(), true).await.ok()
         };

@@ -21,7 +21,7 @@ use super::{
 use crate::{
     app::{self, Action, Keys, SELF_ALIAS, TenantRef, Verb},
     auth::{AuthError, Credential},
-    http::{
+    ingress::{
         Caller, by_search, by_token, claimed_tenant,
         relay::{Forwarded, Routing},
     },

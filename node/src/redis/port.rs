@@ -20,7 +20,7 @@ use super::{
     watches::Watches,
 };
 use crate::{
-    app::is_moving, http::DataPort, limits::fair_share::SharePool, locked::Locked, lua::Sandboxes, runtime::memory::MemoryBudget,
+    app::is_moving, ingress::DataPort, limits::fair_share::SharePool, locked::Locked, lua::Sandboxes, runtime::memory::MemoryBudget,
     state::TenantId, telemetry::metrics::Observation,
 };
 

@@ -21,10 +21,10 @@ use super::{
 };
 use crate::{
     app,
-    http::{Caller, DataPort, PortTls, starts_with_tls, watchdog},
+    ingress::{Caller, DataPort, PortTls, starts_with_tls},
     locked::Locked,
     net::{
-        connections::{Allowance, ConnectionLimiter, ConnectionSlot, TrackedStream},
+        connections::{Allowance, ConnectionLimiter, ConnectionSlot, TrackedStream, watchdog},
         tls::TlsDirectory,
     },
 };
@@ -49,7 +49,7 @@ pub fn serve(
     scripts: bool,
 ) -> io::Result<RedisServer> {
     let (own_port, (stop, stopping)) = (listener.local_addr()?.port(), watch::channel(false));
-    data.app.group().set_redis_port(own_port);
+    data.app.leader().set_redis_port(own_port);
     let tls = clients.with_members(members.clone());
     let forwarder = Arc::new(Forwarder {
         port: RedisPort::new(data, scripts),
@@ -159,7 +159,10 @@ async fn serve_commands(
         },
         Ok(None) => {
             if let Caller::Local(principal) = login.caller {
-                let (deposed, stopped) = (port.data.app.group().deposed().boxed(), stopped(stopping.clone()).boxed());
+                // No member leads in term 0.
+                let term = port.data.app.leader().own_term().unwrap_or(0);
+                let deposed = port.data.app.leader().deposed(term).boxed();
+                let stopped = stopped(stopping.clone()).boxed();
                 let peer = Peer {
                     origin,
                     activity,

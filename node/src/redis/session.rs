@@ -36,7 +36,7 @@ use super::{
 };
 use crate::{
     app::{self, Action, App, Keys, Principal, ReadOptions, SELF_ALIAS, TenantMemory, UNTRACKED_BYTES, Verb},
-    http::Caller,
+    ingress::Caller,
     limits::{fair_share::Share, rate::RateScope},
     net::connections::{ConnectionActivity, RefusalThrottle},
     protocol::problem::Failure,

@@ -18,10 +18,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 
 use crate::{
-    http::watchdog,
     logging::LogSampler,
     net::{
-        connections::{ConnectionLimiter, ConnectionSlot, StreamedBody, TrackedStream},
+        connections::{ConnectionLimiter, ConnectionSlot, StreamedBody, TrackedStream, watchdog},
         tls::TlsDirectory,
     },
 };

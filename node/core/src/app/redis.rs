@@ -5,14 +5,34 @@ use tokio::time::Instant;
 use super::{blocking::blocking, propose::WriteOutcome, service::App};
 use crate::{
     protocol::problem::Failure,
-    raft::{ForwardCost, Group},
+    raft::{ForwardCost, LeaderLocator, ReadPoint},
     state::{KeyWatch, Operation, Tenant, TenantId, Write},
     storage::StoreError,
 };
 
 impl App {
-    pub fn group(&self) -> &Group {
-        &self.group
+    /// Returns a point that includes every write that was acknowledged before this call.
+    pub async fn read_barrier(&self, deadline: Instant) -> Result<ReadPoint, Failure> {
+        Ok(self.group.read_barrier(deadline).await?)
+    }
+
+    /// Returns a later point whose time is in the log, so that the records that have expired by then never reappear.
+    pub async fn recorded_point(&self, point: ReadPoint, deadline: Instant) -> Result<ReadPoint, Failure> {
+        Ok(self.group.record_time(point, deadline).await?)
+    }
+
+    /// Whether tenants compete for this member.
+    pub fn is_contended(&self) -> bool {
+        self.group.scheduler().is_contended()
+    }
+
+    /// Marks a record of a cache as recently used.
+    pub fn record_use(&self, tenant: TenantId, key: &str, revision: u64) {
+        self.group.record_read(tenant, key, revision);
+    }
+
+    pub fn leader(&self) -> LeaderLocator<'_> {
+        self.group.leader_locator()
     }
 
     pub fn watch_key(&self, tenant: TenantId, key: &str) -> KeyWatch {
@@ -20,14 +40,18 @@ impl App {
     }
 
     /// Executes a write that combines the commands of several principals. Each has been admitted and counted. Fails like [`App::put`].
-    pub async fn commit(&self, tenant: &Tenant, write: &Write, deadline: Instant) -> Result<WriteOutcome, Failure> {
+    /// With a `term`, it also fails unless this member still leads in it.
+    pub async fn commit(&self, tenant: &Tenant, write: &Write, term: Option<u64>, deadline: Instant) -> Result<WriteOutcome, Failure> {
         if let Some(Operation::Put(first)) = write.operations.first()
             && !tenant.config.limits.evicts()
             && self.views.peek().check_quota(tenant, first.charge()).is_err()
         {
             Box::pin(self.check_quota(tenant, first, deadline)).await?;
         }
-        let cost = ForwardCost::part(write.operations.iter().map(Operation::charge).sum());
+        let cost = ForwardCost {
+            only_in_term: term,
+            ..ForwardCost::part(write.operations.iter().map(Operation::charge).sum())
+        };
         self.execute(cost, tenant, write, write, deadline).await
     }
 

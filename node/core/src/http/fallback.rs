@@ -5,11 +5,12 @@ use axum::response::Response;
 use kvfleet_api::{Code, error::Outcome, path};
 use tokio::time::Instant;
 
-use super::{
-    relay::{Destination, ResponseKind, Routing, lookup_response},
-    request::context::RequestContext,
+use super::request::context::RequestContext;
+use crate::{
+    app::is_moving,
+    ingress::relay::{Destination, ResponseKind, Routing, lookup_response},
+    protocol::problem::Failure,
 };
-use crate::{app::is_moving, protocol::problem::Failure};
 
 pub(super) enum Fallback {
     Respond(Response),
@@ -26,7 +27,7 @@ pub(super) async fn run(ctx: &mut RequestContext, route: &str, failure: Failure,
     if is_moving(&failure.0) {
         let deadline = start + deadline?.duration_since(Instant::now());
         // This member may not have applied the step of the move for which the leader has refused a write.
-        let is_current = Instant::now() < deadline && app.group().read_barrier(deadline).await.is_ok();
+        let is_current = Instant::now() < deadline && app.read_barrier(deadline).await.is_ok();
         return if is_current {
             Ok(Fallback::Retry(Routing::Fresh, failure))
         } else {

@@ -18,7 +18,6 @@ use kvfleet_api::{Code, error::ExtendedCode};
 use super::{
     connection::{Connection, PerConnection},
     fallback::{self, Fallback},
-    port::DataPort,
     request::{context::RequestContext, headers},
     resource::{
         accounts, batch, changes, counter, create, delete, delete_range, error_pages, export, get, get_many, import, list, openapi, patch,
@@ -27,10 +26,11 @@ use super::{
     response,
     route::{Resource, Route},
     scheduled::Scheduled,
-    server::{check_size, check_tls},
+    server::check_size,
 };
 use crate::{
     app::is_moving,
+    ingress::{DataPort, plain::check_tls},
     protocol::problem::Failure,
     telemetry::{
         metrics::{Observation, RequestMetrics},

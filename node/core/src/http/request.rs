@@ -3,7 +3,6 @@
 
 pub(super) mod body;
 pub(super) mod boolean;
-pub(super) mod caller;
 mod canonical;
 pub(super) mod coding;
 pub(super) mod condition;

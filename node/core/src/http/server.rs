@@ -7,7 +7,6 @@
 mod head;
 mod http2;
 mod idle;
-mod plain;
 mod polling;
 mod refusal;
 mod request_body;
@@ -15,7 +14,6 @@ mod shutdown;
 mod socket;
 #[cfg(test)]
 mod tests;
-mod tls;
 
 use std::{
     convert::Infallible,
@@ -47,18 +45,18 @@ use tokio::{
 pub(super) use head::check_size;
 use head::{HEAD_TIMEOUT, MAX_HEAD_BYTES};
 use idle::IdleTimer;
-pub use idle::watchdog;
-pub(super) use plain::check_tls;
 use request_body::{BodyReturn, BodyState};
 use shutdown::Shutdown;
 use socket::Socket;
-pub use tls::PortTls;
-pub use tls::starts_with_tls;
-use tls::{Peer, Preference};
 
 use crate::{
-    http::relay::Forwarded,
-    net::connections::{Allowance, ConnectionActivity, ConnectionLimiter, ConnectionSlot, RefusalThrottle, StreamedBody, TrackedStream},
+    ingress::{
+        relay::Forwarded,
+        tls::{self, Peer, PortTls, Preference},
+    },
+    net::connections::{
+        Allowance, ConnectionActivity, ConnectionLimiter, ConnectionSlot, RefusalThrottle, StreamedBody, TrackedStream, watchdog,
+    },
     protocol::problem::Failure,
 };
 

@@ -47,11 +47,10 @@ use http_body_util::BodyExt;
 use kvfleet_api::{Code, Problem, tenant::TenantLimits, token::Claims};
 use serde_json::Value;
 
-use super::DataPort;
 use crate::{
     app::tests::{TestMember, tenant_claims},
     fixtures::{TEST_TIMEOUT, eventually},
-    http::relay::Relay,
+    ingress::{DataPort, relay::Relay},
     state::Level,
     telemetry::metrics::RequestMetrics,
 };

@@ -11,6 +11,7 @@ mod activity;
 mod limiter;
 mod throttle;
 mod tracked;
+mod watchdog;
 
 use std::{
     io,
@@ -26,6 +27,7 @@ pub use activity::WRITE_TIMEOUT;
 pub use limiter::{ConnectionLimiter, ConnectionSlot, ConnectionStats};
 pub use throttle::{Allowance, RefusalThrottle};
 pub use tracked::{StreamedBody, TrackedStream};
+pub use watchdog::watchdog;
 
 /// Idle time before TCP keepalive starts probing for a dead client (power loss, unplugged cable).
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);

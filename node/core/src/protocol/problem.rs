@@ -22,6 +22,12 @@ use crate::{
 #[derive(Debug)]
 pub struct Failure(pub Box<Problem>);
 
+impl From<Failure> for Box<Problem> {
+    fn from(Failure(problem): Failure) -> Self {
+        problem
+    }
+}
+
 impl Failure {
     pub fn new(code: Code, detail: impl Into<String>) -> Self {
         Failure(Box::new(Problem::new(code, detail, "")))

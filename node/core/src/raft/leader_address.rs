@@ -9,26 +9,36 @@ use super::{
 };
 use crate::peer::{Lane, RpcMethod};
 
+/// The part of a group that the Redis port needs to route its connections.
+pub struct LeaderLocator<'a>(&'a Group);
+
 impl Group {
-    pub fn is_leader(&self) -> bool {
-        self.parts.core.leadership.borrow().is_leader
+    pub fn leader_locator(&self) -> LeaderLocator<'_> {
+        LeaderLocator(self)
+    }
+}
+
+impl LeaderLocator<'_> {
+    /// Returns the current term if this member leads in it, as far as it knows.
+    pub fn own_term(&self) -> Option<u64> {
+        self.0.parts.core.leadership.borrow().own_term()
     }
 
-    pub fn leader(&self) -> Option<u64> {
-        self.parts.core.leadership.borrow().leader
+    pub fn id(&self) -> Option<u64> {
+        self.0.parts.core.leadership.borrow().leader
     }
 
-    /// Resolves when this member does not lead, or has been without a quorum for so long that another member may.
-    pub fn deposed(&self) -> impl Future<Output = ()> + Send + use<> {
-        let (mut leadership, grace) = (self.parts.core.leadership.subscribe(), 5 * self.election_timeout());
+    /// Resolves when this member does not lead in `term`, or has been without a quorum for so long that another member may.
+    pub fn deposed(&self, term: u64) -> impl Future<Output = ()> + Send + use<> {
+        let (mut leadership, grace) = (self.0.parts.core.leadership.subscribe(), 5 * self.0.election_timeout());
         async move {
             loop {
-                wait_until(&mut leadership, |now| !now.is_leader || !now.has_quorum).await;
+                wait_until(&mut leadership, |now| now.own_term() != Some(term) || !now.has_quorum).await;
                 if leadership.has_changed().is_err() {
                     return;
                 }
-                let settled = tokio::time::timeout(grace, leadership.wait_for(|now| !now.is_leader || now.has_quorum)).await;
-                if !matches!(settled, Ok(Ok(now)) if now.is_leader && now.has_quorum) {
+                let settled = tokio::time::timeout(grace, leadership.wait_for(|now| now.own_term() != Some(term) || now.has_quorum)).await;
+                if !matches!(settled, Ok(Ok(now)) if now.own_term() == Some(term) && now.has_quorum) {
                     return;
                 }
             }
@@ -37,17 +47,17 @@ impl Group {
 
     /// Resolves when another member than `leader` is known to lead.
     pub fn replaced(&self, leader: u64) -> impl Future<Output = ()> + Send + use<> {
-        let mut leadership = self.parts.core.leadership.subscribe();
+        let mut leadership = self.0.parts.core.leadership.subscribe();
         async move { wait_until(&mut leadership, |now| now.leader.is_some_and(|id| id != leader)).await }
     }
 
     pub fn set_redis_port(&self, port: u16) {
-        *self.parts.redis_port.lock() = port;
+        *self.0.parts.redis_port.lock() = port;
     }
 
     /// Returns the Redis port of another member as `host:port`, or `None` if it has none or does not respond.
     pub async fn redis_address(&self, member: u64, deadline: Instant) -> Option<String> {
-        let core = &self.parts.core;
+        let core = &self.0.parts.core;
         let peer = core.peers().into_iter().find(|peer| peer.id == member)?;
         let response = core
             .transport

@@ -123,6 +123,7 @@ async fn dispatch(
             let cost = ForwardCost {
                 bytes: rpc.cost,
                 requests: rpc.requests,
+                only_in_term: None,
             };
             let deadline = deadline_after(rpc.timeout_ms);
             let attempt = parts.writes.propose_forwarded(prepared, command, cost, deadline).await;

@@ -12,19 +12,13 @@ use kvfleet_api::{
 };
 use tokio::time::Instant;
 
-use super::{
-    body::RequestBody,
-    caller::{self, Caller},
-    expiry, headers,
-    query::Query,
-    reject,
-    trace::TraceContext,
-};
+use super::{body::RequestBody, expiry, headers, query::Query, reject, trace::TraceContext};
 use crate::{
     app::{CountAs, Principal, ReadInfo, ReadOptions, TenantRef, unauthenticated},
     auth::{AuthError, Credential, LastToken},
-    http::{
-        port::DataPort,
+    ingress::{
+        DataPort,
+        caller::{self, Caller},
         relay::{Destination, Forwarded, Routing},
     },
     limits::rate::RateScope,

@@ -13,10 +13,10 @@ use super::scan::check_range;
 use crate::{
     app::{CountAs, PageLimits, PageResult, Principal, ReadOptions, ScanRequest, moving},
     http::{
-        port::DataPort,
-        request::{caller::explain_end, context::RequestContext, headers},
+        request::{context::RequestContext, headers},
         response::body,
     },
+    ingress::{DataPort, caller::explain_end},
     limits::{fair_share::Share, rate::RateScope},
     protocol::{
         item::{self, Detail},

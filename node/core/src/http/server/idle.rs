@@ -2,7 +2,7 @@
 //!
 //! hyper requests a timer for every request head. A Tokio timer costs an allocation and two acquisitions of a lock that all connections
 //! share, for a limit that is rarely reached and need not be exact. This timer only compares its deadline with the clock when the
-//! connection is polled, which happens at least every [`CHECK_INTERVAL`]. hyper has no write timeout, so the same tick checks that the
+//! connection is polled, which happens at each tick of its `watchdog`. hyper has no write timeout, so the same tick checks that the
 //! client still reads.
 
 use std::{
@@ -14,22 +14,9 @@ use std::{
 use hyper::rt::{Sleep, Timer};
 use tokio::time::Instant;
 
-use crate::net::connections::ConnectionActivity;
-
-/// Interval at which an idle connection is polled. A timeout may fire this much late.
-const CHECK_INTERVAL: Duration = Duration::from_secs(15);
-
-/// Timer for hyper. It wakes no task, so [`watchdog`] must be polled alongside the connection.
+/// Timer for hyper. It wakes no task, so the `watchdog` must be polled alongside the connection.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct IdleTimer;
-
-/// Wakes its task periodically. Returns when the client has not read for too long.
-pub async fn watchdog(activity: &ConnectionActivity) {
-    let mut ticks = tokio::time::interval_at(Instant::now() + CHECK_INTERVAL, CHECK_INTERVAL);
-    while !activity.is_write_timed_out() {
-        ticks.tick().await;
-    }
-}
 
 struct Deadline(std::time::Instant);
 

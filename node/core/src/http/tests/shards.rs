@@ -15,10 +15,10 @@ use tokio::{net::TcpListener, time::timeout};
 use super::{Client, DataPort, Relay, RequestMetrics, TEST_TIMEOUT, protocol, representations, server::TestServer, tls_client};
 use crate::{
     auth::tests::CLUSTER,
-    http::{
-        PortTls, Server,
+    http::{Server, serve_with_tls},
+    ingress::{
+        PortTls,
         relay::{Forwarded, ShardAddresses},
-        serve_with_tls,
     },
     net::{connections::ConnectionLimiter, data_tls::DataTls, tls::TlsDirectory},
     standalone::certificates,

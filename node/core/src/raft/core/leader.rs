@@ -33,6 +33,11 @@ impl Leadership {
         ..Leadership::NONE
     };
 
+    /// Returns the term if this member is its leader.
+    pub(crate) fn own_term(&self) -> Option<u64> {
+        self.is_leader.then_some(self.term)
+    }
+
     /// Whether there is a leader that can accept commands, as far as this member knows.
     pub(crate) fn is_available(&self) -> bool {
         self.leader.is_some() && (self.has_quorum || !self.is_leader)

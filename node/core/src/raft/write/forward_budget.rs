@@ -23,17 +23,25 @@ pub struct ForwardCost {
     pub bytes: u64,
     /// Requests charged to the tenant's rate limit. 0 if the command belongs to a request that was already charged.
     pub requests: u64,
+    /// Forbids forwarding: the command is proposed only while this member leads in this term.
+    pub only_in_term: Option<u64>,
 }
 
 impl ForwardCost {
     /// The cost of a client request of `bytes`.
     pub fn request(bytes: u64) -> Self {
-        ForwardCost { bytes, requests: 1 }
+        ForwardCost {
+            requests: 1,
+            ..ForwardCost::part(bytes)
+        }
     }
 
     /// The cost of a request's follow-up command, or of an internal one. Not charged as a request.
     pub fn part(bytes: u64) -> Self {
-        ForwardCost { bytes, requests: 0 }
+        ForwardCost {
+            bytes,
+            ..ForwardCost::default()
+        }
     }
 }
 

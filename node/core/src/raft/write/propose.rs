@@ -72,6 +72,10 @@ impl WriteRouter {
                 return Err(ProposeError::Failed(reason.clone()));
             }
             let current = *leadership.borrow_and_update();
+            if cost.only_in_term.is_some_and(|term| current.own_term() != Some(term)) {
+                let outcome = Outcome::NotApplied;
+                return Err(ProposeError::NoLeader { outcome });
+            }
             let attempt = match current.leader {
                 Some(_) if current.is_leader => self.propose_as_leader(&prepared, &command, deadline).await,
                 Some(leader) if leader != self.core.settings.id => Box::pin(self.forward(&prepared, cost, leader, deadline)).await,

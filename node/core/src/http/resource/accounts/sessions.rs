@@ -16,13 +16,10 @@ use crate::{
     app::{AccountVerb, SELF_ALIAS, TenantRef},
     auth::{SignedPair, unix_seconds},
     http::{
-        request::{
-            body::RequestBody,
-            caller::{self, Location},
-            context::RequestContext,
-        },
+        request::{body::RequestBody, context::RequestContext},
         response::body,
     },
+    ingress::caller::{self, Location},
     protocol::problem::Failure,
 };
 

@@ -17,13 +17,13 @@ use crate::{
     app::{CountAs, Feed, PageLimits, PageResult, Principal, ReadOptions, ScanRequest, history_left_behind},
     changefeed::ReadLimits,
     http::{
-        port::DataPort,
-        request::{caller::explain_end, context::RequestContext},
+        request::context::RequestContext,
         response::{
             body,
             change::{self, FeedFormat},
         },
     },
+    ingress::{DataPort, caller::explain_end},
     limits::{fair_share::Share, rate::RateScope},
     protocol::problem::Failure,
     state::{Header, PageSink, Record, ScanRange},

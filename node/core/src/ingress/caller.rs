@@ -12,7 +12,7 @@ use crate::{
     app::{self, HOLD_INTERVAL, Principal, TenantRef},
     auth::Credential,
     config::is_dns_label,
-    http::{
+    ingress::{
         port::DataPort,
         relay::{Destination, Forwarded, Routing, Search, is_shard_removed},
     },

@@ -7,7 +7,7 @@ use axum::http::HeaderValue;
 use crate::{
     app::App,
     auth::Authenticator,
-    http::relay::Relay,
+    ingress::relay::Relay,
     telemetry::{metrics::RequestMetrics, otlp::SpanSender},
 };
 

@@ -34,11 +34,11 @@ pub struct PortTls {
     members: Option<TlsDirectory>,
     clients: Arc<DataTls>,
     http2_slots: Arc<Semaphore>,
-    pub(super) plain: Arc<PlainRequests>,
+    pub(crate) plain: Arc<PlainRequests>,
 }
 
 /// The other end of a TLS connection, and its protocol.
-pub(super) enum Peer {
+pub(crate) enum Peer {
     /// Has presented a member's certificate of this cluster. Uses HTTP/1.1.
     Member,
     Http1Client,
@@ -47,7 +47,7 @@ pub(super) enum Peer {
 
 /// The protocol that a new connection gets if its client offers both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Preference {
+pub(crate) enum Preference {
     Http1,
     Http2,
 }
@@ -101,7 +101,7 @@ impl PortTls {
     }
 
     /// Runs the handshake. Returns `None` if it fails, times out or is not allowed. Nothing is logged, because anyone can cause that.
-    pub(super) async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
+    pub(crate) async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         stream: S,
         preference: Preference,

@@ -45,7 +45,7 @@ pub(crate) fn check_tls(head: &Parts) -> Result<(), Failure> {
     Ok(())
 }
 
-pub(super) struct PlainRequests {
+pub(crate) struct PlainRequests {
     tls: Arc<DataTls>,
     count: AtomicU64,
     /// The start of the log interval, and the tenants that were logged since.
@@ -53,7 +53,7 @@ pub(super) struct PlainRequests {
 }
 
 impl PlainRequests {
-    pub(super) fn new(tls: Arc<DataTls>) -> Arc<Self> {
+    pub(crate) fn new(tls: Arc<DataTls>) -> Arc<Self> {
         Arc::new(PlainRequests {
             tls,
             count: AtomicU64::new(0),
@@ -61,12 +61,12 @@ impl PlainRequests {
         })
     }
 
-    pub(super) fn count(&self) -> u64 {
+    pub(crate) fn count(&self) -> u64 {
         self.count.load(Ordering::Relaxed)
     }
 
     /// Passes a plain request to `handler`. While TLS is off, only a feed costs an allocation.
-    pub(super) fn handle<F>(
+    pub(crate) fn handle<F>(
         self: &Arc<Self>,
         mut request: Request<Body>,
         handler: impl FnOnce(Request<Body>) -> F,
@@ -108,7 +108,7 @@ impl PlainRequests {
     }
 
     /// Counts plain traffic of another protocol. `tenant` must have been admitted.
-    pub(super) fn record(&self, tenant: Option<&str>) {
+    pub(crate) fn record(&self, tenant: Option<&str>) {
         self.count.fetch_add(1, Ordering::Relaxed);
         if let Some(tenant) = tenant.filter(|_| self.tls.mode() == TlsMode::Optional) {
             self.log(tenant.to_owned());

@@ -7,11 +7,11 @@ import contextlib
 import os
 import random
 import socket
-import subprocess
 import time
 
 import pytest
-from harness.programs import TIMEOUT, free_ports, tool, wait_for
+from harness.programs import TIMEOUT
+from harness.redis_server import redis_server
 
 COMMANDS = int(os.environ.get("KVFLEET_REDIS_COMMANDS", "4000"))
 SEED = int(os.environ.get("KVFLEET_REDIS_SEED", "1"))
@@ -192,15 +192,10 @@ def results(connection, commands):
 @pytest.fixture
 def connect(tenant, tmp_path):
     """Starts Redis. Returns a function that opens one connection to the tenant and one to Redis."""
-    port, log = free_ports(1)[0], tmp_path / "redis.log"
-    # A high `hz` ends blocking pops on time.
-    command = [tool("redis-7.0"), "--bind", "127.0.0.1", "--port", str(port), "--save", "", "--hz", "500", "--logfile", log]
-    with subprocess.Popen(command, cwd=tmp_path) as server, contextlib.ExitStack() as stack:
-        stack.callback(server.kill)
-        wait_for("Redis", lambda: log.exists() and "Ready to accept connections" in log.read_text())
+    with redis_server(tmp_path) as server, contextlib.ExitStack() as stack:
 
         def open_pair(protocol="2"):
-            pair = [stack.enter_context(contextlib.closing(Connection(address))) for address in (tenant.address, ("127.0.0.1", port))]
+            pair = [stack.enter_context(contextlib.closing(Connection(address))) for address in (tenant.address, server.address)]
             for connection in pair:
                 [(marker, content)] = connection.run(["HELLO", protocol, "AUTH", "default", tenant.token])
                 assert marker != "-", content

@@ -173,11 +173,11 @@ class Group:
     def readiness(self, member):
         return self.http.get(f"http://{member.host}:{member.health}/readyz")
 
-    def leader(self):
-        def is_leader(member):
-            return member.process and "\nkvfleet_raft_is_leader 1" in self.http.get(f"http://127.0.0.1:{member.metrics}/metrics").text
+    def is_leader(self, member):
+        return member.process and "\nkvfleet_raft_is_leader 1" in self.http.get(f"http://127.0.0.1:{member.metrics}/metrics").text
 
-        return wait_for("a leader", lambda: next(filter(is_leader, self.members), None))
+    def leader(self):
+        return wait_for("a leader", lambda: next(filter(self.is_leader, self.members), None))
 
     def followers(self):
         leader = self.leader()
@@ -221,7 +221,7 @@ class Group:
         tls.load_cert_chain(self.certs / "operator.crt", self.certs / "operator.key")
         return tls
 
-    def admin(self, method, path, **options):
-        """Calls the admin API of the first member as the operator."""
-        url = f"https://127.0.0.1:{self.members[0].admin}/admin/{path}"
+    def admin(self, method, path, member=None, **options):
+        """Calls the admin API as the operator, by default on the first member."""
+        url = f"https://127.0.0.1:{(member or self.members[0]).admin}/admin/{path}"
         return httpx.request(method, url, verify=self.operator_tls(), trust_env=False, timeout=TIMEOUT, **options)

@@ -1,0 +1,155 @@
+"""What the clients of an episode send. The seed determines the commands, but not their timing."""
+
+import itertools
+import random
+import time
+from functools import partial
+from typing import NamedTuple
+
+# In a template, `a|b` is a choice, and a word in lower case is a placeholder of `Program.word`.
+STRINGS = ["GET key", "SET key value", "SET key value NX", "MGET key key"]
+TYPE_CHANGES = ["SET key value", "DEL key", "DEL key key", "RENAME key key", "RENAME key key", "TYPE key"]
+LISTS = ["LPUSH|RPUSH key value"] * 2 + ["RPUSH key value value", "LPOP|RPOP|LLEN key", "LMOVE key key side side", "LRANGE key 0 -1"]
+POPS = ["BLPOP|BRPOP key timeout", "BLPOP|BRPOP key key timeout", "BLMOVE key key side side timeout"]
+PUBLISH = ["PUBLISH channel value"]
+SUBSCRIBE = ["SUBSCRIBE channel", "SUBSCRIBE channel channel", "PSUBSCRIBE pattern"]
+SUBSCRIPTIONS = [*SUBSCRIBE, "UNSUBSCRIBE channel", "UNSUBSCRIBE channel channel", "PUNSUBSCRIBE pattern", "PING"]
+CLOCK = ["TIME", "TIME", "SET key value PX ttl", "PERSIST key"]
+EXPIRIES = ["PEXPIRE key ttl", "PEXPIREAT key deadline", "SET key value PXAT deadline"]
+#: In seconds. They are spread around the duration of a commit.
+PAUSES = [0, 0, 0, 0.0003, 0.001, 0.003, 0.01]
+
+
+class Mix(NamedTuple):
+    """The templates of a random workload."""
+
+    #: These also run in transactions and scripts.
+    commands: list
+    #: These also run in transactions, where they do not wait.
+    pops: list
+    #: These run only by themselves, because they may delete a key at once, and the model expires keys only between steps.
+    expiries: list
+    #: The probability that a client subscribes.
+    subscribers: float
+
+
+MIXES = {
+    "queues": Mix(2 * LISTS + TYPE_CHANGES, 5 * POPS, [], 0),
+    "messages": Mix(STRINGS + 4 * PUBLISH, [], [], 0.6),
+    "expiries": Mix(STRINGS + LISTS + 3 * CLOCK, POPS, 3 * EXPIRIES, 0),
+    "everything": Mix(STRINGS + TYPE_CHANGES + 2 * LISTS + 6 * PUBLISH + CLOCK, 4 * POPS, EXPIRIES, 0.4),
+}
+
+
+class Program:
+    """Sends random pipelines on a new connection. Every value that it writes or publishes is unique."""
+
+    def __init__(self, episode, mix):
+        self.episode, self.mix, self.rng = episode, mix, random.Random(episode.rng.random())
+        self.values = map(f"v{len(episode.clients)}.{{}}".format, itertools.count())
+        self.is_subscriber = self.rng.random() < mix.subscribers
+        self.client = episode.connect()
+        # A client has one pattern, because Redis matches several in no defined order.
+        self.pattern = episode.prefix + self.rng.choice(["*", "[x]"])
+
+    def run(self, pipelines, max_length):
+        if self.is_subscriber:
+            self.client.send(self.command(SUBSCRIBE))
+        for _ in range(pipelines):
+            time.sleep(self.rng.choice(PAUSES))
+            for _ in range(self.rng.choice([1, 1, 1, 2])):
+                self.client.send(*self.pipeline(self.rng.choice([1, self.rng.randint(1, max_length)])))
+            self.client.wait()
+
+    def pipeline(self, length):
+        return [request for _ in range(length) for request in self.operation()]
+
+    def operation(self):
+        if self.is_subscriber and (self.client.protocol == 2 or self.rng.random() < 0.3):
+            return [self.command(SUBSCRIPTIONS)]
+        commands, pops, expiries, _ = self.mix
+        match self.rng.choice(["command"] * 6 + ["transaction", "transaction", "script", "script", "watch", "get"]):
+            case "transaction":
+                watch = [self.command(["WATCH key"])] if self.rng.random() < 0.3 else []
+                return [*watch, "MULTI", *self.several(3 * commands + pops), "EXEC"]
+            case "script":
+                return ["EVAL " + " ; ".join(self.several(commands))]
+            case "watch":
+                return [self.command(["WATCH key", "WATCH key", "WATCH key key", "UNWATCH"])]
+            case "get":
+                return [self.command(["GET key"])]
+        return [self.command(commands + pops + expiries)]
+
+    def several(self, templates):
+        return [self.command(templates) for _ in range(self.rng.randint(1, 3))]
+
+    def command(self, templates):
+        return " ".join(str(self.word(word)) for word in self.rng.choice(templates).split())
+
+    def word(self, word):
+        if word == "value":
+            return next(self.values)
+        if word == "deadline":
+            return int(time.time() * 1000) + self.word("ttl")
+        choices = {
+            "key": self.episode.keys,
+            "channel": self.episode.channels,
+            "pattern": [self.pattern],
+            "side": ["LEFT", "RIGHT"],
+            "timeout": [0, 0, 0.01, 0.05, 0.1],
+            "ttl": [1, 3, 10, 30],
+        }
+        return self.rng.choice(choices.get(word) or word.split("|"))
+
+
+def random_clients(mix, episode):
+    for program in [Program(episode, mix) for _ in range(5)]:
+        episode.start(program.run, pipelines=5, max_length=4)
+
+
+def awaited_result(episode):
+    """Clients subscribe to a result and then read it on another connection, while it is stored and published."""
+    writer, subscriber, reader = (episode.connect() for _ in range(3))
+    duration = 0
+    for number in range(10):
+        key = f"{episode.prefix}result{number}"
+        store = [f"SET {key} done", f"PUBLISH {key} done"]
+        writer.send(*episode.rng.choice([["MULTI", *store, "EXEC"], ["EVAL " + " ; ".join(store)], store]))
+        started = time.monotonic()
+        writer.is_idle(within=episode.rng.uniform(0, duration / 2))
+        subscriber.call(f"SUBSCRIBE {key}")
+        reader.call(f"GET {key}")
+        writer.wait()
+        duration = time.monotonic() - started
+
+
+def timed_scripts(episode):
+    """Clients pipeline scripts that read the clock, as sliding-window limiters do."""
+    for client in [episode.connect() for _ in range(3)]:
+        client.send(*[f"EVAL TIME ; RPUSH {episode.keys[0]} request"] * 4)
+
+
+def waiting_workers(episode):
+    """Workers wait for a job, while a client pushes one and tries to take it back. A worker's timeout proves that it was waiting."""
+    producer, *workers = (episode.connect() for _ in range(3))
+    queue, other, _ = episode.keys
+    for worker in workers:
+        worker.send(episode.rng.choice([f"BLPOP {queue} 0.2", f"BRPOP {other} {queue} 0.2", f"BLMOVE {queue} {other} LEFT LEFT 0.2"]))
+        time.sleep(0.06)
+    push = episode.rng.choice([[f"RPUSH {queue} job"], [f"EVAL RPUSH {queue} job"], ["MULTI", f"RPUSH {queue} job", "EXEC"]])
+    producer.send(*push, episode.rng.choice([f"LPOP {queue}", f"BLPOP {queue} 0.01", f"DEL {queue}", f"SET {queue} text"]))
+
+
+def chained_moves(episode):
+    """Clients wait on all keys, mostly to move an element to another. Then one transaction creates several lists."""
+    producer, *workers = (Program(episode, MIXES["queues"]) for _ in range(5))
+    for worker in workers:
+        pop = worker.command(["BLMOVE key key side side 0|0.1"] * 2 + ["BLPOP|BRPOP key key 0|0.1"])
+        worker.client.send(pop, worker.command(LISTS))
+        time.sleep(0.005)
+    pushes = producer.several(["RPUSH key value", "RPUSH key value value"])
+    producer.client.send("MULTI", *pushes, producer.command(TYPE_CHANGES), "EXEC", *producer.several(LISTS))
+
+
+WORKLOADS = {name: partial(random_clients, mix) for name, mix in MIXES.items()}
+WORKLOADS |= {workload.__name__: workload for workload in (awaited_result, timed_scripts, waiting_workers, chained_moves)}

@@ -189,7 +189,7 @@ class Search:
             "The next operations": [f"{name} {operation}" for name, operation in upcoming if operation.sent_ms <= deadline_ms],
             "The next frames": sorted(frame for one, _, at in progress for frame in one.frames[at : at + 1]),
             "The steps that fit the time, but not the model": [
-                f"{step}, but {outcome.client} gets {outcome.frame!r} next" for step, outcome in outcomes if isinstance(outcome, Mismatch)
+                f"{step}, but the model sends {one.client} {one.frame!r} next" for step, one in outcomes if isinstance(one, Mismatch)
             ],
         }
         return "\n".join("\n  ".join([f"{title}:", *map(str, lines)]) for title, lines in sections.items() if lines)

@@ -89,7 +89,7 @@ def test_search_that_reaches_its_bound_fails():
 
 
 def test_report_names_the_reply_of_the_model():
-    with pytest.raises(Unexplained, match=re.escape("b [20.0, 30.0] GET k -> None, but b gets 'v' next")):
+    with pytest.raises(Unexplained, match=re.escape("b [20.0, 30.0] GET k -> None, but the model sends b 'v' next")):
         check(events(HISTORIES["stale read"], "wrong"))
 
 

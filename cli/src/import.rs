@@ -5,6 +5,7 @@
 
 mod check;
 mod duplicates;
+mod number;
 mod record;
 mod report;
 mod request;

@@ -12,7 +12,10 @@ use kvfleet_units::duration;
 use reqwest::header::{HeaderName, HeaderValue};
 use serde::{Serialize, de::IgnoredAny};
 
-use super::record::{Expiry, Record};
+use super::{
+    number,
+    record::{Expiry, Record},
+};
 use crate::{
     error::{Error, ErrorKind},
     output::bytes,
@@ -64,7 +67,7 @@ struct Fields<'a> {
 
 /// Parses seconds or a duration into milliseconds. 0 is no expiry.
 pub fn parse_ttl(text: &str) -> Result<u64, String> {
-    let text = text.trim();
+    let text = number::plain(text.trim());
     let is_seconds = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
     match duration::milliseconds(&format!("{text}{}", if is_seconds { "s" } else { "" })) {
         Ok(ms @ (0 | bounds::TTL_MIN_MS..=bounds::TTL_MAX_MS)) => Ok(ms),

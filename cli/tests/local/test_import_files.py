@@ -144,6 +144,37 @@ def test_table_has_ttls_line_breaks_and_ignored_columns(kv, group):
     assert ttl(group, "ttl/c") is None
 
 
+def test_whole_numbers_may_have_an_exponent(kv, group):
+    valid = ["1.800E+03", "1,80E+03", "18e2", "0.18E4", "180000E-02"]
+    invalid = ["1.8005E+03", "-1.8E+03", "1E+30", "1E+99999", "1E-400", "E3", "1E", "1,800", "1,000", "1.000", "1.8.0E3"]
+    table = "key;value;ttl\n" + "".join(f"{number};b;{text}\n" for number, text in enumerate(valid + invalid)) + "never;b;0.00E+00\n"
+    assert counts(run_import(kv, table, "--prefix=exponent/", "--skip-invalid", "-ojson")) == (len(valid) + 1, 0, len(invalid))
+    lines = '{"key":"a","value":"b","ttl":1.8e3,"timestamp":1.7E12}\n{"key":"old","value":"b","expires_at":1.7e+12}\n'
+    assert counts(run_import(kv, lines, "--prefix=exponent/", "-ojson")) == (1, 1, 0)
+    assert all(1500 < ttl(group, f"exponent/{key}") <= 1800 for key in ["a", *range(len(valid))])
+    assert ttl(group, "exponent/never") is None
+    assert "not seconds" in run_import(kv, '{"key":"a","value":"b","expires_at":9e9}', code=2).stderr
+    consul = '[{"key":"flags","flags":1e3,"value":"MQ=="},{"key":"rounded","flags":9.007199254740993e15,"value":"MQ=="}]'
+    assert counts(run_import(kv, consul, "--prefix=exponent/", "--skip-invalid", "-ojson")) == (1, 0, 1)
+    assert group.item("exponent/flags")["meta"] == {"consul-flags": "1000"}
+
+
+def test_json_dump_of_redis_is_named_in_each_layout(kv, group):
+    entries = [
+        {"key": "a", "ttl": -1, "value": "b", "type": "STRING"},
+        {"key": "a", "event": "scan", "type": "json", "value": "{}"},
+        {"db": 0, "key": "a", "type": "set", "members": ["b"]},
+        {"key": "a", "value": "b " * 40_000, "type": "STRING"},
+    ]
+    sources = [[write([entry, entry])] for entry in entries for write in (ndjson, json.dumps)]
+    sources += [[json.dumps(entries), "--from=json"], [json.dumps({"a": {"type": "HASH", "ttl": -1, "value": {}}})]]
+    for source in sources:
+        message = run_import(kv, *source, "--prefix=dump/", code=2).stderr
+        assert "a JSON dump of Redis" in message
+        assert "redis://" in message
+    assert values(group, prefix="dump/") == {}
+
+
 def test_spaces_after_delimiters_follow_the_header(kv, group):
     result = run_import(kv, 'key, value\na, 1\nb, "2"\n', "--prefix=spaced/", "--skip-invalid")
     assert values(group, prefix="spaced/") == {"a": "1"}
@@ -190,6 +221,7 @@ def test_from_overrides_only_an_uncertain_format(kv, group):
 
 def test_similar_data_is_not_taken_for_a_store(kv, group):
     objects = [{"items": [{"id": 1}], "count": 1}, {"Item": "a", "Count": 2}, {"a": {"n": "1"}}, {"path": "C:\\xdata"}, {"kvs": "a"}]
+    objects += [{"a": {"type": "String", "value": "b"}}, {"key": "a", "type": "string"}]
     cases = [(json.dumps(records), records) for records in objects]
     for value in [SCAN, ITEM, [ITEM], [{"Item": ITEM}], {"S": "a"}, {"S": "a" * 70_000}, "Z\\xc3\\xbc", ""]:
         cases += [(write([{"value": value, "key": "a"}]), {"a": value}) for write in (ndjson, json.dumps)]

@@ -7,6 +7,7 @@ use super::{text::Text, tokens};
 use crate::{
     error::Result,
     import::{
+        number,
         record::{Expiry, Invalid, Record},
         sink::Sink,
     },
@@ -38,7 +39,7 @@ fn parse(json: &[u8], sink: &mut Sink) -> std::result::Result<Record, Invalid> {
     let flags = fields
         .remove("flags")
         .filter(|flags| !flags.is_null())
-        .map_or(Some(0), |flags| flags.as_u64().or_else(|| flags.as_str()?.parse().ok()));
+        .map_or(Some(0), |flags| parse_flags(&flags));
     let flags = flags.ok_or_else(|| Invalid::new(&key, "flags must be a whole number of 64 bits"))?;
     let is_locked = fields.remove("session").is_some_and(|session| !session.is_null() && session != "");
     tokens::remark_unknown(&fields, &["lockindex", "createindex", "modifyindex"], sink);
@@ -51,4 +52,12 @@ fn parse(json: &[u8], sink: &mut Sink) -> std::result::Result<Record, Invalid> {
         record.meta.insert(FLAGS_META.to_owned(), flags.to_string());
     }
     Ok(record)
+}
+
+fn parse_flags(flags: &Value) -> Option<u64> {
+    match flags {
+        Value::String(text) => number::plain(text).parse().ok(),
+        // A larger floating-point number may have been rounded.
+        other => number::whole(&other.to_string()).filter(|number| other.is_u64() || *number < 1 << f64::MANTISSA_DIGITS),
+    }
 }

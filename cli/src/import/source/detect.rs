@@ -8,6 +8,7 @@ use std::path::Path;
 use kvfleet_api::export::END_FIELDS;
 use struson::reader::{JsonReader, JsonStreamReader, ValueType};
 
+pub use self::unsupported::redis_entry;
 use self::unsupported::{CONSUL, DYNAMODB, ETCD, REDIS};
 use super::{csv, dynamodb, format::Format, sample, text::HEAD_BYTES};
 use crate::error::{Error, Result};

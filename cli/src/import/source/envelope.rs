@@ -14,10 +14,11 @@ use serde::{
 };
 use serde_json::value::RawValue;
 
-use super::text::NOT_UTF8;
+use super::{detect, text::NOT_UTF8};
 use crate::{
     error::Error,
     import::{
+        number,
         record::{Expiry, Invalid, Position, Record},
         rules::parse_ttl,
         sink::{Sink, now_ms},
@@ -47,7 +48,10 @@ impl<'a> Envelope<'a> {
             let cause = cause.rsplit_once(" at line ").map_or(cause, |(cause, _)| cause);
             Invalid::without_key(match error.column() {
                 _ if error.is_eof() => "the line is cut off; copy the file again, or put each record on one line with `jq -c .`".to_owned(),
-                _ if error.is_data() => format!("{cause}; correct or remove the field"),
+                _ if error.is_data() => match detect::redis_entry(json) {
+                    Some(dump) => format!("{dump}. If it is not from Redis: {cause}; correct or remove the field"),
+                    None => format!("{cause}; correct or remove the field"),
+                },
                 column => format!("this is not valid JSON: {cause} at column {column}"),
             })
         })
@@ -90,7 +94,7 @@ impl<'a> Envelope<'a> {
             ));
         }
         let ((kind, value), expiry) = (self.value().map_err(invalid)?, self.expiry().map_err(invalid)?);
-        let timestamp = not_null(self.fields.timestamp).map(|raw| timestamp(&unquote(raw)));
+        let timestamp = not_null(self.fields.timestamp).map(|raw| timestamp(&time_text(raw)));
         Ok(Record {
             content_type: self.fields.content_type,
             meta: self.fields.meta.unwrap_or_default(),
@@ -125,7 +129,7 @@ impl<'a> Envelope<'a> {
 
     fn expiry(&self) -> Result<Expiry, String> {
         let fields = [self.fields.ttl, self.fields.ttl_seconds, self.fields.expires_at];
-        match fields.map(|field| not_null(field).map(unquote)) {
+        match fields.map(|field| not_null(field).map(time_text)) {
             [None, None, None] if fields.iter().any(Option::is_some) => Ok(Expiry::Never),
             [None, None, None] => Ok(Expiry::Unset),
             [None, _, Some(time)] => match unix_ms(&time) {
@@ -178,8 +182,9 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for WithAliases<A> {
     }
 }
 
-fn unquote(raw: &RawValue) -> String {
-    serde_json::from_str(raw.get()).unwrap_or_else(|_| raw.get().to_owned())
+/// Returns a time or a TTL without quotation marks, and as digits if it is a whole number.
+fn time_text(raw: &RawValue) -> String {
+    number::plain(serde_json::from_str::<String>(raw.get()).as_deref().unwrap_or(raw.get()))
 }
 
 fn unix_ms(time: &str) -> Option<u64> {

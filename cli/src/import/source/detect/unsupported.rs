@@ -10,6 +10,11 @@ pub const DYNAMODB: &str = "import the output of `aws dynamodb scan --table-name
 pub const REDIS: &str = "import the server's redis:// URL";
 const S3_EXPORT: &str = "join the data files of a full export in DynamoDB JSON with `cat data/*.json.gz > table.json.gz`, and import that";
 const REDIS_FILE: &str = "load it into a redis-server, and import that server's redis:// URL";
+const REDIS_DUMP: &str = "a JSON dump of Redis";
+const REDIS_TYPES: &[&str] = &["string", "list", "hash", "set", "zset", "stream"];
+/// Other spellings, the types of modules, and the type of a key that vanished during the dump.
+const OTHER_REDIS_TYPES: &[&str] = &["sortedset", "sorted_set", "json", "ReJSON-RL", "timeseries", "TSDB-TYPE", "none"];
+const REDIS_FIELDS: &[&str] = &["db", "ttl", "pttl", "expireat", "expiration"];
 
 /// Signatures, the name of the format, and the remedy. A signature lists paths that must all exist, and one signature must match.
 const JSON_FORMATS: &[(&[&str], &str, &str)] = &[
@@ -106,8 +111,8 @@ pub fn json(document: &Value) -> Option<String> {
         message("an error of etcd's HTTP gateway", ETCD)
     } else if starts_with("__type", "com.amazon") {
         message("an error of an AWS service", DYNAMODB)
-    } else if (is_redis_value(document) && matches(&"key")) || (has_keys && values().all(is_redis_value)) {
-        message("a JSON dump of Redis", REDIS_FILE)
+    } else if is_redis_entry(document) || (has_keys && values().all(is_redis_value)) {
+        message(REDIS_DUMP, REDIS_FILE)
     } else if has_keys && values().all(Value::is_string) && texts.any(has_escaped_bytes) {
         message("the output of `redis-cli --quoted-json`, which writes bytes as \\xNN", REDIS)
     } else if document
@@ -123,9 +128,33 @@ pub fn json(document: &Value) -> Option<String> {
     })
 }
 
+/// Recognizes one entry of a dump, for a file whose format was given or whose first value is too long for the detection.
+pub fn redis_entry(json: &str) -> Option<String> {
+    let entry = serde_json::from_str(json).ok()?;
+    is_redis_entry(&entry).then(|| message(REDIS_DUMP, REDIS_FILE))
+}
+
+fn type_of(value: &Value) -> &str {
+    find(value, "type").and_then(Value::as_str).unwrap_or_default()
+}
+
+fn has_redis_type(value: &Value) -> bool {
+    let mut names = REDIS_TYPES.iter().chain(OTHER_REDIS_TYPES);
+    names.any(|name| name.eq_ignore_ascii_case(type_of(value)))
+}
+
+fn has_any(value: &Value, names: &[&str]) -> bool {
+    names.iter().any(|name| find(value, name).is_some())
+}
+
+/// An entry that names its key. Some tools name the field of the value after its type.
+fn is_redis_entry(entry: &Value) -> bool {
+    has_redis_type(entry) && has_any(entry, &["key"]) && (has_any(entry, &["value"]) || has_any(entry, REDIS_FIELDS))
+}
+
+/// The value of a key in one large object. Typed settings such as `{"type":"String","value":"a"}` are ordinary data.
 fn is_redis_value(value: &Value) -> bool {
-    let kind = find(value, "type").and_then(Value::as_str).unwrap_or_default();
-    ["string", "list", "hash", "set", "zset", "stream"].contains(&kind) && find(value, "value").is_some()
+    has_any(value, &["value"]) && (REDIS_TYPES.contains(&type_of(value)) || (has_redis_type(value) && has_any(value, REDIS_FIELDS)))
 }
 
 /// One escape sequence alone may be a Windows path.

@@ -20,6 +20,7 @@ mod s3;
 mod store;
 #[cfg(test)]
 pub(crate) mod tests;
+mod transport;
 mod writer;
 
 pub use self::{

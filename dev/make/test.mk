@@ -126,7 +126,8 @@ test-redis-compared: programs ## run only the tests of the Redis port that need 
 test-redis-libraries: programs ## test the Redis port with libraries from PyPI, npm, Go and Maven, also during a failover
 	dev/pytest tests/redis/libraries
 test-backups: programs ## test ambiguous restores, damaged objects and failing buckets
-	$(call unless_quick,KVFLEET_FLIPS=200 KVFLEET_STALL_SECONDS=60 KVFLEET_INCREMENTS=500000 KVFLEET_TENANTS=1000) dev/pytest tests/backups -k 'not test_clouds'
+	$(call unless_quick,KVFLEET_FLIPS=200 KVFLEET_STALL_SECONDS=60 KVFLEET_INCREMENTS=500000 KVFLEET_TENANTS=1000) dev/pytest tests/backups -k 'not test_clouds' \
+	  $(subst --skip,--deselect,$(call skip_slow,backups))
 
 test-clients: programs ## test the REST API, the Python client, and the surface, accounts and backups of each release
 	dev/pytest clients/tests tests/rest $(INTEROP_CLIENTS:%=--ignore=%) tests/compat/tests --ignore=tests/compat/tests/api

@@ -12,6 +12,7 @@ from harness.servers import Server
 CREDENTIALS = {"AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "not-a-secret"}
 #: Results of a rule: close the connection before the response, or in the middle of its body.
 DROP, CUT = "drop", "cut"
+PIECE_BYTES = 16 << 10
 
 
 @dataclass
@@ -33,8 +34,10 @@ class Bucket(Server):
         super().__init__(Handler, tls)
         self.lock = threading.Lock()
         self.objects, self.names, self.requests, self.transferred = {}, [], [], 0
-        #: Returns a response instead of the normal one, or None.
+        #: Returns None, or another response: the status, the body and any headers.
         self.rule = lambda request: None
+        #: Is called with the method and the size of a body, before each of its pieces is transferred.
+        self.pace = lambda verb, size: None
 
     def load(self, objects, age=0):
         modified = time.strftime("%FT%T.000Z", time.gmtime(time.time() - age))
@@ -79,14 +82,20 @@ class Handler(BaseHTTPRequestHandler):
     def log_message(self, *_):
         pass
 
+    def pieces(self, size):
+        for start in range(0, size, PIECE_BYTES):
+            self.server.pace(self.command, size)
+            yield start, min(size, start + PIECE_BYTES)
+
     def respond(self):
         url, bucket, length = urlsplit(self.path), self.server, int(self.headers.get("Content-Length", 0))
         query, key = dict(parse_qsl(url.query)), unquote(url.path).removeprefix("/").partition("/")[2]
-        request = Request("LIST" if "list-type" in query else self.command, key, self.headers, self.rfile.read(length), self.path)
+        content = b"".join(self.rfile.read(end - start) for start, end in self.pieces(length))
+        request = Request("LIST" if "list-type" in query else self.command, key, self.headers, content, self.path)
         fault = bucket.rule(request) if len(request.body) == length else DROP
         with bucket.lock:
-            status, body = bucket.execute(request, query) if fault in (None, CUT) else (0, b"") if fault == DROP else fault
-            headers = [("ETag", '"1"'), ("Last-Modified", self.date_time_string())]
+            status, body, *headers = bucket.execute(request, query) if fault in (None, CUT) else (0, b"") if fault == DROP else fault
+            headers += [("ETag", '"1"'), ("Last-Modified", self.date_time_string())]
             # A client resumes an interrupted download with a range.
             if status == 200 and "Range" in self.headers:
                 first, last = map(int, self.headers["Range"].removeprefix("bytes=").split("-"))
@@ -101,6 +110,7 @@ class Handler(BaseHTTPRequestHandler):
             for header in [("Content-Length", len(body)), *headers]:
                 self.send_header(*header)
             self.end_headers()
-            self.wfile.write(sent)
+            for start, end in self.pieces(len(sent)):
+                self.wfile.write(sent[start:end])
 
     do_GET = do_PUT = do_POST = do_DELETE = respond

@@ -83,6 +83,51 @@ def test_azure_with_a_key_a_signature_and_a_workload_identity(site, shifted):
         assert parse_qs(entra.requests[0].body.decode())["client_assertion"] == ["pod-token"]
 
 
+@pytest.mark.usefixtures("azurite")
+def test_azure_deletion_is_classified_by_its_status_in_the_batch(site, shifted):
+    site.variables = {"AZURE_STORAGE_KEY": KEY}
+    site.back_up()
+    site.back_up("--full")
+    origin, statuses = site.store_flags[0].removeprefix("--endpoint=").removesuffix(f"/{ACCOUNT}"), []
+
+    def forward(request):
+        """Azurite has no roles and no immutability policies."""
+        if request.verb == "POST" and statuses:
+            part = f"--b\r\nContent-Type: application/http\r\nContent-ID: 0\r\n\r\nHTTP/1.1 {statuses.pop()}\r\nServer: a\r\n\r\n\r\n--b--\r\n"
+            return 202, part.encode(), ("Content-Type", "multipart/mixed; boundary=b")
+        response = client.request(request.verb, origin + request.target, headers=dict(request.headers), content=request.body)
+        return response.status_code, response.content, ("Content-Type", response.headers.get("Content-Type", "text/plain"))
+
+    with Bucket() as proxy, httpx.Client(verify=False, trust_env=False) as client:
+        proxy.rule, site.store_flags[0] = forward, f"--endpoint={proxy.url}/{ACCOUNT}"
+        # A second attempt succeeds, so the exit code shows whether there is one.
+        for status, code, message in [
+            ("403 Not authorized.", 1, "AccessDenied"),
+            ("409 The blob is immutable due to a policy.", 1, "make --retention longer"),
+            ("412 The blob has a lease.", 1, "the bucket's settings"),
+            ("503 Busy.", 0, "the state of the service"),
+        ]:
+            statuses.append(status)
+            assert message in site.run("prune", "--retention=1s", "--now", code=code, **shifted(300)).stderr
+
+
+def test_google_workload_identity_names_the_gcloud_login_that_it_uses(site, bucket):
+    site.repository, login = "gs://backups", site.directory / ".config/gcloud/application_default_credentials.json"
+    key = subprocess.check_output(["openssl", "genpkey", "-quiet", "-algorithm", "RSA"], text=True)
+    with Bucket() as metadata:
+        metadata.rule = lambda _: (200, b'{"access_token": "pod-token", "expires_in": 3600}')
+        site.variables = dict.fromkeys(["GCE_METADATA_HOST", "GCE_METADATA_IP"], metadata.url.removeprefix("http://"))
+        login.parent.mkdir(parents=True)
+        # A service account signs its own tokens. The login of a user would contact Google.
+        login.write_text(json.dumps({"type": "service_account", "private_key": key, "private_key_id": "1", "client_email": "a@b"}))
+        assert str(login) in site.run("list", "--workload-identity", HOME=str(site.directory)).stderr
+        login.write_text('{"type": "external_account"}')
+        assert str(login) in site.run("list", "--workload-identity", code=2, HOME=str(site.directory)).stderr
+        assert not metadata.requests
+        assert "gcloud" not in site.run("list", "--workload-identity").stderr
+        assert bucket.requests[-1].headers["Authorization"] == "Bearer pod-token"
+
+
 def test_google_cloud_storage_with_a_key_and_a_workload_identity(site, bucket, shifted):
     site.repository, site.variables = "gs://backups/prod", {}
     assert "GOOGLE_APPLICATION_CREDENTIALS" in site.run("list", code=1).stderr

@@ -26,8 +26,8 @@ def test_status_names_the_old_key_until_the_new_key_restores(site, bucket):
     for is_last in (False, True):
         with site.background("run", "--interval=1s", NEW) as (_, status):
             wait_for("an increment", lambda: status().get("bytesWritten"))
-            assert status()["lastingProblem"]["message"].endswith(f"identity of age1…{RECIPIENT[-12:]}")
             assert site.exported(identities(site, IDENTITY, NEW_IDENTITY)) == {"key": "value"}
+            assert status()["lastingProblem"]["message"].endswith(f"identity of age1…{RECIPIENT[-12:]}")
             if is_last:
                 released.set()
                 wait_for("the new copy", lambda: "lastingProblem" not in status())

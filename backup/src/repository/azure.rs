@@ -2,7 +2,7 @@
 
 use object_store::azure::{AzureAccessKey, AzureConfigKey, MicrosoftAzure, MicrosoftAzureBuilder};
 
-use super::bucket::{Bucket, Server, invalid_settings, no_credentials, retries};
+use super::bucket::{Bucket, invalid_settings, no_credentials, retries};
 use crate::error::{Error, Result};
 
 const KEY: &str = "AZURE_STORAGE_KEY";
@@ -28,7 +28,7 @@ pub(super) fn open(container: &Bucket, account: Option<&str>) -> Result<Microsof
         builder = builder.with_endpoint(endpoint);
     }
     if container.options.workload_identity {
-        let mut identity = builder.clone().with_client_options(container.client_options(Server::Identity)?);
+        let mut identity = builder.clone().with_client_options(container.identity_options()?);
         for (name, key) in IDENTITY_VARIABLES {
             if let Some(value) = container.variable(name) {
                 identity = identity.with_config(key, value.trim_end_matches('/'));
@@ -43,6 +43,6 @@ pub(super) fn open(container: &Bucket, account: Option<&str>) -> Result<Microsof
     } else {
         return Err(no_credentials(&format!("neither {KEY} nor {SAS_TOKEN} is set")));
     }
-    let builder = builder.with_client_options(container.client_options(Server::Store)?);
+    let builder = builder.with_http_connector(container.transport()?);
     builder.build().map_err(invalid_settings)
 }

@@ -11,8 +11,13 @@ use std::{
 
 use object_store::{BackoffConfig, Certificate, ClientOptions, RetryConfig};
 use reqwest::Url;
+use rustls::pki_types::{CertificateDer, pem::PemObject};
 
+use super::transport::{CONNECT_TIMEOUT, Transport};
 use crate::error::{Error, Reason, Result, describe};
+
+const DEFAULT_STALL_TIMEOUT: Duration = Duration::from_secs(60);
+const TOKEN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Environment variables by name.
 pub type Environment = BTreeMap<String, String>;
@@ -28,11 +33,14 @@ pub struct BucketOptions {
     /// Get credentials from the cloud instead of a key in the environment
     #[arg(long = "s3-workload-identity", visible_alias = "workload-identity")]
     pub workload_identity: bool,
+    /// The time without progress after which a request to a bucket is repeated [default: 1m]
+    #[arg(long, value_name = "DURATION", value_parser = kvfleet_units::duration::parse)]
+    pub stall_timeout: Option<Duration>,
 }
 
 /// The server that a client connects to.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Server {
+enum Server {
     Store,
     /// The service that issues tokens, such as STS. It keeps its public certificate if the store has a private one.
     Identity,
@@ -65,14 +73,26 @@ impl Bucket<'_> {
         Ok(url.map(|url| url.as_str().trim_end_matches('/').to_owned()))
     }
 
-    pub(super) fn client_options(&self, server: Server) -> Result<ClientOptions> {
-        let options = ClientOptions::new()
+    /// Returns the client of the store.
+    pub(super) fn transport(&self) -> Result<Transport> {
+        let stall_timeout = self.options.stall_timeout.unwrap_or(DEFAULT_STALL_TIMEOUT);
+        if !(Duration::from_secs(1)..=Duration::from_secs(3_600)).contains(&stall_timeout) {
+            return Err(Error::invalid("--stall-timeout must be from 1s to 1h"));
+        }
+        Transport::new(&roots(self.options.ca_file.as_deref(), Server::Store)?, stall_timeout).map_err(invalid_settings)
+    }
+
+    /// Returns the options of the client that requests tokens.
+    pub(super) fn identity_options(&self) -> Result<ClientOptions> {
+        let mut options = ClientOptions::new()
             .with_allow_http(true)
             .with_no_system_certificates(true)
-            .with_connect_timeout(Duration::from_secs(5))
-            .with_timeout(Duration::from_secs(60));
-        let roots = roots(self.options.ca_file.as_deref(), server)?;
-        Ok(roots.into_iter().fold(options, ClientOptions::with_root_certificate))
+            .with_connect_timeout(CONNECT_TIMEOUT)
+            .with_timeout(TOKEN_TIMEOUT);
+        for root in roots(self.options.ca_file.as_deref(), Server::Identity)? {
+            options = options.with_root_certificate(Certificate::from_der(&root).map_err(invalid_settings)?);
+        }
+        Ok(options)
     }
 }
 
@@ -88,7 +108,7 @@ pub(super) fn no_credentials(problem: &str) -> Error {
     )
 }
 
-pub(super) fn invalid_settings(error: object_store::Error) -> Error {
+pub(super) fn invalid_settings(error: impl std::error::Error + 'static) -> Error {
     Error::invalid(format!("the settings of the repository are invalid: {}", describe(&error)))
 }
 
@@ -101,21 +121,22 @@ pub(super) fn parse_endpoint(endpoint: &str) -> Result<Url> {
     Url::parse(endpoint.trim()).ok().filter(is_plain).ok_or_else(invalid)
 }
 
-fn roots(ca_file: Option<&Path>, server: Server) -> Result<Vec<Certificate>> {
+fn roots(ca_file: Option<&Path>, server: Server) -> Result<Vec<CertificateDer<'static>>> {
     let mut roots = ca_file.map(read_roots).transpose()?.unwrap_or_default();
     if ca_file.is_none() || server == Server::Identity {
-        let public = webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter();
-        roots.extend(public.filter_map(|root| Certificate::from_der(root).ok()));
+        roots.extend_from_slice(webpki_root_certs::TLS_SERVER_ROOT_CERTS);
     }
     Ok(roots)
 }
 
-fn read_roots(file: &Path) -> Result<Vec<Certificate>> {
+fn read_roots(file: &Path) -> Result<Vec<CertificateDer<'static>>> {
     let invalid = |problem: &dyn std::fmt::Display| Error::invalid(format!("--s3-ca-file {}: {problem}", file.display()));
     let bytes = std::fs::read(file).map_err(|error| invalid(&error))?;
     let text = kvfleet_units::encoding::decode(&bytes).map_err(|error| invalid(&error))?;
     let lines: Vec<&str> = text.lines().map(str::trim).collect();
-    let roots = Certificate::from_pem_bundle(lines.join("\n").as_bytes()).ok();
+    let roots = CertificateDer::pem_slice_iter(lines.join("\n").as_bytes())
+        .collect::<Result<Vec<_>, _>>()
+        .ok();
     roots
         .filter(|roots| !roots.is_empty())
         .ok_or_else(|| invalid(&"it must contain the CA's certificate in PEM form"))

@@ -4,8 +4,6 @@ use crate::error::{Reason, describe};
 
 /// Servers differ in the status that they give to bad credentials.
 const DENIALS: &[&str] = &[
-    "403 Forbidden",
-    "401 Unauthorized",
     "AuthorizationHeaderMalformed",
     "ExpiredToken",
     "InvalidAuthenticationInfo",
@@ -23,10 +21,22 @@ const FULL: &[&str] = &[
     "507 Insufficient",
 ];
 const STATUS_PREFIX: &str = "non-2xx status code: ";
+/// Azure deletes through a batch request, which succeeds. Each deletion in it has a status and a sentence, but no error code.
+const BATCH_FAILURE: &str = "Bulk delete request failed";
+const BATCH_STATUS_PREFIX: &str = "(code: ";
+/// Azure's immutability policies and legal holds, and Google's retention policies and holds.
+const LOCKS: &[&str] = &[
+    "BlobImmutable",
+    "blob is immutable",
+    "RetentionPolicyNotMet",
+    "ObjectUnderActiveHold",
+];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Cause {
     Denied,
+    /// The store protects the object from deletion.
+    Locked,
     Full,
     NoBucket,
     /// The server's certificate is marked as a CA's, which is the default of `openssl req -x509`.
@@ -42,19 +52,21 @@ pub(super) enum Cause {
 impl Cause {
     pub(super) fn of(error: &object_store::Error) -> Self {
         let text = describe(error);
-        // The text starts with the request's URL, which has names that users choose.
-        let text = text.split_once(" - ").map_or(text.as_str(), |(_, cause)| cause);
+        let (text, status) = response(&text);
         let mentions = |words: &[&str]| words.iter().any(|word| text.contains(word));
-        let status = text.split_once(STATUS_PREFIX).and_then(|(_, rest)| rest.get(..3)?.parse().ok());
         match (error, status) {
             _ if mentions(FULL) => Cause::Full,
-            (object_store::Error::PermissionDenied { .. } | object_store::Error::Unauthenticated { .. }, _) => Cause::Denied,
+            _ if mentions(LOCKS) => Cause::Locked,
+            (object_store::Error::PermissionDenied { .. } | object_store::Error::Unauthenticated { .. }, _) | (_, Some(401 | 403)) => {
+                Cause::Denied
+            }
             _ if mentions(DENIALS) => Cause::Denied,
             _ if mentions(&["NoSuchBucket", "ContainerNotFound"]) => Cause::NoBucket,
             (object_store::Error::NotFound { .. }, _) => Cause::Rejected(404),
             (_, Some(408 | 429 | 500 | 502..)) => Cause::Overloaded,
             _ if mentions(&["RequestTimeout", "IncompleteBody", "OperationAborted"]) => Cause::Overloaded,
             (_, Some(status)) => Cause::Rejected(status),
+            _ if mentions(&["redirect without LOCATION"]) => Cause::Rejected(301),
             _ if mentions(&["CaUsedAsEndEntity"]) => Cause::CaAsServer,
             _ if mentions(&["certificate"]) => Cause::Certificate,
             _ if mentions(&["timed out", "connection closed", "reset by peer", "body"]) && !mentions(&["(Connect)"]) => Cause::Overloaded,
@@ -64,7 +76,7 @@ impl Cause {
 
     pub(super) fn reason(self) -> Reason {
         match self {
-            Cause::Denied => Reason::AccessDenied,
+            Cause::Denied | Cause::Locked => Reason::AccessDenied,
             _ => Reason::RepositoryUnreachable,
         }
     }
@@ -72,6 +84,7 @@ impl Cause {
     pub(super) fn bucket_remedy(self) -> &'static str {
         match self {
             Cause::Denied => "check the credentials, the region and the bucket's policy, which may require server-side encryption",
+            Cause::Locked => "the object is locked: make --retention longer than the bucket's retention policy, or release the hold",
             Cause::Full => "the repository is full: enlarge it, or free space with `kvbackup prune --now` and a shorter --retention",
             Cause::NoBucket => "the bucket does not exist: create it, or correct its name",
             Cause::CaAsServer => {
@@ -92,6 +105,16 @@ impl Cause {
             _ => "check the directory and its volume",
         }
     }
+}
+
+/// Returns the cause in an error's text, and the status. Omits the request's URL or key, which has names that users choose.
+fn response(text: &str) -> (&str, Option<u16>) {
+    let parse = |status: &str| status.get(..3)?.parse().ok();
+    if let Some((start, status)) = text.rsplit_once(BATCH_STATUS_PREFIX).filter(|_| text.contains(BATCH_FAILURE)) {
+        return (start.rsplit_once(": ").map_or(start, |(_, cause)| cause), parse(status));
+    }
+    let cause = text.split_once(" - ").map_or(text, |(_, cause)| cause);
+    (cause, cause.split_once(STATUS_PREFIX).and_then(|(_, status)| parse(status)))
 }
 
 /// Shortens an error of the store. Of an error document only the code and message remain, because the rest may quote the request's

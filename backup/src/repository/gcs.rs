@@ -1,21 +1,25 @@
 //! Configures the client of Google Cloud Storage.
 
+use std::path::Path;
+
 use object_store::gcp::{GoogleCloudStorage, GoogleCloudStorageBuilder};
 
-use super::bucket::{Bucket, Server, invalid_settings, no_credentials, retries};
-use crate::error::Result;
+use super::bucket::{Bucket, invalid_settings, no_credentials, retries};
+use crate::error::{Error, Result};
 
 const KEY: &str = "GOOGLE_SERVICE_ACCOUNT_KEY";
 const KEY_FILE: &str = "GOOGLE_APPLICATION_CREDENTIALS";
+/// Below the home directory. The client prefers this file to the metadata server, and has no option against that.
+const LOGIN_FILE: &str = ".config/gcloud/application_default_credentials.json";
 
 pub(super) fn open(bucket: &Bucket) -> Result<GoogleCloudStorage> {
     let mut builder = GoogleCloudStorageBuilder::new().with_bucket_name(bucket.name).with_retry(retries());
     if let Some(endpoint) = bucket.endpoint()? {
         builder = builder.with_base_url(&endpoint);
     }
-    let identity = builder.clone().with_client_options(bucket.client_options(Server::Identity)?);
+    let identity = builder.clone().with_client_options(bucket.identity_options()?);
     let identity = match bucket.options.workload_identity {
-        true => identity.build().map_err(invalid_settings)?,
+        true => with_workload_identity(bucket, identity)?,
         false => {
             let (variable, key) = read_key(bucket)?;
             // The parser's error may quote the key.
@@ -24,8 +28,22 @@ pub(super) fn open(bucket: &Bucket) -> Result<GoogleCloudStorage> {
         }
     };
     let builder = builder.with_credentials(identity.credentials().clone());
-    let builder = builder.with_client_options(bucket.client_options(Server::Store)?);
+    let builder = builder.with_http_connector(bucket.transport()?);
     builder.build().map_err(invalid_settings)
+}
+
+fn with_workload_identity(bucket: &Bucket, builder: GoogleCloudStorageBuilder) -> Result<GoogleCloudStorage> {
+    let login = bucket.environment.get("HOME").map(|home| Path::new(home).join(LOGIN_FILE));
+    let Some(login) = login.filter(|file| file.exists()) else {
+        return builder.build().map_err(invalid_settings);
+    };
+    let notice = format!("--workload-identity uses the gcloud login in {}", login.display());
+    let remedy = "to use the metadata server, run the command with `env -u HOME`";
+    // The parser's error may quote the file.
+    let invalid = |_| Error::invalid(format!("{notice}, which is not that of a user or a service account; {remedy}"));
+    let client = builder.build().map_err(invalid)?;
+    tracing::warn!("{notice}; {remedy}");
+    Ok(client)
 }
 
 /// Returns the key, and the variable that provides it.

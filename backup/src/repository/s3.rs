@@ -2,7 +2,7 @@
 
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 
-use super::bucket::{Bucket, Server, invalid_settings, parse_endpoint, retries};
+use super::bucket::{Bucket, invalid_settings, parse_endpoint, retries};
 use crate::error::{Error, Result};
 
 /// The variables with which a cloud passes a workload's identity.
@@ -78,7 +78,7 @@ pub(super) fn open(bucket: &Bucket, options: &S3Options) -> Result<(AmazonS3, Am
         builder = builder.with_endpoint(bucket_endpoint(endpoint, is_virtual_hosted.then_some(bucket.name))?);
     }
     if bucket.options.workload_identity {
-        let mut identity = builder.clone().with_client_options(bucket.client_options(Server::Identity)?);
+        let mut identity = builder.clone().with_client_options(bucket.identity_options()?);
         for (name, key) in IDENTITY_VARIABLES {
             if let Some(value) = variable(name) {
                 identity = identity.with_config(key, value);
@@ -93,7 +93,7 @@ pub(super) fn open(bucket: &Bucket, options: &S3Options) -> Result<(AmazonS3, Am
             builder = builder.with_token(bucket.credential("AWS_SESSION_TOKEN")?);
         }
     }
-    let builder = with_encryption(builder, options)?.with_client_options(bucket.client_options(Server::Store)?);
+    let builder = with_encryption(builder, options)?.with_http_connector(bucket.transport()?);
     let checksummed = builder.clone().with_checksum_algorithm(Checksum::SHA256).build();
     Ok((builder.build().map_err(invalid_settings)?, checksummed.map_err(invalid_settings)?))
 }

@@ -13,11 +13,19 @@
 //! Records are read with the [copy requests](crate::backup), and loaded with `POST /admin/transfers/load?storageId=N&round=R&tenant=NAME`.
 //! Such a load replaces keys, and accepts `deleted` entries. It is refused if the stage has seen a higher *round*, so a delayed request
 //! cannot undo a later one. Use a higher round for each page, increment and page of rows. Any load removes the seal.
+//!
+//! From [`LEVEL_NUMBERED_LOADS`] on, end the query of each load of records or rows with `number=N`, counting from 1 within the stage. A page
+//! of rows is then refused unless the stage has every earlier load, so a target that has lost log entries is not sealed. A load of records
+//! may overtake fewer than [`LOAD_WINDOW`] others.
 
 use serde::{Deserialize, Serialize};
 
 /// The feature level that moves need on every shard.
 pub const LEVEL_MOVES: u32 = 7;
+/// The feature level at which a target accepts numbered loads.
+pub const LEVEL_NUMBERED_LOADS: u32 = 8;
+/// Maximum number of consecutive loads that may be in flight.
+pub const LOAD_WINDOW: u64 = 64;
 /// The usual duration of a freeze, in milliseconds.
 pub const FREEZE_MS: u64 = 3_000;
 /// The longest duration of a freeze, in milliseconds.
@@ -43,6 +51,8 @@ pub mod conflict {
     pub const TOO_EARLY: &str = "/step/commit/atMs";
     /// The stage has seen a higher round.
     pub const STALE_ROUND: &str = "/round";
+    /// The stage lacks an earlier load. Copy the tenant again.
+    pub const MISSING_LOAD: &str = "/number";
 }
 
 /// Body of `POST /admin/transfers/move`, which returns the [`MoveState`] after the step.

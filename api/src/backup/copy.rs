@@ -22,6 +22,7 @@ use serde::{Deserialize, Serialize};
 use super::fingerprint::Fingerprint;
 use crate::{
     access::{Permissions, TenantAccess},
+    moves::Origin,
     tenant::{TenantConfig, TenantState, Weight},
     tolerant,
 };
@@ -77,6 +78,9 @@ pub struct TenantDetails {
     /// The time of the recovery point from which this storage id was restored, while the shard remembers the transfer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored_point_ms: Option<u64>,
+    /// The tenant's identity, also if it has never moved. Members of release 0.4.0 omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<Origin>,
 }
 
 impl TenantDetails {
@@ -86,6 +90,7 @@ impl TenantDetails {
             quota_storage: config.limits.quota_storage,
             quota_keys: config.limits.quota_keys,
             restored_point_ms,
+            origin: None,
         }
     }
 }
@@ -99,8 +104,14 @@ pub struct MovedTenants {
     pub left_ms: BTreeMap<String, u64>,
     /// The time at which each tenant arrived, unless it has been restored since.
     pub arrived_ms: BTreeMap<String, u64>,
-    /// [`Origin::moves`](crate::moves::Origin::moves) of each tenant that came from another shard, also if it has left.
+    /// [`Origin::moves`] of each tenant that came from another shard, also if it has left.
     pub counts: BTreeMap<String, u64>,
+    /// The revision at which the last move from this shard was finished, while the shard remembers it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub finished: BTreeMap<String, u64>,
+    /// The revision at which the last move to this shard was committed, while the shard remembers it. The tenant may be deleted.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub committed: BTreeMap<String, u64>,
 }
 
 /// The tenants in a [`ShardListing`].

@@ -1,6 +1,9 @@
 //! The status of a `kvbackup` process. It has no access to the Kubernetes API, so the operator polls it.
 
-use std::ops::Deref;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Deref,
+};
 
 use serde::{Deserialize, Serialize};
 
@@ -60,6 +63,10 @@ pub struct AgentReport {
     /// The clusters of the repository whose backups ended before this one started, newest first. Absent until they are listed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub earlier_clusters: Option<Vec<ClusterPeriod>>,
+    /// The shards on which a tenant has a recovery point, for up to 1,000 tenants whose old shard still has their rows. Release 0.4.0
+    /// omits it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backed_up_moves: Option<BTreeMap<String, BTreeSet<u32>>>,
 }
 
 impl AgentReport {
@@ -69,6 +76,7 @@ impl AgentReport {
             status,
             lasting_problem,
             earlier_clusters,
+            backed_up_moves: None,
         }
     }
 }

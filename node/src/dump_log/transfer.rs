@@ -46,11 +46,15 @@ pub(super) enum ReadableTransfer {
         tenant: String,
         storage_id: u32,
         round: u64,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        number: Option<u64>,
         keys: Vec<String>,
     },
     LoadRows {
         storage_id: u32,
         round: u64,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        number: Option<u64>,
         requests: usize,
         accounts: usize,
         sealed: Option<u64>,
@@ -115,15 +119,23 @@ impl From<TransferCommand> for ReadableTransfer {
                 round,
                 entries,
                 tenant,
+                number,
             } => ReadableTransfer::Replace {
                 tenant,
                 storage_id: storage_id.0,
                 round,
+                number,
                 keys: entries.into_iter().map(|entry| entry.key).collect(),
             },
-            TransferCommand::LoadRows { storage_id, round, rows } => ReadableTransfer::LoadRows {
+            TransferCommand::LoadRows {
+                storage_id,
+                round,
+                rows,
+                number,
+            } => ReadableTransfer::LoadRows {
                 storage_id: storage_id.0,
                 round,
+                number,
                 requests: rows.requests.len(),
                 accounts: rows.accounts.len(),
                 sealed: rows.seal.map(|seal| seal.freeze),

@@ -23,9 +23,10 @@ use axum::{
 use kvfleet_api::{
     Code,
     backup::{
-        Fingerprint, FingerprintRequest, FullRequest, IncrementRequest, MARGIN_PARAMETER, MovedTenants, ShardListing, ShardTenants,
-        TenantDetails, TenantSummary,
+        Fingerprint, FingerprintRequest, FullRequest, IncrementRequest, MARGIN_PARAMETER, ShardListing, ShardTenants, TenantDetails,
+        TenantSummary,
     },
+    moves::Origin,
 };
 use serde::de::DeserializeOwned;
 use tokio::{sync::oneshot, time::Instant};
@@ -54,7 +55,7 @@ const RECENT_WRITE_MS: u64 = 1_000;
 pub(super) async fn tenants(State(member): State<AdminContext>) -> Result<Json<ShardListing>, Failure> {
     let ReadPoint { view, now_ms, .. } = read_point(&member).await?;
     let restored = view.restored_points();
-    let mut moves = MovedTenants::default();
+    let mut moves = view.past_moves();
     for tenant in view.all_tenants() {
         moves.counts.extend(tenant.origin.map(|origin| (tenant.name.clone(), origin.moves)));
         if let Some(left) = tenant.departure.as_ref().and_then(|departure| departure.left) {
@@ -67,7 +68,14 @@ pub(super) async fn tenants(State(member): State<AdminContext>) -> Result<Json<S
     let mut details = BTreeMap::new();
     let tenants = view.all_tenants().filter(|tenant| tenant.left_for().is_none()).map(|tenant| {
         let restored_point_ms = restored.get(&tenant.id.0).copied();
-        details.insert(tenant.name.clone(), TenantDetails::new(&tenant.config, restored_point_ms));
+        let mut detail = TenantDetails::new(&tenant.config, restored_point_ms);
+        let (shard, TenantId(id)) = tenant.token_identity(member.identity.shard);
+        detail.origin = Some(Origin {
+            shard,
+            id,
+            moves: tenant.moves(),
+        });
+        details.insert(tenant.name.clone(), detail);
         let (bytes, keys) = view.stored_size(tenant.id);
         TenantSummary {
             id: tenant.id.0,

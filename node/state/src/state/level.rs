@@ -42,8 +42,12 @@ impl Level {
     pub const EXACT_EXPIRY: Level = Level(7);
     /// Moves of tenants between shards.
     pub const MOVES: Level = Level(kvfleet_api::moves::LEVEL_MOVES);
+    /// A stage notices a missing load.
+    pub const NUMBERED_LOADS: Level = Level(kvfleet_api::moves::LEVEL_NUMBERED_LOADS);
+    /// A shard remembers every tenant that has moved away.
+    pub const FINISHED_MOVES: Level = Level(8);
     /// The highest level that this binary supports.
-    pub const NEWEST: Level = Level::LIST_HEADER_QUOTA;
+    pub const NEWEST: Level = Level::NUMBERED_LOADS;
 
     pub fn next(self) -> Level {
         Level(self.0.saturating_add(1))

@@ -21,7 +21,7 @@ use tokio::{
     time::{Instant, timeout, timeout_at},
 };
 
-use super::{entries, propose::propose};
+use super::{entries, propose::propose, requests::split_number};
 use crate::{
     admin::{context::AdminContext, failure, pacer::Pacer},
     config::is_dns_label,
@@ -65,7 +65,8 @@ impl Default for Loader {
 
 impl Loader {
     pub(super) async fn load(&self, member: &AdminContext, request: Request) -> Result<Loaded, Failure> {
-        let (storage_id, round) = parse_query(request.uri().query().unwrap_or_default())?;
+        let (query, number) = split_number(request.uri().query().unwrap_or_default())?;
+        let (storage_id, round) = parse_query(query)?;
         let body = request.into_body();
         let declared = body.size_hint().exact().map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
         if declared.is_some_and(|bytes| bytes > MAX_BODY_BYTES) {
@@ -107,6 +108,8 @@ impl Loader {
                     storage_id,
                     round,
                     entries,
+                    // A shard loses entries only while its members restart, so the last entry of a request implies the others.
+                    number: number.filter(|_| remaining.as_slice().is_empty()),
                 },
             };
             let _proposing = self.proposing.lock().await;

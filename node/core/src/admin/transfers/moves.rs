@@ -1,13 +1,17 @@
 //! Handlers for the requests of [`kvfleet_api::moves`].
 
-use axum::{Json, body::Bytes, extract::State};
+use axum::{
+    Json,
+    body::Bytes,
+    extract::{RawQuery, State},
+};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use kvfleet_api::moves::{LoadRowsRequest, MAX_FREEZE_MS, MoveRequest, MoveState, MoveStep, RowsPage, RowsRequest, ShardMoves};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
     propose::{refused, require_level, submit},
-    requests::check_names,
+    requests::{check_names, split_number},
 };
 use crate::{
     admin::{context::AdminContext, copier::CopyClass, failure},
@@ -77,11 +81,25 @@ pub(super) async fn read_rows(State(member): State<AdminContext>, body: Bytes) -
     }
 }
 
-pub(super) async fn load_rows(State(member): State<AdminContext>, body: Bytes) -> Result<Json<MoveState>, Failure> {
+pub(super) async fn load_rows(
+    State(member): State<AdminContext>,
+    RawQuery(query): RawQuery,
+    body: Bytes,
+) -> Result<Json<MoveState>, Failure> {
     require_level(&member, Level::MOVES).await?;
+    let (_, number) = split_number(query.as_deref().unwrap_or_default())?;
     let LoadRowsRequest { storage_id, round, rows } = json::parse(&json::to_utf8(body)?)?;
     let (storage_id, rows) = (TenantId(storage_id), Box::new(decode("/rows", &rows, CarriedRows::is_valid)?));
-    propose(&member, TransferCommand::LoadRows { storage_id, round, rows }).await
+    propose(
+        &member,
+        TransferCommand::LoadRows {
+            storage_id,
+            round,
+            rows,
+            number,
+        },
+    )
+    .await
 }
 
 async fn propose(member: &AdminContext, command: TransferCommand) -> Result<Json<MoveState>, Failure> {

@@ -105,6 +105,10 @@ fn refused_move(refusal: MoveRefusal) -> Failure {
             moves::conflict::TOO_EARLY,
             "the shard's time is before the time at which the tenant left; try again",
         ),
+        MoveRefusal::MissingLoad => (
+            moves::conflict::MISSING_LOAD,
+            "the stage lacks an earlier load, so the shard may have lost data; copy the tenant again",
+        ),
         MoveRefusal::StaleRound => (moves::conflict::STALE_ROUND, "the stage has loaded a later round; use a higher one"),
     };
     failure::conflict(detail).pointer(pointer)

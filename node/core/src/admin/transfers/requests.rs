@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use kvfleet_api::{
+    Code,
     access::{InvalidField, bounds, check_name},
     backup::{CommitRequest, CommitTarget, CopiedUser, StageRequest, TRANSFER_ID_BYTES, TenantSettings, TransferSelector},
 };
@@ -50,6 +51,20 @@ pub(super) fn commit(body: &[u8]) -> Result<TransferCommand, Failure> {
         target,
         summary: request.summary,
     })))
+}
+
+/// Splits `number=N` from the end of the query of a load.
+pub(super) fn split_number(query: &str) -> Result<(&str, Option<u64>), Failure> {
+    let (rest, last) = query.rsplit_once('&').unwrap_or(("", query));
+    match last.strip_prefix("number=").map(str::parse) {
+        None => Ok((query, None)),
+        Some(Ok(number @ 1..)) => Ok((rest, Some(number))),
+        Some(_) => Err(Failure::new(
+            Code::InvalidParameter,
+            "number: must be a whole number; count the loads of a stage from 1",
+        )
+        .pointer("number")),
+    }
 }
 
 pub(super) fn check_names(id: &str, tenant: Option<&str>) -> Result<(), Failure> {

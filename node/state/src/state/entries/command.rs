@@ -133,6 +133,7 @@ impl Command {
         match self {
             Command::Write(write) => write.level(),
             Command::Transfer(TransferCommand::Commit(commit)) if commit.has_several_claims() => Level::CLAIMS,
+            Command::Transfer(command) if command.is_numbered() => Level::NUMBERED_LOADS,
             Command::Transfer(command) if command.is_move() => Level::MOVES,
             Command::Transfer(_) => Level::BACKUP,
             Command::PutTenantAccess { access, .. } if access.has_several_claims() => Level::CLAIMS,

@@ -1,7 +1,7 @@
 //! Dispatches the commands of transfers, and stages, loads and drops transfers.
 
 use bytes::Bytes;
-use kvfleet_api::backup::Transfer;
+use kvfleet_api::{backup::Transfer, moves::LOAD_WINDOW};
 
 use super::{
     commit, moves, stages,
@@ -25,7 +25,7 @@ pub(crate) fn apply(batch: &mut Batch, command: TransferCommand) -> Result<Respo
     let transfers = match command {
         TransferCommand::Stage { name, .. } => vec![stage(batch, name)?],
         TransferCommand::Load { storage_id, entries } => {
-            load(batch, storage_id, None, entries)?;
+            load(batch, storage_id, None, None, entries)?;
             Vec::new()
         }
         TransferCommand::Replace {
@@ -33,17 +33,23 @@ pub(crate) fn apply(batch: &mut Batch, command: TransferCommand) -> Result<Respo
             round,
             entries,
             tenant,
+            number,
         } => {
             let staged = batch.tables.transfers.staged.get(&storage_id);
             if staged.is_none_or(|staged| staged.name.tenant != tenant) {
                 return Err(TransferRefusal::NotStaged.into());
             }
-            load(batch, storage_id, Some(round), entries)?;
+            load(batch, storage_id, Some(round), number, entries)?;
             Vec::new()
         }
-        TransferCommand::LoadRows { storage_id, round, rows } => {
+        TransferCommand::LoadRows {
+            storage_id,
+            round,
+            rows,
+            number,
+        } => {
             let name = rows.name.clone();
-            moves::load_rows(batch, storage_id, round, *rows)?;
+            moves::load_rows(batch, storage_id, round, number, *rows)?;
             return Ok(Response::Move(Box::new(batch.tables.move_state(&name))));
         }
         TransferCommand::Move { name, step } => {
@@ -80,8 +86,15 @@ fn drop_selected(batch: &mut Batch, id: &str, tenant: Option<&str>) -> Result<Ve
 }
 
 /// Writes loaded records and tombstones under a staged storage id. The tenant's limits do not apply, and no change event is emitted.
-fn load(batch: &mut Batch, storage_id: TenantId, round: Option<u64>, entries: Vec<LoadEntry>) -> Result<(), ApplyError> {
+fn load(
+    batch: &mut Batch,
+    storage_id: TenantId,
+    round: Option<u64>,
+    number: Option<u64>,
+    entries: Vec<LoadEntry>,
+) -> Result<(), ApplyError> {
     let mut staged = stages::for_load(batch, storage_id, round)?;
+    stages::count_load(&mut staged, number, LOAD_WINDOW)?;
     for LoadEntry { key, row } in entries {
         if round.is_some() {
             batch.unload(storage_id, &key)?;

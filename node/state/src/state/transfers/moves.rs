@@ -16,6 +16,7 @@ use super::{
 use crate::state::accounts;
 use crate::state::batch::Batch;
 use crate::state::entries::refusal::ApplyError;
+use crate::state::level::Level;
 use crate::state::tenants::{self, Restored, Tenant, TenantId};
 
 pub(super) fn apply(batch: &mut Batch, name: &TransferName, step: MoveStep) -> Result<(), ApplyError> {
@@ -80,8 +81,9 @@ fn depart(batch: &mut Batch, name: &TransferName, step: MoveStep) -> Result<(), 
 
 fn finish(batch: &mut Batch, tenant: &Tenant) -> Result<(), ApplyError> {
     tenants::commands::remove(batch, tenant)?;
-    // Without an operator, the next start of a member would create the tenant again from its file.
-    if tenant.config.uid == Tenant::STANDALONE_UID {
+    // Without an operator, the next start of a member would create the tenant again from its file. A backup agent that has missed the
+    // move would take it for a deletion.
+    if tenant.config.uid == Tenant::STANDALONE_UID || batch.tables.level >= Level::FINISHED_MOVES {
         let transfer = Transfer {
             id: String::new(),
             tenant: tenant.name.clone(),
@@ -116,8 +118,7 @@ fn stage(batch: &mut Batch, name: &TransferName, from: u32) -> Result<(), ApplyE
         name.clone(),
         Some(Incoming {
             from,
-            round: 0,
-            seal: None,
+            ..Incoming::default()
         }),
     )?;
     Ok(())
@@ -131,11 +132,19 @@ fn drop_stage(batch: &mut Batch, name: &TransferName) -> Result<(), ApplyError> 
 }
 
 /// Loads a page of the rows that are not records.
-pub(super) fn load_rows(batch: &mut Batch, storage_id: TenantId, round: u64, rows: CarriedRows) -> Result<(), ApplyError> {
+pub(super) fn load_rows(
+    batch: &mut Batch,
+    storage_id: TenantId,
+    round: u64,
+    number: Option<u64>,
+    rows: CarriedRows,
+) -> Result<(), ApplyError> {
     let mut staged = stages::for_load(batch, storage_id, Some(round))?;
     if staged.name != rows.name {
         return Err(TransferRefusal::NotStaged.into());
     }
+    // The rows may seal the stage, so they overtake no load.
+    stages::count_load(&mut staged, number, 1)?;
     if let Some(seal) = &rows.seal {
         // Checked before the tenant leaves, because a refused commit would leave it without a shard.
         superseded(batch, &seal.tenant)?;

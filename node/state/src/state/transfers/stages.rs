@@ -47,6 +47,25 @@ pub(super) fn for_load(batch: &Batch, storage_id: TenantId, round: Option<u64>) 
     Ok(staged)
 }
 
+/// Records a numbered load. Refuses it if a load that is at least `window` numbers earlier is missing. `window` is at most 64.
+pub(super) fn count_load(staged: &mut StagedTransfer, number: Option<u64>, window: u64) -> Result<(), MoveRefusal> {
+    // A retry may repeat a number.
+    let new = staged
+        .incoming
+        .as_mut()
+        .zip(number)
+        .filter(|(incoming, number)| *number > incoming.loaded);
+    let Some((incoming, number)) = new else { return Ok(()) };
+    let overtaken = number - incoming.loaded - 1;
+    if overtaken >= window {
+        return Err(MoveRefusal::MissingLoad);
+    }
+    let ahead = incoming.loaded_ahead | (1 << overtaken);
+    incoming.loaded += u64::from(ahead.trailing_ones());
+    incoming.loaded_ahead = ahead.unbounded_shr(ahead.trailing_ones());
+    Ok(())
+}
+
 pub(super) fn discard(batch: &mut Batch, storage_id: TenantId) -> Result<(), StoreError> {
     if batch.tables.transfers.is_move(storage_id) {
         accounts::moved::clear(batch, storage_id)?;

@@ -29,7 +29,7 @@ pub(crate) struct StagedTransfer {
 
 message!(StagedTransfer { 1 = name, 2 = active_at_ms, 3 = newest_revision, 4 = incoming });
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Incoming {
     /// The source shard.
     pub(crate) from: u32,
@@ -37,9 +37,13 @@ pub(crate) struct Incoming {
     pub(crate) round: u64,
     /// Set while the stage is a complete copy of the tenant.
     pub(crate) seal: Option<Box<Seal>>,
+    /// The stage has every load up to this number.
+    pub(crate) loaded: u64,
+    /// Bit n is set if the stage has the load `loaded + 1 + n`.
+    pub(crate) loaded_ahead: u64,
 }
 
-message!(Incoming { 1 = from, 2 = round, 3 = seal });
+message!(Incoming { 1 = from, 2 = round, 3 = seal, 4 = loaded, 5 = loaded_ahead });
 
 impl Incoming {
     pub(crate) fn describe(&self) -> Arrival {
@@ -107,7 +111,7 @@ impl Transfers {
             .max_by_key(|arrival| arrival.sealed)
     }
 
-    /// Returns the revisions at which a standalone tenant of this name moved away. Each has a commit without an id.
+    /// Returns the revisions at which a tenant of this name moved away. Each has a commit without an id.
     pub(crate) fn moved_away(&self, tenant: &str) -> Vec<u64> {
         let found = self
             .committed

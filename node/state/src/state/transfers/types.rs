@@ -56,17 +56,24 @@ pub enum TransferCommand {
         entries: Vec<LoadEntry>,
         /// A shard that has lost log entries may have given the storage id to the stage of another tenant.
         tenant: String,
+        /// The number of the load that this entry completes.
+        number: Option<u64>,
     },
     LoadRows {
         storage_id: TenantId,
         round: u64,
         rows: Box<CarriedRows>,
+        number: Option<u64>,
     },
 }
 
 impl TransferCommand {
     pub fn is_move(&self) -> bool {
         matches!(self, Self::Move { .. } | Self::Replace { .. } | Self::LoadRows { .. })
+    }
+
+    pub fn is_numbered(&self) -> bool {
+        matches!(self, Self::Replace { number: Some(_), .. } | Self::LoadRows { number: Some(_), .. })
     }
 
     pub fn is_load(&self) -> bool {
@@ -93,8 +100,8 @@ choice!("transfer command", TransferCommand {
     4 = Drop { 1 = id, 2 = tenant },
     5 = DropIdle,
     6 = Move { 1 = name, 2 = step },
-    7 = Replace { 1 = storage_id, 2 = round, 3 = entries, 4 = tenant },
-    8 = LoadRows { 1 = storage_id, 2 = round, 3 = rows },
+    7 = Replace { 1 = storage_id, 2 = round, 3 = entries, 4 = tenant, 5 = number },
+    8 = LoadRows { 1 = storage_id, 2 = round, 3 = rows, 4 = number },
 });
 
 choice!("step of a move", MoveStep {
@@ -248,6 +255,7 @@ pub enum MoveRefusal {
     NotSealed,
     TooEarly,
     StaleRound,
+    MissingLoad,
 }
 
 choice!("move refusal", MoveRefusal {
@@ -260,4 +268,5 @@ choice!("move refusal", MoveRefusal {
     7 = NotSealed,
     8 = TooEarly,
     9 = StaleRound,
+    10 = MissingLoad,
 });

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kvfleet_api::{
-    backup::Transfer,
+    backup::{MovedTenants, Transfer},
     moves::{Arrival, MoveState},
 };
 
@@ -23,6 +23,20 @@ impl View {
             .filter_map(|transfer| Some((transfer.storage_id, transfer.committed?.point_ms)))
             .filter(|(_, point_ms)| *point_ms > 0)
             .collect()
+    }
+
+    /// Returns the remembered moves, in `finished` and `committed`.
+    pub fn past_moves(&self) -> MovedTenants {
+        let mut moves = MovedTenants::default();
+        for (revision, commit) in self.tables.transfers.committed.iter() {
+            let revisions = match commit.transfer.committed {
+                None => &mut moves.finished,
+                Some(summary) if summary.point_ms == 0 => &mut moves.committed,
+                Some(_) => continue,
+            };
+            revisions.insert(commit.transfer.tenant.clone(), *revision);
+        }
+        moves
     }
 
     /// Describes the move of this tenant to the shard, while it is staged.

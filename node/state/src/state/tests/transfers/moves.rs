@@ -1,6 +1,6 @@
 //! Tests of the steps of a move between two state machines.
 
-use kvfleet_api::moves::{Left, MoveState, MoveStep};
+use kvfleet_api::moves::{LOAD_WINDOW, Left, MoveState, MoveStep};
 
 use super::*;
 use crate::state::{
@@ -109,10 +109,12 @@ impl Move {
         self.round += 1;
         let (storage_id, round, rows) = (self.stage, self.round, self.read_page(freeze));
         let count = rows.requests.len();
-        state(
-            self.target
-                .run(Command::Transfer(TransferCommand::LoadRows { storage_id, round, rows })),
-        );
+        state(self.target.run(Command::Transfer(TransferCommand::LoadRows {
+            storage_id,
+            round,
+            rows,
+            number: None,
+        })));
         count
     }
 
@@ -128,6 +130,7 @@ impl Move {
             round,
             entries,
             tenant: "acme".into(),
+            number: None,
         }))
     }
 
@@ -260,6 +263,60 @@ fn commit_needs_the_last_freeze_and_the_time_of_the_source() {
 }
 
 #[test]
+fn stage_that_lacks_a_load_is_not_sealed() {
+    let mut moving = Move::new();
+    let level = Level::NUMBERED_LOADS;
+    moving.target.run(Command::RaiseLevel { level });
+    let freeze = moving.freeze();
+    let (storage_id, rows) = (moving.stage, moving.read_page(Some(freeze)));
+    let records = |number| {
+        Command::Transfer(TransferCommand::Replace {
+            storage_id,
+            round: 1,
+            entries: Vec::new(),
+            tenant: "acme".into(),
+            number: Some(number),
+        })
+    };
+    let seal = |number| {
+        Command::Transfer(TransferCommand::LoadRows {
+            storage_id,
+            round: 2,
+            rows: rows.clone(),
+            number: Some(number),
+        })
+    };
+    assert_eq!([records(1).level(), seal(1).level()], [level; 2]);
+    let (target, missing) = (&mut moving.target, conflict(MoveRefusal::MissingLoad));
+    assert_eq!(target.run(seal(2)), missing);
+    // A repeated load does not make up for a missing one.
+    for number in [1, 1, 3].into_iter().chain(3..=LOAD_WINDOW + 1) {
+        assert_ne!(target.run(records(number)), missing);
+    }
+    for command in [records(LOAD_WINDOW + 2), records(u64::MAX), seal(LOAD_WINDOW + 2)] {
+        assert_eq!(target.run(command), missing);
+    }
+    let commands = [records(3), seal(4)].map(|command| ("command", Proposal { time_ms: 1, command }.encode()));
+    let stored: Vec<_> = target.view().rows(Keyspace::Tenants).map(|row| ("row", row.unwrap().1)).collect();
+    let encoded = commands.into_iter().chain(stored).chain([("response", missing.encode())]);
+    crate::fixtures::assert_golden_file("src/state/tests/golden/numbered-loads.txt", encoded);
+    target.run(records(2));
+    assert_eq!(state(target.run(seal(LOAD_WINDOW + 2))).arrival.unwrap().sealed, Some(freeze));
+}
+
+#[test]
+fn finished_move_is_remembered_from_its_level_on() {
+    for (level, count) in [(Level::MOVES, 0), (Level::FINISHED_MOVES, 1)] {
+        let mut moving = Move::new();
+        moving.source.run(Command::RaiseLevel { level });
+        moving.complete();
+        moving.on_source(MoveStep::Finish);
+        assert_eq!(moving.source.view().past_moves().finished.len(), count);
+        assert_eq!(moving.target.view().past_moves().committed.len(), 1);
+    }
+}
+
+#[test]
 fn later_round_replaces_keys_and_a_delayed_one_is_refused() {
     let mut moving = Move::new();
     moving.replace(1, mixed_entries());
@@ -377,8 +434,14 @@ fn encoding_of_moves_is_stable() {
             round,
             entries,
             tenant: "acme".into(),
+            number: None,
         },
-        TransferCommand::LoadRows { storage_id, round, rows },
+        TransferCommand::LoadRows {
+            storage_id,
+            round,
+            rows,
+            number: None,
+        },
     ];
     let steps = [
         MoveStep::Begin { to: 1 },

@@ -7,12 +7,21 @@ use serde::{Deserialize, Serialize};
 pub use self::weight::{LEVEL_WEIGHT, Weight};
 use crate::tolerant;
 
+/// The feature level from which a key may be longer than [`bounds::KEY_LENGTH_MAX`].
+pub const LEVEL_LONG_KEYS: u32 = 8;
+
 /// Defaults and bounds of the tenant limits.
 pub mod bounds {
     /// Default key length limit, in Unicode scalar values.
     pub const KEY_LENGTH_DEFAULT: u32 = 512;
-    /// Maximum key length, both in scalar values and in UTF-8 bytes.
+    /// Maximum key length in UTF-8 bytes, unless the tenant's limit is higher.
     pub const KEY_LENGTH_MAX: u32 = 2_048;
+    /// Highest key length limit. A key above [`KEY_LENGTH_MAX`] needs [`LEVEL_LONG_KEYS`](super::LEVEL_LONG_KEYS).
+    pub const LONG_KEY_LENGTH_MAX: u32 = 8_192;
+    /// Returns the limit on the UTF-8 bytes of a key, for a limit on its scalar values.
+    pub fn key_bytes(max_key_length: u32) -> u32 {
+        max_key_length.clamp(KEY_LENGTH_MAX, LONG_KEY_LENGTH_MAX)
+    }
     /// Default value size limit in bytes.
     pub const VALUE_SIZE_DEFAULT: u64 = 1 << 20;
     /// Maximum value size in bytes.
@@ -176,6 +185,17 @@ pub struct TenantLimits {
 }
 
 impl TenantLimits {
+    /// Returns the defaults of a cluster with the Redis port. An application cannot shorten the keys of its Redis library, or split its
+    /// transactions.
+    pub fn default_with_redis() -> Self {
+        TenantLimits {
+            max_key_length: bounds::LONG_KEY_LENGTH_MAX,
+            max_batch_size: bounds::BATCH_BYTES_MAX,
+            max_batch_operations: bounds::BATCH_OPERATIONS_MAX as u64,
+            ..TenantLimits::default()
+        }
+    }
+
     /// Whether the tenant is a cache, in which a write that would exceed the quota evicts other records.
     pub fn evicts(&self) -> bool {
         self.eviction == Eviction::LeastRecentlyUsed

@@ -58,12 +58,12 @@ pub struct TenantQuota {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TenantLimits {
-    /// The longest key in characters (Unicode scalar values), from 1 to 2048. Default: the cluster's, or else
-    /// 512.
+    /// The longest key in characters (Unicode scalar values), from 1 to 8192. Default: the cluster's, or else
+    /// 512, or 8192 with the Redis port.
     ///
-    /// A key is never longer than 2048 bytes of UTF-8.
+    /// A key has at most 2048 bytes of UTF-8, or as many as this limit if that is higher. Above 2048 it needs feature level 8.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1, max = 2_048))]
+    #[schemars(range(min = 1, max = 8_192))]
     pub max_key_length: Option<u32>,
 
     /// The largest value in bytes, from 0 to 8Mi: a quantity such as `16Ki`. Default: the cluster's, or else 1Mi.
@@ -86,13 +86,14 @@ pub struct TenantLimits {
     #[schemars(range(min = 1, max = 1_000))]
     pub max_feeds: Option<u64>,
 
-    /// The maximum total size of the values in a batch, from 0 to 16Mi: a quantity such as `8Mi`. Default: the cluster's, or else 4Mi.
+    /// The maximum total size of the values in a batch, from 0 to 16Mi: a quantity such as `8Mi`. Default: the cluster's, or else 4Mi,
+    /// or 16Mi with the Redis port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = rules::quantity("limits.maxBatchSize", "0", "16Mi")))]
     pub max_batch_size: Option<Quantity>,
 
     /// The maximum operations per batch, or conditions plus operations per transaction, from 1 to 10000. Default: the cluster's, or else
-    /// 1000.
+    /// 1000, or 10000 with the Redis port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 10_000))]
     pub max_batch_operations: Option<u64>,

@@ -2,11 +2,12 @@
 
 use std::path::PathBuf;
 
+use kvfleet_api::tenant::TenantLimits;
 use kvfleet_identity::Signer;
 
 use super::error::LifecycleError;
 use crate::{
-    config::Mode,
+    config::{Addresses, Mode},
     data_dir::DataDir,
     standalone::{
         banner, certificates, signing,
@@ -23,7 +24,11 @@ pub(super) struct Provisioning {
 
 /// Returns the TLS directory, the path of the token keys, and the provisioning input. Reads the files here so that an invalid one fails
 /// startup.
-pub(super) fn load(mode: &Mode, data_dir: &DataDir) -> Result<(PathBuf, PathBuf, Provisioning), LifecycleError> {
+pub(super) fn load(mode: &Mode, addresses: &Addresses, data_dir: &DataDir) -> Result<(PathBuf, PathBuf, Provisioning), LifecycleError> {
+    let defaults = match addresses.redis {
+        Some(_) => TenantLimits::default_with_redis(),
+        None => TenantLimits::default(),
+    };
     match mode {
         Mode::Cluster {
             tls_dir,
@@ -31,7 +36,8 @@ pub(super) fn load(mode: &Mode, data_dir: &DataDir) -> Result<(PathBuf, PathBuf,
             standalone,
             ..
         } => {
-            let tenants = standalone.tenants.as_deref().map(tenants::read).transpose()?.unwrap_or_default();
+            let tenants = standalone.tenants.as_deref().map(|path| tenants::read(path, &defaults));
+            let tenants = tenants.transpose()?.unwrap_or_default();
             let credentials = match &standalone.credentials {
                 Some((path, directory)) => Some((signing::read(path)?, Some(directory.clone()))),
                 None => None,
@@ -44,7 +50,7 @@ pub(super) fn load(mode: &Mode, data_dir: &DataDir) -> Result<(PathBuf, PathBuf,
                 certificates::set_tls_mode(&certificates, *mode)?;
             }
             let provisioning = Provisioning {
-                tenants: vec![banner::demo_tenant()],
+                tenants: vec![banner::demo_tenant(defaults)],
                 credentials: Some((signing::read(&certificates.join("jwt.pem"))?, None)),
             };
             Ok((certificates.clone(), certificates.join("jwks.json"), provisioning))

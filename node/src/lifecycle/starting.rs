@@ -96,7 +96,7 @@ async fn open_locked(
     let shard = config.shard;
     let data_dir = tokio::task::spawn_blocking(move || DataDir::open(lock, cluster, shard)).await??;
     let identity = data_dir.identity();
-    let (tls_dir, token_keys, provisioning) = provisioning::load(&config.mode, &data_dir)?;
+    let (tls_dir, token_keys, provisioning) = provisioning::load(&config.mode, &config.addresses, &data_dir)?;
     let tls = TlsDirectory::open(&tls_dir, identity.cluster).map_err(LifecycleError::Tls)?;
     let data_dir = migrate(data_dir, health.clone()).await?;
     let stores = stores::open(&data_dir, config.levels.highest, cluster.is_some(), config.history).await?;

@@ -72,7 +72,7 @@ pub fn validate(
             message: format!("the KvCluster {cluster_name} is being deleted"),
         });
     }
-    let limits = resolve(&tenant.spec, &cluster.spec.tenancy)?;
+    let limits = resolve(&tenant.spec, &resolve::tenancy(cluster))?;
     let weight = resolve::weight(&tenant.spec, &cluster.spec.tenancy)?;
     if let Some(message) = name_conflict(tenant, &names.tenant, cluster, competitors, name_owner) {
         return Err(TenantRejection {

@@ -151,8 +151,8 @@ pub(super) fn validate(name: &str, config: &TenantConfig) -> Result<(), Failure>
     }
     let limits = &config.limits;
     let ttl_range = bounds::TTL_MIN_MS..=bounds::TTL_MAX_MS;
-    if !(1..=bounds::KEY_LENGTH_MAX).contains(&limits.max_key_length) {
-        return invalid("/limits/maxKeyLength", "must be between 1 and 2048");
+    if !(1..=bounds::LONG_KEY_LENGTH_MAX).contains(&limits.max_key_length) {
+        return invalid("/limits/maxKeyLength", "must be between 1 and 8192");
     }
     if limits.max_value_size > bounds::VALUE_SIZE_MAX {
         return invalid("/limits/maxValueSize", "must be at most 8388608");

@@ -103,7 +103,8 @@ pub fn refusal(refusal: Refusal) -> Failure {
             "the tenant is read-only; its owner can set spec.access of the Tenant to ReadWrite",
         ),
         Refusal::KeyTooLong { limit } => {
-            let detail = format!("the key is too long: at most {limit} characters, and never over 2048 bytes of UTF-8");
+            let bytes = kvfleet_api::tenant::bounds::key_bytes(limit);
+            let detail = format!("the key is too long: at most {limit} characters, and never over {bytes} bytes of UTF-8");
             with_limit(Code::InvalidKey, limit.into(), detail)
         }
         Refusal::ValueTooLarge { limit } => value_too_large(limit),

@@ -212,7 +212,7 @@ pub(super) fn write<E>(changes: &ChangeBatch, buffer: &mut Vec<u8>, mut write: i
             .value
             .iter()
             .fold(crc32c::crc32c(body), |crc, value| crc32c::crc32c_append(crc, value));
-        // Keys are at most 2,048 bytes long, and values 8 MiB.
+        // Keys are at most 8,192 bytes long, and values 8 MiB.
         let length = |bytes: &[u8]| u32::try_from(bytes.len()).unwrap_or(u32::MAX);
         let header = FrameHeader {
             kind: Some(change.kind),

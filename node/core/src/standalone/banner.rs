@@ -10,8 +10,8 @@ use super::tenants::TenantSpec;
 const DEMO_TENANT: &str = "demo";
 
 /// Returns a single node's only tenant. Its only grant is for the admin token.
-pub fn demo_tenant() -> TenantSpec {
-    let mut tenant = TenantSpec::with_defaults(DEMO_TENANT);
+pub fn demo_tenant(limits: kvfleet_api::tenant::TenantLimits) -> TenantSpec {
+    let mut tenant = TenantSpec::with_limits(DEMO_TENANT, limits);
     tenant.access.grants.push(Grant::new("admin", Holder::Token, Permissions::admin()));
     tenant
 }

@@ -1,4 +1,4 @@
-//! Parses the file of `--tenants`. It has the fields of a Tenant resource, and omitted ones get the defaults of the REST API.
+//! Parses the file of `--tenants`. It has the fields of a Tenant resource, and omitted ones get the same defaults.
 //!
 //! ```yaml
 //! tenants:
@@ -59,8 +59,8 @@ pub struct TenantSpec {
 }
 
 impl TenantSpec {
-    /// Returns a tenant with the default limits.
-    pub fn with_defaults(name: &str) -> TenantSpec {
+    /// Returns a tenant without grants.
+    pub fn with_limits(name: &str, limits: TenantLimits) -> TenantSpec {
         let config = TenantConfig {
             uid: UID.to_owned(),
             owner: format!("{UID}/{name}"),
@@ -68,7 +68,7 @@ impl TenantSpec {
             cluster_generation: 1,
             credential_generation: 1,
             previous_credential_issued_at: None,
-            limits: TenantLimits::default(),
+            limits,
         };
         TenantSpec {
             name: name.to_owned(),
@@ -143,19 +143,20 @@ struct Ttl {
 }
 
 /// Reads the tenants in file order. Fails if the file is unreadable, or has an unknown field or an invalid value.
-pub fn read(path: &Path) -> Result<Vec<TenantSpec>, TenantsFileError> {
+pub fn read(path: &Path, defaults: &TenantLimits) -> Result<Vec<TenantSpec>, TenantsFileError> {
     let bytes = std::fs::read(path).map_err(|source| TenantsFileError::Unreadable {
         path: path.to_owned(),
         source,
     })?;
     let text = encoding::decode(&bytes).map_err(|error| error.to_string());
-    text.and_then(|text| parse(&text)).map_err(|message| TenantsFileError::Invalid {
-        path: path.to_owned(),
-        message,
-    })
+    text.and_then(|text| parse(&text, defaults))
+        .map_err(|message| TenantsFileError::Invalid {
+            path: path.to_owned(),
+            message,
+        })
 }
 
-pub(crate) fn parse(text: &str) -> Result<Vec<TenantSpec>, String> {
+pub(crate) fn parse(text: &str, defaults: &TenantLimits) -> Result<Vec<TenantSpec>, String> {
     let file: TenantsFile = serde_yaml::from_str(text).map_err(|error| error.to_string())?;
     let mut specs: Vec<TenantSpec> = Vec::with_capacity(file.tenants.len());
     for tenant in file.tenants {
@@ -163,12 +164,12 @@ pub(crate) fn parse(text: &str) -> Result<Vec<TenantSpec>, String> {
         if specs.iter().any(|other| other.name == name) {
             return Err(format!("tenants: `{name}` is listed twice: give each tenant its own name"));
         }
-        specs.push(resolve(tenant).map_err(|problem| format!("tenant `{name}`: {problem}"))?);
+        specs.push(resolve(tenant, defaults).map_err(|problem| format!("tenant `{name}`: {problem}"))?);
     }
     Ok(specs)
 }
 
-fn resolve(tenant: TenantEntry) -> Result<TenantSpec, String> {
+fn resolve(tenant: TenantEntry, defaults: &TenantLimits) -> Result<TenantSpec, String> {
     let TenantEntry { name, limits, .. } = tenant;
     if !is_dns_label(&name) {
         return Err("name: must be a DNS label: lower-case letters, digits and `-`, at most 63 characters".to_owned());
@@ -177,9 +178,9 @@ fn resolve(tenant: TenantEntry) -> Result<TenantSpec, String> {
     let key_length = size(
         "limits.maxKeyLength",
         limits.max_key_length,
-        bounds::KEY_LENGTH_DEFAULT.into(),
+        defaults.max_key_length.into(),
         1,
-        bounds::KEY_LENGTH_MAX.into(),
+        bounds::LONG_KEY_LENGTH_MAX.into(),
     )?;
     let limits = TenantLimits {
         quota_storage: size("quota.storage", tenant.quota.storage, bounds::QUOTA_STORAGE_DEFAULT, 0, unlimited)?,
@@ -213,14 +214,14 @@ fn resolve(tenant: TenantEntry) -> Result<TenantSpec, String> {
         max_batch_size: size(
             "limits.maxBatchSize",
             limits.max_batch_size,
-            bounds::BATCH_BYTES,
+            defaults.max_batch_size,
             0,
             bounds::BATCH_BYTES_MAX,
         )?,
         max_batch_operations: size(
             "limits.maxBatchOperations",
             limits.max_batch_operations,
-            bounds::BATCH_OPERATIONS as u64,
+            defaults.max_batch_operations,
             1,
             bounds::BATCH_OPERATIONS_MAX as u64,
         )?,
@@ -232,8 +233,7 @@ fn resolve(tenant: TenantEntry) -> Result<TenantSpec, String> {
     {
         return Err("ttl.default: is longer than ttl.max: shorten it, or raise ttl.max".to_owned());
     }
-    let mut spec = TenantSpec::with_defaults(&name);
-    spec.config.limits = limits;
+    let mut spec = TenantSpec::with_limits(&name, limits);
     spec.access = grants::resolve(&tenant.credentials, tenant.grants).map_err(|error| error.to_string())?;
     spec.weight = parse_weight(tenant.weight)?;
     Ok(spec)
@@ -284,6 +284,10 @@ mod tests {
     use kvfleet_api::access::{Grant, Holder, Permissions, Rule};
 
     use super::*;
+
+    fn parse(text: &str) -> Result<Vec<TenantSpec>, String> {
+        super::parse(text, &TenantLimits::default())
+    }
 
     #[test]
     fn omitted_fields_get_defaults() {

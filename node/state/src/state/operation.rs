@@ -193,6 +193,8 @@ impl Operation {
     /// Returns the required feature level.
     pub(super) fn level(&self) -> Level {
         match self {
+            // A member of an earlier release would refuse the operation while the others apply it.
+            _ if self.key().len() > kvfleet_api::tenant::bounds::KEY_LENGTH_MAX as usize => Level::LONG_KEYS,
             Operation::Put(Put { ttl: Ttl::At(_), .. }) | Operation::Update(Update { ttl: Ttl::At(_), .. }) => Level::EXACT_EXPIRY,
             Operation::Put(put) if matches!(put.kind, Kind::Counter | Kind::List) => Level::FULL_API,
             Operation::Put(_) | Operation::Delete(_) => Level::FIRST,

@@ -113,7 +113,7 @@ impl ClusterSummary {
             uid: cluster.and_then(ResourceExt::uid),
             tenancy: cluster.map(|cluster| Tenancy {
                 placement: Vec::new(),
-                ..cluster.spec.tenancy.clone()
+                ..crate::tenant::validate::resolve::tenancy(cluster)
             }),
             is_paused: cluster.is_some_and(|cluster| cluster.spec.maintenance.paused),
             is_hibernated: cluster.is_some_and(|cluster| cluster.spec.maintenance.hibernated),

@@ -2,9 +2,9 @@
 //!
 //! A default above its ceiling is clamped to the ceiling. An explicit value above its ceiling is rejected.
 
-use kvfleet_api::tenant::{Access, Eviction, RateLimit, TenantLimits, Weight, bounds};
+use kvfleet_api::tenant::{Access, Eviction, LEVEL_LONG_KEYS, RateLimit, TenantLimits, Weight, bounds};
 use kvfleet_crds::{
-    TenantSpec,
+    KvCluster, TenantSpec,
     cluster::Tenancy,
     conditions::Reason,
     duration::Duration,
@@ -28,6 +28,23 @@ struct Field {
     own: Option<Value>,
     default: Option<Value>,
     ceiling: Option<Value>,
+}
+
+/// Returns the cluster's `tenancy`. If it has the Redis port, the port's higher limits become defaults once all members accept them.
+pub fn tenancy(cluster: &KvCluster) -> Tenancy {
+    let mut tenancy = cluster.spec.tenancy.clone();
+    let shards = || cluster.status.iter().flat_map(|status| &status.shards);
+    let has_reached = shards().filter_map(|shard| shard.level).max() >= Some(LEVEL_LONG_KEYS);
+    // A new shard starts at the first level, which must not lower the limits on the other shards.
+    let is_supported = shards().filter_map(|shard| shard.supported_level.or(shard.level)).min() >= Some(LEVEL_LONG_KEYS);
+    if cluster.spec.redis.enabled && has_reached && is_supported {
+        let redis = TenantLimits::default_with_redis();
+        let limits = &mut tenancy.defaults.limits;
+        limits.max_key_length.get_or_insert(redis.max_key_length);
+        limits.max_batch_size.get_or_insert_with(|| redis.max_batch_size.into());
+        limits.max_batch_operations.get_or_insert(redis.max_batch_operations);
+    }
+    tenancy
 }
 
 /// Returns the effective limits of a Tenant.

@@ -86,10 +86,10 @@ fn parse_line(line: &[u8]) -> Result<LoadEntry, Failure> {
     // The second parser is slower, but names the field.
     let mut line: Line<'_> = serde_json::from_slice(line).or_else(|_| json::parse(line))?;
     let key = std::mem::take(&mut line.key);
-    if !(1..=bounds::KEY_LENGTH_MAX as usize).contains(&key.len()) || key.contains('\0') {
+    if !(1..=bounds::LONG_KEY_LENGTH_MAX as usize).contains(&key.len()) || key.contains('\0') {
         return Err(invalid(
             "/key",
-            &format!("must have 1 to {} bytes, and no NUL", bounds::KEY_LENGTH_MAX),
+            &format!("must have 1 to {} bytes, and no NUL", bounds::LONG_KEY_LENGTH_MAX),
         ));
     }
     let row = match line.tombstone {
@@ -275,7 +275,7 @@ mod tests {
         let too_large = "v".repeat(bounds::VALUE_SIZE_MAX as usize + 1);
         let cases = [
             (json!({"key": ""}), "/key"),
-            (json!({"key": "k".repeat(2_049)}), "/key"),
+            (json!({"key": "k".repeat(8_193)}), "/key"),
             (json!({"kind": "set"}), "/kind"),
             (json!({"value": "absent"}), "/value"),
             (json!({"value_base64": "dg=="}), "/value"),

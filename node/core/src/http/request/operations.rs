@@ -241,8 +241,8 @@ pub(in crate::http) fn check_key(key: &str, pointer: &str) -> Result<(), Failure
         return Err(Failure::new(Code::InvalidKey, detail).pointer(format!("{pointer}/key")));
     }
     // No tenant allows longer keys, and the store cannot look up much longer ones.
-    if key.len() > bounds::KEY_LENGTH_MAX as usize {
-        let detail = format!("{pointer}/key: a key must have at most {} bytes", bounds::KEY_LENGTH_MAX);
+    if key.len() > bounds::LONG_KEY_LENGTH_MAX as usize {
+        let detail = format!("{pointer}/key: a key must have at most {} bytes", bounds::LONG_KEY_LENGTH_MAX);
         return Err(Failure::new(Code::InvalidKey, detail).pointer(format!("{pointer}/key")));
     }
     Ok(())

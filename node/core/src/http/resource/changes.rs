@@ -37,8 +37,8 @@ pub(in crate::http) async fn changes(ctx: &mut RequestContext, tenant: String) -
     let mut query = ctx.query()?;
     let since = parse_since(ctx, &mut query, format)?;
     let prefix = query.take("prefix")?.unwrap_or_default();
-    if prefix.len() > bounds::KEY_LENGTH_MAX as usize {
-        let detail = format!("must not exceed the maximum key length of {} bytes", bounds::KEY_LENGTH_MAX);
+    if prefix.len() > bounds::LONG_KEY_LENGTH_MAX as usize {
+        let detail = format!("must not exceed the maximum key length of {} bytes", bounds::LONG_KEY_LENGTH_MAX);
         return Err(reject::parameter("prefix", detail));
     }
     // A browser that reconnects already has the initial records.

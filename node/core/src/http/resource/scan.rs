@@ -161,8 +161,11 @@ pub(super) fn check_range(range: &ScanRange) -> Result<(), Failure> {
         ("start_after", &range.start_after),
         ("delimiter", &range.delimiter),
     ] {
-        if bound.as_ref().is_some_and(|bound| bound.len() > bounds::KEY_LENGTH_MAX as usize) {
-            let detail = format!("must not exceed the maximum key length of {} bytes", bounds::KEY_LENGTH_MAX);
+        if bound
+            .as_ref()
+            .is_some_and(|bound| bound.len() > bounds::LONG_KEY_LENGTH_MAX as usize)
+        {
+            let detail = format!("must not exceed the maximum key length of {} bytes", bounds::LONG_KEY_LENGTH_MAX);
             return Err(reject::parameter(name, detail));
         }
     }

@@ -14,8 +14,8 @@ use crate::{
     state::{Header, PageSink, Record},
 };
 
-/// Bytes of a page besides its records: field names, the revision, and a cursor, which is a key of up to 2,048 bytes in base64.
-pub(in crate::http) const PAGE_OVERHEAD: u64 = 4 << 10;
+/// Bytes of a page besides its records: field names, the revision, and a cursor, which is a key of up to 8,192 bytes in base64.
+pub(in crate::http) const PAGE_OVERHEAD: u64 = 12 << 10;
 
 /// Limit on the JSON of a page that is measured by [`SizeMeasure::Content`]. The largest such page fits as base64.
 const MAX_JSON_BYTES: u64 = 12 << 20;

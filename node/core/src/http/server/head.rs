@@ -20,7 +20,7 @@ pub(super) const HEAD_TIMEOUT: Duration = Duration::from_secs(75);
 /// The limit at which hyper itself stops reading a head: far above the limits that the handler checks.
 pub(super) const MAX_HEAD_BYTES: usize = 128 << 10;
 
-/// Limit on path and query. A key has at most 2,048 bytes, tripled by percent-encoding; a scan has four keys and a cursor.
+/// Limit on path and query. Percent-encoding may triple a key. The longest key fits, and so does a scan with four keys of 2,048 bytes.
 const MAX_TARGET_BYTES: usize = 32 << 10;
 
 /// Limit on all headers together: metadata (8 KiB), a token (16 KiB), and the headers that proxies add.

@@ -95,7 +95,7 @@ async fn batch_error_points_to_the_invalid_field() {
         (json!({"op": "put", "key": "a", "value_base64": "*"}), "/ops/0/value_base64"),
         (json!({"op": "put", "key": "a", "value": "1", "ttl": "0.5s"}), "/ops/0/ttl"),
         (json!({"op": "jump", "key": "a"}), "/ops/0/op"),
-        (json!({"op": "delete", "key": "a".repeat(2_049)}), "/ops/0/key"),
+        (json!({"op": "delete", "key": "a".repeat(8_193)}), "/ops/0/key"),
         (json!({"op": "put", "key": "a", "value": "1", "meta": {"A": "1"}}), "/ops/0/meta/A"),
         (
             json!({"op": "put", "key": "a", "value": "1", "meta": {"a/b": "1"}}),

@@ -210,7 +210,7 @@ async fn range_is_paginated_in_bytewise_order() {
     ] {
         assert_eq!(refused(query).await.1, Code::InvalidParameter, "{query}");
     }
-    let long = format!("prefix={}", "p".repeat(2_049));
+    let long = format!("prefix={}", "p".repeat(8_193));
     assert_eq!(refused(&long).await.1, Code::InvalidParameter);
 }
 

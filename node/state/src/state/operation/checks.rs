@@ -58,10 +58,9 @@ pub fn sizes(limits: &TenantLimits, key: &str, metadata: &[(String, String)]) ->
             limit: limits.max_key_length,
         });
     }
-    if key.len() > bounds::KEY_LENGTH_MAX as usize {
-        return Err(Refusal::KeyTooLong {
-            limit: bounds::KEY_LENGTH_MAX,
-        });
+    let limit = bounds::key_bytes(limits.max_key_length);
+    if key.len() > limit as usize {
+        return Err(Refusal::KeyTooLong { limit });
     }
     metadata_size(limits, metadata)
 }

@@ -25,7 +25,7 @@ use crate::{
 /// Writes one record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Put {
-    /// UTF-8, no NUL, 1 ..= 2,048 bytes (checked before proposing).
+    /// UTF-8, no NUL, 1 ..= 8,192 bytes (checked before proposing).
     pub key: String,
     /// The value as sent.
     pub value: Bytes,

@@ -1,10 +1,9 @@
-"""Pipelines, blocking pops, subscriptions, bad frames, and changes of the leader."""
+"""Pipelines, subscriptions, bad frames, and changes of the leader."""
 
 import os
 import random
 import signal
 import socket
-import time
 
 import pytest
 from harness.group import STABLE_LEADER
@@ -31,76 +30,12 @@ def test_a_pipeline_larger_than_the_socket_buffers_is_written_before_any_read(gr
     assert kinds(Wire(tenant).pipeline("MGET" + " k" * 100, "STRLEN k")) == ["-ERR", f":{1 << 20}"]
 
 
-def blocked_pops(tenant, count):
-    waiting = [Wire(tenant) for _ in range(count)]
-    for one in waiting:
-        # The pop enters the queue before the reply to PING is sent.
-        one.send("PING", "BLPOP other queue 0", "PING")
-        assert one.read() == "+PONG"
-    # This command runs after the last pop.
-    assert Wire(tenant)("EXISTS queue") == ":0"
-    return waiting
-
-
-def test_blocked_pops_are_served_in_order_and_also_by_rest(group, tenant):
-    wire, waiting = Wire(tenant), blocked_pops(tenant, 4)
-    gone = waiting.pop(1)
-    gone.socket.shutdown(socket.SHUT_WR)
-    assert gone.read() == ""
-    assert wire.pipeline("BRPOPLPUSH queue to 0.01", "RPUSH queue a b") == ["*-1", ":2"]
-    assert group.request("POST", "lists/queue", tenant.name, json={"op": "push", "values": ["c"]}).is_success
-    assert [(one.read(), one.read()) for one in waiting] == [([b"queue", element], "+PONG") for element in (b"a", b"b", b"c")]
-    assert group.request("GET", "keys/queue", tenant.name).status_code == 404
-
-
-def test_blocked_pops_keep_their_order_after_a_slow_push(group, tenant):
-    tenant, followers = tenant.through(group.leader()), group.followers()
-    wire, waiting = Wire(tenant), blocked_pops(tenant, 4)
-    try:
-        for member in followers:
-            member.process.send_signal(signal.SIGSTOP)
-        wire.send("RPUSH queue a b")
-        # The poll for REST pushes becomes due during the commit, so it runs before the two woken pops.
-        time.sleep(0.2)
-    finally:
-        for member in followers:
-            member.process.send_signal(signal.SIGCONT)
-    assert wire.read() == ":2"
-    wire("RPUSH queue c d")
-    assert [one.read()[1] for one in waiting] == [b"a", b"b", b"c", b"d"]
-
-
-def test_blocked_pops_keep_their_order_when_they_conflict_with_rest(group, new_tenant):
-    for _ in range(3):
-        tenant = new_tenant()
-        started = time.monotonic()
-        waiting = blocked_pops(tenant, 16)
-        for number in range(24):
-            assert group.request("POST", "lists/queue", tenant.name, json={"op": "push", "values": [str(number)]}).is_success
-        popped = [int(one.read()[1]) for one in waiting]
-        assert sorted(popped) == list(range(16))
-        # After 5 s a pop has its credential checked, and may be overtaken meanwhile.
-        assert popped == sorted(popped) or time.monotonic() - started >= 5
-
-
-def test_a_pop_whose_client_stops_sending_returns_its_element_or_leaves_it(tenant):
-    wire, popped = Wire(tenant), []
-    wire("RPUSH", "queue", *range(10))
-    for delay in range(10):
-        worker = Wire(tenant)
-        worker.send("BLPOP queue 0")
-        time.sleep(delay / 2000)
-        worker.socket.shutdown(socket.SHUT_WR)
-        popped += worker.read()[1:]
-    assert popped + wire("LRANGE queue 0 -1") == [b"%d" % number for number in range(10)]
-
-
 def test_messages_are_sent_once_and_only_after_a_commit(group, new_tenant):
     tenant = new_tenant(quotaKeys=1)
     listener, wire = Wire(tenant), Wire(tenant.through(group.leader()))
     replies = listener.pipeline("SUBSCRIBE news", "PSUBSCRIBE n*", "GET a", "PING")
     assert kinds(replies) == [[b"subscribe", b"news", ":1"], [b"psubscribe", b"n*", ":2"], "-ERR", [b"pong", b""]]
-    for refused in ("MSET a 1 b 2", ["GET", ""]):
+    for refused in ("MSET a 1 b 2", ["SET", "k" * 9000, 1]):
         replies = wire.pipeline("PUBLISH news sent", "MULTI", "PUBLISH news refused", refused, "EXEC")
         assert (replies[0], replies[4][0]) == (":2", "-")
     listener.send("UNSUBSCRIBE", "PUNSUBSCRIBE", "PING")

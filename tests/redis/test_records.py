@@ -21,7 +21,7 @@ from harness.redis_wire import Wire, kinds
         ({"maxBatchOperations": 2}, "MSET a 9 x 1 y 1", "-ERR", "maxBatchOperations"),
         ({"ttlMaxMs": 3_600_000}, "SET a 9 EX 3601", "-ERR", "ttl.max"),
         ({"ttlMaxMs": 3_600_000}, "PERSIST a", "-ERR", "ttl.max"),
-        ({}, ["MSET", "a", 9, "", 1], "-ERR", "empty"),
+        ({}, ["MSET", "a", 9, "k" * 8193, 1], "-ERR", "maxKeyLength"),
     ],
     ids=list("0123456789"),
 )
@@ -119,7 +119,8 @@ def test_watch_sees_every_change(group, tenant):
         assert wire.pipeline("MULTI", "INCR n", "EXEC")[2] == expected
 
 
-def test_many_keys_are_counted_scanned_deleted_and_flushed(tenant):
+def test_many_keys_are_counted_scanned_deleted_and_flushed(new_tenant):
+    tenant = new_tenant(maxBatchOperations=1000)
     client, other, rng = tenant.client(), tenant.client(db=3), random.Random(1)
     keys = [b"k%d" % number for number in range(2300)] + [rng.randbytes(8) for _ in range(1400)]
     for start in range(0, len(keys), 500):
@@ -141,3 +142,58 @@ def test_a_long_scan_leaves_the_cursor_of_another_valid(group, tenant):
 
 def test_elements_are_charged_with_their_escaping_before_they_are_encoded(tenant):
     assert "bytes of values and replies" in Wire(tenant)("RPUSH", "k", b"\1" * (9 << 20))
+
+
+# The first two read as the same byte through Redis. With the last, the collection stays decoded between commands.
+TEXTS = ["\0", "\uf700", "\uf741", "\uf7c3\uf7a9", "v" * 2000]
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "change", "undo"),
+    [
+        ("list", TEXTS, ["LINSERT", "k", "BEFORE", "\uf741", "new"], "LREM k 0 new"),
+        ("set", sorted(TEXTS), "SADD k new", "SREM k new"),
+        ("hash", {text: text for text in TEXTS}, "HSET k new 1", "HDEL k new"),
+        ("zset", {text: 10**20 + number for number, text in enumerate(TEXTS)}, "ZADD k 1 new", "ZREM k new"),
+    ],
+    ids=["list", "set", "hash", "zset"],
+)
+def test_elements_of_rest_survive_a_change_of_another_element(group, tenant, name, value, change, undo):
+    headers = {"kv-kind": "list"} if name == "list" else {"content-type": f"application/vnd.kv.{name}+json; charset=utf-8"}
+    assert group.request("PUT", "keys/k", tenant.name, json=value, headers=headers).is_success
+    wire, before = Wire(tenant), group.request("GET", "keys/k", tenant.name)
+    for _ in range(2):
+        assert (wire(change)[0], wire(undo)) == (":", ":1")
+        after = group.request("GET", "keys/k", tenant.name)
+        assert (sorted(after.json()) if name == "set" else after.json()) == value
+        assert after.headers["content-type"] == before.headers["content-type"]
+
+
+def test_elements_of_redis_survive_a_change_through_rest(group, tenant):
+    client, binary = tenant.client(), bytes(range(256)) + "\uf741".encode()
+    client.pipeline().hset("h", binary, binary).zadd("z", {binary: 0.1 + 0.2}).rpush("l", binary).execute()
+    for key, value in (("h", "1"), ("z", 1)):
+        headers = {"content-type": "application/merge-patch+json"}
+        assert group.request("PATCH", f"keys/{key}", tenant.name, json={"new": value}, headers=headers).is_success
+    assert group.request("POST", "lists/l", tenant.name, json={"op": "push", "values": ["new"]}).is_success
+    assert client.hgetall("h") == {binary: binary, b"new": b"1"}
+    assert (client.zscore("z", binary), client.lrange("l", 0, -1)) == (0.1 + 0.2, [binary, b"new"])
+
+
+@pytest.mark.parametrize("media_type", ["text/html", "image/svg+xml"])
+def test_append_keeps_the_media_type(group, tenant, media_type):
+    assert group.request("PUT", "keys/k", tenant.name, content="<a>", headers={"content-type": media_type}).is_success
+    assert Wire(tenant)("APPEND k </a>") == ":7"
+    appended = group.request("GET", "keys/k", tenant.name)
+    assert (appended.text, appended.headers["content-type"]) == ("<a></a>", media_type)
+
+
+def test_no_command_sees_a_part_of_a_flush(group, tenant):
+    flusher, reader, writer = (Wire(tenant.through(group.leader())) for _ in range(3))
+    # These keys need four writes.
+    assert flusher("MSET", *(word for first in "abcd" for number in range(1001) for word in (f"{first}{number}", 1))) == "+OK"
+    flusher.send("FLUSHDB")
+    assert any(reader("GET a0") == "$-1" for _ in range(100_000))
+    writer.send("MSET a0 new d0 new")
+    assert reader("GET d1") == "$-1"
+    assert (flusher.read(), writer.read(), reader("KEYS *")) == ("+OK", "+OK", [b"a0", b"d0"])

@@ -1,7 +1,7 @@
 //! Maps the binary keys, fields and elements of Redis to the text that records hold.
 //!
 //! NUL and each byte that is not UTF-8 become U+F700 plus the byte. Characters of that block are escaped byte by byte. No escaped text
-//! contains U+F701 to U+F70F, so these are the key prefixes of databases 1 to 15.
+//! contains U+F701 to U+F710, so these are the key prefixes of databases 1 to 15, and the empty key.
 
 use std::borrow::Cow;
 
@@ -9,9 +9,11 @@ use bytes::Bytes;
 
 pub const DATABASES: u8 = 16;
 
+/// Stands for the empty key, which no record can have.
+const EMPTY_KEY: &str = "\u{f710}";
 const BLOCK_START: u32 = 0xf700;
 /// The first byte of every character of the block in UTF-8.
-const BLOCK_LEAD_BYTE: u8 = 0xef;
+pub(crate) const BLOCK_LEAD_BYTE: u8 = 0xef;
 
 pub fn escape(bytes: &[u8]) -> Cow<'_, str> {
     if !bytes.contains(&0)
@@ -50,9 +52,13 @@ pub fn unescape(text: &str) -> Cow<'_, [u8]> {
 }
 
 pub fn record_key(database: u8, key: &[u8]) -> String {
+    in_database(database, if key.is_empty() { EMPTY_KEY.into() } else { escape(key) })
+}
+
+fn in_database(database: u8, text: Cow<'_, str>) -> String {
     match database {
-        0 => escape(key).into_owned(),
-        _ => format!("{}{}", to_block(database), escape(key)),
+        0 => text.into_owned(),
+        _ => format!("{}{text}", to_block(database)),
     }
 }
 
@@ -61,7 +67,8 @@ pub fn record_prefix(database: u8, prefix: &[u8]) -> String {
     // The escaping of an unfinished UTF-8 sequence depends on the bytes that follow.
     let tail = prefix.utf8_chunks().last().map(|chunk| chunk.invalid());
     let unfinished = tail.filter(|tail| str::from_utf8(tail).is_err_and(|error| error.error_len().is_none()));
-    record_key(database, unfinished.and_then(|tail| prefix.strip_suffix(tail)).unwrap_or(prefix))
+    let finished = unfinished.and_then(|tail| prefix.strip_suffix(tail)).unwrap_or(prefix);
+    in_database(database, escape(finished))
 }
 
 /// Returns the database and the key of a record, or `None` if no Redis key maps to it.
@@ -71,6 +78,9 @@ pub fn redis_key(record_key: &str) -> Option<(u8, Bytes)> {
         Some(database @ 1..DATABASES) => (database, characters.as_str()),
         _ => (0, record_key),
     };
+    if text == EMPTY_KEY {
+        return Some((database, Bytes::new()));
+    }
     let key = unescape(text);
     (!key.is_empty() && escape(&key) == text).then(|| (database, Bytes::copy_from_slice(&key)))
 }

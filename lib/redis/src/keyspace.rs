@@ -1,16 +1,23 @@
 //! The interface between the data commands and a tenant's records.
 
 use bytes::Bytes;
+use kvfleet_api::Problem;
 
 use crate::value::{Type, Value};
 
 /// The reason why a command has no result.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum Error {
     /// An error reply, such as `ERR syntax error`. The command has changed nothing.
     Reply(String),
-    /// The keyspace has refused an access and knows why. It discards the changes of the whole command, transaction or script.
-    Aborted,
+    /// The keyspace has refused an access. It discards the changes of the whole command, transaction or script.
+    Aborted(Box<Problem>),
+}
+
+impl<F: Into<Box<Problem>>> From<F> for Error {
+    fn from(failure: F) -> Self {
+        Error::Aborted(failure.into())
+    }
 }
 
 impl Error {
@@ -49,8 +56,11 @@ pub enum Expiry {
 
 /// The selected database, as one command sees it. Every method authorises its keys.
 pub trait Keyspace {
-    /// The time in Unix milliseconds, which stands still during a transaction or script.
+    /// The time for expiries in Unix milliseconds, which stands still during a transaction or script.
     fn now_ms(&self) -> u64;
+
+    /// Reads the running clock in Unix microseconds. Each reading is later than the previous one.
+    fn read_clock_us(&mut self) -> u64;
 
     fn random(&mut self) -> u64;
 

@@ -18,12 +18,11 @@ fn seeds() -> impl Iterator<Item = (u64, Rng)> {
 
 /// Mixes text, framing, broken UTF-8, and characters that the escaping uses.
 fn binary(rng: &mut Rng) -> Bytes {
-    let text = "a|é|\0|\r\n|\"|\\|\u{f700}|\u{f701}|\u{f7ff}|😀".split('|').map(str::as_bytes);
+    let text = "a|é|\0|\r\n|\"|\\|\u{f700}|\u{f701}|\u{f710}|\u{f7ff}|😀"
+        .split('|')
+        .map(str::as_bytes);
     let parts: Vec<_> = text.chain(b"\xef\x9c\x81\xff".chunks(1)).collect();
-    (0..rng.usize(1..5))
-        .flat_map(|_| parts[rng.usize(..parts.len())])
-        .copied()
-        .collect()
+    (0..rng.usize(..5)).flat_map(|_| parts[rng.usize(..parts.len())]).copied().collect()
 }
 
 fn parse(input: &[u8], chunk_bytes: usize, max_bytes: usize) -> Result<Vec<Vec<Bytes>>, String> {

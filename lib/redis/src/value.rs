@@ -3,6 +3,7 @@
 mod json;
 mod list;
 mod sorted_set;
+mod spelling;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,6 +14,9 @@ use self::json::{Score, Text};
 pub(crate) use self::list::End;
 pub use self::list::{List, ListEdits};
 pub use self::sorted_set::SortedSet;
+use self::spelling::Duplicates;
+pub use self::spelling::Spelling;
+use crate::escape::BLOCK_LEAD_BYTE;
 
 const MEDIA_TYPES: [(Type, &str); 3] = [
     (Type::Hash, "application/vnd.kv.hash+json"),
@@ -100,6 +104,30 @@ impl Value {
         let media = MEDIA_TYPES.iter().find(|(value_type, _)| *value_type == self.value_type());
         let content_type = media.map(|(_, name)| (*name).to_owned());
         Encoded { kind, content_type, value }
+    }
+
+    /// Returns the spelling of the record that this collection was decoded from, if encoding it would alter an element.
+    pub fn spelling(&self, stored: &Bytes) -> Option<Spelling> {
+        let may_differ = match self.value_type() {
+            Type::String => false,
+            Type::SortedSet => true,
+            Type::List | Type::Hash | Type::Set => stored.contains(&BLOCK_LEAD_BYTE) || stored.windows(2).any(|pair| pair == br"\u"),
+        };
+        may_differ.then(|| Spelling::of(stored, &self.encode().value))?
+    }
+
+    /// Encodes a changed collection with the stored spelling of its other elements, and updates `spelling` to the result.
+    pub fn encode_with(&self, spelling: &mut Option<Spelling>) -> Encoded {
+        let mut encoded = self.encode();
+        let duplicates = match self {
+            Value::List(_) => Duplicates::Distinct,
+            _ => Duplicates::Merged,
+        };
+        if let Some(restored) = spelling.take().and_then(|stored| stored.restore(&encoded.value, duplicates)) {
+            *spelling = Spelling::of(&restored, &encoded.value);
+            encoded.value = restored;
+        }
+        encoded
     }
 
     pub fn value_type(&self) -> Type {

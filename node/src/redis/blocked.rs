@@ -1,109 +1,138 @@
-//! The jobs of one tenant that wait for a push, in order of arrival.
+//! The jobs of one tenant that wait for a push. A pop stays here until it is served, times out or is withdrawn, so it keeps its place.
 
 use std::{
-    collections::{BTreeMap, HashMap, HashSet, VecDeque},
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque},
     time::Duration,
 };
 
-use kvfleet_redis::escape::record_key;
+use kvfleet_redis::reply::Reply;
 use tokio::time::Instant;
 
-use super::job::{Blocked, Job, Queued, Unit};
+use super::job::{Queued, Unit};
 
-/// Interval at which a connection that only waits has its credential checked again.
-pub(super) const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// A pop whose list has an element may wait this much longer than its timeout for a round to serve it.
+const READY_GRACE: Duration = Duration::from_secs(1);
+
+/// The position of a pop in the order of arrival.
+pub(super) type Ticket = u64;
 
 #[derive(Default)]
 pub(super) struct BlockedPops {
-    /// By ticket, with the keys of the lists.
-    jobs: BTreeMap<u64, (Queued, Vec<String>)>,
-    tickets: u64,
+    pops: BTreeMap<Ticket, BlockedPop>,
+    by_key: HashMap<String, BTreeSet<Ticket>>,
+    last_ticket: Ticket,
+    /// The next round serves these lists before it runs any command.
+    pub(super) ready: ReadyKeys,
+}
+
+struct BlockedPop {
+    queued: Queued,
+    keys: Vec<String>,
+    until: Option<Instant>,
+}
+
+/// Awaited keys that have become lists, in that order and without duplicates.
+#[derive(Clone, Default)]
+pub(super) struct ReadyKeys {
+    order: VecDeque<String>,
+    keys: HashSet<String>,
+}
+
+impl ReadyKeys {
+    pub(super) fn add(&mut self, key: String) {
+        if self.keys.insert(key.clone()) {
+            self.order.push_back(key);
+        }
+    }
+
+    pub(super) fn first(&self) -> Option<&String> {
+        self.order.front()
+    }
+
+    pub(super) fn remove_first(&mut self) {
+        if let Some(key) = self.order.pop_front() {
+            self.keys.remove(&key);
+        }
+    }
 }
 
 impl BlockedPops {
-    pub(super) fn is_empty(&self) -> bool {
-        self.jobs.is_empty()
+    pub(super) fn count(&self) -> usize {
+        self.pops.len()
     }
 
-    /// Adds a job whose first unit is a blocking pop. One that has waited before keeps its place.
-    pub(super) fn add(&mut self, mut queued: Queued) {
-        let job = &mut queued.job;
-        let Some(pop) = job.units.front().and_then(Unit::blocking) else {
-            return queued.hand_back();
-        };
-        self.tickets += 1;
-        let until = pop.timeout.and_then(|timeout| job.queued_at.checked_add(timeout));
-        let ticket = job
-            .blocked
-            .get_or_insert(Blocked {
-                ticket: self.tickets,
-                until,
-            })
-            .ticket;
-        let keys = awaited_keys(job);
-        self.jobs.insert(ticket, (queued, keys));
+    /// Returns the oldest job, if a round may be able to serve any.
+    pub(super) fn first_if_ready(&self) -> Option<&Queued> {
+        self.ready.first().and(self.pops.values().next()).map(|pop| &pop.queued)
     }
 
-    pub(super) fn keys(&self) -> HashSet<String> {
-        self.jobs.values().flat_map(|(_, keys)| keys).cloned().collect()
+    pub(super) fn keys(&self) -> Vec<String> {
+        self.by_key.keys().cloned().collect()
     }
 
-    /// Moves one job for each element of these lists to the front of `queue`. Returns whether a job in `queue` expects one.
-    pub(super) fn wake(&mut self, mut lengths: HashMap<&str, usize>, queue: &mut VecDeque<Queued>) -> bool {
-        if lengths.is_empty() {
-            return false;
-        }
-        let mut take_element = |key: &String| {
-            lengths
-                .get_mut(key.as_str())
-                .filter(|left| **left > 0)
-                .map(|left| *left -= 1)
-                .is_some()
-        };
-        // Pops that were woken earlier may still be in the queue.
-        let mut has_woken = false;
-        for queued in &*queue {
-            has_woken |= awaited_keys(&queued.job).iter().any(&mut take_element);
-        }
-        let served = self
-            .jobs
-            .extract_if(.., |_, (queued, keys)| queued.is_abandoned() || keys.iter().any(&mut take_element));
-        let before = queue.len();
-        for (_, (mut queued, _)) in served {
-            queued.job.queued_at = Instant::now();
-            queue.push_back(queued);
-        }
-        if queue.len() > before {
-            let ticket = |queued: &Queued| queued.job.blocked.map_or(u64::MAX, |blocked| blocked.ticket);
-            queue.make_contiguous().sort_by_key(ticket);
-        }
-        has_woken || queue.len() > before
+    pub(super) fn awaits(&self, key: &str) -> bool {
+        self.by_key.contains_key(key)
     }
 
-    /// Hands back the jobs that have timed out or are due for a check of their credential, or `all`. Their connections submit them again.
-    pub(super) fn expire(&mut self, all: bool) {
+    /// Returns the pops that wait for a key, oldest first.
+    pub(super) fn tickets(&self, key: &str) -> impl Iterator<Item = Ticket> {
+        self.by_key.get(key).into_iter().flatten().copied()
+    }
+
+    pub(super) fn get(&self, ticket: Ticket) -> Option<&Queued> {
+        self.pops.get(&ticket).map(|pop| &pop.queued)
+    }
+
+    pub(super) fn get_mut(&mut self, ticket: Ticket) -> Option<&mut Queued> {
+        self.pops.get_mut(&ticket).map(|pop| &mut pop.queued)
+    }
+
+    /// Adds a job whose first unit is a pop that has found nothing.
+    pub(super) fn add(&mut self, queued: Queued) {
+        let timeout = queued.job.units.front().and_then(Unit::blocking).and_then(|pop| pop.timeout);
+        let until = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
+        let keys = queued.job.awaited_keys();
+        self.last_ticket += 1;
+        for key in &keys {
+            self.by_key.entry(key.clone()).or_default().insert(self.last_ticket);
+        }
+        self.pops.insert(self.last_ticket, BlockedPop { queued, keys, until });
+    }
+
+    pub(super) fn remove(&mut self, ticket: Ticket) -> Option<Queued> {
+        let BlockedPop { mut queued, keys, .. } = self.pops.remove(&ticket)?;
+        for key in keys {
+            if self
+                .by_key
+                .get_mut(&key)
+                .is_some_and(|tickets| tickets.remove(&ticket) && tickets.is_empty())
+            {
+                self.by_key.remove(&key);
+            }
+        }
+        self.by_key.shrink_to(4 * self.by_key.len());
+        // The wait counts neither as latency nor against the request timeout.
+        queued.job.queued_at = Instant::now();
+        Some(queued)
+    }
+
+    /// Moves the pops that have timed out, have failed or are withdrawn to `queue`. One that has timed out does not run again, because its
+    /// key may have another type by now.
+    pub(super) fn expire(&mut self, queue: &mut VecDeque<Queued>) {
         let now = Instant::now();
-        let is_due = |queued @ Queued { job, .. }: &Queued| {
-            let has_timed_out = job.blocked.and_then(|blocked| blocked.until).is_some_and(|until| until <= now);
-            all || has_timed_out || job.queued_at + RECHECK_INTERVAL <= now || queued.is_abandoned()
-        };
-        self.jobs
-            .extract_if(.., |_, (queued, _)| is_due(queued))
-            .for_each(|(_, (queued, _))| queued.hand_back());
+        let mut ended = Vec::new();
+        for (ticket, pop) in &mut self.pops {
+            let is_ready = || pop.keys.iter().any(|key| self.ready.keys.contains(key));
+            let overdue = pop.until.and_then(|until| now.checked_duration_since(until));
+            if overdue.is_some_and(|overdue| overdue >= READY_GRACE || !is_ready())
+                && let Some(unit @ Unit::Call(_)) = pop.queued.job.units.front_mut()
+            {
+                *unit = Unit::Confirm(unit.name(), Reply::NilArray);
+            }
+            if pop.queued.is_abandoned() || !matches!(pop.queued.job.units.front(), Some(Unit::Call(_))) {
+                ended.push(*ticket);
+            }
+        }
+        queue.extend(ended.into_iter().filter_map(|ticket| self.remove(ticket)));
     }
-}
-
-/// Moves the first job to the end of `queue`. The pops that have waited for the same lists stay behind it.
-pub(super) fn postpone_first(queue: &mut VecDeque<Queued>) {
-    let Some(first) = queue.pop_front() else { return };
-    let keys: HashSet<_> = awaited_keys(&first.job).into_iter().collect();
-    let follows = |queued: &Queued| awaited_keys(&queued.job).iter().any(|key| keys.contains(key));
-    let (following, others): (Vec<_>, Vec<_>) = queue.drain(..).partition(follows);
-    queue.extend(others.into_iter().chain([first]).chain(following));
-}
-
-/// The lists of a pop that has found nothing. Empty for any other job.
-fn awaited_keys(job: &Job) -> Vec<String> {
-    let pop = job.blocked.and(job.units.front()).and_then(Unit::blocking);
-    pop.map_or_else(Vec::new, |pop| pop.keys.iter().map(|key| record_key(job.database, key)).collect())
 }

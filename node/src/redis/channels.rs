@@ -19,6 +19,18 @@ pub(super) enum Topic {
     Pattern(Bytes),
 }
 
+pub(super) enum SubscriptionChange {
+    Add(Vec<Topic>),
+    Remove(Vec<Topic>),
+}
+
+/// An item of a subscriber's queue. The queue has the order in which the commands have run.
+pub(super) enum Mail {
+    Message(Delivery),
+    /// The position of the subscriber's next reply.
+    Reply,
+}
+
 pub(super) struct Message {
     pub(super) channel: Bytes,
     pub(super) payload: Bytes,
@@ -27,15 +39,15 @@ pub(super) struct Message {
 }
 
 pub(super) struct Delivery {
-    pub(super) topic: Topic,
+    topic: Topic,
     message: Arc<Message>,
     _unread: OwnedSemaphorePermit,
 }
 
 /// The sending side of a subscriber's queue.
 pub(super) struct Mailbox {
-    queue: mpsc::UnboundedSender<Delivery>,
-    /// Bounds the queue. Closed once a message has been dropped.
+    queue: mpsc::UnboundedSender<Mail>,
+    /// Bounds the messages in the queue. Closed once a message has been dropped.
     space: Arc<Semaphore>,
 }
 
@@ -75,7 +87,7 @@ impl Drop for Delivery {
 }
 
 impl Mailbox {
-    pub(super) fn new() -> (Arc<Self>, mpsc::UnboundedReceiver<Delivery>) {
+    pub(super) fn new() -> (Arc<Self>, mpsc::UnboundedReceiver<Mail>) {
         let (queue, deliveries) = mpsc::unbounded_channel();
         let space = Arc::new(Semaphore::new(MAX_UNREAD_BYTES));
         (Arc::new(Mailbox { queue, space }), deliveries)
@@ -86,8 +98,16 @@ impl Mailbox {
         let Ok(_unread) = Arc::clone(&self.space).try_acquire_many_owned(bytes as u32) else {
             return self.space.close();
         };
+        self.send(Mail::Message(Delivery { topic, message, _unread }));
+    }
+
+    pub(super) fn mark_reply(&self) {
+        self.send(Mail::Reply);
+    }
+
+    fn send(&self, mail: Mail) {
         // The subscriber may have disconnected.
-        let _ = self.queue.send(Delivery { topic, message, _unread });
+        let _ = self.queue.send(mail);
     }
 
     pub(super) fn has_overflowed(&self) -> bool {
@@ -96,8 +116,16 @@ impl Mailbox {
 }
 
 impl Channels {
-    pub(super) fn subscribe(&self, topic: &Topic, mailbox: &Arc<Mailbox>) {
-        self.edit(topic, |mailboxes| mailboxes.push(Arc::clone(mailbox)));
+    /// Only the executor calls this, between two rounds, so the recipients that a round has chosen are those at its commit.
+    pub(super) fn apply(&self, change: &SubscriptionChange, mailbox: &Arc<Mailbox>) {
+        let (SubscriptionChange::Add(topics) | SubscriptionChange::Remove(topics)) = change;
+        for topic in topics {
+            match change {
+                // A connection that ends closes its queue before it unsubscribes.
+                SubscriptionChange::Add(_) => self.edit(topic, |all| all.extend((!mailbox.queue.is_closed()).then(|| Arc::clone(mailbox)))),
+                SubscriptionChange::Remove(_) => self.unsubscribe(topic, mailbox),
+            }
+        }
     }
 
     pub(super) fn unsubscribe(&self, topic: &Topic, mailbox: &Arc<Mailbox>) {

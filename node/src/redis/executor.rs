@@ -1,21 +1,30 @@
 //! The task in which all connections of a tenant meet. It runs one round at a time, and replies only after the round is committed, or,
-//! if it changed nothing, after it has run behind a read barrier. A second executor on a deposed leader is therefore harmless.
+//! if it changed nothing, after it has run behind a read barrier. `decision` has the rules.
 
-use std::{collections::VecDeque, pin::pin, sync::Arc, time::Duration};
+use std::{
+    pin::pin,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 
 use kvfleet_api::{Code, Problem};
+use kvfleet_redis::reply::Reply;
 use tokio::{
     sync::mpsc,
-    time::{Instant, sleep_until},
+    time::{Instant, sleep, sleep_until},
 };
 
 use super::{
-    blocked::{BlockedPops, postpone_first},
-    job::{Queued, Unit},
-    keyspace::{Effect, TenantState},
-    outcome::is_unknown,
+    backlog::Backlog,
+    blocked::ReadyKeys,
+    decision::{Basis, Step, next_step},
+    flush::flush,
+    job::{Job, Queued, Unit},
+    keyspace::TenantState,
+    outcome::{deposed, failed, is_unknown},
     overlay::{self, Overlay},
-    round::{Progress, Round},
+    round::{Round, RoundLimits, Spoiled},
+    shared::{ClosedGate, TenantShared},
 };
 use crate::{
     app::{self, App, WriteOutcome},
@@ -26,6 +35,12 @@ use crate::{
     state::{OpOutcome, Refusal, TenantId, ValueLocation, WorkLimit, Write},
 };
 
+const MAX_SIZE: WorkLimit = WorkLimit {
+    rows: 1_000,
+    bytes: 1 << 20,
+};
+/// The state machine gives a record at least 1 ms, and the shard's clock may lag by another.
+const MIN_LIFETIME: Duration = Duration::from_millis(2);
 const MAX_UNITS: usize = 4_096;
 /// Interval at which blocked pops look for pushes through REST, and for their timeouts.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -49,8 +64,10 @@ pub(super) struct Executor {
     pools: RoundPools,
     /// Never contended: the task waits while a round holds it on a blocking thread.
     state: Arc<Locked<TenantState>>,
-    queue: VecDeque<Queued>,
-    blocked: BlockedPops,
+    shared: Arc<TenantShared>,
+    backlog: Backlog,
+    /// Set while a push is committed but its blocked pops are not served yet, which no GET may see.
+    unserved_push: Option<ClosedGate>,
     /// The revision at which no blocked pop could be served.
     polled_revision: Option<u64>,
     /// Halved when a round is refused, until the unit at fault runs alone. Doubled when a round succeeds.
@@ -63,18 +80,19 @@ impl Executor {
     pub(super) fn new(tenant: TenantId, pools: RoundPools, state: TenantState) -> Self {
         Executor {
             app: state.app.clone(),
+            shared: Arc::clone(&state.shared),
             tenant,
             pools,
             state: Arc::new(Locked::new(state)),
-            queue: VecDeque::new(),
-            blocked: BlockedPops::default(),
+            backlog: Backlog::default(),
+            unserved_push: None,
             polled_revision: None,
             max_units: MAX_UNITS,
             had_conflict: false,
         }
     }
 
-    /// Runs until `inbox` is closed. `on_idle` may close it. Each connection has at most one job, which bounds the queues.
+    /// Runs until `inbox` is closed. `on_idle` may close it.
     pub(super) async fn run(mut self, mut inbox: mpsc::UnboundedReceiver<Queued>, on_idle: impl Fn()) {
         let (mut poll_at, mut last_round) = (Instant::now(), Instant::now());
         let mut trim = tokio::time::interval_at(Instant::now() + TRIM_INTERVAL, TRIM_INTERVAL);
@@ -89,28 +107,32 @@ impl Executor {
                         on_idle();
                     }
                 }
-                () = sleep_until(poll_at), if !self.blocked.is_empty() => {
+                () = sleep_until(poll_at), if self.backlog.blocked.count() > 0 => {
                     let started = Instant::now();
                     self.poll_blocked().await;
                     // Polling takes at most a tenth of the time, however many lists there are.
                     poll_at = Instant::now() + POLL_INTERVAL.max(9 * started.elapsed()).min(20 * POLL_INTERVAL);
                 }
-                () = std::future::ready(()), if !self.queue.is_empty() => {}
+                () = std::future::ready(()), if self.backlog.runnable().is_some() => {}
                 received = inbox.recv() => match received {
-                    Some(queued) => self.queue.push_back(queued),
+                    Some(queued) => self.backlog.queue.push_back(queued),
                     None => break,
                 },
             }
-            self.queue.extend(std::iter::from_fn(|| inbox.try_recv().ok()));
-            self.drop_late_jobs();
-            if let Some(first) = self.queue.front() {
-                let mut work = self.app.begin_work(&first.job.principal);
-                let result = work.run(pin!(self.round())).await;
-                if let Err(failure) = result {
-                    let counts = self.queue.iter().map(|queued| queued.job.units.len()).collect();
-                    self.fail(counts, failure);
+            self.backlog.queue.extend(std::iter::from_fn(|| inbox.try_recv().ok()));
+            let timeout = Duration::from_millis(self.app.latest_view().settings().request_timeout_ms);
+            self.backlog.drop_late_jobs(timeout);
+            self.shared.blocked_pops.store(self.backlog.blocked.count(), Relaxed);
+            if let Some(first) = self.backlog.runnable() {
+                let mut work = self.app.begin_work(&first.job.principal());
+                let result = work.run(pin!(self.run_next())).await;
+                if let Err(Failure(problem)) = result {
+                    self.backlog.fail_all(&problem.into());
                 }
                 last_round = Instant::now();
+            }
+            if !self.backlog.has_ready_pops() {
+                self.unserved_push = None;
             }
         }
         if let Some(sandboxes) = &self.state.lock().sandboxes {
@@ -118,85 +140,94 @@ impl Executor {
         }
     }
 
-    /// Fails the first unit of each job that has waited for the request timeout. A pop whose client has left must take no element.
-    fn drop_late_jobs(&mut self) {
-        while let Some(abandoned) = self
-            .queue
-            .iter()
-            .position(Queued::is_abandoned)
-            .and_then(|index| self.queue.remove(index))
-        {
-            abandoned.hand_back();
+    /// Runs a round or a flush. Fails if no unit could run. No job joins the queue meanwhile, so a barrier is later than every command.
+    async fn run_next(&mut self) -> Result<(), Failure> {
+        let may_write = self.backlog.may_write(self.max_units);
+        if may_write && self.app.is_frozen(self.tenant) {
+            sleep(app::HOLD_INTERVAL).await;
+            return Ok(());
         }
-        let timeout = Duration::from_millis(self.app.latest_view().settings().request_timeout_ms);
-        while self.queue.front().is_some_and(|first| first.job.queued_at.elapsed() > timeout) {
-            let detail = "the command timed out waiting for other commands, for memory or for conflicting REST writes; try again";
-            self.fail(vec![1], Failure::new(Code::DeadlineExceeded, detail));
+        let is_flush = |first: &Queued| first.job.units.front().is_some_and(Unit::is_flush);
+        if !self.backlog.has_ready_pops()
+            && self.backlog.queue.front().is_some_and(is_flush)
+            && let Some(mut queued) = self.backlog.queue.pop_front()
+        {
+            let flushed = Box::pin(self.flush(&queued.job)).await;
+            queued.job.finish_unit(flushed.map_or_else(failed, |()| Ok(Reply::OK)));
+            queued.hand_back();
+            return Ok(());
+        }
+        if std::mem::take(&mut self.had_conflict) || !may_write {
+            let point = self.barrier().await?;
+            return self.round(point, Basis::Barrier).await;
+        }
+        let point = ReadPoint {
+            view: self.app.latest_view(),
+            now_ms: self.app.now_ms(),
+            age: None,
+        };
+        self.round(point, Basis::LatestView).await
+    }
+
+    /// Runs and commits one round. It runs at most once on each basis.
+    async fn round(&mut self, mut point: ReadPoint, mut basis: Basis) -> Result<(), Failure> {
+        let mut run = self.execute(point.clone(), basis).await?;
+        while let Some((round, write)) = run.take() {
+            match next_step(round.summary(&write), basis, self.app.leader().own_term()) {
+                Step::Commit => self.commit(round, write).await?,
+                Step::RunAgain => self.prepare_rerun(round).await,
+                Step::Refuse => self.refuse(round, deposed()),
+                Step::Barrier => {
+                    point = self.barrier().await?;
+                    basis = Basis::Barrier;
+                    run = if point.view.applied() == round.overlay.view.applied() {
+                        Some((round, write))
+                    } else {
+                        self.discard(round);
+                        self.execute(point.clone(), basis).await?
+                    };
+                }
+                Step::RecordTime => {
+                    point.now_ms = point.now_ms.max(round.overlay.now_ms);
+                    self.discard(round);
+                    point = self.app.recorded_point(point, self.app.deadline(None)?).await?;
+                    basis = Basis::RecordedTime;
+                    run = self.execute(point.clone(), basis).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn prepare_rerun(&mut self, mut round: Round) {
+        let (spoiled, units) = (round.spoiled.take(), round.units);
+        self.discard(round);
+        match spoiled {
+            Some(Spoiled::Overtakes(keys)) => keys.into_iter().for_each(|key| self.backlog.blocked.ready.add(key)),
+            _ => self.max_units = units.max(1),
+        }
+        if units == 0 {
+            self.backlog.postpone_first();
+            sleep(MEMORY_RETRY_DELAY).await;
         }
     }
 
-    /// Runs and commits one round. Fails if no unit could run. No job joins the queue meanwhile, so a barrier is later than every command.
-    async fn round(&mut self) -> Result<(), Failure> {
-        let only_reads = !self
-            .queue
-            .iter()
-            .flat_map(|queued| &queued.job.units)
-            .take(self.max_units)
-            .any(Unit::may_write);
-        if !only_reads && self.app.is_frozen(self.tenant) {
-            tokio::time::sleep(app::HOLD_INTERVAL).await;
-            return Ok(());
+    async fn flush(&self, job: &Job) -> Result<(), Failure> {
+        self.barrier().await?;
+        if self.app.leader().own_term() != Some(job.client.term) {
+            return Err(deposed());
         }
-        let mut is_confirmed = std::mem::take(&mut self.had_conflict) || only_reads;
-        let mut point = match is_confirmed {
-            true => self.barrier().await?,
-            false => ReadPoint {
-                view: self.app.latest_view(),
-                now_ms: self.app.now_ms(),
-                age: None,
-            },
-        };
-        // At most three runs: on the latest view, behind a barrier, and at a recorded time.
-        loop {
-            let (round, write) = self.execute(point.clone()).await?;
-            let write = match write {
-                Ok(write) => write,
-                Err(failure) => {
-                    self.refuse(round, failure);
-                    return Ok(());
-                }
-            };
-            let is_checked = !write.operations.is_empty() && !round.overlay.has_scanned;
-            if round.is_spoiled {
-                let lacks_memory = round.units == 0;
-                self.max_units = round.units.max(1);
-                self.discard(round);
-                if lacks_memory {
-                    postpone_first(&mut self.queue);
-                    tokio::time::sleep(MEMORY_RETRY_DELAY).await;
-                }
-                return Ok(());
-            } else if !is_checked && !is_confirmed {
-                let confirmed = self.barrier().await?;
-                let is_same = confirmed.view.applied() == point.view.applied();
-                (point, is_confirmed) = (confirmed, true);
-                if is_same && !round.overlay.has_unrecorded_expiry {
-                    return self.commit(round, write).await;
-                }
-            } else if !is_checked && round.overlay.has_unrecorded_expiry {
-                point = self.app.recorded_point(point, self.app.deadline(None)?).await?;
-            } else {
-                return self.commit(round, write).await;
-            }
-            self.discard(round);
-        }
+        let _closed = self.shared.direct_reads.close();
+        let is_one_database = job.units.front().is_some_and(|unit| unit.name() == "FLUSHDB");
+        flush(&self.app, &job.principal(), is_one_database.then_some(job.database)).await
     }
 
     async fn barrier(&self) -> Result<ReadPoint, Failure> {
         self.app.read_barrier(self.app.deadline(None)?).await
     }
 
-    async fn execute(&mut self, point: ReadPoint) -> Result<(Round, Result<Write, Failure>), Failure> {
+    /// Runs the units, and plans their write. Returns `None` if a limit refuses it.
+    async fn execute(&mut self, point: ReadPoint, basis: Basis) -> Result<Option<(Round, Write)>, Failure> {
         self.app.check_not_moved(&point.view, self.tenant)?;
         let tenant = point.view.tenant_by_id(point.view.storage_id(self.tenant));
         let tenant = tenant.ok_or_else(|| app::refused(Refusal::TenantUnknown))?;
@@ -204,8 +235,8 @@ impl Executor {
         let size = match self.app.is_contended() {
             true => SLICE_LIMIT,
             false => WorkLimit {
-                rows: limits.max_batch_operations.min(1_024) as u32,
-                bytes: limits.max_batch_size / 4,
+                rows: limits.max_batch_operations.min(MAX_SIZE.rows.into()) as u32,
+                bytes: MAX_SIZE.bytes.min(limits.max_batch_size / 4),
             },
         };
         let slot = self.pools.threads.acquire(self.tenant, 1, self.app.deadline(None)?).await;
@@ -216,34 +247,52 @@ impl Executor {
             )
         })?;
         let deadline = self.app.deadline(None)?.into_std();
-        let overlay = Overlay::new(point.view, tenant, point.now_ms, deadline, Arc::clone(&self.pools.memory));
-        let (state, mut queue, max_units) = (Arc::clone(&self.state), std::mem::take(&mut self.queue), self.max_units);
+        let mut overlay = Overlay::new(point.view, tenant, point.now_ms, deadline, Arc::clone(&self.pools.memory));
+        if basis == Basis::RecordedTime {
+            overlay.fix_time();
+        }
+        let limits = RoundLimits {
+            units: self.max_units,
+            size,
+        };
+        let state = Arc::clone(&self.state);
+        let mut backlog = std::mem::take(&mut self.backlog);
         let task = tokio::task::spawn_blocking(scheduler::charged(move || {
-            let mut round = Round::run(&mut state.lock(), &mut queue, overlay, max_units, size);
-            let write = if round.is_spoiled {
-                Ok(Write::new(round.overlay.tenant.id, Vec::new()))
-            } else {
-                round.overlay.plan()
+            let mut round = Round::run(&mut state.lock(), &mut backlog, overlay, limits);
+            let write = match round.spoiled {
+                Some(_) => Ok(Write::new(round.overlay.tenant.id, Vec::new())),
+                None => round.overlay.plan(),
             };
-            (queue, round, write)
+            (backlog, round, write)
         }));
-        let (queue, round, write) = task
+        let (backlog, round, write) = task
             .await
             .map_err(|_| Failure::new(Code::Draining, "the member is shutting down"))?;
-        self.queue = queue;
-        Ok((round, write))
+        self.backlog = backlog;
+        match write {
+            Ok(write) => return Ok(Some((round, write))),
+            Err(failure) => self.refuse(round, failure),
+        }
+        Ok(None)
     }
 
     async fn commit(&mut self, round: Round, write: Write) -> Result<(), Failure> {
-        let outcome = match write.operations.is_empty() {
-            true => Ok(WriteOutcome::Applied {
-                succeeded: true,
-                results: Vec::new(),
-            }),
-            false => self.app.commit(&round.overlay.tenant, &write, None, self.app.deadline(None)?).await,
-        };
-        match outcome {
-            Ok(WriteOutcome::Applied { results, .. }) => self.finish(round, &write, &results),
+        if round.ready.first().is_some() {
+            self.unserved_push = Some(self.shared.direct_reads.close());
+        }
+        if write.operations.is_empty() {
+            self.finish(round, &write, &[]);
+            return Ok(());
+        }
+        let term = round.required_term();
+        match self.app.commit(&round.overlay.tenant, &write, term, self.app.deadline(None)?).await {
+            Ok(WriteOutcome::Applied { results, .. }) => {
+                // No later command may see a key whose expiry passed during the round.
+                if round.overlay.next_expiry_ms <= self.app.latest_view().clock_ms() {
+                    sleep(MIN_LIFETIME).await;
+                }
+                self.finish(round, &write, &results);
+            }
             Ok(WriteOutcome::Refused {
                 refusal: Refusal::PreconditionFailed { .. },
                 ..
@@ -251,7 +300,7 @@ impl Executor {
                 (self.had_conflict, self.max_units) = (true, round.units.div_ceil(2));
                 if round.units == 1 {
                     // Other connections must not wait for a key that REST keeps writing.
-                    postpone_first(&mut self.queue);
+                    self.backlog.postpone_first();
                 }
                 self.discard(round);
             }
@@ -261,36 +310,43 @@ impl Executor {
                 self.had_conflict = true;
                 self.discard(round);
             }
+            Err(failure) if is_unknown(&failure.0) => self.fail(round, failure),
+            Err(_) if term.is_some() && term != self.app.leader().own_term() => self.refuse(round, deposed()),
+            Err(failure) if matches!(failure.0.code, Code::NoLeader | Code::DeadlineExceeded | Code::Draining) => self.fail(round, failure),
             Err(failure) => self.refuse(round, failure),
         }
         Ok(())
     }
 
-    /// Runs half of a refused round next, if some of its units may succeed without the others. Otherwise fails them all.
+    /// Runs half of a round next, because some of its units may succeed without the others. Fails a unit that has run alone.
     fn refuse(&mut self, round: Round, failure: Failure) {
-        let is_general = is_unknown(&failure.0) || matches!(failure.0.code, Code::NoLeader | Code::DeadlineExceeded | Code::Draining);
-        if is_general || round.units == 1 {
-            let counts = round.progress.iter().map(|progress| progress.outcomes.len()).collect();
-            self.fail(counts, failure);
-        } else {
-            self.max_units = round.units / 2;
+        if round.units <= 1 {
+            return self.fail(round, failure);
         }
+        self.max_units = round.units / 2;
         self.discard(round);
     }
 
-    /// Fails this many units of each of the first jobs.
-    fn fail(&mut self, counts: Vec<usize>, Failure(problem): Failure) {
-        let mut for_reads = problem.clone();
-        for_reads.outcome = None;
-        let [for_writes, for_reads]: [Arc<Problem>; 2] = [problem.into(), for_reads.into()];
-        for (mut queued, count) in self.queue.drain(..counts.len()).zip(counts) {
-            for _ in 0..count {
-                queued
-                    .job
-                    .finish_unit(|unit| Err(Arc::clone(if unit.may_write() { &for_writes } else { &for_reads })));
+    /// Fails the units of a round. A blocking pop keeps waiting, unless it has caused the failure or may have taken an element.
+    fn fail(&mut self, round: Round, Failure(problem): Failure) {
+        let problem: Arc<Problem> = problem.into();
+        let at_least = usize::from(round.units == 1);
+        let counts: Vec<_> = round
+            .progress
+            .iter()
+            .map(|progress| progress.outcomes.len().max(at_least))
+            .collect();
+        self.backlog.fail(&counts, &problem);
+        if round.units == 1 || is_unknown(&problem) {
+            for mut queued in round.served.keys().filter_map(|ticket| self.backlog.blocked.remove(*ticket)) {
+                queued.job.fail(1, &problem);
+                queued.hand_back();
             }
-            queued.hand_back();
+        } else {
+            // The next poll tries again.
+            self.backlog.blocked.ready = ReadyKeys::default();
         }
+        self.discard(round);
     }
 
     fn discard(&self, round: Round) {
@@ -299,86 +355,60 @@ impl Executor {
 
     /// Makes a committed round visible.
     fn finish(&mut self, round: Round, write: &Write, results: &[OpOutcome]) {
-        let Round {
-            mut overlay,
-            effects,
-            progress,
-            ..
-        } = round;
+        let mut overlay = round.overlay;
         let mut state = self.state.lock();
+        let Backlog { queue, blocked } = &mut self.backlog;
         self.max_units = (2 * self.max_units).min(MAX_UNITS);
-        for effect in effects {
-            match effect {
-                Effect::Publish(message, recipients) => recipients
-                    .into_iter()
-                    .for_each(|(topic, mailbox)| mailbox.deliver(topic, Arc::clone(&message))),
-                Effect::LoadScript(script) => {
-                    // A script that does not fit is like one that was evicted: EVALSHA fails with NOSCRIPT.
-                    state
-                        .scripts
-                        .insert(script.sha.clone(), Arc::clone(&script), script.source.len() as u64);
-                }
-                Effect::FinishCursor(cursor) => state.cursors.demote(&cursor),
-                Effect::FlushScripts => state.scripts.clear(),
-            }
-        }
+        round.effects.into_iter().for_each(|effect| state.apply(effect));
         let memory = overlay.memory.take().map(Arc::new);
-        for (
-            mut queued,
-            Progress {
-                outcomes,
-                database,
-                watches,
-                ..
-            },
-        ) in self.queue.drain(..progress.len()).zip(progress)
-        {
-            if outcomes.is_empty() {
-                self.blocked.add(queued);
+        blocked.ready = round.ready;
+        for (ticket, outcome) in round.served {
+            let Some(mut queued) = blocked.remove(ticket) else { continue };
+            queued.job.memory.clone_from(&memory);
+            queued.job.finish_marked(outcome);
+            queued.hand_back();
+        }
+        for (mut queued, progress) in queue.drain(..round.progress.len()).zip(round.progress) {
+            if progress.outcomes.is_empty() {
+                blocked.add(queued);
                 continue;
             }
             let job = &mut queued.job;
-            (job.database, job.watches, job.memory) = (database, watches, memory.clone());
-            outcomes.into_iter().for_each(|outcome| job.finish_unit(|_| outcome));
+            (job.database, job.watches, job.memory) = (progress.database, progress.watches, memory.clone());
+            if let (Some(change), Some(mailbox)) = (job.subscription.take(), &job.mailbox) {
+                self.shared.channels.apply(&change, mailbox);
+                mailbox.mark_reply();
+            }
+            progress.outcomes.into_iter().for_each(|outcome| job.finish_marked(outcome));
             queued.hand_back();
         }
-        overlay.written().for_each(|(key, _)| state.watches.record_write(key));
+        overlay.written().for_each(|key| state.watches.record_write(key));
         if overlay.tenant.config.limits.evicts() {
             overlay
                 .used()
                 .for_each(|key| self.app.record_use(overlay.tenant.id, key, overlay.view.revision()));
         }
-        if !self.blocked.is_empty() {
-            self.blocked.wake(
-                overlay.written().filter_map(|(key, length)| Some((key, length?))).collect(),
-                &mut self.queue,
-            );
-        }
         overlay.retain(&mut state.collections, &write.operations, results);
     }
 
     async fn poll_blocked(&mut self) {
-        self.blocked
-            .expire(self.app.leader().own_term().is_none() || self.app.has_moved(self.tenant));
         let view = self.app.latest_view();
         let (tenant, revision) = (view.storage_id(self.tenant), view.revision());
-        if self.polled_revision == Some(revision) {
-            return;
+        let Backlog { queue, blocked } = &mut self.backlog;
+        if self.polled_revision != Some(revision) {
+            let keys = blocked.keys();
+            // A store error counts as a list, so that the pop reports it.
+            let is_list = move |key: &String| match view.header(tenant, key) {
+                Ok(header) => header.is_some_and(|header| matches!(header.value, ValueLocation::List(list) if list.count > 0)),
+                Err(_) => true,
+            };
+            let read = move || Ok(keys.into_iter().filter(is_list).collect::<Vec<_>>());
+            // If no thread is free, the next poll tries again.
+            if let Ok(lists) = self.app.read_blocking(tenant, read).await {
+                self.polled_revision = lists.is_empty().then_some(revision);
+                lists.into_iter().for_each(|key| blocked.ready.add(key));
+            }
         }
-        let keys = self.blocked.keys();
-        let length = move |key: String| match view.header(tenant, &key).ok()??.value {
-            ValueLocation::List(list) => Some((key, list.count as usize)),
-            _ => None,
-        };
-        let read = move || Ok(keys.into_iter().filter_map(length).collect::<Vec<_>>());
-        // The next poll tries again, and a store error is reported when the pop runs again for its credential.
-        let Ok(lists) = self.app.read_blocking(tenant, read).await else {
-            return;
-        };
-        let has_woken = self
-            .blocked
-            .wake(lists.iter().map(|(key, length)| (key.as_str(), *length)).collect(), &mut self.queue);
-        // A pop that was woken may fail, and leave its element to the next.
-        self.polled_revision = (!has_woken).then_some(revision);
+        blocked.expire(queue);
     }
 }

@@ -1,8 +1,8 @@
-//! FLUSHDB and FLUSHALL outside a transaction. They may take long, so they run beside the executor, as a REST client would.
+//! FLUSHDB and FLUSHALL outside a transaction. They may need several writes, so the executor runs them between two rounds.
 
 use bytes::Bytes;
 use kvfleet_api::{Code, error::Outcome};
-use kvfleet_redis::{escape::record_key, reply::Reply};
+use kvfleet_redis::{escape::record_prefix, reply::Reply};
 
 use super::overlay::scan::{database_of, page};
 use crate::{
@@ -23,7 +23,7 @@ pub(super) fn check_mode(arguments: &[Bytes]) -> Result<(), Reply> {
 /// Deletes the keys of one database, or of all.
 pub(super) async fn flush(app: &App, principal: &Principal, database: Option<u8>) -> Result<(), Failure> {
     if database != Some(0) {
-        return delete_prefix(app, principal, record_key(database.unwrap_or(0), b"")).await;
+        return delete_prefix(app, principal, record_prefix(database.unwrap_or(0), b"")).await;
     }
     // Database 0 has no prefix. A range delete of everything could remove a concurrent write to another database.
     let mut after = delete_page(app, principal, None).await?;

@@ -16,8 +16,7 @@ use tokio::{
 use tokio_rustls::TlsConnector;
 
 use super::{
-    blocked::RECHECK_INTERVAL,
-    login::Login,
+    login::{Login, RECHECK_INTERVAL},
     port::{Origin, RedisPort},
     wire::{Stream, Wire},
 };

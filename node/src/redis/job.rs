@@ -3,11 +3,20 @@
 use std::{collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
-use kvfleet_redis::command::{Access, Blocking, Command, Handler, Server};
+use kvfleet_api::Problem;
+use kvfleet_redis::{
+    command::{Access, Blocking, Command, Handler, Server},
+    escape::record_key,
+    reply::Reply,
+};
 use tokio::{sync::oneshot, time::Instant};
 
-use super::{outcome::Outcome, watches::Watch};
-use crate::{app::Principal, limits::fair_share::Share};
+use super::{
+    channels::{Mailbox, SubscriptionChange},
+    outcome::{Outcome, is_unknown},
+    watches::Watch,
+};
+use crate::{app::Principal, limits::fair_share::Share, locked::Locked};
 
 /// A known command with a valid number of arguments.
 pub(super) struct Call {
@@ -22,12 +31,24 @@ pub(super) enum Unit {
     Exec(Vec<Call>, Vec<Watch>),
     /// A command whose outcome is known, and only waits for the replies before it.
     Done(&'static str, Outcome),
+    /// A known reply that is true only if this member still leads: the timeout of a pop, or any reply to a subscriber.
+    Confirm(&'static str, Reply),
+}
+
+/// The state of a connection that outlives its jobs.
+pub(super) struct Client {
+    /// The term in which this member led when it accepted the connection.
+    pub(super) term: u64,
+    /// May be renewed while a pop is blocked.
+    pub(super) principal: Locked<Principal>,
+    /// The newest SCAN cursors.
+    pub(super) cursors: Locked<VecDeque<u64>>,
 }
 
 /// The pending units of one connection. The executor hands the job back after each round that has run some of them, so a connection
 /// whose replies have no memory gets no more.
 pub(super) struct Job {
-    pub(super) principal: Principal,
+    pub(super) client: Arc<Client>,
     pub(super) database: u8,
     pub(super) units: VecDeque<Unit>,
     /// The names and outcomes of the finished units.
@@ -38,21 +59,20 @@ pub(super) struct Job {
     pub(super) memory: Option<Arc<Share>>,
     /// The time at which the job last entered the queue.
     pub(super) queued_at: Instant,
-    /// Set while the first unit is a pop that has found nothing.
-    pub(super) blocked: Option<Blocked>,
-}
-
-#[derive(Clone, Copy)]
-pub(super) struct Blocked {
-    /// The order of arrival.
-    pub(super) ticket: u64,
-    pub(super) until: Option<Instant>,
+    /// Set for a subscriber. It gets one mark for each finished unit.
+    pub(super) mailbox: Option<Arc<Mailbox>>,
+    /// Takes effect at the end of the round that confirms the job's only unit.
+    pub(super) subscription: Option<SubscriptionChange>,
+    /// Whether a finished unit may have changed something.
+    pub(super) has_written: bool,
+    /// Whether a reply could not be confirmed. No error could take its place, so the connection must close.
+    pub(super) is_unconfirmed: bool,
 }
 
 pub(super) struct Queued {
     pub(super) job: Job,
     pub(super) connection: oneshot::Sender<Job>,
-    /// Closed when the client of a blocking pop stops sending.
+    /// Closed when the connection withdraws its blocking pop.
     pub(super) interest: Option<oneshot::Sender<()>>,
 }
 
@@ -68,6 +88,15 @@ impl Call {
         }
     }
 
+    /// Returns this blocking pop with the list of the record `key` as its only source.
+    pub(super) fn popping_only(&self, database: u8, key: &str) -> Option<Call> {
+        let sources = self.command.blocking(self.arguments())?.keys;
+        let source = sources.iter().find(|source| record_key(database, source) == key)?;
+        let rest = self.arguments().iter().skip(sources.len());
+        let words = self.words.iter().take(1).chain([source]).chain(rest).cloned().collect();
+        Some(Call { words, ..*self })
+    }
+
     fn may_write(&self) -> bool {
         let is_script = matches!(self.server(), Some(Server::Eval | Server::EvalSha));
         is_script || matches!(self.command.access(self.arguments()), Access::Write | Access::Modify)
@@ -79,7 +108,7 @@ impl Unit {
         match self {
             Unit::Call(call) => call.command.name,
             Unit::Exec(..) => "EXEC",
-            Unit::Done(name, _) => name,
+            Unit::Done(name, _) | Unit::Confirm(name, _) => name,
         }
     }
 
@@ -87,26 +116,90 @@ impl Unit {
         match self {
             Unit::Call(call) => call.may_write(),
             Unit::Exec(calls, _) => calls.iter().any(Call::may_write),
-            Unit::Done(..) => false,
+            Unit::Done(..) | Unit::Confirm(..) => false,
         }
+    }
+
+    pub(super) fn is_flush(&self) -> bool {
+        matches!(self, Unit::Call(call) if matches!(call.server(), Some(Server::FlushDb | Server::FlushAll)))
     }
 
     pub(super) fn blocking(&self) -> Option<Blocking<'_>> {
         match self {
             Unit::Call(call) => call.command.blocking(call.arguments()),
-            Unit::Exec(..) | Unit::Done(..) => None,
+            Unit::Exec(..) | Unit::Done(..) | Unit::Confirm(..) => None,
         }
     }
 }
 
 impl Job {
-    /// Ends the first unit with `outcome`, unless it has one already.
-    pub(super) fn finish_unit(&mut self, outcome: impl FnOnce(&Unit) -> Outcome) {
-        self.blocked = None;
-        self.finished.extend(self.units.pop_front().map(|unit| match unit {
-            Unit::Done(name, known) => (name, known),
-            unit => (unit.name(), outcome(&unit)),
-        }));
+    pub(super) fn new(client: Arc<Client>, database: u8, units: VecDeque<Unit>, mailbox: Option<Arc<Mailbox>>) -> Self {
+        Job {
+            client,
+            database,
+            units,
+            mailbox,
+            finished: Vec::new(),
+            watches: Vec::new(),
+            memory: None,
+            queued_at: Instant::now(),
+            subscription: None,
+            has_written: false,
+            is_unconfirmed: false,
+        }
+    }
+
+    pub(super) fn principal(&self) -> Principal {
+        self.client.principal.lock().clone()
+    }
+
+    /// Returns the record keys of the lists that the first unit may wait for.
+    pub(super) fn awaited_keys(&self) -> Vec<String> {
+        let keys = self.units.front().and_then(Unit::blocking).into_iter().flat_map(|pop| pop.keys);
+        keys.map(|key| record_key(self.database, key)).collect()
+    }
+
+    /// Whether the job subscribes, or publishes together with other commands. Celery sends SUBSCRIBE and then GET on another connection
+    /// without waiting for the confirmation, so a GET that overtook such a job could miss both the value and its message.
+    pub(super) fn must_precede_reads(&self) -> bool {
+        let is_publish = |call: &Call| call.command.name == "PUBLISH";
+        let publishes = |unit: &Unit| match unit {
+            Unit::Call(call) => self.units.len() > 1 && is_publish(call),
+            Unit::Exec(calls, _) => calls.iter().any(is_publish),
+            Unit::Done(..) | Unit::Confirm(..) => false,
+        };
+        matches!(self.subscription, Some(SubscriptionChange::Add(_))) || self.units.iter().any(publishes)
+    }
+
+    /// Ends the first unit, whose round has marked the position of its reply.
+    pub(super) fn finish_marked(&mut self, outcome: Outcome) {
+        let Some(unit) = self.units.pop_front() else { return };
+        self.has_written = self.has_written || (unit.may_write() && outcome.as_ref().err().is_none_or(|problem| is_unknown(problem)));
+        self.finished.push((unit.name(), outcome));
+    }
+
+    /// Ends the first unit outside a round.
+    pub(super) fn finish_unit(&mut self, outcome: Outcome) {
+        self.mailbox.iter().for_each(|mailbox| mailbox.mark_reply());
+        self.finish_marked(outcome);
+    }
+
+    /// Fails the first `count` units, except those whose outcome is known. Stops at a reply that needs confirmation.
+    pub(super) fn fail(&mut self, count: usize, problem: &Arc<Problem>) {
+        let mut for_reads = Problem::clone(problem);
+        for_reads.outcome = None;
+        let for_reads = Arc::new(for_reads);
+        for _ in 0..count {
+            match self.units.front() {
+                Some(Unit::Done(_, known)) => self.finish_unit(known.clone()),
+                Some(Unit::Confirm(..)) => {
+                    self.is_unconfirmed = true;
+                    break;
+                }
+                Some(unit) => self.finish_unit(Err(Arc::clone(if unit.may_write() { problem } else { &for_reads }))),
+                None => break,
+            }
+        }
     }
 }
 

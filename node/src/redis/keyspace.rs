@@ -6,10 +6,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use kvfleet_api::{
-    Code,
-    tenant::{TenantLimits, bounds},
-};
+use kvfleet_api::tenant::bounds;
 use kvfleet_redis::{
     command::Access,
     escape::{record_key, record_prefix, redis_key},
@@ -19,17 +16,21 @@ use kvfleet_redis::{
 };
 
 use super::{
-    channels::{Channels, ENTRY_BYTES, Mailbox, Message, Topic},
+    channels::{ENTRY_BYTES, Mailbox, Message, Topic},
+    cursors::Cursors,
+    info::ServerInfo,
+    job::Client,
     outcome::out_of_memory,
-    overlay::{Collections, Entry, Overlay},
-    retained::Retained,
+    overlay::{Attributes, Collections, Entry, Overlay},
+    scripts::Scripts,
+    shared::TenantShared,
     watches::Watches,
 };
 use crate::{
     app::{self, Action, App, Keys, Principal, SELF_ALIAS, Verb},
+    limits::fair_share::Share,
     locked::Locked,
     lua::{Sandboxes, Script},
-    protocol::problem::Failure,
     state::{Ttl, checks},
 };
 
@@ -38,20 +39,24 @@ pub(super) struct TenantState {
     pub(super) app: App,
     /// `None` if scripts are disabled.
     pub(super) sandboxes: Option<Arc<Sandboxes>>,
-    pub(super) channels: Arc<Channels>,
+    pub(super) shared: Arc<TenantShared>,
     pub(super) collections: Collections,
-    /// The last key that each cursor has visited.
-    pub(super) cursors: Retained<u64, String>,
-    pub(super) scripts: Retained<String, Arc<Script>>,
+    pub(super) cursors: Cursors,
+    pub(super) scripts: Scripts,
+    pub(super) info: ServerInfo,
+    /// The last reply of TIME.
+    pub(super) last_clock_us: u64,
     pub(super) watches: Watches,
 }
 
 /// An action that waits for the commit, because its round may run again.
 pub(super) enum Effect {
     Publish(Arc<Message>, Vec<(Topic, Arc<Mailbox>)>),
-    LoadScript(Arc<Script>),
+    /// Marks the position of a subscriber's reply among its messages.
+    MarkReply(Arc<Mailbox>),
+    /// With the memory of a script that must not be evicted.
+    LoadScript(Arc<Script>, Option<Share>),
     FlushScripts,
-    /// Makes a used cursor the next to be evicted, so that a long scan does not evict those of others.
     FinishCursor(u64),
 }
 
@@ -59,39 +64,34 @@ pub(super) struct Context<'a> {
     pub(super) state: &'a mut TenantState,
     pub(super) overlay: &'a mut Overlay,
     pub(super) effects: &'a mut Vec<Effect>,
+    pub(super) client: &'a Client,
     pub(super) principal: &'a Principal,
     pub(super) database: u8,
     /// The access that the running command needs to each of its keys.
     pub(super) access: Access,
     pub(super) has_changed_collection: bool,
-    pub(super) abort: Abort,
 }
 
-/// The failure behind [`Error::Aborted`].
-#[derive(Default)]
-pub(super) struct Abort(pub(super) Option<Failure>);
-
-impl Abort {
-    pub(super) fn on<T>(&mut self, result: Result<T, Failure>) -> Result<T, Error> {
-        result.map_err(|failure| {
-            self.0 = Some(failure);
-            Error::Aborted
-        })
+impl TenantState {
+    pub(super) fn apply(&mut self, effect: Effect) {
+        match effect {
+            Effect::Publish(message, recipients) => {
+                for (topic, mailbox) in recipients {
+                    mailbox.deliver(topic, Arc::clone(&message));
+                }
+            }
+            Effect::MarkReply(mailbox) => mailbox.mark_reply(),
+            Effect::LoadScript(script, memory) => self.scripts.insert(script, memory),
+            Effect::FlushScripts => self.scripts.clear(),
+            Effect::FinishCursor(cursor) => self.cursors.finish(cursor),
+        }
     }
 }
 
-/// Returns the key of the record for a Redis key.
-pub(super) fn checked_key(limits: &TenantLimits, database: u8, key: &[u8]) -> Result<String, Failure> {
-    if key.is_empty() {
-        return Err(Failure::new(Code::InvalidKey, "the key is empty; use at least one byte"));
-    }
-    // Escaping never shortens a key, so one byte too many is enough to refuse it.
-    let key = record_key(database, key.get(..=bounds::KEY_LENGTH_MAX as usize).unwrap_or(key));
-    // A lowered limit applies only to writes.
-    if key.len() > bounds::KEY_LENGTH_MAX as usize {
-        checks::sizes(limits, &key, &[]).map_err(app::refused)?;
-    }
-    Ok(key)
+/// Returns the record key for a Redis key. One that no record can have is cut to a length that is still too long: a read finds nothing,
+/// and a write is refused.
+pub(super) fn lookup_key(database: u8, key: &[u8]) -> String {
+    record_key(database, key.get(..=bounds::LONG_KEY_LENGTH_MAX as usize).unwrap_or(key))
 }
 
 impl Context<'_> {
@@ -104,37 +104,39 @@ impl Context<'_> {
         };
         let admit =
             |verb: &Verb| app::admit_blocking(&self.overlay.view, self.principal, &Action::new(SELF_ALIAS, *verb, keys, 0)).map(drop);
-        self.abort.on(verbs.iter().try_for_each(admit))
+        Ok(verbs.iter().try_for_each(admit)?)
     }
 
     /// Authorises a key, and returns that of its record.
     pub(super) fn key(&mut self, key: &[u8]) -> Result<String, Error> {
-        let key = self.abort.on(checked_key(&self.overlay.tenant.config.limits, self.database, key))?;
+        let key = lookup_key(self.database, key);
         self.admit(Keys::One(&key))?;
         Ok(key)
     }
 
     fn loaded_key(&mut self, key: &[u8]) -> Result<String, Error> {
         let key = self.key(key)?;
-        let is_valid = self.abort.on(self.overlay.load(&key, &mut self.state.collections))?;
+        let is_valid = self.overlay.load(&key, &mut self.state.collections)?;
         if is_valid { Ok(key) } else { Err(Error::wrong_type()) }
     }
 
-    /// Applies the tenant's TTL policy as a PUT does, but without a minimum.
+    /// Applies the tenant's TTL policy as a PUT does, but without a minimum. Clients write "for ever" as a far expiry, so a TTL
+    /// beyond the longest that a record can have is shortened.
     fn expiry(&mut self, ttl: Ttl) -> Result<Option<u64>, Error> {
         let (now_ms, limits) = (self.overlay.now_ms, &self.overlay.tenant.config.limits);
         let checked = match ttl {
+            Ttl::At(at_ms) if limits.ttl_max_ms.is_none() => Ok(Some(at_ms.min(now_ms + bounds::TTL_MAX_MS))),
             Ttl::At(at_ms) => checks::expiry(Ttl::Until(at_ms.max(now_ms + bounds::TTL_MIN_MS)), now_ms, limits).map(|_| Some(at_ms)),
             other => checks::expiry(other, now_ms, limits),
         };
-        self.abort.on(checked.map_err(app::refused))
+        Ok(checked.map_err(app::refused)?)
     }
 
     fn check_size(&mut self, key: &str, value_bytes: usize) -> Result<(), Error> {
         let limits = &self.overlay.tenant.config.limits;
-        self.abort.on(checks::sizes(limits, key, &[])
+        Ok(checks::sizes(limits, key, &[])
             .and_then(|()| checks::value_size(limits, false, value_bytes))
-            .map_err(app::refused))
+            .map_err(app::refused)?)
     }
 
     fn matches(&mut self, pattern: &[u8], text: &[u8]) -> Result<bool, Error> {
@@ -148,13 +150,19 @@ impl Keyspace for Context<'_> {
         self.overlay.now_ms
     }
 
+    fn read_clock_us(&mut self) -> u64 {
+        self.overlay.needs_leader = true;
+        self.state.last_clock_us = self.overlay.clock_us().max(self.state.last_clock_us + 1);
+        self.state.last_clock_us
+    }
+
     fn random(&mut self) -> u64 {
         RandomState::new().hash_one(())
     }
 
     fn info(&mut self, key: &[u8]) -> Result<Option<KeyInfo>, Error> {
         let key = self.key(key)?;
-        Ok(self.abort.on(self.overlay.entry(&key))?.map(|entry| entry.info))
+        Ok(self.overlay.entry(&key)?.map(|entry| entry.info))
     }
 
     fn get(&mut self, key: &[u8]) -> Result<Option<&Value>, Error> {
@@ -165,21 +173,20 @@ impl Keyspace for Context<'_> {
     fn modify(&mut self, key: &[u8]) -> Result<Option<&mut Value>, Error> {
         let key = self.loaded_key(key)?;
         self.has_changed_collection = true;
-        self.abort.on(self.overlay.value_mut(&key))
+        Ok(self.overlay.value_mut(&key)?)
     }
 
     fn set(&mut self, key: &[u8], value: Value, expiry: Expiry) -> Result<(), Error> {
         let key = self.key(key)?;
         self.has_changed_collection |= value.elements() > 0;
         self.check_size(&key, if let Value::String(text) = &value { text.len() } else { 0 })?;
-        let (expires_at_ms, metadata) = match expiry {
-            Expiry::At(at_ms) if at_ms <= self.overlay.now_ms => return self.abort.on(self.overlay.replace(&key, None)),
-            Expiry::At(at_ms) => (self.expiry(Ttl::At(at_ms))?, Vec::new()),
-            Expiry::Keep if let Some(old) = self.abort.on(self.overlay.entry(&key))? => (old.info.expires_at_ms, old.metadata.clone()),
-            Expiry::Keep | Expiry::Default => (self.expiry(Ttl::Default)?, Vec::new()),
+        let (expires_at_ms, attributes) = match expiry {
+            Expiry::At(at_ms) if at_ms <= self.overlay.now_ms => return Ok(self.overlay.replace(&key, None)?),
+            Expiry::At(at_ms) => (self.expiry(Ttl::At(at_ms))?, Attributes::default()),
+            Expiry::Keep if let Some(old) = self.overlay.entry(&key)? => (old.info.expires_at_ms, old.attributes.clone()),
+            Expiry::Keep | Expiry::Default => (self.expiry(Ttl::Default)?, Attributes::default()),
         };
-        self.abort
-            .on(self.overlay.replace(&key, Some(Entry::new(value, expires_at_ms, metadata))))
+        Ok(self.overlay.replace(&key, Some(Entry::new(value, expires_at_ms, attributes)))?)
     }
 
     fn expire(&mut self, key: &[u8], at_ms: Option<u64>) -> Result<(), Error> {
@@ -187,64 +194,65 @@ impl Keyspace for Context<'_> {
             return self.delete(key).map(drop);
         }
         let (key, expires_at_ms) = (self.key(key)?, self.expiry(at_ms.map_or(Ttl::Never, Ttl::At))?);
-        self.abort.on(self.overlay.set_expiry(&key, expires_at_ms))
+        Ok(self.overlay.set_expiry(&key, expires_at_ms)?)
     }
 
     fn delete(&mut self, key: &[u8]) -> Result<bool, Error> {
         let key = self.key(key)?;
-        self.abort.on(self.overlay.delete(&key))
+        Ok(self.overlay.delete(&key)?)
     }
 
     fn rename(&mut self, from: &[u8], to: &[u8]) -> Result<(), Error> {
         let (from, to) = (self.key(from)?, self.key(to)?);
         self.check_size(&to, 0)?;
-        self.abort.on(self.overlay.rename(&from, &to))
+        Ok(self.overlay.rename(&from, &to)?)
     }
 
     fn scan(&mut self, cursor: u64, pattern: &[u8], count: Option<usize>) -> Result<(u64, Vec<(Bytes, Type)>), Error> {
         let prefix = record_prefix(self.database, &glob::literal_prefix(pattern));
         self.admit(Keys::Prefix(&prefix))?;
-        let (mut after, mut found) = (self.state.cursors.get(&cursor).cloned(), Vec::new());
+        let (mut after, mut found) = (self.state.cursors.position(cursor), Vec::new());
         if cursor != 0 && after.is_none() {
             return Err(Error::Reply("ERR invalid cursor".to_owned()));
         }
         self.effects.extend(after.is_some().then_some(Effect::FinishCursor(cursor)));
         loop {
-            let page = self.abort.on(self
+            let page = self
                 .overlay
-                .scan(self.database, &prefix, after.as_deref(), count.unwrap_or(usize::MAX)))?;
+                .scan(self.database, &prefix, after.as_deref(), count.unwrap_or(usize::MAX))?;
             for (key, value_type) in page
                 .keys
                 .iter()
                 .filter_map(|(key, value_type)| Some((redis_key(key)?.1, (*value_type)?)))
             {
                 if self.matches(pattern, &key)? {
-                    self.abort.on(self.overlay.charge(key.len() as u64))?;
+                    self.overlay.charge(key.len() as u64)?;
                     found.push((key, value_type));
                 }
             }
             let Some(last) = page.next else { return Ok((0, found)) };
             if count.is_some() {
                 // JavaScript and Lua hold cursors in doubles.
-                let (cursor, bytes) = (self.random() >> 11 | 1, last.len() as u64);
-                let is_stored = self.state.cursors.insert(cursor, last, bytes);
-                return self.abort.on(is_stored.then_some((cursor, found)).ok_or_else(out_of_memory));
+                let cursor = self.random() >> 11 | 1;
+                let is_stored = self.state.cursors.open(cursor, last, &mut self.client.cursors.lock());
+                return Ok(is_stored.then_some((cursor, found)).ok_or_else(out_of_memory)?);
             }
             after = Some(last);
         }
     }
 
     fn size(&mut self) -> Result<u64, Error> {
-        self.admit(Keys::Prefix(&record_key(self.database, b"")))?;
-        self.abort.on(self.overlay.count(self.database))
+        self.admit(Keys::Prefix(&record_prefix(self.database, b"")))?;
+        Ok(self.overlay.count(self.database)?)
     }
 
     fn publish(&mut self, channel: &Bytes, payload: &Bytes) -> Result<u64, Error> {
         // Channels belong to no database.
-        let key = self.abort.on(checked_key(&self.overlay.tenant.config.limits, 0, channel))?;
+        let key = lookup_key(0, channel);
         self.admit(Keys::One(&key))?;
         self.check_size(&key, payload.len())?;
-        let recipients = Arc::clone(&self.state.channels).recipients(channel, |pattern| self.matches(pattern, channel))?;
+        self.overlay.needs_leader = true;
+        let recipients = Arc::clone(&self.state.shared.channels).recipients(channel, |pattern| self.matches(pattern, channel))?;
         let count = recipients.len();
         if count > 0 {
             let memory = self.state.app.tenant_memory(self.overlay.tenant.id);
@@ -252,7 +260,7 @@ impl Keyspace for Context<'_> {
             let message = Message {
                 channel: channel.clone(),
                 payload: payload.clone(),
-                memory: Locked::new(self.abort.on(share.ok_or_else(out_of_memory))?),
+                memory: Locked::new(share.ok_or_else(out_of_memory)?),
             };
             self.effects.push(Effect::Publish(Arc::new(message), recipients));
         }
@@ -260,6 +268,6 @@ impl Keyspace for Context<'_> {
     }
 
     fn spend(&mut self, _elements: usize) -> Result<(), Error> {
-        self.abort.on(self.overlay.checkpoint())
+        Ok(self.overlay.checkpoint()?)
     }
 }

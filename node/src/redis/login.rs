@@ -33,6 +33,8 @@ use crate::{
 pub(super) const AUTH_TIMEOUT: Duration = Duration::from_secs(10);
 /// Limit on a command of such a connection. It fits the longest token.
 pub(super) const MAX_LOGIN_BYTES: usize = 20 << 10;
+/// Interval at which a connection that only waits has its credential checked again.
+pub(super) const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Time for the last known shard to confirm that it serves a tenant.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) const NO_AUTH: &str = "NOAUTH Authentication required.";

@@ -31,6 +31,7 @@ pub(super) fn error_reply(problem: &Problem) -> Reply {
     let field = match problem.code {
         Code::InvalidKey if problem.limit.is_some() => " (spec.limits.maxKeyLength)",
         Code::ValueTooLarge => " (spec.limits.maxValueSize)",
+        Code::InvalidTtl => " (spec.ttl.max)",
         _ => "",
     };
     // A command has no parameter of this name.
@@ -54,4 +55,8 @@ pub(super) fn excerpt(word: &[u8]) -> std::borrow::Cow<'_, str> {
 pub(super) fn out_of_memory() -> Failure {
     let detail = "the tenant's share of the member's memory is used up: access fewer large values at a time, then try again";
     Failure::new(Code::Overloaded, detail)
+}
+
+pub(super) fn deposed() -> Failure {
+    Failure::new(Code::NoLeader, "the leader has changed; connect again").outcome(WriteOutcome::NotApplied)
 }

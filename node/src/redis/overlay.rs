@@ -5,10 +5,10 @@ pub(super) mod scan;
 
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
-use kvfleet_api::Code;
+use kvfleet_api::{Code, record::Kind};
 use kvfleet_redis::{
     keyspace::KeyInfo,
-    value::{Encoded, Type, Value},
+    value::{Encoded, Spelling, Type, Value},
 };
 
 use super::{outcome::out_of_memory, retained::Retained};
@@ -30,21 +30,41 @@ const MAX_BYTES: u64 = 48 << 20;
 const SLOT_BYTES: u64 = 512;
 const STRING_BYTES: u64 = 64;
 
-/// Decoded collections by key, with the storage id and the revision of their records.
-pub(super) type Collections = Retained<String, ((TenantId, u64), Value)>;
+pub(super) type Collections = Retained<String, DecodedCollection>;
+
+pub(super) struct DecodedCollection {
+    /// The storage id and the revision of the record.
+    version: (TenantId, u64),
+    value: Value,
+    spelling: Option<Spelling>,
+}
 
 pub(super) struct Overlay {
     pub(super) view: Arc<View>,
     pub(super) tenant: Arc<Tenant>,
+    /// The time for expiries.
     pub(super) now_ms: u64,
+    /// The shard's time at `started`.
+    start_ms: u64,
+    started: Instant,
+    is_time_fixed: bool,
+    /// The earliest expiry of the keys that were read or written.
+    pub(super) next_expiry_ms: u64,
     pub(super) deadline: Instant,
     slots: BTreeMap<String, Box<Slot>>,
     /// Whether a read has skipped a record whose expiry the log has not recorded.
     pub(super) has_unrecorded_expiry: bool,
     /// Whether a range was read, which a write cannot check.
     pub(super) has_scanned: bool,
-    /// The number of the running unit, and how many keys it has written.
-    unit: (usize, u64),
+    /// Whether a result would be wrong if another member's executor had the tenant's subscribers, blocked pops, watches or clock.
+    pub(super) needs_leader: bool,
+    /// The stored lists that the running unit was the first to read.
+    pub(super) found_lists: Vec<String>,
+    /// The keys at which the running unit has created a list, in order.
+    pub(super) created_lists: Vec<String>,
+    /// The number of the running unit.
+    unit: usize,
+    unit_written_keys: u64,
     pool: Arc<SharePool>,
     pub(super) memory: Option<Share>,
     pub(super) bytes: u64,
@@ -64,27 +84,37 @@ struct Slot {
 
 pub(super) struct Entry {
     pub(super) info: KeyInfo,
-    pub(super) metadata: Vec<(String, String)>,
+    pub(super) attributes: Attributes,
     /// The key's record, unless the entry has replaced it.
     stored: Option<Header>,
     /// The unchanged record of a renamed key.
     moved: Option<Encoded>,
     /// `None` until the value is needed.
     value: Option<Value>,
+    spelling: Option<Spelling>,
     is_modified: bool,
     /// Upper bound of the encoded size.
     bytes: u64,
 }
 
+/// The parts of a record that only REST can set. They survive a change of the value in place.
+#[derive(Clone, Default)]
+pub(super) struct Attributes {
+    metadata: Vec<(String, String)>,
+    /// With the kind of the record that had it.
+    content_type: Option<(Kind, String)>,
+}
+
 impl Entry {
-    pub(super) fn new(value: Value, expires_at_ms: Option<u64>, metadata: Vec<(String, String)>) -> Self {
+    pub(super) fn new(value: Value, expires_at_ms: Option<u64>, attributes: Attributes) -> Self {
         let info = KeyInfo {
             value_type: value.value_type(),
             expires_at_ms,
         };
         Entry {
             info,
-            metadata,
+            attributes,
+            spelling: None,
             stored: None,
             moved: None,
             value: Some(value),
@@ -99,7 +129,11 @@ impl Entry {
                 value_type: type_of(&header)?,
                 expires_at_ms: header.expires_at_ms,
             },
-            metadata: header.metadata.clone(),
+            attributes: Attributes {
+                metadata: header.metadata.clone(),
+                content_type: header.content_type.clone().map(|media| (header.kind, media)),
+            },
+            spelling: None,
             bytes: header.value_length(),
             stored: Some(header),
             moved: None,
@@ -121,27 +155,58 @@ pub(super) fn type_of(header: &Header) -> Option<Type> {
 
 impl Overlay {
     pub(super) fn new(view: Arc<View>, tenant: Arc<Tenant>, now_ms: u64, deadline: Instant, pool: Arc<SharePool>) -> Self {
+        let now_ms = now_ms.max(view.clock_ms());
         Overlay {
-            now_ms: now_ms.max(view.clock_ms()),
+            now_ms,
+            start_ms: now_ms,
+            started: Instant::now(),
+            is_time_fixed: false,
+            next_expiry_ms: u64::MAX,
             view,
             tenant,
             deadline,
             slots: BTreeMap::new(),
             has_unrecorded_expiry: false,
             has_scanned: false,
-            unit: (0, 0),
+            needs_leader: false,
+            found_lists: Vec::new(),
+            created_lists: Vec::new(),
+            unit: 0,
+            unit_written_keys: 0,
             pool,
             memory: None,
             bytes: 0,
         }
     }
 
+    /// Returns the shard's current time in Unix microseconds.
+    pub(super) fn clock_us(&self) -> u64 {
+        self.start_ms * 1_000 + self.started.elapsed().as_micros() as u64
+    }
+
+    pub(super) fn fix_time(&mut self) {
+        self.is_time_fixed = true;
+    }
+
+    /// Moves the time forward to `at_ms`, unless a key that the round has seen may expire by then. Returns whether it has reached that time.
+    pub(super) fn advance_time(&mut self, at_ms: u64) -> bool {
+        if !self.is_time_fixed && !self.has_scanned && at_ms < self.next_expiry_ms {
+            self.now_ms = self.now_ms.max(at_ms);
+        }
+        self.now_ms >= at_ms
+    }
+
+    fn track_expiry(&mut self, expires_at_ms: Option<u64>) {
+        self.next_expiry_ms = self.next_expiry_ms.min(expires_at_ms.unwrap_or(u64::MAX));
+    }
+
     pub(super) fn begin_unit(&mut self) {
-        self.unit = (self.unit.0 + 1, 0);
+        self.unit += 1;
+        self.unit_written_keys = 0;
     }
 
     pub(super) fn has_unit_written(&self) -> bool {
-        self.unit.1 > 0
+        self.unit_written_keys > 0
     }
 
     /// Returns the number of keys that were read or written.
@@ -195,11 +260,16 @@ impl Overlay {
                 .map_or(0, |header| header.charge("").saturating_sub(header.value_length()));
             self.charge(SLOT_BYTES + key.len() as u64 + 2 * attributes)?;
             let revision = Some(header.as_ref().map_or(0, |header| header.revision));
+            let entry = header.and_then(Entry::of);
+            if let Some(Entry { info, .. }) = &entry {
+                self.track_expiry(info.expires_at_ms);
+                self.found_lists.extend((info.value_type == Type::List).then(|| key.to_owned()));
+            }
             self.slots.insert(
                 key.to_owned(),
                 Box::new(Slot {
                     revision,
-                    entry: header.and_then(Entry::of),
+                    entry,
                     ..Slot::default()
                 }),
             );
@@ -214,9 +284,9 @@ impl Overlay {
             self.charge(SLOT_BYTES + key.len() as u64)?;
         }
         let slot = self.slots.entry(key.to_owned()).or_default();
-        self.unit.1 += u64::from(slot.writer.replace(self.unit.0) != Some(self.unit.0));
+        self.unit_written_keys += u64::from(slot.writer.replace(self.unit) != Some(self.unit));
         let limit = self.tenant.config.limits.max_batch_operations;
-        if self.unit.1 > limit {
+        if self.unit_written_keys > limit {
             return Err(app::batch_too_large("changed keys (spec.limits.maxBatchOperations)", limit));
         }
         Ok(slot)
@@ -240,20 +310,23 @@ impl Overlay {
         };
         let (version, bytes) = (entry.stored.as_ref().map(|header| (tenant, header.revision)), entry.bytes);
         let is_string = entry.info.value_type == Type::String;
-        let value = if let Some((_, value)) = cache.remove(key).filter(|(cached, _)| Some(*cached) == version) {
-            self.charge(decoded_bytes(&value, bytes))?;
-            Some(value)
+        let (value, spelling) = if let Some(cached) = cache.remove(key).filter(|cached| Some(cached.version) == version) {
+            self.charge(decoded_bytes(&cached.value, bytes))?;
+            (Some(cached.value), cached.spelling)
         } else if let Some(Encoded { kind, content_type, value }) = self.record(key)? {
             if !is_string {
                 self.charge(STRING_BYTES * count_strings(&value))?;
             }
-            Value::decode(kind, content_type.as_deref(), &value).filter(|value| !value.is_empty_collection())
+            let decoded = Value::decode(kind, content_type.as_deref(), &value).filter(|value| !value.is_empty_collection());
+            let spelling = decoded.as_ref().and_then(|decoded| decoded.spelling(&value));
+            (decoded, spelling)
         } else {
-            None
+            (None, None)
         };
         let is_valid = value.is_some();
         if let Some(entry) = &mut self.read(key)?.entry {
             entry.value = value;
+            entry.spelling = spelling;
         }
         Ok(is_valid)
     }
@@ -293,7 +366,13 @@ impl Overlay {
 
     /// Replaces or deletes a key without reading it.
     pub(super) fn replace(&mut self, key: &str, entry: Option<Entry>) -> Result<(), Failure> {
+        let info = entry.as_ref().map(|entry| entry.info);
         self.write(key)?.entry = entry;
+        self.track_expiry(info.and_then(|info| info.expires_at_ms));
+        if info.is_some_and(|info| info.value_type == Type::List) {
+            self.created_lists.push(key.to_owned());
+            self.needs_leader = true;
+        }
         Ok(())
     }
 
@@ -312,6 +391,7 @@ impl Overlay {
             && let Some(entry) = &mut self.write(key)?.entry
         {
             entry.info.expires_at_ms = expires_at_ms;
+            self.track_expiry(expires_at_ms);
         }
         Ok(())
     }

@@ -1,22 +1,21 @@
 //! The state that the connections of the Redis port share, and the executors of their tenants.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, atomic::AtomicU64},
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use kvfleet_api::{Code, access::TlsMode};
 use kvfleet_redis::reply::Reply;
 use tokio::sync::{mpsc, watch};
 
 use super::{
-    channels::Channels,
+    cursors::Cursors,
     executor::{Executor, RoundPools},
+    info::ServerInfo,
     job::Queued,
     keyspace::TenantState,
     outcome::{Outcome, error_reply},
-    retained::Retained,
+    retained::{Retained, USUAL_ENTRIES},
+    scripts::Scripts,
+    shared::TenantShared,
     watches::Watches,
 };
 use crate::{
@@ -41,9 +40,7 @@ pub(super) struct RedisPort {
 /// A connection's access to its tenant's executor.
 pub(super) struct TenantHandle {
     pub(super) jobs: mpsc::UnboundedSender<Queued>,
-    pub(super) channels: Arc<Channels>,
-    /// The number of connections so far.
-    pub(super) connections: AtomicU64,
+    pub(super) shared: Arc<TenantShared>,
     /// Closed when the tenant has left the shard.
     present: watch::Receiver<()>,
 }
@@ -88,14 +85,18 @@ impl RedisPort {
     }
 
     fn start_executor(self: &Arc<Self>, tenant: TenantId) -> Arc<TenantHandle> {
-        let ((jobs, inbox), channels, port) = (mpsc::unbounded_channel(), Arc::<Channels>::default(), Arc::downgrade(self));
+        let (jobs, inbox) = mpsc::unbounded_channel();
+        let shared = Arc::<TenantShared>::default();
+        let port = Arc::downgrade(self);
         let state = TenantState {
             app: self.data.app.clone(),
             sandboxes: self.sandboxes.clone(),
-            channels: Arc::clone(&channels),
-            collections: Retained::new(&self.collections, tenant),
-            cursors: Retained::new(&self.cursors, tenant),
-            scripts: Retained::new(&self.scripts, tenant),
+            shared: Arc::clone(&shared),
+            collections: Retained::new(&self.collections, tenant, USUAL_ENTRIES),
+            cursors: Cursors::new(&self.cursors, tenant),
+            scripts: Scripts::new(&self.scripts, tenant),
+            info: ServerInfo::new(),
+            last_clock_us: 0,
             watches: Watches::default(),
         };
         let remove_if_unused = move || {
@@ -113,12 +114,7 @@ impl RedisPort {
                 () = presence.closed() => {}
             }
         });
-        Arc::new(TenantHandle {
-            jobs,
-            channels,
-            connections: AtomicU64::new(0),
-            present,
-        })
+        Arc::new(TenantHandle { jobs, shared, present })
     }
 
     pub(super) fn lacks_tls(&self, origin: Origin) -> bool {

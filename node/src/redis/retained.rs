@@ -12,7 +12,8 @@ use crate::{
     state::TenantId,
 };
 
-const MAX_ENTRIES: usize = 1_024;
+/// Above this number of entries, a demoted one is evicted for each new one.
+pub(super) const USUAL_ENTRIES: usize = 1_024;
 /// Approximate memory of an entry without its contents.
 const ENTRY_BYTES: u64 = 256;
 /// Subtracted from the position of a demoted entry.
@@ -21,6 +22,7 @@ const DEMOTION: u64 = 1 << 63;
 pub(super) struct Retained<K, V> {
     pool: Arc<SharePool>,
     tenant: TenantId,
+    max_entries: usize,
     entries: HashMap<K, (V, u64, Share)>,
     /// The keys in order of use.
     order: BTreeMap<u64, K>,
@@ -28,10 +30,11 @@ pub(super) struct Retained<K, V> {
 }
 
 impl<K: Clone + Eq + Hash, V> Retained<K, V> {
-    pub(super) fn new(pool: &Arc<SharePool>, tenant: TenantId) -> Self {
+    pub(super) fn new(pool: &Arc<SharePool>, tenant: TenantId, max_entries: usize) -> Self {
         Retained {
             pool: Arc::clone(pool),
             tenant,
+            max_entries,
             entries: HashMap::new(),
             order: BTreeMap::new(),
             uses: DEMOTION,
@@ -41,18 +44,30 @@ impl<K: Clone + Eq + Hash, V> Retained<K, V> {
     /// Evicts the least recently used entries as needed. Returns false if the entry does not fit alone.
     pub(super) fn insert(&mut self, key: K, value: V, bytes: u64) -> bool {
         self.remove(&key);
-        loop {
-            if self.entries.len() < MAX_ENTRIES
-                && let Some(share) = self.pool.try_acquire(self.tenant, bytes + ENTRY_BYTES)
-            {
-                self.uses += 1;
-                self.order.insert(self.uses, key.clone());
-                self.entries.insert(key, (value, self.uses, share));
-                return true;
-            }
-            let Some((_, oldest)) = self.order.pop_first() else { return false };
-            self.entries.remove(&oldest);
+        let has_demoted = self.order.keys().next().is_some_and(|used| *used < DEMOTION);
+        if self.entries.len() >= if has_demoted { USUAL_ENTRIES } else { self.max_entries } {
+            self.evict();
         }
+        let Some(share) = self.reserve(bytes) else { return false };
+        self.uses += 1;
+        self.order.insert(self.uses, key.clone());
+        self.entries.insert(key, (value, self.uses, share));
+        true
+    }
+
+    /// Takes the memory for an entry from the pool, and evicts others as needed.
+    pub(super) fn reserve(&mut self, bytes: u64) -> Option<Share> {
+        loop {
+            if let Some(share) = self.pool.try_acquire(self.tenant, bytes + ENTRY_BYTES) {
+                return Some(share);
+            }
+            self.evict()?;
+        }
+    }
+
+    fn evict(&mut self) -> Option<()> {
+        let (_, oldest) = self.order.pop_first()?;
+        self.entries.remove(&oldest).map(drop)
     }
 
     pub(super) fn get<Q: Eq + Hash + ?Sized>(&mut self, key: &Q) -> Option<&V>
@@ -85,7 +100,12 @@ impl<K: Clone + Eq + Hash, V> Retained<K, V> {
         }
     }
 
+    /// Whether the entry exists and is not demoted.
+    pub(super) fn is_active(&self, key: &K) -> bool {
+        self.entries.get(key).is_some_and(|(_, used, _)| *used >= DEMOTION)
+    }
+
     pub(super) fn clear(&mut self) {
-        *self = Retained::new(&self.pool, self.tenant);
+        *self = Retained::new(&self.pool, self.tenant, self.max_entries);
     }
 }

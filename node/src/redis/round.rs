@@ -1,25 +1,33 @@
 //! Runs the waiting units of a tenant on one overlay. Nothing that a round does is visible until it is committed, so it can run again.
 
 use std::{
-    collections::VecDeque,
+    collections::{BTreeMap, HashMap},
     time::{Duration, Instant},
 };
 
-use kvfleet_api::Code;
+use kvfleet_api::{Code, Problem};
 use kvfleet_redis::{
     command::{Access, Server},
     escape::record_key,
+    keyspace::Error,
     reply::Reply,
+    value::Type,
 };
 
 use super::{
-    job::{Job, Queued, Unit},
-    keyspace::{Abort, Context, Effect, TenantState},
-    outcome::{Outcome, failed},
+    backlog::{Backlog, UnitId},
+    blocked::{ReadyKeys, Ticket},
+    decision::RunSummary,
+    job::{Job, Unit},
+    keyspace::{Context, Effect, TenantState},
+    outcome::Outcome,
     overlay::Overlay,
     watches::Watch,
 };
-use crate::{app, state::WorkLimit};
+use crate::{
+    app::Principal,
+    state::{WorkLimit, Write},
+};
 
 /// A round takes no more units after this time, so that a slow one does not delay the replies before it.
 const MAX_DURATION: Duration = Duration::from_millis(20);
@@ -29,126 +37,319 @@ pub(super) struct Round {
     pub(super) effects: Vec<Effect>,
     /// One for each of the first jobs of the queue.
     pub(super) progress: Vec<Progress>,
-    /// The number of units that have run.
+    /// The outcomes of the pops that were blocked before this round.
+    pub(super) served: BTreeMap<Ticket, Outcome>,
+    /// The lists whose pops are left to the next round.
+    pub(super) ready: ReadyKeys,
+    /// The number of units that have run, without one that must run later.
     pub(super) units: usize,
-    /// Whether the last unit has failed after a change or lacked memory, so that the round must run again.
-    pub(super) is_spoiled: bool,
+    pub(super) spoiled: Option<Spoiled>,
+    /// The oldest term of the round's connections.
+    term: u64,
 }
 
-/// The part of one job that a round has run.
+/// The reason why the last unit has spoiled its round.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Spoiled {
+    /// It has failed after a change.
+    Failed,
+    /// The units before it, or other requests, have used up the memory.
+    LacksMemory,
+    /// It has read lists that blocked pops must get first. REST has pushed to them.
+    Overtakes(Vec<String>),
+}
+
+/// The part of one job that a round has run. It has no outcomes if the first unit is a pop that has to wait.
 #[derive(Default)]
 pub(super) struct Progress {
     pub(super) outcomes: Vec<Outcome>,
-    /// Whether the next unit is a pop that has to wait.
-    pub(super) is_blocked: bool,
     pub(super) database: u8,
     pub(super) watches: Vec<Watch>,
 }
 
+#[derive(Clone, Copy)]
+pub(super) struct RoundLimits {
+    pub(super) units: usize,
+    /// Limits the keys and the memory, except those of the first unit and of the blocked pops that a push serves.
+    pub(super) size: WorkLimit,
+}
+
+struct Runner<'a> {
+    round: Round,
+    state: &'a mut TenantState,
+    backlog: &'a Backlog,
+    limits: RoundLimits,
+    /// The queued jobs that have blocked in this round, by key and in order.
+    newly_blocked: HashMap<String, Vec<usize>>,
+    failures: Vec<(UnitId, Outcome)>,
+    has_subscription: bool,
+}
+
 impl Round {
-    /// Runs at most `max_units`. `size` limits the keys and the memory, except those of the first unit. Blocks.
-    pub(super) fn run(state: &mut TenantState, queue: &mut VecDeque<Queued>, overlay: Overlay, max_units: usize, size: WorkLimit) -> Round {
-        let mut round = Round {
+    /// Changes the backlog only by settling the units that have failed. Blocks.
+    pub(super) fn run(state: &mut TenantState, backlog: &mut Backlog, overlay: Overlay, limits: RoundLimits) -> Round {
+        let round = Round {
             overlay,
             effects: Vec::new(),
             progress: Vec::new(),
+            served: BTreeMap::new(),
+            ready: backlog.blocked.ready.clone(),
             units: 0,
-            is_spoiled: false,
+            spoiled: None,
+            term: u64::MAX,
         };
-        let (started, mut max_bytes, mut is_full) = (Instant::now(), None, false);
-        for Queued { job, .. } in queue {
-            let mut progress = Progress {
-                database: job.database,
-                ..Progress::default()
-            };
-            while !is_full
-                && !progress.is_blocked
-                && let Some(unit) = job.units.get(progress.outcomes.len())
-            {
-                is_full = round.must_end_before(unit, progress.database);
-                if !is_full {
-                    round.run_next(state, job, &mut progress);
-                    is_full = round.is_spoiled
-                        || round.units >= max_units
-                        || round.overlay.keys() >= size.rows as usize
-                        || round.overlay.bytes >= *max_bytes.get_or_insert(round.overlay.bytes + size.bytes)
-                        || started.elapsed() >= MAX_DURATION;
-                }
-            }
-            if progress.is_blocked || !progress.outcomes.is_empty() {
-                round.progress.push(progress);
-            }
-            if is_full {
-                break;
-            }
-        }
+        let mut runner = Runner {
+            round,
+            state,
+            backlog,
+            limits,
+            newly_blocked: HashMap::new(),
+            failures: Vec::new(),
+            has_subscription: false,
+        };
+        runner.round.overlay.advance_time(runner.state.last_clock_us / 1_000);
+        runner.serve_ready_lists();
+        runner.run_queue();
+        let Runner { round, failures, .. } = runner;
+        failures.into_iter().for_each(|(id, outcome)| backlog.settle(id, outcome));
         round
     }
 
-    /// WATCH needs the revisions of its keys, which only a commit assigns. DBSIZE is fast only before any change.
-    fn must_end_before(&self, unit: &Unit, database: u8) -> bool {
-        match unit {
-            Unit::Call(call) if call.server() == Some(Server::Watch) => call
-                .arguments()
-                .iter()
-                .any(|key| self.overlay.is_written(&record_key(database, key))),
-            _ => self.units > 0 && unit.name() == "DBSIZE",
+    pub(super) fn required_term(&self) -> Option<u64> {
+        self.overlay.needs_leader.then_some(self.term)
+    }
+
+    pub(super) fn summary(&self, write: &Write) -> RunSummary {
+        RunSummary {
+            is_spoiled: self.spoiled.is_some(),
+            has_changes: !write.operations.is_empty(),
+            has_scanned: self.overlay.has_scanned,
+            has_unrecorded_expiry: self.overlay.has_unrecorded_expiry,
+            required_term: self.required_term(),
+        }
+    }
+}
+
+impl Runner<'_> {
+    fn run_queue(&mut self) {
+        let started = Instant::now();
+        let mut max_bytes = None;
+        for (index, job) in self.backlog.queue.iter().map(|queued| &queued.job).enumerate() {
+            let principal = job.principal();
+            for (position, unit) in job.units.iter().enumerate() {
+                let database = self.round.progress.get(index).map_or(job.database, |progress| progress.database);
+                if self.has_ended() || self.must_end_before(unit, database) {
+                    return;
+                }
+                if position == 0 {
+                    self.has_subscription |= job.subscription.is_some();
+                    self.round.progress.push(Progress {
+                        database,
+                        ..Progress::default()
+                    });
+                }
+                let is_finished = self.run_command(
+                    UnitId::Queued {
+                        job: index,
+                        unit: position,
+                    },
+                    job,
+                    &principal,
+                    unit,
+                );
+                self.serve_ready_lists();
+                let overlay = &self.round.overlay;
+                if overlay.keys() >= self.limits.size.rows as usize
+                    || overlay.bytes >= *max_bytes.get_or_insert(overlay.bytes + self.limits.size.bytes)
+                    || started.elapsed() >= MAX_DURATION
+                {
+                    return;
+                }
+                if !is_finished {
+                    break;
+                }
+            }
         }
     }
 
-    fn run_next(&mut self, state: &mut TenantState, job: &mut Job, progress: &mut Progress) {
-        let has_timed_out = progress.outcomes.is_empty()
-            && job
-                .blocked
-                .and_then(|blocked| blocked.until)
-                .is_some_and(|until| until <= tokio::time::Instant::now());
-        let Some(unit) = job.units.get_mut(progress.outcomes.len()) else {
+    fn has_ended(&self) -> bool {
+        self.round.spoiled.is_some() || self.round.units >= self.limits.units
+    }
+
+    /// Also advances the round's time to the last reading of the clock, so that TIME and expiries agree.
+    fn must_end_before(&mut self, unit: &Unit, database: u8) -> bool {
+        let overlay = &mut self.round.overlay;
+        match unit {
+            _ if unit.is_flush() => true,
+            _ if self.round.units == 0 => false,
+            _ if !overlay.advance_time(self.state.last_clock_us / 1_000) => true,
+            // A subscription starts at the end of its round, and must get the messages that arrived after it.
+            _ if self.has_subscription && unit.may_write() => true,
+            // Only the commit frees the memory for new scripts.
+            _ if matches!(self.round.effects.last(), Some(Effect::FlushScripts)) => true,
+            // Only the commit assigns the revisions to watch.
+            Unit::Call(call) if call.server() == Some(Server::Watch) => {
+                call.arguments().iter().any(|key| overlay.is_written(&record_key(database, key)))
+            }
+            // These read the stored usage.
+            _ => matches!(unit.name(), "DBSIZE" | "INFO"),
+        }
+    }
+
+    /// Runs a unit of the queue. Returns whether it has an outcome.
+    fn run_command(&mut self, id: UnitId, job: &Job, principal: &Principal, unit: &Unit) -> bool {
+        let Some(outcome) = self.execute(id, job, principal, unit) else {
+            return false;
+        };
+        let mut overtaken = std::mem::take(&mut self.round.overlay.found_lists);
+        overtaken.retain(|key| self.backlog.blocked.awaits(key));
+        if !overtaken.is_empty() {
+            self.round.spoiled = Some(Spoiled::Overtakes(overtaken));
+            return false;
+        }
+        if !matches!(outcome, Ok(Reply::Nil | Reply::NilArray)) || unit.blocking().is_none() {
+            self.finish(id, job, outcome);
+            return true;
+        }
+        // A later pop of a job waits only after its connection has taken the replies before it.
+        if let UnitId::Queued { job: index, unit: 0 } = id {
+            for key in job.awaited_keys() {
+                self.newly_blocked.entry(key).or_default().push(index);
+            }
+        }
+        false
+    }
+
+    /// Serves the lists in the order of their creation, and the pops of each in order of arrival. A served BLMOVE may create another list.
+    fn serve_ready_lists(&mut self) {
+        let backlog = self.backlog;
+        while let Some(key) = self.round.ready.first().cloned() {
+            let newly_blocked = self.newly_blocked.get(&key).cloned().into_iter().flatten();
+            let waiting = backlog.blocked.tickets(&key).map(UnitId::Blocked);
+            for id in waiting.chain(newly_blocked.map(|job| UnitId::Queued { job, unit: 0 })) {
+                if self.is_finished(id) {
+                    continue;
+                }
+                // If the read fails, the pop's own read reports that.
+                let entry = self.round.overlay.entry(&key);
+                if entry.is_ok_and(|entry| entry.is_none_or(|entry| entry.info.value_type != Type::List)) {
+                    break;
+                }
+                if self.has_ended() {
+                    return;
+                }
+                self.serve(id, &key);
+            }
+            self.signal_lists();
+            self.round.ready.remove_first();
+        }
+    }
+
+    fn serve(&mut self, id: UnitId, key: &str) {
+        let Some((queued, unit)) = self.backlog.get(id).filter(|(queued, _)| !queued.is_abandoned()) else {
             return;
         };
-        let effects = self.effects.len();
-        self.units += 1;
-        self.overlay.begin_unit();
+        let job = &queued.job;
+        // The pop's other keys may have elements for earlier pops, or another type.
+        let narrowed = match unit {
+            Unit::Call(call) => call.popping_only(job.database, key).map(Unit::Call),
+            _ => None,
+        };
+        self.round.overlay.needs_leader = true;
+        match self.execute(id, job, &job.principal(), narrowed.as_ref().unwrap_or(unit)) {
+            None | Some(Ok(Reply::Nil | Reply::NilArray)) => {}
+            Some(outcome) => self.finish(id, job, outcome),
+        }
+    }
+
+    /// Marks the awaited lists that the overlay has found or created as ready.
+    fn signal_lists(&mut self) {
+        let overlay = &mut self.round.overlay;
+        for key in overlay.found_lists.drain(..).chain(overlay.created_lists.drain(..)) {
+            if self.backlog.blocked.awaits(&key) || self.newly_blocked.contains_key(&key) {
+                self.round.ready.add(key);
+            }
+        }
+    }
+
+    /// Returns `None` if the unit must run in a later round.
+    fn execute(&mut self, id: UnitId, job: &Job, principal: &Principal, unit: &Unit) -> Option<Outcome> {
+        let round = &mut self.round;
+        let effects = round.effects.len();
+        round.units += 1;
+        round.term = round.term.min(job.client.term);
+        round.overlay.begin_unit();
+        // A reply tells a subscriber that it has all earlier messages.
+        round.overlay.needs_leader |= job.mailbox.is_some() || matches!(unit, Unit::Confirm(..));
+        let mut progress = match id {
+            UnitId::Queued { job, .. } => round.progress.get_mut(job),
+            UnitId::Blocked(_) => None,
+        };
         let mut context = Context {
-            state,
-            overlay: &mut self.overlay,
-            effects: &mut self.effects,
-            principal: &job.principal,
-            database: progress.database,
+            state: self.state,
+            overlay: &mut round.overlay,
+            effects: &mut round.effects,
+            client: &job.client,
+            principal,
+            database: progress.as_ref().map_or(job.database, |progress| progress.database),
             access: Access::None,
             has_changed_collection: false,
-            abort: Abort::default(),
         };
-        let result = match &*unit {
-            Unit::Done(_, outcome) => return progress.outcomes.push(outcome.clone()),
-            Unit::Call(call) if call.server() == Some(Server::Watch) => context.watch(call.arguments()).map(|watches| {
+        let result = match (unit, &mut progress) {
+            (Unit::Done(_, outcome), _) => return Some(outcome.clone()),
+            (Unit::Confirm(_, reply), _) => Ok(reply.clone()),
+            (Unit::Call(call), Some(progress)) if call.server() == Some(Server::Watch) => context.watch(call.arguments()).map(|watches| {
                 progress.watches.extend(watches);
                 Reply::OK
             }),
-            Unit::Call(call) => context.call(call),
-            Unit::Exec(calls, watches) => context.exec(calls, watches),
+            (Unit::Call(call), _) => context.call(call),
+            (Unit::Exec(calls, watches), _) => context.exec(calls, watches),
         };
         match result {
-            Ok(Reply::Nil | Reply::NilArray) if unit.blocking().is_some() => match has_timed_out {
-                true => progress.outcomes.push(Ok(Reply::NilArray)),
-                false => progress.is_blocked = true,
-            },
             Ok(reply) => {
-                progress.database = context.database;
-                progress.outcomes.push(Ok(reply));
+                progress.into_iter().for_each(|progress| progress.database = context.database);
+                Some(Ok(reply))
             }
-            Err(_) => {
-                let failure = context.abort.0.unwrap_or_else(|| app::unexpected("an abort without a reason"));
-                self.effects.truncate(effects);
-                self.is_spoiled = self.overlay.has_unit_written();
-                // The units before this one, or other requests, may have used up the memory.
-                if failure.0.code == Code::Overloaded || (failure.0.code == Code::BatchTooLarge && self.units > 1) {
-                    (self.is_spoiled, self.units) = (true, self.units - 1);
-                    return;
-                }
-                let outcome = failed(failure);
-                *unit = Unit::Done(unit.name(), outcome.clone());
-                progress.outcomes.push(outcome);
+            Err(Error::Reply(text)) => Some(Ok(Reply::error(text))),
+            Err(Error::Aborted(problem)) => {
+                round.effects.truncate(effects);
+                self.abort(id, problem)
             }
         }
+    }
+
+    fn abort(&mut self, id: UnitId, problem: Box<Problem>) -> Option<Outcome> {
+        let round = &mut self.round;
+        if problem.code == Code::Overloaded || (problem.code == Code::BatchTooLarge && round.units > 1) {
+            round.spoiled = Some(Spoiled::LacksMemory);
+            round.units -= 1;
+            return None;
+        }
+        round.spoiled = round.overlay.has_unit_written().then_some(Spoiled::Failed);
+        let outcome = Err(problem.into());
+        self.failures.push((id, outcome.clone()));
+        Some(outcome)
+    }
+
+    fn is_finished(&self, id: UnitId) -> bool {
+        match id {
+            UnitId::Queued { job, unit } => self.round.progress.get(job).is_some_and(|progress| progress.outcomes.len() > unit),
+            UnitId::Blocked(ticket) => self.round.served.contains_key(&ticket),
+        }
+    }
+
+    fn finish(&mut self, id: UnitId, job: &Job, outcome: Outcome) {
+        match id {
+            UnitId::Queued { job, .. } => {
+                if let Some(progress) = self.round.progress.get_mut(job) {
+                    progress.outcomes.push(outcome);
+                }
+            }
+            UnitId::Blocked(ticket) => drop(self.round.served.insert(ticket, outcome)),
+        }
+        if job.subscription.is_none() {
+            self.round.effects.extend(job.mailbox.clone().map(Effect::MarkReply));
+        }
+        self.signal_lists();
     }
 }

@@ -167,6 +167,7 @@ async fn serve_commands(
                     origin,
                     activity,
                     throttle,
+                    term,
                     ended: futures::future::select(deposed, stopped).map(drop).boxed().fuse(),
                 };
                 Box::pin(Session::new(port, wire, peer, principal, login.password).run(login.call.words)).await?;

@@ -2,6 +2,7 @@
 //! replies in order.
 
 mod commands;
+mod submit;
 mod subscribe;
 mod subscriptions;
 
@@ -19,25 +20,23 @@ use futures::{
     future::{BoxFuture, Fuse, FusedFuture},
 };
 use kvfleet_api::{Code, Problem};
-use kvfleet_redis::{reply::Reply, value::Type};
-use tokio::{sync::oneshot, time::Instant};
+use kvfleet_redis::reply::Reply;
+use tokio::time::Instant;
 
 use self::subscriptions::Subscriptions;
 use super::{
-    blocked::RECHECK_INTERVAL,
-    job::{Blocked, Call, Job, Queued, Unit},
-    keyspace::checked_key,
-    login::{AUTH_TIMEOUT, MAX_LOGIN_BYTES, Password},
-    outcome::{Outcome, error_reply, failed, out_of_memory},
-    overlay::type_of,
+    job::{Call, Client, Unit},
+    login::{AUTH_TIMEOUT, MAX_LOGIN_BYTES, Password, RECHECK_INTERVAL},
+    outcome::{Outcome, error_reply, out_of_memory},
     port::{Origin, RedisPort, TenantHandle},
     watches::Watch,
     wire::Wire,
 };
 use crate::{
-    app::{self, Action, App, Keys, Principal, ReadOptions, SELF_ALIAS, TenantMemory, UNTRACKED_BYTES, Verb},
+    app::{self, Action, App, Keys, Principal, SELF_ALIAS, TenantMemory, UNTRACKED_BYTES, Verb},
     ingress::Caller,
     limits::{fair_share::Share, rate::RateScope},
+    locked::Locked,
     net::connections::{ConnectionActivity, RefusalThrottle},
     protocol::problem::Failure,
     state::Tenant,
@@ -58,6 +57,8 @@ pub(super) struct Peer<'a> {
     pub(super) origin: Origin,
     pub(super) activity: &'a ConnectionActivity,
     pub(super) throttle: RefusalThrottle,
+    /// The term in which this member leads.
+    pub(super) term: u64,
     /// Resolves when the member stops leading or shuts down, or the tenant leaves the shard.
     pub(super) ended: Fuse<BoxFuture<'static, ()>>,
 }
@@ -79,12 +80,24 @@ struct Transaction {
     has_error: bool,
 }
 
+/// The commands that have arrived together. A pipeline may span several inputs.
+#[derive(Default)]
+struct Pipeline {
+    /// The number of commands in the last input that had any.
+    previous_commands: usize,
+    commands: usize,
+    /// Whether a command of the current input may have changed something.
+    has_written: bool,
+}
+
 pub(super) struct Session<'a> {
     port: &'a RedisPort,
     app: &'a App,
     wire: &'a mut Wire,
     peer: Peer<'a>,
     executor: Arc<TenantHandle>,
+    _connected: Arc<()>,
+    client: Arc<Client>,
     principal: Principal,
     password: Password,
     standing: Standing,
@@ -92,8 +105,7 @@ pub(super) struct Session<'a> {
     name: Bytes,
     database: u8,
     pending: VecDeque<Unit>,
-    /// The number of commands in the last input that had any, and in the current one. A pipeline may span several.
-    commands: (usize, usize),
+    pipeline: Pipeline,
     transaction: Option<Transaction>,
     watches: Vec<Watch>,
     /// Set while the connection has any.
@@ -112,7 +124,13 @@ impl<'a> Session<'a> {
         Session {
             port,
             app: &port.data.app,
-            id: executor.connections.fetch_add(1, Relaxed) + 1,
+            id: executor.shared.total_connections.fetch_add(1, Relaxed) + 1,
+            _connected: Arc::clone(&executor.shared.connected),
+            client: Arc::new(Client {
+                term: peer.term,
+                principal: Locked::new(principal.clone()),
+                cursors: Locked::default(),
+            }),
             wire,
             peer,
             executor,
@@ -122,7 +140,7 @@ impl<'a> Session<'a> {
             name: Bytes::new(),
             database: 0,
             pending: VecDeque::new(),
-            commands: (0, 0),
+            pipeline: Pipeline::default(),
             transaction: None,
             watches: Vec::new(),
             subscriptions: None,
@@ -148,6 +166,14 @@ impl<'a> Session<'a> {
                 break;
             }
         }
+        // After a change of leader, a subscriber still gets the messages of its term.
+        if let Some(subscriptions) = &self.subscriptions
+            && self.peer.ended.is_terminated()
+            && self.app.leader().own_term().is_none_or(|term| term == self.peer.term)
+        {
+            subscriptions.mailbox.mark_reply();
+            Box::pin(self.send_earlier_messages()).await?;
+        }
         Box::pin(self.reject_pipeline()).await
     }
 
@@ -164,7 +190,7 @@ impl<'a> Session<'a> {
     }
 
     fn is_pipelining(&self) -> bool {
-        self.commands.0 > 1 || self.commands.1 > 1
+        self.pipeline.previous_commands > 1 || self.pipeline.commands > 1
     }
 
     /// Sends replies and messages until more bytes arrive. Returns false if the connection must end.
@@ -243,6 +269,7 @@ impl<'a> Session<'a> {
     async fn renew(&mut self, password: Password) -> Result<(), Failure> {
         match password.authenticate(self.port, self.peer.origin).await? {
             Caller::Local(principal) if principal.claimed_id() == self.principal.claimed_id() => {
+                *self.client.principal.lock() = principal.clone();
                 (self.principal, self.password) = (principal, password);
                 Ok(())
             }
@@ -256,8 +283,11 @@ impl<'a> Session<'a> {
 
     async fn serve_received(&mut self) -> io::Result<()> {
         self.check_credential().await;
-        if self.commands.1 > 0 {
-            self.commands = (self.commands.1, 0);
+        if self.pipeline.commands > 0 {
+            self.pipeline = Pipeline {
+                previous_commands: self.pipeline.commands,
+                ..Pipeline::default()
+            };
         }
         self.account_memory().await?;
         loop {
@@ -268,7 +298,8 @@ impl<'a> Session<'a> {
             };
             match self.wire.input.next(limit) {
                 Ok(Some(words)) => {
-                    self.commands.1 += 1;
+                    self.pipeline.commands += 1;
+                    self.executor.shared.total_commands.fetch_add(1, Relaxed);
                     self.wait_for_rate(&words).await?;
                     self.accept(words).await?;
                     if self.pending.len() >= MAX_PENDING_UNITS {
@@ -357,111 +388,11 @@ impl<'a> Session<'a> {
         self.app.has_moved(self.principal.claimed_id())
     }
 
-    /// Closes the connection instead of telling a single command that the tenant has left. Most clients reconnect and send it again.
-    fn close_if_moved(&self, problem: &Problem) -> io::Result<()> {
-        if app::is_moving(problem) && self.has_moved() && !self.is_pipelining() {
-            return Err(io::ErrorKind::ConnectionAborted.into());
-        }
-        Ok(())
-    }
-
     fn check_serving(&mut self) -> io::Result<()> {
         if self.peer.ended.is_terminated() || (&mut self.peer.ended).now_or_never().is_some() || self.port.lacks_tls(self.peer.origin) {
             return Err(io::ErrorKind::ConnectionAborted.into());
         }
         Ok(())
-    }
-
-    /// Runs the pending units and queues their replies.
-    async fn run_pending(&mut self) -> io::Result<()> {
-        let mut blocked = None;
-        while let Some(first) = self.pending.front() {
-            let started = Instant::now();
-            if let (Unit::Call(call), Standing::Admitted(tenant), 1) = (first, &self.standing, self.pending.len())
-                && let ("GET", [key]) = (call.command.name, call.arguments())
-            {
-                let found = self
-                    .wire
-                    .output
-                    .during(get(self.app, &self.principal, tenant, self.database, key))
-                    .await?;
-                self.pending.clear();
-                if let Err(Failure(problem)) = &found {
-                    self.close_if_moved(problem)?;
-                }
-                let (outcome, share) = found.map_or_else(|failure| (failed(failure), None), |(reply, share)| (Ok(reply), share));
-                let reply = [self
-                    .port
-                    .observe(Some(self.principal.claimed_name()), "GET", outcome, started.elapsed())];
-                self.charge_sent(&reply);
-                return self.wire.output.send(&reply, self.tenant_memory(), share).await;
-            }
-            let job = self.submit(blocked).await?;
-            blocked = job.blocked;
-            if let Some((_, Err(problem))) = job.finished.last() {
-                self.close_if_moved(problem)?;
-            }
-            if self.pending.is_empty() {
-                self.pending.shrink_to(16);
-                self.release_memory();
-            }
-            let (tenant, elapsed) = (Some(self.principal.claimed_name()), job.queued_at.elapsed());
-            let replies: Vec<_> = job
-                .finished
-                .into_iter()
-                .map(|(name, outcome)| self.port.observe(tenant, name, outcome, elapsed))
-                .collect();
-            self.send(&replies).await?;
-            if replies.is_empty() {
-                self.check_serving()?;
-                self.check_credential().await;
-            }
-        }
-        self.account_memory().await
-    }
-
-    /// Lets the executor run some of the pending units.
-    async fn submit(&mut self, blocked: Option<Blocked>) -> io::Result<Job> {
-        let slot = self.pending.front().and_then(Unit::blocking).map(|_| self.wait_slot()).transpose();
-        let mut job = Job {
-            principal: self.principal.clone(),
-            database: self.database,
-            units: std::mem::take(&mut self.pending),
-            finished: Vec::new(),
-            watches: Vec::new(),
-            memory: None,
-            queued_at: Instant::now(),
-            blocked,
-        };
-        match (slot, &self.standing) {
-            (Err(failure), _) => job.finish_unit(|_| failed(failure)),
-            (_, Standing::Denied(problem, _)) => job.finish_unit(|_| Err(Arc::clone(problem))),
-            _ if job.units.iter().all(|unit| matches!(unit, Unit::Done(..))) => {
-                while let Some(Unit::Done(name, outcome)) = job.units.pop_front() {
-                    job.finished.push((name, outcome));
-                }
-            }
-            (Ok(slot), _) => {
-                let (connection, mut returned) = oneshot::channel();
-                let (interest, is_interested) = slot.as_ref().map(|_| oneshot::channel()).unzip();
-                self.executor
-                    .jobs
-                    .send(Queued { job, connection, interest })
-                    .map_err(|_| io::ErrorKind::BrokenPipe)?;
-                job = tokio::select! {
-                    biased;
-                    job = self.wire.output.during(&mut returned) => job?.map_err(io::Error::other)?,
-                    error = self.wire.input.closed(), if slot.is_some() => {
-                        // A member that shuts down still forwards replies, and the pop may have taken its element already.
-                        drop(is_interested);
-                        returned.await.ok().filter(|job| !job.finished.is_empty()).ok_or(error)?
-                    }
-                };
-            }
-        }
-        (self.pending, self.database) = (std::mem::take(&mut job.units), job.database);
-        self.watches.append(&mut job.watches);
-        Ok(job)
     }
 
     async fn send(&mut self, replies: &[Reply]) -> io::Result<()> {
@@ -484,22 +415,9 @@ impl<'a> Session<'a> {
 
     /// Queues the outcome of a command that the executor need not run.
     fn reply(&mut self, name: &'static str, outcome: Outcome) {
-        self.pending.push_back(Unit::Done(name, outcome));
+        self.pending.push_back(match outcome {
+            Ok(reply) if self.subscriptions.is_some() => Unit::Confirm(name, reply),
+            outcome => Unit::Done(name, outcome),
+        });
     }
-}
-
-/// Serves a GET with nothing before it as a REST read, so that it waits for no round. Returns the memory of a large reply.
-async fn get(app: &App, principal: &Principal, tenant: &Tenant, database: u8, key: &[u8]) -> Result<(Reply, Option<Share>), Failure> {
-    let (key, deadline) = (checked_key(&tenant.config.limits, database, key)?, app.deadline(None)?);
-    let found = app
-        .get(principal, SELF_ALIAS, &key, ReadOptions::default(), deadline, |record, _| {
-            record.value.len() as u64
-        })
-        .await?;
-    let reply = match found.record.map(|record| (type_of(&record), record.value)) {
-        Some((Some(Type::String), value)) => Reply::Bulk(value),
-        Some((Some(_), _)) => Reply::error("WRONGTYPE Operation against a key holding the wrong kind of value"),
-        _ => Reply::Nil,
-    };
-    Ok((reply, found.share))
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use kvfleet_api::Code;
 use kvfleet_redis::{
     command::{self, Access, Handler, Server},
-    escape::{DATABASES, record_key},
+    escape::{DATABASES, record_prefix},
     keyspace::Error,
     number::parse_integer,
     reply::Reply,
@@ -53,17 +53,14 @@ impl Context<'_> {
     /// Runs a command whose reply goes to the client. Fails only with [`Error::Aborted`].
     pub(super) fn call(&mut self, call: &Call) -> Result<Reply, Error> {
         let reply = self.dispatch(call)?;
-        self.abort.on(self.overlay.charge(reply.size() as u64))?;
+        self.overlay.charge(reply.size() as u64)?;
         Ok(reply)
     }
 
     pub(super) fn exec(&mut self, calls: &[Call], watches: &[Watch]) -> Result<Reply, Error> {
+        self.overlay.needs_leader |= !watches.is_empty();
         for watch in watches {
-            if !self
-                .abort
-                .on(self.overlay.revision(&watch.key))?
-                .is_some_and(|revision| watch.is_intact(revision))
-            {
+            if !self.overlay.revision(&watch.key)?.is_some_and(|revision| watch.is_intact(revision)) {
                 return Ok(Reply::NilArray);
             }
         }
@@ -75,7 +72,7 @@ impl Context<'_> {
         self.access = Access::Read;
         let watch = |key: &Bytes| {
             let key = self.key(key)?;
-            let revision = self.abort.on(self.overlay.revision(&key))?;
+            let revision = self.overlay.revision(&key)?;
             let applied = (revision == Some(0)).then(|| self.state.app.watch_key(self.overlay.tenant.id, &key));
             Ok(self.state.watches.add(key, revision.unwrap_or(u64::MAX), applied))
         };
@@ -85,15 +82,15 @@ impl Context<'_> {
     fn dispatch(&mut self, call: &Call) -> Result<Reply, Error> {
         let arguments = call.arguments();
         self.access = call.command.access(arguments);
-        self.abort.on(self.overlay.checkpoint())?;
+        self.overlay.checkpoint()?;
         if matches!(self.access, Access::Write | Access::Modify) {
-            self.abort.on(self.overlay.charge(request::size(arguments) as u64))?;
+            self.overlay.charge(request::size(arguments) as u64)?;
         }
         let result = match call.command.handler {
             Handler::Data(run) => run(self, arguments),
             Handler::Server(Server::Select) => Ok(database(arguments).map(|number| self.database = number).err().unwrap_or(Reply::OK)),
             Handler::Server(Server::Unwatch) => Ok(Reply::OK),
-            Handler::Server(Server::Info) => self.server_info(arguments),
+            Handler::Server(Server::Info) => Ok(self.state.info.reply(self.overlay, &self.state.shared, arguments)?),
             Handler::Server(Server::FlushDb) => self.flush(arguments, self.database..self.database + 1),
             Handler::Server(Server::FlushAll) => self.flush(arguments, 0..DATABASES),
             Handler::Server(Server::Script) => self.script(arguments),
@@ -101,11 +98,10 @@ impl Context<'_> {
             Handler::Server(_) => Ok(Reply::error("ERR Command not allowed inside a transaction")),
         };
         if std::mem::take(&mut self.has_changed_collection) {
-            self.abort
-                .on(self.overlay.charge(arguments.iter().map(|argument| json_overhead(argument)).sum()))?;
+            self.overlay
+                .charge(arguments.iter().map(|argument| json_overhead(argument)).sum())?;
         }
         match result {
-            _ if self.abort.0.is_some() => Err(Error::Aborted),
             Err(Error::Reply(text)) => Ok(Reply::error(text)),
             other => other,
         }
@@ -117,54 +113,16 @@ impl Context<'_> {
             return Ok(error);
         }
         for database in databases {
-            let (prefix, mut after) = (record_key(database, b""), None);
+            let (prefix, mut after) = (record_prefix(database, b""), None);
             self.admit(Keys::Prefix(&prefix))?;
             loop {
-                let page = self.abort.on(self.overlay.scan(database, &prefix, after.as_deref(), usize::MAX))?;
-                self.abort
-                    .on(page.keys.keys().try_for_each(|key| self.overlay.delete(key).map(drop)))?;
+                let page = self.overlay.scan(database, &prefix, after.as_deref(), usize::MAX)?;
+                page.keys.keys().try_for_each(|key| self.overlay.delete(key).map(drop))?;
                 let Some(last) = page.next else { break };
                 after = Some(last);
             }
         }
         Ok(Reply::OK)
-    }
-
-    /// Describes the tenant as a server. Like its usage, that needs no scope.
-    fn server_info(&mut self, wanted: &[Bytes]) -> Result<Reply, Error> {
-        let (tenant, version) = (&self.overlay.tenant, env!("CARGO_PKG_VERSION"));
-        let used = self
-            .abort
-            .on(self.overlay.view.used(tenant.id, self.overlay.now_ms).map_err(Failure::from))?;
-        let (limits, name) = (&tenant.config.limits, &tenant.name);
-        let policy = if limits.evicts() { "allkeys-lru" } else { "noeviction" };
-        let sections = [
-            (
-                "Server",
-                format!("redis_version:7.0.0 redis_mode:standalone arch_bits:64 kvfleet_version:{version} kvfleet_tenant:{name}"),
-            ),
-            (
-                "Memory",
-                format!(
-                    "used_memory:{} maxmemory:{} maxmemory_policy:{policy}",
-                    used.storage, limits.quota_storage
-                ),
-            ),
-            ("Persistence", "loading:0".to_owned()),
-            ("Replication", "role:master connected_slaves:0".to_owned()),
-            ("Cluster", "cluster_enabled:0".to_owned()),
-            (
-                "Stats",
-                format!("kvfleet_keys:{} kvfleet_max_keys:{}", used.keys, limits.quota_keys),
-            ),
-        ];
-        let is_named = |name: &str| wanted.iter().any(|wanted| wanted.eq_ignore_ascii_case(name.as_bytes()));
-        let wants_all = wanted.is_empty() || ["all", "default", "everything"].into_iter().any(is_named);
-        let sections = sections.iter().filter(|(title, _)| wants_all || is_named(title));
-        let text: Vec<_> = sections
-            .map(|(title, fields)| format!("# {title}\r\n{}\r\n", fields.replace(' ', "\r\n")))
-            .collect();
-        Ok(Reply::Verbatim(text.join("\r\n").into()))
     }
 }
 
@@ -175,10 +133,10 @@ impl Context<'_> {
             return Ok(wrong_arity("script"));
         };
         Ok(match (name.to_ascii_lowercase().as_slice(), rest) {
-            (b"load", [source]) => Reply::bulk(self.load_script(source)?.sha.clone()),
+            (b"load", [source]) => self.load_script(source)?,
             (b"exists", [_, ..]) => {
                 let exists = |sha: &Bytes| Ok(Reply::Integer(self.find_script(sha)?.is_some().into()));
-                Reply::Array(rest.iter().map(exists).collect::<Result<_, _>>()?)
+                Reply::Array(rest.iter().map(exists).collect::<Result<_, Error>>()?)
             }
             (b"flush", _) if check_mode(rest).is_err() => Reply::error("ERR SCRIPT FLUSH only support SYNC|ASYNC option"),
             (b"flush", _) => {
@@ -194,17 +152,38 @@ impl Context<'_> {
     }
 
     fn find_script(&mut self, sha: &[u8]) -> Result<Option<Arc<Script>>, Error> {
-        self.abort.on(self.overlay.checkpoint())?;
+        self.overlay.checkpoint()?;
         let sha = String::from_utf8_lossy(sha).to_ascii_lowercase();
         let pending = self.effects.iter().rev().find_map(|effect| match effect {
-            Effect::LoadScript(script) if script.sha == sha => Some(Some(Arc::clone(script))),
+            Effect::LoadScript(script, _) if script.sha == sha => Some(Some(Arc::clone(script))),
             Effect::FlushScripts => Some(None),
             _ => None,
         });
-        Ok(pending.unwrap_or_else(|| self.state.scripts.get(&sha).cloned()))
+        Ok(pending.unwrap_or_else(|| self.state.scripts.get(&sha)))
     }
 
-    fn load_script(&mut self, source: &Bytes) -> Result<Arc<Script>, Error> {
+    fn load_script(&mut self, source: &Bytes) -> Result<Reply, Error> {
+        let effects = self.effects.len();
+        let script = self.compile_script(source)?;
+        self.effects.truncate(effects);
+        // Many connections load the same script when they start, and it needs its memory only once.
+        let pending = self.effects.iter().rev().find_map(|effect| match effect {
+            Effect::LoadScript(loaded, Some(_)) if loaded.sha == script.sha => Some(true),
+            Effect::FlushScripts => Some(false),
+            _ => None,
+        });
+        if !pending.unwrap_or_else(|| self.state.scripts.is_loaded(&script.sha)) {
+            let Some(memory) = self.state.scripts.reserve(&script) else {
+                return Ok(Reply::error(
+                    "OOM loaded scripts fill the tenant's share of memory; send SCRIPT FLUSH, and pass data as arguments",
+                ));
+            };
+            self.effects.push(Effect::LoadScript(Arc::clone(&script), Some(memory)));
+        }
+        Ok(Reply::bulk(script.sha.clone()))
+    }
+
+    fn compile_script(&mut self, source: &Bytes) -> Result<Arc<Script>, Error> {
         if source.len() > MAX_SCRIPT_BYTES {
             return Err(Error::Reply(format!(
                 "ERR the script may have at most {MAX_SCRIPT_BYTES} bytes; pass data as arguments"
@@ -219,7 +198,7 @@ impl Context<'_> {
             source: source.clone(),
         });
         self.in_sandbox(|this, sandboxes, tenant| sandboxes.compile(tenant, &script, this.overlay.deadline))?;
-        self.effects.push(Effect::LoadScript(Arc::clone(&script)));
+        self.effects.push(Effect::LoadScript(Arc::clone(&script), None));
         Ok(script)
     }
 
@@ -234,7 +213,7 @@ impl Context<'_> {
             return Ok(Reply::error("ERR Number of keys can't be greater than number of args"));
         };
         let script = if command == Server::Eval {
-            Some(self.load_script(script)?)
+            Some(self.compile_script(script)?)
         } else {
             self.find_script(script)?
         };
@@ -242,24 +221,30 @@ impl Context<'_> {
             return Ok(Reply::error("NOSCRIPT No matching script. Please use EVAL."));
         };
         let (database, deadline) = (self.database, self.overlay.deadline);
+        let access = if script.is_read_only() { Access::Read } else { Access::Modify };
+        let mut abort = None;
         let reply = self.in_sandbox(|this, sandboxes, tenant| {
             sandboxes.run(tenant, &script, keys, arguments, deadline, &mut |words| {
-                scheduler::back_in_process(|| this.call_from_script(words))
+                let reply = scheduler::back_in_process(|| this.call_from_script(words, access));
+                reply.map_err(|error| abort = Some(error)).ok()
             })
         });
         self.database = database;
-        reply
+        abort.map_or(reply, Err)
     }
 
-    fn call_from_script(&mut self, words: Vec<Bytes>) -> Option<Reply> {
+    fn call_from_script(&mut self, words: Vec<Bytes>, allowed: Access) -> Result<Reply, Error> {
         let call = match command::lookup(&words) {
             Ok(command) => Call { command, words },
-            Err(text) if text.starts_with("ERR unknown") => return Some(Reply::error("ERR Unknown Redis command called from script")),
-            Err(_) => return Some(Reply::error("ERR Wrong number of args calling Redis command from script")),
+            Err(text) if text.starts_with("ERR unknown") => return Ok(Reply::error("ERR Unknown Redis command called from script")),
+            Err(_) => return Ok(Reply::error("ERR Wrong number of args calling Redis command from script")),
         };
         match call.server() {
-            None | Some(Server::Select | Server::Info | Server::FlushDb | Server::FlushAll) => self.dispatch(&call).ok(),
-            Some(_) => Some(Reply::error("ERR This Redis command is not allowed from script")),
+            _ if allowed == Access::Read && matches!(call.command.access(call.arguments()), Access::Write | Access::Modify) => {
+                Ok(Reply::error("ERR Write commands are not allowed from read-only scripts."))
+            }
+            None | Some(Server::Select | Server::Info | Server::FlushDb | Server::FlushAll) => self.dispatch(&call),
+            Some(_) => Ok(Reply::error("ERR This Redis command is not allowed from script")),
         }
     }
 
@@ -274,10 +259,11 @@ impl Context<'_> {
             Ok(result) => return Ok(result),
             Err(ScriptError::Compile(Reply::Error(text))) => return Err(Error::Reply(String::from_utf8_lossy(&text).into_owned())),
             Err(ScriptError::Compile(_)) => return Err(Error::Reply("ERR Error compiling script".to_owned())),
-            Err(ScriptError::Aborted) => return Err(Error::Aborted),
+            // The caller has the failure of the command.
+            Err(ScriptError::Aborted) => return Err(Error::new("a command of the script has failed")),
             Err(ScriptError::Busy) => Failure::new(Code::Overloaded, "the member is running too many scripts; try again"),
             Err(ScriptError::Failed(reason)) => Failure::new(Code::InvalidBody, reason),
         };
-        self.abort.on(Err(failure))
+        Err(failure.into())
     }
 }

@@ -16,8 +16,8 @@ pub(super) fn ping(_: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, E
 }
 
 pub(super) fn time(db: &mut dyn Keyspace, _: &[Bytes]) -> Result<Reply, Error> {
-    let now_ms = db.now_ms();
-    let parts = [now_ms / 1000, now_ms % 1000 * 1000];
+    let now_us = db.read_clock_us();
+    let parts = [now_us / 1_000_000, now_us % 1_000_000];
     Ok(Reply::Array(parts.map(|part| Reply::bulk(part.to_string())).into()))
 }
 

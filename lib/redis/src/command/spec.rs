@@ -20,7 +20,7 @@ pub struct Command {
     pub(super) keys: [i8; 3],
 }
 
-/// Takes the arguments without the name. A blocking pop never waits: it replies with a nil, and the node runs it again later.
+/// Takes the arguments without the name. A blocking pop never waits: it replies with a nil, and the node runs it again after a push.
 pub(super) type DataHandler = fn(&mut dyn Keyspace, &[Bytes]) -> Result<Reply, Error>;
 
 #[derive(Clone, Copy, Debug)]
@@ -69,7 +69,7 @@ pub enum Access {
 /// What a blocking pop waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Blocking<'a> {
-    /// The source lists.
+    /// The source lists, which are the first arguments.
     pub keys: &'a [Bytes],
     /// `None` waits indefinitely.
     pub timeout: Option<Duration>,

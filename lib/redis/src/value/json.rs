@@ -84,7 +84,7 @@ fn write_scalar(scalar: impl serde::Serialize, out: &mut Vec<u8>) {
     let _ = serde_json::to_writer(out, &scalar);
 }
 
-fn join<T>([open, close]: [u8; 2], items: impl Iterator<Item = T>, write: impl Fn(T, &mut Vec<u8>)) -> Bytes {
+pub(super) fn join<T>([open, close]: [u8; 2], items: impl Iterator<Item = T>, write: impl Fn(T, &mut Vec<u8>)) -> Bytes {
     let mut out = vec![open];
     for item in items {
         if out.len() > 1 {

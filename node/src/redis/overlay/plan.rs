@@ -2,10 +2,10 @@
 
 use std::collections::HashMap;
 
-use kvfleet_api::{Code, tenant::TenantLimits};
-use kvfleet_redis::value::{Encoded, ListEdits, Type, Value};
+use kvfleet_api::{Code, record::Kind, tenant::TenantLimits};
+use kvfleet_redis::value::{Encoded, ListEdits, Spelling, Value};
 
-use super::{Collections, Entry, Overlay, decoded_bytes};
+use super::{Collections, DecodedCollection, Entry, Overlay, decoded_bytes};
 use crate::{
     app,
     protocol::problem::Failure,
@@ -45,6 +45,8 @@ impl Overlay {
                 Some(entry) => entry.plan(key, limits, &mut take_condition, &mut changes)?,
             }
             slot.is_unchanged = condition.is_some();
+            // Such a write may leave no revision, so only this executor's watches notice it.
+            self.needs_leader |= slot.writer.is_some() && (slot.is_unchanged || (slot.entry.is_none() && slot.revision.is_none()));
             write.checks.extend(condition.map(|condition| Check {
                 key: key.clone(),
                 condition,
@@ -65,12 +67,11 @@ impl Overlay {
         write.find_oversized(limits).map_or(Ok(write), |(_, refusal)| Err(refused(refusal)))
     }
 
-    /// Returns the written keys, each with its length if it is a list.
-    pub(crate) fn written(&self) -> impl Iterator<Item = (&str, Option<usize>)> {
-        self.slots.iter().filter(|(_, slot)| slot.writer.is_some()).map(|(key, slot)| {
-            let list = slot.entry.as_ref().filter(|entry| entry.info.value_type == Type::List);
-            (key.as_str(), list.and_then(|entry| entry.value.as_ref()).map(Value::elements))
-        })
+    pub(crate) fn written(&self) -> impl Iterator<Item = &str> {
+        self.slots
+            .iter()
+            .filter(|(_, slot)| slot.writer.is_some())
+            .map(|(key, _)| key.as_str())
     }
 
     /// Returns the keys whose values were only read.
@@ -89,7 +90,10 @@ impl Overlay {
         };
         for (key, slot) in self.slots {
             let Some(Entry {
-                value: Some(value), bytes, ..
+                value: Some(value),
+                spelling,
+                bytes,
+                ..
             }) = slot.entry
             else {
                 continue;
@@ -102,14 +106,27 @@ impl Overlay {
                 false => revisions.get_or_insert_with(list_revisions).get(key.as_str()).copied(),
             };
             if let Some(revision) = revision {
-                let bytes = decoded_bytes(&value, bytes) + 2 * key.len() as u64;
-                cache.insert(key, ((self.tenant.id, revision), value), bytes);
+                let bytes = decoded_bytes(&value, bytes) + (2 * key.len() + spelling.as_ref().map_or(0, Spelling::bytes)) as u64;
+                let version = (self.tenant.id, revision);
+                cache.insert(key, DecodedCollection { version, value, spelling }, bytes);
             }
         }
     }
 }
 
 impl Entry {
+    /// Keeps the record's media type, if its kind can hold the new value.
+    fn encode(&mut self) -> Option<Encoded> {
+        let mut encoded = self.value.as_ref()?.encode_with(&mut self.spelling);
+        if let Some((kind, media)) = self.attributes.content_type.take()
+            && (kind == encoded.kind || (kind == Kind::Bytes && encoded.kind == Kind::String))
+        {
+            encoded.kind = kind;
+            encoded.content_type = Some(media);
+        }
+        Some(encoded)
+    }
+
     fn plan(
         &mut self,
         key: &str,
@@ -143,9 +160,9 @@ impl Entry {
                 }));
             }
             self.bytes += edits.map_or(0, |edits| plan_list(key, edits, condition, operations));
-        } else if let Some(Encoded { kind, content_type, value }) = self.moved.take().or_else(|| self.value.as_ref().map(Value::encode)) {
+        } else if let Some(Encoded { kind, content_type, value }) = self.moved.take().or_else(|| self.encode()) {
             self.bytes = value.len() as u64;
-            let metadata = std::mem::take(&mut self.metadata);
+            let metadata = std::mem::take(&mut self.attributes.metadata);
             operations.push(Operation::Put(Put {
                 key: key.to_owned(),
                 value,

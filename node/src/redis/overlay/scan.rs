@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, ops::Bound};
 
 use kvfleet_redis::{
-    escape::{DATABASES, record_key},
+    escape::{DATABASES, record_prefix},
     value::Type,
 };
 
@@ -24,6 +24,8 @@ const PAGE: ScanLimits = ScanLimits {
 pub(crate) struct Page {
     /// The keys of records. An empty collection has no type.
     pub(crate) keys: BTreeMap<String, Option<Type>>,
+    /// The number of stored keys that have an expiry, by database.
+    pub(crate) expiring: [u64; DATABASES as usize],
     /// The key to continue after, unless this is the last page.
     pub(crate) next: Option<String>,
 }
@@ -35,6 +37,9 @@ impl PageSink for Page {
 
     fn add(&mut self, key: &str, record: &Record) -> bool {
         self.keys.insert(key.to_owned(), type_of(record));
+        if let Some(expiring) = self.expiring.get_mut(usize::from(database_of(key))) {
+            *expiring += u64::from(record.expires_at_ms.is_some() && type_of(record).is_some());
+        }
         true
     }
 }
@@ -77,6 +82,7 @@ impl Overlay {
     /// recorded, if the tenant has records that have expired since.
     pub(crate) fn scan(&mut self, database: u8, prefix: &str, after: Option<&str>, count: usize) -> Result<Page, Failure> {
         self.checkpoint()?;
+        self.needs_leader = true;
         if !std::mem::replace(&mut self.has_scanned, true) && self.view.may_have_unrecorded_expiry(self.now_ms) {
             self.has_unrecorded_expiry |= self.view.has_unrecorded_expiry(self.tenant.id, self.now_ms)?;
         }
@@ -97,7 +103,7 @@ impl Overlay {
 
     /// Counts the keys of a database. A large one that is the tenant's only one is counted by its usage, which includes empty lists.
     pub(crate) fn count(&mut self, database: u8) -> Result<u64, Failure> {
-        let (prefix, mut count, mut after) = (record_key(database, b""), 0, None);
+        let (prefix, mut count, mut after) = (record_prefix(database, b""), 0, None);
         loop {
             let page = self.scan(database, &prefix, after.as_deref(), usize::MAX)?;
             count += page.keys.values().flatten().count() as u64;
@@ -117,7 +123,7 @@ impl Overlay {
     fn count_by_usage(&self) -> Result<Option<u64>, StoreError> {
         let (view, tenant) = (&self.view, self.tenant.id);
         for database in 1..DATABASES {
-            if view.may_have_prefix(tenant, &record_key(database, b""), self.now_ms)? {
+            if view.may_have_prefix(tenant, &record_prefix(database, b""), self.now_ms)? {
                 return Ok(None);
             }
         }

@@ -15,9 +15,9 @@ use crate::{
     app::{Action, Keys, SELF_ALIAS, Verb},
     protocol::problem::Failure,
     redis::{
-        flush::{check_mode, flush, partly_applied},
+        flush::{check_mode, partly_applied},
         job::{Call, Unit},
-        keyspace::checked_key,
+        keyspace::lookup_key,
         login::{AUTH_TIMEOUT, Greeting, NO_AUTH, client_name, delay_refusal},
         outcome::{Outcome, error_reply, excerpt, failed, unknown_subcommand, wrong_arity},
         unit::database,
@@ -86,7 +86,8 @@ impl Session<'_> {
             {
                 return Box::pin(self.delete_in_parts(&call, &tenant.clone())).await;
             }
-            (None | Some(Server::Eval | Server::EvalSha | Server::Script | Server::Info), _) => {
+            (Some(Server::FlushDb | Server::FlushAll), _) if let Err(error) = check_mode(call.arguments()) => error,
+            (None | Some(Server::Eval | Server::EvalSha | Server::Script | Server::Info | Server::FlushDb | Server::FlushAll), _) => {
                 self.pending.push_back(Unit::Call(call));
                 return Ok(());
             }
@@ -152,12 +153,15 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// Runs a command that changes the connection, or that runs beside the executor, after those before it.
+    /// Runs a command that changes the connection, after those before it.
     async fn control(&mut self, server: Server, call: Call) -> io::Result<()> {
         self.run_pending().await?;
         let (name, arguments) = (call.command.name, call.arguments());
         let outcome = match server {
-            Server::Quit => return self.close_with(&Reply::OK),
+            Server::Quit => {
+                self.end_subscriptions().await?;
+                return self.close_with(&Reply::OK);
+            }
             Server::Subscribe | Server::PSubscribe => return self.subscribe(&call).await,
             Server::Unsubscribe | Server::PUnsubscribe => return self.unsubscribe(&call).await,
             Server::Auth | Server::Hello => match self.greet(&call).await {
@@ -170,22 +174,14 @@ impl Session<'_> {
             Server::Select => Ok(database(arguments).map(|number| self.database = number).err().unwrap_or(Reply::OK)),
             Server::Client => Ok(self.client(arguments)),
             Server::Reset => {
-                (self.transaction, self.watches, self.subscriptions) = (None, Vec::new(), None);
+                self.end_subscriptions().await?;
+                (self.transaction, self.watches) = (None, Vec::new());
                 (self.database, self.name, self.wire.output.protocol) = (0, Bytes::new(), Protocol::Resp2);
                 self.standing = Standing::LoggedOut(match self.standing {
                     Standing::Admitted(_) => Instant::now(),
                     Standing::Denied(_, since) | Standing::LoggedOut(since) => since,
                 });
                 Ok(Reply::status("RESET"))
-            }
-            Server::FlushDb | Server::FlushAll if let Err(error) = check_mode(arguments) => Ok(error),
-            Server::FlushDb | Server::FlushAll => {
-                let flushed = flush(self.app, &self.principal, (server == Server::FlushDb).then_some(self.database));
-                self.wire
-                    .output
-                    .during(Box::pin(flushed))
-                    .await?
-                    .map_or_else(failed, |()| Ok(Reply::OK))
             }
             _ => return self.watch(call).await,
         };
@@ -256,7 +252,7 @@ impl Session<'_> {
         let (app, limits, database, principal) = (self.app, &tenant.config.limits, self.database, &self.principal);
         let check_keys = async {
             for key in call.arguments() {
-                let key = checked_key(limits, database, key)?;
+                let key = lookup_key(database, key);
                 app.admit_part(
                     principal,
                     Action::new(SELF_ALIAS, Verb::Delete, Keys::One(&key), 0),
@@ -277,6 +273,7 @@ impl Session<'_> {
                 Err(problem) if deleted > 0 => failed(partly_applied(Failure(Box::new((*problem).clone())))),
                 other => other,
             };
+            self.send_earlier_messages().await?;
         }
         self.reply(call.command.name, outcome);
         Ok(())

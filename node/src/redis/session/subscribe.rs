@@ -1,6 +1,5 @@
 //! The commands that change the subscriptions of a connection.
 
-use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,8 +12,8 @@ use kvfleet_redis::reply::Reply;
 use super::Session;
 use super::subscriptions::{Subscriptions, admit};
 use crate::protocol::problem::Failure;
-use crate::redis::channels::{ENTRY_BYTES, Mailbox, Topic};
-use crate::redis::job::Call;
+use crate::redis::channels::{ENTRY_BYTES, SubscriptionChange, Topic};
+use crate::redis::job::{Call, Unit};
 use crate::redis::outcome::failed;
 
 /// Matching a pattern cannot be interrupted.
@@ -34,14 +33,21 @@ impl Session<'_> {
             self.reply(call.command.name, failed(failure));
             return Ok(());
         }
+        let mut added = Vec::new();
+        let mut counts = Vec::new();
         for name in call.arguments() {
             if let Some(this) = &mut self.subscriptions
                 && this.topics.insert(topic(call, name))
             {
-                this.channels.subscribe(&topic(call, name), &this.mailbox);
+                added.push(topic(call, name));
                 this.bytes += name.len() + ENTRY_BYTES;
             }
-            self.confirm(call, Reply::Bulk(name.clone())).await?;
+            counts.push(self.subscribed());
+            tokio::task::consume_budget().await;
+        }
+        self.change_subscriptions(SubscriptionChange::Add(added)).await?;
+        for (name, count) in call.arguments().iter().zip(counts) {
+            self.confirm(call, Reply::Bulk(name.clone()), count).await?;
         }
         Ok(())
     }
@@ -56,27 +62,12 @@ impl Session<'_> {
         let topics = names.iter().map(|name| topic(call, name)).collect();
         admit(self.app, &self.principal, &topics).await?;
         if self.subscriptions.is_none() {
-            let ((mailbox, deliveries), channels) = (Mailbox::new(), Arc::clone(&self.executor.channels));
-            self.subscriptions = Some(Subscriptions {
-                channels,
-                topics: BTreeSet::new(),
-                bytes: 0,
-                mailbox,
-                deliveries,
-                _slot: self.wait_slot()?,
-            });
+            self.subscriptions = Some(Subscriptions::new(Arc::clone(&self.executor.shared.channels), self.wait_slot()?));
         }
         Ok(())
     }
 
     pub(super) async fn unsubscribe(&mut self, call: &Call) -> io::Result<()> {
-        // The messages that were published before this command come before its reply.
-        let mut waiting = self.subscriptions.as_ref().map_or(0, |this| this.deliveries.len());
-        while waiting > 0 && self.subscriptions.as_ref().is_some_and(|this| !this.deliveries.is_empty()) {
-            let messages = Subscriptions::receive(&mut self.subscriptions).await?;
-            waiting = waiting.saturating_sub(messages.len().max(1));
-            self.send(&messages).await?;
-        }
         let mut names = call.arguments().to_vec();
         if let Some(this) = self.subscriptions.as_ref().filter(|_| names.is_empty()) {
             names.extend(
@@ -87,19 +78,54 @@ impl Session<'_> {
                     .cloned(),
             );
         }
+        let topics = names.iter().map(|name| topic(call, name));
+        let known = topics.filter(|topic| self.subscriptions.as_ref().is_some_and(|this| this.topics.contains(topic)));
+        self.change_subscriptions(SubscriptionChange::Remove(known.collect())).await?;
         if names.is_empty() {
-            self.confirm(call, Reply::Nil).await?;
+            self.confirm(call, Reply::Nil, self.subscribed()).await?;
         }
         for name in names {
             if let Some(this) = &mut self.subscriptions
-                && let Some(topic) = this.topics.take(&topic(call, &name))
+                && this.topics.remove(&topic(call, &name))
             {
-                this.channels.unsubscribe(&topic, &this.mailbox);
                 this.bytes -= name.len() + ENTRY_BYTES;
             }
-            self.confirm(call, Reply::Bulk(name)).await?;
+            self.confirm(call, Reply::Bulk(name), self.subscribed()).await?;
         }
         self.subscriptions.take_if(|this| this.topics.is_empty());
+        Ok(())
+    }
+
+    /// Ends all subscriptions without a confirmation, for RESET and QUIT.
+    pub(super) async fn end_subscriptions(&mut self) -> io::Result<()> {
+        let topics = self.subscriptions.iter().flat_map(|this| &this.topics).cloned().collect();
+        self.change_subscriptions(SubscriptionChange::Remove(topics)).await?;
+        self.subscriptions = None;
+        Ok(())
+    }
+
+    /// Has the executor apply the change, and sends the messages that precede it. No other unit may be pending.
+    async fn change_subscriptions(&mut self, change: SubscriptionChange) -> io::Result<()> {
+        if self.subscriptions.is_none() {
+            return Ok(());
+        }
+        self.pending.push_back(Unit::Confirm("SUBSCRIBE", Reply::OK));
+        if self.submit(Some(change)).await?.finished.is_empty() {
+            return Err(io::ErrorKind::ConnectionAborted.into());
+        }
+        self.send_earlier_messages().await
+    }
+
+    /// Sends the messages up to the next mark of a reply.
+    pub(super) async fn send_earlier_messages(&mut self) -> io::Result<()> {
+        while self
+            .subscriptions
+            .as_mut()
+            .is_some_and(|this| !std::mem::take(&mut this.is_reply_due))
+        {
+            let messages = Subscriptions::receive(&mut self.subscriptions).await?;
+            self.send(&messages).await?;
+        }
         Ok(())
     }
 
@@ -107,13 +133,9 @@ impl Session<'_> {
         self.subscriptions.as_ref().map_or(0, |this| this.topics.len())
     }
 
-    async fn confirm(&mut self, call: &Call, name: Reply) -> io::Result<()> {
+    async fn confirm(&mut self, call: &Call, name: Reply, count: usize) -> io::Result<()> {
         tokio::task::consume_budget().await;
-        let reply = Reply::Push(vec![
-            Reply::bulk(call.command.name.to_ascii_lowercase()),
-            name,
-            Reply::count(self.subscribed()),
-        ]);
+        let reply = Reply::Push(vec![Reply::bulk(call.command.name.to_ascii_lowercase()), name, Reply::count(count)]);
         let reply = self
             .port
             .observe(Some(self.principal.claimed_name()), call.command.name, Ok(reply), Duration::ZERO);

@@ -13,38 +13,55 @@ use tokio::sync::mpsc;
 use crate::app::{Action, App, Keys, Principal, SELF_ALIAS, UNTRACKED_BYTES, Verb};
 use crate::limits::fair_share::Share;
 use crate::protocol::problem::Failure;
-use crate::redis::channels::{Channels, Delivery, MAX_UNREAD_BYTES, Mailbox, Topic};
+use crate::redis::channels::{Channels, MAX_UNREAD_BYTES, Mail, Mailbox, Topic};
 
 pub(super) struct Subscriptions {
-    pub(super) channels: Arc<Channels>,
+    channels: Arc<Channels>,
     pub(super) topics: BTreeSet<Topic>,
     pub(super) bytes: usize,
     pub(super) mailbox: Arc<Mailbox>,
-    pub(super) deliveries: mpsc::UnboundedReceiver<Delivery>,
-    pub(super) _slot: Share,
+    mail: mpsc::UnboundedReceiver<Mail>,
+    /// Whether a reply must be sent before any further message.
+    pub(super) is_reply_due: bool,
+    _slot: Share,
 }
 
 impl Subscriptions {
+    pub(super) fn new(channels: Arc<Channels>, slot: Share) -> Self {
+        let (mailbox, mail) = Mailbox::new();
+        Subscriptions {
+            channels,
+            topics: BTreeSet::new(),
+            bytes: 0,
+            mailbox,
+            mail,
+            is_reply_due: false,
+            _slot: slot,
+        }
+    }
+
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Waits for the next messages. Fails once one has been dropped. Cancel-safe.
+    /// Waits for the next messages, up to the position of a reply. Fails once one has been dropped. Cancel-safe.
     pub(super) async fn receive(subscriptions: &mut Option<Self>) -> io::Result<Vec<Reply>> {
-        let Some(this) = subscriptions else {
+        let Some(this) = subscriptions.as_mut().filter(|this| !this.is_reply_due) else {
             return std::future::pending().await;
         };
-        let (mut next, mut messages, mut bytes) = (this.deliveries.recv().await, Vec::new(), 0);
+        let (mut next, mut messages, mut bytes) = (this.mail.recv().await, Vec::new(), 0);
         if this.mailbox.has_overflowed() {
             return Err(io::ErrorKind::OutOfMemory.into());
         }
-        while let Some(delivery) = next {
-            if this.topics.contains(&delivery.topic) {
-                let message = delivery.into_reply();
-                bytes += message.size() as u64;
-                messages.push(message);
-            }
-            next = (bytes < UNTRACKED_BYTES / 2).then(|| this.deliveries.try_recv().ok()).flatten();
+        while let Some(mail) = next {
+            let Mail::Message(delivery) = mail else {
+                this.is_reply_due = true;
+                break;
+            };
+            let message = delivery.into_reply();
+            bytes += message.size() as u64;
+            messages.push(message);
+            next = (bytes < UNTRACKED_BYTES / 2).then(|| this.mail.try_recv().ok()).flatten();
         }
         Ok(messages)
     }
@@ -63,6 +80,7 @@ impl Subscriptions {
 
 impl Drop for Subscriptions {
     fn drop(&mut self) {
+        self.mail.close();
         self.topics.iter().for_each(|topic| self.channels.unsubscribe(topic, &self.mailbox));
     }
 }

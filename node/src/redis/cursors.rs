@@ -1,0 +1,36 @@
+//! The SCAN cursors of a tenant. Used cursors are evicted first, together with the oldest of a connection that abandons many scans.
+
+use std::{collections::VecDeque, sync::Arc};
+
+use super::retained::{Retained, USUAL_ENTRIES};
+use crate::{limits::fair_share::SharePool, state::TenantId};
+
+/// The last key that each cursor has visited.
+pub(super) struct Cursors(Retained<u64, String>);
+
+impl Cursors {
+    pub(super) fn new(pool: &Arc<SharePool>, tenant: TenantId) -> Self {
+        Cursors(Retained::new(pool, tenant, usize::MAX))
+    }
+
+    pub(super) fn position(&mut self, cursor: u64) -> Option<String> {
+        self.0.get(&cursor).cloned()
+    }
+
+    /// `own` has the newest cursors of the connection. Returns false if there is no memory for the cursor.
+    pub(super) fn open(&mut self, cursor: u64, position: String, own: &mut VecDeque<u64>) -> bool {
+        if own.len() >= USUAL_ENTRIES {
+            own.retain(|cursor| self.0.is_active(cursor));
+            own.drain(..own.len().saturating_sub(USUAL_ENTRIES - 1))
+                .for_each(|oldest| self.finish(oldest));
+        }
+        own.push_back(cursor);
+        let bytes = position.len() as u64;
+        self.0.insert(cursor, position, bytes)
+    }
+
+    /// The cursor stays valid until it is evicted, because a client may repeat its command.
+    pub(super) fn finish(&mut self, cursor: u64) {
+        self.0.demote(&cursor);
+    }
+}

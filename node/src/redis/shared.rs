@@ -1,0 +1,47 @@
+//! The state of a tenant that both its executor and its connections access.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst},
+};
+
+use super::channels::Channels;
+
+#[derive(Default)]
+pub(super) struct TenantShared {
+    pub(super) channels: Arc<Channels>,
+    pub(super) direct_reads: Arc<ReadGate>,
+    /// Each open connection holds a clone.
+    pub(super) connected: Arc<()>,
+    pub(super) total_connections: AtomicU64,
+    pub(super) total_commands: AtomicU64,
+    pub(super) blocked_pops: AtomicUsize,
+}
+
+/// Sends every GET through the executor while it is closed.
+#[derive(Default)]
+pub(super) struct ReadGate {
+    closed: AtomicU64,
+    reopened: AtomicU64,
+}
+
+/// Keeps the gate closed until it is dropped.
+pub(super) struct ClosedGate(Arc<ReadGate>);
+
+impl ReadGate {
+    pub(super) fn close(self: &Arc<Self>) -> ClosedGate {
+        self.closed.fetch_add(1, SeqCst);
+        ClosedGate(Arc::clone(self))
+    }
+
+    /// Returns `None` while the gate is closed. A read is valid if it gets the same number before and after.
+    pub(super) fn opening(&self) -> Option<u64> {
+        Some(self.reopened.load(SeqCst)).filter(|reopened| *reopened == self.closed.load(SeqCst))
+    }
+}
+
+impl Drop for ClosedGate {
+    fn drop(&mut self) {
+        self.0.reopened.fetch_add(1, SeqCst);
+    }
+}

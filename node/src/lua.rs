@@ -3,7 +3,7 @@
 //! Lua 5.1 is not memory-safe and cannot be interrupted inside a pattern match, so the member treats each child as untrusted.
 //! `pool`, `sandbox` and `process` run in the member, `frame`, `script` and `shebang` on both sides, and the other modules in the child.
 
-mod cjson;
+mod collector;
 mod confinement;
 mod convert;
 mod frame;

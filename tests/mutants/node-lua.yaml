@@ -86,8 +86,8 @@ check: [dev/pytest, tests/redis/test_scripts.py, -k, "dies_with_the_member"]
 name: a-script-writes-to-a-shared-table
 proves: rawset and table.insert leave no state for a later script
 file: node/src/lua/environment.lua
-find: 'proxies[proxy] = true'
-replace: 'proxies[proxy] = false'
+find: 'error(READ_ONLY, 0)'
+replace: 'return'
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis/test_scripts.py, -k, "no_state"]
 ---
@@ -101,8 +101,8 @@ check: [dev/pytest, tests/redis/test_scripts.py, -k, "no_state"]
 ---
 name: a-random-seed-outlives-its-script
 proves: a script cannot choose the random numbers of a later one
-file: node/src/lua/environment.lua
-find: 'seeded = false'
-replace: 'seeded = seeded'
+file: node/src/lua/library/state.rs
+find: 'self.rng.set(None);'
+replace: 'self.rng.set(self.rng.get());'
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis/test_scripts.py, -k, "random_seed"]

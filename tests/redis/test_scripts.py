@@ -187,9 +187,10 @@ def test_error_keeps_earlier_writes(client):
     assert client.mget("a", "b") == [b"1", None]
 
 
-def test_script_after_an_aborted_one_gets_its_own_reply(client):
+def test_script_after_an_aborted_one_gets_its_own_reply(node):
+    client = node.new_tenant(maxValueSize=100).client()
     with pytest.raises(redis.ResponseError):
-        client.eval("redis.call('set', 'a', 1) redis.pcall('set', ('k'):rep(100000), 1) return 1", 0)
+        client.eval("redis.call('set', 'a', 1) redis.pcall('set', 'b', ARGV[1]) return 1", 0, "x" * 101)
     assert client.eval("return {2, redis.call('get', 'a')}", 0) == [2, None]
 
 
@@ -298,13 +299,9 @@ def test_child_is_confined(node, client):
 
 
 def test_unsafe_and_unsupported_features_are_refused(client):
-    names = ["os", "io", "debug", "require", "load", "loadstring", "loadfile", "dofile", "print", "getfenv", "setfenv", "newproxy"]
+    names = ["os", "io", "debug", "require", "loadfile", "dofile", "print"]
     refused = {f"return {name}": "nonexistent global" for name in names} | {
         "\x1bLuaQ\0\1\4\x08\4\x08\0": "attempt to load a binary chunk",
-        "(''):dump()": "a nil value",
-        "redis.setresp(3)": "only RESP2",
-        "collectgarbage('stop')": "supports only",
-        "cjson.encode_max_depth(1)": "a nil value",
         "unpack({}, -2^31, 2^31 - 1)": "too many results",
     }
     for script, message in refused.items():
@@ -317,6 +314,7 @@ def test_unsafe_and_unsupported_features_are_refused(client):
 )
 def test_script_leaves_no_state(client, change):
     tables = "_G, redis, cjson, string, table, math, coroutine, getmetatable(''), getmetatable('').__index, KEYS, ARGV"
+    tables += ", bit, struct, cmsgpack, getmetatable(_G), getfenv(pairs), rawget(_G, 'math'), (select(2, pairs(math)))"
     each = f"local found = {{}} for i, t in ipairs({{{tables}}}) do pcall(function() %s end) end return found"
     client.eval(each % change, 0)
     assert client.eval(each % "found[#found + 1] = t[1] and i", 0) == []

@@ -1,17 +1,61 @@
 //! Converts between replies and Lua values, by the rules of Redis 7.0.
 
 use bytes::Bytes;
-use kvfleet_redis::{number::format_double, reply::Reply};
+use kvfleet_redis::{
+    number::format_double,
+    reply::{Protocol, Reply},
+};
 use mlua::{Error, Lua, LuaString, Result, Table, Value};
 
-use super::frame::{Budget, MAX_DEPTH, TOO_LARGE};
+use super::{
+    collector,
+    frame::{Budget, MAX_DEPTH, TOO_LARGE},
+};
 
-/// Converts the RESP2 form of a reply.
-pub(super) fn to_lua(lua: &Lua, reply: &Reply) -> Result<Value> {
+/// Converts a reply for a script that has selected `protocol`.
+pub(super) fn to_lua(lua: &Lua, reply: &Reply, protocol: Protocol) -> Result<Value> {
+    let value = match protocol {
+        Protocol::Resp2 => from_resp2(lua, reply)?,
+        Protocol::Resp3 => from_resp3(lua, reply)?,
+    };
+    collector::adapt(lua)?;
+    Ok(value)
+}
+
+fn from_resp3(lua: &Lua, reply: &Reply) -> Result<Value> {
+    let item = |reply| from_resp3(lua, reply);
+    let table = |entries: &mut dyn Iterator<Item = Result<(Value, Value)>>| {
+        let table = lua.create_table()?;
+        for entry in entries {
+            let (key, value) = entry?;
+            table.raw_set(key, value)?;
+            collector::adapt(lua)?;
+        }
+        Ok(Value::Table(table))
+    };
+    let list =
+        |items: &mut dyn Iterator<Item = Result<Value>>| table(&mut items.zip(1..).map(|(item, index)| Ok((Value::Integer(index), item?))));
+    let field = |name, value| lua.create_table_from([(name, value)]).map(Value::Table);
+    match reply {
+        Reply::Nil | Reply::NilArray => Ok(Value::Nil),
+        Reply::Double(number) => field("double", Value::Number(*number)),
+        Reply::Verbatim(text) => {
+            let fields = [("string", lua.create_string(text)?), ("format", lua.create_string("txt")?)];
+            field("verbatim_string", Value::Table(lua.create_table_from(fields)?))
+        }
+        Reply::Array(items) | Reply::Push(items) => list(&mut items.iter().map(item)),
+        Reply::Pairs(pairs) => list(&mut pairs.iter().map(|(first, second)| list(&mut [first, second].into_iter().map(item)))),
+        Reply::Set(items) => field("set", table(&mut items.iter().map(|key| Ok((item(key)?, Value::Boolean(true)))))?),
+        Reply::Map(pairs) => field("map", table(&mut pairs.iter().map(|(key, value)| Ok((item(key)?, item(value)?))))?),
+        other => from_resp2(lua, other),
+    }
+}
+
+fn from_resp2(lua: &Lua, reply: &Reply) -> Result<Value> {
     let list = |length, items: &mut dyn Iterator<Item = &Reply>| {
         let table = lua.create_table_with_capacity(length, 0)?;
         for (index, item) in items.enumerate() {
-            table.raw_set(index + 1, to_lua(lua, item)?)?;
+            table.raw_set(index + 1, to_lua(lua, item, Protocol::Resp2)?)?;
         }
         Ok(Value::Table(table))
     };
@@ -29,9 +73,9 @@ pub(super) fn to_lua(lua: &Lua, reply: &Reply) -> Result<Value> {
 }
 
 /// Converts the arguments of `redis.call`. Returns `None` if one is neither a string nor a number.
-pub(super) fn to_command(arguments: &[Value]) -> Result<Option<Reply>> {
+pub(super) fn to_command(arguments: impl Iterator<Item = Result<Value>>) -> Result<Option<Reply>> {
     let mut budget = Budget::new();
-    let words = arguments.iter().map(|argument| match argument {
+    let words = arguments.map(|argument| match &argument? {
         Value::String(text) => Ok(Some(Reply::Bulk(copy(text, &mut budget)?))),
         other => Ok(number(other).map(|number| Reply::bulk(format_double(number)))),
     });
@@ -39,8 +83,8 @@ pub(super) fn to_command(arguments: &[Value]) -> Result<Option<Reply>> {
 }
 
 /// Converts the result of a script. Runs no metamethod.
-pub(super) fn to_reply(value: &Value) -> Result<Reply> {
-    value_reply(value, 0, &mut Budget::new())
+pub(super) fn to_reply(value: &Value, protocol: Protocol) -> Result<Reply> {
+    value_reply(value, protocol, 0, &mut Budget::new())
 }
 
 pub(super) fn number(value: &Value) -> Option<f64> {
@@ -51,18 +95,19 @@ pub(super) fn number(value: &Value) -> Option<f64> {
     }
 }
 
-fn value_reply(value: &Value, depth: usize, budget: &mut Budget) -> Result<Reply> {
+fn value_reply(value: &Value, protocol: Protocol, depth: usize, budget: &mut Budget) -> Result<Reply> {
     charge(budget, size_of::<Reply>())?;
     Ok(match value {
         Value::Boolean(true) => Reply::Integer(1),
+        Value::Boolean(false) if protocol == Protocol::Resp3 => Reply::Integer(0),
         Value::String(text) => Reply::Bulk(copy(text, budget)?),
         Value::Table(_) if depth == MAX_DEPTH => Reply::error("ERR reached lua stack limit"),
-        Value::Table(table) => table_reply(table, depth + 1, budget)?,
+        Value::Table(table) => table_reply(table, protocol, depth + 1, budget)?,
         other => number(other).map_or(Reply::Nil, |number| Reply::Integer(number as i64)),
     })
 }
 
-fn table_reply(table: &Table, depth: usize, budget: &mut Budget) -> Result<Reply> {
+fn table_reply(table: &Table, protocol: Protocol, depth: usize, budget: &mut Budget) -> Result<Reply> {
     if let Value::String(text) = table.raw_get("err")? {
         return copy(&text, budget).map(Reply::Error);
     }
@@ -80,7 +125,7 @@ fn table_reply(table: &Table, depth: usize, budget: &mut Budget) -> Result<Reply
     {
         return copy(&text, budget).map(Reply::Verbatim);
     }
-    let mut item = |value: Value| value_reply(&value, depth, budget);
+    let mut item = |value: Value| value_reply(&value, protocol, depth, budget);
     if let Value::Table(map) = table.raw_get("map")? {
         let pairs = map.pairs().map(|pair| pair.and_then(|(key, value)| Ok((item(key)?, item(value)?))));
         return pairs.collect::<Result<_>>().map(Reply::Map);

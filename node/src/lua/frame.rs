@@ -98,7 +98,8 @@ fn encode(value: &Reply, out: &mut Vec<u8>) {
         Reply::Verbatim(text) => (b'=', text.len() as u64),
         Reply::Array(items) | Reply::Push(items) => (b'*', items.len() as u64),
         Reply::Set(items) => (b'~', items.len() as u64),
-        Reply::Map(pairs) | Reply::Pairs(pairs) => (b'%', pairs.len() as u64),
+        Reply::Map(pairs) => (b'%', pairs.len() as u64),
+        Reply::Pairs(pairs) => (b'&', pairs.len() as u64),
     };
     out.put_u8(tag);
     out.put_u64(word);
@@ -137,6 +138,7 @@ impl Decoder<'_> {
             b'*' => Reply::Array(collect(word, item)?),
             b'~' => Reply::Set(collect(word, item)?),
             b'%' => Reply::Map(collect(word, || Some((item()?, item()?)))?),
+            b'&' => Reply::Pairs(collect(word, || Some((item()?, item()?)))?),
             _ => return None,
         })
     }

@@ -1,22 +1,21 @@
 //! The child's main loop: compiles, caches and runs scripts.
 
-use std::{collections::BTreeMap, convert::Infallible, process::ExitCode};
+use std::{collections::BTreeMap, convert::Infallible, process::ExitCode, rc::Rc};
 
 use bytes::Bytes;
-use kvfleet_redis::reply::Reply;
-use mlua::{Error, Function, Lua, LuaOptions, Result, StdLib, Table, Value, chunk::ChunkMode};
+use kvfleet_redis::reply::{Protocol, Reply};
+use mlua::{Error, Function, Lua, LuaOptions, RegistryKey, Result, StdLib, Table, Value, chunk::ChunkMode};
 
 use super::{
+    collector::{self, HEAP_BYTES},
     confinement, convert,
     frame::Kind,
-    library::{self, CHUNK_NAME},
+    library::{self, CHUNK_NAME, state::ScriptState},
     parent, shebang,
 };
 
-const HEAP_BYTES: usize = 16 << 20;
 /// The part of the heap that compiled scripts may keep. Garbage of earlier scripts may take as much again.
 const CACHE_BYTES: usize = 1 << 20;
-/// Each cached script takes one of the 8,000 references that Rust can hold.
 const CACHE_SCRIPTS: usize = 256;
 
 /// Serves the member on standard input and output until it closes them. Call it before any thread starts.
@@ -29,13 +28,23 @@ struct Interpreter {
     lua: Lua,
     environment: Table,
     run: Function,
-    compiled: BTreeMap<Bytes, Function>,
+    state: Rc<ScriptState>,
+    compiled: BTreeMap<Bytes, CompiledScript>,
+}
+
+struct CompiledScript {
+    /// A `Function` would take one of the 8,000 references that Rust can hold, which native functions need for their arguments.
+    function: RegistryKey,
+    /// Whether the script may pass more arguments to a command than a native function can take.
+    uses_unpack: bool,
 }
 
 impl Interpreter {
     fn new() -> Result<Self> {
         let lua = Lua::new_with(StdLib::STRING | StdLib::TABLE | StdLib::MATH, LuaOptions::new())?;
-        let (environment, run) = library::install(&lua)?;
+        let state = Rc::new(ScriptState::new());
+        let (environment, run) = library::install(&lua, &state)?;
+        collector::reset(&lua)?;
         // Lua's parser does not protect the chunk's name from the garbage collector.
         lua.set_named_registry_value(CHUNK_NAME, true)?;
         lua.set_memory_limit(HEAP_BYTES)?;
@@ -43,6 +52,7 @@ impl Interpreter {
             lua,
             environment,
             run,
+            state,
             compiled: BTreeMap::new(),
         })
     }
@@ -77,7 +87,11 @@ impl Interpreter {
         self.trim()?;
         let chunk = self.lua.load(source).set_name(CHUNK_NAME).set_mode(ChunkMode::Text);
         match chunk.set_environment(self.environment.clone()).into_function() {
-            Ok(script) => {
+            Ok(function) => {
+                let script = CompiledScript {
+                    function: self.lua.create_registry_value(function)?,
+                    uses_unpack: source.windows(6).any(|word| word == b"unpack"),
+                };
                 self.compiled.insert(sha.clone(), script);
                 Ok(Reply::Nil)
             }
@@ -86,24 +100,18 @@ impl Interpreter {
         }
     }
 
-    fn run(&self, script: &Function, sha: &[u8], keys: &Reply, arguments: &Reply) -> Result<Reply> {
+    fn run(&self, script: &CompiledScript, sha: &[u8], keys: &Reply, arguments: &Reply) -> Result<Reply> {
         let lua = &self.lua;
-        match self
-            .run
-            .call((script, convert::to_lua(lua, keys)?, convert::to_lua(lua, arguments)?))?
-        {
-            (true, value) => convert::to_reply(&value),
+        self.state.reset();
+        let keys = convert::to_lua(lua, keys, Protocol::Resp2)?;
+        let arguments = convert::to_lua(lua, arguments, Protocol::Resp2)?;
+        match self.run.call((&script.function, keys, arguments, script.uses_unpack))? {
+            (true, value) => convert::to_reply(&value, self.state.protocol.get()),
             (false, Value::Table(error)) => {
-                let (message, line): (mlua::BString, usize) = (error.raw_get(1)?, error.raw_get(2)?);
+                let message: mlua::BString = error.raw_get(1)?;
+                let location: mlua::BString = error.raw_get(2)?;
                 Ok(Reply::Error(
-                    [
-                        &message,
-                        b" script: ".as_slice(),
-                        sha,
-                        format!(", on {CHUNK_NAME}:{line}.").as_bytes(),
-                    ]
-                    .concat()
-                    .into(),
+                    [&message, b" script: ".as_slice(), sha, b", on ", &location, b"."].concat().into(),
                 ))
             }
             // Lua bypasses the error handler when it has no heap or stack left.
@@ -111,15 +119,21 @@ impl Interpreter {
         }
     }
 
+    fn clear_cache(&mut self) {
+        self.compiled.clear();
+        self.lua.expire_registry_values();
+    }
+
     /// Frees the heap for the next script. Lua 5.1 does not collect garbage when an allocation fails.
     fn trim(&mut self) -> Result<()> {
+        collector::reset(&self.lua)?;
         if self.compiled.len() > CACHE_SCRIPTS {
-            self.compiled.clear();
+            self.clear_cache();
         }
         if self.lua.used_memory() > 2 * CACHE_BYTES {
             self.lua.gc_collect()?;
             if self.lua.used_memory() > CACHE_BYTES {
-                self.compiled.clear();
+                self.clear_cache();
                 // Each cycle halves Lua's string table and its concatenation buffer.
                 (0..5).try_for_each(|_| self.lua.gc_collect())?;
             }

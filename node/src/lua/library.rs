@@ -1,83 +1,65 @@
 //! The native functions of a script's environment. `environment.lua` assembles it.
-//!
-//! `redis.call` is native because a tail call to a Lua function would lose the line that an error reply names.
 
-use std::{
-    hash::{BuildHasher, RandomState},
-    time::Instant,
-};
+mod bit;
+mod cjson;
+mod cmsgpack;
+mod fenv;
+mod native;
+mod random;
+mod redis;
+pub(super) mod state;
+mod structs;
 
-use kvfleet_redis::reply::Reply;
-use mlua::{Error, Function, Lua, Result, Table, Value, Variadic};
+use std::rc::Rc;
 
-use super::{cjson, convert, frame::Kind, parent, script::sha1_hex};
+use kvfleet_redis::reply::{Protocol, Reply};
+use mlua::{Error, Function, Lua, Result, Table, Value};
+
+use self::state::ScriptState;
+use super::{convert, parent};
 
 pub(super) const CHUNK_NAME: &str = "@user_script";
-
-type Native = fn(&Lua, &[Value]) -> Result<Value>;
+const ENVIRONMENT_CHUNK_NAME: &str = "@environment";
 
 /// Returns the globals of all scripts, and the function that runs one.
-pub(super) fn install(lua: &Lua) -> Result<(Table, Function)> {
-    let functions: [(&str, Native); 7] = [
-        ("call", call),
-        ("pcall", |lua, arguments| convert::to_lua(lua, &execute(arguments))),
-        ("sha1hex", sha1hex),
-        ("encode", cjson::encode),
-        ("decode", cjson::decode),
-        ("line", |lua, _| lua.pack(line(lua))),
-        ("seed", |lua, _| lua.pack(RandomState::new().hash_one(Instant::now()) >> 33)),
-    ];
-    // The first use reads the kernel's random numbers, which the filter denies.
-    let _ = RandomState::new();
-    let native = lua.create_table()?;
-    for (name, function) in functions {
-        let positioned = move |lua: &Lua, arguments: Variadic<Value>| match function(lua, &arguments) {
-            Err(Error::RuntimeError(message)) => Err(Error::runtime(format!("user_script:{}: {message}", line(lua)))),
-            result => result,
-        };
-        native.raw_set(name, lua.create_function(positioned)?)?;
-    }
-    native.raw_set("error_value", lua.create_function(error_value)?)?;
-    native.raw_set("null", Value::NULL)?;
-    lua.load(include_str!("environment.lua")).set_name("@environment").call(native)
+pub(super) fn install(lua: &Lua, state: &Rc<ScriptState>) -> Result<(Table, Function)> {
+    let internal = lua.create_table()?;
+    internal.raw_set("error_value", lua.create_function(error_value)?)?;
+    internal.raw_set("location", lua.create_function(|lua, ()| Ok(location(lua)))?)?;
+    random::install(lua, &lua.globals().raw_get("math")?, state)?;
+    let globals = lua.create_table_from([
+        ("bit", bit::library(lua)?),
+        ("cjson", cjson::library(lua, &state.json)?),
+        ("cmsgpack", cmsgpack::library(lua)?),
+        ("redis", redis::library(lua, &internal, state)?),
+        ("struct", structs::library(lua)?),
+    ])?;
+    let chunk = lua.load(include_str!("environment.lua")).set_name(ENVIRONMENT_CHUNK_NAME);
+    let (environment, run): (Table, Function) = chunk.call((&globals, internal))?;
+    fenv::install(lua, &globals, environment.clone())?;
+    Ok((environment, run))
 }
 
-fn execute(arguments: &[Value]) -> Reply {
-    if arguments.is_empty() {
-        return Reply::error("ERR Please specify at least one argument for this redis lib call");
-    }
-    let Some(command) = convert::to_command(arguments).unwrap_or_else(|error| parent::exit(&error)) else {
-        return Reply::error("ERR Lua redis lib command arguments must be strings or integers");
-    };
-    parent::send(Kind::Call, &command);
-    parent::receive().1
-}
-
-fn call(lua: &Lua, arguments: &[Value]) -> Result<Value> {
-    match execute(arguments) {
-        Reply::Error(message) => Err(Error::external(String::from_utf8_lossy(&message).into_owned())),
-        reply => convert::to_lua(lua, &reply),
-    }
-}
-
-fn sha1hex(lua: &Lua, arguments: &[Value]) -> Result<Value> {
-    let [value] = arguments else {
-        return Err(Error::external("ERR wrong number of arguments"));
-    };
-    let text = lua.coerce_string(value.clone())?;
-    lua.pack(text.map_or_else(|| sha1_hex(b""), |text| sha1_hex(&text.as_bytes())))
-}
-
-/// Returns the line that the script is running, or 1 if tail calls have replaced all its frames.
-fn line(lua: &Lua) -> usize {
-    let line_at = |level| {
+/// Returns the line and the chunk name of the script's innermost frame, and whether a tail call has replaced a frame inside it.
+/// Without such a frame, the line is 1.
+fn location(lua: &Lua) -> (usize, String, bool) {
+    let mut after_tail_call = false;
+    let location_at = |level| {
         lua.inspect_stack(level, |frame| {
-            frame
-                .current_line()
-                .filter(|_| frame.source().source.as_deref() == Some(CHUNK_NAME))
+            let source = frame.source();
+            after_tail_call |= source.what == "tail";
+            Some((
+                frame.current_line()?,
+                source.source.filter(|name| name != ENVIRONMENT_CHUNK_NAME)?.into_owned(),
+            ))
         })
     };
-    (1..16).map_while(line_at).flatten().next().unwrap_or(1)
+    let (line, chunk) = (1..16)
+        .map_while(location_at)
+        .flatten()
+        .next()
+        .unwrap_or_else(|| (1, CHUNK_NAME.to_owned()));
+    (line, chunk, after_tail_call)
 }
 
 /// Converts a caught error to what Redis raises: a table for an error reply, and a string for another error of a native function.
@@ -92,8 +74,9 @@ fn error_value(lua: &Lua, caught: Value) -> Result<Value> {
         error = cause;
     }
     match error {
-        Error::ExternalError(message) => convert::to_lua(lua, &Reply::error(message.to_string())),
+        Error::ExternalError(message) => convert::to_lua(lua, &Reply::error(message.to_string()), Protocol::Resp2),
         Error::RuntimeError(message) => lua.pack(message.as_str()),
+        Error::StackError => lua.pack("stack overflow"),
         other => parent::exit(other),
     }
 }

@@ -17,6 +17,9 @@ use super::{
 
 /// CPU time after which a script is killed.
 const CPU_LIMIT: Duration = Duration::from_secs(1);
+/// Added to the limit for each command, because passing it to the member takes CPU time that the script would not use in Redis.
+const CPU_PER_COMMAND: Duration = Duration::from_micros(20);
+const MAX_CREDITED_COMMANDS: u32 = 100_000;
 /// CPU time after which a script runs at a lower priority.
 const SLOW_SCRIPT: Duration = Duration::from_millis(5);
 /// Time between two readings of a child's CPU time. A script that ends sooner causes none.
@@ -27,8 +30,6 @@ pub(super) type Call<'a> = &'a mut dyn FnMut(Vec<Bytes>) -> Option<Reply>;
 
 pub(super) struct Sandbox {
     channel: BufReader<Channel>,
-    /// Whether the current script has run a command.
-    called: bool,
     disconnected: bool,
 }
 
@@ -44,7 +45,6 @@ impl Sandbox {
             Channel::open(deadline).map_err(|error| ScriptError::Failed(format!("cannot start the process for scripts: {error}")))?;
         let mut sandbox = Self {
             channel: BufReader::new(channel),
-            called: false,
             disconnected: false,
         };
         sandbox.exchange(Kind::Ping, &Reply::Array(Vec::new()))?;
@@ -55,7 +55,7 @@ impl Sandbox {
     pub(super) fn begin(&mut self, deadline: Instant) {
         let channel = self.channel.get_mut();
         (channel.deadline, channel.checked, channel.cpu_baseline) = (deadline, Instant::now(), None);
-        self.called = false;
+        channel.commands = 0;
     }
 
     pub(super) fn has_low_priority(&self) -> bool {
@@ -64,7 +64,7 @@ impl Sandbox {
 
     /// Whether the child ended with no sign of having begun the script, so that another child can run it.
     pub(super) fn ended_while_idle(&self) -> bool {
-        self.disconnected && !self.called && !self.has_low_priority()
+        self.disconnected && self.channel.get_ref().commands == 0 && !self.has_low_priority()
     }
 
     pub(super) fn compile(&mut self, script: &Script) -> Result<(), ScriptError> {
@@ -93,7 +93,8 @@ impl Sandbox {
                 }),
                 _ => return Err(unexpected_frame()),
             };
-            self.called = true;
+            let channel = self.channel.get_mut();
+            channel.commands = (channel.commands + 1).min(MAX_CREDITED_COMMANDS);
             let reply = call(command.collect::<Result<_, _>>()?).ok_or(ScriptError::Aborted)?;
             response = self.exchange(Kind::Result, &reply)?;
         }
@@ -133,6 +134,8 @@ struct Channel {
     checked: Instant,
     /// The child's CPU time at the first check of this script.
     cpu_baseline: Option<Duration>,
+    /// The commands of this script, up to [`MAX_CREDITED_COMMANDS`].
+    commands: u32,
     low_priority: bool,
 }
 
@@ -149,6 +152,7 @@ impl Channel {
             // The CPU time of the start does not count, or a slow processor would replace every new child.
             checked: deadline,
             cpu_baseline: None,
+            commands: 0,
             low_priority: false,
         })
     }
@@ -174,7 +178,11 @@ impl Channel {
             self.low_priority = true;
             self.process.lower_priority();
         }
-        if used >= CPU_LIMIT { exceeded("1 s of CPU time") } else { Ok(()) }
+        if used >= CPU_LIMIT + self.commands * CPU_PER_COMMAND {
+            exceeded("1 s of CPU time")
+        } else {
+            Ok(())
+        }
     }
 
     fn transfer(&mut self, mut attempt: impl FnMut(&mut Self) -> io::Result<usize>) -> io::Result<usize> {

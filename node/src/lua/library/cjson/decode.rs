@@ -1,39 +1,18 @@
-//! `cjson.encode` and `cjson.decode`, with the default settings of Redis. Strings are bytes, and need not be UTF-8.
+//! `cjson.decode`.
 
 use mlua::{Error, Lua, Result, Table, Value};
 
-use super::{convert::number, frame::MAX_BYTES};
+use super::{encode::ESCAPES, settings::JsonSettings};
+use crate::lua::library::native::{Arguments, MAX_NESTING};
 
-const MAX_DEPTH: usize = 1000;
-/// Bytes with a short escape, and its letter.
-const ESCAPES: [(u8, u8); 8] = [
-    (b'"', b'"'),
-    (b'\\', b'\\'),
-    (b'/', b'/'),
-    (8, b'b'),
-    (9, b't'),
-    (10, b'n'),
-    (12, b'f'),
-    (13, b'r'),
-];
-
-pub(super) fn encode(lua: &Lua, arguments: &[Value]) -> Result<Value> {
-    let [value] = arguments else {
-        return Err(Error::runtime("bad argument #1 to 'encode' (expected 1 argument)"));
-    };
-    let mut encoder = Encoder { lua, out: Vec::new() };
-    encoder.value(value, 1)?;
-    lua.create_string(encoder.out).map(Value::String)
-}
-
-pub(super) fn decode(lua: &Lua, arguments: &[Value]) -> Result<Value> {
-    let [value] = arguments else {
-        return Err(Error::runtime("bad argument #1 to 'decode' (expected 1 argument)"));
-    };
-    let wrong_type = || Error::runtime(format!("bad argument #1 to 'decode' (string expected, got {})", value.type_name()));
-    let text = lua.coerce_string(value.clone())?.ok_or_else(wrong_type)?.as_bytes();
+pub(super) fn decode(arguments: &Arguments, settings: JsonSettings) -> Result<Value> {
+    let text = arguments.string(1)?.as_bytes();
+    if matches!(*text, [0, _, ..] | [_, 0, ..]) {
+        return Err(Error::runtime("JSON parser does not support UTF-16 or UTF-32"));
+    }
     let mut decoder = Decoder {
-        lua,
+        lua: arguments.lua,
+        settings,
         rest: &text,
         length: text.len(),
     };
@@ -45,97 +24,9 @@ pub(super) fn decode(lua: &Lua, arguments: &[Value]) -> Result<Value> {
     }
 }
 
-struct Encoder<'a> {
-    lua: &'a Lua,
-    out: Vec<u8>,
-}
-
-impl Encoder<'_> {
-    fn push(&mut self, bytes: &[u8]) -> Result<()> {
-        if self.out.len() + bytes.len() > MAX_BYTES {
-            return Err(Error::MemoryError(String::new()));
-        }
-        self.out.extend_from_slice(bytes);
-        Ok(())
-    }
-
-    fn value(&mut self, value: &Value, depth: usize) -> Result<()> {
-        match value {
-            Value::Nil | Value::LightUserData(_) => self.push(b"null"),
-            Value::Boolean(value) => self.push(if *value { b"true" } else { b"false" }),
-            Value::Number(number) if !number.is_finite() => Err(cannot_encode(value, "must not be NaN or Inf")),
-            Value::String(text) => self.string(&text.as_bytes()),
-            Value::Table(_) if depth > MAX_DEPTH => Err(Error::runtime(format!("Cannot serialise, excessive nesting ({depth})"))),
-            Value::Table(table) => self.table(table, depth + 1),
-            // Lua and cjson both print 14 significant digits of a number.
-            _ => self.push(
-                &self
-                    .lua
-                    .coerce_string(value.clone())?
-                    .ok_or_else(|| cannot_encode(value, "type not supported"))?
-                    .as_bytes(),
-            ),
-        }
-    }
-
-    fn string(&mut self, text: &[u8]) -> Result<()> {
-        self.push(b"\"")?;
-        for &byte in text {
-            match ESCAPES.iter().find(|(escaped, _)| *escaped == byte) {
-                Some(&(_, letter)) => self.push(&[b'\\', letter])?,
-                None if byte.is_ascii_control() => self.push(format!("\\u{byte:04x}").as_bytes())?,
-                None => self.push(&[byte])?,
-            }
-        }
-        self.push(b"\"")
-    }
-
-    fn table(&mut self, table: &Table, depth: usize) -> Result<()> {
-        if let Some(length) = array_length(table)? {
-            for index in 1..=length {
-                self.push(if index == 1 { b"[" } else { b"," })?;
-                self.value(&table.raw_get(index)?, depth)?;
-            }
-            return self.push(b"]");
-        }
-        self.push(b"{")?;
-        for (index, pair) in table.pairs::<Value, Value>().enumerate() {
-            let (key, value) = pair?;
-            let name = self.lua.coerce_string(key.clone())?;
-            self.push(if index == 0 { b"" } else { b"," })?;
-            self.string(
-                &name
-                    .ok_or_else(|| cannot_encode(&key, "table key must be a number or string"))?
-                    .as_bytes(),
-            )?;
-            self.push(b":")?;
-            self.value(&value, depth)?;
-        }
-        self.push(b"}")
-    }
-}
-
-/// Returns the highest key if the table is not empty and all its keys are positive integers.
-fn array_length(table: &Table) -> Result<Option<usize>> {
-    let (mut length, mut count) = (0, 0);
-    for pair in table.pairs::<Value, Value>() {
-        let Some(index) = number(&pair?.0).filter(|index| *index >= 1.0 && index.fract() == 0.0) else {
-            return Ok(None);
-        };
-        (length, count) = (length.max(index as usize), count + 1);
-    }
-    if length > 10 && length > 2 * count {
-        return Err(Error::runtime("Cannot serialise table: excessively sparse array"));
-    }
-    Ok((length > 0).then_some(length))
-}
-
-fn cannot_encode(value: &Value, reason: &str) -> Error {
-    Error::runtime(format!("Cannot serialise {}: {reason}", value.type_name()))
-}
-
 struct Decoder<'a> {
     lua: &'a Lua,
+    settings: JsonSettings,
     rest: &'a [u8],
     length: usize,
 }
@@ -152,8 +43,10 @@ enum Scalar {
 
 impl Decoder<'_> {
     fn peek(&mut self) -> Option<u8> {
-        self.rest = self.rest.trim_ascii_start();
-        self.rest.first().copied()
+        while let [b' ' | b'\t' | b'\n' | b'\r', rest @ ..] = self.rest {
+            self.rest = rest;
+        }
+        self.rest.first().copied().filter(|byte| *byte != 0)
     }
 
     fn skip(&mut self, token: &[u8]) -> bool {
@@ -179,7 +72,7 @@ impl Decoder<'_> {
     }
 
     fn value(&mut self, depth: usize) -> Result<Value> {
-        if depth > MAX_DEPTH && matches!(self.peek(), Some(b'[' | b'{')) {
+        if depth > self.settings.decode_max_depth.min(MAX_NESTING) && matches!(self.peek(), Some(b'[' | b'{')) {
             return Err(Error::runtime(format!(
                 "Found too many nested data structures ({depth}) at character {}",
                 self.position()
@@ -242,19 +135,29 @@ impl Decoder<'_> {
             _ if self.skip(b"null") => Ok(Scalar::Null),
             _ if self.skip(b"true") => Ok(Scalar::Boolean(true)),
             _ if self.skip(b"false") => Ok(Scalar::Boolean(false)),
-            b'0'..=b'9' | b'-' | b'+' => self.number().ok_or("invalid number"),
+            b'0'..=b'9' | b'-' => self.number().ok_or("invalid number"),
+            b'+' if self.settings.decode_invalid_numbers => self.number().ok_or("invalid number"),
             b'i' | b'I' | b'n' | b'N' => self.number().ok_or("invalid token"),
             _ => Err("invalid token"),
         }
     }
 
+    /// Reads the longest prefix that C's `strtod` accepts.
     fn number(&mut self) -> Option<Scalar> {
-        let text = self
-            .rest
-            .split(|byte| !byte.is_ascii_alphanumeric() && !b"+-.".contains(byte))
-            .next()?;
-        let number = str::from_utf8(text).ok()?.parse().ok()?;
-        self.rest = self.rest.get(text.len()..)?;
+        let unsigned = skip_sign(self.rest);
+        let is_invalid = matches!(unsigned, [b'0', b'x' | b'X' | b'0'..=b'9', ..] | [b'i' | b'I' | b'n' | b'N', ..]);
+        if is_invalid && !self.settings.decode_invalid_numbers {
+            return None;
+        }
+        let rest = skip_numeral(unsigned, "e", u8::is_ascii_digit);
+        let rest = skip_word(unsigned, "0x")
+            .and_then(|digits| skip_numeral(digits, "p", u8::is_ascii_hexdigit))
+            .or(rest);
+        let rest = rest.or_else(|| ["infinity", "inf", "nan"].into_iter().find_map(|word| skip_word(unsigned, word)))?;
+        let text = str::from_utf8(self.rest.get(..self.rest.len() - rest.len())?).ok()?;
+        // Only Lua parses hexadecimal numbers.
+        let number = text.parse().ok().or_else(|| self.lua.convert(text).ok())?;
+        self.rest = rest;
         Some(Scalar::Number(number))
     }
 
@@ -273,6 +176,7 @@ impl Decoder<'_> {
                     text.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());
                     rest
                 }
+                [b'\\'] => return Err("invalid escape code"),
                 [b'\\', letter, rest @ ..] => {
                     text.push(ESCAPES.iter().find(|(_, known)| known == letter).ok_or("invalid escape code")?.0);
                     rest
@@ -284,6 +188,33 @@ impl Decoder<'_> {
             };
         }
     }
+}
+
+fn skip_sign(text: &[u8]) -> &[u8] {
+    if let [b'+' | b'-', rest @ ..] = text { rest } else { text }
+}
+
+fn skip_word<'a>(text: &'a [u8], word: &str) -> Option<&'a [u8]> {
+    let (start, rest) = text.split_at_checked(word.len())?;
+    start.eq_ignore_ascii_case(word.as_bytes()).then_some(rest)
+}
+
+/// Skips one digit or more.
+fn skip_digits(text: &[u8], is_digit: fn(&u8) -> bool) -> Option<&[u8]> {
+    let count = text.iter().take_while(|byte| is_digit(byte)).count();
+    text.get(count..).filter(|_| count > 0)
+}
+
+/// Skips digits with an optional point and exponent.
+fn skip_numeral<'a>(text: &'a [u8], exponent: &str, is_digit: fn(&u8) -> bool) -> Option<&'a [u8]> {
+    let rest = match skip_digits(text, is_digit) {
+        Some([b'.', fraction @ ..]) => skip_digits(fraction, is_digit).unwrap_or(fraction),
+        Some(rest) => rest,
+        None => skip_digits(text.strip_prefix(b".")?, is_digit)?,
+    };
+    skip_word(rest, exponent)
+        .and_then(|power| skip_digits(skip_sign(power), u8::is_ascii_digit))
+        .or(Some(rest))
 }
 
 /// Decodes one `\uXXXX`, or two for a surrogate pair, and returns the remaining text.

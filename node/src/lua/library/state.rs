@@ -1,0 +1,31 @@
+//! The settings that last for one script.
+
+use std::{cell::Cell, rc::Rc};
+
+use kvfleet_redis::reply::Protocol;
+
+use super::cjson::settings::JsonSettings;
+
+/// What a script can change through native functions.
+pub(crate) struct ScriptState {
+    pub(crate) protocol: Cell<Protocol>,
+    /// `None` until the script seeds or uses the generator.
+    pub(super) rng: Cell<Option<u64>>,
+    pub(super) json: Rc<Cell<JsonSettings>>,
+}
+
+impl ScriptState {
+    pub(crate) fn new() -> Self {
+        Self {
+            protocol: Cell::new(Protocol::Resp2),
+            rng: Cell::default(),
+            json: Rc::default(),
+        }
+    }
+
+    pub(crate) fn reset(&self) {
+        self.protocol.set(Protocol::Resp2);
+        self.rng.set(None);
+        self.json.set(JsonSettings::default());
+    }
+}

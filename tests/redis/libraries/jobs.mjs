@@ -3,6 +3,7 @@ import { deepStrictEqual as equal, ok } from "node:assert";
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import KeyvRedis from "@keyv/redis";
+import Queue from "bull";
 import { RedisStore as SessionStore } from "connect-redis";
 import express from "express";
 import { rateLimit } from "express-rate-limit";
@@ -79,6 +80,25 @@ const jobs = {
     equal(responses.map((response) => response.status).sort(), times(25, (index) => (index < 10 ? 200 : 429)));
     await store.resetKey("127.0.0.1");
     equal((await get("/")).headers.get("x-ratelimit-remaining"), "9");
+  },
+
+  async bull() {
+    const queue = new Queue("doubles", url).on("error", (error) => {
+      throw error;
+    });
+    const added = await queue.addBulk(times(20, (number) => ({ data: { number } })));
+    added.push(await queue.add({ number: 20 }, { priority: 1 }), await queue.add({ number: 21 }, { delay: 300 }));
+    added.push(await queue.add({ number: 22, failures: 1 }, { attempts: 2, backoff: 100 }));
+    const failing = await queue.add({ failures: 1 });
+    queue.process(3, async ({ data, attemptsMade }) => {
+      if (attemptsMade < data.failures) throw new Error("planned");
+      return 2 * data.number;
+    });
+    for (const job of added) equal(await job.finished(), 2 * job.data.number);
+    equal(await failing.finished().catch((error) => error.message), "planned");
+    equal(await queue.getJobCounts(), { waiting: 0, active: 0, completed: 23, failed: 1, delayed: 0, paused: 0 });
+    await queue.obliterate();
+    equal(await queue.getCompletedCount(), 0);
   },
 
   async write() {

@@ -1,4 +1,4 @@
-"""Runs unchanged Redis libraries from PyPI, npm, Go and Maven. Each language has one program here, with a job for each library.
+"""Runs unchanged Redis libraries from PyPI, npm, Go, Maven and Debian. Each language has one program here, with a job for each library.
 
 The job `write` sets the keys 0, 1, 2 and so on with the client's default settings. It prints `ok KEY UNIX_MS` or `error MESSAGE` for each.
 """
@@ -19,9 +19,10 @@ from kvfleet import Client
 
 JOBS = {
     "python": ["flask-session", "flask-limiter", "django", "django-redis", "redis-py-lock", "celery"],
-    "node": ["connect-redis", "keyv", "rate-limiter-flexible", "express-rate-limit"],
+    "node": ["connect-redis", "keyv", "rate-limiter-flexible", "express-rate-limit", "bull"],
     "go": ["redsync"],
     "java": ["spring-cache", "spring-template", "spring-session"],
+    "ruby": ["sidekiq"],
 }
 INSTALL = {
     "python": [[sys.executable, "-m", "venv", "."], ["bin/pip", "install", "--quiet", "--no-compile", "-r", "requirements.txt"]],
@@ -31,8 +32,15 @@ INSTALL = {
         ["mvn", "--batch-mode", "--quiet", "dependency:copy-dependencies", "-DoutputDirectory=lib"],
         ["javac", "-encoding", "UTF-8", "-cp", "lib/*", "Jobs.java"],
     ],
+    "ruby": [],
 }
-RUN = {"python": ["bin/python", "jobs.py"], "node": ["node", "jobs.mjs"], "go": ["./jobs"], "java": ["java", "-cp", ".:lib/*", "Jobs"]}
+RUN = {
+    "python": ["bin/python", "jobs.py"],
+    "node": ["node", "jobs.mjs"],
+    "go": ["./jobs"],
+    "java": ["java", "-cp", ".:lib/*", "Jobs"],
+    "ruby": ["ruby", "jobs.rb"],
+}
 MAX_GAP_MS = 3000
 
 

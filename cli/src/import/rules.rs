@@ -161,9 +161,10 @@ impl Rules {
         if original.is_empty() || key.contains('\0') {
             return Err("a key must not be empty or contain NUL; rename it in the source".to_owned());
         }
-        if key.chars().count() > limit as usize || key.len() > bounds::KEY_LENGTH_MAX as usize {
+        let bytes = bounds::key_bytes(limit);
+        if key.chars().count() > limit as usize || key.len() > bytes as usize {
             let remedy = "shorten it, or raise the Tenant's limits.maxKeyLength";
-            return Err(format!("the key is longer than {limit} characters or 2,048 bytes; {remedy}"));
+            return Err(format!("the key is longer than {limit} characters or {bytes} bytes; {remedy}"));
         }
         if !self.writable_prefixes.is_empty() && !self.writable_prefixes.iter().any(|prefix| key.starts_with(prefix)) {
             let prefixes = self.writable_prefixes.join(", ");

@@ -82,14 +82,15 @@ def test_every_type_reads_back_equal_through_the_redis_port(command, start, tmp_
                 Client("127.0.0.1", redis.port, database) as source,
                 Client("127.0.0.1", group.members[0].redis, database, group.token()) as target,
             ):
-                source.mset({word: word for word in words if word})
+                source.mset({word: word for word in [*words, "long" * 1000]})
                 source.rpush(b"list\xff", *words, *words)
                 source.hset("hash", mapping=dict(zip(words, reversed(words), strict=True)))
                 source.sadd("set", *words)
                 source.sadd("numbers", *range(database, 600))
                 source.zadd("zset", dict(zip(words, scores, strict=True)))
                 source.expire("zset", 3600)
-                assert counts(kv("import", f"{redis.url}/{database}", *flags, "-ojson")) == (14, 0, 0)
+                source.expire("set", 2**31 - 1)
+                assert counts(kv("import", f"{redis.url}/{database}", *flags, "-ojson")) == (16, 0, 0)
                 assert contents(target) == contents(source)
 
 
@@ -97,7 +98,6 @@ def test_unsupported_keys_stop_it_before_the_first_write(kv, group, start):
     redis = start()
     refused = {
         "stream": (("XGROUP CREATE", "readers", "$", "MKSTREAM"), "type stream"),
-        "": (("SET", 1), "must not be empty"),
         "large set": (("SADD", "x" * (9 << 20)), "maxValueSize"),
         "large zset": (("ZADD", 1, "x" * (2 << 20)), "maxValueSize"),
         "large when escaped": (("RPUSH", b"\xff" * (400 << 10)), "maxValueSize"),
@@ -106,7 +106,7 @@ def test_unsupported_keys_stop_it_before_the_first_write(kv, group, start):
         "long": (("RPUSH", *range(10_001)), "maxListLength"),
     }
     redis(("SET", "good", 1), *((*name.split(), key, *rest) for key, ((name, *rest), _) in refused.items()))
-    assert counts(kv("import", redis.url, "-ojson", code=2)) == (0, 0, 8)
+    assert counts(kv("import", redis.url, "-ojson", code=2)) == (0, 0, 7)
     assert values(group) == {}
     details = {line["key"]: line["detail"] for line in kv("import", redis.url, "--skip-invalid", "-ojson").json_lines()[:-1]}
     assert {key: refused[key][1] in detail for key, detail in details.items()} == dict.fromkeys(refused, True)

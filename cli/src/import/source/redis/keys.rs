@@ -153,7 +153,8 @@ fn read_values(session: &mut Session<'_>, keys: &[(Key, Type)], sink: &mut Sink)
     for ((key, kind), (parts, ttl_ms)) in keys.iter().zip(values) {
         let expires = |ttl: &Value| matches!(ttl, Value::Int(0..));
         let has_field_ttl = *kind == Type::Hash && matches!(field_ttls.next(), Some(Value::Array(ttls)) if ttls.iter().any(expires));
-        let expiry = u64::try_from(ttl_ms).map_or(Expiry::Never, Expiry::For);
+        // The Redis port shortens a far expiry in the same way.
+        let expiry = u64::try_from(ttl_ms).map_or(Expiry::Never, |ms| Expiry::For(ms.min(bounds::TTL_MAX_MS)));
         match parts {
             None => key.refuse(CHANGED, sink)?,
             // Redis deletes a collection with its last element.

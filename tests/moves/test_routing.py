@@ -287,6 +287,13 @@ def test_redis_connections_close_and_find_the_tenant_again(shards, tenant):
     assert [connect(tenant.through(shard))("INCR a") for shard in shards] == [":2", ":3", ":4"]
 
 
+def test_empty_and_longest_redis_keys_move(shards, tenant):
+    keys = ["", "\1" * 8192]
+    assert connect(tenant).pipeline(*(["RPUSH", key, "v"] for key in keys)) == [":1", ":1"]
+    shards.move(tenant.name, 1)
+    assert connect(tenant).pipeline(*(["RPUSH", key, "w"] for key in keys)) == [":2", ":2"]
+
+
 def test_rest_of_a_redis_pipeline_gets_errors_before_the_close(shards, tenant):
     wire = connect(tenant)
     assert wire.pipeline("INCR a", "INCR a") == [":1", ":2"]

@@ -40,6 +40,8 @@ impl Level {
     pub const CLAIMS: Level = Level(kvfleet_api::access::LEVEL_CLAIMS);
     /// `Ttl::At`, for the expiry times of the Redis port.
     pub const EXACT_EXPIRY: Level = Level(7);
+    /// Keys of more than 2,048 bytes.
+    pub const LONG_KEYS: Level = Level(kvfleet_api::tenant::LEVEL_LONG_KEYS);
     /// Moves of tenants between shards.
     pub const MOVES: Level = Level(kvfleet_api::moves::LEVEL_MOVES);
     /// A stage notices a missing load.

@@ -248,6 +248,27 @@ mod tests {
     }
 
     #[test]
+    fn redis_port_raises_the_unset_limits_once_all_members_accept_them() {
+        let limits = |own: &str, cluster: &str, levels: &[(u32, Option<u32>)]| {
+            let mut cluster = crate::tenant::fixtures::cluster(cluster);
+            let shard = |(level, supported)| serde_json::json!({"index": 0, "level": level, "supportedLevel": supported});
+            cluster.status.get_or_insert_default().shards = serde_json::from_value(levels.iter().copied().map(shard).collect()).unwrap();
+            let limits = resolve(&spec(own), &super::tenancy(&cluster)).unwrap();
+            (limits.max_key_length, limits.max_batch_operations, limits.max_batch_size >> 20)
+        };
+        let redis = "redis: {enabled: true}";
+        assert_eq!(limits("", "", &[(8, None)]), (512, 1_000, 4));
+        assert_eq!(limits("", redis, &[(8, None), (7, None)]), (512, 1_000, 4));
+        assert_eq!(limits("", redis, &[(7, Some(8))]), (512, 1_000, 4));
+        assert_eq!(limits("", redis, &[(8, None), (1, Some(8))]), (8_192, 10_000, 16));
+        let tenancy = "tenancy: {defaults: {limits: {maxBatchSize: 2Mi}}, ceilings: {limits: {maxKeyLength: 600}}}";
+        assert_eq!(
+            limits("limits: {maxBatchOperations: 1000}", &format!("{redis}, {tenancy}"), &[(8, None)]),
+            (600, 1_000, 2)
+        );
+    }
+
+    #[test]
     fn tenant_fields_override_cluster_and_built_in_defaults() {
         let limits = resolve(
             &spec("quota: {storage: 2Gi}, limits: {maxKeyLength: 32}, ttl: {max: 2h}, access: ReadOnly, eviction: LeastRecentlyUsed"),

@@ -13,7 +13,7 @@ use super::{
 use crate::{
     peer::{Lane, PeerAddress, RpcMethod},
     raft::{
-        Barrier, Group, NotFullyApplied, ReadError,
+        Barrier, ForwardCost, Group, NotFullyApplied, ProposeError, ReadError,
         engine::{
             encoding::RpcBody,
             types::{Types, log_id, vote},
@@ -106,6 +106,19 @@ async fn local_read_includes_all_writes_older_than_its_age() {
         assert!(reads_with_age > 50, "member {idx} reported its age only {reads_with_age} times");
     }
     assert!(behind > 0, "no read was ever behind: any age would have passed");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn write_for_another_term_is_neither_proposed_nor_forwarded() {
+    let (cluster, leader, others) = TestCluster::with_leader().await;
+    for member in [leader, others[0]] {
+        let cost = ForwardCost {
+            only_in_term: Some(0),
+            ..ForwardCost::default()
+        };
+        let result = cluster.group(member).propose_with_cost(put("k", "v"), cost, deadline()).await;
+        assert!(matches!(result, Err(ProposeError::NoLeader { .. })), "{result:?}");
+    }
 }
 
 /// A leader that has been deposed without noticing serves lease reads only until its lease expires, and no quorum reads.

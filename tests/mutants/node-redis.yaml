@@ -1,8 +1,8 @@
 name: a-redis-key-is-not-admitted
 proves: every key of a command or script passes the rules
 file: node/src/redis/keyspace.rs
-find: "self.abort.on(verbs.iter().try_for_each(admit))"
-replace: "self.abort.on(verbs.iter().skip(2).try_for_each(admit))"
+find: "verbs.iter().try_for_each(admit)"
+replace: "verbs.iter().skip(2).try_for_each(admit)"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis, -k, rules_cover]
 ---
@@ -41,8 +41,8 @@ check: [dev/pytest, tests/redis, -k, concurrent_increments]
 name: a-redis-round-reads-without-a-barrier
 proves: a round without changes is confirmed by a quorum
 file: node/src/redis/executor.rs
-find: "!is_checked && !is_confirmed"
-replace: "!is_checked && !is_confirmed && only_reads"
+find: "self.round(point, Basis::LatestView)"
+replace: "self.round(point, if may_write { Basis::Barrier } else { Basis::LatestView })"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis, -k, without_a_quorum]
 ---
@@ -57,24 +57,24 @@ check: [dev/pytest, tests/redis, -k, without_a_quorum]
 name: a-failed-unit-keeps-its-changes
 proves: a command or transaction that a limit stops applies nothing
 file: node/src/redis/round.rs
-find: "self.overlay.has_unit_written()"
-replace: "self.overlay.has_unit_written() && self.units == 0"
+find: "round.overlay.has_unit_written()"
+replace: "(round.overlay.has_unit_written() && round.units == 0)"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis, -k, a_limit_fails]
 ---
 name: a-failed-unit-publishes
 proves: a refused transaction sends no message
 file: node/src/redis/round.rs
-find: "self.effects.truncate(effects)"
-replace: "self.effects.reserve(effects)"
+find: "round.effects.truncate(effects)"
+replace: "round.effects.reserve(effects)"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis, -k, messages_are_sent]
 ---
 name: an-outdated-collection-is-served
 proves: a decoded collection is used only for its revision
 file: node/src/redis/overlay.rs
-find: "Some(*cached) == version"
-replace: "Some(*cached) <= version"
+find: "Some(cached.version) == version"
+replace: "Some(cached.version) <= version"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis, -k, keep_their_attributes]
 ---
@@ -121,7 +121,7 @@ check: [dev/pytest, tests/redis/test_records.py, -k, watch_sees]
 name: a-later-blocked-pop-is-woken-first
 proves: blocked pops are served in order of arrival
 file: node/src/redis/blocked.rs
-find: "|blocked| blocked.ticket)"
-replace: "|blocked| u64::MAX - blocked.ticket)"
+find: ".flatten().copied()"
+replace: ".flatten().rev().copied()"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis, -k, after_a_slow_push]

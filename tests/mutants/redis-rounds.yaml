@@ -1,0 +1,132 @@
+name: a-scan-commits-without-a-barrier
+proves: a write checks no range, so a round that scans needs a barrier
+file: node/src/redis/decision.rs
+find: "run.has_changes && !run.has_scanned"
+replace: "run.has_changes || run.has_scanned"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "redis::decision"]
+---
+name: a-round-reports-an-unrecorded-expiry
+proves: a key that a command has seen expired never returns
+file: node/src/redis/decision.rs
+find: "if run.has_unrecorded_expiry"
+replace: "if run.has_unrecorded_expiry && is_checked"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "redis::decision"]
+---
+name: a-deposed-leader-publishes
+proves: a result that depends on the executor's memory comes only from the leader
+file: node/src/redis/decision.rs
+find: "Some(term) != own_term"
+replace: "Some(term) < own_term"
+prepare: [[dev/cargo, build, --bin, kvnode]]
+check: [dev/pytest, tests/redis, -x, -k, a_leader_change]
+---
+name: a-deposed-leader-answers-a-subscriber
+proves: a reply to a subscriber is confirmed by a quorum
+file: node/src/redis/session.rs
+find: "Ok(reply) if self.subscriptions.is_some()"
+replace: "Ok(reply) if name.is_empty()"
+prepare: [[dev/cargo, build, --bin, kvnode]]
+check: [dev/pytest, tests/redis, -x, -k, a_leader_change]
+---
+name: a-deposed-leader-ends-a-pop
+proves: the timeout of a pop is confirmed by a quorum
+file: node/src/redis/blocked.rs
+find: "Unit::Confirm(unit.name(), Reply::NilArray)"
+replace: "Unit::Done(unit.name(), Ok(Reply::NilArray))"
+prepare: [[dev/cargo, build, --bin, kvnode]]
+check: [dev/pytest, tests/redis, -x, -k, a_leader_change]
+---
+name: a-write-outlives-its-term
+proves: a write that is bound to a term is not forwarded to the next leader
+file: node/core/src/raft/write/propose.rs
+find: "current.own_term() != Some(term)"
+replace: "current.own_term() == Some(term)"
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "write_for_another_term"]
+---
+name: a-command-overtakes-a-blocked-pop
+proves: blocked pops are served after each unit
+file: node/src/redis/round.rs
+find: "                self.serve_ready_lists();\n"
+replace: ""
+prepare: [[dev/cargo, build, --bin, kvnode]]
+check: [dev/pytest, tests/redis, -x, -k, cannot_take_the_element]
+---
+name: a-command-takes-a-rest-push
+proves: blocked pops get an element from REST before any command
+file: node/src/redis/round.rs
+find: "if !overtaken.is_empty()"
+replace: "if overtaken.len() > 9"
+prepare: [[dev/cargo, build, --bin, kvnode]]
+check: [dev/pytest, tests/redis, -x, -k, cannot_take_the_element]
+---
+name: a-served-pop-takes-from-another-list
+proves: a blocked pop takes only from the list that is being served
+file: node/src/redis/round.rs
+find: "narrowed.as_ref().unwrap_or(unit)"
+replace: "narrowed.map_or(unit, |_| unit)"
+prepare: [[dev/cargo, build, --bin, kvnode]]
+check: [dev/pytest, tests/redis, -x, -k, order_of_their_creation]
+---
+name: a-reply-overtakes-a-message
+proves: a subscriber's replies keep their place among its messages
+file: node/src/redis/round.rs
+find: "self.round.effects.extend(job.mailbox.clone().map(Effect::MarkReply));"
+replace: "self.round.effects.splice(..0, job.mailbox.clone().map(Effect::MarkReply));"
+prepare: [[dev/cargo, build, --bin, kvnode]]
+check: [dev/pytest, tests/redis, -x, -k, "every_reply and kvnode"]
+---
+name: scripts-share-a-microsecond
+proves: each reading of the clock is later than the previous one
+file: node/src/redis/keyspace.rs
+find: "self.overlay.clock_us().max(self.state.last_clock_us + 1)"
+replace: "self.overlay.clock_us().min(self.overlay.now_ms * 1_000)"
+prepare: [[dev/cargo, build, --bin, kvnode]]
+check: [dev/pytest, tests/redis, -x, -k, sliding_window]
+---
+name: a-key-outlives-the-clock
+proves: a round ends before TIME passes the expiry of one of its keys
+file: node/src/redis/overlay.rs
+find: " && at_ms < self.next_expiry_ms"
+replace: ""
+prepare: [[dev/cargo, build, --bin, kvnode]]
+check: [dev/pytest, tests/redis, -x, -k, once_time_has_passed]
+---
+name: a-get-sees-half-a-flush
+proves: no GET bypasses the executor during a flush
+file: node/src/redis/executor.rs
+find: "let _closed = self.shared.direct_reads.close();"
+replace: ""
+prepare: [[dev/cargo, build, --bin, kvnode]]
+check: [dev/pytest, tests/redis, -x, -k, part_of_a_flush]
+---
+name: a-loaded-script-is-evicted
+proves: only the scripts of EVAL are evicted
+file: node/src/redis/scripts.rs
+find: "if let Some(memory) = memory"
+replace: "if let Some(memory) = memory.filter(|_| sha.is_empty())"
+prepare: [[dev/cargo, build, --bin, kvnode]]
+check: [dev/pytest, tests/redis, -x, -k, scripts_of_eval]
+---
+name: a-change-respells-other-elements
+proves: an element that REST wrote keeps its text
+file: node/src/redis/overlay.rs
+find: "(Some(cached.value), cached.spelling)"
+replace: "(Some(cached.value), cached.spelling.and(None))"
+prepare: [[dev/cargo, build, --bin, kvnode]]
+check: [dev/pytest, tests/redis, -x, -k, elements_of_rest]
+---
+name: a-long-key-aliases-its-start
+proves: a key that is too long names no stored key
+file: node/src/redis/keyspace.rs
+find: "..=bounds::LONG_KEY"
+replace: "..bounds::LONG_KEY"
+prepare: [[dev/cargo, build, --bin, kvnode]]
+check: [dev/pytest, tests/redis, -x, -k, cannot_exist]
+---
+name: a-long-key-is-written-at-level-7
+proves: no member of an earlier release gets an operation that it would refuse
+file: node/state/src/state/operation.rs
+find: "=> Level::LONG_KEYS"
+replace: "=> Level::FIRST"
+prepare: [[dev/cargo, build, --bin, kvnode]]
+check: [dev/pytest, tests/redis, -x, -k, long_key_waits]

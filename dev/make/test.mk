@@ -20,7 +20,7 @@ test: ## run the script, unit, process, model, backup, client and command-line t
 test-all: ## run the checks of CI with SIZE=full, and the interoperability, fuzz, browser, image, installation and e2e tests
 	@$(MAKE) SIZE=full all-suites
 all-suites:
-	@dev/preflight rust python verify interop fuzz faults api browser maven cluster disk=25
+	@dev/preflight rust python verify interop fuzz faults api browser maven sidekiq cluster disk=25
 	@dev/steps cluster-downloads
 	@dev/steps --keep-going verify test test-redis-compared test-interop test-compat-clients test-compat-members fuzz test-simulation faults upgrade integration \
 	  test-cli-servers test-redis-libraries test-optimized
@@ -123,7 +123,7 @@ test-redis-alone: programs
 	dev/pytest tests/redis -m 'not needs_redis'
 test-redis-compared: programs ## run only the tests of the Redis port that need a real Redis
 	dev/pytest tests/redis -m needs_redis
-test-redis-libraries: programs ## test the Redis port with libraries from PyPI, npm, Go and Maven, also during a failover
+test-redis-libraries: programs ## test the Redis port with libraries from PyPI, npm, Go, Maven and Debian, also during a failover
 	dev/pytest tests/redis/libraries
 test-backups: programs ## test ambiguous restores, damaged objects and failing buckets
 	$(call unless_quick,KVFLEET_FLIPS=200 KVFLEET_STALL_SECONDS=60 KVFLEET_INCREMENTS=500000 KVFLEET_TENANTS=1000) dev/pytest tests/backups -k 'not test_clouds' \

@@ -18,6 +18,7 @@ mod jobs;
 mod limits;
 mod moves;
 mod own;
+mod placement;
 mod problem;
 mod progress;
 mod recipients;
@@ -80,8 +81,9 @@ impl Agent {
     async fn completion(&self) -> Result<()> {
         loop {
             tokio::time::sleep(COMPLETION_POLL_INTERVAL).await;
-            let board = self.0.board();
+            let mut board = self.0.board();
             if board.is_complete(self.0.full_due_before()) {
+                board.log_second_copy();
                 return Ok(());
             }
             if let Some(error) = board.persistent_problem() {

@@ -2,6 +2,7 @@
 
 mod chain;
 mod clusters;
+mod copies;
 mod forks;
 mod index;
 mod listing;
@@ -12,6 +13,7 @@ pub(crate) mod tests;
 pub use self::{
     chain::{Chain, Coverage, TenantHistory},
     clusters::{clusters, describe, earlier_clusters, source_cluster, timelines},
+    copies::{Copies, TenantCopy},
     index::{Full, Increment, MAX_POINT_AGE_MS, TenantIndex, TimelineIndex},
     listing::Scope,
     select::Catalog,

@@ -5,7 +5,9 @@
 
 mod attempt;
 mod blocked;
+pub mod keep;
 pub mod manual;
 pub mod pending;
+mod recovery_point;
 mod stage;
 mod steps;

@@ -5,6 +5,7 @@ import itertools
 
 import pytest
 from harness.shards import Shards
+from moves.site import Site
 
 
 @pytest.fixture(scope="session")
@@ -28,3 +29,8 @@ def new_shards(tmp_path):
     numbers = itertools.count()
     with contextlib.ExitStack() as stack:
         yield lambda **options: stack.enter_context(Shards(tmp_path / f"cluster-{next(numbers)}", **options))
+
+
+@pytest.fixture
+def site(new_shards):
+    return Site(new_shards())

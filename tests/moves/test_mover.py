@@ -7,13 +7,13 @@ import os
 import random
 import shutil
 import signal
-import subprocess
 
 import httpx
 import pytest
 from harness.programs import TIMEOUT, free_ports, repeatedly, wait_for
 from harness.shards import Shard, checked
 from moves.stepping import STEPS, stopped_after, stored
+from moves.volumes import rolled_back
 
 
 def load(tenant, records):
@@ -176,21 +176,6 @@ def test_target_that_loses_its_commit_gets_a_new_copy(new_shards):
     assert_settled(shards, tenant, 1, expected)
 
 
-@contextlib.contextmanager
-def rolled_back(shard):
-    """At the end of the block, the shard returns to its volume from the start."""
-    (member,) = shard.members
-    volume, saved = shard.directory / member.name, shard.directory / "saved"
-    member.kill(signal.SIGTERM)
-    subprocess.run(["cp", "-a", "--sparse=always", volume, saved], check=True)
-    shard.resume(member)
-    yield
-    member.kill()
-    shutil.rmtree(volume)
-    saved.rename(volume)
-    shard.resume(member)
-
-
 def test_only_copy_is_kept_whatever_the_source_has_lost(new_shards):
     shards = new_shards()
     for name in ("freeze-lost", "move-lost"):
@@ -204,6 +189,44 @@ def test_only_copy_is_kept_whatever_the_source_has_lost(new_shards):
         for flags in (["--to=1", "--linger=0s"], ["--cancel"]):
             assert "SourceLost" in shards.run_mover(name, *flags, code=1).stderr
     assert shards[1].moves() == stages
+    for name, kept in [("freeze-lost", 1), ("move-lost", 0), ("all-lost", 1)]:
+        shards.run_mover(name, f"--keep={kept}")
+        assert [shard.number for shard in shards.shards if shard.report(name)] == [kept]
+    assert shards[0].moves() == shards[1].moves() == []
+
+
+@pytest.mark.parametrize(("step", "flag"), [("commit", "--to=1"), ("commit", "--cancel"), ("stage", "--to=1"), ("seal", "--keep=0")])
+def test_move_of_a_deleted_tenant_can_be_ended(shards, tenant, step, flag):
+    with stopped_after(step, shards, tenant.name) as mover:
+        checked(shards[0].step(mover.id, tenant.name, "thaw"))
+    shard = shards[shards.shard_of(tenant.name)]
+    uid = shard.report(tenant.name)["config"]["uid"]
+    assert shard.call("DELETE", f"tenants/{tenant.name}", params={"mode": "delete", "uid": uid}).is_success
+    assert "no longer exists" in shards.run_mover(tenant.name, flag).stdout
+    assert moves_of(shards, tenant) == []
+    assert tenant.call("GET", "keys/a").status_code == 401
+
+
+def test_keep_deletes_no_copy_that_may_be_current(shards, tenant):
+    expected = fill(tenant)
+    with stopped_after("seal", shards, tenant.name) as mover:
+        for step, refused in [("leave", [1, 2]), ("commit", [0, 2])]:
+            for shard in refused:
+                assert "does not serve" in shards.run_mover(tenant.name, f"--keep={shard}", code=2).stderr
+            mover.run_until(step)
+        mover.finish()
+    shards.new_tenant(2, tenant.name)
+    assert "not an earlier copy" in shards.run_mover(tenant.name, "--keep=2", code=2).stderr
+    assert "not an earlier copy" in shards.run_mover(tenant.name, "--keep=1", code=2).stderr
+    assert stored(tenant) == expected
+
+
+def test_target_below_the_newest_level_gets_loads_without_numbers(new_shards):
+    shards = new_shards(flags=["--max-level=7"])
+    tenant = shards.new_tenant()
+    expected = fill(tenant)
+    assert "below feature level 8" in shards.move(tenant.name, 1).stderr
+    assert_settled(shards, tenant, 1, expected)
 
 
 def test_outdated_rows_are_not_copied_to_a_shard_with_a_new_log(new_shards):
@@ -214,6 +237,8 @@ def test_outdated_rows_are_not_copied_to_a_shard_with_a_new_log(new_shards):
     restart(shards[2], wipe=True)
     assert "shard 1 has a later copy" in shards.run_mover(tenant.name, "--to=1", "--linger=0s", code=1).stderr
     assert shards[2].report(tenant.name) is None
+    shards.run_mover(tenant.name, "--keep=1")
+    assert_settled(shards, tenant, 1, [])
 
 
 def test_large_copy_outlasts_the_members_that_serve_it(new_shards):

@@ -41,7 +41,7 @@ check: [dev/pytest, tests/moves/test_mover.py, -k, only_copy]
 name: a-mover-finishes-a-lost-commit
 proves: the source keeps its rows unless the target still has the tenant
 file: backup/src/mover/manual.rs
-find: "its data meanwhile.\n            self.advance(&moving).await?;"
+find: "its data meanwhile.\n            self.advance(moving).await?;"
 replace: "its data meanwhile."
 prepare: [[make, programs]]
 check: [dev/pytest, tests/moves/test_mover.py, -k, target_that_loses]
@@ -93,3 +93,81 @@ find: "staged.name.tenant != tenant"
 replace: "staged.name.id == tenant"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/moves/test_mover.py, -k, differs]
+---
+name: a-mover-numbers-no-load
+proves: a target that has lost a load gets a new copy
+file: backup/src/mover/stage.rs
+find: ".await.then_some(0)"
+replace: ".await.then_some(0).filter(|_| false)"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_losses.py, -k, loses_a_load]
+---
+name: a-mover-finishes-before-the-backup
+proves: the source keeps its rows until the repository has the tenant
+file: backup/src/mover/manual.rs
+find: "found == Found::Point"
+replace: "found != Found::NoTenant"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_losses.py, -k, keeps_its_rows]
+---
+name: a-cancellation-deletes-the-only-copy
+proves: the rows of an uncommitted move are not taken for those of a deleted tenant
+file: backup/src/mover/manual.rs
+find: "was_committed && homes.is_empty() && is_committed().await?"
+replace: "was_committed || homes.is_empty()"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_mover.py, -k, cannot_be_cancelled]
+---
+name: keep-deletes-the-current-copy
+proves: only a copy with fewer moves is deleted
+file: backup/src/mover/keep.rs
+find: "other.moves < self.moves"
+replace: "other.moves != self.moves"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_losses.py, -k, ignores_an_outdated]
+---
+name: keep-commits-an-intact-move
+proves: a stage is not committed while its source may have later writes
+file: backup/src/mover/keep.rs
+find: "map(|()| false)"
+replace: "map(|()| true)"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_mover.py, -k, keep_deletes_no]
+---
+name: an-outdated-copy-is-restored
+proves: the copy with more moves counts
+file: backup/src/catalog/copies.rs
+find: "own.moves > other.moves"
+replace: "own.moves < other.moves"
+check: [cargo, test, --locked, -p, kvfleet-backup, --lib, --, copy_with_more_moves]
+---
+name: a-restore-guesses-between-two-copies
+proves: two copies that cannot be compared need a choice
+file: backup/src/catalog/copies.rs
+find: "overlaps && !may_have_moved"
+replace: "overlaps && may_have_moved"
+check: [cargo, test, --locked, -p, kvfleet-backup, --lib, --, copy_with_more_moves]
+---
+name: a-lost-arrival-is-restored-empty
+proves: a tenant that was created again does not hide the loss of a moved one
+file: backup/src/catalog/copies.rs
+find: "(!is_settled).then_some(source)"
+replace: "is_settled.then_some(source)"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_losses.py, -k, lost_before]
+---
+name: a-lost-arrival-counts-as-deleted
+proves: a restore of all tenants includes one that its new shard has lost
+file: backup/src/agent/moves.rs
+find: "if has_left => Fate::Lost"
+replace: "if has_left => Fate::Ended(EndCause::Deleted)"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_losses.py, -k, lost_before]
+---
+name: a-move-hides-an-earlier-loss
+proves: a move after a loss of data does not excuse that loss
+file: backup/src/agent/resume.rs
+find: "previous && !moves::has_moved_after_loss"
+replace: "previous || !moves::has_moved_after_loss"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_losses.py, -k, hide_a_loss]

@@ -74,3 +74,17 @@ file: node/state/src/state/transfers/moves.rs
 find: "if rows.starts_accounts {"
 replace: "if false {"
 check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, accounts_are_those]
+---
+name: a-stage-with-a-gap-is-sealed
+proves: a sealed stage has every load
+file: node/state/src/state/transfers/moves.rs
+find: "number, 1)?"
+replace: "number, 2)?"
+check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, stage_that_lacks]
+---
+name: a-finished-move-is-forgotten
+proves: an agent can tell a missed move from a deletion
+file: node/state/src/state/transfers/moves.rs
+find: ">= Level::FINISHED_MOVES"
+replace: "> Level::FINISHED_MOVES"
+check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, finished_move_is]

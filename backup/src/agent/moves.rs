@@ -7,10 +7,17 @@ use std::{
 };
 
 use futures::{StreamExt, TryStreamExt, future::join_all, stream};
-use kvfleet_api::backup::{Position, ShardListing};
+use kvfleet_api::{
+    backup::{Position, ShardListing},
+    moves::{LEVEL_MOVES, Origin},
+};
 use tokio::time::{sleep, timeout};
 
-use super::{context::Context, session::RETRY_TIMEOUT, summary};
+use super::{
+    context::Context,
+    session::{RETRY_TIMEOUT, Session},
+    summary,
+};
 use crate::{
     catalog::{self, TimelineIndex},
     error::{Error, Result},
@@ -31,6 +38,13 @@ pub(super) struct Locations {
     names: BTreeSet<String>,
     /// The time of each tenant's last move, which may not be committed yet.
     moved_ms: BTreeMap<String, u64>,
+    /// The tenants that have come from another shard, also if they have been restored since.
+    arrived: BTreeSet<String>,
+    /// The highest revisions of the remembered moves. A tenant's revisions grow across its moves.
+    finished: BTreeMap<String, u64>,
+    committed: BTreeMap<String, u64>,
+    /// Whether the members report them. Those of release 0.4.0 do not.
+    lists_past_moves: bool,
     has_departures: bool,
     /// Set if a shard was not read. It then counts with the tenants that its session knows.
     pub(super) error: Option<Error>,
@@ -50,6 +64,8 @@ impl Locations {
     async fn read(&mut self, context: &Context, except: Option<u32>) {
         let topology = context.members.topology();
         self.error = self.error.take().or_else(|| topology.incomplete.clone());
+        let mut reports = topology.members.iter().map(|member| &member.report);
+        self.lists_past_moves = reports.all(|report| report.supported_levels.highest > LEVEL_MOVES);
         let mut listings = Vec::new();
         let numbers: Vec<u32> = topology.shards.iter().copied().filter(|number| Some(*number) != except).collect();
         for number in &numbers {
@@ -71,6 +87,13 @@ impl Locations {
         self.names.extend(listing.served.tenants.iter().map(|tenant| tenant.name.clone()));
         let Some(moves) = &listing.moves else { return };
         self.has_departures |= !moves.left_ms.is_empty();
+        self.arrived.extend(moves.counts.keys().cloned());
+        for (all, own) in [(&mut self.finished, &moves.finished), (&mut self.committed, &moves.committed)] {
+            for (name, revision) in own {
+                let highest = all.entry(name.clone()).or_default();
+                *highest = (*revision).max(*highest);
+            }
+        }
         // A view of the same millisecond may still have had the tenant.
         let departures = moves.left_ms.iter().map(|(name, at_ms)| (name, at_ms.saturating_add(1)));
         for (name, at_ms) in departures.chain(moves.arrived_ms.iter().map(|(name, at_ms)| (name, *at_ms))) {
@@ -92,6 +115,53 @@ impl Locations {
     pub(super) fn move_since(&self, name: &str, position: Position) -> Option<Moment> {
         let time_ms = *self.moved_ms.get(name)?;
         (time_ms > position.time_ms).then_some(Moment { position, time_ms })
+    }
+
+    /// Returns what became of a tenant that left its shard after `position`, and that no session has found since.
+    fn fate(&self, name: &str, position: Position, source: SourceShard) -> Fate {
+        let is_later = |revisions: &BTreeMap<String, u64>| revisions.get(name) > Some(&position.revision);
+        if self.moved_ms.contains_key(name) || self.arrived.contains(name) {
+            return Fate::Exists;
+        }
+        let has_left = is_later(&self.finished) || (source == SourceShard::Removed && self.lists_past_moves);
+        match (is_later(&self.committed), self.is_served(name)) {
+            (true, true) => Fate::Ended(EndCause::Replaced),
+            (false, true) => Fate::Lost,
+            (false, false) if has_left => Fate::Lost,
+            (_, false) => Fate::Ended(EndCause::Deleted),
+        }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SourceShard {
+    Running,
+    Removed,
+}
+
+enum Fate {
+    Exists,
+    Ended(EndCause),
+    /// No shard remembers its arrival.
+    Lost,
+}
+
+/// Whether the shard remembers that the tenant moved away after `position`.
+pub(super) fn has_finished(listing: &ShardListing, name: &str, position: Position) -> bool {
+    listing
+        .moves
+        .as_ref()
+        .is_some_and(|moves| moves.finished.get(name) > Some(&position.revision))
+}
+
+/// Whether the tenant's last move came after the loss that has ended the shard's previous timeline, and so lacks the lost writes. It has
+/// then left the shard's current log, or has been copied to it a second time. `known` is its origin in that timeline.
+pub(super) fn has_moved_after_loss(listing: &ShardListing, name: &str, known: Option<Origin>) -> bool {
+    let Some(moves) = &listing.moves else { return false };
+    let is_served = listing.served.tenants.iter().any(|tenant| tenant.name == name);
+    match is_served {
+        true => moves.arrived_ms.contains_key(name) && known.is_some_and(|known| moves.counts.get(name) == Some(&known.moves)),
+        false => moves.left_ms.contains_key(name) || moves.finished.contains_key(name),
     }
 }
 
@@ -121,6 +191,29 @@ pub(super) async fn mark_arrivals(
     }
     let markers = stream::iter(markers).map(|name| async move { repository.mark(&name).await });
     markers.buffer_unordered(CONCURRENT_MARKERS).try_collect().await
+}
+
+/// Stores the identity of each storage id that lacks one, so that a reader can compare two copies of a tenant.
+pub(super) async fn mark_origins(session: &Session, listing: &ShardListing) -> Result<()> {
+    let (mut markers, mut ids) = (Vec::new(), BTreeSet::new());
+    for tenant in &listing.served.tenants {
+        let key = TenantKey {
+            name: tenant.name.clone(),
+            id: tenant.id,
+        };
+        let origin = listing.details.get(&key.name).and_then(|details| details.origin);
+        let Some(origin) = origin.filter(|origin| *origin != key.implied_origin(session.timeline.shard)) else {
+            continue;
+        };
+        ids.insert(key.id);
+        if !session.progress().origin_ids.contains(&key.id) {
+            markers.push(session.timeline.name(&Object::Origin(key, origin)));
+        }
+    }
+    let markers = stream::iter(markers).map(|name| async move { session.repository.mark(&name).await });
+    markers.buffer_unordered(CONCURRENT_MARKERS).try_collect::<()>().await?;
+    session.progress().origin_ids = ids;
+    Ok(())
 }
 
 /// Reviews the repository at the start, and after moves.
@@ -175,6 +268,10 @@ async fn review(context: &Context, repository: &Repository) -> Result<bool> {
             if is_removed && tenant.end.is_none() {
                 stranded.push((timeline, key.clone(), position));
             }
+            // A tenant that was created again does not continue a move.
+            if tenant.end.is_none() && !tenant.has_arrived() {
+                continue;
+            }
             let last = last_ends.entry(key.name.clone()).or_insert(None);
             let end_ms = tenant.end.map_or(u64::MAX, |(_, end)| end.time_ms);
             *last = Some((end_ms, tenant.end, timeline, key)).max(last.take());
@@ -200,15 +297,22 @@ async fn review(context: &Context, repository: &Repository) -> Result<bool> {
         }
     }
     for last in last_ends.into_values() {
-        if let Some((_, Some((_, end)), timeline, key)) = last
-            && !locations.exists(&key.name)
-        {
-            let time_ms = end.time_ms + 1;
-            mark_end(repository, timeline, &key, EndCause::Deleted, Moment { time_ms, ..end }).await?;
-            tracing::warn!(
-                "no shard has the tenant {}, so it counts as deleted; if it exists, add its shard to --member",
-                key.name
-            );
+        let Some((_, Some((_, end)), timeline, key)) = last else { continue };
+        let name = &key.name;
+        let source = match context.members.topology().shards.contains(&timeline.shard) {
+            true => SourceShard::Running,
+            false => SourceShard::Removed,
+        };
+        match locations.fate(name, end.position, source) {
+            Fate::Exists => {}
+            Fate::Lost => tracing::warn!("the tenant {name} has moved, but no shard remembers its arrival; it may need a restore"),
+            Fate::Ended(cause) => {
+                let time_ms = end.time_ms + 1;
+                mark_end(repository, timeline, &key, cause, Moment { time_ms, ..end }).await?;
+                if cause == EndCause::Deleted {
+                    tracing::warn!("no shard has the tenant {name}, so it counts as deleted; if it exists, add its shard to --member");
+                }
+            }
         }
     }
     Ok(!locations.has_departures)

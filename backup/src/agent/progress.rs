@@ -52,6 +52,10 @@ pub(super) struct ShardProgress {
     pub(super) tenants: BTreeMap<u32, TenantProgress>,
     /// The storage ids that had moved away when the session started. Only a shard with a new log has one of them.
     pub(super) moved_ids: BTreeSet<u32>,
+    /// The storage ids whose origin is stored.
+    pub(super) origin_ids: BTreeSet<u32>,
+    /// The tenants that had left their rows on the shard at the last listing.
+    pub(super) left: Vec<String>,
     pub(super) increment_problem: Problem,
     pub(super) fingerprint_problem: Problem,
     pub(super) audit_problem: Problem,

@@ -7,7 +7,7 @@ use std::{
 };
 
 use futures::{StreamExt, TryStreamExt, stream};
-use kvfleet_api::backup::Position;
+use kvfleet_api::{backup::Position, moves::Origin};
 
 use super::{
     context::Context,
@@ -56,6 +56,7 @@ pub(super) async fn resume(context: &Arc<Context>, repository: &Repository, shar
     let progress = ShardProgress {
         position,
         moved_ids: mem::take(&mut summary.moved_ids),
+        origin_ids: mem::take(&mut summary.origin_ids),
         unscrubbed: mem::take(&mut summary.sample),
         damage_markers: mem::take(&mut summary.damage_markers),
         clock_offset_ms: summary.clock_offset_ms,
@@ -180,9 +181,10 @@ pub(super) async fn start(
     let (mut ends, previous) = (Vec::new(), older.iter().rfind(|other| other.writer == timeline.writer));
     for (other, (position, keys)) in older.iter().zip(unended) {
         let time_ms = listing.read_at_ms;
-        for key in keys {
+        for (key, origin) in keys {
+            let is_complete = Some(other) == previous && !moves::has_moved_after_loss(&own, &key.name, origin);
             // The shard was emptied, removed and added again while no agent ran.
-            if let Some(end) = locations.move_since(&key.name, position).filter(|_| Some(other) == previous) {
+            if let Some(end) = locations.move_since(&key.name, position).filter(|_| is_complete) {
                 ends.push((other.clone(), key, EndCause::Moved, end));
             } else if !locations.exists(&key.name) {
                 // Another writer may still back up the tenant, from another copy of the cluster.
@@ -211,14 +213,20 @@ pub(super) async fn start(
         last_view: listing.view,
         newest_view: listing.view,
         confirmed: requested,
+        left: own.moves.iter().flat_map(|moves| moves.left_ms.keys().cloned()).collect(),
         ..ShardProgress::default()
     };
     tenants::add(&mut progress, &listing.tenants, |name| lags.get(name).copied().unwrap_or(requested));
     tracing::info!("starting the timeline {timeline} at revision {}", listing.view.revision);
-    Ok(Session::new(context, repository, timeline, progress))
+    let session = Session::new(context, repository, timeline, progress);
+    moves::mark_origins(&session, &own).await?;
+    Ok(session)
 }
 
-fn unended_tenants(index: &TimelineIndex) -> (Position, Vec<TenantKey>) {
+fn unended_tenants(index: &TimelineIndex) -> (Position, Vec<(TenantKey, Option<Origin>)>) {
     let unended = index.tenants.iter().filter(|(_, tenant)| tenant.end.is_none());
-    (last_view(index), unended.map(|(key, _)| key.clone()).collect())
+    (
+        last_view(index),
+        unended.map(|(key, tenant)| (key.clone(), tenant.origin)).collect(),
+    )
 }

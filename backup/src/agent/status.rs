@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use kvfleet_api::backup::{AgentReport, AgentStatus, ChainRestart, ClusterPeriod, MAX_LISTED};
 
 use super::{
+    placement::Placement,
     problem::Problem,
     progress::{SharedProgress, TenantProgress},
     recipients,
@@ -35,6 +36,7 @@ pub(super) struct Board {
     pub(super) earliest_point_ms: Option<u64>,
     pub(super) earlier_clusters: Option<Vec<ClusterPeriod>>,
     last_full_ms: Option<u64>,
+    logged_second_copy: Option<Error>,
     restarts: VecDeque<ChainRestart>,
 }
 
@@ -70,6 +72,22 @@ impl Board {
         })
     }
 
+    fn placement(&self) -> Placement {
+        Placement::new(
+            self.shards
+                .iter()
+                .filter_map(|(shard, entry)| Some((*shard, entry.progress.as_ref()?))),
+        )
+    }
+
+    pub(super) fn log_second_copy(&mut self) {
+        let found = self.placement().second_copy();
+        if let Some(error) = found.as_ref().filter(|_| found != self.logged_second_copy) {
+            tracing::warn!("{error}");
+        }
+        self.logged_second_copy = found;
+    }
+
     pub(super) fn status(&self) -> AgentReport {
         let (damage, retried) = (self.find_damage(), self.repository.as_ref().and_then(Repository::problem));
         let problem = damage
@@ -102,12 +120,16 @@ impl Board {
         }
         status.lag_ms = is_known.then(|| u64::try_from(oldest.elapsed().as_millis()).unwrap_or(u64::MAX));
         status.slowest_tenant.take_if(|_| !is_known);
-        let lasting_problem = match (self.find_lasting_problem(), self.find_needed_keys()) {
+        let placement = self.placement();
+        let failure = self.find_lasting_problem().or_else(|| placement.second_copy());
+        let lasting_problem = match (failure, self.find_needed_keys()) {
             (Some(failure), Some(keys)) => Some(Error::new(failure.reason, format!("{keys}; {failure}"))),
             (failure, keys) => failure.or(keys),
         };
         let lasting_problem = lasting_problem.map(|error| error.into_failure(None));
-        AgentReport::new(status, lasting_problem, self.earlier_clusters.clone())
+        let mut report = AgentReport::new(status, lasting_problem, self.earlier_clusters.clone());
+        report.backed_up_moves = Some(placement.backed_up_moves());
+        report
     }
 
     /// Whether every tenant has a full copy that is not due, and a recovery point with a fingerprint from this process.

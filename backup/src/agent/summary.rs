@@ -32,6 +32,7 @@ pub(super) struct Summary {
     /// The tenants that have not ended.
     pub(super) tenants: BTreeMap<TenantKey, Vec<Coverage>>,
     pub(super) moved_ids: BTreeSet<u32>,
+    pub(super) origin_ids: BTreeSet<u32>,
     /// The storage ids whose newest chain cannot be restored, each with the cause.
     pub(super) damage: BTreeMap<u32, String>,
     pub(super) damage_markers: BTreeSet<String>,
@@ -172,6 +173,11 @@ fn summarize(index: &TimelineIndex) -> Summary {
             .tenants
             .iter()
             .filter_map(|(key, tenant)| tenant.has_moved().then_some(key.id))
+            .collect(),
+        origin_ids: index
+            .tenants
+            .iter()
+            .filter_map(|(key, tenant)| tenant.origin.map(|_| key.id))
             .collect(),
         position: index.position(),
         last_view: last_view(index),

@@ -98,6 +98,7 @@ fn update_shards(
     let result = topology.incomplete.clone().map_or(Ok(()), Err);
     board.discovery_problem.record("the discovery of the shards", &result);
     board.has_all_shards |= result.is_ok();
+    board.log_second_copy();
 }
 
 async fn run_shard(context: Arc<Context>, repository: Repository, shard: u32) {

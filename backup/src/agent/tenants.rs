@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use kvfleet_api::backup::{Begin, TenantSummary};
+use kvfleet_api::backup::{Begin, ShardListing, TenantSummary};
 
 use super::{
     moves::{self, CONCURRENT_MARKERS, Locations},
@@ -52,9 +52,11 @@ pub(super) async fn reconcile(session: &Session, begin: &Begin) -> Result<()> {
     session.verify_history(begin).await?;
     let is_new = |id| !session.progress().tenants.contains_key(&id);
     moves::mark_arrivals(&session.repository, &session.timeline, &listing, is_new).await?;
+    moves::mark_origins(session, &listing).await?;
     let (ended, moment) = {
         let mut progress = session.progress();
         add(&mut progress, listed, |_| Tick::now());
+        progress.left = listing.moves.iter().flat_map(|moves| moves.left_ms.keys().cloned()).collect();
         let missing = progress.tenants.iter().filter(|(id, _)| begin.tenants.binary_search(id).is_err());
         let ended: Vec<TenantKey> = missing.map(|(_, tenant)| tenant.key.clone()).collect();
         let (position, time_ms) = (progress.last_view, begin.read_at_ms);
@@ -64,7 +66,7 @@ pub(super) async fn reconcile(session: &Session, begin: &Begin) -> Result<()> {
         return Ok(());
     }
     let locations = Locations::around(&session.context, &listing).await;
-    let ends = stream::iter(ended).map(|key| end(session, key, &locations, moment));
+    let ends = stream::iter(ended).map(|key| end(session, key, &listing, &locations, moment));
     ends.buffer_unordered(CONCURRENT_MARKERS).try_collect().await
 }
 
@@ -81,13 +83,14 @@ pub(super) fn add(progress: &mut ShardProgress, listed: &[TenantSummary], first_
     progress.listed = Some(Tick::now());
 }
 
-async fn end(session: &Session, key: TenantKey, locations: &Locations, moment: Moment) -> Result<()> {
+async fn end(session: &Session, key: TenantKey, listing: &ShardListing, locations: &Locations, moment: Moment) -> Result<()> {
     let may_have_missed_move = {
         let progress = session.progress();
         locations.error.is_some() && (!progress.has_stored_point || progress.confirmed.elapsed() >= DEPARTURE_VISIBILITY)
     };
     let (cause, moment) = match locations.move_since(&key.name, moment.position) {
         Some(end) => (EndCause::Moved, end),
+        None if moves::has_finished(listing, &key.name, moment.position) => (EndCause::Moved, moment),
         None if locations.is_served(&key.name) => (EndCause::Replaced, moment),
         // The tenant may be on the shard that does not respond. If it is not, a later review marks it as deleted.
         None if may_have_missed_move => (EndCause::Moved, moment),

@@ -133,6 +133,10 @@ fn is_within(position: Position, reach: Position) -> bool {
 }
 
 impl<'a> TenantHistory<'a> {
+    pub fn timeline(&self) -> &'a Timeline {
+        &self.index.timeline
+    }
+
     pub fn key(&self) -> &'a TenantKey {
         self.key
     }

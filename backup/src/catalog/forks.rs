@@ -28,6 +28,16 @@ impl TimelineIndex {
         contradictions(self.points())
     }
 
+    /// Whether it is a timeline of the same shard that started after the last recovery point of `earlier`.
+    pub(super) fn starts_after(&self, earlier: &TimelineIndex) -> bool {
+        self.timeline.shard == earlier.timeline.shard && earlier.last_point_ms(None) <= Some(self.timeline.started_ms)
+    }
+
+    /// Whether `next` continues the same history, for example under another writer.
+    pub fn is_taken_over_by(&self, next: &TimelineIndex) -> bool {
+        next.starts_after(self) && !next.has_diverged_from(self)
+    }
+
     pub fn has_diverged_from(&self, other: &TimelineIndex) -> bool {
         let (own, others) = (&self.timeline, &other.timeline);
         let are_rivals = own.shard == others.shard && own != others;

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, ops::Range};
 
 use futures::TryStreamExt;
-use kvfleet_api::backup::Position;
+use kvfleet_api::{backup::Position, moves::Origin};
 
 use crate::{
     error::Result,
@@ -92,11 +92,22 @@ pub struct TenantIndex {
     /// Ordered by id.
     pub increments: Vec<Increment>,
     pub end: Option<(EndCause, Moment)>,
+    /// The end by a move, even if a later marker has replaced it.
+    pub left: Option<Moment>,
+    /// The time at which a move created the storage id.
+    pub arrived_ms: Option<u64>,
+    /// `None` if it is implied, or the agent or the members were of release 0.4.0.
+    pub origin: Option<Origin>,
 }
 
 impl TenantIndex {
     pub fn has_moved(&self) -> bool {
         matches!(self.end, Some((EndCause::Moved, _)))
+    }
+
+    /// Whether the records have come from another shard.
+    pub fn has_arrived(&self) -> bool {
+        self.arrived_ms.is_some() || self.origin.is_some_and(|origin| origin.moves > 0)
     }
 
     pub fn has_copy(&self) -> bool {
@@ -234,6 +245,7 @@ pub(super) struct IndexBuilder {
     prefix: String,
     omitted: BTreeMap<IncrementId, Vec<u32>>,
     revoked: Vec<(TenantKey, Moment)>,
+    origins: BTreeMap<TenantKey, Origin>,
 }
 
 impl IndexBuilder {
@@ -253,6 +265,7 @@ impl IndexBuilder {
             prefix: format!("{timeline}/"),
             omitted: BTreeMap::new(),
             revoked: Vec::new(),
+            origins: BTreeMap::new(),
         }
     }
 
@@ -267,7 +280,11 @@ impl IndexBuilder {
             Object::Note(note) => self.index.notes.push(note),
             Object::Damaged(object) => self.index.damaged.push(*object),
             Object::Gap(_) => {}
-            Object::Arrived(tenant, _) => _ = self.index.tenants.entry(tenant).or_default(),
+            Object::Arrived(tenant, time_ms) => {
+                let arrived_ms = &mut self.index.tenants.entry(tenant).or_default().arrived_ms;
+                *arrived_ms = Some(time_ms).max(*arrived_ms);
+            }
+            Object::Origin(tenant, origin) => _ = self.origins.insert(tenant, origin),
             Object::Increment(_, id, IncrementFile::Without(omitted)) => self.omitted.entry(id).or_default().push(omitted),
             Object::Increment(tenant, id, IncrementFile::Part { number, last, encrypted }) => {
                 let Some(ending) = last else { return increment };
@@ -297,7 +314,8 @@ impl IndexBuilder {
             }
             // Of two markers, the later one knows of a longer existence. `moved` refines the `replaced` of the same moment.
             Object::End(tenant, cause, moment) => {
-                let end = &mut self.index.tenants.entry(tenant).or_default().end;
+                let TenantIndex { end, left, .. } = self.index.tenants.entry(tenant).or_default();
+                *left = (cause == EndCause::Moved).then_some(moment).max(*left);
                 if end.is_none_or(|(_, other)| other < moment || (other == moment && cause == EndCause::Moved)) {
                     *end = Some((cause, moment));
                 }
@@ -311,6 +329,9 @@ impl IndexBuilder {
             if let Some(tenant) = self.index.tenants.get_mut(&key) {
                 tenant.end.take_if(|(_, end)| *end <= revoked);
             }
+        }
+        for (key, tenant) in &mut self.index.tenants {
+            tenant.origin = self.origins.remove(key);
         }
         let own = self.index.tenants.values_mut().map(|tenant| &mut tenant.increments);
         for increments in own.chain([&mut self.index.increments]) {

@@ -6,7 +6,8 @@ use kvfleet_api::backup::ClusterPeriod;
 
 use super::{
     chain::{Chain, TenantHistory},
-    index::{MAX_POINT_AGE_MS, TenantIndex, TimelineIndex},
+    copies::Copies,
+    index::{Increment, MAX_POINT_AGE_MS, TenantIndex, TimelineIndex},
     listing::Scope,
 };
 use crate::{
@@ -22,6 +23,8 @@ use crate::{
 #[derive(Clone, Debug)]
 pub struct Catalog {
     pub timelines: Vec<TimelineIndex>,
+    /// The timelines that the user has named. Their copy of a tenant outranks that of another shard.
+    pub chosen: Vec<Timeline>,
     /// The highest revision of each shard, including that of a timeline which is not retained.
     revisions: BTreeMap<u32, u64>,
 }
@@ -58,7 +61,11 @@ impl Catalog {
             let highest = revisions.values().copied().max().unwrap_or_default();
             revisions.values_mut().for_each(|revision| *revision = highest);
         }
-        Catalog { timelines, revisions }
+        Catalog {
+            timelines,
+            chosen: Vec::new(),
+            revisions,
+        }
     }
 
     pub fn retain(&mut self, filter: impl Fn(&Timeline) -> bool) {
@@ -77,6 +84,36 @@ impl Catalog {
     pub fn names(&self) -> BTreeSet<&str> {
         let keys = self.timelines.iter().flat_map(|index| index.tenants.keys());
         keys.map(|key| key.name.as_str()).collect()
+    }
+
+    /// Iterates over the timelines whose history has not continued in another one after a loss of data, up to a time.
+    pub fn current_timelines(&self, time_ms: Option<u64>) -> impl Iterator<Item = &TimelineIndex> {
+        let all = &self.timelines;
+        let is_followed = move |index: &TimelineIndex| all.iter().any(|next| next.follows(index) && next.last_point_ms(time_ms).is_some());
+        let is_superseded =
+            move |index: &TimelineIndex| is_followed(index) || all.iter().filter(|next| index.is_taken_over_by(next)).any(is_followed);
+        all.iter().filter(move |index| !is_superseded(index))
+    }
+
+    /// Returns the last timeline of each history, for the shards that have several.
+    pub fn forks(&self) -> Vec<&TimelineIndex> {
+        let current: Vec<_> = self
+            .current_timelines(None)
+            .filter(|index| index.last_point_ms(None).is_some())
+            .collect();
+        let has_ended = |index: &TimelineIndex| {
+            let mut later = current
+                .iter()
+                .filter(|next| next.timeline > index.timeline && next.starts_after(index));
+            later.any(|next| index.is_taken_over_by(next) || index.is_drained(next.timeline.started_ms))
+        };
+        let last: Vec<_> = current.iter().copied().filter(|index| !has_ended(index)).collect();
+        let is_fork = |index: &&TimelineIndex| last.iter().any(|other| other.has_diverged_from(index));
+        last.iter().copied().filter(is_fork).collect()
+    }
+
+    pub fn copies(&self, name: &str) -> Copies<'_> {
+        Copies::new(&self.timelines, &self.chosen, name)
     }
 
     /// Returns every directory of a tenant.
@@ -125,10 +162,8 @@ impl Catalog {
     /// Returns the chain of a tenant's newest recovery point, or of the newest one at or before a time.
     pub fn select(&self, name: &str, time_ms: Option<u64>) -> Result<Chain<'_>> {
         let limit_ms = time_ms.unwrap_or(u64::MAX);
-        let newest_claim = |history: &TenantHistory<'_>| {
-            let mut times = history.points().into_iter().map(|point| point.id.read_at_ms);
-            times.find(|at_ms| *at_ms <= limit_ms)
-        };
+        let copies = self.copies(name);
+        let newest_claim = |history: &TenantHistory<'_>| served_times(&copies, history).find(|at_ms| *at_ms <= limit_ms);
         let mut histories: Vec<_> = self.histories(name).map(|history| (newest_claim(&history), history)).collect();
         histories.sort_by_key(|(claim, _)| std::cmp::Reverse(*claim));
         let earliest_ms = time_ms.map_or(0, |time_ms| time_ms.saturating_sub(MAX_POINT_AGE_MS));
@@ -137,8 +172,9 @@ impl Catalog {
             // Damage in a directory that cannot have the newest point does not matter.
             let floor_ms = best.as_ref().map_or(earliest_ms, |best| best.point_ms() + 1);
             if claim.is_some_and(|claim| claim >= floor_ms) {
+                let was_served = was_served(&copies, history);
                 best = history
-                    .newest_chain(|point| (floor_ms..=limit_ms).contains(&point.id.read_at_ms))?
+                    .newest_chain(|point| (floor_ms..=limit_ms).contains(&point.id.read_at_ms) && was_served(point))?
                     .or(best);
             }
         }
@@ -147,9 +183,10 @@ impl Catalog {
 
     fn not_covered(&self, name: &str, time_ms: Option<u64>) -> Error {
         let mut times = Vec::new();
+        let copies = self.copies(name);
         for history in self.histories(name) {
             let spans: Vec<_> = history.coverages().into_iter().filter_map(|coverage| coverage.points).collect();
-            let points = history.points().into_iter().map(|point| point.id.read_at_ms);
+            let points = served_times(&copies, &history);
             times.extend(points.filter(|at_ms| spans.iter().any(|(first, last)| (first.time_ms..=last.time_ms).contains(at_ms))));
         }
         let Some(time_ms) = time_ms.filter(|_| !times.is_empty()) else {
@@ -171,4 +208,17 @@ impl Catalog {
         let message = format!("the tenant {name:?} has no recovery point in the 2 minutes up to {time}; use the nearest one: {nearest}");
         Error::new(Reason::PointNotCovered, message)
     }
+}
+
+/// Returns a filter that omits the recovery points of an outdated copy.
+fn was_served(copies: &Copies<'_>, history: &TenantHistory<'_>) -> impl Fn(&Increment) -> bool + use<> {
+    let outdated = copies.outdated(history.timeline(), history.key());
+    move |point| !outdated.iter().any(|period| period.contains(&point.id.read_at_ms))
+}
+
+/// Iterates over the times of the points that pass that filter, newest first.
+fn served_times<'a>(copies: &Copies<'_>, history: &TenantHistory<'a>) -> impl Iterator<Item = u64> + use<'a> {
+    let was_served = was_served(copies, history);
+    let points = history.points().into_iter().filter(move |point| was_served(point));
+    points.map(|point| point.id.read_at_ms)
 }

@@ -291,3 +291,47 @@ async fn idle_copy_conflicts_with_its_original_from_the_first_change_that_it_lac
         .await;
     assert_eq!(load(&names.repository).await.timelines[0].conflicts()[0], 120_000..=190_000);
 }
+
+#[tokio::test]
+async fn copy_with_more_moves_counts_while_its_backup_continues() {
+    let repository = in_memory();
+    let [old, mut new] = [(); 2].map(|()| Names::new(&repository, 1_000_000, 60_000));
+    new.timeline.shard += 1;
+    let [outdated, moved, restored] = [1, 5, 6].map(|id| tenant("acme", id));
+    let mut origin = outdated.implied_origin(old.timeline.shard);
+    origin.moves = 1;
+    old.full(&outdated, 0, 0).await;
+    for revision in 0..20 {
+        old.point(revision, revision + 1).await;
+    }
+    for revision in 0..12 {
+        new.point(revision, revision + 1).await;
+    }
+    for (key, revision) in [(&moved, 2), (&restored, 10)] {
+        new.put(Object::Origin(key.clone(), origin)).await;
+        new.full(key, revision, revision).await;
+    }
+    new.end(&moved, EndCause::Replaced, 4).await;
+    let mut catalog = Catalog::load(&repository, &[old.timeline.clone(), new.timeline.clone()])
+        .await
+        .unwrap();
+    // Returns the storage id, and whether the user must choose.
+    let select = |catalog: &Catalog, revision| {
+        let chain = catalog.select("acme", Some(old.moment(revision).time_ms)).ok()?;
+        let copies = catalog.copies("acme");
+        let own = copies.get(chain.timeline(), chain.tenant).unwrap();
+        Some((chain.tenant.id, copies.rival(own, chain.point_ms()).is_some()))
+    };
+    assert_eq!(
+        [1, 3, 8, 14, 15].map(|revision| select(&catalog, revision)),
+        [Some((1, false)), Some((5, false)), None, Some((6, false)), Some((1, true))]
+    );
+    catalog.chosen = vec![old.timeline.clone()];
+    assert_eq!([3, 15].map(|revision| select(&catalog, revision)), [Some((1, false)); 2]);
+    catalog.chosen = vec![new.timeline.clone()];
+    assert_eq!(catalog.select("acme", None).unwrap().tenant.id, 6);
+    // The moves of another tenant of that name do not count.
+    catalog.chosen.clear();
+    catalog.timelines[1].tenants.get_mut(&restored).unwrap().origin.as_mut().unwrap().id = 9;
+    assert_eq!(select(&catalog, 14), Some((1, true)));
+}

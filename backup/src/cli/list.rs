@@ -53,6 +53,18 @@ struct ClusterListing {
     /// The size of all objects.
     bytes: u64,
     tenants: Vec<TenantListing>,
+    /// The histories of each shard that has several.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    histories: Vec<History>,
+}
+
+#[derive(Serialize)]
+struct History {
+    shard: u32,
+    writer: String,
+    timeline: String,
+    from: Time,
+    to: Time,
 }
 
 #[derive(Default, Serialize)]
@@ -79,6 +91,9 @@ struct PointRange {
     writer: String,
     /// Whether the shard has lost data after this period.
     before_loss: bool,
+    /// The shard of these points, if another one had the tenant at the end of the period, and may have served it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    second_copy_on: Option<u32>,
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<()> {
@@ -106,17 +121,31 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
 }
 
 fn summarize(id: String, mut catalog: Catalog) -> ClusterListing {
-    let (mut tenants, existing) = (BTreeMap::<String, TenantListing>::new(), catalog.names_at(None));
+    let (mut tenants, mut existing) = (BTreeMap::<String, TenantListing>::new(), catalog.names_at(None));
+    let mut histories = Vec::new();
+    for index in catalog.forks() {
+        let living = index.tenants.iter().filter(|(_, tenant)| tenant.end.is_none());
+        existing.extend(living.map(|(key, _)| key.name.as_str()));
+        histories.push(History {
+            shard: index.timeline.shard,
+            writer: index.timeline.writer.clone(),
+            timeline: index.timeline.directory(),
+            from: Time(index.timeline.started_ms),
+            to: Time(index.last_point_ms(None).unwrap_or_default()),
+        });
+    }
     for index in &catalog.timelines {
         for history in index.histories() {
             let name = &history.key().name;
             let tenant = tenants.entry(name.clone()).or_default();
             (tenant.name, tenant.deleted) = (name.clone(), !existing.contains(name.as_str()));
+            let outdated = catalog.copies(name).outdated(&index.timeline, history.key());
             let fulls = history
                 .tenant()
                 .fulls
                 .iter()
-                .filter_map(|(id, full)| Some((full.completed?, *id, full)));
+                .filter_map(|(id, full)| Some((full.completed?, *id, full)))
+                .filter(|(completed, ..)| !outdated.iter().any(|period| period.contains(&completed.time_ms)));
             let verified = fulls.clone().filter_map(|(_, _, full)| Some(Time(full.verified?.time_ms)));
             tenant.last_verified = tenant.last_verified.max(verified.max());
             let newest = fulls.max_by_key(|(completed, ..)| completed.time_ms);
@@ -145,6 +174,7 @@ fn summarize(id: String, mut catalog: Catalog) -> ClusterListing {
                 to: Time(period.1),
                 writer: index.timeline.writer.clone(),
                 before_loss: is_lost && has_moved.get(name) == Some(&false) && Some(period) == periods.last(),
+                second_copy_on: is_second_copy(&catalog, index, name, period.1).then_some(index.timeline.shard),
             }));
             points.sort_by_key(|range| range.to);
         }
@@ -153,7 +183,20 @@ fn summarize(id: String, mut catalog: Catalog) -> ClusterListing {
         id,
         bytes: catalog.timelines.iter().map(|index| index.bytes).sum(),
         tenants: tenants.into_values().collect(),
+        histories,
     }
+}
+
+/// Whether a restore uses a timeline's recovery point of a tenant only if the user names that timeline.
+fn is_second_copy(catalog: &Catalog, index: &TimelineIndex, name: &str, point_ms: u64) -> bool {
+    let copies = catalog.copies(name);
+    let own = copies
+        .iter()
+        .filter(|copy| copy.index.timeline == index.timeline && copy.from_ms <= point_ms);
+    own.last().is_some_and(|own| {
+        let outdated = copies.outdated(&index.timeline, own.key);
+        outdated.iter().any(|period| period.contains(&point_ms)) || copies.rival(own, point_ms).is_some()
+    })
 }
 
 /// Joins the periods between which a restore would refuse no time.
@@ -181,8 +224,9 @@ fn table(cluster: &ClusterListing) -> String {
             .iter()
             .any(|range| newest.is_some_and(|newest| newest.writer != range.writer));
         let notes = |range: &PointRange| {
-            let writer = has_several_writers.then(|| format!("(writer {}) ", range.writer));
-            writer.unwrap_or_default() + if range.before_loss { "(then the shard lost data) " } else { "" }
+            let writer = (has_several_writers || !cluster.histories.is_empty()).then(|| format!("(writer {}) ", range.writer));
+            let copy = range.second_copy_on.map(|shard| format!("(second copy, on shard {shard}) "));
+            writer.unwrap_or_default() + &copy.unwrap_or_default() + if range.before_loss { "(then the shard lost data) " } else { "" }
         };
         rows.push([
             format!("{}{}", tenant.name, if tenant.deleted { " (deleted)" } else { "" }),
@@ -209,6 +253,15 @@ fn table(cluster: &ClusterListing) -> String {
         text.push('\n');
         text.push_str(line.trim_end());
     }
+    let histories = cluster.histories.iter().map(
+        |History {
+             shard, timeline, from, to, ..
+         }| {
+            let (from, to) = (clock::format(from.0), clock::format(to.0));
+            format!("\nShard {shard} has several histories: --writer {timeline} selects the one from {from} to {to}.")
+        },
+    );
+    text.extend(histories);
     text
 }
 

@@ -132,6 +132,15 @@ impl Shard {
         members
     }
 
+    /// Whether a member reports this feature level. A low level may be outdated, so it is read again.
+    pub async fn has_level(&self, level: u32) -> bool {
+        let is_reported = || self.members().iter().any(|member| member.report.level >= Some(level));
+        if !is_reported() {
+            self.members.discover().await;
+        }
+        is_reported()
+    }
+
     /// Makes the next requests try this member last.
     pub fn avoid(&self, member: SocketAddr) {
         self.members.record_failure(member);
@@ -200,8 +209,19 @@ impl Shard {
     }
 
     /// Like [`Self::load`], for the stage of a move.
-    pub async fn load_round(&self, storage_id: u32, round: u64, tenant: &str, entries: Bytes) -> RequestResult<Loaded> {
-        let path = format!("{}?storageId={storage_id}&round={round}&tenant={tenant}", path::TRANSFERS_LOAD);
+    pub async fn load_round(
+        &self,
+        storage_id: u32,
+        round: u64,
+        number: Option<u64>,
+        tenant: &str,
+        entries: Bytes,
+    ) -> RequestResult<Loaded> {
+        let number = number.map(|number| format!("&number={number}")).unwrap_or_default();
+        let path = format!(
+            "{}?storageId={storage_id}&round={round}&tenant={tenant}{number}",
+            path::TRANSFERS_LOAD
+        );
         self.json(Role::Primary, &path, NDJSON, entries).await
     }
 
@@ -209,8 +229,10 @@ impl Shard {
         self.json(Role::Primary, path::ROWS_READ, JSON, encode(request)?).await
     }
 
-    pub async fn load_rows(&self, request: &LoadRowsRequest) -> RequestResult<MoveState> {
-        self.json(Role::Primary, path::ROWS_LOAD, JSON, encode(request)?).await
+    pub async fn load_rows(&self, request: &LoadRowsRequest, number: Option<u64>) -> RequestResult<MoveState> {
+        let query = number.map(|number| format!("?number={number}")).unwrap_or_default();
+        let path = format!("{}{query}", path::ROWS_LOAD);
+        self.json(Role::Primary, &path, JSON, encode(request)?).await
     }
 
     fn for_fingerprints(&self) -> Self {

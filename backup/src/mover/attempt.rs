@@ -106,7 +106,7 @@ impl Attempt<'_> {
         }
         self.staged = Some(target.storage_id);
         moving.log("stage");
-        let mut stage = Stage::new(moving, source.storage_id, target.storage_id);
+        let mut stage = Stage::new(moving, source.storage_id, target.storage_id).await;
         stage.copy_full().await?;
         self.verify(&mut stage).await?;
         moving.log("copy");
@@ -131,7 +131,7 @@ impl Attempt<'_> {
         match self.moving.send_if_moving(MoveStep::Read).await?.departure {
             Some(Departure { left: None, .. }) => Err(Cause::TenantBusy.with(
                 "the target has committed this move, but the source still serves the tenant: the id was used before, or the source has \
-                 lost data; cancel the move",
+                 lost data; end the move with `kvbackup move --keep` and the target's number",
             )),
             _ => Ok(Outcome::Committed),
         }

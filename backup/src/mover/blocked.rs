@@ -25,7 +25,7 @@ pub(super) enum Cause {
     RangeDeletePending,
     /// The source may have lost the state with which the stage is sealed.
     SourceLost,
-    /// The stage was dropped or replaced, usually by another mover.
+    /// The stage was dropped or replaced, usually by another mover, or the target has lost some of its loads.
     StageLost,
     TenantBusy,
     WritesTooFast,
@@ -57,7 +57,7 @@ pub(super) fn restored() -> Blocked {
 impl From<RequestError> for Blocked {
     fn from(failed: RequestError) -> Self {
         let cause = match (failed.conflict(), failed.error.reason) {
-            (Some(NOT_STAGED | conflict::NOT_SEALED | conflict::STALE_ROUND), _) => Cause::StageLost,
+            (Some(NOT_STAGED | conflict::NOT_SEALED | conflict::STALE_ROUND | conflict::MISSING_LOAD), _) => Cause::StageLost,
             (Some(conflict::TENANT_BUSY), _) => Cause::TenantBusy,
             (Some(conflict::TOO_EARLY), _) => Cause::ClockSkew,
             (Some(conflict::RESTORED), _) => return restored(),

@@ -3,12 +3,15 @@
 
 use std::time::{Duration, Instant};
 
-use futures::{TryStreamExt, stream};
+use futures::{
+    TryStreamExt,
+    stream::{self, FuturesOrdered},
+};
 use kvfleet_api::{
     backup::{
         Begin, ControlLine, ENTRY_PREFIX, Fingerprint, FingerprintRequest, FullRequest, IncrementRequest, LOAD_BYTES, MAX_LINE_BYTES,
     },
-    moves::{LoadRowsRequest, RowsRequest},
+    moves::{LEVEL_NUMBERED_LOADS, LOAD_WINDOW, LoadRowsRequest, RowsRequest},
 };
 
 use super::{
@@ -36,6 +39,8 @@ pub(super) struct Stage<'a> {
     pub(super) source_id: u32,
     target_id: u32,
     round: u64,
+    /// The number of the last load. `None` if the target does not count loads.
+    loads: Option<u64>,
     /// The first page or the last increment. The next increment starts at its end.
     reach: Option<Begin>,
     rows_cursor: Option<String>,
@@ -56,12 +61,18 @@ pub(super) struct Copied {
 }
 
 impl<'a> Stage<'a> {
-    pub(super) fn new(moving: &'a Move, source_id: u32, target_id: u32) -> Self {
+    pub(super) async fn new(moving: &'a Move, source_id: u32, target_id: u32) -> Self {
+        let loads = moving.target.has_level(LEVEL_NUMBERED_LOADS).await.then_some(0);
+        if loads.is_none() {
+            let to = moving.target.number();
+            tracing::warn!("shard {to} is below feature level {LEVEL_NUMBERED_LOADS}; cancel the move if it loses data during the copy");
+        }
         Stage {
             moving,
             source_id,
             target_id,
             round: 0,
+            loads,
             reach: None,
             rows_cursor: None,
             sealed: None,
@@ -152,6 +163,7 @@ impl<'a> Stage<'a> {
             match self.moving.target.fingerprint(&FingerprintRequest { tenant, outlive_ms }).await {
                 Ok(found) if found == expected => return Ok(true),
                 Ok(found) => {
+                    self.check_loads().await?;
                     let message = format!("the target has {found}, but the source has {expected}; check the members' logs");
                     return Err(Cause::CopyMismatch.with(message));
                 }
@@ -177,7 +189,9 @@ impl<'a> Stage<'a> {
             if !page.rows.is_empty() {
                 self.round += 1;
                 let (storage_id, round, rows) = (self.target_id, self.round, page.rows);
-                let state = self.moving.target.load_rows(&LoadRowsRequest { storage_id, round, rows }).await?;
+                let request = LoadRowsRequest { storage_id, round, rows };
+                let number = self.next_number();
+                let state = self.moving.target.load_rows(&request, number).await?;
                 self.sealed = state.arrival.and_then(|arrival| arrival.sealed);
             }
             self.rows_cursor = Some(page.cursor);
@@ -187,20 +201,43 @@ impl<'a> Stage<'a> {
         }
     }
 
+    fn next_number(&mut self) -> Option<u64> {
+        self.loads = self.loads.map(|last| last + 1);
+        self.loads
+    }
+
+    /// Fails if the target has lost a load, by sending an empty one at the end of the window. The stage must not be used afterwards.
+    async fn check_loads(&self) -> MoveResult<()> {
+        let Move { target, tenant, .. } = self.moving;
+        let number = self.loads.map(|last| last + LOAD_WINDOW);
+        target
+            .load_round(self.target_id, self.round, number, tenant, bytes::Bytes::new())
+            .await?;
+        Ok(())
+    }
+
     /// Loads a stream in a new round. Returns `None` if it broke, and should be requested again.
     async fn load(&mut self, stream: CopyStream) -> MoveResult<Option<Copied>> {
         self.round += 1;
         let (Move { target, tenant, .. }, storage_id, round) = (self.moving, self.target_id, self.round);
         let mut reader = BatchReader::new(stream);
-        let batches = stream::try_unfold(&mut reader, |reader| async {
-            Ok(reader.next().await?.map(|batch| (batch, reader)))
-        });
-        // No key repeats within a stream, so the order of its loads does not matter.
-        let loads = batches.try_for_each_concurrent(CONCURRENT_LOADS, |batch| async move {
-            target.load_round(storage_id, round, tenant, batch.into()).await?;
-            MoveResult::Ok(())
-        });
-        let result = Box::pin(loads).await;
+        let (mut loads, mut is_reading, mut result) = (FuturesOrdered::new(), true, Ok(()));
+        // No key repeats within a stream, so the order of its loads does not matter. All of them are completed even if the stream breaks,
+        // because their numbers must have no gap.
+        {
+            let mut batches = Box::pin(stream::try_unfold(&mut reader, |reader| async {
+                MoveResult::Ok(reader.next().await?.map(|batch| (batch, reader)))
+            }));
+            while is_reading || !loads.is_empty() {
+                tokio::select! {
+                    batch = batches.try_next(), if is_reading && loads.len() < CONCURRENT_LOADS => match batch {
+                        Ok(Some(batch)) => loads.push_back(target.load_round(storage_id, round, self.next_number(), tenant, batch.into())),
+                        end => (is_reading, result) = (false, end.map(drop)),
+                    },
+                    loaded = loads.try_next(), if !loads.is_empty() => loaded.map(drop)?,
+                }
+            }
+        }
         if reader.stream.is_broken() && self.broken_streams < MAX_BROKEN_STREAMS {
             self.broken_streams += 1;
             return Ok(None);

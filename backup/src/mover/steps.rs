@@ -1,8 +1,11 @@
 //! A move, and those of its steps that copy nothing.
 
-use std::time::{Duration, Instant};
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
 
-use futures::future::join_all;
+use futures::future::{join_all, try_join_all};
 use kvfleet_api::{
     backup::ShardListing,
     moves::{Left, MoveRequest, MoveState, MoveStep, conflict},
@@ -15,6 +18,7 @@ use crate::members::{Members, RequestResult, Shard};
 const MAX_CLOCK_SKEW_MS: u64 = 500;
 /// A request that must not wait for an unavailable shard is retried for this long.
 pub(super) const ELECTION_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Shorter than the grace period of a pod.
 const INTERRUPT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -51,6 +55,15 @@ pub(super) async fn list(members: &Members, shard: &Shard) -> MoveResult<Vec<(Li
         Some((listed, Move::new(members, state.id, state.tenant, from, to)))
     };
     Ok(listing.moves.into_iter().filter_map(parse).collect())
+}
+
+/// Returns each move once, starting with those in which the tenant has left.
+pub(super) async fn moves_of(members: &Members, shards: &[Shard], tenant: &str) -> MoveResult<Vec<(Listed, Move)>> {
+    let mut moves = try_join_all(shards.iter().map(|shard| list(members, shard))).await?.concat();
+    moves.sort_by_key(|(listed, _)| *listed);
+    let mut ids = BTreeSet::new();
+    moves.retain(|(_, moving)| moving.tenant == tenant && ids.insert(moving.id.clone()));
+    Ok(moves)
 }
 
 impl Move {
@@ -118,6 +131,13 @@ impl Move {
         Ok(())
     }
 
+    /// Deletes the rows that the tenant has left on the source.
+    pub(super) async fn finish(&self) -> RequestResult<()> {
+        self.send_if_moving(MoveStep::Finish).await?;
+        self.log("finish");
+        Ok(())
+    }
+
     /// Fails if the stage is sealed with a state that the source has evidently lost.
     pub(super) async fn check_source(&self) -> MoveResult<()> {
         let arrival = self.send(&self.target, MoveStep::Read).await?.arrival;
@@ -137,7 +157,7 @@ impl Move {
         let (id, from, to) = (&self.id, self.source.number(), self.target.number());
         Cause::SourceLost.with(format!(
             "shard {from} has cancelled or lost the move {id}, so its stage on shard {to} is kept, and may be the only copy of some \
-             writes; send the step commit or drop to /admin/transfers/move there"
+             writes; run `kvbackup move` with --keep {to} to serve that copy, or with --keep {from} to drop it"
         ))
     }
 
@@ -153,10 +173,10 @@ impl Move {
         let Some(later) = listings.find(|listing| count(listing) > own) else {
             return Ok(());
         };
-        let (id, shard) = (&self.id, later.served.shard);
+        let shard = later.served.shard;
         Err(Cause::TenantBusy.with(format!(
-            "shard {shard} has a later copy of the tenant; to delete the outdated rows, send the step finish of the move {id} to \
-             /admin/transfers/move on shard {from}"
+            "shard {shard} has a later copy of the tenant; to delete the outdated rows on shard {from}, run `kvbackup move` with \
+             --keep {shard}"
         )))
     }
 

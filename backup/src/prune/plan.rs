@@ -277,7 +277,8 @@ impl Plan {
             Object::Full(tenant, id, FullFile::Manifest(_)) if self.retire.iter().any(|copy| (&copy.0, &copy.1) == (tenant, id)) => false,
             Object::Full(tenant, id, _) => self.expired_fulls.contains(&(tenant.clone(), *id)),
             Object::End(tenant, _, end) | Object::Exists(tenant, end) => !self.tenant_spans.contains_key(tenant) && is_old(end.time_ms),
-            Object::Arrived(_, time_ms) => is_old(*time_ms),
+            Object::Arrived(tenant, time_ms) => !self.tenant_spans.contains_key(tenant) && is_old(*time_ms),
+            Object::Origin(tenant, _) => !self.tenant_spans.contains_key(tenant) && is_old(modified_ms),
             Object::Increment(tenant, id, _) => {
                 let spans = match tenant {
                     Some(tenant) => self.tenant_spans.get(tenant).map_or(&[][..], Vec::as_slice),

@@ -4,7 +4,7 @@ use kvfleet_api::backup::REVISION_GAP;
 
 use super::backup::{Backup, replaced};
 use crate::{
-    catalog::{Chain, TimelineIndex},
+    catalog::{Chain, TenantCopy, TimelineIndex},
     clock,
     error::{Error, Reason, Result},
     repository::names::EndCause,
@@ -28,8 +28,9 @@ impl Backup {
         self.ambiguity.clone().map_or(Ok(()), Err)
     }
 
-    /// Fails if two clusters have written the chain's increments.
+    /// Fails if two clusters have written the chain's increments, or another shard may have served the tenant.
     pub fn check_conflicts(&self, chain: &Chain<'_>) -> Result<()> {
+        self.check_second_copy(chain)?;
         let mut times = self.conflicts.get(chain.timeline()).into_iter().flatten();
         let Some(period) = times.find(|period| *period.start() <= chain.point_ms() && chain.completed.time_ms <= *period.end()) else {
             return Ok(());
@@ -42,19 +43,61 @@ impl Backup {
         Err(Error::new(Reason::AmbiguousSource, message))
     }
 
-    pub fn check_point(&self, chain: &Chain<'_>, time_ms: Option<u64>) -> Result<()> {
-        self.check_conflicts(chain)?;
-        let findings = &self.source.findings;
-        if self.end_of(chain, time_ms) == Some(EndCause::Moved) {
-            let (name, point) = (&chain.tenant.name, clock::format(chain.point_ms()));
-            findings.warn(format!(
+    fn check_second_copy(&self, chain: &Chain<'_>) -> Result<()> {
+        let name = &chain.tenant.name;
+        let copies = self.catalog.copies(name);
+        let own = copies.get(chain.timeline(), chain.tenant);
+        let Some((own, rival)) = own.and_then(|own| Some((own, copies.rival(own, chain.point_ms())?))) else {
+            return Ok(());
+        };
+        let describe = |copy: &TenantCopy<'_>| {
+            let (shard, directory) = (copy.shard(), copy.index.timeline.directory());
+            let is_unique = own.index.timeline.directory() != rival.index.timeline.directory();
+            let value = if is_unique { directory } else { format!("{shard}-{directory}") };
+            let arrival = copy
+                .tenant
+                .arrived_ms
+                .map(|at_ms| format!("moved there at {}, ", clock::format(at_ms)));
+            let (arrival, last) = (arrival.unwrap_or_default(), clock::format(copy.last_ms));
+            format!("--writer {value} for shard {shard} ({arrival}seen at {last})")
+        };
+        let choices = [own, rival].map(describe).join(" or ");
+        let message = format!(
+            "two shards had the tenant {name:?}, and the backup cannot tell which one served it; choose {choices}. In a KvRestore, set \
+             from.writer"
+        );
+        Err(Error::new(Reason::AmbiguousSource, message))
+    }
+
+    /// Warns if the tenant was on another shard at the requested time.
+    fn warn_of_move(&self, chain: &Chain<'_>, time_ms: Option<u64>) {
+        let (name, point) = (&chain.tenant.name, clock::format(chain.point_ms()));
+        let copies = self.catalog.copies(name);
+        let own = copies.get(chain.timeline(), chain.tenant);
+        let later = copies.iter().find(|other| {
+            let existed = other.until_ms() >= chain.point_ms() && time_ms.is_none_or(|time_ms| other.from_ms <= time_ms);
+            existed && own.is_some_and(|own| other.is_later_than(own))
+        });
+        if let Some(shard) = later.filter(|later| later.from_ms < chain.point_ms()).map(TenantCopy::shard) {
+            self.source.findings.warn(format!(
+                "the chosen copy of the tenant {name:?} is outdated, because the tenant had moved to shard {shard}"
+            ));
+        } else if later.is_some() || self.end_of(chain, time_ms) == Some(EndCause::Moved) {
+            self.source.findings.warn(format!(
                 "the tenant {name:?} had moved, and had no recovery point on its new shard yet; its writes after {point} are missing"
             ));
         }
+    }
+
+    pub fn check_point(&self, chain: &Chain<'_>, time_ms: Option<u64>) -> Result<()> {
+        self.check_conflicts(chain)?;
+        let findings = &self.source.findings;
+        self.warn_of_move(chain, time_ms);
         let Some(time_ms) = time_ms else {
             if let Some(lag) = self.describe_lag(chain) {
                 findings.warn(format!("{lag}; the tenant's later writes are missing"));
             }
+            self.check_lost_arrival(chain)?;
             return self.check_loss(chain);
         };
         let (offset_ms, shard) = (chain.index.clock_offset_ms(chain.point_ms()), chain.timeline().shard);
@@ -83,14 +126,47 @@ impl Backup {
                     .filter_map(|(_, tenant)| tenant.end);
                 !existing.contains(name) && ends.map(|(_, end)| end.time_ms).max() > before.last_point_ms(None)
             };
-            let copied = before.tenants.iter().filter(|(_, tenant)| tenant.has_copy());
-            if let Some(name) = copied.map(|(key, _)| key.name.as_str()).find(is_lost) {
-                let error = lost(name, &[before], after.last_point_ms(None).unwrap_or_default());
+            let missing = before.tenants.iter().filter(|(key, _)| is_lost(&key.name.as_str()));
+            let mut points = missing.filter_map(|(key, tenant)| match tenant.has_copy() {
+                true => Some((&key.name, before.last_point_ms(None)?)),
+                false => Some((&key.name, self.catalog.copies(&key.name).awaiting_copy()?.last_ms)),
+            });
+            if let Some((name, point_ms)) = points.next() {
+                let error = lost(name, &[point_ms], after.last_point_ms(None).unwrap_or_default());
                 if after.newest_revision() < before.newest_revision() + RESTORE_STEP {
                     return Err(error);
                 }
                 self.source.findings.warn(format!("the tenant {name:?} is left out: {error}"));
             }
+        }
+        Ok(())
+    }
+
+    /// Fails if the chain is that of a new tenant, which took the name of one that was lost between a move and its next full copy.
+    fn check_lost_arrival(&self, chain: &Chain<'_>) -> Result<()> {
+        let name = &chain.tenant.name;
+        let copies = self.catalog.copies(name);
+        let Some((source, own)) = copies.awaiting_copy().zip(copies.get(chain.timeline(), chain.tenant)) else {
+            return Ok(());
+        };
+        if own.tenant.has_arrived() || own.tenant.left.is_some() || chain.point_ms() <= source.last_ms {
+            return Ok(());
+        }
+        let error = lost(name, &[source.last_ms], chain.point_ms());
+        let timelines = self.catalog.timelines.iter();
+        let earlier = timelines
+            .flat_map(TimelineIndex::points)
+            .filter(|point| point.id.read_at_ms <= source.last_ms);
+        let revisions = earlier
+            .map(|point| point.id.to.revision)
+            .chain(source.tenant.left.map(|left| left.position.revision));
+        let restored_from = revisions.max().unwrap_or_default() + RESTORE_STEP;
+        if own.tenant.fulls.keys().any(|full| full.from.revision < restored_from) {
+            return Err(error);
+        }
+        // Only a restore in place leaves this marker. Any other may have been that of another tenant.
+        if own.tenant.origin.is_none() {
+            self.source.findings.warn(error.message);
         }
         Ok(())
     }
@@ -118,14 +194,15 @@ impl Backup {
         let mut losses: Vec<_> = earlier.chain(moved).collect();
         losses.sort_by_key(|before| before.timeline.started_ms);
         let Some(before) = losses.last() else { return Ok(()) };
+        let times: Vec<_> = losses.iter().filter_map(|before| before.last_point_ms(None)).collect();
         let first_copy = chain.index.tenants.get(chain.tenant).and_then(|tenant| tenant.fulls.keys().next());
         let follows_restore = first_copy.is_some_and(|full| full.from.revision >= before.newest_revision() + RESTORE_STEP);
         if !follows_restore {
-            return Err(lost(name, &losses, chain.point_ms()));
+            return Err(lost(name, &times, chain.point_ms()));
         }
         // Without an earlier storage id in this timeline, the restore may have been that of another tenant.
         if chain.index.tenants.keys().all(|key| key.name != *name || key == chain.tenant) {
-            self.source.findings.warn(lost(name, &losses, chain.point_ms()).message);
+            self.source.findings.warn(lost(name, &times, chain.point_ms()).message);
         }
         Ok(())
     }
@@ -137,12 +214,9 @@ impl Backup {
     }
 }
 
-fn lost(tenant: &str, losses: &[&TimelineIndex], newest_ms: u64) -> Error {
-    let times: Vec<_> = losses
-        .iter()
-        .filter_map(|before| before.last_point_ms(None))
-        .map(clock::format)
-        .collect();
+/// `points_ms` has the last recovery point before each loss.
+fn lost(tenant: &str, points_ms: &[u64], newest_ms: u64) -> Error {
+    let times: Vec<_> = points_ms.iter().copied().map(clock::format).collect();
     let (times, newest) = (times.join(" or --time "), clock::format(newest_ms));
     let message = format!(
         "the shard of the tenant {tenant:?} has lost data, and its backup has continued; choose --time {times} (time in a KvRestore) for \

@@ -10,14 +10,17 @@ use crate::{
     repository::names::Timeline,
 };
 
-/// Keeps the named writers. The name of a timeline applies only to its shard.
+/// Keeps the named writers. The name of a timeline applies only to its shard, and may start with that shard's number and `-`.
 pub(super) fn choose(backup: &mut Backup, chosen: &[String]) -> Result<()> {
     let catalog = &mut backup.catalog;
     let all: Vec<Timeline> = catalog.timelines.iter().map(|index| index.timeline.clone()).collect();
     let (mut writers, mut timelines) = (Vec::new(), Vec::new());
     for name in chosen.iter().map(|name| name.trim()) {
         let named = timelines.len();
-        timelines.extend(all.iter().filter(|timeline| timeline.directory() == name));
+        timelines.extend(
+            all.iter()
+                .filter(|timeline| timeline.directory() == name || format!("{}-{}", timeline.shard, timeline.directory()) == name),
+        );
         if all.iter().any(|timeline| timeline.writer == name) {
             writers.push(name);
         } else if named == timelines.len() {
@@ -30,6 +33,7 @@ pub(super) fn choose(backup: &mut Backup, chosen: &[String]) -> Result<()> {
         true => timelines.contains(&timeline),
         false => writers.is_empty() || writers.contains(&timeline.writer.as_str()),
     });
+    catalog.chosen = timelines.into_iter().cloned().collect();
     for Timeline { shard, writer, .. } in &all {
         if !catalog.timelines.iter().any(|kept| kept.timeline.shard == *shard) {
             let message = format!("shard {shard} is left out, because the chosen writer has no backup of it; the writer {writer} has one");
@@ -67,19 +71,9 @@ pub(super) fn prefer(backup: &mut Backup, writer: Option<&str>, time_ms: Option<
 
 /// Fails if two histories of a shard serve the time. Otherwise keeps the one that does.
 pub(super) fn resolve(backup: &mut Backup, scope: &Scope) -> Result<()> {
-    let (all, time_ms) = (&backup.catalog.timelines, scope.time_ms);
+    let time_ms = scope.time_ms;
     let is_needed = |index: &TimelineIndex| scope.tenants.is_empty() || index.tenants.keys().any(|key| scope.tenants.contains(&key.name));
-    // After a loss of data, a writer continues in a new timeline.
-    let is_followed = |index: &TimelineIndex| all.iter().any(|next| next.follows(index) && next.last_point_ms(time_ms).is_some());
-    let is_superseded = |index: &TimelineIndex| {
-        let took_over = |next: &&TimelineIndex| {
-            next.timeline.shard == index.timeline.shard
-                && index.last_point_ms(None) <= Some(next.timeline.started_ms)
-                && !next.has_diverged_from(index)
-        };
-        is_followed(index) || all.iter().filter(took_over).any(is_followed)
-    };
-    let current = all.iter().filter(|index| !is_superseded(index));
+    let current = backup.catalog.current_timelines(time_ms);
     let current: Vec<_> = current.filter_map(|index| Some((index.last_point_ms(time_ms)?, index))).collect();
     let (mut dropped, mut ambiguity) = (Vec::new(), None);
     for (other_ms, other) in &current {

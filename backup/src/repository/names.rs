@@ -3,7 +3,10 @@
 
 use std::fmt;
 
-use kvfleet_api::backup::{Begin, Position};
+use kvfleet_api::{
+    backup::{Begin, Position},
+    moves::Origin,
+};
 
 use super::notes::Note;
 
@@ -67,6 +70,14 @@ impl fmt::Display for Timeline {
 pub struct TenantKey {
     pub name: String,
     pub id: u32,
+}
+
+impl TenantKey {
+    /// Returns the identity of a tenant that was created with this storage id.
+    pub fn implied_origin(&self, shard: u32) -> Origin {
+        let (id, moves) = (self.id, 0);
+        Origin { shard, id, moves }
+    }
 }
 
 /// The part of the name that all objects of an increment share.
@@ -167,6 +178,8 @@ pub enum Object {
     Exists(TenantKey, Moment),
     /// A move created the storage id at this time.
     Arrived(TenantKey, u64),
+    /// The identity of the tenant, unless it is [`TenantKey::implied_origin`].
+    Origin(TenantKey, Origin),
     Note(Note),
     /// A reader has found this object corrupt or missing.
     Damaged(Box<Object>),
@@ -196,6 +209,7 @@ impl Object {
                     "replaced" => Object::End(tenant, EndCause::Replaced, parse_moment(moment)?),
                     "moved" => Object::End(tenant, EndCause::Moved, parse_moment(moment)?),
                     "arrived" => Object::Arrived(tenant, moment.parse().ok()?),
+                    "origin" => Object::Origin(tenant, parse_origin(moment)?),
                     "exists" => Object::Exists(tenant, parse_moment(moment)?),
                     _ => return None,
                 }
@@ -221,6 +235,15 @@ fn parse_tenant(text: &str) -> Option<TenantKey> {
     let (name, id) = text.rsplit_once('.')?;
     let (name, id) = (name.to_owned(), id.parse().ok()?);
     Some(TenantKey { name, id })
+}
+
+fn parse_origin(text: &str) -> Option<Origin> {
+    let [shard, id, moves] = text.split('_').collect::<Vec<_>>().try_into().ok()?;
+    Some(Origin {
+        shard: shard.parse().ok()?,
+        id: id.parse().ok()?,
+        moves: moves.parse().ok()?,
+    })
 }
 
 fn parse_position(text: &str) -> Option<Position> {
@@ -328,6 +351,7 @@ impl fmt::Display for Object {
                 }
             }
             Object::Exists(tenant, moment) => write!(out, "tenants/{tenant}/exists_{moment}"),
+            Object::Origin(tenant, Origin { shard, id, moves }) => write!(out, "tenants/{tenant}/origin_{shard}_{id}_{moves}"),
             Object::Note(note) => write!(out, "notes/{note}"),
             Object::Damaged(object) => write!(out, "{DAMAGE_DIRECTORY}/{object}"),
             Object::Gap(time_ms) => write!(out, "{DAMAGE_DIRECTORY}/gap_{time_ms:013}"),

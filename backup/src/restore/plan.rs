@@ -274,7 +274,10 @@ impl Planner<'_> {
             // Restoring it as a missing tenant would create a second one.
             None if self.cluster.left.contains(target) => Err(Error::new(
                 Reason::ClusterUnavailable,
-                format!("the tenant {target:?} is moving between two shards; run the restore again when the move has finished"),
+                format!(
+                    "the tenant {target:?} is moving between two shards; run the restore again when the move has finished. Without \
+                     the operator, `kvbackup move --to` resumes it"
+                ),
             )),
             None if mapping.into.is_some() => Err(Error::new(
                 Reason::TargetNotFound,

@@ -95,3 +95,10 @@ file: operator/src/cluster/moves/plan.rs
 find: "entry.phase == MovePhase::Switching || "
 replace: ""
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::moves::"]
+---
+name: a-move-is-finished-before-its-backup
+proves: the source keeps its rows until every backup has the tenant
+file: operator/src/cluster/moves/plan.rs
+find: "if pending.is_empty()"
+replace: "if pending.len() < 2"
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, source_keeps_its_rows]

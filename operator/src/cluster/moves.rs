@@ -4,6 +4,7 @@
 //! operator begins, cancels and finishes a move. A Job copies the tenant and switches it over.
 
 mod admin;
+mod backups;
 mod input;
 mod plan;
 pub(super) mod removal;
@@ -24,7 +25,7 @@ use kvfleet_crds::{
     conditions::{ConditionType, Reason, find},
 };
 
-pub use self::report::MovesCollector;
+pub use self::{backups::BackupView, report::MovesCollector};
 use self::{
     input::{Blocker, Commit, Failures, LINGER_MS, MoveInput, MoveKey},
     plan::{MovePlan, plan},
@@ -50,6 +51,8 @@ pub trait MoveJob: Sync {
     fn run<'a>(&self, context: &'a Context, cluster: &'a KvCluster) -> BoxFuture<'a, Result<MoverStatus, Error>>;
     /// Deletes the Job and its NetworkPolicy.
     fn remove<'a>(&self, context: &'a Context, cluster: &'a KvCluster) -> BoxFuture<'a, Result<(), Error>>;
+    /// Polls the agents of the cluster's KvBackups, except suspended ones.
+    fn backups<'a>(&self, context: &'a Context, cluster: &'a KvCluster) -> BoxFuture<'a, Vec<BackupView>>;
 }
 
 /// The state that is kept between reconciles. Losing it only repeats reads and waits.
@@ -119,6 +122,9 @@ impl Moves {
             admin::list_tenants(&context.caches, shards, &mut reports).await;
             let tenants: usize = reports.tenants.iter().flatten().map(|shard| shard.tenants.len()).sum();
             self.next_list = started.checked_add(LIST_INTERVAL_PER_TENANT.saturating_mul(u32::try_from(tenants).unwrap_or(u32::MAX)));
+        }
+        if reports.tenants.is_some() && reports.has_lingering_rows() {
+            reports.backups = Some(job.backups(context, cluster).await);
         }
         let hold = hold(context, cluster);
         let mut plan = plan(&MoveInput {

@@ -2,7 +2,10 @@
 
 use std::{borrow::Cow, collections::BTreeMap};
 
-use futures::{FutureExt, future::BoxFuture};
+use futures::{
+    FutureExt,
+    future::{BoxFuture, join_all},
+};
 use k8s_openapi::{
     api::{batch::v1::Job, networking::v1::NetworkPolicy},
     apimachinery::pkg::api::resource::Quantity,
@@ -25,7 +28,7 @@ use super::{
     workload::{Component, Workload, is_selected},
 };
 use crate::{
-    cluster::moves::MoveJob,
+    cluster::moves::{BackupView, MoveJob},
     config::Config,
     error::Error,
     runtime::{
@@ -62,6 +65,36 @@ impl MoveJob for Mover {
             delete_owned::<NetworkPolicy>(context, cluster, &workload.policy_name()).await
         })
     }
+
+    fn backups<'a>(&self, context: &'a Context, cluster: &'a KvCluster) -> BoxFuture<'a, Vec<BackupView>> {
+        Box::pin(async move {
+            let Some(mut backups) = context.caches.backups_of(&key(cluster)) else {
+                return vec![BackupView {
+                    name: "of this cluster".to_owned(),
+                    report: Err("the operator cannot list KvBackups: apply the CRDs and the RBAC of its chart".to_owned()),
+                }];
+            };
+            backups.retain(|backup| !backup.spec.suspend && backup.metadata.deletion_timestamp.is_none());
+            let mut names: Vec<_> = backups.iter().map(|backup| backup.name_any()).collect();
+            names.sort();
+            join_all(names.into_iter().map(|name| poll_agent(context, cluster, name))).await
+        })
+    }
+}
+
+async fn poll_agent(context: &Context, cluster: &KvCluster, name: String) -> BackupView {
+    let cluster = key(cluster);
+    let selector = Component::Backup.selector(&cluster.1, &name);
+    let pods = context.caches.workloads(&cluster.0).map(|caches| caches.pods.of_cluster(&cluster));
+    let mut pods = pods.unwrap_or_default();
+    pods.retain(|pod| is_selected(pod.as_ref(), &selector) && pod.metadata.deletion_timestamp.is_none());
+    pods.sort_by_key(|pod| pod.creation_timestamp());
+    let report = match pods.last() {
+        Some(pod) => poll::status(pod).await,
+        None => Err(poll::PollError::NotRunning),
+    };
+    let report = report.map_err(|error| format!("its agent: {error}"));
+    BackupView { name, report }
 }
 
 /// The pod runs where members may run, and reaches only them and DNS.

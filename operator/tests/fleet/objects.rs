@@ -12,6 +12,8 @@ pub struct ObjectKind {
 pub const CLUSTER: ObjectKind = ObjectKind::new("kvfleet.dev/v1alpha1", "KvCluster");
 pub const TENANT: ObjectKind = ObjectKind::new("kvfleet.dev/v1alpha1", "Tenant");
 pub const RESTORE: ObjectKind = ObjectKind::new("kvfleet.dev/v1alpha1", "KvRestore");
+pub const BACKUP: ObjectKind = ObjectKind::new("kvfleet.dev/v1alpha1", "KvBackup");
+pub const DEPLOYMENT: ObjectKind = ObjectKind::new("apps/v1", "Deployment");
 pub const JOB: ObjectKind = ObjectKind::new("batch/v1", "Job");
 pub const POD: ObjectKind = ObjectKind::new("v1", "Pod");
 pub const PVC: ObjectKind = ObjectKind::new("v1", "PersistentVolumeClaim");

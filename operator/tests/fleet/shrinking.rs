@@ -12,7 +12,7 @@ use tokio::{
 use crate::{
     convergence::converged,
     harness::Fleet,
-    objects::{CLUSTER, CONFIG_MAP, JOB, JsonExt, NETWORK_POLICY, PDB, POD, PVC, RESTORE, SECRET, STS},
+    objects::{BACKUP, CLUSTER, CONFIG_MAP, DEPLOYMENT, JOB, JsonExt, NETWORK_POLICY, PDB, POD, PVC, RESTORE, SECRET, STS},
     preview::plan,
     restores::{create_restore, erase_status, start_pod},
     run::TestRun,
@@ -244,4 +244,34 @@ async fn blocked_move_yields_to_a_restore_and_an_unlisted_one_is_adopted() -> Re
     })
     .await?;
     run.wait_until(&converged).await
+}
+
+#[tokio::test]
+async fn source_keeps_its_rows_until_the_agent_reports_a_recovery_point() -> Result<()> {
+    let fleet = Fleet::start().await?;
+    let run = two_shards(&fleet).await?;
+    for (name, suspend) in [("nightly", false), ("suspended", true)] {
+        let repository = json!({ "volume": { "claimName": name } });
+        let spec = json!({ "clusterRef": { "name": PROD }, "repository": repository, "suspend": suspend });
+        let metadata = json!({ "name": name, "namespace": run.namespace });
+        run.rest
+            .create(&json!({ "apiVersion": BACKUP.version, "kind": BACKUP.name, "metadata": metadata, "spec": spec }))
+            .await?;
+    }
+    pin(&run, Some(0)).await?;
+    reach(&run, "Copying", None).await?;
+    run.wait_for("the Job exists", &|state| job_objects(state) == 3).await?;
+    run.state.send_modify(seal);
+    run.state.send_modify(leave);
+    run.state.send_modify(pass_a_minute);
+    reach(&run, "Finishing", Some("BackupPending")).await?;
+    wait_for_poll(&run).await?;
+    ensure!(run.state.borrow().groups[&1].tenants.contains_key("acme"), "the rows were deleted");
+    // The pod needs an owner that the simulator knows, so it gets the Job.
+    let path = DEPLOYMENT.path(&run.namespace, "nightly-backup");
+    let mut owner = run.get(JOB, MOVE_JOB)?;
+    owner["spec"]["template"] = run.rest.call("GET", &path, &Value::Null).await?["spec"]["template"].take();
+    start_pod(&run, &owner, json!({ "backedUpMoves": { "acme": [0] } })).await?;
+    run.wait_for("the move is finished", &|state| state.groups[&1].tenants.is_empty())
+        .await
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use kvfleet_api::moves::{BlockedMove, Left, ShardMoves};
 use kvfleet_crds::{KvClusterSpec, cluster::MoveStatus};
 
+use super::backups::BackupView;
 use crate::cluster::placement::ShardTenants;
 
 /// Time for which a source keeps a tenant that has left, and a surplus shard runs empty. Members, backup agents and the Tenant controller
@@ -68,6 +69,8 @@ pub struct Reports {
     pub commits: BTreeMap<MoveKey, Commit>,
     /// Whether a member may not know all shards. It would not find a moved tenant without the row on the source.
     pub has_stale_member: bool,
+    /// `None` if this poll did not read the backups.
+    pub backups: Option<Vec<BackupView>>,
 }
 
 impl Reports {
@@ -79,6 +82,14 @@ impl Reports {
     /// Returns the first reason why a shard has not reported.
     pub fn first_missing(&self) -> Option<Blocker> {
         self.shards.iter().find_map(|shard| shard.report.as_ref().err().cloned())
+    }
+
+    /// Whether a source has kept the rows of a tenant for [`LINGER_MS`].
+    pub fn has_lingering_rows(&self) -> bool {
+        self.shards.iter().flat_map(|shard| &shard.report).any(|source| {
+            let mut departures = source.moves.iter().filter_map(|state| state.departure.as_ref()?.left);
+            departures.any(|left| has_lingered(source, left))
+        })
     }
 
     /// Returns the shards that have the tenant, if the tenants were listed.

@@ -7,7 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use kvfleet_api::moves::{Arrival, Left, MoveRequest, MoveState, MoveStep, ShardMoves};
 use kvfleet_crds::cluster::{MovePhase, MoveStatus};
 
-use super::input::{Blocker, Commit, MoveInput, MoveKey, has_lingered, key_of};
+use super::{
+    backups::BackupView,
+    input::{Blocker, Commit, MoveInput, MoveKey, has_lingered, key_of},
+};
 use crate::cluster::placement::{PlannedMove, ShardTenants, TenantSize, plan_moves};
 
 /// The length of `status.moves`. Finishing moves are omitted first: their sources report them, so they delay no other move.
@@ -16,6 +19,7 @@ const MAX_LISTED: usize = 100;
 const MAX_QUEUED: usize = 50;
 /// Entries that only pinned tenants get. A pin may free the space that all other moves wait for.
 const RESERVED_FOR_PINS: usize = 10;
+const BACKUP_PENDING: &str = "BackupPending";
 
 #[derive(Debug, Default)]
 pub struct MovePlan {
@@ -197,7 +201,7 @@ impl MoveInput<'_> {
             let unconfirmed = self.reports.of(entry.to).err().filter(|_| commit != Some(Commit::Confirmed));
             let blocker = pause.or(unconfirmed).or(stale);
             return match blocker.is_none() && commit == Some(Commit::Confirmed) && is_due {
-                true => self.with_step(entry, MovePhase::Finishing, MoveStep::Finish),
+                true => self.finish(entry, source.read_at_ms.saturating_sub(left.at_ms)),
                 false => Move::new(entry, MovePhase::Finishing, blocker),
             };
         }
@@ -207,6 +211,28 @@ impl MoveInput<'_> {
         }
         let blocker = self.copy_blocker(&entry);
         Move::new(entry, MovePhase::Switching, blocker)
+    }
+
+    /// Deletes the source's rows once every backup has the tenant from its new shard.
+    fn finish(&self, entry: MoveStatus, elapsed_ms: u64) -> Move {
+        let Some((backups, holders)) = self.reports.backups.as_ref().zip(self.reports.holders(&entry.tenant)) else {
+            let known = entry.reason.as_deref().zip(entry.message.clone());
+            let blocker = known.map(|(reason, message)| Blocker::new(reason, message));
+            return Move::new(entry, MovePhase::Finishing, blocker);
+        };
+        let pending: Vec<_> = backups
+            .iter()
+            .filter(|backup| !backup.covers(&entry.tenant, &holders, elapsed_ms))
+            .collect();
+        if pending.is_empty() {
+            return self.with_step(entry, MovePhase::Finishing, MoveStep::Finish);
+        }
+        let obstacle = pending.into_iter().find_map(BackupView::obstacle);
+        Move::new(
+            entry,
+            MovePhase::Finishing,
+            obstacle.map(|message| Blocker::new(BACKUP_PENDING, message)),
+        )
     }
 
     /// Handles a stage whose source has no such move: it was cancelled, the tenant was deleted, or the source has lost log entries.

@@ -42,7 +42,9 @@ pub fn progress(status: &KvClusterStatus, desired_shards: u32, waiting: usize) -
             ));
         }
         ([], 1..) => format!("{waiting} queued for a move; a tenant that has just moved waits a minute"),
-        ([], _) => "the targets serve the moved tenants, and the sources delete their copies after a minute".to_owned(),
+        ([], _) => {
+            "the targets serve the moved tenants, and the sources keep their copies for a minute, and until any backup has them".to_owned()
+        }
         ([only], _) if only.phase == MovePhase::Cancelling => format!("cancelling the move of {}", describe(only)),
         ([only], 0) => format!("moving {}", describe(only)),
         (all, _) => format!("{} moves remain: see status.moves", all.len() + waiting),

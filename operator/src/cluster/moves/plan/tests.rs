@@ -75,6 +75,7 @@ impl Case {
             reports: Reports {
                 shards: vec![view(0), view(1)],
                 tenants: Some(vec![ShardTenants::default(), source]),
+                backups: Some(Vec::new()),
                 ..Reports::default()
             },
             failures: Failures::default(),
@@ -228,6 +229,43 @@ fn source_keeps_its_copy_until_the_target_confirms_the_commit() {
     case.expect(Finishing, Some("AccessFilesStale"), None);
     (case.spec.maintenance.paused, case.hold) = (true, Some(Blocker::new("Paused", "")));
     case.expect(Finishing, Some("Paused"), None);
+}
+
+#[test]
+fn source_keeps_its_rows_until_every_backup_has_the_tenant() {
+    let mut case = Case::sealed(Some(LEFT));
+    case.report(0).moves.clear();
+    case.tenants(0).push(size("acme"));
+    case.report(1).read_at_ms = LINGER_MS;
+    case.reports.commits.insert(key_of(&case.recorded[0]), Commit::Confirmed);
+    assert!(case.reports.has_lingering_rows());
+    let view = |report: &str| BackupView {
+        name: "nightly".to_owned(),
+        report: serde_json::from_str(report).map_err(|error| error.to_string()),
+    };
+    let (covered, finish) = (r#"{"backedUpMoves": {"acme": [0]}}"#, Some((1, MoveStep::Finish)));
+    for (report, reason, step) in [
+        (covered, None, finish),
+        (r#"{"lagMs": 0, "backedUpMoves": {"acme": [1], "other": [0]}}"#, None, None),
+        (r#"{"lagMs": 0}"#, None, finish),
+        (r#"{"lagMs": 0, "tenantsWithoutPoint": 1}"#, None, None),
+        (r#"{"lagMs": 60000}"#, None, None),
+        (
+            r#"{"problem": {"reason": "AccessDenied", "message": ""}}"#,
+            Some(BACKUP_PENDING),
+            None,
+        ),
+        ("no response", Some(BACKUP_PENDING), None),
+    ] {
+        case.reports.backups = Some(vec![view(covered), view(report)]);
+        case.expect(Finishing, reason, step);
+    }
+    let polled = case.reports.backups.take();
+    case.expect(Finishing, Some(BACKUP_PENDING), None);
+    // A deleted tenant gets no recovery point.
+    case.reports.backups = polled;
+    case.tenants(0).clear();
+    case.expect(Finishing, None, finish);
 }
 
 #[test]

@@ -17,6 +17,6 @@ jobs:
       - uses: actions/checkout@v5
         with: {fetch-depth: 0, persist-credentials: false}   # the chart and upgrade tests use older commits
       - uses: ./.github/actions/setup
-      - run: sudo env "HOME=$HOME" "PATH=$PATH" .ci/setup chromium
+      - run: sudo env "HOME=$HOME" "PATH=$PATH" .ci/setup chromium ruby-sidekiq
       # The cached target directory supplies the compiled dependencies.
       - run: sudo env "HOME=$HOME" "PATH=$PATH" CARGO_INCREMENTAL=0 "CARGO_TARGET_DIR=$HOME/.cache/kvfleet-ci/target" make ${{ matrix.target }}

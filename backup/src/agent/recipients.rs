@@ -1,13 +1,11 @@
 //! Records the recipients of a timeline, and replaces the chains that were written for others. An age file does not name its recipients.
 
-use std::collections::BTreeSet;
-
 use super::{context::Context, session::Session, summary::Summary};
 use crate::{
-    error::{Error, Reason, Result},
+    error::Result,
     repository::{
         Note, Repository,
-        keys::{self, UNENCRYPTED_LABEL},
+        keys::UNENCRYPTED_LABEL,
         names::{Object, Timeline},
     },
 };
@@ -53,6 +51,9 @@ pub(super) async fn reconcile(session: &Session, summary: &Summary) -> Result<()
             "replacing the full copies of shard {}, because its recipients {cause}",
             session.timeline.shard
         );
+        if own == UNENCRYPTED_LABEL {
+            tracing::warn!("the backup was encrypted, and its new objects are not; to encrypt them, give --recipient");
+        }
         changes.push((at_ms, own.clone()));
     }
     let Some((changed_ms, _)) = changes.last() else { return Ok(()) };
@@ -71,14 +72,4 @@ pub(super) async fn reconcile(session: &Session, summary: &Summary) -> Result<()
         });
     }
     Ok(())
-}
-
-/// Names the keys that a restore needs in addition to a current one.
-pub(super) fn needed_keys(labels: &BTreeSet<String>) -> Option<Error> {
-    let keys: Vec<_> = labels.iter().map(|label| keys::describe_label(label)).collect();
-    let message = format!(
-        "the recipients have changed; until the new full copies are complete, the newest recovery points also need the identity of {}",
-        keys.join(", and of ")
-    );
-    (!keys.is_empty()).then(|| Error::new(Reason::WrongKey, message))
 }

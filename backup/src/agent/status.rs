@@ -8,13 +8,12 @@ use super::{
     placement::Placement,
     problem::Problem,
     progress::{SharedProgress, TenantProgress},
-    recipients,
     ticks::Tick,
 };
 use crate::{
     clock,
     error::{Error, Reason},
-    repository::Repository,
+    repository::{Repository, keys},
 };
 
 /// The consecutive failures after which a problem is lasting. Their retries take at least 15 s.
@@ -165,6 +164,7 @@ impl Board {
             .find_map(|entry| entry.progress.as_ref()?.lock().tenants.values().find_map(describe))
     }
 
+    /// Names the keys that the newest recovery points need in addition to a current one.
     fn find_needed_keys(&self) -> Option<Error> {
         let mut labels = BTreeSet::new();
         for progress in self.shards.values().filter_map(|entry| entry.progress.as_ref()) {
@@ -177,7 +177,12 @@ impl Board {
                     .cloned(),
             );
         }
-        recipients::needed_keys(&labels)
+        let keys: Vec<_> = labels.iter().map(|label| keys::describe_label(label)).collect();
+        let message = format!(
+            "the recipients have changed; until the new full copies are complete, a restore also needs the identity of {}",
+            keys.join(", and of ")
+        );
+        (!keys.is_empty()).then(|| Error::new(Reason::WrongKey, message))
     }
 
     fn find_lasting_problem(&self) -> Option<Error> {

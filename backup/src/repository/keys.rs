@@ -3,8 +3,8 @@
 use std::{collections::BTreeSet, path::PathBuf, sync::Arc};
 
 use age::{pq, x25519};
+use ring::digest::{SHA256, digest};
 
-use super::part::sha256;
 use crate::error::{Error, Result};
 
 const IDENTITY_PREFIX: &str = "AGE-SECRET-KEY-";
@@ -61,7 +61,11 @@ impl Recipients {
         match endings.split_at(endings.len().min(LABEL_KEYS)) {
             ([], _) => UNENCRYPTED_LABEL.to_owned(),
             (listed, []) => listed.join("-"),
-            (listed, others) => format!("{}.{:.12}", listed.join("-"), sha256(others.join("-").as_bytes())),
+            (listed, others) => {
+                let hash = digest(&SHA256, others.join("-").as_bytes());
+                let hash = hash.as_ref().iter().take(6).fold(0, |number, byte| number << 8 | u64::from(*byte));
+                format!("{}.{hash:012x}", listed.join("-"))
+            }
         }
     }
 

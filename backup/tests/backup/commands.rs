@@ -6,8 +6,8 @@ use kvfleet_identity::Role;
 use serde_json::Value;
 
 use crate::{
-    agent::{repository, run, run_once},
-    harness::{Cluster, Kvbackup, put},
+    agent::{repository, run},
+    harness::{Backup, Cluster, Kvbackup, put},
 };
 
 #[tokio::test]
@@ -18,7 +18,8 @@ async fn encrypted_backup_is_listed_and_pruned_without_a_key() {
     let recipient = format!("--recipient={}", age::pq::Identity::generate().to_public());
     run(&cluster).args(["--once", &recipient]).succeed().await;
     cluster.delete_tenant(0, "gone").await;
-    let backup = run_once(&cluster).await;
+    run(&cluster).args(["--once", &recipient]).succeed().await;
+    let backup = Backup::load(&repository(&cluster)).await.unwrap();
     let error = backup.records("acme", None).await.unwrap_err();
     assert!(error.to_string().contains("identity"), "{error}");
     let chain = backup.catalog.select("acme", None).unwrap();

@@ -22,9 +22,9 @@ check: [dev/pytest, tests/redis, -x, -k, a_leader_change]
 ---
 name: a-deposed-leader-answers-a-subscriber
 proves: a reply to a subscriber is confirmed by a quorum
-file: node/src/redis/session.rs
-find: "Ok(reply) if self.subscriptions.is_some()"
-replace: "Ok(reply) if name.is_empty()"
+file: node/src/redis/session/subscriptions.rs
+find: "app.read_barrier(app.deadline(None).ok()?).await.ok()?;"
+replace: ""
 prepare: [[dev/cargo, build, --bin, kvnode]]
 check: [dev/pytest, tests/redis, -x, -k, a_leader_change]
 ---
@@ -100,12 +100,12 @@ prepare: [[dev/cargo, build, --bin, kvnode]]
 check: [dev/pytest, tests/redis, -x, -k, part_of_a_flush]
 ---
 name: a-loaded-script-is-evicted
-proves: only the scripts of EVAL are evicted
+proves: EVAL evicts no loaded script
 file: node/src/redis/scripts.rs
-find: "if let Some(memory) = memory"
-replace: "if let Some(memory) = memory.filter(|_| sha.is_empty())"
+find: "if let Some(reservation) = reservation"
+replace: "if let Some(reservation) = reservation.filter(|_| sha.is_empty())"
 prepare: [[dev/cargo, build, --bin, kvnode]]
-check: [dev/pytest, tests/redis, -x, -k, scripts_of_eval]
+check: [dev/pytest, tests/redis, -x, -k, no_loaded_script]
 ---
 name: a-change-respells-other-elements
 proves: an element that REST wrote keeps its text
@@ -130,3 +130,27 @@ find: "=> Level::LONG_KEYS"
 replace: "=> Level::FIRST"
 prepare: [[dev/cargo, build, --bin, kvnode]]
 check: [dev/pytest, tests/redis, -x, -k, long_key_waits]
+---
+name: a-subscription-changes-during-a-commit
+proves: the recipients that a round has chosen are those at its commit
+file: node/src/redis/channels.rs
+find: "self.publishing.lock().get_or_insert_default().written_keys = None;"
+replace: ""
+prepare: [[dev/cargo, build, --bin, kvnode]]
+check: [dev/pytest, tests/redis, -x, -k, "every_reply and kvnode"]
+---
+name: a-get-overtakes-a-message
+proves: a client that subscribes and then reads gets the value or the message
+file: node/src/redis/shared.rs
+find: "!self.channels.is_announced(key)"
+replace: "!self.channels.is_announced(key) || !key.is_empty()"
+prepare: [[dev/cargo, build, --bin, kvnode]]
+check: [dev/pytest, tests/redis/libraries/test_celery_results.py, -x, -k, result]
+---
+name: an-unknown-write-drops-its-message
+proves: a subscriber that may have missed a message is disconnected
+file: node/src/redis/executor.rs
+find: "round.effects.iter().for_each"
+replace: "round.effects.iter().take(0).for_each"
+prepare: [[dev/cargo, build, --bin, kvnode]]
+check: [dev/pytest, tests/redis, -x, -k, without_a_quorum]

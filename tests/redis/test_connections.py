@@ -1,5 +1,6 @@
 """Pipelines, subscriptions, bad frames, and changes of the leader."""
 
+import contextlib
 import os
 import random
 import signal
@@ -44,6 +45,35 @@ def test_messages_are_sent_once_and_only_after_a_commit(group, new_tenant):
     assert [listener.read() for _ in expected] == expected
 
 
+@contextlib.contextmanager
+def stopped(members):
+    try:
+        for member in members:
+            member.process.send_signal(signal.SIGSTOP)
+            os.waitpid(member.process.pid, os.WUNTRACED)
+        yield
+    finally:
+        for member in members:
+            member.process.send_signal(signal.SIGCONT)
+
+
+def test_a_subscription_does_not_wait_for_the_confirmations_before_it(group, tenant):
+    listener, wire = (Wire(tenant.through(group.leader())) for _ in range(2))
+    metrics = f"http://127.0.0.1:{group.leader().metrics}/metrics"
+
+    def subscriptions():
+        return [line for line in group.http.get(metrics).text.splitlines() if 'method="SUBSCRIBE"' in line]
+
+    with stopped(group.followers()):
+        for channel in ("first", "result"):
+            before = subscriptions()
+            listener.send("UNSUBSCRIBE", "PING", ["SUBSCRIBE", channel])
+            wait_for("the subscription", lambda before=before: subscriptions() != before)
+        wire.send("MULTI", "SET result 1", "PUBLISH result 1", "EXEC")
+    assert [wire.read() for _ in range(4)][-1] == ["+OK", ":1"]
+    assert [listener.read() for _ in range(7)][-2:] == [[b"subscribe", b"result", ":1"], [b"message", b"result", b"1"]]
+
+
 def test_a_subscriber_that_does_not_read_is_disconnected(group, tenant):
     listener, wire = (Wire(tenant.through(group.leader())) for _ in range(2))
     listener("SUBSCRIBE c")
@@ -77,15 +107,16 @@ def test_a_leader_without_a_quorum_reads_nothing_and_reports_what_may_be_applied
     with RedisGroup(tmp_path, flags=[STABLE_LEADER]) as group:
         tenants, followers = [group.new_tenant().through(group.leader()) for _ in range(3)], group.followers()
         wires = list(map(Wire, tenants))
-        for member in followers:
-            member.process.send_signal(signal.SIGSTOP)
-            os.waitpid(member.process.pid, os.WUNTRACED)
-        for wire, command in zip(wires, ["INCR n", "EXISTS n", "SET n 1 XX"], strict=True):
-            wire.send(command)
-        write, *reads = (wire.read() for wire in wires)
+        listener, script = Wire(tenants[0]), "redis.call('PUBLISH', 'c', 'm') return redis.call('INCR', 'n')"
+        listener("SUBSCRIBE c")
+        with stopped(followers):
+            for wire, command in zip(wires, [["EVAL", script, 0], "EXISTS n", "SET n 1 XX"], strict=True):
+                wire.send(command)
+            write, *reads = (wire.read() for wire in wires)
         assert set(kinds(reads)) <= {"-TRYAGAIN", ""}
-        for member in followers:
-            member.process.send_signal(signal.SIGCONT)
+        if write.startswith("-ERR outcome unknown"):
+            # It may have missed the message of an applied write.
+            assert listener.read() == ""
         wait_for("a quorum", lambda: group.request("PUT", "keys/later", tenants[0].name, content="1").is_success)
         assert not write.startswith(":")
         assert Wire(tenants[0])("GET n") in (["$-1", b"1"] if write.startswith("-ERR outcome unknown") else ["$-1"])

@@ -95,16 +95,26 @@ def test_a_transaction_or_script_changes_thousands_of_keys(tenant):
     assert "10000 changed keys (spec.limits.maxBatchOperations)" in Wire(tenant)("MSET", *range(20_002))
 
 
-def test_only_the_scripts_of_eval_are_evicted(group, tenant):
+def test_a_transaction_edits_thousands_of_capped_lists(tenant):
+    client = tenant.client()
+    for entry in ("old", "new"):
+        transaction = client.pipeline()
+        for key in range(3400):
+            transaction.lpush(key, entry)
+            if entry == "new":
+                transaction.ltrim(key, 0, 0).expire(key, 3600)
+        transaction.execute()
+    assert client.lrange(3399, 0, -1) == [b"new"]
+
+
+def test_another_client_evicts_no_loaded_script(group, tenant):
     wire, other = (Wire(tenant.through(group.leader())) for _ in range(2))
     wire("EVAL", "return 'kept'", 0)
     sha = wire("SCRIPT", "LOAD", "return 'kept'")
     assert other.pipeline(*(["EVAL", f"return {number}", 0] for number in range(1100))) == [f":{number}" for number in range(1100)]
     assert wire("EVALSHA", sha, 0) == b"kept"
-    large = [["SCRIPT", "LOAD", f"return {number}" + " " * 250_000] for number in range(300)]
-    refused = next(command for command in large if "SCRIPT FLUSH" in str(other(command)))
-    assert wire("EVALSHA", sha, 0) == b"kept"
-    assert [type(reply) for reply in other.pipeline("SCRIPT FLUSH", refused)] == [str, bytes]
+    first, *_, last = other.pipeline(*(["SCRIPT", "LOAD", f"return {number}" + " " * 250_000] for number in range(40)))
+    assert wire.pipeline(["SCRIPT", "EXISTS", first, last], ["EVALSHA", sha, 0]) == [[":0", ":1"], b"kept"]
 
 
 def test_abandoned_scans_leave_the_cursor_of_another_client_valid(group, tenant):

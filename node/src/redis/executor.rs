@@ -20,7 +20,7 @@ use super::{
     decision::{Basis, Step, next_step},
     flush::flush,
     job::{Job, Queued, Unit},
-    keyspace::TenantState,
+    keyspace::{Effect, TenantState},
     outcome::{deposed, failed, is_unknown},
     overlay::{self, Overlay},
     round::{Round, RoundLimits, Spoiled},
@@ -126,6 +126,7 @@ impl Executor {
             if let Some(first) = self.backlog.runnable() {
                 let mut work = self.app.begin_work(&first.job.principal());
                 let result = work.run(pin!(self.run_next())).await;
+                self.shared.channels.end_round();
                 if let Err(Failure(problem)) = result {
                     self.backlog.fail_all(&problem.into());
                 }
@@ -270,7 +271,10 @@ impl Executor {
             .map_err(|_| Failure::new(Code::Draining, "the member is shutting down"))?;
         self.backlog = backlog;
         match write {
-            Ok(write) => return Ok(Some((round, write))),
+            Ok(write) => {
+                self.shared.channels.begin_commit(round.overlay.written());
+                return Ok(Some((round, write)));
+            }
             Err(failure) => self.refuse(round, failure),
         }
         Ok(None)
@@ -310,7 +314,10 @@ impl Executor {
                 self.had_conflict = true;
                 self.discard(round);
             }
-            Err(failure) if is_unknown(&failure.0) => self.fail(round, failure),
+            Err(failure) if is_unknown(&failure.0) => {
+                round.effects.iter().for_each(Effect::disconnect_recipients);
+                self.fail(round, failure);
+            }
             Err(_) if term.is_some() && term != self.app.leader().own_term() => self.refuse(round, deposed()),
             Err(failure) if matches!(failure.0.code, Code::NoLeader | Code::DeadlineExceeded | Code::Draining) => self.fail(round, failure),
             Err(failure) => self.refuse(round, failure),
@@ -375,10 +382,6 @@ impl Executor {
             }
             let job = &mut queued.job;
             (job.database, job.watches, job.memory) = (progress.database, progress.watches, memory.clone());
-            if let (Some(change), Some(mailbox)) = (job.subscription.take(), &job.mailbox) {
-                self.shared.channels.apply(&change, mailbox);
-                mailbox.mark_reply();
-            }
             progress.outcomes.into_iter().for_each(|outcome| job.finish_marked(outcome));
             queued.hand_back();
         }

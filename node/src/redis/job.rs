@@ -12,7 +12,7 @@ use kvfleet_redis::{
 use tokio::{sync::oneshot, time::Instant};
 
 use super::{
-    channels::{Mailbox, SubscriptionChange},
+    channels::Mailbox,
     outcome::{Outcome, is_unknown},
     watches::Watch,
 };
@@ -31,7 +31,7 @@ pub(super) enum Unit {
     Exec(Vec<Call>, Vec<Watch>),
     /// A command whose outcome is known, and only waits for the replies before it.
     Done(&'static str, Outcome),
-    /// A known reply that is true only if this member still leads: the timeout of a pop, or any reply to a subscriber.
+    /// A known reply that is true only if this member still leads: the timeout of a pop, or a reply within a subscriber's pipeline.
     Confirm(&'static str, Reply),
 }
 
@@ -61,8 +61,6 @@ pub(super) struct Job {
     pub(super) queued_at: Instant,
     /// Set for a subscriber. It gets one mark for each finished unit.
     pub(super) mailbox: Option<Arc<Mailbox>>,
-    /// Takes effect at the end of the round that confirms the job's only unit.
-    pub(super) subscription: Option<SubscriptionChange>,
     /// Whether a finished unit may have changed something.
     pub(super) has_written: bool,
     /// Whether a reply could not be confirmed. No error could take its place, so the connection must close.
@@ -143,7 +141,6 @@ impl Job {
             watches: Vec::new(),
             memory: None,
             queued_at: Instant::now(),
-            subscription: None,
             has_written: false,
             is_unconfirmed: false,
         }
@@ -157,18 +154,6 @@ impl Job {
     pub(super) fn awaited_keys(&self) -> Vec<String> {
         let keys = self.units.front().and_then(Unit::blocking).into_iter().flat_map(|pop| pop.keys);
         keys.map(|key| record_key(self.database, key)).collect()
-    }
-
-    /// Whether the job subscribes, or publishes together with other commands. Celery sends SUBSCRIBE and then GET on another connection
-    /// without waiting for the confirmation, so a GET that overtook such a job could miss both the value and its message.
-    pub(super) fn must_precede_reads(&self) -> bool {
-        let is_publish = |call: &Call| call.command.name == "PUBLISH";
-        let publishes = |unit: &Unit| match unit {
-            Unit::Call(call) => self.units.len() > 1 && is_publish(call),
-            Unit::Exec(calls, _) => calls.iter().any(is_publish),
-            Unit::Done(..) | Unit::Confirm(..) => false,
-        };
-        matches!(self.subscription, Some(SubscriptionChange::Add(_))) || self.units.iter().any(publishes)
     }
 
     /// Ends the first unit, whose round has marked the position of its reply.

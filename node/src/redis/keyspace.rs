@@ -16,19 +16,18 @@ use kvfleet_redis::{
 };
 
 use super::{
-    channels::{ENTRY_BYTES, Mailbox, Message, Topic},
+    channels::{ENTRY_BYTES, MAX_CHANNEL_BYTES, Mailbox, Message, Topic},
     cursors::Cursors,
     info::ServerInfo,
     job::Client,
     outcome::out_of_memory,
     overlay::{Attributes, Collections, Entry, Overlay},
-    scripts::Scripts,
+    scripts::{Reservation, Scripts},
     shared::TenantShared,
     watches::Watches,
 };
 use crate::{
     app::{self, Action, App, Keys, Principal, SELF_ALIAS, Verb},
-    limits::fair_share::Share,
     locked::Locked,
     lua::{Sandboxes, Script},
     state::{Ttl, checks},
@@ -54,8 +53,8 @@ pub(super) enum Effect {
     Publish(Arc<Message>, Vec<(Topic, Arc<Mailbox>)>),
     /// Marks the position of a subscriber's reply among its messages.
     MarkReply(Arc<Mailbox>),
-    /// With the memory of a script that must not be evicted.
-    LoadScript(Arc<Script>, Option<Share>),
+    /// A script of EVAL has no reservation.
+    LoadScript(Arc<Script>, Option<Reservation>),
     FlushScripts,
     FinishCursor(u64),
 }
@@ -64,12 +63,21 @@ pub(super) struct Context<'a> {
     pub(super) state: &'a mut TenantState,
     pub(super) overlay: &'a mut Overlay,
     pub(super) effects: &'a mut Vec<Effect>,
-    pub(super) client: &'a Client,
+    pub(super) client: &'a Arc<Client>,
     pub(super) principal: &'a Principal,
     pub(super) database: u8,
     /// The access that the running command needs to each of its keys.
     pub(super) access: Access,
     pub(super) has_changed_collection: bool,
+}
+
+impl Effect {
+    /// A message whose write may have been applied can be neither sent nor silently dropped.
+    pub(super) fn disconnect_recipients(&self) {
+        if let Effect::Publish(_, recipients) = self {
+            recipients.iter().for_each(|(_, mailbox)| mailbox.disconnect());
+        }
+    }
 }
 
 impl TenantState {
@@ -81,7 +89,7 @@ impl TenantState {
                 }
             }
             Effect::MarkReply(mailbox) => mailbox.mark_reply(),
-            Effect::LoadScript(script, memory) => self.scripts.insert(script, memory),
+            Effect::LoadScript(script, reservation) => self.scripts.insert(script, reservation),
             Effect::FlushScripts => self.scripts.clear(),
             Effect::FinishCursor(cursor) => self.cursors.finish(cursor),
         }
@@ -250,7 +258,12 @@ impl Keyspace for Context<'_> {
         // Channels belong to no database.
         let key = lookup_key(0, channel);
         self.admit(Keys::One(&key))?;
-        self.check_size(&key, payload.len())?;
+        if channel.len() > MAX_CHANNEL_BYTES {
+            return Err(Error::new(format_args!(
+                "a channel name may have at most {MAX_CHANNEL_BYTES} bytes"
+            )));
+        }
+        self.check_size("", payload.len())?;
         self.overlay.needs_leader = true;
         let recipients = Arc::clone(&self.state.shared.channels).recipients(channel, |pattern| self.matches(pattern, channel))?;
         let count = recipients.len();

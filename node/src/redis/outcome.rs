@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kvfleet_api::{Code, Problem, error::Outcome as WriteOutcome};
+use kvfleet_api::{Code, Problem, error::Outcome as WriteOutcome, tenant::bounds};
 use kvfleet_redis::reply::Reply;
 
 use crate::protocol::problem::Failure;
@@ -30,7 +30,8 @@ pub(super) fn error_reply(problem: &Problem) -> Reply {
     };
     let field = match problem.code {
         Code::InvalidKey if problem.limit.is_some() => " (spec.limits.maxKeyLength)",
-        Code::ValueTooLarge => " (spec.limits.maxValueSize)",
+        // The size of a log entry has a higher limit.
+        Code::ValueTooLarge if problem.limit.is_some_and(|limit| limit <= bounds::VALUE_SIZE_MAX) => " (spec.limits.maxValueSize)",
         Code::InvalidTtl => " (spec.ttl.max)",
         _ => "",
     };

@@ -82,7 +82,6 @@ struct Runner<'a> {
     /// The queued jobs that have blocked in this round, by key and in order.
     newly_blocked: HashMap<String, Vec<usize>>,
     failures: Vec<(UnitId, Outcome)>,
-    has_subscription: bool,
 }
 
 impl Round {
@@ -105,7 +104,6 @@ impl Round {
             limits,
             newly_blocked: HashMap::new(),
             failures: Vec::new(),
-            has_subscription: false,
         };
         runner.round.overlay.advance_time(runner.state.last_clock_us / 1_000);
         runner.serve_ready_lists();
@@ -142,7 +140,6 @@ impl Runner<'_> {
                     return;
                 }
                 if position == 0 {
-                    self.has_subscription |= job.subscription.is_some();
                     self.round.progress.push(Progress {
                         database,
                         ..Progress::default()
@@ -183,10 +180,6 @@ impl Runner<'_> {
             _ if unit.is_flush() => true,
             _ if self.round.units == 0 => false,
             _ if !overlay.advance_time(self.state.last_clock_us / 1_000) => true,
-            // A subscription starts at the end of its round, and must get the messages that arrived after it.
-            _ if self.has_subscription && unit.may_write() => true,
-            // Only the commit frees the memory for new scripts.
-            _ if matches!(self.round.effects.last(), Some(Effect::FlushScripts)) => true,
             // Only the commit assigns the revisions to watch.
             Unit::Call(call) if call.server() == Some(Server::Watch) => {
                 call.arguments().iter().any(|key| overlay.is_written(&record_key(database, key)))
@@ -347,9 +340,7 @@ impl Runner<'_> {
             }
             UnitId::Blocked(ticket) => drop(self.round.served.insert(ticket, outcome)),
         }
-        if job.subscription.is_none() {
-            self.round.effects.extend(job.mailbox.clone().map(Effect::MarkReply));
-        }
+        self.round.effects.extend(job.mailbox.clone().map(Effect::MarkReply));
         self.signal_lists();
     }
 }

@@ -1,18 +1,41 @@
-//! The scripts of a tenant. Only those of EVAL are evicted: a client that has used SCRIPT LOAD may never send the source again.
+//! The scripts of a tenant. A client that has used SCRIPT LOAD may never send the source again, so the scripts of EVAL are evicted first,
+//! and then those of the connection that has loaded the most.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::HashMap,
+    sync::{Arc, Weak},
+    time::Instant,
+};
 
-use super::retained::{Retained, USUAL_ENTRIES};
+use super::{
+    job::Client,
+    retained::{Retained, USUAL_ENTRIES},
+};
 use crate::{
     limits::fair_share::{Share, SharePool},
     lua::Script,
     state::TenantId,
 };
 
+/// Each eviction visits all loaded scripts.
+const MAX_LOADED: usize = 4_096;
+
 /// By digest.
 pub(super) struct Scripts {
-    loaded: HashMap<String, (Arc<Script>, Share)>,
+    loaded: HashMap<String, LoadedScript>,
     evaluated: Retained<String, Arc<Script>>,
+}
+
+struct LoadedScript {
+    script: Arc<Script>,
+    reservation: Reservation,
+    used_at: Instant,
+}
+
+/// The memory for one SCRIPT LOAD.
+pub(super) struct Reservation {
+    memory: Share,
+    owner: Weak<Client>,
 }
 
 impl Scripts {
@@ -24,29 +47,65 @@ impl Scripts {
     }
 
     pub(super) fn get(&mut self, sha: &str) -> Option<Arc<Script>> {
-        self.loaded
-            .get(sha)
-            .map(|(script, _)| script)
-            .or_else(|| self.evaluated.get(sha))
-            .cloned()
+        let Some(loaded) = self.loaded.get_mut(sha) else {
+            return self.evaluated.get(sha).cloned();
+        };
+        loaded.used_at = Instant::now();
+        Some(Arc::clone(&loaded.script))
     }
 
     pub(super) fn is_loaded(&self, sha: &str) -> bool {
         self.loaded.contains_key(sha)
     }
 
-    /// Returns the memory for SCRIPT LOAD, or `None` if loaded scripts fill the tenant's share.
-    pub(super) fn reserve(&mut self, script: &Script) -> Option<Share> {
-        self.evaluated.reserve(script.source.len() as u64)
+    /// Evicts other scripts as needed. Returns `None` if the script does not fit alone.
+    pub(super) fn reserve(&mut self, script: &Script, owner: &Arc<Client>) -> Option<Reservation> {
+        loop {
+            if self.loaded.len() < MAX_LOADED
+                && let Some(memory) = self.evaluated.reserve(script.source.len() as u64)
+            {
+                let owner = Arc::downgrade(owner);
+                return Some(Reservation { memory, owner });
+            }
+            self.evict_loaded()?;
+        }
     }
 
-    /// Without reserved `memory`, the script may be evicted. EVALSHA then fails with NOSCRIPT, as it does if the script does not fit.
-    pub(super) fn insert(&mut self, script: Arc<Script>, memory: Option<Share>) {
+    /// Removes the least recently used script of the connection that holds the most memory. All closed connections count as one.
+    fn evict_loaded(&mut self) -> Option<LoadedScript> {
+        let owner = |loaded: &LoadedScript| {
+            Some(&loaded.reservation.owner)
+                .filter(|owner| owner.strong_count() > 0)
+                .map(Weak::as_ptr)
+        };
+        let mut held = HashMap::new();
+        for loaded in self.loaded.values() {
+            let (bytes, oldest) = held.entry(owner(loaded)).or_insert((0, loaded));
+            *bytes += loaded.reservation.memory.amount();
+            if loaded.used_at < oldest.used_at {
+                *oldest = loaded;
+            }
+        }
+        let (_, victim) = held.into_values().max_by_key(|(bytes, _)| *bytes)?;
+        let sha = victim.script.sha.clone();
+        self.loaded.remove(&sha)
+    }
+
+    pub(super) fn insert(&mut self, script: Arc<Script>, reservation: Option<Reservation>) {
         let sha = script.sha.clone();
-        if let Some(memory) = memory {
+        if let Some(reservation) = reservation {
             self.evaluated.remove(&sha);
-            self.loaded.insert(sha, (script, memory));
+            let used_at = Instant::now();
+            self.loaded.insert(
+                sha,
+                LoadedScript {
+                    script,
+                    reservation,
+                    used_at,
+                },
+            );
         } else {
+            // A script that does not fit is like one that was evicted: EVALSHA fails with NOSCRIPT.
             let bytes = script.source.len() as u64;
             self.evaluated.insert(sha, script, bytes);
         }

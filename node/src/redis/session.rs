@@ -108,7 +108,7 @@ pub(super) struct Session<'a> {
     pipeline: Pipeline,
     transaction: Option<Transaction>,
     watches: Vec<Watch>,
-    /// Set while the connection has any.
+    /// Set while the connection has any, or has not confirmed the end of the last.
     subscriptions: Option<Subscriptions>,
     /// Covers everything that the client has sent and that is still held.
     memory: Option<Share>,
@@ -166,6 +166,7 @@ impl<'a> Session<'a> {
                 break;
             }
         }
+        self.send_confirmations().await?;
         // After a change of leader, a subscriber still gets the messages of its term.
         if let Some(subscriptions) = &self.subscriptions
             && self.peer.ended.is_terminated()
@@ -209,9 +210,18 @@ impl<'a> Session<'a> {
                         break;
                     }
                 }
-                read = self.wire.input.read() => return read.map(|()| true),
+                read = self.wire.input.read() => {
+                    if read.is_err() {
+                        self.send_confirmations().await?;
+                    }
+                    return read.map(|()| true);
+                }
                 messages = Subscriptions::receive(&mut self.subscriptions), if may_send_more => {
                     Box::pin(self.send(&messages?)).await?;
+                    self.release_memory();
+                    if self.subscriptions.is_none() {
+                        self.peer.activity.response_ready();
+                    }
                     is_flushed = false;
                 }
             }
@@ -225,8 +235,8 @@ impl<'a> Session<'a> {
         if self.has_moved() {
             return false;
         }
-        if let Some(subscriptions) = &self.subscriptions
-            && let Err(Failure(problem)) = subscriptions.check(self.app, &self.principal).await
+        if let Some(subscriptions) = &mut self.subscriptions
+            && let Err(Failure(problem)) = subscriptions.check(&self.principal).await
         {
             self.wire.output.push(&error_reply(&problem));
             return false;
@@ -311,6 +321,7 @@ impl<'a> Session<'a> {
                 Ok(None) => return self.account_memory().await,
                 Err(error) => {
                     self.run_pending().await?;
+                    self.send_confirmations().await?;
                     return self.close_with(&match &self.standing {
                         Standing::Denied(problem, _) => error_reply(problem),
                         _ => error,
@@ -416,7 +427,7 @@ impl<'a> Session<'a> {
     /// Queues the outcome of a command that the executor need not run.
     fn reply(&mut self, name: &'static str, outcome: Outcome) {
         self.pending.push_back(match outcome {
-            Ok(reply) if self.subscriptions.is_some() => Unit::Confirm(name, reply),
+            Ok(reply) if self.subscribed() > 0 => Unit::Confirm(name, reply),
             outcome => Unit::Done(name, outcome),
         });
     }

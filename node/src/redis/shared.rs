@@ -18,6 +18,13 @@ pub(super) struct TenantShared {
     pub(super) blocked_pops: AtomicUsize,
 }
 
+impl TenantShared {
+    /// Returns `None` if a GET of this key must go through the executor. A direct read is valid if it gets the same number before and after.
+    pub(super) fn opening_for(&self, key: &str) -> Option<u64> {
+        self.direct_reads.opening().filter(|_| !self.channels.is_announced(key))
+    }
+}
+
 /// Sends every GET through the executor while it is closed.
 #[derive(Default)]
 pub(super) struct ReadGate {
@@ -34,8 +41,8 @@ impl ReadGate {
         ClosedGate(Arc::clone(self))
     }
 
-    /// Returns `None` while the gate is closed. A read is valid if it gets the same number before and after.
-    pub(super) fn opening(&self) -> Option<u64> {
+    /// Returns `None` while the gate is closed.
+    fn opening(&self) -> Option<u64> {
         Some(self.reopened.load(SeqCst)).filter(|reopened| *reopened == self.closed.load(SeqCst))
     }
 }

@@ -173,12 +173,14 @@ impl Context<'_> {
             _ => None,
         });
         if !pending.unwrap_or_else(|| self.state.scripts.is_loaded(&script.sha)) {
-            let Some(memory) = self.state.scripts.reserve(&script) else {
+            // Limits the scripts of one round, which cannot be evicted yet.
+            self.overlay.charge(source.len() as u64)?;
+            let Some(reservation) = self.state.scripts.reserve(&script, self.client) else {
                 return Ok(Reply::error(
-                    "OOM loaded scripts fill the tenant's share of memory; send SCRIPT FLUSH, and pass data as arguments",
+                    "OOM the tenant's share of the memory for scripts is too small for this one; use EVAL",
                 ));
             };
-            self.effects.push(Effect::LoadScript(Arc::clone(&script), Some(memory)));
+            self.effects.push(Effect::LoadScript(Arc::clone(&script), Some(reservation)));
         }
         Ok(Reply::bulk(script.sha.clone()))
     }

@@ -45,3 +45,10 @@ with start_worker(app, perform_ping_check=False, shutdown_timeout=TIMEOUT):
         except celery.exceptions.TimeoutError:
             sys.exit(f"get() timed out for task {number}, whose state is {app.AsyncResult(task_id).state}")
         store_durations.append(stored_at.get(timeout=TIMEOUT) - started)
+    # A set of results subscribes to each in turn, without waiting for the confirmations.
+    for _ in range(5):
+        returned_at = queue.Queue()
+        task_ids = [sender.send_task("echo", [number], countdown=0.5).id for number in range(50)]
+        returned_at.get(timeout=TIMEOUT)
+        results = app.ResultSet([app.AsyncResult(task_id) for task_id in reversed(task_ids)])
+        assert sorted(results.get(TIMEOUT)) == list(range(50))

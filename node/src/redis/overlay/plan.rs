@@ -24,6 +24,12 @@ impl Overlay {
             ..Write::new(self.tenant.id, Vec::new())
         };
         let mut changes = Vec::new();
+        // The edits of a list take up to five operations, so a round with many keys rewrites its small lists instead.
+        let min_edited_bytes = if 5 * self.slots.len() > Write::MAX_PARTS {
+            MAX_INLINE_BYTES as u64
+        } else {
+            0
+        };
         for (key, slot) in &mut self.slots {
             slot.entry.take_if(|entry| entry.is_empty());
             // The first operation on the key takes the condition.
@@ -42,7 +48,7 @@ impl Overlay {
                     key: key.clone(),
                     condition: take_condition(),
                 })),
-                Some(entry) => entry.plan(key, limits, &mut take_condition, &mut changes)?,
+                Some(entry) => entry.plan(key, limits, min_edited_bytes, &mut take_condition, &mut changes)?,
             }
             slot.is_unchanged = condition.is_some();
             // Such a write may leave no revision, so only this executor's watches notice it.
@@ -62,7 +68,10 @@ impl Overlay {
         // Deletes come first, because they free quota.
         write.operations.append(&mut changes);
         if !write.operations.is_empty() && write.checks.len() + write.operations.len() > Write::MAX_PARTS {
-            return Err(app::batch_too_large("keys that it reads or changes", Write::MAX_PARTS as u64));
+            return Err(app::batch_too_large(
+                "keys that it reads or changes, of which a list above 1 KiB counts up to five times",
+                Write::MAX_PARTS as u64,
+            ));
         }
         write.find_oversized(limits).map_or(Ok(write), |(_, refusal)| Err(refused(refusal)))
     }
@@ -131,6 +140,7 @@ impl Entry {
         &mut self,
         key: &str,
         limits: &TenantLimits,
+        min_edited_bytes: u64,
         condition: &mut dyn FnMut() -> Condition,
         operations: &mut Vec<Operation>,
     ) -> Result<(), Failure> {
@@ -146,6 +156,9 @@ impl Entry {
             }
             Some(Value::List(list)) => list
                 .take_edits()
+                .filter(|_| self.bytes >= min_edited_bytes)
+                // An element that moves within its list keeps its spelling only in a rewrite.
+                .filter(|edits| self.spelling.is_none() || !may_rotate(edits))
                 .filter(|edits| edits.pop_head.max(edits.pop_tail) <= Pop::MAX_COUNT as usize),
             _ => None,
         };
@@ -175,6 +188,10 @@ impl Entry {
         }
         Ok(())
     }
+}
+
+fn may_rotate(edits: &ListEdits) -> bool {
+    edits.pop_head + edits.pop_tail > 0 && (edits.push_head.is_some() || edits.push_tail.is_some())
 }
 
 /// Adds the operations that change the ends of a stored list, and returns the pushed bytes.

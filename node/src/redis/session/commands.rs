@@ -74,10 +74,14 @@ impl Session<'_> {
                 Reply::status("QUEUED")
             }
             (None, _) if name == "PING" && call.arguments().len() < 2 => {
-                match (self.is_only_subscribed(), call.arguments().first().cloned()) {
+                let pong = match (self.is_only_subscribed(), call.arguments().first().cloned()) {
                     (true, text) => Reply::Array(vec![Reply::bulk("pong"), Reply::Bulk(text.unwrap_or_default())]),
                     (false, text) => text.map_or(Reply::status("PONG"), Reply::Bulk),
+                };
+                if self.subscriptions.is_some() && self.pending.is_empty() {
+                    return Box::pin(self.pong(pong)).await;
                 }
+                pong
             }
             (None, _)
                 if matches!(name, "DEL" | "UNLINK")
@@ -99,7 +103,7 @@ impl Session<'_> {
 
     /// In RESP2, a client could not tell other replies from messages.
     fn is_only_subscribed(&self) -> bool {
-        self.subscriptions.is_some() && self.wire.output.protocol == Protocol::Resp2
+        self.subscribed() > 0 && self.wire.output.protocol == Protocol::Resp2
     }
 
     /// Returns the reason why the state of the connection does not allow a command.
@@ -157,6 +161,10 @@ impl Session<'_> {
     async fn control(&mut self, server: Server, call: Call) -> io::Result<()> {
         self.run_pending().await?;
         let (name, arguments) = (call.command.name, call.arguments());
+        if server == Server::Hello {
+            // It may change the protocol.
+            self.send_confirmations().await?;
+        }
         let outcome = match server {
             Server::Quit => {
                 self.end_subscriptions().await?;
@@ -268,7 +276,7 @@ impl Session<'_> {
             let Ok(Reply::Integer(deleted)) = outcome else { break };
             let words = call.words.iter().take(1).chain(keys).cloned().collect();
             self.pending.push_back(Unit::Call(Call { words, ..*call }));
-            outcome = match self.submit(None).await?.finished.pop().ok_or(io::ErrorKind::BrokenPipe)?.1 {
+            outcome = match self.submit().await?.finished.pop().ok_or(io::ErrorKind::BrokenPipe)?.1 {
                 Ok(Reply::Integer(more)) => Ok(Reply::Integer(deleted + more)),
                 Err(problem) if deleted > 0 => failed(partly_applied(Failure(Box::new((*problem).clone())))),
                 other => other,

@@ -13,7 +13,6 @@ use crate::{
     limits::fair_share::Share,
     protocol::problem::Failure,
     redis::{
-        channels::SubscriptionChange,
         job::{Job, Queued, Unit},
         keyspace::lookup_key,
         login::RECHECK_INTERVAL,
@@ -29,7 +28,7 @@ impl Session<'_> {
             if self.try_direct_get().await? {
                 return Ok(());
             }
-            let job = self.submit(None).await?;
+            let job = self.submit().await?;
             if let Some((_, Err(problem))) = job.finished.last() {
                 self.close_if_misplaced(problem)?;
             }
@@ -60,14 +59,16 @@ impl Session<'_> {
 
     /// Serves a single GET beside the executor, so that it waits for no round. A subscriber's reply must be ordered with its messages.
     async fn try_direct_get(&mut self) -> io::Result<bool> {
-        let gate = &self.executor.shared.direct_reads;
+        let shared = &self.executor.shared;
         if let (Some(Unit::Call(call)), 1) = (self.pending.front(), self.pending.len())
             && let ("GET", [key]) = (call.command.name, call.arguments())
-            && let (Standing::Admitted(_), None, Some(opening)) = (&self.standing, &self.subscriptions, gate.opening())
+            && let (Standing::Admitted(_), None) = (&self.standing, &self.subscriptions)
+            && let key = lookup_key(self.database, key)
+            && let Some(opening) = shared.opening_for(&key)
         {
             let started = Instant::now();
-            let found = self.wire.output.during(get(self.app, &self.principal, self.database, key)).await?;
-            if gate.opening() != Some(opening) {
+            let found = self.wire.output.during(get(self.app, &self.principal, &key)).await?;
+            if shared.opening_for(&key) != Some(opening) {
                 return Ok(false);
             }
             self.pending.clear();
@@ -98,12 +99,12 @@ impl Session<'_> {
     }
 
     /// Lets the executor run some of the pending units.
-    pub(super) async fn submit(&mut self, subscription: Option<SubscriptionChange>) -> io::Result<Job> {
+    pub(super) async fn submit(&mut self) -> io::Result<Job> {
+        self.send_confirmations().await?;
         let wait_slot = |_| if self.has_moved() { Err(app::moving()) } else { self.wait_slot() };
         let slot = self.pending.front().and_then(Unit::blocking).map(wait_slot).transpose();
         let mailbox = self.subscriptions.as_ref().map(|subscriptions| Arc::clone(&subscriptions.mailbox));
         let mut job = Job::new(Arc::clone(&self.client), self.database, std::mem::take(&mut self.pending), mailbox);
-        job.subscription = subscription;
         match (slot, &self.standing) {
             (Err(Failure(problem)), _) => job.fail(1, &problem.into()),
             (_, Standing::Denied(problem, _)) => job.fail(1, problem),
@@ -113,7 +114,6 @@ impl Session<'_> {
                 }
             }
             (Ok(None), _) => {
-                let _closed = job.must_precede_reads().then(|| self.executor.shared.direct_reads.close());
                 let returned = self.enqueue(job, None)?;
                 job = self.wire.output.during(returned).await?.map_err(io::Error::other)?;
             }
@@ -179,10 +179,10 @@ impl Session<'_> {
 }
 
 /// Reads a key as REST does. Returns the memory of a large reply.
-async fn get(app: &App, principal: &Principal, database: u8, key: &[u8]) -> Result<(Reply, Option<Share>), Failure> {
-    let (key, deadline) = (lookup_key(database, key), app.deadline(None)?);
+async fn get(app: &App, principal: &Principal, key: &str) -> Result<(Reply, Option<Share>), Failure> {
+    let deadline = app.deadline(None)?;
     let found = app
-        .get(principal, SELF_ALIAS, &key, ReadOptions::default(), deadline, |record, _| {
+        .get(principal, SELF_ALIAS, key, ReadOptions::default(), deadline, |record, _| {
             record.value.len() as u64
         })
         .await?;

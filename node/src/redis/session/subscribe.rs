@@ -12,12 +12,14 @@ use kvfleet_redis::reply::Reply;
 use super::Session;
 use super::subscriptions::{Subscriptions, admit};
 use crate::protocol::problem::Failure;
-use crate::redis::channels::{ENTRY_BYTES, SubscriptionChange, Topic};
-use crate::redis::job::{Call, Unit};
+use crate::redis::channels::{ENTRY_BYTES, MAX_CHANNEL_BYTES, SubscriptionChange, Topic};
+use crate::redis::job::Call;
 use crate::redis::outcome::failed;
 
 /// Matching a pattern cannot be interrupted.
 const MAX_PATTERN_BYTES: usize = 4 << 10;
+/// Above this size of unsent replies, a connection waits for them before it reads on.
+const MAX_UNSENT_BYTES: usize = 1 << 20;
 const MAX_SUBSCRIPTIONS: usize = 50_000;
 
 fn topic(call: &Call, name: &Bytes) -> Topic {
@@ -34,35 +36,40 @@ impl Session<'_> {
             return Ok(());
         }
         let mut added = Vec::new();
-        let mut counts = Vec::new();
+        let mut replies = Vec::new();
         for name in call.arguments() {
             if let Some(this) = &mut self.subscriptions
                 && this.topics.insert(topic(call, name))
             {
                 added.push(topic(call, name));
-                this.bytes += name.len() + ENTRY_BYTES;
+                this.topic_bytes += name.len() + ENTRY_BYTES;
             }
-            counts.push(self.subscribed());
+            replies.push(self.confirmation(call, Reply::Bulk(name.clone())));
             tokio::task::consume_budget().await;
         }
-        self.change_subscriptions(SubscriptionChange::Add(added)).await?;
-        for (name, count) in call.arguments().iter().zip(counts) {
-            self.confirm(call, Reply::Bulk(name.clone()), count).await?;
-        }
-        Ok(())
+        self.change_subscriptions(SubscriptionChange::Add(added), replies).await
     }
 
     async fn prepare_subscription(&mut self, call: &Call) -> Result<(), Failure> {
         let names = call.arguments();
-        if self.subscribed() + names.len() > MAX_SUBSCRIPTIONS || names.iter().any(|name| name.len() > MAX_PATTERN_BYTES) {
-            let detail =
-                format!("a connection may have at most {MAX_SUBSCRIPTIONS} subscriptions, with names of {MAX_PATTERN_BYTES} bytes");
+        let max_bytes = if call.server() == Some(Server::PSubscribe) {
+            MAX_PATTERN_BYTES
+        } else {
+            MAX_CHANNEL_BYTES
+        };
+        if self.subscribed() + names.len() > MAX_SUBSCRIPTIONS || names.iter().any(|name| name.len() > max_bytes) {
+            let detail = format!("a connection may have at most {MAX_SUBSCRIPTIONS} subscriptions, with names of {max_bytes} bytes");
             return Err(Failure::new(Code::InvalidParameter, detail));
         }
         let topics = names.iter().map(|name| topic(call, name)).collect();
         admit(self.app, &self.principal, &topics).await?;
         if self.subscriptions.is_none() {
-            self.subscriptions = Some(Subscriptions::new(Arc::clone(&self.executor.shared.channels), self.wait_slot()?));
+            self.subscriptions = Some(Subscriptions::new(
+                self.app.clone(),
+                self.peer.term,
+                Arc::clone(&self.executor.shared.channels),
+                self.wait_slot()?,
+            ));
         }
         Ok(())
     }
@@ -78,67 +85,82 @@ impl Session<'_> {
                     .cloned(),
             );
         }
-        let topics = names.iter().map(|name| topic(call, name));
-        let known = topics.filter(|topic| self.subscriptions.as_ref().is_some_and(|this| this.topics.contains(topic)));
-        self.change_subscriptions(SubscriptionChange::Remove(known.collect())).await?;
-        if names.is_empty() {
-            self.confirm(call, Reply::Nil, self.subscribed()).await?;
-        }
+        let mut removed = Vec::new();
+        let mut replies = Vec::from_iter(names.is_empty().then(|| self.confirmation(call, Reply::Nil)));
+        // No await, so that a connection that is dropped knows all topics that it has.
         for name in names {
             if let Some(this) = &mut self.subscriptions
-                && this.topics.remove(&topic(call, &name))
+                && let Some(topic) = this.topics.take(&topic(call, &name))
             {
-                this.bytes -= name.len() + ENTRY_BYTES;
+                removed.push(topic);
+                this.topic_bytes -= name.len() + ENTRY_BYTES;
             }
-            self.confirm(call, Reply::Bulk(name), self.subscribed()).await?;
+            replies.push(self.confirmation(call, Reply::Bulk(name)));
         }
-        self.subscriptions.take_if(|this| this.topics.is_empty());
-        Ok(())
+        self.change_subscriptions(SubscriptionChange::Remove(removed), replies).await
     }
 
-    /// Ends all subscriptions without a confirmation, for RESET and QUIT.
+    /// Ends all subscriptions without a reply, for RESET and QUIT.
     pub(super) async fn end_subscriptions(&mut self) -> io::Result<()> {
-        let topics = self.subscriptions.iter().flat_map(|this| &this.topics).cloned().collect();
-        self.change_subscriptions(SubscriptionChange::Remove(topics)).await?;
-        self.subscriptions = None;
+        if let Some(this) = &mut self.subscriptions {
+            let topics = std::mem::take(&mut this.topics).into_iter().collect();
+            this.change(SubscriptionChange::Remove(topics), Vec::new());
+        }
+        self.send_confirmations().await
+    }
+
+    /// Replies to a subscriber's PING without the executor, which may be busy.
+    pub(super) async fn pong(&mut self, reply: Reply) -> io::Result<()> {
+        let reply = self
+            .port
+            .observe(Some(self.principal.claimed_name()), "PING", Ok(reply), Duration::ZERO);
+        self.change_subscriptions(SubscriptionChange::None, vec![reply]).await
+    }
+
+    /// No unit may be pending.
+    async fn change_subscriptions(&mut self, change: SubscriptionChange, replies: Vec<Reply>) -> io::Result<()> {
+        let Some(this) = &mut self.subscriptions else {
+            return self.send(&replies).await;
+        };
+        this.change(change, replies);
+        if this.reply_bytes > MAX_UNSENT_BYTES {
+            self.send_confirmations().await?;
+        }
         Ok(())
     }
 
-    /// Has the executor apply the change, and sends the messages that precede it. No other unit may be pending.
-    async fn change_subscriptions(&mut self, change: SubscriptionChange) -> io::Result<()> {
-        if self.subscriptions.is_none() {
-            return Ok(());
+    /// Sends the replies to all changes, and the messages between them.
+    pub(super) async fn send_confirmations(&mut self) -> io::Result<()> {
+        while self.subscriptions.as_ref().is_some_and(Subscriptions::has_unsent_replies) {
+            Box::pin(self.send_mail()).await?;
         }
-        self.pending.push_back(Unit::Confirm("SUBSCRIBE", Reply::OK));
-        if self.submit(Some(change)).await?.finished.is_empty() {
-            return Err(io::ErrorKind::ConnectionAborted.into());
-        }
-        self.send_earlier_messages().await
+        Ok(())
     }
 
-    /// Sends the messages up to the next mark of a reply.
+    /// Sends the messages up to the next reply of the executor.
     pub(super) async fn send_earlier_messages(&mut self) -> io::Result<()> {
-        while self
-            .subscriptions
-            .as_mut()
-            .is_some_and(|this| !std::mem::take(&mut this.is_reply_due))
-        {
-            let messages = Subscriptions::receive(&mut self.subscriptions).await?;
-            self.send(&messages).await?;
+        while self.subscriptions.as_mut().is_some_and(|this| !this.take_reply_mark()) {
+            self.send_mail().await?;
         }
         Ok(())
     }
 
-    fn subscribed(&self) -> usize {
+    async fn send_mail(&mut self) -> io::Result<()> {
+        let frames = self.wire.output.during(Subscriptions::receive(&mut self.subscriptions)).await??;
+        self.send(&frames).await
+    }
+
+    pub(super) fn subscribed(&self) -> usize {
         self.subscriptions.as_ref().map_or(0, |this| this.topics.len())
     }
 
-    async fn confirm(&mut self, call: &Call, name: Reply, count: usize) -> io::Result<()> {
-        tokio::task::consume_budget().await;
-        let reply = Reply::Push(vec![Reply::bulk(call.command.name.to_ascii_lowercase()), name, Reply::count(count)]);
-        let reply = self
-            .port
-            .observe(Some(self.principal.claimed_name()), call.command.name, Ok(reply), Duration::ZERO);
-        self.send(&[reply]).await
+    fn confirmation(&self, call: &Call, name: Reply) -> Reply {
+        let reply = Reply::Push(vec![
+            Reply::bulk(call.command.name.to_ascii_lowercase()),
+            name,
+            Reply::count(self.subscribed()),
+        ]);
+        self.port
+            .observe(Some(self.principal.claimed_name()), call.command.name, Ok(reply), Duration::ZERO)
     }
 }

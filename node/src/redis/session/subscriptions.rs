@@ -1,9 +1,12 @@
 //! The subscriptions of one connection. A channel is authorised like a key, and a pattern like the prefix before its first wildcard.
+//!
+//! A change takes effect when it arrives, and the connection goes on reading. Its replies wait until a quorum has confirmed the leader.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::sync::Arc;
 
+use futures::{FutureExt, future::BoxFuture};
 use kvfleet_api::Code;
 use kvfleet_redis::escape::{record_key, record_prefix};
 use kvfleet_redis::glob;
@@ -13,68 +16,142 @@ use tokio::sync::mpsc;
 use crate::app::{Action, App, Keys, Principal, SELF_ALIAS, UNTRACKED_BYTES, Verb};
 use crate::limits::fair_share::Share;
 use crate::protocol::problem::Failure;
-use crate::redis::channels::{Channels, MAX_UNREAD_BYTES, Mail, Mailbox, Topic};
+use crate::redis::channels::{Channels, ENTRY_BYTES, MAX_UNREAD_BYTES, Mail, Mailbox, SubscriptionChange, Topic};
 
 pub(super) struct Subscriptions {
+    app: App,
+    /// The term in which this member led when it accepted the connection.
+    term: u64,
     channels: Arc<Channels>,
     pub(super) topics: BTreeSet<Topic>,
-    pub(super) bytes: usize,
+    pub(super) topic_bytes: usize,
     pub(super) mailbox: Arc<Mailbox>,
     mail: mpsc::UnboundedReceiver<Mail>,
-    /// Whether a reply must be sent before any further message.
-    pub(super) is_reply_due: bool,
+    /// The next item of `mail`, which could not be handled yet.
+    next: Option<Mail>,
+    /// The unsent replies to each change.
+    replies: VecDeque<Vec<Reply>>,
+    pub(super) reply_bytes: usize,
+    /// The number of `replies` that a barrier has confirmed.
+    confirmed: usize,
+    /// Resolves to the next value of `confirmed`, or to `None` if this member may not lead any more.
+    barrier: Option<BoxFuture<'static, Option<usize>>>,
     _slot: Share,
 }
 
+/// Estimates the memory of a change and its replies.
+fn size(replies: &[Reply]) -> usize {
+    replies.iter().map(|reply| reply.size() + ENTRY_BYTES).sum()
+}
+
 impl Subscriptions {
-    pub(super) fn new(channels: Arc<Channels>, slot: Share) -> Self {
+    pub(super) fn new(app: App, term: u64, channels: Arc<Channels>, slot: Share) -> Self {
         let (mailbox, mail) = Mailbox::new();
         Subscriptions {
+            app,
+            term,
             channels,
             topics: BTreeSet::new(),
-            bytes: 0,
+            topic_bytes: 0,
             mailbox,
             mail,
-            is_reply_due: false,
+            next: None,
+            replies: VecDeque::new(),
+            reply_bytes: 0,
+            confirmed: 0,
+            barrier: None,
             _slot: slot,
         }
     }
 
     pub(super) fn bytes(&self) -> usize {
-        self.bytes
+        self.topic_bytes + self.reply_bytes
     }
 
-    /// Waits for the next messages, up to the position of a reply. Fails once one has been dropped. Cancel-safe.
+    pub(super) fn has_unsent_replies(&self) -> bool {
+        !self.replies.is_empty()
+    }
+
+    /// Starts a change that `topics` already shows. [`Subscriptions::receive`] returns its replies.
+    pub(super) fn change(&mut self, change: SubscriptionChange, replies: Vec<Reply>) {
+        self.reply_bytes += size(&replies);
+        self.replies.push_back(replies);
+        self.channels.change(change, &self.mailbox);
+    }
+
+    /// Returns whether a reply of the executor is next, and moves past its position.
+    pub(super) fn take_reply_mark(&mut self) -> bool {
+        self.next.take_if(|mail| matches!(mail, Mail::Reply)).is_some()
+    }
+
+    /// Waits for the next messages and replies to changes, up to a reply of the executor. Ends `subscriptions` after the last has been
+    /// removed. Fails if a message was dropped or the leader is not confirmed. Cancel-safe.
     pub(super) async fn receive(subscriptions: &mut Option<Self>) -> io::Result<Vec<Reply>> {
-        let Some(this) = subscriptions.as_mut().filter(|this| !this.is_reply_due) else {
+        let Some(this) = subscriptions.as_mut().filter(|this| !matches!(this.next, Some(Mail::Reply))) else {
             return std::future::pending().await;
         };
-        let (mut next, mut messages, mut bytes) = (this.mail.recv().await, Vec::new(), 0);
-        if this.mailbox.has_overflowed() {
+        if this.next.is_none() {
+            this.next = this.mail.recv().await;
+        }
+        if matches!(this.next, Some(Mail::Changed)) && this.confirmed == 0 {
+            this.confirm_leader().await?;
+        }
+        let frames = this.take_frames();
+        if this.mailbox.has_missed_message() {
             return Err(io::ErrorKind::OutOfMemory.into());
         }
-        while let Some(mail) = next {
-            let Mail::Message(delivery) = mail else {
-                this.is_reply_due = true;
-                break;
-            };
-            let message = delivery.into_reply();
-            bytes += message.size() as u64;
-            messages.push(message);
-            next = (bytes < UNTRACKED_BYTES / 2).then(|| this.mail.try_recv().ok()).flatten();
+        subscriptions.take_if(|this| this.topics.is_empty() && this.replies.is_empty());
+        Ok(frames)
+    }
+
+    fn take_frames(&mut self) -> Vec<Reply> {
+        let mut frames = Vec::new();
+        let mut bytes = 0;
+        while (bytes as u64) < UNTRACKED_BYTES / 2 {
+            match self.next.take().or_else(|| self.mail.try_recv().ok()) {
+                Some(Mail::Message(delivery)) => {
+                    let message = delivery.into_reply();
+                    bytes += message.size();
+                    frames.push(message);
+                }
+                Some(Mail::Changed) if self.confirmed > 0 => {
+                    let replies = self.replies.pop_front().unwrap_or_default();
+                    self.confirmed -= 1;
+                    self.reply_bytes -= size(&replies);
+                    bytes += size(&replies);
+                    frames.extend(replies);
+                }
+                other => {
+                    self.next = other;
+                    break;
+                }
+            }
         }
-        Ok(messages)
+        frames
+    }
+
+    /// A deposed leader would confirm a subscription that gets no messages.
+    async fn confirm_leader(&mut self) -> io::Result<()> {
+        let (app, term, count) = (self.app.clone(), self.term, self.replies.len());
+        let confirm = async move {
+            app.read_barrier(app.deadline(None).ok()?).await.ok()?;
+            (app.leader().own_term() == Some(term)).then_some(count)
+        };
+        let confirmed = self.barrier.get_or_insert_with(|| confirm.boxed()).await;
+        self.barrier = None;
+        self.confirmed = confirmed.ok_or(io::ErrorKind::ConnectionAborted)?;
+        Ok(())
     }
 
     /// Fails if the subscriber has lost a message or the access to a channel.
-    pub(super) async fn check(&self, app: &App, principal: &Principal) -> Result<(), Failure> {
-        if self.mailbox.has_overflowed() {
+    pub(super) async fn check(&mut self, principal: &Principal) -> Result<(), Failure> {
+        if self.mailbox.has_missed_message() {
             return Err(Failure::new(
                 Code::RequestTooLarge,
                 format!("more than {MAX_UNREAD_BYTES} bytes of messages are unread"),
             ));
         }
-        admit(app, principal, &self.topics).await
+        admit(&self.app, principal, &self.topics).await
     }
 }
 

@@ -304,13 +304,13 @@ spec:
                 description: Per-record and per-batch limits.
                 properties:
                   maxBatchOperations:
-                    description: 'The maximum operations per batch, or conditions plus operations per transaction, from 1 to 10000. Default: the cluster''s, or else 1000.'
+                    description: 'The maximum operations per batch, or conditions plus operations per transaction, from 1 to 10000. Default: the cluster''s, or else 1000, or 10000 with the Redis port.'
                     format: int64
                     maximum: 10000
                     minimum: 1
                     type: integer
                   maxBatchSize:
-                    description: 'The maximum total size of the values in a batch, from 0 to 16Mi: a quantity such as `8Mi`. Default: the cluster''s, or else 4Mi.'
+                    description: 'The maximum total size of the values in a batch, from 0 to 16Mi: a quantity such as `8Mi`. Default: the cluster''s, or else 4Mi, or 16Mi with the Redis port.'
                     maxLength: 32
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
@@ -324,11 +324,11 @@ spec:
                     type: integer
                   maxKeyLength:
                     description: |-
-                      The longest key in characters (Unicode scalar values), from 1 to 2048. Default: the cluster's, or else 512.
+                      The longest key in characters (Unicode scalar values), from 1 to 8192. Default: the cluster's, or else 512, or 8192 with the Redis port.
 
-                      A key is never longer than 2048 bytes of UTF-8.
+                      A key has at most 2048 bytes of UTF-8, or as many as this limit if that is higher. Above 2048 it needs feature level 8.
                     format: int64
-                    maximum: 2048
+                    maximum: 8192
                     minimum: 1
                     type: integer
                   maxListLength:

@@ -287,7 +287,8 @@ def test_redis_connections_close_and_find_the_tenant_again(shards, tenant):
     assert [connect(tenant.through(shard))("INCR a") for shard in shards] == [":2", ":3", ":4"]
 
 
-def test_empty_and_longest_redis_keys_move(shards, tenant):
+def test_empty_and_longest_redis_keys_move(shards):
+    tenant = shards.new_tenant(maxKeyLength=8192)
     keys = ["", "\1" * 8192]
     assert connect(tenant).pipeline(*(["RPUSH", key, "v"] for key in keys)) == [":1", ":1"]
     shards.move(tenant.name, 1)

@@ -158,6 +158,47 @@ def test_later_move_does_not_hide_a_loss(site, side):
 
 
 @slow
+def test_move_of_a_recreated_tenant_does_not_hide_the_lost_one(site):
+    site.change()
+    with rolled_back(site.shards[TARGET]):
+        site.shards.move("acme", TARGET)
+    site.shards.new_tenant(TARGET, "acme")
+    site.back_up()
+    site.shards.move("acme", SOURCE)
+    site.back_up()
+    site.run("restore", "--tenant=acme", choices("--time", site.run("export", "--tenant=acme", code=3).stderr)[0])
+    site.back_up()
+    assert site.exported("acme") == site.states[0][1]["acme"]
+
+
+@slow
+def test_tenant_that_is_lost_after_two_missed_moves_is_restored(tmp_path):
+    with Shards(tmp_path, count=3) as shards:
+        site = Site(shards)
+        site.change()
+        shards.move("acme", TARGET)
+        with rolled_back(shards[2]):
+            shards.move("acme", 2)
+        site.back_up()
+        assert "2 of 2" in site.run("restore").stdout
+
+
+@slow
+def test_old_copy_with_more_moves_does_not_replace_a_recreated_tenant(site):
+    site.change()
+    site.shards.move("acme", TARGET)
+    uid = site.shards[TARGET].report("acme")["config"]["uid"]
+    with rolled_back(site.shards[TARGET]):
+        site.delete("acme")
+        current = site.shards.new_tenant(SOURCE, "acme", uid=uid)
+        current.put(balance="250")
+    for shard in (SOURCE, TARGET):
+        assert "compare their records" in site.shards.run_mover("acme", f"--keep={shard}", code=2).stderr
+    assert "different tenants" in site.run("restore", code=None).stderr
+    assert current.records() == {"balance": "250"}
+
+
+@slow
 def test_source_keeps_its_rows_until_the_new_shard_has_a_recovery_point(site):
     flags = ["acme", f"--to={TARGET}", "--linger=0s", "--freeze=30s", f"--repository={site.repository}"]
     site.repository.mkdir()

@@ -171,3 +171,27 @@ find: "previous && !moves::has_moved_after_loss"
 replace: "previous || !moves::has_moved_after_loss"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/moves/test_losses.py, -k, hide_a_loss]
+---
+name: keep-deletes-a-recreated-tenant
+proves: moves are compared only between copies of one tenant
+file: backup/src/mover/keep.rs
+find: "self.identity == other.identity"
+replace: "other.identity.is_some()"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_losses.py, -k, with_more_moves]
+---
+name: a-second-move-counts-as-a-deletion
+proves: a shard that a tenant has passed through does not prove its deletion
+file: backup/src/agent/moves.rs
+find: "moves.finished.get(name) < Some(revision)"
+replace: "moves.finished.get(name) != Some(revision)"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_losses.py, -k, two_missed_moves]
+---
+name: a-recreated-tenant-hides-a-lost-one
+proves: the move of a new tenant does not excuse the loss of an earlier one
+file: backup/src/recovery/point.rs
+find: "if first.tenant.has_arrived()"
+replace: "if own.tenant.has_arrived()"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_losses.py, -k, hide_the_lost_one]

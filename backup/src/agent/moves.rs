@@ -88,7 +88,10 @@ impl Locations {
         let Some(moves) = &listing.moves else { return };
         self.has_departures |= !moves.left_ms.is_empty();
         self.arrived.extend(moves.counts.keys().cloned());
-        for (all, own) in [(&mut self.finished, &moves.finished), (&mut self.committed, &moves.committed)] {
+        // A shard that the tenant has left again does not know what became of it.
+        let mut committed = moves.committed.clone();
+        committed.retain(|name, revision| moves.finished.get(name) < Some(revision));
+        for (all, own) in [(&mut self.finished, &moves.finished), (&mut self.committed, &committed)] {
             for (name, revision) in own {
                 let highest = all.entry(name.clone()).or_default();
                 *highest = (*revision).max(*highest);

@@ -148,6 +148,18 @@ impl<'a> Copies<'a> {
         periods
     }
 
+    /// Returns the directory with which the tenant of `own` was created, and the directories to compare it with. If it has moved since, its own
+    /// are left out.
+    pub fn before_moves_of(&self, own: &TenantCopy<'a>) -> (TenantCopy<'a>, Copies<'a>) {
+        let Some(first) = self.iter().find(|copy| !copy.tenant.has_arrived() && own.is_later_than(copy)) else {
+            return (*own, Copies(self.0.clone()));
+        };
+        let others = self
+            .iter()
+            .filter(|copy| copy.origin() != first.origin() && !copy.is_later_than(first));
+        (*first, Copies(others.copied().collect()))
+    }
+
     /// Returns a copy on another shard that may have been the served one at a recovery point of `own`.
     pub fn rival(&self, own: &TenantCopy<'_>, point_ms: u64) -> Option<&TenantCopy<'a>> {
         self.iter().find(|other| other.contests(own, point_ms))

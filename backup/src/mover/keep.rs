@@ -23,9 +23,11 @@ struct Rows {
     moves: u64,
     /// `None` if the tenant has left.
     served: Option<TenantSummary>,
+    /// The first shard and id of a served tenant. One that is created again keeps its uid, but counts its moves from 0.
+    identity: Option<(u32, u32)>,
 }
 
-/// Deletes everything that other shards than `kept` have of the tenant. Of committed copies, it deletes only those with fewer moves.
+/// Deletes everything that other shards than `kept` have of the tenant. Of committed copies, it deletes only earlier ones of the same tenant.
 pub async fn run(members: &Members, tenant: &str, kept: u32) -> Result<Ended> {
     let shards = members.all_shards(DISCOVERY_TIMEOUT).await?;
     let moves = moves_of(members, &shards, tenant).await?;
@@ -45,10 +47,15 @@ pub async fn run(members: &Members, tenant: &str, kept: u32) -> Result<Ended> {
         )));
     }
     let others = || all.iter().filter(|rows| rows.shard != kept);
-    if let Some(Rows { shard, .. }) = others().find(|other| !own.is_some_and(|own| own.supersedes(other))) {
+    if let Some(other) = others().find(|other| !own.is_some_and(|own| own.supersedes(other))) {
+        let shard = other.shard;
+        let remedy = match other.served {
+            None => "resume its move with --to".to_owned(),
+            Some(_) if own.is_some_and(|own| other.supersedes(own)) => format!("use --keep {shard}"),
+            Some(_) => "either may be the current one, so compare their records, and delete one on its admin port".to_owned(),
+        };
         return Err(Error::invalid(format!(
-            "--keep: the tenant {tenant:?} on shard {shard} is not an earlier copy of that on shard {kept}; use --keep {shard}, or delete \
-             one of them on its admin port"
+            "--keep: the tenant {tenant:?} on shard {shard} is not an earlier copy of that on shard {kept}; {remedy}"
         )));
     }
     for (listed, moving) in &moves {
@@ -72,7 +79,8 @@ pub async fn run(members: &Members, tenant: &str, kept: u32) -> Result<Ended> {
 impl Rows {
     fn supersedes(&self, other: &Rows) -> bool {
         let both = self.served.as_ref().zip(other.served.as_ref());
-        other.moves < self.moves && both.is_none_or(|(own, other)| own.uid == other.uid)
+        let is_same = self.identity.is_some() && self.identity == other.identity;
+        other.moves < self.moves && both.is_none_or(|(own, other)| own.uid == other.uid && is_same)
     }
 }
 
@@ -80,10 +88,12 @@ async fn rows_of(shards: &[Shard], tenant: &str) -> Result<Vec<Rows>> {
     let find = |listing: ShardListing| {
         let moved = listing.moves.unwrap_or_default();
         let served = listing.served.tenants.into_iter().find(|other| other.name == tenant);
+        let origin = listing.details.get(tenant).and_then(|details| details.origin);
         (served.is_some() || moved.left_ms.contains_key(tenant)).then(|| Rows {
             shard: listing.served.shard,
             moves: moved.counts.get(tenant).copied().unwrap_or_default(),
             served,
+            identity: origin.map(|origin| (origin.shard, origin.id)),
         })
     };
     let listings = try_join_all(shards.iter().map(Shard::listing)).await?;

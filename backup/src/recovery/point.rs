@@ -146,10 +146,12 @@ impl Backup {
     fn check_lost_arrival(&self, chain: &Chain<'_>) -> Result<()> {
         let name = &chain.tenant.name;
         let copies = self.catalog.copies(name);
-        let Some((source, own)) = copies.awaiting_copy().zip(copies.get(chain.timeline(), chain.tenant)) else {
+        let Some(own) = copies.get(chain.timeline(), chain.tenant) else {
             return Ok(());
         };
-        if own.tenant.has_arrived() || own.tenant.left.is_some() || chain.point_ms() <= source.last_ms {
+        let (first, others) = copies.before_moves_of(own);
+        let Some(source) = others.awaiting_copy() else { return Ok(()) };
+        if first.tenant.has_arrived() || own.tenant.left.is_some() || first.last_ms.min(chain.point_ms()) <= source.last_ms {
             return Ok(());
         }
         let error = lost(name, &[source.last_ms], chain.point_ms());

@@ -29,6 +29,8 @@ pub(super) struct TargetCluster {
     details: BTreeMap<u32, BTreeMap<String, TenantDetails>>,
     /// The highest number of moves among the copies of each tenant.
     move_counts: BTreeMap<String, u64>,
+    /// The tenants without records, by shard and name. The operator may create such a copy during a move.
+    empty: BTreeSet<(u32, String)>,
     /// The bytes and the number of tenants of each shard.
     sizes: BTreeMap<u32, (u64, usize)>,
 }
@@ -54,10 +56,24 @@ impl TargetCluster {
         self.details.get(shard)?.get(name)
     }
 
+    /// Returns the shards of two tenants of this name whose moves cannot be compared, because one of them was created again.
+    pub(super) fn unrelated_copies(&self, name: &str) -> Option<[u32; 2]> {
+        let (chosen, _) = self.tenants.get(name)?;
+        let own = self.details(name)?.origin.filter(|origin| origin.moves > 0)?;
+        self.details.iter().find_map(|(shard, tenants)| {
+            let other = tenants
+                .get(name)
+                .filter(|_| !self.empty.contains(&(*shard, name.to_owned())))?
+                .origin?;
+            ((other.shard, other.id) != (own.shard, own.id)).then_some([*chosen, *shard])
+        })
+    }
+
     fn add(&mut self, shard: u32, tenants: Vec<TenantSummary>, moves: MovedTenants, transfers: Vec<Transfer>) {
         self.sizes
             .insert(shard, (tenants.iter().map(|tenant| tenant.bytes).sum(), tenants.len()));
         for tenant in tenants {
+            self.empty.extend((tenant.keys == 0).then(|| (shard, tenant.name.clone())));
             let count = moves.counts.get(&tenant.name);
             if count >= self.move_counts.get(&tenant.name) {
                 self.move_counts.extend(count.map(|count| (tenant.name.clone(), *count)));

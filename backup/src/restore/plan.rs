@@ -271,6 +271,10 @@ impl Planner<'_> {
     fn check_target(&self, mapping: &TenantMapping) -> Result<()> {
         let target = mapping.target();
         match self.existing(target) {
+            Some(_) if let Some([one, other]) = self.cluster.unrelated_copies(target) => Err(Error::new(
+                Reason::ClusterUnavailable,
+                format!("the shards {one} and {other} have different tenants named {target:?}; delete one of them on its admin port"),
+            )),
             // Restoring it as a missing tenant would create a second one.
             None if self.cluster.left.contains(target) => Err(Error::new(
                 Reason::ClusterUnavailable,

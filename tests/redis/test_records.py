@@ -190,12 +190,16 @@ def test_append_keeps_the_media_type(group, tenant, media_type):
     assert (appended.text, appended.headers["content-type"]) == ("<a></a>", media_type)
 
 
-def test_no_command_sees_a_part_of_a_flush(group, tenant):
+@pytest.mark.parametrize("name", ["FLUSHDB", "DEL"])
+def test_no_command_sees_a_part_of_a_flush(group, tenant, name):
     flusher, reader, writer = (Wire(tenant.through(group.leader())) for _ in range(3))
-    # These keys need four writes.
-    assert flusher("MSET", *(word for first in "abcd" for number in range(1001) for word in (f"{first}{number}", 1))) == "+OK"
-    flusher.send("FLUSHDB")
+    # These keys need several writes.
+    keys = [f"{first}{number}" for first in "abcd" for number in range(1001)]
+    assert tenant.client().mset(dict.fromkeys(keys, 1))
+    group.set_limits(tenant.name, maxBatchOperations=1000)
+    command, reply = (["DEL", *keys, "a0", "absent"], ":4004") if name == "DEL" else (name, "+OK")
+    flusher.send(command)
     assert any(reader("GET a0") == "$-1" for _ in range(100_000))
     writer.send("MSET a0 new d0 new")
     assert reader("GET d1") == "$-1"
-    assert (flusher.read(), writer.read(), reader("KEYS *")) == ("+OK", "+OK", [b"a0", b"d0"])
+    assert (flusher.read(), writer.read(), reader("KEYS *")) == (reply, "+OK", [b"a0", b"d0"])

@@ -19,7 +19,7 @@ use super::{
     blocked::ReadyKeys,
     decision::{Basis, Step, next_step},
     flush::flush,
-    job::{Job, Queued, Unit},
+    job::{Call, Job, Queued, Unit},
     keyspace::{Effect, TenantState},
     outcome::{deposed, failed, is_unknown},
     overlay::{self, Overlay},
@@ -148,14 +148,15 @@ impl Executor {
             sleep(app::HOLD_INTERVAL).await;
             return Ok(());
         }
-        let is_flush = |first: &Queued| first.job.units.front().is_some_and(Unit::is_flush);
         if !self.backlog.has_ready_pops()
-            && self.backlog.queue.front().is_some_and(is_flush)
-            && let Some(mut queued) = self.backlog.queue.pop_front()
+            && let Some(Queued { job, .. }) = self.backlog.queue.front()
+            && let Some(Unit::Flush(call)) = job.units.front()
         {
-            let flushed = Box::pin(self.flush(&queued.job)).await;
-            queued.job.finish_unit(flushed.map_or_else(failed, |()| Ok(Reply::OK)));
-            queued.hand_back();
+            let outcome = Box::pin(self.flush(job, call)).await.or_else(failed);
+            if let Some(mut queued) = self.backlog.queue.pop_front() {
+                queued.job.finish_unit(outcome);
+                queued.hand_back();
+            }
             return Ok(());
         }
         if std::mem::take(&mut self.had_conflict) || !may_write {
@@ -213,14 +214,13 @@ impl Executor {
         }
     }
 
-    async fn flush(&self, job: &Job) -> Result<(), Failure> {
+    async fn flush(&self, job: &Job, call: &Call) -> Result<Reply, Failure> {
         self.barrier().await?;
         if self.app.leader().own_term() != Some(job.client.term) {
             return Err(deposed());
         }
         let _closed = self.shared.direct_reads.close();
-        let is_one_database = job.units.front().is_some_and(|unit| unit.name() == "FLUSHDB");
-        flush(&self.app, &job.principal(), is_one_database.then_some(job.database)).await
+        flush(&self.app, &job.principal(), job.database, call).await
     }
 
     async fn barrier(&self) -> Result<ReadPoint, Failure> {

@@ -1,14 +1,18 @@
-//! FLUSHDB and FLUSHALL outside a transaction. They may need several writes, so the executor runs them between two rounds.
+//! FLUSHDB, FLUSHALL and a large DEL outside a transaction. They may need several writes, so the executor runs them between two rounds.
 
 use bytes::Bytes;
-use kvfleet_api::{Code, error::Outcome};
-use kvfleet_redis::{escape::record_prefix, reply::Reply};
+use kvfleet_api::{Code, error::Outcome, tenant::bounds};
+use kvfleet_redis::{command::Server, escape::record_prefix, reply::Reply};
 
-use super::overlay::scan::{database_of, page};
+use super::{
+    job::Call,
+    keyspace::lookup_key,
+    overlay::scan::{database_of, page},
+};
 use crate::{
-    app::{self, Action, App, Keys, Principal, SELF_ALIAS, Slicing, Verb, WriteOutcome},
+    app::{self, Action, Admission, App, Keys, Principal, SELF_ALIAS, Slicing, Verb, WriteOutcome},
     protocol::problem::Failure,
-    state::{Condition, Delete, Operation, Write},
+    state::{Condition, Delete, Operation, TenantId, Write},
 };
 
 /// Checks the optional SYNC or ASYNC, which make no difference here.
@@ -20,20 +24,47 @@ pub(super) fn check_mode(arguments: &[Bytes]) -> Result<(), Reply> {
     }
 }
 
-/// Deletes the keys of one database, or of all.
-pub(super) async fn flush(app: &App, principal: &Principal, database: Option<u8>) -> Result<(), Failure> {
-    if database != Some(0) {
-        return delete_prefix(app, principal, record_prefix(database.unwrap_or(0), b"")).await;
+pub(super) async fn flush(app: &App, principal: &Principal, database: u8, call: &Call) -> Result<Reply, Failure> {
+    match call.server() {
+        Some(Server::FlushAll) => delete_prefix(app, principal, String::new()).await?,
+        Some(Server::FlushDb) if database > 0 => delete_prefix(app, principal, record_prefix(database, b"")).await?,
+        // Database 0 has no prefix. A range delete of everything could remove a concurrent write to another database.
+        Some(Server::FlushDb) => {
+            let mut after = delete_page(app, principal, None).await?;
+            while after.is_some() {
+                after = delete_page(app, principal, after).await.map_err(partly_applied)?;
+            }
+        }
+        _ => return delete_in_parts(app, principal, database, call.arguments()).await.map(Reply::count),
     }
-    // Database 0 has no prefix. A range delete of everything could remove a concurrent write to another database.
-    let mut after = delete_page(app, principal, None).await?;
-    while after.is_some() {
-        after = delete_page(app, principal, after).await.map_err(partly_applied)?;
-    }
-    Ok(())
+    Ok(Reply::OK)
 }
 
-pub(super) fn partly_applied(Failure(cause): Failure) -> Failure {
+/// Deletes nothing unless every key is authorised. Caches send such a DEL to delete by pattern.
+async fn delete_in_parts(app: &App, principal: &Principal, database: u8, keys: &[Bytes]) -> Result<usize, Failure> {
+    let mut admission = None;
+    for key in keys {
+        let key = lookup_key(database, key);
+        let action = Action::new(SELF_ALIAS, Verb::Delete, Keys::One(&key), 0);
+        admission = Some(app.admit_part(principal, action, app.deadline(None)?).await?);
+        tokio::task::consume_budget().await;
+    }
+    let Some(admission) = admission else { return Ok(0) };
+    let tenant = admission.tenant();
+    let mut deleted = 0;
+    for part in keys.chunks((tenant.config.limits.max_batch_operations as usize).clamp(1, bounds::BATCH_OPERATIONS)) {
+        let keys = part.iter().map(|key| lookup_key(database, key));
+        let keys = keys.filter(|key| key.len() <= bounds::LONG_KEY_LENGTH_MAX as usize).collect();
+        match delete_keys(app, &admission, tenant.id, keys).await {
+            Ok(count) => deleted += count,
+            Err(failure) if deleted > 0 => return Err(partly_applied(failure)),
+            Err(failure) => return Err(failure),
+        }
+    }
+    Ok(deleted)
+}
+
+fn partly_applied(Failure(cause): Failure) -> Failure {
     let detail = format!(
         "only some of the keys may have been deleted; send the command again. The cause: {}",
         cause.detail
@@ -77,22 +108,23 @@ async fn delete_page(app: &App, principal: &Principal, after: Option<String>) ->
         }
     }
     let keys = page.keys.into_keys().filter(|key| database_of(key) == 0);
-    let deletes: Vec<_> = keys
-        .map(|key| {
-            Operation::Delete(Delete {
-                key,
-                condition: Condition::None,
-            })
-        })
-        .collect();
-    if !deletes.is_empty() {
-        let write = Write {
-            all_or_nothing: true,
-            ..Write::new(tenant, deletes)
-        };
-        if let WriteOutcome::Refused { refusal, .. } = app.write(&admission, write, Slicing::Forbidden, deadline).await.rest? {
-            return Err(app::refused(refusal));
-        }
-    }
+    delete_keys(app, &admission, tenant, keys.collect()).await?;
     Ok(page.next)
+}
+
+/// Deletes the keys in one write, and returns how many existed.
+async fn delete_keys(app: &App, admission: &Admission, tenant: TenantId, keys: Vec<String>) -> Result<usize, Failure> {
+    if keys.is_empty() {
+        return Ok(0);
+    }
+    let condition = Condition::None;
+    let deletes = keys.into_iter().map(|key| Operation::Delete(Delete { key, condition }));
+    let write = Write {
+        all_or_nothing: true,
+        ..Write::new(tenant, deletes.collect())
+    };
+    match app.write(admission, write, Slicing::Forbidden, app.deadline(None)?).await.rest? {
+        WriteOutcome::Applied { results, .. } => Ok(results.iter().flatten().filter(|result| result.revision().is_some()).count()),
+        WriteOutcome::Refused { refusal, .. } => Err(app::refused(refusal)),
+    }
 }

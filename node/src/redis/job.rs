@@ -29,6 +29,8 @@ pub(super) struct Call {
 pub(super) enum Unit {
     Call(Call),
     Exec(Vec<Call>, Vec<Watch>),
+    /// FLUSHDB, FLUSHALL, or a DEL of more keys than one write may change. It runs between two rounds.
+    Flush(Call),
     /// A command whose outcome is known, and only waits for the replies before it.
     Done(&'static str, Outcome),
     /// A known reply that is true only if this member still leads: the timeout of a pop, or a reply within a subscriber's pipeline.
@@ -104,7 +106,7 @@ impl Call {
 impl Unit {
     pub(super) fn name(&self) -> &'static str {
         match self {
-            Unit::Call(call) => call.command.name,
+            Unit::Call(call) | Unit::Flush(call) => call.command.name,
             Unit::Exec(..) => "EXEC",
             Unit::Done(name, _) | Unit::Confirm(name, _) => name,
         }
@@ -112,20 +114,16 @@ impl Unit {
 
     pub(super) fn may_write(&self) -> bool {
         match self {
-            Unit::Call(call) => call.may_write(),
+            Unit::Call(call) | Unit::Flush(call) => call.may_write(),
             Unit::Exec(calls, _) => calls.iter().any(Call::may_write),
             Unit::Done(..) | Unit::Confirm(..) => false,
         }
     }
 
-    pub(super) fn is_flush(&self) -> bool {
-        matches!(self, Unit::Call(call) if matches!(call.server(), Some(Server::FlushDb | Server::FlushAll)))
-    }
-
     pub(super) fn blocking(&self) -> Option<Blocking<'_>> {
         match self {
             Unit::Call(call) => call.command.blocking(call.arguments()),
-            Unit::Exec(..) | Unit::Done(..) | Unit::Confirm(..) => None,
+            Unit::Exec(..) | Unit::Flush(_) | Unit::Done(..) | Unit::Confirm(..) => None,
         }
     }
 }

@@ -177,7 +177,7 @@ impl Runner<'_> {
     fn must_end_before(&mut self, unit: &Unit, database: u8) -> bool {
         let overlay = &mut self.round.overlay;
         match unit {
-            _ if unit.is_flush() => true,
+            Unit::Flush(_) => true,
             _ if self.round.units == 0 => false,
             _ if !overlay.advance_time(self.state.last_clock_us / 1_000) => true,
             // Only the commit assigns the revisions to watch.
@@ -295,7 +295,7 @@ impl Runner<'_> {
                 progress.watches.extend(watches);
                 Reply::OK
             }),
-            (Unit::Call(call), _) => context.call(call),
+            (Unit::Call(call) | Unit::Flush(call), _) => context.call(call),
             (Unit::Exec(calls, watches), _) => context.exec(calls, watches),
         };
         match result {

@@ -12,18 +12,15 @@ use tokio::time::Instant;
 
 use super::{MAX_COMMAND_BYTES, Session, Standing, Transaction};
 use crate::{
-    app::{Action, Keys, SELF_ALIAS, Verb},
     protocol::problem::Failure,
     redis::{
-        flush::{check_mode, partly_applied},
+        flush::check_mode,
         job::{Call, Unit},
-        keyspace::lookup_key,
         login::{AUTH_TIMEOUT, Greeting, NO_AUTH, client_name, delay_refusal},
         outcome::{Outcome, error_reply, excerpt, failed, unknown_subcommand, wrong_arity},
         unit::database,
         watches::Watch,
     },
-    state::Tenant,
 };
 
 impl Session<'_> {
@@ -88,10 +85,15 @@ impl Session<'_> {
                     && let Standing::Admitted(tenant) = &self.standing
                     && call.arguments().len() as u64 > tenant.config.limits.max_batch_operations =>
             {
-                return Box::pin(self.delete_in_parts(&call, &tenant.clone())).await;
+                self.pending.push_back(Unit::Flush(call));
+                return Ok(());
             }
             (Some(Server::FlushDb | Server::FlushAll), _) if let Err(error) = check_mode(call.arguments()) => error,
-            (None | Some(Server::Eval | Server::EvalSha | Server::Script | Server::Info | Server::FlushDb | Server::FlushAll), _) => {
+            (Some(Server::FlushDb | Server::FlushAll), _) => {
+                self.pending.push_back(Unit::Flush(call));
+                return Ok(());
+            }
+            (None | Some(Server::Eval | Server::EvalSha | Server::Script | Server::Info), _) => {
                 self.pending.push_back(Unit::Call(call));
                 return Ok(());
             }
@@ -252,38 +254,5 @@ impl Session<'_> {
             (known @ ("id" | "getname" | "setname" | "setinfo"), _) => wrong_arity(&format!("client|{known}")),
             _ => unknown_subcommand(name, "ID, GETNAME, SETNAME and SETINFO"),
         }
-    }
-
-    /// Runs a DEL of more keys than one write may change. Caches send those to delete by pattern.
-    async fn delete_in_parts(&mut self, call: &Call, tenant: &Tenant) -> io::Result<()> {
-        self.run_pending().await?;
-        let (app, limits, database, principal) = (self.app, &tenant.config.limits, self.database, &self.principal);
-        let check_keys = async {
-            for key in call.arguments() {
-                let key = lookup_key(database, key);
-                app.admit_part(
-                    principal,
-                    Action::new(SELF_ALIAS, Verb::Delete, Keys::One(&key), 0),
-                    app.deadline(None)?,
-                )
-                .await?;
-                tokio::task::consume_budget().await;
-            }
-            Ok(())
-        };
-        let mut outcome = check_keys.await.map_or_else(failed, |()| Ok(Reply::Integer(0)));
-        for keys in call.arguments().chunks(limits.max_batch_operations.max(1) as usize) {
-            let Ok(Reply::Integer(deleted)) = outcome else { break };
-            let words = call.words.iter().take(1).chain(keys).cloned().collect();
-            self.pending.push_back(Unit::Call(Call { words, ..*call }));
-            outcome = match self.submit().await?.finished.pop().ok_or(io::ErrorKind::BrokenPipe)?.1 {
-                Ok(Reply::Integer(more)) => Ok(Reply::Integer(deleted + more)),
-                Err(problem) if deleted > 0 => failed(partly_applied(Failure(Box::new((*problem).clone())))),
-                other => other,
-            };
-            self.send_earlier_messages().await?;
-        }
-        self.reply(call.command.name, outcome);
-        Ok(())
     }
 }

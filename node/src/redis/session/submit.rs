@@ -99,7 +99,7 @@ impl Session<'_> {
     }
 
     /// Lets the executor run some of the pending units.
-    pub(super) async fn submit(&mut self) -> io::Result<Job> {
+    async fn submit(&mut self) -> io::Result<Job> {
         self.send_confirmations().await?;
         let wait_slot = |_| if self.has_moved() { Err(app::moving()) } else { self.wait_slot() };
         let slot = self.pending.front().and_then(Unit::blocking).map(wait_slot).transpose();

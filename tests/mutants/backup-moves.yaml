@@ -97,8 +97,8 @@ check: [dev/pytest, tests/moves/test_mover.py, -k, differs]
 name: a-mover-numbers-no-load
 proves: a target that has lost a load gets a new copy
 file: backup/src/mover/stage.rs
-find: ".await.then_some(0)"
-replace: ".await.then_some(0).filter(|_| false)"
+find: "self.loads.map(|last| last + 1)"
+replace: "None"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/moves/test_losses.py, -k, loses_a_load]
 ---

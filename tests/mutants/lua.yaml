@@ -1,6 +1,8 @@
+# The confined child cannot read a switch, so each mutant of its code needs its own build.
 name: cjson-settings-outlive-their-script
 proves: a script cannot change the JSON of a later one
 file: node/src/lua/library/state.rs
+rebuild: true
 find: 'self.json.set(JsonSettings::default());'
 replace: 'self.json.set(self.json.get());'
 prepare: [[make, programs]]
@@ -9,6 +11,7 @@ check: [dev/pytest, tests/redis/test_lua.py, -k, "lasts_for_one"]
 name: setresp-outlives-its-script
 proves: each script starts with RESP2 replies
 file: node/src/lua/library/state.rs
+rebuild: true
 find: 'self.protocol.set(Protocol::Resp2);'
 replace: 'self.protocol.set(self.protocol.get());'
 prepare: [[make, programs]]
@@ -25,6 +28,7 @@ check: [dev/pytest, tests/redis/test_lua.py, -k, "lasts_for_one"]
 name: getfenv-exposes-the-interpreter
 proves: getfenv and setfenv reach only a script's own functions
 file: node/src/lua/library/fenv.rs
+rebuild: true
 find: '*environment != lua.globals()'
 replace: '*environment != lua.globals() || true'
 prepare: [[make, programs]]
@@ -65,6 +69,7 @@ check: [dev/pytest, tests/redis/test_lua.py, -k, "cannot_reach"]
 name: cmsgpack-nests-deeper
 proves: cmsgpack stays within the stack and the references of the child
 file: node/src/lua/library/cmsgpack.rs
+rebuild: true
 find: 'depth > MAX_NESTING'
 replace: 'depth > 2 * MAX_NESTING'
 prepare: [[make, programs]]
@@ -73,6 +78,7 @@ check: [dev/pytest, tests/redis/test_lua.py, -k, "stops_at_its_limit"]
 name: an-encoder-has-no-output-limit
 proves: repeated references to one string cannot exhaust the memory of the child
 file: node/src/lua/library/native.rs
+rebuild: true
 find: '> MAX_BYTES'
 replace: '> 100 * MAX_BYTES'
 prepare: [[make, programs]]

@@ -102,6 +102,7 @@ check: [dev/pytest, tests/redis/test_scripts.py, -k, "no_state"]
 name: a-random-seed-outlives-its-script
 proves: a script cannot choose the random numbers of a later one
 file: node/src/lua/library/state.rs
+rebuild: true
 find: 'self.rng.set(None);'
 replace: 'self.rng.set(self.rng.get());'
 prepare: [[make, programs]]

@@ -29,6 +29,7 @@ find: "*self.0.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();"
 replace: "let _ = &self;"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/backups, -k, upload_outlasts]
+fails_with: without progress
 ---
 name: the-audit-ignores-other-recipients
 proves: a copy that another agent wrote for other keys is replaced
@@ -37,6 +38,7 @@ find: "if recipients::differ("
 replace: "if false && recipients::differ("
 prepare: [[make, programs]]
 check: [dev/pytest, tests/backups, -k, agent_with_other_recipients]
+fails_with: a third copy
 ---
 name: unrecorded-recipients-are-trusted
 proves: the encrypted copies of an earlier release are replaced

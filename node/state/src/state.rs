@@ -61,7 +61,7 @@ pub use rows::{
     ranges::RangeProgress,
     record::{Header, Kind, MAX_INLINE_BYTES, Record, ValueLocation},
 };
-pub use tenants::commands::first_level_limits;
+pub use tenants::commands::{first_level_limits, without_raised_batch_limits};
 pub use tenants::{Restored, Tenant, TenantId};
 pub use view::carried::RowsCursor;
 pub use view::{

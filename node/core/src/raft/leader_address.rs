@@ -51,6 +51,11 @@ impl LeaderLocator<'_> {
         async move { wait_until(&mut leadership, |now| now.leader.is_some_and(|id| id != leader)).await }
     }
 
+    /// Whether this member serves the Redis port.
+    pub fn has_redis_port(&self) -> bool {
+        *self.0.parts.redis_port.lock() != 0
+    }
+
     pub fn set_redis_port(&self, port: u16) {
         *self.0.parts.redis_port.lock() = port;
     }

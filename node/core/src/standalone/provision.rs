@@ -17,7 +17,7 @@ use kvfleet_identity::{ClusterId, Signer};
 use super::tenants::TenantSpec;
 use crate::{
     raft::{Group, ProposeError},
-    state::{Command, Refusal, Response, Views, first_level_limits},
+    state::{Command, Refusal, Response, Views, first_level_limits, without_raised_batch_limits},
 };
 
 /// Timeout of one proposal. It is retried while the group has no leader.
@@ -82,6 +82,9 @@ pub async fn put(group: &Group, views: &Views, spec: &TenantSpec) -> Result<Tena
                 } else {
                     weight = Weight::DEFAULT;
                 }
+            }
+            Err(ProposeError::NotYetSupported { .. }) if config.limits != without_raised_batch_limits(&config.limits) => {
+                config.limits = without_raised_batch_limits(&config.limits);
             }
             Err(ProposeError::NotYetSupported { .. }) if config.limits != first_level_limits(&config.limits) => {
                 config.limits = first_level_limits(&config.limits);

@@ -12,6 +12,7 @@ use crate::{
         response::body,
     },
     protocol::{legacy_client, problem::Failure},
+    state::without_raised_batch_limits,
 };
 
 pub(in crate::http) async fn usage(ctx: &mut RequestContext, tenant: String) -> Result<Response, Failure> {
@@ -21,9 +22,14 @@ pub(in crate::http) async fn usage(ctx: &mut RequestContext, tenant: String) -> 
     query.finish()?;
     headers::check(ctx.headers(), &[], &[])?;
     let deadline = ctx.deadline()?;
-    let (usage, info) = ctx.port.app.usage(&principal, &tenant, options, deadline).await?;
+    let (mut usage, info) = ctx.port.app.usage(&principal, &tenant, options, deadline).await?;
     ctx.record_read(&info);
-    let mut response = match legacy_client::is_v0_1(ctx.headers()) {
+    let is_v0_1 = legacy_client::is_v0_1(ctx.headers());
+    if is_v0_1 && ctx.port.app.leader().has_redis_port() {
+        // That client fails on any batch limit in the response, and only the lower defaults are omitted.
+        usage.limits = without_raised_batch_limits(&usage.limits);
+    }
+    let mut response = match is_v0_1 {
         true => body::json(&v0_1::usage_response(&usage)),
         false => body::json(&usage),
     }?;

@@ -328,4 +328,4 @@ class TestManyKeys:
         assert "of CPU time" in reply
 
     def test_calls_fit(self, client):
-        assert client.eval("for i = 1, 100000 do redis.call('incr', 'count') end return redis.call('get', 'count')", 0) == b"100000"
+        assert client.eval("for i = 1, 20000 do redis.call('incr', 'count') end return redis.call('get', 'count')", 0) == b"20000"

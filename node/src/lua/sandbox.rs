@@ -18,8 +18,8 @@ use super::{
 /// CPU time after which a script is killed.
 const CPU_LIMIT: Duration = Duration::from_secs(1);
 /// Added to the limit for each command, because passing it to the member takes CPU time that the script would not use in Redis.
-const CPU_PER_COMMAND: Duration = Duration::from_micros(20);
-const MAX_CREDITED_COMMANDS: u32 = 100_000;
+const CPU_PER_COMMAND: Duration = Duration::from_micros(100);
+const MAX_CREDITED_COMMANDS: u32 = 20_000;
 /// CPU time after which a script runs at a lower priority.
 const SLOW_SCRIPT: Duration = Duration::from_millis(5);
 /// Time between two readings of a child's CPU time. A script that ends sooner causes none.

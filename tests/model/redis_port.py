@@ -194,16 +194,16 @@ def read(target, store, expiry_of):
         client = target.redis(database)
         assert sorted(client.scan_iter(count=target.rng.choice([300, 1000]))) == sorted(records)
         records = {key: one for key, one in records.items() if not key.startswith(b"many/") or target.rng.random() < 0.005}
-        # Time stands still in a transaction, so each TTL gives the exact expiry.
-        attributes, contents = client.pipeline().time(), client.pipeline(transaction=False)
+        attributes, contents = client.pipeline(), client.pipeline(transaction=False)
         for key, record in records.items():
             command, *arguments = READS[type_of(record)]
-            attributes.type(key).pttl(key)
+            attributes.type(key).pexpiretime(key).pttl(key)
             contents.execute_command(command, key, *arguments)
-        (seconds, micros), *found = attributes.execute()
-        now_ms = int(seconds) * 1000 + int(micros) // 1000
-        for (key, record), name, ttl, value in zip(records.items(), found[::2], found[1::2], contents.execute(), strict=True):
-            assert (name.decode(), None if ttl == -1 else now_ms + ttl) == (type_of(record), expiry_of(record)), key
+        found = attributes.execute()
+        # The time for expiries stands still in a transaction.
+        assert len({at - ttl for at, ttl in zip(found[1::3], found[2::3], strict=True) if at != -1}) <= 1
+        for (key, record), name, at, value in zip(records.items(), found[::3], found[1::3], contents.execute(), strict=True):
+            assert (name.decode(), None if at == -1 else at) == (type_of(record), expiry_of(record)), key
             # Outside the assertion, so that pytest does not diff megabytes.
             is_equal = (set(value) if name == b"set" else dict(value) if name == b"zset" else value) == decode(record)
             assert is_equal, key

@@ -190,7 +190,6 @@ impl TenantLimits {
     pub fn default_with_redis() -> Self {
         TenantLimits {
             max_key_length: bounds::LONG_KEY_LENGTH_MAX,
-            max_batch_size: bounds::BATCH_BYTES_MAX,
             max_batch_operations: bounds::BATCH_OPERATIONS_MAX as u64,
             ..TenantLimits::default()
         }

@@ -84,7 +84,7 @@ def test_a_long_key_waits_for_the_feature_level(tmp_path):
 
 
 def test_a_transaction_or_script_changes_thousands_of_keys(tenant):
-    client, values = tenant.client(), {f"tag:{number}": b"%d" % number * 1000 for number in range(1500)}
+    client, values = tenant.client(), {f"tag:{number}": b"%d" % number * 500 for number in range(1500)}
     transaction = client.pipeline()
     for key, value in values.items():
         transaction.set(key, value, ex=3600)

@@ -86,8 +86,7 @@ pub struct TenantLimits {
     #[schemars(range(min = 1, max = 1_000))]
     pub max_feeds: Option<u64>,
 
-    /// The maximum total size of the values in a batch, from 0 to 16Mi: a quantity such as `8Mi`. Default: the cluster's, or else 4Mi,
-    /// or 16Mi with the Redis port.
+    /// The maximum total size of the values in a batch, from 0 to 16Mi: a quantity such as `8Mi`. Default: the cluster's, or else 4Mi.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = rules::quantity("limits.maxBatchSize", "0", "16Mi")))]
     pub max_batch_size: Option<Quantity>,

@@ -312,7 +312,7 @@ spec:
                     minimum: 1
                     type: integer
                   maxBatchSize:
-                    description: 'The maximum total size of the values in a batch, from 0 to 16Mi: a quantity such as `8Mi`. Default: the cluster''s, or else 4Mi, or 16Mi with the Redis port.'
+                    description: 'The maximum total size of the values in a batch, from 0 to 16Mi: a quantity such as `8Mi`. Default: the cluster''s, or else 4Mi.'
                     maxLength: 32
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:

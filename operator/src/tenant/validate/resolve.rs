@@ -41,7 +41,6 @@ pub fn tenancy(cluster: &KvCluster) -> Tenancy {
         let redis = TenantLimits::default_with_redis();
         let limits = &mut tenancy.defaults.limits;
         limits.max_key_length.get_or_insert(redis.max_key_length);
-        limits.max_batch_size.get_or_insert_with(|| redis.max_batch_size.into());
         limits.max_batch_operations.get_or_insert(redis.max_batch_operations);
     }
     tenancy
@@ -260,7 +259,7 @@ mod tests {
         assert_eq!(limits("", "", &[(8, None)]), (512, 1_000, 4));
         assert_eq!(limits("", redis, &[(8, None), (7, None)]), (512, 1_000, 4));
         assert_eq!(limits("", redis, &[(7, Some(8))]), (512, 1_000, 4));
-        assert_eq!(limits("", redis, &[(8, None), (1, Some(8))]), (8_192, 10_000, 16));
+        assert_eq!(limits("", redis, &[(8, None), (1, Some(8))]), (8_192, 10_000, 4));
         let tenancy = "tenancy: {defaults: {limits: {maxBatchSize: 2Mi}}, ceilings: {limits: {maxKeyLength: 600}}}";
         assert_eq!(
             limits("limits: {maxBatchOperations: 1000}", &format!("{redis}, {tenancy}"), &[(8, None)]),

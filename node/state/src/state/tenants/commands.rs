@@ -45,11 +45,10 @@ pub fn first_level_limits(limits: &TenantLimits) -> TenantLimits {
     }
 }
 
-/// Lowers the batch limits to at most the defaults of a cluster without the Redis port.
+/// Lowers the operations of a batch to at most the default of a cluster without the Redis port.
 pub fn without_raised_batch_limits(limits: &TenantLimits) -> TenantLimits {
     let defaults = TenantLimits::default();
     TenantLimits {
-        max_batch_size: limits.max_batch_size.min(defaults.max_batch_size),
         max_batch_operations: limits.max_batch_operations.min(defaults.max_batch_operations),
         ..limits.clone()
     }

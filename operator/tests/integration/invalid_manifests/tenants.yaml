@@ -354,7 +354,7 @@ spec:
   - {name: ops, secretName: ops, admin: false, rules: []}
 ---
 # case: tenant-key-length-above-ceiling
-# expect: spec.limits.maxKeyLength in body should be less than or equal to 2048
+# expect: spec.limits.maxKeyLength in body should be less than or equal to 8192
 apiVersion: kvfleet.dev/v1alpha1
 kind: Tenant
 metadata:
@@ -363,7 +363,7 @@ spec:
   clusterRef:
     name: demo
   limits:
-    maxKeyLength: 4096
+    maxKeyLength: 8193
 ---
 # case: tenant-key-length-zero
 # expect: spec.limits.maxKeyLength in body should be greater than or equal to 1

@@ -79,7 +79,7 @@ fn invalid_change(rng: &mut Rng, kind: ObjectKind) -> (Change, Outcome) {
         _ => vec![
             ("/clusterRef/name", json!(["other"]), Outcome::Rejected("clusterRef")),
             ("/tenantName", json!(["other"]), Outcome::Rejected("tenantName")),
-            ("/limits/maxKeyLength", json!([0, 5000]), Outcome::Rejected("maxKeyLength")),
+            ("/limits/maxKeyLength", json!([0, 9000]), Outcome::Rejected("maxKeyLength")),
             ("/limits/maxKeyLength", json!([1025]), Outcome::Reported("maxKeyLength")),
             ("/credentials/secretName", json!(["prod-ca"]), Outcome::Reported("prod-ca")),
         ],

@@ -136,3 +136,30 @@ def test_info_counts_keys_clients_and_commands(tenant):
     assert client.info()["total_commands_processed"] == info["total_commands_processed"] + 1
     assert client.mset(dict.fromkeys(range(1200), 1)) and other.mset(dict.fromkeys(range(3200), 1))
     assert {name: counts["keys"] for name, counts in client.info("keyspace").items()} == {"db0": 1203, "db2": 3201}
+
+
+def test_info_of_two_large_databases_has_the_exact_sum(tenant):
+    # Together they exceed the keys that one INFO reads.
+    for database in (0, 1):
+        for start in range(0, 12_000, 3000):
+            assert tenant.client(db=database).mset(dict.fromkeys(range(start, start + 3000), 1))
+    first, second = (counts["keys"] for counts in tenant.client().info("keyspace").values())
+    assert (first + second, second) == (24_000, 11_000)
+
+
+def test_the_number_of_loaded_scripts_is_bounded(group, tenant):
+    wire = Wire(tenant.through(group.leader()))
+    first, second, *_ = wire.pipeline(*(["SCRIPT", "LOAD", f"return {number}"] for number in range(4096)))
+    assert wire("SCRIPT", "EXISTS", first) == [":1"]
+    last = wire("SCRIPT", "LOAD", "return -1")
+    assert wire("SCRIPT", "EXISTS", first, second, last) == [":1", ":0", ":1"]
+
+
+def test_thousands_of_channels_and_the_longest_name_are_subscribed(tenant):
+    # Their confirmations exceed the size at which a connection stops reading.
+    listener, wire, names = Wire(tenant), Wire(tenant), [b"%d" % number for number in range(5000)] + [b"\xff" * 8192]
+    listener.send(["SUBSCRIBE", *names], ["SUBSCRIBE", b"c" * 8193])
+    assert [listener.read() for _ in names] == [[b"subscribe", name, f":{count}"] for count, name in enumerate(names, 1)]
+    assert "8192 bytes" in listener.read()
+    assert kinds(wire.pipeline(["PUBLISH", names[-1], "m"], ["PUBLISH", b"c" * 8193, "m"])) == [":1", "-ERR"]
+    assert listener.read() == [b"message", names[-1], b"m"]

@@ -148,7 +148,7 @@ impl Subscriptions {
         if self.mailbox.has_missed_message() {
             return Err(Failure::new(
                 Code::RequestTooLarge,
-                format!("more than {MAX_UNREAD_BYTES} bytes of messages are unread"),
+                format!("a message was dropped: more than {MAX_UNREAD_BYTES} bytes are unread, or its write has an unknown outcome"),
             ));
         }
         admit(&self.app, principal, &self.topics).await

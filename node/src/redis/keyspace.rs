@@ -128,7 +128,7 @@ impl Context<'_> {
         if is_valid { Ok(key) } else { Err(Error::wrong_type()) }
     }
 
-    /// Applies the tenant's TTL policy as a PUT does, but without a minimum. Clients write "for ever" as a far expiry, so a TTL
+    /// Applies the tenant's TTL policy as a PUT does, but without a minimum. Clients use a far expiry to mean none, so a TTL
     /// beyond the longest that a record can have is shortened.
     fn expiry(&mut self, ttl: Ttl) -> Result<Option<u64>, Error> {
         let (now_ms, limits) = (self.overlay.now_ms, &self.overlay.tenant.config.limits);

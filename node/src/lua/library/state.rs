@@ -6,7 +6,7 @@ use kvfleet_redis::reply::Protocol;
 
 use super::cjson::settings::JsonSettings;
 
-/// What a script can change through native functions.
+/// The interpreter settings that a script can change.
 pub(crate) struct ScriptState {
     pub(crate) protocol: Cell<Protocol>,
     /// `None` until the script seeds or uses the generator.

@@ -3,6 +3,7 @@
 mod backups;
 mod cluster;
 mod failover;
+mod ownership;
 mod placement;
 mod plan;
 mod restart;

@@ -1,7 +1,7 @@
 //! Selects a KvCluster, interprets its state, and edits its spec.
 
 use k8s_openapi::{
-    apimachinery::pkg::apis::meta::v1::Condition,
+    apimachinery::pkg::apis::meta::v1::{Condition, ManagedFieldsEntry},
     jiff::{Timestamp, fmt::rfc2822::DateTimeParser},
 };
 use kube::{
@@ -141,6 +141,12 @@ impl<'a> ClusterApi<'a> {
     /// Merges `fields` into the spec. Returns `None`, and changes nothing, if the object has changed since `read` was read.
     pub async fn patch_spec(&self, read: &KvCluster, fields: &Value) -> Result<Option<KvCluster>> {
         let patch = json!({"metadata": {"resourceVersion": read.resource_version()}, "spec": fields});
+        self.patch(PatchParams::default(), &patch).await
+    }
+
+    /// Like [`ClusterApi::patch_spec`], but replaces `metadata.managedFields`.
+    pub async fn set_managed_fields(&self, read: &KvCluster, entries: &[ManagedFieldsEntry]) -> Result<Option<KvCluster>> {
+        let patch = json!({"metadata": {"managedFields": entries, "resourceVersion": read.resource_version()}});
         self.patch(PatchParams::default(), &patch).await
     }
 

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use self::selection::Selected;
 use super::{
     cluster::{ClusterApi, check_active, label},
+    ownership,
     wait::parse_timeout,
 };
 use crate::{
@@ -55,6 +56,10 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
     let Selected { cluster, tenant } = &selected;
     let (api, name) = (ClusterApi::new(context.kubernetes().await?, cluster), &tenant.name);
     let placement = write_pin(&api, name, &args).await?;
+    let warning = manifest_warning(cluster).filter(|_| cluster.spec.tenancy.pinned_shard(name) != pin);
+    if let Some(warning) = warning.as_ref().filter(|_| !output.is_json()) {
+        output.note(format_args!("warning: {warning}"));
+    }
 
     let subject = format!("tenant {name} of {}", label(cluster));
     let state = pin.map_or_else(|| "unpinned".to_owned(), |shard| format!("pinned to shard {shard}"));
@@ -80,9 +85,21 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
     }
     let result = json!({
         "namespace": api.namespace, "cluster": api.name, "tenant": name, "previousShard": tenant.shard, "shard": shard,
-        "pinnedShard": pin, "placement": placement, "dryRun": args.dry_run, "completed": waits,
+        "pinnedShard": pin, "placement": placement, "dryRun": args.dry_run, "completed": waits, "warnings": warning.as_slice(),
     });
     output.result(&result, text)
+}
+
+/// The plugin stays the owner of a pin: without the conflict, an outdated manifest would move the tenant back unnoticed.
+fn manifest_warning(cluster: &KvCluster) -> Option<String> {
+    let appliers = Vec::from_iter(ownership::appliers(cluster)).join(" and ");
+    (!appliers.is_empty()).then(|| {
+        format!(
+            "{} is applied by {appliers}: make the same change to spec.tenancy.placement in its manifest; a manifest with another pin for \
+             this tenant undoes the change, or fails without --force-conflicts",
+            label(cluster)
+        )
+    })
 }
 
 /// Returns the new list. A merge patch replaces a whole list, so it is conditional on the version that was read.

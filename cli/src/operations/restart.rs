@@ -12,6 +12,7 @@ use serde_json::json;
 use self::progress::{Rollout, closed_window};
 use super::{
     cluster::{self, ClusterApi, check_active, label},
+    ownership,
     wait::{Progress, parse_timeout, poll},
 };
 use crate::{
@@ -54,6 +55,13 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
     args.confirmation.ask(&describe(&cluster, now))?;
 
     let (cluster, restarted_at) = request(&api).await?;
+    // The value must stay until the rollout ends, which may be after this command.
+    if let Err(error) = Box::pin(ownership::release_maintenance(&api)).await {
+        output.note(format_args!(
+            "warning: cannot give up the ownership of spec.maintenance.restartedAt, so applying another value needs --force-conflicts: \
+             {error}"
+        ));
+    }
     let label = label(&cluster);
     let text = if args.no_wait {
         let window = closed_window(&cluster).map(|window| format!("; it waits for {}", window.description));

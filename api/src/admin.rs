@@ -212,7 +212,7 @@ pub struct MemberReport {
     /// The lifecycle state.
     #[serde(deserialize_with = "tolerant::deserialize")]
     pub state: MemberState,
-    /// The reason for a quarantine.
+    /// The reason for a quarantine. In other states, it is absent or [`MemberReport::MEMORY_LIMIT_LOWERED`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// The Raft role. `None` while the member is blank.
@@ -263,6 +263,14 @@ pub struct MemberReport {
 }
 
 impl MemberReport {
+    /// The `reason` of a member that needs a restart, because its block cache does not fit its memory limit any more.
+    pub const MEMORY_LIMIT_LOWERED: &str = "MemoryLimitLowered";
+
+    /// Whether the member works, but asks for a restart.
+    pub fn needs_restart(&self) -> bool {
+        self.reason.as_deref() == Some(Self::MEMORY_LIMIT_LOWERED)
+    }
+
     /// Whether the member runs release 0.1.0, which reports no feature levels and cannot be in one group with a later release.
     pub fn predates_feature_levels(&self) -> bool {
         self.supported_levels.highest == 0

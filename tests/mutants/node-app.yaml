@@ -242,7 +242,7 @@ name: one-tenant-takes-all-capacity
 proves: a tenant holds no more than remains free for the others
 file: node/core/src/limits/fair_share.rs
 find: "if account.held.saturating_add(extra) > free {"
-replace: "if account.held.saturating_add(extra) > self.capacity {"
+replace: "if account.held.saturating_add(extra) > self.capacity.get() {"
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "limits::fair_share::"]
 ---
 name: one-tenant-waits-on-every-connection

@@ -1,4 +1,5 @@
-//! Clusters with the memory engine: data survives the loss of one pod, and the loss of all pods is reported.
+//! Clusters with the memory engine: data survives the loss of one pod, and the loss of all pods is reported. Also in-place resizes
+//! of the memory limit.
 
 use anyhow::{Context, Result};
 use kvfleet_e2e::{
@@ -82,5 +83,46 @@ fn losing_all_pods_reports_data_loss_and_forms_a_new_group() -> Result<()> {
     namespace.ready("tenant/acme")?;
     assert_eq!(probe.key(&acme, "GET", "gone", &[])?.status, 404);
     assert_eq!(probe.key(&acme, "GET", "new", &[])?.body, "y");
+    Ok(())
+}
+
+/// Resizes the primary, whose report the operator polls most often.
+#[test]
+fn member_follows_an_in_place_resize_and_is_restarted_only_if_it_cannot() -> Result<()> {
+    let namespace = Namespace::new("resize")?;
+    let probe = Probe::start(&namespace)?;
+    let resources = "  resources: {requests: {memory: 256Mi}, limits: {memory: 2Gi}}";
+    namespace.apply(&manifest::cluster_with("resized", 3, resources))?;
+    namespace.apply(&manifest::tenant("acme", "resized", ""))?;
+    namespace.store_ready("resized")?;
+    let acme = Credentials::of(&namespace, "acme")?;
+    assert_eq!(probe.key(&acme, "PUT", "kept", &["--body", "x"])?.status, 201);
+    let pod = namespace.primary("resized")?;
+    let uid = namespace.pod_field(&pod, ".metadata.uid")?;
+    let resize = |mib: u64| {
+        let container = serde_json::json!({"name": "kvnode", "resources": {"limits": {"memory": format!("{mib}Mi")}}});
+        let patch = serde_json::json!({"spec": {"containers": [container]}});
+        namespace.kubectl(&["patch", "pod", &pod, "--subresource=resize", "-p", &patch.to_string()])
+    };
+    let await_limit = |mib: u64| {
+        wait::until(&format!("{pod} reports a limit of {mib} MiB"), TIMEOUT, || {
+            let url = format!("http://{}:9090/metrics", namespace.pod_field(&pod, ".status.podIP")?);
+            let is_limit = |line: &str| line.starts_with("kvfleet_memory_limit_bytes") && line.ends_with(&format!(" {}", mib << 20));
+            Ok(probe.http("GET", &url, &[])?.body.lines().any(is_limit).then_some(()))
+        })
+    };
+    for mib in [512, 3_072] {
+        resize(mib)?;
+        await_limit(mib)?;
+    }
+    assert_eq!(namespace.pod_field(&pod, ".metadata.uid")?, uid);
+    assert_eq!(namespace.pod_field(&pod, ".status.containerStatuses[0].restartCount")?, "0");
+
+    // The block cache of 2Gi does not fit. The new pod has the limit of the spec.
+    resize(400)?;
+    await_limit(2_048)?;
+    assert_ne!(namespace.pod_field(&pod, ".metadata.uid")?, uid);
+    namespace.store_ready("resized")?;
+    assert_eq!(probe.key(&acme, "GET", "kept", &[])?.body, "x");
     Ok(())
 }

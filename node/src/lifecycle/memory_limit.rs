@@ -1,6 +1,12 @@
-//! Chooses the memory limit of the process from `--memory-limit`, the container's limit and the data directory.
+//! Chooses the memory limit of the process from `--memory-limit`, the container's limit and the data directory, and follows changes.
 
-use std::{path::Path, thread::available_parallelism};
+use std::{
+    io,
+    path::PathBuf,
+    sync::atomic::{AtomicBool, Ordering},
+    thread::{self, available_parallelism},
+    time::Duration,
+};
 
 use kvfleet_units::quantity::format;
 
@@ -12,16 +18,47 @@ use crate::{
     storage,
 };
 
-/// Sets the limit, and logs the sizes that follow from it. Blocks while the disk is stalled.
-pub(super) fn apply(configured: Option<u64>, data_dir: &Path) {
-    let (limit, warnings) = choose(configured, SystemMemory::detect(), storage::tmpfs_bytes(data_dir));
+/// A cgroup of version 1 sends no notification when its limit changes.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Sets the limit, and starts a thread that updates it until the process exits. Further calls do nothing. Blocks while the disk is stalled.
+pub(super) fn follow(configured: Option<u64>, data_dir: PathBuf) -> io::Result<()> {
+    static IS_STARTED: AtomicBool = AtomicBool::new(false);
+    if IS_STARTED.swap(true, Ordering::Relaxed) {
+        return Ok(());
+    }
+    let detect = move || SystemMemory::detect().map(|system| choose(configured, system, storage::tmpfs_bytes(&data_dir)));
+    // The number of threads does not follow the CPU limit.
+    let cpus = available_parallelism().map_or(1, usize::from);
+    let (limit, warnings) = detect()?;
     memory::set_limit(limit);
+    log_sizes(&warnings, cpus);
+    let poll = move || loop {
+        thread::sleep(POLL_INTERVAL);
+        // After an error, the last limit applies until the next poll.
+        if let Ok((limit, warnings)) = detect()
+            && limit != memory::limit()
+        {
+            memory::update_limit(limit);
+            log_sizes(&warnings, cpus);
+        }
+    };
+    thread::Builder::new().name("memory-limit".to_owned()).spawn(poll).map(drop)
+}
+
+fn log_sizes(warnings: &[String], cpus: usize) {
     for warning in warnings {
         tracing::warn!("{warning}");
     }
+    if memory::needs_restart() {
+        tracing::warn!(
+            "the block cache cannot shrink to fit the lowered memory limit, so this member may be killed under load; raise the limit, \
+             or restart the member unless the operator does"
+        );
+    }
     let budget = MemoryBudget::current();
     tracing::info!(
-        limit = %limit.map_or("none".to_owned(), format),
+        limit = %memory::limit().map_or("none".to_owned(), format),
         requests = %format(budget.requests),
         forwarded = %format(budget.forwarded),
         memtables = %format(budget.memtables),
@@ -29,7 +66,7 @@ pub(super) fn apply(configured: Option<u64>, data_dir: &Path) {
         block_cache = %format(budget.block_cache),
         log_cache = %format(budget.log_cache),
         feed_cache = %format(budget.feed_cache),
-        cpus = available_parallelism().map_or(1, usize::from),
+        cpus,
         "sized the member's memory and threads"
     );
 }

@@ -66,7 +66,8 @@ pub(super) async fn open(process: &Process) -> Result<StartOutcome<'_>, Lifecycl
     };
     let lock = data_dir::acquire_lock(&path, LOCK_TIMEOUT).await?;
     let configured = process.config.memory_limit;
-    tokio::task::spawn_blocking(move || memory_limit::apply(configured, &path)).await?;
+    let followed = tokio::task::spawn_blocking(move || memory_limit::follow(configured, path)).await?;
+    followed.map_err(LifecycleError::spawn_failed("the memory limit"))?;
     match open_locked(process, lock.clone(), cluster, temp_dir).await {
         Ok(open) => Ok(StartOutcome::Open(Box::new(open))),
         // A single member cannot be replaced, so it exits with the error instead.

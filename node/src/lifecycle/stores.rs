@@ -15,7 +15,6 @@ use crate::{
     data_dir::{self, DataDir},
     log::{self, Wal},
     panics,
-    runtime::memory::MemoryBudget,
     state::{Level, Machine, Views},
     storage::{self, FjallStore, FjallStoreManager, FlushMonitor, VolumeBudget},
 };
@@ -83,7 +82,6 @@ async fn open_log(data_dir: &DataDir, budget: VolumeBudget) -> Result<(Wal, mpsc
         let options = log::WalOptions {
             segment_bytes: budget.segment_bytes(),
             first_segment_bytes: defaults.first_segment_bytes.min(budget.segment_bytes()),
-            cache_bytes: usize::try_from(MemoryBudget::current().log_cache).unwrap_or(defaults.cache_bytes),
             on_fatal: Arc::clone(&on_fatal),
             ..defaults
         };

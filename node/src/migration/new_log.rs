@@ -30,7 +30,7 @@ fn options(budget: VolumeBudget) -> log::WalOptions {
     log::WalOptions {
         segment_bytes: budget.segment_bytes(),
         first_segment_bytes: defaults.first_segment_bytes.min(budget.segment_bytes()),
-        cache_bytes: 0,
+        cache_bytes: crate::runtime::memory::Capacity::Fixed(0),
         ..defaults
     }
 }

@@ -19,8 +19,8 @@ use super::{
     watches::Watches,
 };
 use crate::{
-    app::is_moving, ingress::DataPort, limits::fair_share::SharePool, locked::Locked, lua::Sandboxes, runtime::memory::MemoryBudget,
-    state::TenantId, telemetry::metrics::Observation,
+    app::is_moving, ingress::DataPort, limits::fair_share::SharePool, locked::Locked, lua::Sandboxes, state::TenantId,
+    telemetry::metrics::Observation,
 };
 
 /// Limit on the rounds that run at once. Most of their threads wait for the disk or for a script.
@@ -64,17 +64,16 @@ pub(super) enum Origin {
 
 impl RedisPort {
     pub(super) fn new(data: Arc<DataPort>, scripts: bool) -> Arc<Self> {
-        let pool = |divisor: u64| SharePool::new(MemoryBudget::current().requests / divisor);
         Arc::new(RedisPort {
             data,
             sandboxes: scripts.then(Arc::default),
             rounds: RoundPools {
                 threads: SharePool::new(MAX_RUNNING_ROUNDS),
-                memory: pool(2),
+                memory: SharePool::budgeted(|budget| budget.requests / 2),
             },
-            collections: pool(4),
-            scripts: pool(16),
-            cursors: pool(32),
+            collections: SharePool::budgeted(|budget| budget.requests / 4),
+            scripts: SharePool::budgeted(|budget| budget.requests / 16),
+            cursors: SharePool::budgeted(|budget| budget.requests / 32),
             tenants: Locked::default(),
         })
     }

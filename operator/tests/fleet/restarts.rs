@@ -51,6 +51,19 @@ async fn kubectl_rollout_restart_restarts_each_member_once_within_the_window() -
 }
 
 #[tokio::test]
+async fn members_that_all_ask_for_a_restart_get_it_one_at_a_time() -> Result<()> {
+    let fleet = Fleet::start().await?;
+    let run = TestRun::with_cluster(&fleet, 0).await?;
+    run.state
+        .send_modify(|state| state.shrunk_pods = state.processes.keys().cloned().collect());
+    run.wait_for("every member has restarted", &|state| state.starts >= 6).await?;
+    run.fixed_point(converged).await?;
+    let starts = run.state.borrow().starts;
+    ensure!(starts == 6, "{starts} starts");
+    Ok(())
+}
+
+#[tokio::test]
 async fn equivalent_values_restart_no_member() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;

@@ -4,6 +4,7 @@ use axum::{Json, extract::State};
 use kvfleet_api::admin::MemberReport;
 
 use super::context::{AdminContext, storage_used};
+use crate::runtime::memory;
 
 pub(super) async fn report(State(member): State<AdminContext>) -> Json<MemberReport> {
     let status = member.group.status();
@@ -16,7 +17,7 @@ pub(super) async fn report(State(member): State<AdminContext>) -> Json<MemberRep
         version: env!("CARGO_PKG_VERSION").to_owned(),
         format: member.identity.format,
         state: member.health.member_state(status.state),
-        reason: None,
+        reason: memory::needs_restart().then(|| MemberReport::MEMORY_LIMIT_LOWERED.to_owned()),
         role: status.role,
         ready: member.health.is_ready(),
         fenced: Some(member.group.is_fenced()),

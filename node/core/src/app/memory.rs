@@ -12,7 +12,7 @@ use super::failure;
 use crate::{
     limits::fair_share::{Share, SharePool, ShareTimeout},
     protocol::problem::Failure,
-    runtime::{descriptors::FdBudget as Descriptors, memory::MemoryBudget},
+    runtime::descriptors::FdBudget as Descriptors,
     state::TenantId,
 };
 
@@ -25,7 +25,7 @@ const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Creates the pool for bodies and responses. A body is copied up to four more times (the proposal, the log's group commit, a frame for
 /// each follower), but the log and the peer links bound those copies themselves.
 pub(super) fn memory_pool() -> Arc<SharePool> {
-    SharePool::new(MemoryBudget::current().requests)
+    SharePool::budgeted(|budget| budget.requests)
 }
 
 /// Creates the pool of slots for requests that wait for their client or for a revision, with one slot per connection of the data port. A

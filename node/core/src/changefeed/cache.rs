@@ -14,7 +14,7 @@ use super::{
     timeline::Timeline,
 };
 use crate::{
-    runtime::memory::MemoryBudget,
+    runtime::memory::Capacity,
     state::{Change, ChangeBatch, TenantId},
 };
 
@@ -52,7 +52,7 @@ pub(super) struct ChangeCache {
     end: u64,
     closed: bool,
     /// The latest batch is kept even if it exceeds this limit, so that subscribers that keep up can read it.
-    max_bytes: u64,
+    max_bytes: Capacity,
     timeline: Timeline,
     /// The revision of each tenant's last evicted change. Unlike a queue, it remains while the tenant is idle.
     evicted: HashMap<TenantId, u64>,
@@ -85,16 +85,16 @@ impl ChangeCache {
             end: revision,
             closed: false,
             max_bytes: if has_files == HasFiles::Yes {
-                MemoryBudget::current().feed_cache
+                Capacity::Budgeted(|budget| budget.feed_cache)
             } else {
-                MemoryBudget::current().feed_cache.max(MIN_BYTES_WITHOUT_FILES)
+                Capacity::Budgeted(|budget| budget.feed_cache.max(MIN_BYTES_WITHOUT_FILES))
             },
         }
     }
 
     #[cfg(test)]
     pub(super) fn set_max_bytes(&mut self, max_bytes: u64) {
-        self.max_bytes = max_bytes;
+        self.max_bytes = Capacity::Fixed(max_bytes);
     }
 
     fn queue(&mut self, tenant: TenantId) -> &mut TenantQueue {
@@ -136,7 +136,7 @@ impl ChangeCache {
 
     /// Evicts the oldest changes until the cache is within its limit or only `keep` remain. Looks up a tenant once per run of its changes.
     fn evict(&mut self, keep: usize) {
-        let max_bytes = self.max_bytes;
+        let max_bytes = self.max_bytes.get();
         let is_over = |bytes: u64, order: &VecDeque<TenantId>| bytes > max_bytes && order.len() > keep;
         while is_over(self.bytes, &self.order)
             && let Some(tenant) = self.order.pop_front()

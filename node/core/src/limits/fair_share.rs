@@ -20,7 +20,11 @@ use std::{
 
 use tokio::{sync::oneshot, time::Instant};
 
-use crate::{locked::Locked, state::TenantId};
+use crate::{
+    locked::Locked,
+    runtime::memory::{Capacity, MemoryBudget},
+    state::TenantId,
+};
 
 /// A resource, in arbitrary units, that is shared fairly among tenants.
 pub struct SharePool {
@@ -61,7 +65,7 @@ struct Account {
 }
 
 struct State {
-    capacity: u64,
+    capacity: Capacity,
     held: u64,
     last_id: u64,
     /// Only tenants that hold or wait for capacity.
@@ -72,6 +76,15 @@ struct State {
 
 impl SharePool {
     pub fn new(capacity: u64) -> Arc<Self> {
+        Self::with_capacity(Capacity::Fixed(capacity))
+    }
+
+    /// Creates a pool of bytes that follows the memory limit. If it shrinks, existing shares stay valid and new ones wait.
+    pub fn budgeted(part: fn(MemoryBudget) -> u64) -> Arc<Self> {
+        Self::with_capacity(Capacity::Budgeted(part))
+    }
+
+    fn with_capacity(capacity: Capacity) -> Arc<Self> {
         Arc::new(SharePool {
             state: Locked::new(State {
                 capacity,
@@ -229,7 +242,7 @@ impl State {
     }
 
     fn grant(&mut self, tenant: TenantId, key: QueueKey, extra: u64) -> bool {
-        let free = self.capacity.saturating_sub(self.held);
+        let free = self.capacity.get().saturating_sub(self.held);
         if extra > free {
             return false;
         }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::error::OpenError;
 use super::segment;
+use crate::runtime::memory::Capacity;
 
 const MIB: u64 = 1 << 20;
 
@@ -19,7 +20,7 @@ pub struct WalOptions {
     /// Number of purged segments to keep for reuse.
     pub spare_segments: usize,
     /// Size of the cache of recent entries, including per-entry overhead.
-    pub cache_bytes: usize,
+    pub cache_bytes: Capacity,
     /// Size at which a group is closed. Further requests go into the next group.
     pub group_bytes: usize,
     /// Idle time after which a mark is flushed without waiting for the next group.
@@ -37,7 +38,7 @@ impl Default for WalOptions {
             segment_bytes: 64 * MIB,
             first_segment_bytes: 8 * MIB,
             spare_segments: 2,
-            cache_bytes: 32 << 20,
+            cache_bytes: Capacity::Budgeted(|budget| budget.log_cache),
             group_bytes: 4 << 20,
             idle_flush: Duration::from_millis(5),
             space_retry: Duration::from_millis(250),

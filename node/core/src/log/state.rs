@@ -14,6 +14,7 @@ use super::metrics::Counters;
 use super::options::WalOptions;
 use super::record::{ENTRY_HEADER_BYTES, Record, Salt};
 use super::segment::LogMeta;
+use crate::runtime::memory::Capacity;
 
 /// Receives the result of a request, on the writer thread or, if the request is rejected, on the caller's. It must not block.
 pub type WriteCallback = Box<dyn FnOnce(io::Result<()>) + Send>;
@@ -91,7 +92,7 @@ pub(super) struct WalState {
     /// The newest entries: always a suffix of the table.
     cache: VecDeque<Entry>,
     cache_bytes: usize,
-    cache_limit: usize,
+    cache_limit: Capacity,
     epoch: u64,
 }
 
@@ -161,7 +162,7 @@ fn invalid(message: String) -> io::Error {
 }
 
 impl WalState {
-    pub(super) fn new(meta: LogMeta, table: EntryTable, segments: BTreeMap<u64, Arc<dyn File>>, cache_limit: usize) -> Self {
+    pub(super) fn new(meta: LogMeta, table: EntryTable, segments: BTreeMap<u64, Arc<dyn File>>, cache_limit: Capacity) -> Self {
         Self {
             meta,
             table,
@@ -259,8 +260,9 @@ impl WalState {
         for (index, location) in locations {
             self.table.mark_written(index, location);
         }
+        let limit = self.cache_limit.get();
         // Only written entries may be evicted.
-        while self.cache_bytes > self.cache_limit
+        while self.cache_bytes as u64 > limit
             && let Some(entry) = self.cache.front()
             && self.table.get(entry.id.index).is_some_and(EntryLocation::is_written)
         {

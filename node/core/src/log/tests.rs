@@ -61,7 +61,7 @@ fn open_without_cache(disk: &FakeDisk) -> Wal {
     open_with(
         disk,
         WalOptions {
-            cache_bytes: 0,
+            cache_bytes: crate::runtime::memory::Capacity::Fixed(0),
             ..small_options()
         },
     )

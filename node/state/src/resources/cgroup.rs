@@ -1,9 +1,11 @@
 //! Reads the memory of the machine and the memory limit of the process's cgroup, in version 1 or 2.
 
 use std::{
-    fs,
+    fs, io,
     path::{Component, Path, PathBuf},
 };
+
+use super::descriptors;
 
 /// Version 1 has the first file. Above `memory.high`, the kernel throttles a process almost to a halt.
 const LIMIT_FILES: [&str; 3] = ["memory.limit_in_bytes", "memory.max", "memory.high"];
@@ -17,21 +19,30 @@ pub struct SystemMemory {
 }
 
 impl SystemMemory {
-    pub fn detect() -> Self {
+    /// Fails while the process has no file descriptor or memory to read a file, which must not look like a removed limit.
+    pub fn detect() -> io::Result<Self> {
         SystemMemory::read(Path::new("/"))
     }
 
-    fn read(root: &Path) -> Self {
-        // A mount point need not be UTF-8.
-        let read = |path: &str| String::from_utf8_lossy(&fs::read(root.join(path)).unwrap_or_default()).into_owned();
-        let machine = machine_bytes(&read("proc/meminfo"));
-        let (mounts, cgroups) = (read("proc/self/mountinfo"), read("proc/self/cgroup"));
+    fn read(root: &Path) -> io::Result<Self> {
+        let read = |path: &str| read_or_empty(&root.join(path));
+        let machine = machine_bytes(&read("proc/meminfo")?);
+        let (mounts, cgroups) = (read("proc/self/mountinfo")?, read("proc/self/cgroup")?);
         let directories = mounts.lines().filter_map(|mount| cgroup_directories(mount, &cgroups)).flatten();
         let files = directories.flat_map(|directory| LIMIT_FILES.map(|file| root.join(&directory).join(file)));
+        let texts = files.map(|file| read_or_empty(&file)).collect::<io::Result<Vec<_>>>()?;
         // Without a limit, version 2 has `max`, and version 1 a number just below 2^63.
-        let limits = files.filter_map(|file| fs::read_to_string(file).ok()?.trim().parse::<u64>().ok());
+        let limits = texts.iter().filter_map(|text| text.trim().parse::<u64>().ok());
         let container = limits.min().filter(|limit| *limit < machine.unwrap_or(1 << 62));
-        SystemMemory { machine, container }
+        Ok(SystemMemory { machine, container })
+    }
+}
+
+fn read_or_empty(path: &Path) -> io::Result<String> {
+    match fs::read(path) {
+        Err(error) if descriptors::is_exhausted(&error) || error.kind() == io::ErrorKind::OutOfMemory => Err(error),
+        // A mount point need not be UTF-8.
+        read => Ok(String::from_utf8_lossy(&read.unwrap_or_default()).into_owned()),
     }
 }
 
@@ -90,7 +101,7 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, format!("{text}\n")).unwrap();
         }
-        let memory = SystemMemory::read(root.path());
+        let memory = SystemMemory::read(root.path()).unwrap();
         assert_eq!(memory.machine, Some(1_024_000));
         memory.container
     }
@@ -144,6 +155,6 @@ mod tests {
     #[test]
     fn system_without_proc_has_no_limit() {
         let root = tempfile::tempdir().unwrap();
-        assert_eq!(SystemMemory::read(root.path()), SystemMemory::default());
+        assert_eq!(SystemMemory::read(root.path()).unwrap(), SystemMemory::default());
     }
 }

@@ -1,7 +1,7 @@
 //! Divides the process's memory limit among caches, memtables and requests (docs/internals/adr/0012).
 //!
-//! The limit belongs to the process, like the limit on open files. `lifecycle` sets it before it opens the stores, and each component reads
-//! its size when it is created.
+//! The limit belongs to the process, like the limit on open files. `lifecycle` sets it before it opens the stores, and updates it when the
+//! container is resized. So a component keeps a [`Capacity`] instead of a number. Only the storage engine's block cache cannot be resized.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -14,15 +14,45 @@ pub const DEFAULT_LIMIT: u64 = 512 * MIB;
 
 /// In bytes; 0 means none.
 static LIMIT: AtomicU64 = AtomicU64::new(0);
+/// The limit that has sized the block cache, in bytes.
+static INITIAL_LIMIT: AtomicU64 = AtomicU64::new(DEFAULT_LIMIT);
 
-/// Sets the limit for the components that are created from now on.
+/// Sets the limit before any store is open.
 pub fn set_limit(bytes: Option<u64>) {
+    INITIAL_LIMIT.store(bytes.unwrap_or(DEFAULT_LIMIT), Ordering::Relaxed);
+    update_limit(bytes);
+}
+
+/// Changes the limit of a running member.
+pub fn update_limit(bytes: Option<u64>) {
     LIMIT.store(bytes.unwrap_or(0), Ordering::Relaxed);
+}
+
+/// Whether the limit has fallen so far that the block cache leaves less than the minimum for the other consumers.
+pub fn needs_restart() -> bool {
+    limit().is_some_and(|limit| !MemoryBudget::current().has_space_for_block_cache(limit))
 }
 
 /// Returns the limit in bytes, if there is one.
 pub fn limit() -> Option<u64> {
     Some(LIMIT.load(Ordering::Relaxed)).filter(|bytes| *bytes > 0)
+}
+
+/// The capacity of a cache or a pool.
+#[derive(Clone, Copy, Debug)]
+pub enum Capacity {
+    Fixed(u64),
+    /// A part of the current budget.
+    Budgeted(fn(MemoryBudget) -> u64),
+}
+
+impl Capacity {
+    pub fn get(self) -> u64 {
+        match self {
+            Capacity::Fixed(capacity) => capacity,
+            Capacity::Budgeted(part) => part(MemoryBudget::current()),
+        }
+    }
 }
 
 /// The size of each large consumer of memory, in bytes. At least 120 MiB of the limit remain for code, stacks, connections, peer frames,
@@ -71,7 +101,26 @@ impl MemoryBudget {
 
     /// Returns the sizes for the limit of this process.
     pub fn current() -> Self {
-        MemoryBudget::for_limit(limit().unwrap_or(DEFAULT_LIMIT))
+        MemoryBudget::resized(INITIAL_LIMIT.load(Ordering::Relaxed), limit().unwrap_or(DEFAULT_LIMIT))
+    }
+
+    /// Returns the sizes after the limit has changed from `initial`. The block cache keeps its size, at the expense of the others.
+    fn resized(initial: u64, limit: u64) -> Self {
+        let before = MemoryBudget::for_limit(initial);
+        let reserved = if limit < initial { before.extra_block_cache() } else { 0 };
+        MemoryBudget {
+            block_cache: before.block_cache,
+            ..MemoryBudget::for_limit(limit.saturating_sub(reserved))
+        }
+    }
+
+    /// The bytes by which the block cache exceeds that of the default limit.
+    fn extra_block_cache(&self) -> u64 {
+        self.block_cache.saturating_sub(MemoryBudget::for_limit(DEFAULT_LIMIT).block_cache)
+    }
+
+    fn has_space_for_block_cache(&self, limit: u64) -> bool {
+        self.extra_block_cache() <= limit.saturating_sub(MIN_LIMIT)
     }
 }
 
@@ -82,6 +131,10 @@ mod tests {
     const OVERHEAD: u64 = 120 * MIB;
 
     fn sizes(limit: u64) -> [u64; 7] {
+        parts(MemoryBudget::for_limit(limit))
+    }
+
+    fn parts(budget: MemoryBudget) -> [u64; 7] {
         let MemoryBudget {
             requests,
             forwarded,
@@ -90,7 +143,7 @@ mod tests {
             block_cache,
             log_cache,
             feed_cache,
-        } = MemoryBudget::for_limit(limit);
+        } = budget;
         [requests, forwarded, memtables, row_cache, block_cache, log_cache, feed_cache]
     }
 
@@ -105,6 +158,23 @@ mod tests {
             (16_384, [1_024, 96, 64, 6_000, 2_000, 256, 256]),
         ] {
             assert_eq!(sizes(limit * MIB).map(|bytes| bytes / MIB), expected, "{limit} MiB");
+        }
+    }
+
+    #[test]
+    fn resized_member_fits_its_limit_or_needs_a_restart() {
+        let limits = || (64..20_000).step_by(64).map(|mib| mib * MIB);
+        for (initial, limit) in limits().flat_map(|initial| limits().map(move |limit| (initial, limit))) {
+            let budget = MemoryBudget::resized(initial, limit);
+            assert_eq!(budget.block_cache, MemoryBudget::for_limit(initial).block_cache);
+            if budget.has_space_for_block_cache(limit) {
+                // The default block cache is 8 MiB above the smallest.
+                let total = parts(budget).iter().sum::<u64>() + OVERHEAD - 8 * MIB;
+                assert!(total <= limit.max(MIN_LIMIT), "{initial} to {limit}: {budget:?}");
+            } else {
+                // The threshold in docs/operations/memory.md. A new process never needs a restart.
+                assert!(limit < initial.min(initial / 8 + 256 * MIB), "{initial} to {limit}");
+            }
         }
     }
 

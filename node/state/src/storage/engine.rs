@@ -16,6 +16,7 @@ use super::{
     error::StoreError,
     keyspace::{Keyspace, PerKeyspace},
     open_keyspaces::{JOURNAL_BYTES, OpenKeyspaces},
+    row_cache::RowCache,
     tree_usage::TreeUsage,
 };
 use crate::{
@@ -42,6 +43,7 @@ pub(crate) struct Engine {
     latest: Locked<BatchSnapshot>,
     pub(super) database: Database,
     pub(super) keyspaces: Arc<OpenKeyspaces>,
+    pub(super) row_cache: Arc<RowCache>,
     pub(super) directory: PathBuf,
     /// Bytes of keys and values written since the database was opened.
     pub(super) written_bytes: AtomicU64,
@@ -63,6 +65,7 @@ impl Engine {
             latest: Locked::new(Arc::new(ArcSwap::from_pointee(database.snapshot()))),
             database,
             keyspaces,
+            row_cache: Arc::new(RowCache::new(MemoryBudget::current().row_cache)),
             directory: directory.to_owned(),
             written_bytes: AtomicU64::new(0),
             deleted_bytes: PerKeyspace::new(|_| AtomicU64::new(0)),

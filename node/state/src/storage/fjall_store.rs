@@ -17,11 +17,9 @@ use super::{
     error::StoreError,
     flush_monitor::FlushMonitor,
     keyspace::Keyspace,
-    row_cache::RowCache,
     store::{FlushRequest, Reader, ReopeningReader, RowWrite, Store, StoreManager},
     write_back::{CommitQueue, CommitThreads, LayeredReader},
 };
-use crate::resources::memory::MemoryBudget;
 
 /// A fjall database with the state machine's keyspaces.
 pub struct FjallStore {
@@ -36,7 +34,6 @@ pub struct FjallStore {
 struct OpenDatabase {
     threads: CommitThreads,
     engine: Arc<Engine>,
-    cache: Arc<RowCache>,
 }
 
 impl FjallStore {
@@ -109,7 +106,7 @@ impl Store for FjallStore {
     }
 
     fn write(&mut self, batch: Vec<RowWrite>) {
-        let cache = self.opened.as_ref().map(|opened| &*opened.cache);
+        let cache = self.opened.as_ref().map(|opened| &*opened.engine.row_cache);
         let number = self.queue.push(&batch, cache);
         let Some(cache) = cache else { return };
         for RowWrite { keyspace, key, value } in batch.iter().filter(|write| write.keyspace.options().cached) {
@@ -122,7 +119,7 @@ impl Store for FjallStore {
             Some(opened) => Arc::new(LayeredReader {
                 rows: self.queue.latest(),
                 keyspaces: Arc::clone(&opened.engine.keyspaces),
-                cache: Arc::clone(&opened.cache),
+                cache: Arc::clone(&opened.engine.row_cache),
             }),
             None => Arc::new(ReopeningReader),
         }
@@ -156,8 +153,7 @@ impl Store for FjallStore {
         persisted.map_err(|source| StoreError::Persist { source })?;
         // The workers could inherit the priority, but recovery would then run at it too.
         crate::resources::lower_priority_of("fjall:worker");
-        let cache = Arc::new(RowCache::new(MemoryBudget::current().row_cache));
-        self.opened = Some(OpenDatabase { threads, engine, cache });
+        self.opened = Some(OpenDatabase { threads, engine });
         self.attach_monitor();
         Ok(())
     }
@@ -179,7 +175,7 @@ impl Store for FjallStore {
         if let Some(opened) = self.opened.take() {
             opened.engine.keyspaces.retire();
             // A slow reader would otherwise keep this cache in memory while the next store fills its own.
-            opened.cache.close();
+            opened.engine.row_cache.close();
         }
         self.queue.abandon();
     }

@@ -74,6 +74,7 @@ impl Maintenance {
         let guard = MaintenanceGuard(Arc::default());
         let mut flusher = Flusher::new(Instant::now());
         self.spawn("store-flusher", &guard, move |engine| {
+            engine.row_cache.resize(MemoryBudget::current().row_cache);
             let budget = VolumeBudget::new(fs_space(&engine.directory).ok().map(|space| space.total));
             let budget = budget.with_memtable_memory(MemoryBudget::current().memtables);
             flusher.run(engine, budget, Instant::now())?;

@@ -6,7 +6,10 @@
 
 use std::{
     hash::{BuildHasher, RandomState},
-    sync::MutexGuard,
+    sync::{
+        MutexGuard,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use bytes::Bytes;
@@ -73,6 +76,7 @@ struct Shard {
 /// Row cache shared by all keyspaces that enable caching.
 pub(crate) struct RowCache {
     shards: Vec<Locked<Shard>>,
+    capacity_bytes: AtomicU64,
     /// Random, so that clients cannot predict the shard of a key.
     seed: u64,
 }
@@ -83,12 +87,30 @@ impl RowCache {
         let shards = capacity_bytes.div_ceil(MAX_SHARD_BYTES).max(MIN_SHARDS);
         let share = capacity_bytes / shards;
         let shard = || Shard {
-            rows: Cache::with_weighter(usize::try_from(share / TYPICAL_ROW_BYTES).unwrap_or(1), share, RowWeighter),
+            rows: empty_rows(share),
             last_write: 0,
         };
         RowCache {
             shards: (0..shards).map(|_| Locked::new(shard())).collect(),
+            capacity_bytes: AtomicU64::new(capacity_bytes),
             seed: RandomState::new().hash_one(0_u8),
+        }
+    }
+
+    /// Changes the capacity, and evicts the rows above it. The number of shards stays.
+    pub(super) fn resize(&self, capacity_bytes: u64) {
+        if self.capacity_bytes.swap(capacity_bytes, Ordering::Relaxed) == capacity_bytes {
+            return;
+        }
+        let share = capacity_bytes / self.shards.len() as u64;
+        for shard in &self.shards {
+            let rows = &mut shard.lock().rows;
+            // Eviction does not shrink the table, which is most of the memory if the rows are small.
+            if share < rows.capacity() && rows.memory_used().total() as u64 > share / 2 {
+                *rows = empty_rows(share);
+            } else {
+                rows.set_capacity(share);
+            }
         }
     }
 
@@ -136,6 +158,10 @@ impl RowCache {
         let shard = self.shards.get(index).expect("the remainder is below the number of shards");
         shard.lock()
     }
+}
+
+fn empty_rows(bytes: u64) -> Cache<CacheKey, CachedRow, RowWeighter> {
+    Cache::with_weighter(usize::try_from(bytes / TYPICAL_ROW_BYTES).unwrap_or(1), bytes, RowWeighter)
 }
 
 fn update(shard: &mut Shard, lookup: KeyRef<'_>, row: Option<&Bytes>, since: u64) {
@@ -200,6 +226,26 @@ mod tests {
             cache.get(ROWS, KEY, 6),
             Some(Some(row("other"))),
             "a read as of the last write is cached"
+        );
+    }
+
+    #[test]
+    fn resized_cache_evicts_or_holds_more() {
+        let cache = RowCache::new(CAPACITY_BYTES / 8);
+        let used = || cache.shards.iter().map(|shard| shard.lock().rows.weight()).sum::<u64>();
+        let value = Bytes::from(vec![0; 1 << 10]);
+        for capacity in [CAPACITY_BYTES, CAPACITY_BYTES / 2, CAPACITY_BYTES / 64] {
+            cache.resize(capacity);
+            assert!(used() <= capacity, "{} of {capacity}", used());
+            (0..capacity / 512).for_each(|number| cache.on_write(ROWS, &number.to_be_bytes(), Some(&value), 1));
+            assert!((capacity / 2..=capacity).contains(&used()), "{} of {capacity}", used());
+        }
+        cache.on_write(ROWS, KEY, Some(&row("small")), 2);
+        cache.on_write(ROWS, KEY, Some(&Bytes::from(vec![0; MAX_ROW_BYTES / 2])), 3);
+        assert_eq!(
+            cache.get(ROWS, KEY, 3),
+            None,
+            "a row that exceeds its shard invalidates the earlier one"
         );
     }
 

@@ -62,13 +62,16 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, state: &mut Reco
         let name = names.pod(names.shard(), ordinal);
         let pod = pods.iter().find(|pod| pod.name_any() == name);
         let address = pod.and_then(|pod| member_port(pod)).map(|(_, address, _)| address);
-        let info = pod.map(|pod| pod_info(pod, address));
+        let mut info = pod.map(|pod| pod_info(pod, address));
         let client = admin.as_ref().map_err(String::as_str);
         async move {
             let (report, poll_error) = match poll(client, &name, address).await {
                 Ok(report) => (Some(report), None),
                 Err(poll_error) => (None, Some(poll_error)),
             };
+            if let (Some(info), Some(report)) = (&mut info, &report) {
+                info.restart_requested |= report.needs_restart();
+            }
             let access = match (client, address, &report) {
                 (Ok(admin), Some(address), Some(report)) => Box::pin(poll_access(admin, address, report)).await,
                 _ => LoadedAccess::Unknown,

@@ -127,6 +127,10 @@ fn report(state: &SimState, process: &SimProcess) -> Value {
         "supportedLevels": { "lowest": 1, "highest": highest(process) }, "storageUsed": 1 << 20, "tenants": 0,
         "trust": { "bundle": bundle, "certificate": certificate }, "disk": { "size": 1 << 30, "room": 900 << 20 },
     });
+    let mut shrunk = state.shrunk_pods.iter().filter_map(|uid| state.processes.get(uid));
+    if shrunk.any(|other| other.name == process.name) {
+        report["reason"] = json!("MemoryLimitLowered");
+    }
     let Some(group) = state.group_of(process) else { return report };
     let is_leader = group.leader == Some(own_id);
     let role = |id| match group.is_voter(id) {

@@ -39,6 +39,8 @@ pub struct SimState {
     pub starts: u64,
     /// UIDs of pods whose kubelet has died. Their status is frozen, and their deletion is never confirmed.
     pub unreachable_pods: HashSet<String>,
+    /// UIDs of pods whose member asks for a restart, because its memory limit was lowered.
+    pub shrunk_pods: HashSet<String>,
     /// Raft groups, by shard.
     pub groups: BTreeMap<u64, SimGroup>,
     /// UIDs of objects that the test has deleted, or has allowed to be deleted.

@@ -23,4 +23,5 @@ mod moves;
 mod pauses;
 mod power;
 mod redis;
+mod resize;
 mod volumes;

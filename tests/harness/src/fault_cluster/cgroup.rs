@@ -30,10 +30,15 @@ impl MemoryCgroup {
         let directory = root().join(name);
         fs::create_dir_all(&directory).with_context(|| format!("cannot create the cgroup {} (requires root)", directory.display()))?;
         let cgroup = MemoryCgroup { directory };
-        let limit = cgroup.find_file(["memory.limit_in_bytes", "memory.max"]);
-        let limit = limit.context("the cgroup has no memory limit file: enable the memory controller")?;
-        fs::write(&limit, bytes.to_string()).with_context(|| limit.display().to_string())?;
+        cgroup.set_limit(bytes)?;
         Ok(cgroup)
+    }
+
+    /// Changes the memory limit, as an in-place resize of a pod does.
+    pub fn set_limit(&self, bytes: u64) -> Result<()> {
+        let limit = self.find_file(["memory.limit_in_bytes", "memory.max"]);
+        let limit = limit.context("the cgroup has no memory limit file: enable the memory controller")?;
+        fs::write(&limit, bytes.to_string()).with_context(|| limit.display().to_string())
     }
 
     /// Returns a shell command that joins the cgroup and then execs the arguments that follow.

@@ -51,7 +51,7 @@ fn entries_are_readable_immediately_and_after_reopening() {
 fn uncached_entries_are_read_from_disk() {
     let disk = FakeDisk::new();
     let options = WalOptions {
-        cache_bytes: 500,
+        cache_bytes: crate::runtime::memory::Capacity::Fixed(500),
         ..small_options()
     };
     let wal = open_with(&disk, options);
@@ -148,7 +148,12 @@ fn pipelined_truncations_and_appends_keep_the_newest_entries() {
 
 #[test]
 fn late_write_of_a_truncated_entry_does_not_evict_its_replacement() {
-    let mut state = WalState::new(LogMeta::default(), EntryTable::default(), BTreeMap::new(), 0);
+    let mut state = WalState::new(
+        LogMeta::default(),
+        EntryTable::default(),
+        BTreeMap::new(),
+        crate::runtime::memory::Capacity::Fixed(0),
+    );
     assert!(state.append(vec![entry(1, 0, b"old")]).is_ok());
     assert!(state.truncate_after(None).is_ok());
     assert!(state.append(vec![entry(2, 0, b"new")]).is_ok());

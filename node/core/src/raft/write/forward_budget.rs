@@ -9,7 +9,6 @@ use std::sync::Arc;
 
 use crate::{
     limits::fair_share::{Share, SharePool},
-    runtime::memory::MemoryBudget,
     state::{Command, TenantId},
 };
 
@@ -51,7 +50,7 @@ pub(crate) struct ForwardBudget(Arc<SharePool>);
 
 impl Default for ForwardBudget {
     fn default() -> Self {
-        ForwardBudget(SharePool::new(MemoryBudget::current().forwarded))
+        ForwardBudget(SharePool::budgeted(|budget| budget.forwarded))
     }
 }
 

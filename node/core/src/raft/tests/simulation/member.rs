@@ -118,7 +118,7 @@ impl SimMember {
         let options = WalOptions {
             segment_bytes: 64 << 10,
             first_segment_bytes: 32 << 10,
-            cache_bytes: 8 << 10,
+            cache_bytes: crate::runtime::memory::Capacity::Fixed(8 << 10),
             ..WalOptions::default()
         };
         let wal = match Wal::open_as_task(Arc::new(self.disk.clone()), options, latency, Arc::clone(&self.acked)) {

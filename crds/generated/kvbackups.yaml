@@ -150,7 +150,7 @@ spec:
                   annotations:
                     additionalProperties:
                       type: string
-                    description: 'Annotations added to the pods. Default: none.'
+                    description: 'Annotations added to the cluster''s `podAnnotations`. Default: none.'
                     maxProperties: 32
                     type: object
                     x-kubernetes-validations:
@@ -281,7 +281,7 @@ spec:
                   labels:
                     additionalProperties:
                       type: string
-                    description: 'Labels added to the pods. Default: none.'
+                    description: 'Labels added to the cluster''s `podLabels`. Default: none.'
                     maxProperties: 32
                     type: object
                     x-kubernetes-validations:
@@ -290,10 +290,13 @@ spec:
                   nodeSelector:
                     additionalProperties:
                       type: string
-                    description: 'Labels that a node must have, in addition to `kubernetes.io/os: linux`. Default: none.'
+                    description: |-
+                      Labels that a node must have, in addition to `kubernetes.io/os: linux`.
+
+                      Default: the members' node selector and node affinity, except with `repository.volume`.
                     type: object
                   resources:
-                    description: 'CPU and memory of kvbackup. Default: requests of 20m and 64Mi, and no limit.'
+                    description: 'CPU and memory of kvbackup. Default: requests of 20m and 64Mi, and limits if the members have them, within any LimitRange.'
                     properties:
                       limits:
                         additionalProperties:
@@ -357,14 +360,17 @@ spec:
                       optionalOldSelf: true
                       rule: '!has(self.requests) || !has(self.limits) || !(''ephemeral-storage'' in self.requests) || !(''ephemeral-storage'' in self.limits) || !isQuantity(string(self.requests[''ephemeral-storage''])) || !isQuantity(string(self.limits[''ephemeral-storage''])) || quantity(string(self.requests[''ephemeral-storage''])).compareTo(quantity(string(self.limits[''ephemeral-storage'']))) <= 0 || (oldSelf.hasValue() && oldSelf.value() == self)'
                   serviceAccountName:
-                    description: 'An existing ServiceAccount, for `workloadIdentity`. Its Kubernetes API token is never mounted. Default: the namespace''s default.'
+                    description: |-
+                      An existing ServiceAccount, for `workloadIdentity`. Its Kubernetes API token is never mounted.
+
+                      Default: that of the members. With `workloadIdentity` or `image`, it is the namespace's default.
                     maxLength: 253
                     type: string
                     x-kubernetes-validations:
                     - message: 'pod.serviceAccountName must be the name of a ServiceAccount: lower-case letters, digits, `-` and `.`'
                       rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
                   tolerations:
-                    description: 'Taints that the pods tolerate, as in a Pod. Default: none.'
+                    description: 'Taints that the pods tolerate, in addition to the members'' tolerations. Default: none.'
                     items:
                       description: The pod this Toleration is attached to tolerates any taint that matches the triple <key,value,effect> using the matching operator <operator>.
                       properties:
@@ -763,7 +769,7 @@ spec:
                     minimum: 0
                     type: integer
                   firstDue:
-                    description: The time at which the first drill became due. Absent once a drill has passed.
+                    description: The earliest time of the first drill of a new or resumed backup. Absent once that drill has passed.
                     format: date-time
                     type: string
                   requestedAt:

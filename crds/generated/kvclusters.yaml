@@ -1767,6 +1767,20 @@ spec:
                 - message: 'resources.requests.ephemeral-storage is above resources.limits.ephemeral-storage: lower the request, or raise the limit'
                   optionalOldSelf: true
                   rule: '!has(self.requests) || !has(self.limits) || !(''ephemeral-storage'' in self.requests) || !(''ephemeral-storage'' in self.limits) || !isQuantity(string(self.requests[''ephemeral-storage''])) || !isQuantity(string(self.limits[''ephemeral-storage''])) || quantity(string(self.requests[''ephemeral-storage''])).compareTo(quantity(string(self.limits[''ephemeral-storage'']))) <= 0 || (oldSelf.hasValue() && oldSelf.value() == self)'
+              runtimeClassName:
+                description: 'The RuntimeClass of the cluster''s pods, such as a sandbox. Default: the node''s default runtime.'
+                maxLength: 253
+                type: string
+                x-kubernetes-validations:
+                - message: 'runtimeClassName must be the name of a RuntimeClass: lower-case letters, digits, `-` and `.`'
+                  rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+              schedulerName:
+                description: 'The scheduler of the cluster''s pods. Default: the default scheduler.'
+                maxLength: 253
+                type: string
+                x-kubernetes-validations:
+                - message: 'schedulerName must be the name of a scheduler: lower-case letters, digits, `-` and `.`'
+                  rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
               service:
                 default:
                   type: ClusterIP
@@ -1830,6 +1844,25 @@ spec:
                     x-kubernetes-validations:
                     - message: 'service.loadBalancerSourceRanges must hold networks in CIDR notation: write 10.0.0.0/8, or 192.0.2.1/32 for one address'
                       rule: self.all(range, range.matches('^[0-9a-fA-F:.]+/[0-9]{1,3}$'))
+                  nodePorts:
+                    description: 'Fixed ports on every node, for the types NodePort and LoadBalancer. Default: Kubernetes chooses them.'
+                    properties:
+                      data:
+                        description: 'The node port for REST. It must be free and in the Kubernetes cluster''s range, usually 30000 to 32767. Default: any.'
+                        format: int32
+                        maximum: 65535
+                        minimum: 1
+                        type: integer
+                      redis:
+                        description: 'The node port for the Redis protocol. Default: any.'
+                        format: int32
+                        maximum: 65535
+                        minimum: 1
+                        type: integer
+                    type: object
+                    x-kubernetes-validations:
+                    - message: 'service.nodePorts.data and redis are equal: give each its own port'
+                      rule: '!has(self.data) || !has(self.redis) || self.data != self.redis'
                   type:
                     default: ClusterIP
                     description: 'The Service type: ClusterIP (inside the Kubernetes cluster only), NodePort (on every node) or LoadBalancer (the provider''s load balancer). Default ClusterIP.'
@@ -1844,6 +1877,8 @@ spec:
                   rule: self.type == 'LoadBalancer' || (!has(self.loadBalancerClass) && (!has(self.loadBalancerSourceRanges) || size(self.loadBalancerSourceRanges) == 0))
                 - message: 'service.externalTrafficPolicy needs traffic from outside: set service.type to NodePort or LoadBalancer, or leave it out'
                   rule: self.type != 'ClusterIP' || !has(self.externalTrafficPolicy)
+                - message: 'service.nodePorts needs traffic from outside: set service.type to NodePort or LoadBalancer, or leave it out'
+                  rule: self.type != 'ClusterIP' || !has(self.nodePorts) || (!has(self.nodePorts.data) && !has(self.nodePorts.redis))
                 - message: 'service.ipFamilies has two entries: name each family once, and set service.ipFamilyPolicy to PreferDualStack or RequireDualStack'
                   rule: '!has(self.ipFamilies) || size(self.ipFamilies) < 2 || (self.ipFamilies[0] != self.ipFamilies[1] && has(self.ipFamilyPolicy) && self.ipFamilyPolicy != ''SingleStack'')'
                 - message: 'service.loadBalancerClass cannot change while there is a load balancer: set service.type to ClusterIP first'
@@ -1960,18 +1995,34 @@ spec:
                     - message: 'storage.size must be a whole number of bytes from 64Mi to 1Pi, or a number with a unit: 1073741824, 512Mi, 1.5Gi'
                       rule: 'type(self) == int ? int(self) >= 67108864 && int(self) <= 1125899906842624 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''64Mi'')) >= 0 && q.compareTo(quantity(''1Pi'')) <= 0)'
                   storageClassName:
-                    description: 'The StorageClass of the volumes. It cannot change, not even from unset to set. Default: the Kubernetes cluster''s default class.'
+                    description: |-
+                      The StorageClass of the volumes. Default: the Kubernetes cluster's default class.
+
+                      After a change, the members move to new volumes, one at a time. That needs at least 3 replicas. Removing the field moves no member.
                     maxLength: 253
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: 'storage.storageClassName must be the name of a StorageClass: lower-case letters, digits, `-` and `.`'
+                      optionalOldSelf: true
+                      rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$') || (oldSelf.hasValue() && oldSelf.value() == self)
+                  volumeAttributesClassName:
+                    description: |-
+                      The VolumeAttributesClass of the volumes, which sets parameters such as IOPS. It needs Kubernetes 1.34. Default: none.
+
+                      A change modifies the volumes while the members run. Removing the field affects only new volumes.
+                    maxLength: 253
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'storage.volumeAttributesClassName must be the name of a VolumeAttributesClass: lower-case letters, digits, `-` and `.`'
+                      rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
                 required:
                 - size
                 type: object
                 x-kubernetes-validations:
-                - fieldPath: .storageClassName
-                  message: 'storage.storageClassName may not change, appear or disappear: volumes cannot move to another class, so create another cluster'
-                  reason: FieldValueForbidden
-                  rule: has(self.storageClassName) == has(oldSelf.storageClassName) && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
+                - fieldPath: .volumeAttributesClassName
+                  message: 'storage.volumeAttributesClassName has no meaning with storage.engine memory, which uses no volumes: leave it out'
+                  rule: self.engine != 'memory' || !has(self.volumeAttributesClassName)
                 - fieldPath: .storageClassName
                   message: 'storage.storageClassName has no meaning with storage.engine memory, which uses no volumes: leave it out'
                   rule: self.engine != 'memory' || !has(self.storageClassName)
@@ -3044,6 +3095,19 @@ spec:
                       format: int64
                       minimum: 0
                       type: integer
+                    volumeChange:
+                      description: The replacement of volumes. Absent until a class in `storage` has been changed.
+                      properties:
+                        remaining:
+                          default: []
+                          description: The volume claims that are still to be replaced.
+                          items:
+                            type: string
+                          type: array
+                        storageClassName:
+                          description: The StorageClass that every member moves to. Absent if the members keep their volumes.
+                          type: string
+                      type: object
                   required:
                   - index
                   type: object
@@ -3158,6 +3222,9 @@ spec:
           message: 'shards cannot shrink while deletionProtection is true: keep the number, or set deletionProtection to false'
           reason: FieldValueForbidden
           rule: '!self.spec.deletionProtection || self.spec.shards >= oldSelf.spec.shards'
+        - fieldPath: .spec.service.nodePorts.redis
+          message: 'service.nodePorts.redis needs the Redis port: set redis.enabled to true, or leave it out'
+          rule: '!has(self.spec.service.nodePorts) || !has(self.spec.service.nodePorts.redis) || (has(self.spec.redis) && self.spec.redis.enabled)'
         - fieldPath: .spec.storage.size
           message: 'storage.size may not shrink: a volume cannot be made smaller, so set it to the current size (status.volumeSize) or more'
           reason: FieldValueForbidden

@@ -127,6 +127,41 @@ spec:
                     x-kubernetes-validations:
                     - message: 'credentials.secretName must be the name of a Secret: lower-case letters, digits, `-` and `.`, beginning and ending with a letter or digit'
                       rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                  secretTemplate:
+                    description: 'Additional keys, labels and annotations for every Secret that the Tenant owns. Default: none.'
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        description: 'Annotations of the Secrets. Default: none.'
+                        maxProperties: 32
+                        type: object
+                        x-kubernetes-validations:
+                        - message: 'credentials.secretTemplate.annotations has a malformed key: write at most 63 letters, digits, `-`, `_` and `.`, optionally after a domain and `/`'
+                          rule: self.all(key, key.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                        - message: 'credentials.secretTemplate.annotations may not set the annotations of kvfleet.dev/: choose another prefix'
+                          rule: self.all(key, !key.startsWith('kvfleet.dev/'))
+                      labels:
+                        additionalProperties:
+                          maxLength: 63
+                          type: string
+                        description: 'Labels of the Secrets. Default: none.'
+                        maxProperties: 32
+                        type: object
+                        x-kubernetes-validations:
+                        - message: 'credentials.secretTemplate.labels has a malformed key: write at most 63 letters, digits, `-`, `_` and `.`, optionally after a domain and `/`'
+                          rule: self.all(key, key.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                        - message: 'credentials.secretTemplate.labels has a malformed value: write letters, digits, `-`, `_` and `.`, beginning and ending with a letter or digit'
+                          rule: self.all(key, self[key].matches('^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$'))
+                        - message: 'credentials.secretTemplate.labels may not set kvfleet.dev/ labels, StatefulSet labels, or app.kubernetes.io/name, instance and managed-by: selectors depend on them, so choose other keys'
+                          rule: self.all(key, !key.startsWith('kvfleet.dev/') && !(key in ['app.kubernetes.io/name', 'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by', 'controller-revision-hash', 'statefulset.kubernetes.io/pod-name', 'apps.kubernetes.io/pod-index']))
+                      redisKeys:
+                        description: |-
+                          Adds the keys `host` and `port` for Redis clients and, beside a token, `username` and `password`. Default false.
+
+                          The Tenant is not Ready until the members serve the Redis port.
+                        type: boolean
+                    type: object
                   token:
                     description: |-
                       Whether the Tenant has its own token, which may read and write every key. Default true.
@@ -160,7 +195,7 @@ spec:
 
                   An edit also applies to tokens that were issued before. Removing a grant revokes its token permanently.
                 items:
-                  description: 'Permissions for one holder: the readers of a Secret, a ServiceAccount, or users of an OIDC issuer.'
+                  description: 'Permissions for one holder: the readers of a Secret, a ServiceAccount, users of an OIDC issuer, or clients with a password.'
                   properties:
                     admin:
                       description: Allows everything in the tenant, including the management of tokens and users. Default false.
@@ -232,6 +267,33 @@ spec:
                       x-kubernetes-validations:
                       - message: 'grants[].oidc has an unknown field: its fields are issuer, claim, value and requiredClaims'
                         rule: 'size(dyn(self)) == (has(self.issuer) ? 1 : 0) + (has(self.claim) ? 1 : 0) + (has(self.value) ? 1 : 0) + (has(self.requiredClaims) ? 1 : 0)'
+                    passwordFrom:
+                      description: An existing Secret with a random password, which clients send in place of a token. Needs feature level 8.
+                      properties:
+                        key:
+                          description: 'The key that holds the password: 24 to 256 visible ASCII characters, optionally after the tenant''s name and `_`.'
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                          x-kubernetes-validations:
+                          - message: 'grants[].passwordFrom.key must be a key of the Secret, such as password: letters, digits, `-`, `_` and `.`'
+                            rule: self.matches('^[-._a-zA-Z0-9]+$')
+                        name:
+                          description: The name of a Secret in the Tenant's namespace. The operator only reads it.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                          x-kubernetes-validations:
+                          - message: 'grants[].passwordFrom.name must be the name of a Secret: lower-case letters, digits, `-` and `.`'
+                            rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                      required:
+                      - key
+                      - name
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-validations:
+                      - message: 'grants[].passwordFrom has an unknown field: its fields are name and key, and the Secret must be in the Tenant''s namespace'
+                        rule: 'size(dyn(self)) == (has(self.name) ? 1 : 0) + (has(self.key) ? 1 : 0)'
                     rules:
                       description: 'The keys that the holder may read and write: 1 to 16 rules, which add up. Required unless `admin` is true.'
                       items:
@@ -286,10 +348,10 @@ spec:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                   x-kubernetes-validations:
-                  - message: 'a grant has an unknown field: its fields are name, secretName, serviceAccount, oidc, admin, rules and expiresAt, and prefix belongs in a rule'
-                    rule: 'size(dyn(self)) == (has(self.name) ? 1 : 0) + (has(self.secretName) ? 1 : 0) + (has(self.serviceAccount) ? 1 : 0) + (has(self.oidc) ? 1 : 0) + (has(self.admin) ? 1 : 0) + (has(self.rules) ? 1 : 0) + (has(self.expiresAt) ? 1 : 0)'
-                  - message: 'a grant needs exactly one of secretName, serviceAccount and oidc: write one grant for each holder'
-                    rule: '[has(self.secretName), has(self.serviceAccount), has(self.oidc)].exists_one(holder, holder)'
+                  - message: 'a grant has an unknown field: its fields are name, secretName, serviceAccount, oidc, passwordFrom, admin, rules and expiresAt, and prefix belongs in a rule'
+                    rule: 'size(dyn(self)) == (has(self.name) ? 1 : 0) + (has(self.secretName) ? 1 : 0) + (has(self.serviceAccount) ? 1 : 0) + (has(self.oidc) ? 1 : 0) + (has(self.passwordFrom) ? 1 : 0) + (has(self.admin) ? 1 : 0) + (has(self.rules) ? 1 : 0) + (has(self.expiresAt) ? 1 : 0)'
+                  - message: 'a grant needs exactly one of secretName, serviceAccount, oidc and passwordFrom: write one grant for each holder'
+                    rule: '[has(self.secretName), has(self.serviceAccount), has(self.oidc), has(self.passwordFrom)].exists_one(holder, holder)'
                   - message: 'a grant needs either `admin: true` or 1 to 16 rules, such as `rules: [{scopes: [read]}]`, but not both'
                     rule: (has(self.admin) && self.admin) != (has(self.rules) && self.rules.size() > 0)
                 maxItems: 32
@@ -554,7 +616,7 @@ spec:
                       minimum: 0
                       type: integer
                     message:
-                      description: The problem and its remedy. Absent if the grant is Active or Expired.
+                      description: The problem and its remedy. An Active grant has a message only if its password lacks the tenant prefix.
                       type: string
                     name:
                       description: The grant's name.

@@ -7,7 +7,7 @@
 
 mod auth;
 mod image;
-mod inherited;
+pub(crate) mod inherited;
 mod monitoring;
 mod moves;
 mod network_policy;
@@ -43,9 +43,9 @@ pub use pods::{MAX_CORES, MAX_LIMIT_CORES, MIN_LIMIT_MIB, Resources, Spread};
 pub use rebuild::{Rebuild, RebuildPhase, RebuildSource, RebuildStatus};
 pub use redis::Redis;
 pub use rollout::{KnownImage, RestartStatus, Rollout, StuckStatus, Template, Window, WindowStatus};
-pub use service::{ExternalTrafficPolicy, IpFamily, IpFamilyPolicy, Service, ServiceType};
+pub use service::{ExternalTrafficPolicy, IpFamily, IpFamilyPolicy, NodePorts, Service, ServiceType};
 pub use status::{Formation, InitialRestoreStatus, KvClusterStatus, MemberRole, MemberStatus, ShardStatus, SigningKeyStatus, TrustStatus};
-pub use storage::{AutoGrow, Retention, Storage, StorageEngine, WhenDeleted, WhenScaled};
+pub use storage::{AutoGrow, Retention, Storage, StorageEngine, VolumeChangeStatus, WhenDeleted, WhenScaled};
 pub use switchover::{Switchover, SwitchoverPhase, SwitchoverStatus};
 pub use tenancy::{AllowedNamespaces, FromNamespaces, Tenancy};
 pub use tls::{Tls, TlsMode, TlsStatus};
@@ -193,6 +193,16 @@ pub struct KvClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub priority_class_name: Option<String>,
+
+    /// The RuntimeClass of the cluster's pods, such as a sandbox. Default: the node's default runtime.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253), extend("x-kubernetes-validations" = rules::object_name("runtimeClassName", "RuntimeClass")))]
+    pub runtime_class_name: Option<String>,
+
+    /// The scheduler of the cluster's pods. Default: the default scheduler.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253), extend("x-kubernetes-validations" = rules::object_name("schedulerName", "scheduler")))]
+    pub scheduler_name: Option<String>,
 
     /// Labels added to the members' pods. Default: none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -420,6 +430,14 @@ pub(crate) fn object_rules() -> Rules {
             rules::transition(
                 "!self.spec.deletionProtection || self.spec.shards >= oldSelf.spec.shards",
                 "shards cannot shrink while deletionProtection is true: keep the number, or set deletionProtection to false",
+            ),
+        ),
+        rules::at_field(
+            "spec.service.nodePorts.redis",
+            rules::rule(
+                "!has(self.spec.service.nodePorts) || !has(self.spec.service.nodePorts.redis) \
+                 || (has(self.spec.redis) && self.spec.redis.enabled)",
+                "service.nodePorts.redis needs the Redis port: set redis.enabled to true, or leave it out",
             ),
         ),
         storage::no_shrink_rule(),

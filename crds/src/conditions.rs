@@ -120,6 +120,10 @@ impl Reason {
     pub const POD_BLOCKED: Self = Self("PodBlocked");
     /// Progressing: volumes are being expanded.
     pub const RESIZING: Self = Self("Resizing");
+    /// Progressing: the volumes get another StorageClass or VolumeAttributesClass.
+    pub const CHANGING_VOLUMES: Self = Self("ChangingVolumes");
+    /// Degraded: the volumes cannot get the StorageClass or VolumeAttributesClass of the spec. The message gives the cause.
+    pub const VOLUME_CHANGE_BLOCKED: Self = Self("VolumeChangeBlocked");
     /// Progressing: the primary's node is cordoned, and another member takes over.
     pub const NODE_CORDONED: Self = Self("NodeCordoned");
     /// Degraded: a volume cannot be expanded.
@@ -291,6 +295,7 @@ const STALLING: &[Reason] = &[
     Reason::STOP_REQUIRED,
     Reason::TENANT_NAME_TAKEN,
     Reason::TLS_UNSUPPORTED,
+    Reason::VOLUME_CHANGE_BLOCKED,
 ];
 /// Reasons of a KvRestore that only user action can resolve.
 pub(crate) const RESTORE_REFUSALS: &[Reason] = &[
@@ -333,8 +338,8 @@ const STALLING_AFTER_DEADLINE: &[Reason] = &[
     Reason::STORAGE_LOW,
     Reason::TASK_FAILING,
 ];
-/// Equal to a Deployment's default.
-const PROGRESS_DEADLINE_SECONDS: i64 = 600;
+/// Time for which a wait that may end by itself counts as progress. Equal to a Deployment's default.
+pub const PROGRESS_DEADLINE_SECONDS: i64 = 600;
 
 /// The status of a condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -14,6 +14,9 @@ const QUANTITY: &str = r"^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$";
 /// The syntax of `kvfleet_units::duration`. It also matches the empty string, which is below every minimum.
 const DURATION: &str = r"^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$";
 
+/// A CEL test for the name of an object.
+pub(crate) const OBJECT_NAME: &str = r"self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')";
+
 /// Returns a CEL expression for a well-formed duration in nanoseconds. CEL's `duration` has no unit above hours, so weeks and days are
 /// parsed as hours and multiplied.
 fn nanoseconds(expression: &str) -> String {
@@ -120,7 +123,7 @@ pub(crate) fn duration_or_zero(field: &str, min: &str, max: &str) -> Rules {
 /// Requires `field` to be the name of an object of this kind.
 pub(crate) fn object_name(field: &str, kind: &str) -> Rules {
     rule(
-        r"self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')",
+        OBJECT_NAME,
         &format!("{field} must be the name of a {kind}: lower-case letters, digits, `-` and `.`"),
     )
 }

@@ -66,8 +66,8 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, leadership_moves
 name: a-failed-template-stays-in-the-statefulset
 proves: a pod that is lost during a failed rollout returns on the last good template
 file: operator/src/cluster/plan/rollout.rs
-find: "(stuck(observed).is_some() || ("
-replace: "(hash.is_empty() || ("
+find: "(stuck(observed).is_some() || wait"
+replace: "(hash.is_empty() || wait"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::simulator::model::rollouts::pod_lost_during_stuck_rollout_gets_last_good_template"]
 ---
 name: a-fence-is-lost-with-its-kvcluster

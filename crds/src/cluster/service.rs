@@ -32,6 +32,10 @@ pub struct Service {
     ))]
     pub labels: BTreeMap<String, String>,
 
+    /// Fixed ports on every node, for the types NodePort and LoadBalancer. Default: Kubernetes chooses them.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub node_ports: NodePorts,
+
     /// The load balancer implementation. Immutable while the type is LoadBalancer. Default: the provider's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 317))]
@@ -62,6 +66,24 @@ pub struct Service {
     pub ip_families: Vec<IpFamily>,
 }
 
+/// The node ports of the client Service.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(extend("x-kubernetes-validations" = rules::rule(
+    "!has(self.data) || !has(self.redis) || self.data != self.redis",
+    "service.nodePorts.data and redis are equal: give each its own port",
+)))]
+pub struct NodePorts {
+    /// The node port for REST. It must be free and in the Kubernetes cluster's range, usually 30000 to 32767. Default: any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 65535))]
+    pub data: Option<i32>,
+
+    /// The node port for the Redis protocol. Default: any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 65535))]
+    pub redis: Option<i32>,
+}
+
 /// Rejects in the KvCluster any setting that Kubernetes would reject in the Service.
 fn service_rules() -> Rules {
     [
@@ -73,6 +95,10 @@ fn service_rules() -> Rules {
         rules::rule(
             "self.type != 'ClusterIP' || !has(self.externalTrafficPolicy)",
             "service.externalTrafficPolicy needs traffic from outside: set service.type to NodePort or LoadBalancer, or leave it out",
+        ),
+        rules::rule(
+            "self.type != 'ClusterIP' || !has(self.nodePorts) || (!has(self.nodePorts.data) && !has(self.nodePorts.redis))",
+            "service.nodePorts needs traffic from outside: set service.type to NodePort or LoadBalancer, or leave it out",
         ),
         rules::rule(
             "!has(self.ipFamilies) || size(self.ipFamilies) < 2 \

@@ -9,6 +9,7 @@ use super::{
     moves::MoveStatus,
     rebuild::RebuildStatus,
     rollout::{Rollout, WindowStatus},
+    storage::VolumeChangeStatus,
     switchover::SwitchoverStatus,
     tls::TlsStatus,
 };
@@ -163,6 +164,10 @@ pub struct ShardStatus {
     /// The last good pod template, and the progress of a rolling restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<Rollout>,
+
+    /// The replacement of volumes. Absent until a class in `storage` has been changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub volume_change: Option<VolumeChangeStatus>,
 
     /// The members, by pod.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -31,11 +31,24 @@ pub struct Storage {
     #[schemars(extend("x-kubernetes-validations" = rules::quantity("storage.size", "64Mi", "1Pi")))]
     pub size: Quantity,
 
-    /// The StorageClass of the volumes. It cannot change, not even from unset to set. Default: the Kubernetes
-    /// cluster's default class.
+    /// The StorageClass of the volumes. Default: the Kubernetes cluster's default class.
+    ///
+    /// After a change, the members move to new volumes, one at a time. That needs at least 3 replicas. Removing the field moves no member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 253))]
+    #[schemars(length(min = 1, max = 253), extend("x-kubernetes-validations" = rules::ratcheted(
+        rules::OBJECT_NAME,
+        "storage.storageClassName must be the name of a StorageClass: lower-case letters, digits, `-` and `.`",
+    )))]
     pub storage_class_name: Option<String>,
+
+    /// The VolumeAttributesClass of the volumes, which sets parameters such as IOPS. It needs Kubernetes 1.34. Default: none.
+    ///
+    /// A change modifies the volumes while the members run. Removing the field affects only new volumes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253), extend("x-kubernetes-validations" = rules::object_name(
+        "storage.volumeAttributesClassName", "VolumeAttributesClass"
+    )))]
+    pub volume_attributes_class_name: Option<String>,
 
     /// Expands the volumes of a shard when one of them fills up. The StorageClass must allow volume expansion. Default: off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -58,9 +71,10 @@ fn storage_rules() -> Rules {
         rules::at_field(field, rules::rule(&format!("self.engine != 'memory' || {rule}"), message))
     };
     [
-        rules::immutable(
-            "storageClassName",
-            "storage.storageClassName may not change, appear or disappear: volumes cannot move to another class, so create another cluster",
+        memory_rule(
+            "volumeAttributesClassName",
+            "!has(self.volumeAttributesClassName)",
+            "storage.volumeAttributesClassName has no meaning with storage.engine memory, which uses no volumes: leave it out",
         ),
         memory_rule(
             "storageClassName",
@@ -116,6 +130,19 @@ pub(super) fn no_shrink_rule() -> Rules {
     );
     let message = "storage.size may not shrink: a volume cannot be made smaller, so set it to the current size (status.volumeSize) or more";
     rules::at_field("spec.storage.size", rules::transition(&rule, message))
+}
+
+/// The progress of a change of `storage.storageClassName`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct VolumeChangeStatus {
+    /// The StorageClass that every member moves to. Absent if the members keep their volumes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub storage_class_name: Option<String>,
+
+    /// The volume claims that are still to be replaced.
+    // Always written: server-side apply turns an object that loses its last field into null, which the schema rejects.
+    pub remaining: Vec<String>,
 }
 
 /// Automatic volume expansion.

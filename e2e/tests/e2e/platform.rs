@@ -1,13 +1,19 @@
 //! Platform integration: validation, assigned user ids, inherited metadata, spread, and Helm's `--wait`, which uses kstatus as Flux does.
 
-use std::process::{Command, Output};
+use std::{
+    process::{Command, Output},
+    thread,
+    time::Duration,
+};
 
 use anyhow::{Context, Result};
 use kvfleet_e2e::{
     kubectl, manifest,
     namespace::{Namespace, TIMEOUT},
+    probe::Probe,
     wait,
 };
+use serde_json::json;
 
 const CLUSTER: &str = "kvcluster/fit";
 
@@ -88,6 +94,80 @@ fn helm_wait_succeeds_when_ready_and_fails_when_stalled() -> Result<()> {
         !upgraded.status.success() && stderr.contains("rival") && stderr.contains("Failed"),
         "{stderr}"
     );
+    Ok(())
+}
+
+/// The edit requires a node with a certain pod, and that pod appears after three minutes, as the node of an autoscaler would.
+fn upgrade_with_late_node(replicas: u32) -> Result<()> {
+    let namespace = Namespace::new("late")?;
+    let upgrade = |fields: &str| {
+        let store = [
+            manifest::cluster_with("late", replicas, fields),
+            manifest::tenant("acme", "late", ""),
+        ];
+        let output = install_release(&namespace, &store.join("---\n"), "8m")?;
+        anyhow::ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        Ok(())
+    };
+    upgrade("")?;
+    Probe::start(&namespace)?;
+    let term = json!({ "topologyKey": "kubernetes.io/os", "labelSelector": { "matchLabels": { "arrived": "yes" } } });
+    let affinity = json!({ "podAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": [term] } });
+    thread::scope(|scope| {
+        let helm = scope.spawn(|| upgrade(&format!("  affinity: {affinity}")));
+        namespace.await_reason("kvcluster/late", "Reconciling", "PodBlocked", TIMEOUT)?;
+        thread::sleep(Duration::from_secs(180));
+        namespace.kubectl(&["label", "pods", "--selector=app.kubernetes.io/name!=kvnode", "arrived=yes"])?;
+        helm.join().unwrap()
+    })?;
+    let affinities = namespace.field_of_pods("app.kubernetes.io/name=kvnode", ".spec.affinity.podAffinity")?;
+    assert_eq!(affinities.matches("arrived").count(), replicas as usize, "{affinities}");
+    Ok(())
+}
+
+#[test]
+fn helm_waits_for_the_late_node_of_an_only_member() -> Result<()> {
+    upgrade_with_late_node(1)
+}
+
+#[test]
+fn helm_waits_for_the_late_node_of_one_of_three_members() -> Result<()> {
+    upgrade_with_late_node(3)
+}
+
+#[test]
+fn only_member_that_is_down_can_be_evicted() -> Result<()> {
+    let namespace = Namespace::new("evict")?;
+    namespace.apply(&manifest::cluster_with("fit", 1, "  resources: {limits: {memory: 8Mi}}"))?;
+    wait::until_true("the member has crashed", TIMEOUT, || {
+        let restarts = namespace
+            .pod_field("fit-s0-0", ".status.containerStatuses[0].restartCount")
+            .unwrap_or_default();
+        Ok(restarts.parse().is_ok_and(|count: u32| count > 1))
+    })?;
+    // A pending pod can always be evicted.
+    namespace.await_field("pod/fit-s0-0", ".status.phase", "Running")?;
+    let path = format!("/api/v1/namespaces/{}/pods/fit-s0-0/eviction", namespace.name);
+    let eviction = json!({ "apiVersion": "policy/v1", "kind": "Eviction", "metadata": { "name": "fit-s0-0" } });
+    kubectl::run_with_input(&["create", "--raw", &path, "-f", "-"], &eviction.to_string()).map(drop)
+}
+
+#[test]
+fn fixed_node_ports_serve_and_can_be_removed() -> Result<()> {
+    let namespace = Namespace::new("ports")?;
+    // Kubernetes keeps the lowest ports of the range for fixed assignments.
+    let fields = "  redis: {enabled: true}\n  service: {type: NodePort, nodePorts: {data: 30011, redis: 30012}}";
+    namespace.apply(&manifest::cluster_with("fit", 1, fields))?;
+    namespace.ready(CLUSTER)?;
+    assert_eq!(namespace.field("service/fit", ".spec.ports[*].nodePort")?, "30011 30012");
+    let (probe, node) = (Probe::start(&namespace)?, namespace.pod_field("fit-s0-0", ".status.hostIP")?);
+    wait::until_true("the node port serves", TIMEOUT, || {
+        let response = probe.http("GET", &format!("http://{node}:30011/v1/tenants/acme/keys/a"), &[]);
+        Ok(response.is_ok_and(|response| response.code().is_some()))
+    })?;
+    namespace.patch(CLUSTER, r#"{"spec":{"service":{"type":"ClusterIP","nodePorts":null}}}"#)?;
+    namespace.ready(CLUSTER)?;
+    assert_eq!(namespace.field("service/fit", ".spec.ports[*].nodePort")?, "");
     Ok(())
 }
 

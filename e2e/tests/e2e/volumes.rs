@@ -147,6 +147,37 @@ fn volumes_grow_without_a_restart() -> Result<()> {
     Ok(())
 }
 
+/// A new cluster starts with a class that does not exist. After the correction, it moves to another class under load.
+#[test]
+fn members_move_to_another_storage_class() -> Result<()> {
+    let namespace = Namespace::new("class")?;
+    namespace.apply(&manifest::store("disk", 3, "").replace("256Mi", "1Gi, storageClassName: nope"))?;
+    namespace.await_reason(CLUSTER, "Degraded", "PodBlocked", TIMEOUT)?;
+    set_storage(&namespace, &json!({ "storageClassName": "standard" }))?;
+    namespace.store_ready("disk")?;
+    let (probe, acme) = (probe::Probe::start(&namespace)?, Credentials::of(&namespace, "acme")?);
+    let load = probe.load(&acme, "class", 8, probe::UNTIL_ENDED)?;
+
+    set_storage(&namespace, &json!({ "storageClassName": namespace.name }))?;
+    namespace.await_reason(CLUSTER, "Stalled", "VolumeChangeBlocked", TIMEOUT)?;
+    assert_eq!(namespace.field("pvc", ".items[*].metadata.deletionTimestamp")?, "");
+    let class = json!({
+        "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "provisioner": "rancher.io/local-path",
+        "volumeBindingMode": "WaitForFirstConsumer",
+    });
+    apply_cluster_scoped(&namespace, class)?;
+    let took = wait::until_true("all members have moved", RECOVERY_TIMEOUT, || {
+        namespace.condition(CLUSTER, "Ready", "True")
+    })?;
+    assert_eq!(
+        namespace.field("pvc", ".items[*].spec.storageClassName")?,
+        [namespace.name.as_str(); 3].join(" ")
+    );
+    let report = load.verify()?;
+    println!("three members moved in {took:.1?}; largest gap: {:.0} ms", report.largest_gap_ms);
+    Ok(())
+}
+
 /// Under load, deletes the primary's pod and claim and times the recovery. Then deletes the other two claims at once, while their pods run.
 #[test]
 fn deleted_claims_are_replaced_one_at_a_time() -> Result<()> {

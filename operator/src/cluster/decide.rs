@@ -6,7 +6,7 @@ use kvfleet_crds::cluster::{Formation, ShardStatus};
 
 use super::{
     objects::template,
-    observe::{Observed, blockers::PodBlocker},
+    observe::{Observed, blockers::PodBlocker, volumes::Volumes},
     plan::{
         Step,
         input::{Drift, PlanInput},
@@ -18,8 +18,12 @@ use super::{
     validate::Validated,
 };
 
-/// Updates the rollout state and the pod counts in status. Returns the fallback spec if pods must not be built from the current one.
+/// Updates the rollout, the volume change and the pod counts in status. Returns the fallback spec if pods must not use the current one.
 pub fn update_status(observed: &mut Observed, validated: &Validated, blockers: &[PodBlocker]) -> Option<Validated> {
+    let volume_change = Volumes::of(observed).change_status();
+    if let Some(shard) = observed.status.shards.iter_mut().find(|shard| shard.index == observed.shard) {
+        shard.volume_change = volume_change;
+    }
     let desired = template::record(validated);
     let mut next = rollout::advance(observed, &desired, blockers);
     next.last_good

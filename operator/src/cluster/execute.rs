@@ -4,6 +4,7 @@
 //! the bootstrap member is initialized.
 
 pub mod claims;
+mod classes;
 pub mod fence;
 pub mod manual_edits;
 pub mod membership;
@@ -66,7 +67,10 @@ pub async fn execute(
         Step::Volumes(action) => {
             // Runs first, because marking a PVC changes the resource version that this write is conditional on.
             Box::pin(volumes::execute(context, observed, &mut state.infra, action)).await?;
-            mark_formed(context, validated, &observed.claims).await
+            match observed.formation() {
+                Formation::Formed => mark_formed(context, validated, &observed.claims).await,
+                Formation::Pending | Formation::Intended => Ok(()),
+            }
         }
         Step::Fence { pod, fenced } => restart::set_fenced(observed, pod, Fenced { fenced: *fenced }).await,
         Step::Switchover(transfer) => restart::switch_over(observed, transfer).await,
@@ -154,6 +158,7 @@ pub fn intended_status(validated: &Validated, observed: &Observed, bootstrap: &M
         // A group that is formed again keeps the image of the previous one.
         image: shard(&observed.status).and_then(|shard| shard.image.clone()),
         most_pods: shard(&observed.status).and_then(|shard| shard.most_pods),
+        volume_change: shard(&observed.status).and_then(|shard| shard.volume_change.clone()),
         ..ShardStatus::new(observed.shard, Formation::Intended)
     }];
     status

@@ -5,6 +5,8 @@
 
 pub mod blockers;
 pub mod claims;
+pub mod class_change;
+pub mod classes;
 pub mod clocks;
 pub mod fenced;
 pub mod fetch;
@@ -124,6 +126,8 @@ pub struct InfraState {
     pub resize_backoff: bool,
     /// The API server's reason for rejecting the last resize.
     pub resize_rejection: Option<String>,
+    /// The reason why the classes of the spec cannot be used. Checked only while the volumes differ from them.
+    pub class_problem: Option<classes::ClassProblem>,
 }
 
 /// One ordinal of the StatefulSet, with or without a pod.
@@ -210,6 +214,8 @@ pub struct PodInfo {
     pub uid: Option<String>,
     pub resource_version: Option<String>,
     pub created: Option<Timestamp>,
+    /// The earliest known start of the member's container.
+    pub started: Option<Timestamp>,
     pub deleting: bool,
     /// Whether the pod was force-deleted, so that only a finalizer keeps it.
     pub force_deleted: bool,
@@ -227,7 +233,7 @@ pub struct PodInfo {
     pub container_image: Option<String>,
     /// The value of [`pods::ANNOTATION_AMOUNTS`].
     pub amounts: Option<String>,
-    /// Whether `kubectl rollout restart` has requested a restart.
+    /// Whether `kubectl rollout restart` or the member itself has requested a restart.
     pub restart_requested: bool,
     /// Whether the pod has the primary label.
     pub labelled_primary: bool,

@@ -15,6 +15,7 @@ pub mod rebuild;
 mod recreate;
 pub mod restart;
 pub mod rollout;
+mod startup;
 pub mod switchover;
 pub mod tls;
 pub mod trust;
@@ -87,6 +88,8 @@ type PlanRule = fn(&PlanInput) -> Option<Step>;
 const RULES: &[PlanRule] = &[
     // During a rebuild there is no quorum to accept settings, and each attempt would time out.
     |input| (input.drift.settings && input.rebuild.is_none()).then_some(Step::Settings),
+    // Precedes a scale-up, so that the new members get the new class.
+    |input| volumes::classes::prepare(input).map(Step::Volumes),
     // Precedes any pod deletion, because the pod is recreated from the StatefulSet's template.
     stateful_set,
     // No later rule may mistake stopped members for lost ones.
@@ -109,6 +112,7 @@ const RULES: &[PlanRule] = &[
     // Comes late, so that a scale-up that needs manual intervention blocks nothing else.
     |input| membership::blocked(input).map(Step::Change),
     |input| volumes::loss::delete_retired(input).map(Step::Volumes),
+    |input| volumes::classes::next(input).map(Step::Volumes),
     |input| volumes::growth::pending(&input.volumes).map(Step::Volumes),
 ];
 

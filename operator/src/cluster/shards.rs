@@ -20,9 +20,9 @@ use super::{
     initial_restore,
     moves::{MoveJob, Moves, removal},
     objects::build,
-    observe::{Claim, Observed, SiblingShard, claims, fetch::fetch, members::primary},
+    observe::{Claim, Observed, SiblingShard, claims, fetch::fetch, members::primary, volumes::Volumes},
     outcome::Outcome,
-    plan::{Step, rollout::is_rolling},
+    plan::{Step, rollout::is_rolling, volumes::classes},
     reconcile_state::ReconcileState,
     runnable::or_last_good,
     shard::{MAX_SHARDS, kept_count, shard},
@@ -173,7 +173,7 @@ async fn reconcile_shard(
     let hash = built.as_ref().ok().map(|(objects, _)| objects.spec_hash.clone());
     // 4. Apply.
     let mut outcome = Box::pin(apply(context, &mut observed, built, state)).await;
-    if hash.is_some_and(|hash| is_rolling(&observed, &hash)) {
+    if hash.is_some_and(|hash| is_rolling(&observed, &hash)) || classes::is_moving(&Volumes::of(&observed)) {
         rolling.get_or_insert(observed.shard);
     }
     // 5. Status.

@@ -25,9 +25,9 @@ use kvfleet_crds::{KvCluster, KvClusterStatus, names::ClusterNames};
 
 use super::{
     decide,
-    execute::{settings, stateful_set::keep_claim_size},
+    execute::{settings, stateful_set::keep_claim_template},
     objects::build,
-    observe::{Observed, PodInfo, pod_state::PodState, stateful_set::StatefulSetInfo},
+    observe::{Observed, PodInfo, classes::ClassProblem, pod_state::PodState, stateful_set::StatefulSetInfo},
     outcome::Outcome,
     plan::{Step, input::Drift},
     runnable::or_last_good,
@@ -71,6 +71,7 @@ pub struct Simulator {
     stranded: BTreeSet<u32>,
     /// Returns the state in which pods of an image get stuck, if any.
     pub stuck_state: fn(&str) -> Option<PodState>,
+    pub class_problem: Option<ClassProblem>,
     serial: u64,
 }
 
@@ -153,6 +154,7 @@ impl Simulator {
             lost_nodes: BTreeMap::new(),
             stranded: BTreeSet::new(),
             stuck_state: |_| None,
+            class_problem: None,
             serial: 0,
         }
     }
@@ -168,7 +170,7 @@ impl Simulator {
         if let Some(last_good) = decide::update_status(&mut observed, &validated, &[]) {
             objects.stateful_set = build(&last_good).stateful_set;
         }
-        keep_claim_size(&mut objects.stateful_set, observed.stateful_set.as_ref());
+        keep_claim_template(&mut objects.stateful_set, observed.stateful_set.as_ref());
         let set = SimStatefulSet::of(&objects.stateful_set);
         let drift = Drift {
             stateful_set: self

@@ -54,6 +54,8 @@ fn pod_fields(spec: &KvClusterSpec) -> Value {
         "tolerations": spec.tolerations,
         "topologySpreadConstraints": spec.topology_spread_constraints,
         "priorityClassName": spec.priority_class_name,
+        "runtimeClassName": spec.runtime_class_name,
+        "schedulerName": spec.scheduler_name,
         "podLabels": spec.pod_labels,
         "podAnnotations": spec.pod_annotations,
         "serviceAccountName": spec.service_account_name,

@@ -127,6 +127,7 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
             pods: old_shard.and_then(|shard| shard.pods),
             most_pods: old_shard.and_then(|shard| shard.most_pods),
             rollout: old_shard.and_then(|shard| shard.rollout.clone()),
+            volume_change: old_shard.and_then(|shard| shard.volume_change.clone()),
             members,
         }],
         tenants: match leader.and_then(|(member, _)| member.report.as_ref()) {

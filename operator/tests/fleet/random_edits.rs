@@ -71,7 +71,7 @@ fn invalid_change(rng: &mut Rng, kind: ObjectKind) -> (Change, Outcome) {
             ("/replicas", json!([0, 2, 9]), Outcome::Rejected("replicas")),
             ("/storage/size", json!(["512Mi"]), Outcome::Rejected("size")),
             ("/storage/engine", json!(["memory"]), Outcome::Rejected("engine")),
-            ("/storage/storageClassName", json!(["other"]), Outcome::Rejected("storageClassName")),
+            ("/storage/storageClassName", json!(["other"]), Outcome::Reported("storageClassName")),
             ("/image/tag", json!(["missing"]), Outcome::Reported("cannot be pulled")),
             ("/image/tag", json!(["crashing"]), Outcome::Reported("CrashLoopBackOff")),
             ("/nodeSelector/nowhere", json!(["true"]), Outcome::Reported("cannot be scheduled")),

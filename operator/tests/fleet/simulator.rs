@@ -146,8 +146,12 @@ fn to_json(mut object: DynamicObject) -> Value {
     object.data
 }
 
-/// Simulated provisioner and resizer: binds a PVC and gives it the requested size. An expansion to a size in `Ti` never completes.
+/// Simulated provisioner and resizer: binds a PVC and gives it the requested size. An expansion to a size in `Ti` never completes, and the
+/// StorageClass `broken` provides no volume.
 async fn provision(rest: RestClient, shared: SharedState, claim: Value) {
+    if claim.text("/spec/storageClassName") == "broken" {
+        return;
+    }
     let path = format!("{}/status", PVC.path(claim.text("/metadata/namespace"), claim.name()));
     let requested = |state: &SimState| state.current(PVC, &claim).map(|claim| claim.at(REQUESTED_SIZE).clone());
     let (mut changes, mut handled) = (shared.subscribe(), Value::Null);

@@ -1,6 +1,6 @@
 {{- if .Values.admissionPolicies.enabled }}
 {{- /*
-The operator may annotate, expand and delete only the members' volume claims. A copy with the same labels has another name.
+The operator may annotate, expand, modify and delete only the members' volume claims. A copy with the same labels has another name.
 */}}
 {{ include "kvfleet.policy" (dict "root" $ "name" "claims") }}
   failurePolicy: Fail
@@ -21,9 +21,8 @@ The operator may annotate, expand and delete only the members' volume claims. A 
   # The rest of a claim's spec is immutable.
   - expression: >-
       request.operation != 'UPDATE' || (object.spec.?volumeName == oldObject.spec.?volumeName
-      && object.spec.?storageClassName == oldObject.spec.?storageClassName
-      && object.spec.?volumeAttributesClassName == oldObject.spec.?volumeAttributesClassName)
-    message: the operator of kvfleet may change nothing that a volume claim asks for but its size
+      && object.spec.?storageClassName == oldObject.spec.?storageClassName)
+    message: the operator of kvfleet may change nothing that a volume claim asks for but its size and its VolumeAttributesClass
   - expression: >-
       request.operation != 'UPDATE' ||
       {{- include "kvfleet.keepsIdentity" . | nindent 6 }}

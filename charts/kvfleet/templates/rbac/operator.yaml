@@ -24,7 +24,7 @@ to the operator's own objects.
 - apiGroups: [""]
   resources: [configmaps, serviceaccounts]
   verbs: [get, list, watch, create, patch, delete]
-# When volumes grow, the StatefulSet is recreated without deleting its pods, because its claim template is immutable.
+# When volumes change, the StatefulSet is recreated without deleting its pods, because its claim template is immutable.
 - apiGroups: [apps]
   resources: [statefulsets]
   verbs: [get, list, watch, create, patch, delete]
@@ -54,13 +54,18 @@ to the operator's own objects.
 - apiGroups: [""]
   resources: [pods/eviction]
   verbs: [create]
-# Patch marks a formed or removed shard, sets the owner for `whenDeleted: Delete`, and expands claims. Delete removes lost and scaled-down claims.
+# Patch marks a formed or removed shard, sets the owner for `whenDeleted: Delete`, and expands or modifies claims.
+# Delete removes claims that are lost, scaled down or of a previous StorageClass.
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [get, list, watch, patch, delete]
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]
+# The resources of kvbackup pods are adjusted to them.
+- apiGroups: [""]
+  resources: [limitranges]
+  verbs: [list]
 # Warning events explain why a pod is not created, scheduled or started.
 - apiGroups: [""]
   resources: [events]
@@ -75,6 +80,10 @@ to the operator's own objects.
   verbs: [get, list, watch]
 - apiGroups: [""]
   resources: [persistentvolumes]
+  verbs: [get]
+# To check that a class exists before any volume is changed.
+- apiGroups: [storage.k8s.io]
+  resources: [storageclasses, volumeattributesclasses]
   verbs: [get]
 # Namespace labels, for `tenancy.allowedNamespaces.selector`.
 - apiGroups: [""]

@@ -37,7 +37,7 @@ pub async fn run(
         let fallback = build(&last_good);
         (objects.stateful_set, objects.config_map) = (fallback.stateful_set, fallback.config_map);
     }
-    stateful_set::keep_claim_size(&mut objects.stateful_set, observed.stateful_set.as_ref());
+    stateful_set::keep_claim_template(&mut objects.stateful_set, observed.stateful_set.as_ref());
     let is_formed = observed.formation() == Formation::Formed;
     let mut drift = Drift {
         stateful_set: false,

@@ -29,15 +29,24 @@ use crate::{
     },
 };
 
-/// Keeps the current size in the PVC template, which is immutable. A new size has to wait until the StatefulSet is recreated.
-pub fn keep_claim_size(desired: &mut StatefulSet, info: Option<&StatefulSetInfo>) {
+/// Keeps the current size and classes in the PVC template, which is immutable. New ones have to wait until the StatefulSet is recreated.
+pub fn keep_claim_template(desired: &mut StatefulSet, info: Option<&StatefulSetInfo>) {
     let claim = desired
         .spec
         .as_mut()
-        .and_then(|spec| spec.volume_claim_templates.as_mut()?.first_mut());
-    let size = claim.and_then(|claim| claim.spec.as_mut()?.resources.as_mut()?.requests.as_mut()?.get_mut("storage"));
-    if let (Some(size), Some(current_size)) = (size, info.and_then(|info| info.claim_size.clone())) {
+        .and_then(|spec| spec.volume_claim_templates.as_mut()?.first_mut()?.spec.as_mut());
+    let (Some(claim), Some(info)) = (claim, info) else { return };
+    let size = claim
+        .resources
+        .as_mut()
+        .and_then(|resources| resources.requests.as_mut()?.get_mut("storage"));
+    if let (Some(size), Some(current_size)) = (size, info.claim_size.clone()) {
         *size = Quantity(current_size);
+    }
+    if let Some(classes) = &info.claim_classes {
+        claim.storage_class_name.clone_from(&classes.storage);
+        claim.volume_attributes_class_name.clone_from(&classes.attributes);
+        classes.annotate(&mut desired.metadata);
     }
 }
 

@@ -18,7 +18,10 @@ use kvfleet_crds::KvCluster;
 use kvfleet_units::quantity;
 use serde_json::json;
 
-use super::pods::{evict, force_delete, recreate};
+use super::{
+    classes,
+    pods::{evict, force_delete, recreate},
+};
 use crate::{
     cluster::{
         observe::{
@@ -45,7 +48,7 @@ pub const TRANSFER_COOLDOWN: Duration = Duration::from_secs(30);
 pub async fn execute(context: &Context, observed: &Observed, tracker: &mut InfraTracker, action: &Action) -> Result<(), Error> {
     let namespace = observed.namespace();
     match action {
-        Action::AwaitGrowth { .. } | Action::AwaitSet { .. } | Action::Wait(_) => Ok(()),
+        Action::AwaitGrowth { .. } | Action::AwaitSet { .. } | Action::AwaitClass(_) | Action::Wait(_) => Ok(()),
         Action::Grow { claims, to } | Action::Lower { claims, to } => {
             // A rejected resize does not stop the others.
             let mut combined = Ok(());
@@ -55,7 +58,7 @@ pub async fn execute(context: &Context, observed: &Observed, tracker: &mut Infra
             }
             track_resize(observed, tracker, combined)
         }
-        Action::RecreateSet { .. } => {
+        Action::RecreateSet { .. } | Action::ChangeTemplate => {
             let deleted = orphan_pods(context, observed).await;
             tracker.recreating_set = deleted.is_ok();
             track_resize(observed, tracker, deleted)
@@ -75,6 +78,12 @@ pub async fn execute(context: &Context, observed: &Observed, tracker: &mut Infra
             }
             delete(context, observed, find_claim(observed, name)?, EventType::Normal, action).await
         }
+        Action::DeleteUnused(claim) => delete(context, observed, find_claim(observed, claim)?, EventType::Normal, action).await,
+        Action::DeleteOutdated { claim, .. } => {
+            Box::pin(classes::confirm_replacement(context, observed)).await?;
+            delete(context, observed, find_claim(observed, claim)?, EventType::Normal, action).await
+        }
+        Action::Modify { claim, class } => classes::modify(context, &namespace, find_claim(observed, claim)?, class).await,
         Action::Evict(pod) => evict(context, &namespace, find_member(observed, pod)?).await,
         Action::DeletePod(pod) => recreate(context, &namespace, find_member(observed, pod)?, "its volume claim was deleted").await,
         Action::ForceDelete { pod, node } => {
@@ -92,7 +101,7 @@ pub async fn execute(context: &Context, observed: &Observed, tracker: &mut Infra
             }
             Ok(())
         }
-        Action::TransferLeadership { from, to } => {
+        Action::TransferLeadership { from, to } | Action::StepDown { from, to } => {
             tracker.next_transfer = Some(Instant::now() + TRANSFER_COOLDOWN);
             let address = find_member(observed, from)?.pod_info.as_ref().and_then(|pod| pod.address);
             let (Some(admin), Some(address)) = (&observed.admin, address) else {
@@ -191,7 +200,7 @@ async fn orphan_pods(context: &Context, observed: &Observed) -> Result<(), Error
         api.delete(&name, &params).await,
         format!("delete the StatefulSet {name} without its pods"),
     )? {
-        tracing::info!(namespace, name, "recreating the StatefulSet with another volume size");
+        tracing::info!(namespace, name, "recreating the StatefulSet with another volume claim template");
     }
     Ok(())
 }

@@ -10,6 +10,8 @@ use crate::cluster::validate::Validated;
 
 pub(super) fn build(validated: &Validated) -> PodDisruptionBudget {
     let names = &validated.names;
+    // An only member that is down has no quorum to protect, and must not block a node drain.
+    let unhealthy = if validated.members == 1 { "AlwaysAllow" } else { "IfHealthyBudget" };
     PodDisruptionBudget {
         metadata: metadata(
             validated,
@@ -19,7 +21,7 @@ pub(super) fn build(validated: &Validated) -> PodDisruptionBudget {
         spec: Some(PodDisruptionBudgetSpec {
             max_unavailable: Some(IntOrString::Int(1)),
             selector: Some(matching(names.shard_selector(validated.shard))),
-            unhealthy_pod_eviction_policy: Some("IfHealthyBudget".to_owned()),
+            unhealthy_pod_eviction_policy: Some(unhealthy.to_owned()),
             ..PodDisruptionBudgetSpec::default()
         }),
         ..PodDisruptionBudget::default()

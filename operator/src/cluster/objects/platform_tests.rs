@@ -162,3 +162,13 @@ fn objects_are_built_with_inherited_metadata() {
     let immutable = "/stateful_set/spec/volumeClaimTemplates";
     assert_eq!(built(fields, immutable), built("", immutable));
 }
+
+#[test]
+fn budget_never_holds_an_only_member_that_is_down() {
+    let policy = "/disruption_budget/spec/unhealthyPodEvictionPolicy";
+    let mut validated = validate(&observed("{storage: {size: 1Gi}}"), &config()).unwrap();
+    for (members, expected) in [(1, "AlwaysAllow"), (2, "IfHealthyBudget"), (3, "IfHealthyBudget")] {
+        validated.members = members;
+        assert_eq!(json!(build(&validated)).pointer(policy), Some(&json!(expected)));
+    }
+}

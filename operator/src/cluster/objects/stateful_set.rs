@@ -15,13 +15,16 @@ use k8s_openapi::{
 use kvfleet_crds::names::{ClusterNames, LABEL_CLUSTER_ID, with_label};
 
 use super::metadata::{matching, metadata};
-use crate::cluster::validate::Validated;
+use crate::cluster::{observe::classes::VolumeClasses, validate::Validated};
 
 pub(super) fn build(validated: &Validated, template: PodTemplateSpec) -> StatefulSet {
     let names = &validated.names;
     let retain = || Some("Retain".to_owned());
     let has_volumes = !validated.spec.storage.is_in_memory();
-    let metadata = metadata(validated, names.stateful_set(validated.shard), names.shard_labels(validated.shard));
+    let mut metadata = metadata(validated, names.stateful_set(validated.shard), names.shard_labels(validated.shard));
+    if has_volumes {
+        VolumeClasses::of_spec(&validated.spec.storage).annotate(&mut metadata);
+    }
     StatefulSet {
         metadata,
         spec: Some(StatefulSetSpec {
@@ -63,6 +66,7 @@ fn claim(validated: &Validated) -> PersistentVolumeClaim {
         spec: Some(PersistentVolumeClaimSpec {
             access_modes: Some(vec!["ReadWriteOnce".to_owned()]),
             storage_class_name: storage.storage_class_name.clone(),
+            volume_attributes_class_name: storage.volume_attributes_class_name.clone(),
             resources: Some(VolumeResourceRequirements {
                 requests: Some(BTreeMap::from([(
                     "storage".to_owned(),

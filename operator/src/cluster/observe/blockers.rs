@@ -99,7 +99,7 @@ async fn diagnose(context: &Context, observed: &Observed, pending: &[&Member]) -
                 }
                 set_warning.clone().flatten()
             }
-            Some((PodState::Starting, uid)) => warnings("Pod", &member.pod, uid).await,
+            Some((PodState::Starting, uid)) => warnings("Pod", &member.pod, uid).await.or_else(|| unscheduled(observed, member)),
             Some((PodState::Blocked(cause), _)) if cause.contains("PersistentVolumeClaim") => {
                 let claim = ClusterNames::claim_of(&member.pod);
                 let claim_warning = warnings("PersistentVolumeClaim", &claim, None).await;
@@ -114,6 +114,13 @@ async fn diagnose(context: &Context, observed: &Observed, pending: &[&Member]) -
         }));
     }
     found
+}
+
+/// A scheduler that does not exist leaves neither a condition nor an event.
+fn unscheduled(observed: &Observed, member: &Member) -> Option<String> {
+    let scheduler = observed.cluster.spec.scheduler_name.as_ref()?;
+    let has_no_node = member.pod_info.as_ref()?.node.is_none();
+    has_no_node.then(|| format!("the scheduler {scheduler} has not placed it yet: check that it runs, or correct schedulerName"))
 }
 
 /// Detects a pod that has lost a label. The cache omits it, and its name keeps the StatefulSet from creating another.

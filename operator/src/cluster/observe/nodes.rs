@@ -1,7 +1,7 @@
 //! Collects the [`InfraState`]: which members are on cordoned nodes, and which volumes were lost with their node.
 //!
-//! Uncached reads are made only for a pod that cannot be scheduled, or whose PVC is not in the cache. A failed read, such as one without
-//! permission, never counts as a loss. Neither does a node that is only unready: it may return with its disks.
+//! Uncached reads are made only during a change of class, and for a pod that cannot be scheduled or whose PVC is not in the cache. A failed
+//! read, such as one without permission, never counts as a loss. Neither does a node that is only unready: it may return with its disks.
 
 use std::time::{Duration, Instant};
 
@@ -15,8 +15,10 @@ use kvfleet_crds::{
 use super::{
     InfraState, Member, Observed,
     blockers::command_to_restore,
+    classes::ClassProblem,
     missing_nodes::{MissingNodes, is_missing},
     pod_state::PodState,
+    volumes::Volumes,
 };
 use crate::{
     error::{Error, chain},
@@ -35,6 +37,8 @@ pub struct InfraTracker {
     /// The time of the last check, the pod resource versions and PVC UIDs at that time, and its result.
     cached: Option<(Instant, Vec<Option<String>>, InfraState)>,
     missing: MissingNodes,
+    /// The last check of the classes of the spec.
+    classes: Option<ClassCheck>,
     /// After a failed resize: the retry time, and the reason if it was rejected.
     pub resize: Option<(Instant, Option<String>)>,
     /// The spec generation at that failure. A new generation is tried immediately.
@@ -45,9 +49,28 @@ pub struct InfraTracker {
     pub recreating_set: bool,
 }
 
+struct ClassCheck {
+    at: Instant,
+    generation: Option<i64>,
+    problem: Option<ClassProblem>,
+}
+
 pub async fn inspect(context: &Context, observed: &Observed, tracker: &mut InfraTracker) -> InfraState {
     let now = Instant::now();
-    let has_volumes = !observed.cluster.spec.storage.is_in_memory() && observed.formation() == Formation::Formed;
+    let volumes = Volumes::of(observed);
+    // A change of class deletes unused PVCs even before the group is formed.
+    let may_lose_claims = observed.formation() == Formation::Formed || volumes.classes.record.is_some();
+    let has_volumes = !observed.cluster.spec.storage.is_in_memory() && may_lose_claims;
+    let generation = observed.cluster.metadata.generation;
+    tracker.classes = match tracker.classes.take() {
+        _ if !volumes.has_class_drift() => None,
+        Some(check) if check.at.elapsed() < CACHE_TTL && check.generation == generation => Some(check),
+        _ => Some(ClassCheck {
+            at: now,
+            generation,
+            problem: Box::pin(volumes.classes.desired.check(&context.client)).await.err(),
+        }),
+    };
     let to_check: Vec<&Member> = observed
         .members
         .iter()
@@ -65,7 +88,7 @@ pub async fn inspect(context: &Context, observed: &Observed, tracker: &mut Infra
         found = cached.2.clone();
         tracker.cached = Some(cached);
     }
-    if tracker.generation != observed.cluster.metadata.generation {
+    if tracker.generation != generation {
         tracker.resize = None;
     }
     let is_cordoned = |member: &&Member| {
@@ -83,6 +106,7 @@ pub async fn inspect(context: &Context, observed: &Observed, tracker: &mut Infra
         transfer_cooldown: tracker.next_transfer.is_some_and(|at| now < at),
         resize_backoff: tracker.resize.as_ref().is_some_and(|(at, _)| now < *at),
         resize_rejection: tracker.resize.as_ref().and_then(|(_, reason)| reason.clone()),
+        class_problem: tracker.classes.as_ref().and_then(|check| check.problem.clone()),
         ..found
     }
 }

@@ -1,11 +1,28 @@
 //! Derives a [`PodState`] from a pod's status, and whether the pod has ever run or been ready. [`super::blockers`] reads events if the
 //! status does not explain enough.
 
-use k8s_openapi::api::core::v1::{ContainerState, ContainerStatus, Pod, PodCondition};
+use k8s_openapi::{
+    api::core::v1::{ContainerState, ContainerStatus, Pod, PodCondition},
+    jiff::Timestamp,
+};
+use kvfleet_crds::names::NODE_APPLICATION;
 
 /// The kubelet writes both compared timestamps with a resolution of one second.
 const TIMESTAMP_TOLERANCE_SECONDS: i64 = 1;
 const PULL_FAILURE: &str = "cannot be pulled (ImagePullBackOff)";
+const UNSCHEDULABLE: &str = "it cannot be scheduled";
+/// Parts of the errors of a registry or a kubelet that is slow or throttles. The kubelet retries them.
+const TRANSIENT_ERRORS: [&str; 9] = [
+    "QPS exceeded",
+    "toomanyrequests",
+    "Too Many Requests",
+    "Service Unavailable",
+    "i/o timeout",
+    "handshake timeout",
+    "timed out",
+    "deadline exceeded",
+    "context canceled",
+];
 
 /// The startup state of a pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,6 +40,15 @@ impl PodState {
         matches!(self, PodState::Blocked(cause) if cause.contains(PULL_FAILURE))
     }
 
+    /// Whether the pod waits for a node, a volume or an image, which can take minutes on a cloud.
+    pub fn is_normal_wait(&self) -> bool {
+        match self {
+            PodState::Running => false,
+            PodState::Starting => true,
+            PodState::Blocked(cause) => cause.starts_with(UNSCHEDULABLE) || TRANSIENT_ERRORS.iter().any(|error| cause.contains(error)),
+        }
+    }
+
     pub fn of(pod: &Pod) -> Self {
         let Some(status) = &pod.status else { return PodState::Starting };
         if status.phase.as_deref() == Some("Failed") {
@@ -31,7 +57,7 @@ impl PodState {
         }
         if let Some(condition) = condition(pod, "PodScheduled").filter(|condition| condition.status == "False") {
             let parts = [condition.reason.as_deref(), condition.message.as_deref()];
-            return PodState::Blocked(format!("it cannot be scheduled: {}", join(parts)));
+            return PodState::Blocked(format!("{UNSCHEDULABLE}: {}", join(parts)));
         }
         let containers = || status.container_statuses.iter().flatten();
         if let Some(reason) = containers().find_map(waiting_reason) {
@@ -73,6 +99,17 @@ pub fn never_ran(pod: &Pod) -> bool {
         };
         container.restart_count == 0 && !states.iter().any(ran)
     })
+}
+
+/// Returns the earliest start of the member's container that the status still shows.
+pub fn started(pod: &Pod) -> Option<Timestamp> {
+    let containers = pod.status.as_ref()?.container_statuses.as_ref()?;
+    let member = containers.iter().find(|container| container.name == NODE_APPLICATION)?;
+    let starts = [&member.state, &member.last_state].into_iter().flatten().filter_map(|state| {
+        let running = state.running.as_ref().and_then(|running| running.started_at.as_ref());
+        running.or_else(|| state.terminated.as_ref()?.started_at.as_ref())
+    });
+    starts.map(|at| at.0).min()
 }
 
 fn condition<'a>(pod: &'a Pod, type_: &str) -> Option<&'a PodCondition> {
@@ -169,6 +206,23 @@ mod tests {
             first
         );
         assert!(!blocked_reason(&waiting("ImagePullBackOff", "Back-off pulling image x")).contains("Back-off"));
+    }
+
+    #[test]
+    fn throttled_pull_is_a_normal_wait_but_missing_image_is_not() {
+        for (pod, is_normal) in [
+            (pod("conditions: [{type: PodScheduled, status: 'False'}]"), true),
+            (waiting("ContainerCreating", ""), true),
+            (waiting("ErrImagePull", "pull QPS exceeded"), true),
+            (
+                waiting("ImagePullBackOff", "Back-off pulling image x: ErrImagePull: 429 Too Many Requests"),
+                true,
+            ),
+            (waiting("ErrImagePull", "manifest unknown"), false),
+            (waiting("CrashLoopBackOff", ""), false),
+        ] {
+            assert_eq!(PodState::of(&pod).is_normal_wait(), is_normal, "{:?}", PodState::of(&pod));
+        }
     }
 
     #[test]

@@ -11,7 +11,7 @@ use kvfleet_crds::{
 
 use super::{
     Observed, PodInfo, claims,
-    pod_state::{PodState, never_ran, never_ready},
+    pod_state::{PodState, never_ran, never_ready, started},
 };
 use crate::{
     cluster::{shard::shard, spec_hash::spec_hash},
@@ -34,6 +34,7 @@ pub fn pod_info(pod: &Pod, address: Option<SocketAddr>) -> PodInfo {
         uid: pod.uid(),
         resource_version: pod.resource_version(),
         created: pod.metadata.creation_timestamp.as_ref().map(|at| at.0),
+        started: started(pod),
         deleting: pod.metadata.deletion_timestamp.is_some(),
         force_deleted: pod.metadata.deletion_grace_period_seconds == Some(0),
         state: PodState::of(pod),

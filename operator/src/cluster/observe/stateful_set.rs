@@ -1,10 +1,13 @@
 //! Extracts a [`StatefulSetInfo`]. The cache holds only metadata, so the StatefulSet is read once per generation.
 
-use k8s_openapi::{api::apps::v1::StatefulSet, apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry};
+use k8s_openapi::{api::apps::v1::StatefulSet, apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry, jiff::Timestamp};
 use kube::{Api, ResourceExt};
 use kvfleet_crds::names::{ANNOTATION_SPEC_HASH, MANAGER};
 
-use super::pods::{ANNOTATION_AMOUNTS, ANNOTATION_IMAGE, container_image};
+use super::{
+    classes::VolumeClasses,
+    pods::{ANNOTATION_AMOUNTS, ANNOTATION_IMAGE, container_image},
+};
 use crate::{
     error::Error,
     runtime::{context::Context, key::Key},
@@ -23,6 +26,9 @@ pub struct StatefulSetInfo {
     pub replicas: u32,
     /// The size in the PVC template, which is immutable.
     pub claim_size: Option<String>,
+    /// The classes in the PVC template, before admission.
+    pub claim_classes: Option<VolumeClasses>,
+    pub created: Option<Timestamp>,
     /// Whether the spec has fields that the operator did not apply. Another apply would not remove them.
     pub edited: bool,
     /// The value of [`ANNOTATION_RESTARTED_AT`], if another field manager has set it.
@@ -59,6 +65,8 @@ impl StatefulSetInfo {
             deleting: set.metadata.deletion_timestamp.is_some(),
             replicas: spec.and_then(|spec| u32::try_from(spec.replicas?).ok()).unwrap_or_default(),
             claim_size: claim.and_then(|claim| Some(claim.resources.as_ref()?.requests.as_ref()?.get("storage")?.0.clone())),
+            claim_classes: VolumeClasses::of_template(set),
+            created: set.metadata.creation_timestamp.as_ref().map(|at| at.0),
             edited: edits
                 .iter()
                 .filter_map(|fields| fields.as_object())

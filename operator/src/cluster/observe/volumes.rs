@@ -6,10 +6,13 @@ use std::{collections::BTreeMap, fmt};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::ResourceExt;
 use kvfleet_api::admin::DiskStats;
-use kvfleet_crds::cluster::{AutoGrow, WhenScaled};
+use kvfleet_crds::cluster::{AutoGrow, VolumeChangeStatus, WhenScaled};
 use kvfleet_units::quantity;
 
-use super::{Claim, InfraState, Observed, claims};
+use super::{
+    Claim, InfraState, Observed, claims,
+    class_change::{ClassChange, ClassDrift},
+};
 use crate::cluster::shard::{replicas, shard};
 
 /// PVC annotation: the size that `storage.autoGrow` chose. It distinguishes automatic growth, which all volumes of the shard follow, from a
@@ -24,12 +27,14 @@ pub struct Volumes {
     pub desired: Vec<Volume>,
     /// The volumes beyond `replicas`.
     pub surplus: Vec<Volume>,
+    pub replicas: u32,
     /// `storage.size`, in bytes.
     pub size: u64,
     pub auto_grow: Option<AutoGrow>,
     pub when_scaled: WhenScaled,
     /// The size in the StatefulSet's PVC template, in bytes.
     pub template: Option<u64>,
+    pub classes: ClassChange,
     pub infra: InfraState,
 }
 
@@ -52,6 +57,7 @@ pub struct Volume {
     /// The storage driver's message about a failing expansion.
     pub resize_error: Option<String>,
     pub loss: Option<VolumeLoss>,
+    pub drift: Option<ClassDrift>,
     /// The size and free space of the file system, if the member reports them.
     pub disk: Option<DiskStats>,
     /// The size of the member's files.
@@ -83,6 +89,7 @@ impl Volumes {
     pub fn of(observed: &Observed) -> Self {
         let (names, storage) = (observed.names(), &observed.cluster.spec.storage);
         let id = claims::cluster_id(observed).ok();
+        let classes = ClassChange::of(observed);
         let own = observed
             .claims
             .iter()
@@ -90,7 +97,7 @@ impl Volumes {
         let mut desired: BTreeMap<u32, Volume> = own
             .filter_map(|claim| {
                 let ordinal = claims::ordinal(&names, &claim.name_any())?;
-                Some((ordinal, volume_of(observed, claim, ordinal)))
+                Some((ordinal, volume_of(observed, &classes, claim, ordinal)))
             })
             .collect();
         let surplus = desired.split_off(&replicas(&observed.cluster));
@@ -98,12 +105,31 @@ impl Volumes {
         Volumes {
             desired: desired.into_values().collect(),
             surplus: surplus.into_values().collect(),
+            replicas: replicas(&observed.cluster),
             size: storage.size.bytes().unwrap_or_default(),
             auto_grow: storage.auto_grow.clone(),
             when_scaled: storage.retention.when_scaled,
             template: template.and_then(|text| quantity::parse(text).ok()),
+            classes,
             infra: observed.infra.clone(),
         }
+    }
+
+    /// The desired volumes that differ from the classes of the spec in this way.
+    pub fn with_drift(&self, drift: ClassDrift) -> impl DoubleEndedIterator<Item = &Volume> {
+        self.desired.iter().filter(move |volume| volume.drift.as_ref() == Some(&drift))
+    }
+
+    /// Whether the template or a PVC lacks the classes of the spec.
+    pub fn has_class_drift(&self) -> bool {
+        self.classes.is_template_outdated() || self.desired.iter().any(|volume| volume.drift.is_some())
+    }
+
+    pub fn change_status(&self) -> Option<VolumeChangeStatus> {
+        Some(VolumeChangeStatus {
+            remaining: self.with_drift(ClassDrift::Outdated).map(|volume| volume.claim.clone()).collect(),
+            ..self.classes.record.clone()?
+        })
     }
 
     /// Whether deleting this pod would destroy its data, because its PVC is already being deleted.
@@ -131,7 +157,7 @@ impl Volumes {
     }
 }
 
-fn volume_of(observed: &Observed, claim: &Claim, ordinal: u32) -> Volume {
+fn volume_of(observed: &Observed, classes: &ClassChange, claim: &Claim, ordinal: u32) -> Volume {
     let pod = observed.names().pod(observed.shard, ordinal);
     let most_pods = shard(&observed.status).and_then(|shard| shard.most_pods.max(shard.pods));
     let member = observed.members.iter().find(|member| member.pod == pod);
@@ -172,6 +198,7 @@ fn volume_of(observed: &Observed, claim: &Claim, ordinal: u32) -> Volume {
         grown_to,
         resize_error: failed.map(|condition| condition.message.clone().unwrap_or_else(|| condition.type_.clone())),
         loss,
+        drift: classes.drift(observed, claim),
         disk: report.and_then(|report| report.disk),
         used: report.map_or(0, |report| report.storage_used),
     }

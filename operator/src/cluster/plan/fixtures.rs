@@ -32,6 +32,7 @@ pub(super) fn plan_input(formation: Formation, reports: &[Option<(u64, MemberSta
         leader: None,
         restarting: None,
         restart_hold: None,
+        turn: None,
         recreatable: Vec::new(),
         set_deleting: false,
         fenced: Vec::new(),

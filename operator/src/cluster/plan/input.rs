@@ -91,6 +91,8 @@ pub struct PlanInput {
     pub restarting: Option<String>,
     /// The reason why no restart may begin, such as a stuck rollout or a closed window.
     pub restart_hold: Option<String>,
+    /// The window or the earlier shard that a planned restart waits for.
+    pub turn: Option<String>,
     /// Pods that differ from the StatefulSet's template and can be recreated at no cost.
     pub recreatable: Vec<String>,
     pub set_deleting: bool,
@@ -164,6 +166,7 @@ impl PlanInput {
             leader: primary(observed).map(|(member, _)| member.pod.clone()),
             restarting: observed.restarting.clone(),
             restart_hold: rollout::hold_reason(observed, spec_hash),
+            turn: rollout::wait_for_turn(observed),
             recreatable: recreate::recreatable(observed, spec_hash),
             set_deleting: observed.stateful_set.as_ref().is_some_and(|set| set.deleting),
             drift: Drift::default(),

@@ -7,12 +7,11 @@
 use kvfleet_api::admin::MemberState;
 use kvfleet_crds::cluster::Formation;
 
-use super::{group::GroupView, rollout};
+use super::{group::GroupView, rollout, startup};
 use crate::cluster::observe::{Member, Observed, PollResult, pod_state::PodState};
-use crate::cluster::shard::shard;
 
-/// Time for which the pod that stopped a rollout is kept. Its log shows the cause, and it starts by itself if the image is pushed or a node
-/// is added. Afterwards it is recreated to restore the group's redundancy.
+/// Time for which the pod that stopped a rollout is kept. Its log shows the cause, and it starts by itself if the image is pushed. Afterwards
+/// it is recreated to restore the group's redundancy.
 const KEEP_FAILED_POD_SECONDS: i64 = 600;
 
 /// Returns the pods to delete. `spec_hash` is the hash of the current spec.
@@ -29,13 +28,16 @@ pub(super) fn recreatable(observed: &Observed, spec_hash: &str) -> Vec<String> {
             .is_some_and(|pod| matches!(pod.state, PodState::Blocked(_)) && !pod.deleting)
     };
     let members = || observed.members.iter();
-    let is_voter = |member: &Member| {
-        shard(&observed.status).is_some_and(|shard| shard.members.iter().any(|recorded| recorded.voter && recorded.pod == member.pod))
-    };
-    let voters = || members().filter(|member| is_voter(member));
+    let voters = || startup::voters(observed);
+    let is_voter = |member: &Member| voters().any(|voter| voter.pod == member.pod);
     let lacks_redundancy = voters().count() < 3 || voters().filter(|member| !member.is_pod_ready()).count() > 1;
-    let is_expired = rollout::stuck(observed).is_some_and(|stuck| rollout::age(observed, stuck.since.0) >= KEEP_FAILED_POD_SECONDS);
     let has_failed = |member: &&Member| {
+        let Some(stuck) = rollout::stuck(observed) else { return false };
+        let is_expired = startup::age(observed, stuck.since.0) >= KEEP_FAILED_POD_SECONDS
+            || member
+                .pod_info
+                .as_ref()
+                .is_some_and(|pod| startup::has_missed_deadline(observed, pod));
         let never_ran = member.pod_info.as_ref().is_some_and(|pod| pod.never_ran && !pod.deleting);
         let is_disposable = member.report.is_none() && (never_ran || !observed.cluster.spec.storage.is_in_memory());
         let is_down = is_blocked(member) || is_overdue(observed, member);
@@ -63,18 +65,18 @@ fn stuck_pods<'a>(observed: &'a Observed, spec_hash: &'a str) -> impl Iterator<I
 
 /// Whether the pod's start has timed out, and neither the operator nor the leader can reach it.
 fn is_overdue(observed: &Observed, member: &Member) -> bool {
-    let created = member
+    let since = member
         .pod_info
         .as_ref()
         .filter(|pod| pod.never_ready && !pod.deleting)
-        .and_then(|pod| pod.created);
+        .and_then(|pod| pod.started.max(pod.created));
     let is_reachable = |group: GroupView| {
         group
             .members
             .iter()
             .any(|recorded| recorded.pod == member.pod && recorded.reachable)
     };
-    created.is_some_and(|created| rollout::age(observed, created) >= rollout::START_TIMEOUT_SECONDS)
+    since.is_some_and(|since| startup::age(observed, since) >= startup::START_TIMEOUT_SECONDS)
         && matches!(member.poll_result(), PollResult::NoResponse(_))
         && !GroupView::of(observed).is_some_and(is_reachable)
 }

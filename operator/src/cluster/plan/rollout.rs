@@ -1,12 +1,19 @@
 //! Tracks the progress of a rollout in status, and chooses the StatefulSet's pod template.
 //!
-//! A lost pod is recreated from that template, so the StatefulSet falls back to the last good one while the desired one has failed or is
-//! not due yet. [`super::restart`] chooses the pod to restart.
+//! A lost pod is recreated from that template, so the StatefulSet falls back to the last good one while the desired one has failed, is
+//! slow to start or is not due yet. [`super::restart`] chooses the pod to restart.
 
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
-use kvfleet_crds::cluster::{KnownImage, RestartStatus, Rollout, StuckStatus, Template};
+use kvfleet_crds::{
+    cluster::{KnownImage, RestartStatus, Rollout, StuckStatus, Template},
+    conditions::PROGRESS_DEADLINE_SECONDS,
+};
 
-use super::{group::GroupView, migration};
+use super::{
+    group::GroupView,
+    migration,
+    startup::{BLOCKED_TIMEOUT_SECONDS, START_TIMEOUT_SECONDS, age, has_lost_quorum, has_missed_deadline, platform_wait},
+};
 use crate::cluster::observe::{
     Member, Observed, PodInfo,
     blockers::PodBlocker,
@@ -18,12 +25,8 @@ use crate::cluster::observe::{
 use crate::cluster::shard::shard;
 use crate::cluster::window::Window;
 
-/// A new pod may be unschedulable for this long in a normal start, while its volume is being bound.
-const BLOCKED_TIMEOUT_SECONDS: i64 = 10;
 /// Time within which an eviction becomes visible, or the StatefulSet creates a pod, unless the request is rejected.
 const REQUEST_TIMEOUT_SECONDS: i64 = 30;
-/// A pod has failed if its member has not reached the leader within this time.
-pub(super) const START_TIMEOUT_SECONDS: i64 = 60;
 /// A restarted member that is still unready after this time counts as missing.
 const RESTART_TIMEOUT_SECONDS: i64 = 120;
 const MAX_KNOWN_IMAGES: usize = 4;
@@ -55,20 +58,46 @@ pub(super) fn hold_reason(observed: &Observed, hash: &str) -> Option<String> {
     if !release_0_1::migrated_too_early(observed).is_empty() {
         return Some("no member is restarted while some run kvnode 0.1.0 and others a newer version".to_owned());
     }
-    if needs_fix(observed, hash) {
-        return stuck_message(observed);
+    let failure = stuck_message(observed).or_else(|| wait_for_platform(observed, hash));
+    let may_wait = has_outdated(observed, hash) && !needs_fix(observed, hash);
+    failure.or_else(|| {
+        wait_for_turn(observed)
+            .filter(|_| may_wait)
+            .map(|wait| format!("the rollout waits {wait}"))
+    })
+}
+
+/// Returns what a planned restart has to wait for. The text completes "… waits ".
+///
+/// Shards take turns, so that a broken template or StorageClass costs only one member of the cluster.
+pub(super) fn wait_for_turn(observed: &Observed) -> Option<String> {
+    if let Some(earlier) = observed.siblings.iter().find(|other| other.is_rolling) {
+        return Some(format!("until shard {} has finished its rollout", earlier.shard));
     }
-    stuck_message(observed)
-        .or_else(|| wait_for_earlier_shard(observed, hash))
-        .or_else(|| {
-            let window = observed.cluster.spec.maintenance.window.as_ref()?;
-            (has_outdated(observed, hash) && is_window_closed(observed)).then(|| {
-                let (schedule, zone) = (&window.schedule, window.time_zone.as_deref().unwrap_or("UTC"));
-                let next = Window::parse(window).ok().and_then(|window| window.next_opening(observed.now));
-                let opens = next.map(|next| format!(", which opens at {next}")).unwrap_or_default();
-                format!("the rollout waits for spec.maintenance.window ({schedule}, {zone}){opens}: remove the field to restart now")
-            })
-        })
+    let window = observed
+        .cluster
+        .spec
+        .maintenance
+        .window
+        .as_ref()
+        .filter(|_| is_window_closed(observed))?;
+    let (schedule, zone) = (&window.schedule, window.time_zone.as_deref().unwrap_or("UTC"));
+    let next = Window::parse(window).ok().and_then(|window| window.next_opening(observed.now));
+    let opens = next.map(|next| format!(", which opens at {next}")).unwrap_or_default();
+    Some(format!(
+        "for spec.maintenance.window ({schedule}, {zone}){opens}: remove the field to restart now"
+    ))
+}
+
+/// Describes a pod of an unproven template that is slow to start. It may never start, so no other pod gets that template meanwhile.
+fn wait_for_platform(observed: &Observed, hash: &str) -> Option<String> {
+    recorded(observed)?.last_good.as_ref().filter(|good| good.hash != hash)?;
+    let waited = |member: &Member| platform_wait(observed, pod_with_hash(member, hash)?);
+    let slow = observed
+        .members
+        .iter()
+        .find(|member| waited(member) >= Some(BLOCKED_TIMEOUT_SECONDS))?;
+    Some(format!("the rollout waits until {} has a node, its volume and its image", slow.pod))
 }
 
 /// Whether an outdated member is crashing. Its restart costs nothing and comes first, so it waits for neither earlier shards nor the
@@ -83,12 +112,6 @@ fn needs_fix(observed: &Observed, hash: &str) -> bool {
     unresponsive
         .filter_map(|member| member.pod_info.as_ref())
         .any(|pod| crashes(pod) && is_outdated(observed, pod, hash))
-}
-
-/// Shards roll out one after another, so that a broken template costs only one member of the cluster.
-fn wait_for_earlier_shard(observed: &Observed, hash: &str) -> Option<String> {
-    let earlier = observed.siblings.iter().find(|other| other.is_rolling)?;
-    has_outdated(observed, hash).then(|| format!("the rollout waits until shard {} has finished its rollout", earlier.shard))
 }
 
 /// Whether the rollout is unfinished, so that later shards must wait.
@@ -112,8 +135,9 @@ pub fn fallback<'a>(observed: &'a Observed, hash: &str) -> Option<&'a Template> 
     let rollout = recorded(observed)?;
     let last_good = rollout.last_good.as_ref().filter(|good| good.hash != hash)?;
     let has_begun = rollout.restarting.is_some() || observed.members.iter().any(|member| pod_with_hash(member, hash).is_some());
-    let waits = (is_window_closed(observed) || wait_for_earlier_shard(observed, hash).is_some()) && !needs_fix(observed, hash);
-    (stuck(observed).is_some() || (!has_begun && waits)).then_some(last_good)
+    let is_later_shard = observed.siblings.iter().any(|other| other.is_rolling) && has_outdated(observed, hash);
+    let waits = (is_window_closed(observed) || is_later_shard) && !needs_fix(observed, hash);
+    (stuck(observed).is_some() || wait_for_platform(observed, hash).is_some() || (!has_begun && waits)).then_some(last_good)
 }
 
 /// Returns the rollout state after this reconcile. `blockers` provide the cause of a failure.
@@ -177,8 +201,10 @@ pub fn begin_restart(observed: &Observed, pod: &str, hash: &str) -> Option<Resta
 
 /// Updates the record of a restart. Returns `None` once the restart has finished or timed out.
 fn track_restart(observed: &Observed, restarting: RestartStatus, hash: &str) -> Option<RestartStatus> {
-    let age = age(observed, restarting.since.0);
-    match &member(observed, &restarting.pod)?.pod_info {
+    let pod = &member(observed, &restarting.pod)?.pod_info;
+    let started = pod.as_ref().and_then(|pod| pod.started);
+    let age = age(observed, started.into_iter().fold(restarting.since.0, Ord::max));
+    match pod {
         Some(old) if old.uid == restarting.uid => {
             let timeout = if old.deleting {
                 RESTART_TIMEOUT_SECONDS
@@ -195,6 +221,9 @@ fn track_restart(observed: &Observed, restarting: RestartStatus, hash: &str) -> 
             since: now_truncated(observed),
             ..restarting
         }),
+        Some(new) if platform_wait(observed, new).is_some() => {
+            (age < PROGRESS_DEADLINE_SECONDS + RESTART_TIMEOUT_SECONDS).then_some(restarting)
+        }
         _ => (age < RESTART_TIMEOUT_SECONDS).then_some(restarting),
     }
 }
@@ -228,7 +257,11 @@ fn find_failure(observed: &Observed, rollout: &Rollout, desired: &Template, bloc
             if rollout.restarting.as_ref().is_some_and(|retry| retry.uid == pod.uid) {
                 return None;
             }
-            let age = age(observed, pod.created?);
+            let age = age(observed, pod.started.max(pod.created)?);
+            let is_urgent = is_unproven && has_lost_quorum(observed);
+            if platform_wait(observed, pod).is_some() && !is_urgent && !has_missed_deadline(observed, pod) {
+                return None;
+            }
             // Catching up, or waiting for a quorum or to be added, may take any time, and is not the template's fault.
             let is_unreachable = member.report.as_ref().is_none_or(|report| {
                 let mut known = group.iter().flat_map(|group| &group.members);
@@ -236,6 +269,9 @@ fn find_failure(observed: &Observed, rollout: &Rollout, desired: &Template, bloc
             });
             match &pod.state {
                 PodState::Blocked(reason) if age >= BLOCKED_TIMEOUT_SECONDS => reason.clone(),
+                _ if has_missed_deadline(observed, pod) => {
+                    format!("it has not started within {PROGRESS_DEADLINE_SECONDS} s: see its events")
+                }
                 PodState::Running if may_migrate => return None,
                 _ if pod.never_ready && is_unreachable && age >= START_TIMEOUT_SECONDS => {
                     format!("it has not joined the group within {START_TIMEOUT_SECONDS} s: see its events and its log")
@@ -304,11 +340,6 @@ fn pod_with_hash<'a>(member: &'a Member, hash: &str) -> Option<&'a PodInfo> {
         .pod_info
         .as_ref()
         .filter(|pod| pod.spec_hash.as_deref() == Some(hash) && !pod.deleting)
-}
-
-/// Returns the seconds since `time`.
-pub(super) fn age(observed: &Observed, time: Timestamp) -> i64 {
-    observed.now.as_second() - time.as_second()
 }
 
 /// Returns the observation time in whole seconds, as the API server stores it.

@@ -4,6 +4,7 @@
 //! else. After a volume is lost, the pod returns blank and [`super::membership`] replaces the member.
 
 mod action;
+pub mod classes;
 pub mod drain;
 pub mod growth;
 pub mod loss;

@@ -8,6 +8,7 @@
 //! - During CA rotations all pods and the operator trust each other, and every rotation completes.
 
 mod certificates;
+mod classes;
 mod membership;
 mod release_0_1;
 mod rollouts;
@@ -25,7 +26,7 @@ use self::certificates::Certificates;
 use super::*;
 use crate::cluster::{
     fixtures::{cluster, config},
-    plan::restart,
+    plan::{restart, volumes},
 };
 
 /// Tags of images that cannot be pulled, never start, and run without responding, respectively.
@@ -38,6 +39,7 @@ impl Simulator {
             stuck_state: |image| match image.rsplit_once(':')?.1 {
                 "blocked" => Some(PodState::Blocked("no such image".to_owned())),
                 "slow" => Some(PodState::Starting),
+                "late" => Some(PodState::Blocked("it cannot be scheduled: no node".to_owned())),
                 "mute" => Some(PodState::Running),
                 _ => None,
             },
@@ -77,6 +79,9 @@ impl Simulator {
         let last = steps.last().unwrap();
         if let Step::Change(change) = last {
             self.check_request(&change.action);
+        }
+        if matches!(last, Step::Volumes(volumes::Action::DeleteOutdated { .. })) {
+            self.check_claim_deletion(after);
         }
         assert!(!matches!(last, Step::RecordIntent(_)) || self.group.is_empty(), "formed twice");
         if matches!(last, Step::Hibernate | Step::Rebuild(_)) {
@@ -118,7 +123,7 @@ impl Simulator {
                     action: restart::Action::Halt(_),
                     ..
                 })]
-            );
+            ) || self.ready_text().starts_with("VolumeChangeBlocked");
             idle = if self.lost_nodes.is_empty() && (is_halted || matches!(steps[..], [Step::Converged | Step::Hibernate])) {
                 idle + 1
             } else {
@@ -163,7 +168,16 @@ impl Simulator {
         let settings = self.settings.as_ref().map(|(settings, _)| settings.hold_level);
         format!(
             "{:?}",
-            (self.ready_text(), set, self.tags(), self.sizes(), group, settings, self.serial)
+            (
+                self.ready_text(),
+                set,
+                self.tags(),
+                self.sizes(),
+                self.classes(),
+                group,
+                settings,
+                self.serial
+            )
         )
     }
 
@@ -199,7 +213,7 @@ impl Simulator {
     fn inject_fault(&mut self, rng: &mut Rng) {
         let (ordinal, now) = (rng.u32(..self.pods.len().max(1) as u32), Time(self.now));
         let pod = self.pod_name(ordinal);
-        match rng.u32(..24) {
+        match rng.u32(..26) {
             0 | 1 => self.down.extend(self.pods.get(&ordinal).map(|pod| pod.uid.clone())),
             2..=4 => self.down.clear(),
             5 => self.delete_pod(&pod),
@@ -217,6 +231,7 @@ impl Simulator {
             18 => self.edit(|spec| spec.maintenance.fenced_members = Vec::from_iter((spec.replicas > 1 && rng.bool()).then_some(pod))),
             19 | 20 if self.can_lose_data() => self.lose_node(ordinal),
             21 | 22 => self.cordoned = self.pods.keys().copied().filter(|_| rng.bool()).collect(),
+            23 | 24 => self.set_class(["fast", "slow"][rng.usize(..2)]),
             _ => self.now += Duration::from_secs(rng.u64(..700)),
         }
     }
@@ -281,6 +296,11 @@ fn run_seed(seed: u64) {
     assert_eq!(sim.tags(), vec![spec.image.tag.as_deref().unwrap(); replicas], "{state}");
     assert_eq!(sim.sizes(), vec![spec.storage.size.as_str(); replicas], "{state}");
     assert_eq!(
+        sim.classes(),
+        vec![spec.storage.storage_class_name.as_deref().unwrap_or_default(); replicas],
+        "{state}"
+    );
+    assert_eq!(
         (sim.voters().filter(|member| sim.is_live(member)).count(), sim.group.len()),
         (replicas, replicas),
         "{state}"
@@ -317,12 +337,13 @@ fn lost_node_is_replaced_before_kubernetes_removes_its_pod() {
 #[test]
 fn crash_at_any_write_converges_to_the_same_state() {
     type Workflow = fn(&mut Simulator);
-    let workflows: [(&str, Workflow); 15] = [
+    let workflows: [(&str, Workflow); 16] = [
         ("Ready", |sim| *sim = Simulator::from_spec("{storage: {size: 1Gi}}")),
         ("Ready", |sim| sim.edit(|spec| spec.replicas = 5)),
         ("Ready", |sim| sim.edit(|spec| spec.replicas = 1)),
         ("Ready", |sim| sim.edit(|spec| spec.maintenance.hold_level = true)),
         ("Ready", |sim| sim.edit(grow)),
+        ("Ready", |sim| sim.set_class("fast")),
         ("Ready", |sim| sim.delete_claim(1)),
         ("Ready", |sim| sim.lose_node(0)),
         ("Ready", |sim| sim.cordoned.extend([0, 1])),

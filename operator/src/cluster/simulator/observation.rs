@@ -8,7 +8,9 @@ use kvfleet_api::admin::{
 use kvfleet_crds::cluster::Formation;
 
 use super::{SimMember, Simulator};
-use crate::cluster::observe::{Claim, InfraState, Member, Observed, missing_nodes::NODE_GRACE_PERIOD, release_0_1, sizing};
+use crate::cluster::observe::{
+    Claim, InfraState, Member, Observed, missing_nodes::NODE_GRACE_PERIOD, release_0_1, sizing, volumes::Volumes,
+};
 
 impl Simulator {
     pub(super) fn observe(&self) -> Observed {
@@ -48,6 +50,7 @@ impl Simulator {
         if observed.formation() == Formation::Pending {
             sizing::fit_to_membership(&mut observed, &self.names);
         }
+        observed.infra.class_problem = self.class_problem.clone().filter(|_| Volumes::of(&observed).has_class_drift());
         observed
     }
 

@@ -87,7 +87,7 @@ impl Simulator {
     fn apply_volumes(&mut self, action: &volumes::Action) {
         use volumes::Action;
         match action {
-            Action::AwaitGrowth { .. } | Action::AwaitSet { .. } | Action::Wait(_) => {}
+            Action::AwaitGrowth { .. } | Action::AwaitSet { .. } | Action::AwaitClass(_) | Action::Wait(_) => {}
             Action::Grow { claims, to } | Action::Lower { claims, to } => {
                 for name in claims {
                     if let Some(resources) = self.claim_mut(name).and_then(|claim| claim.spec.as_mut()?.resources.as_mut()) {
@@ -95,8 +95,16 @@ impl Simulator {
                     }
                 }
             }
-            Action::RecreateSet { .. } => self.set = None,
-            Action::DeleteLost { claim, .. } | Action::DeleteRetired { claim, .. } => {
+            Action::Modify { claim, class } => {
+                if let Some(spec) = self.claim_mut(claim).and_then(|claim| claim.spec.as_mut()) {
+                    spec.volume_attributes_class_name = Some(class.clone());
+                }
+            }
+            Action::RecreateSet { .. } | Action::ChangeTemplate => self.set = None,
+            Action::DeleteLost { claim, .. }
+            | Action::DeleteRetired { claim, .. }
+            | Action::DeleteOutdated { claim, .. }
+            | Action::DeleteUnused(claim) => {
                 let now = Time(self.now);
                 if let Some(claim) = self.claim_mut(claim) {
                     claim.metadata.deletion_timestamp = Some(now);
@@ -104,7 +112,7 @@ impl Simulator {
             }
             Action::Evict(pod) | Action::DeletePod(pod) => self.delete_pod(pod),
             Action::ForceDelete { pod, .. } => self.remove_pod(self.ordinal(pod)),
-            Action::TransferLeadership { to, .. } => {
+            Action::TransferLeadership { to, .. } | Action::StepDown { to, .. } => {
                 self.leader = self.group.iter().find(|member| to.contains(&member.id)).copied();
                 self.next_transfer = self.now + TRANSFER_COOLDOWN;
             }

@@ -32,6 +32,7 @@ impl Simulator {
             claim.status = Some(PersistentVolumeClaimStatus {
                 phase: Some("Bound".to_owned()),
                 capacity: claim.spec.as_ref().and_then(|spec| spec.resources.as_ref()?.requests.clone()),
+                current_volume_attributes_class_name: claim.spec.as_ref().and_then(|spec| spec.volume_attributes_class_name.clone()),
                 ..PersistentVolumeClaimStatus::default()
             });
         }
@@ -93,6 +94,7 @@ impl Simulator {
                     .and_then(self.stuck_state)
                     .unwrap_or(PodState::Running);
                 pod.never_ran = pod.state != PodState::Running;
+                pod.started = Some(self.now).filter(|_| !pod.never_ran);
             }
             // An unscheduled pod does not block the deletion of its claim.
             Some(_) if self.stranded.contains(&ordinal) => {
@@ -136,6 +138,7 @@ impl Simulator {
             uid: Some(self.serial.to_string()),
             resource_version: None,
             created: Some(self.now),
+            started: None,
             deleting: false,
             force_deleted: false,
             state,

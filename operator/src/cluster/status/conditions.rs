@@ -308,6 +308,9 @@ impl ConditionInputs {
             );
             return yes(Reason::QUARANTINED, self.with_missing(&damaged));
         }
+        if let Some((Reason::VOLUME_CHANGE_BLOCKED, message)) = &self.volume_problem {
+            return yes(Reason::VOLUME_CHANGE_BLOCKED, self.with_missing(message));
+        }
         let blocked = format_blockers(&self.blockers);
         if self.formation == Formation::Formed && !self.missing.is_empty() {
             let missing = match self.missing.as_slice() {
@@ -351,7 +354,13 @@ impl ConditionInputs {
 
     fn ready(&self, available: &Observation, progressing: &Observation, degraded: &Observation) -> Observation {
         // Degraded gives the same reason whether one member or a majority is missing, so Ready must name the lost quorum.
-        let is_about_members = [Reason::MEMBER_MISSING, Reason::QUARANTINED, Reason::VOLUME_LOST].contains(&degraded.reason);
+        let is_about_members = [
+            Reason::MEMBER_MISSING,
+            Reason::QUARANTINED,
+            Reason::VOLUME_LOST,
+            Reason::VOLUME_CHANGE_BLOCKED,
+        ]
+        .contains(&degraded.reason);
         if available.reason == Reason::QUORUM_LOST && is_about_members {
             let message = format!("{}; {}", degraded.message, available.message);
             return Observation::new(ConditionType::READY, false, Reason::QUORUM_LOST, message);

@@ -1,10 +1,17 @@
 //! Finds volume problems for the Degraded condition. Messages contain no numbers that change with traffic.
 
 use kvfleet_api::admin::{DiskStats, MIN_FILE_SYSTEM_BYTES};
-use kvfleet_crds::conditions::{ConditionType, Reason, find};
+use kvfleet_crds::{
+    cluster::Formation,
+    conditions::{ConditionType, Reason, find},
+};
 
-use crate::cluster::observe::{Member, Observed, volumes::Volumes};
-use crate::cluster::plan::volumes::growth;
+use crate::cluster::observe::{
+    Member, Observed,
+    class_change::ClassDrift,
+    volumes::{Volume, VolumeLoss, Volumes},
+};
+use crate::cluster::plan::volumes::{classes, growth};
 
 /// A volume is nearly full when its free space is below this percentage of its size.
 const LOW_PERCENT: u64 = 10;
@@ -14,7 +21,12 @@ const RECOVERED_PERCENT: u64 = 15;
 /// Returns the most severe volume problem.
 pub(super) fn problem(observed: &Observed) -> Option<(Reason, String)> {
     let volumes = Volumes::of(observed);
-    let lost = volumes.desired.iter();
+    let is_moving = classes::is_moving(&volumes);
+    let is_planned = |volume: &Volume| match (&volume.loss, &volume.drift) {
+        (Some(VolumeLoss::Deleted), Some(ClassDrift::Outdated)) => is_moving,
+        (_, drift) => *drift == Some(ClassDrift::Unused),
+    };
+    let lost = volumes.desired.iter().filter(|volume| !is_planned(volume));
     let lost: Vec<String> = lost
         .filter_map(|volume| Some(format!("the volume claim {} {}", volume.claim, volume.loss.as_ref()?)))
         .collect();
@@ -28,7 +40,8 @@ pub(super) fn problem(observed: &Observed) -> Option<(Reason, String)> {
         let message = format!("a member's volume claim has lost its labels, so the operator cannot manage it: run `{command}`");
         return Some((Reason::FOREIGN_VOLUMES, message));
     }
-    let failure = growth::failure(&volumes).map(|cause| {
+    // The volumes of the new class have the new size.
+    let failure = growth::failure(&volumes).filter(|_| !is_moving).map(|cause| {
         format!(
             "{cause}. Fix the cause (the StorageClass needs allowVolumeExpansion), or set storage.size back to status.volumeSize, or, \
              with 3 or more replicas, delete one claim at a time: its member is replaced on a new volume of storage.size"
@@ -45,7 +58,10 @@ pub(super) fn problem(observed: &Observed) -> Option<(Reason, String)> {
     }
     let low = nearly_full(observed, &volumes);
     if low.is_empty() {
-        return failure.map(|message| (Reason::RESIZE_FAILED, message));
+        // Before the group is formed, the blocked pods show the cause.
+        let blocked = classes::blocker(&volumes).filter(|_| observed.formation() == Formation::Formed);
+        let blocked = blocked.map(|message| (Reason::VOLUME_CHANGE_BLOCKED, message));
+        return blocked.or(failure.map(|message| (Reason::RESIZE_FAILED, message)));
     }
     let remedy = match (&failure, &volumes.auto_grow) {
         (Some(failure), _) => failure.as_str(),

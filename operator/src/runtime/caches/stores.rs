@@ -216,19 +216,25 @@ fn trim_pod(pod: &mut Pod) {
     }
 }
 
-/// Keeps the metadata, sizes, volume name, phase and the conditions that report an expansion.
+/// Keeps the metadata, sizes, classes, sources, phase, and the progress of an expansion or a modification.
 fn trim_claim(claim: &mut PersistentVolumeClaim) {
     claim.metadata.managed_fields = None;
     claim.metadata.finalizers = None;
     claim.spec = claim.spec.take().map(|spec| PersistentVolumeClaimSpec {
         resources: spec.resources,
         volume_name: spec.volume_name,
+        storage_class_name: spec.storage_class_name,
+        volume_attributes_class_name: spec.volume_attributes_class_name,
+        data_source_ref: spec.data_source_ref,
+        selector: spec.selector,
         ..PersistentVolumeClaimSpec::default()
     });
     claim.status = claim.status.take().map(|status| PersistentVolumeClaimStatus {
         phase: status.phase,
         capacity: status.capacity,
         conditions: status.conditions,
+        current_volume_attributes_class_name: status.current_volume_attributes_class_name,
+        modify_volume_status: status.modify_volume_status,
         ..PersistentVolumeClaimStatus::default()
     });
 }

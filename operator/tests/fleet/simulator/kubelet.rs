@@ -234,7 +234,9 @@ fn volume_sources<'a>(pod: &'a Value, pointer: &'a str) -> impl Iterator<Item = 
 
 fn claim<'a>(state: &'a SimState, pod: &Value) -> Option<&'a Value> {
     let name = volume_sources(pod, "/persistentVolumeClaim/claimName").next()?;
-    state.get(PVC, name).filter(|claim| !claim.is_deleted())
+    state
+        .get(PVC, name)
+        .filter(|claim| !claim.is_deleted() && claim.text("/spec/storageClassName") != "broken")
 }
 
 /// Returns the Secret data to mount, or `None` if it is missing or corrupt. A running member then keeps its current certificates.

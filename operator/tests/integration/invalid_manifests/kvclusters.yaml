@@ -1208,63 +1208,83 @@ spec:
   storage:
     size: 10GB
 ---
-# case: cluster-storage-class-changed
-# expect: storage.storageClassName may not change
+# case: cluster-storage-class-malformed
+# expect: storage.storageClassName must be the name of a StorageClass
 apiVersion: kvfleet.dev/v1alpha1
 kind: KvCluster
 metadata:
-  name: class-changed
+  name: demo
 spec:
-  storage:
-    size: 1Gi
-    storageClassName: slow
+  storage: {size: 1Gi, storageClassName: "Fast SSD"}
 ---
+# case: cluster-attributes-class-malformed
+# expect: storage.volumeAttributesClassName must be the name of a VolumeAttributesClass
 apiVersion: kvfleet.dev/v1alpha1
 kind: KvCluster
 metadata:
-  name: class-changed
+  name: demo
 spec:
-  storage:
-    size: 1Gi
-    storageClassName: fast
+  storage: {size: 1Gi, volumeAttributesClassName: Gold}
 ---
-# case: cluster-storage-class-set-later
-# expect: storage.storageClassName may not change
+# case: cluster-attributes-class-in-memory
+# expect: storage.volumeAttributesClassName has no meaning with storage.engine memory
 apiVersion: kvfleet.dev/v1alpha1
 kind: KvCluster
 metadata:
-  name: class-set
+  name: demo
 spec:
-  storage:
-    size: 1Gi
+  storage: {size: 1Gi, engine: memory, volumeAttributesClassName: gold}
 ---
+# case: cluster-runtime-class-malformed
+# expect: runtimeClassName must be the name of a RuntimeClass
 apiVersion: kvfleet.dev/v1alpha1
 kind: KvCluster
 metadata:
-  name: class-set
+  name: demo
 spec:
-  storage:
-    size: 1Gi
-    storageClassName: fast
+  storage: {size: 1Gi}
+  runtimeClassName: gVisor
 ---
-# case: cluster-storage-class-unset
-# expect: storage.storageClassName may not change
+# case: cluster-scheduler-malformed
+# expect: schedulerName must be the name of a scheduler
 apiVersion: kvfleet.dev/v1alpha1
 kind: KvCluster
 metadata:
-  name: class-unset
+  name: demo
 spec:
-  storage:
-    size: 1Gi
-    storageClassName: slow
+  storage: {size: 1Gi}
+  schedulerName: "my scheduler"
 ---
+# case: cluster-node-port-without-type
+# expect: service.nodePorts needs traffic from outside
 apiVersion: kvfleet.dev/v1alpha1
 kind: KvCluster
 metadata:
-  name: class-unset
+  name: demo
 spec:
-  storage:
-    size: 1Gi
+  storage: {size: 1Gi}
+  service: {nodePorts: {data: 30080}}
+---
+# case: cluster-node-port-without-redis
+# expect: service.nodePorts.redis needs the Redis port
+apiVersion: kvfleet.dev/v1alpha1
+kind: KvCluster
+metadata:
+  name: demo
+spec:
+  storage: {size: 1Gi}
+  service: {type: NodePort, nodePorts: {redis: 30379}}
+---
+# case: cluster-node-ports-equal
+# expect: service.nodePorts.data and redis are equal
+apiVersion: kvfleet.dev/v1alpha1
+kind: KvCluster
+metadata:
+  name: demo
+spec:
+  storage: {size: 1Gi}
+  redis: {enabled: true}
+  service: {type: NodePort, nodePorts: {data: 30080, redis: 30080}}
 ---
 # case: cluster-storage-missing
 # expect: spec.storage: Required value

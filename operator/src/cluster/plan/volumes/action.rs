@@ -20,6 +20,18 @@ pub enum Action {
     RecreateSet { size: u64 },
     /// Wait before retrying a failed `RecreateSet`.
     AwaitSet { size: u64 },
+    /// Like `RecreateSet`, for the classes of the PVC template.
+    ChangeTemplate,
+    /// Delete a PVC of a previous class that has no volume.
+    DeleteUnused(String),
+    /// Delete a member's PVC, so that its replacement has this StorageClass.
+    DeleteOutdated { claim: String, class: String },
+    /// Transfer leadership to one of these members, before the primary's PVC is deleted.
+    StepDown { from: String, to: Vec<u64> },
+    /// Set the VolumeAttributesClass of a PVC.
+    Modify { claim: String, class: String },
+    /// Wait during a change of class. Holds the reason, for status.
+    AwaitClass(String),
     /// Delete the PVC of a lost volume.
     DeleteLost { claim: String, loss: VolumeLoss },
     /// Delete the PVC of a member that a scale-down removed.
@@ -48,6 +60,12 @@ impl Action {
             Action::DeleteLost { .. } | Action::Evict(_) | Action::DeletePod(_) | Action::ForceDelete { .. } | Action::Wait(_) => {
                 Reason::REPLACING_MEMBER
             }
+            Action::ChangeTemplate
+            | Action::DeleteUnused(_)
+            | Action::DeleteOutdated { .. }
+            | Action::StepDown { .. }
+            | Action::Modify { .. }
+            | Action::AwaitClass(_) => Reason::CHANGING_VOLUMES,
             Action::DeleteRetired { .. } => Reason::SCALING,
             Action::TransferLeadership { .. } => Reason::NODE_CORDONED,
         }
@@ -55,7 +73,10 @@ impl Action {
 
     /// Whether the action waits for a storage driver or a user, which may take hours.
     pub fn is_idle(&self) -> bool {
-        matches!(self, Action::AwaitGrowth { .. } | Action::AwaitSet { .. } | Action::Wait(_))
+        matches!(
+            self,
+            Action::AwaitGrowth { .. } | Action::AwaitSet { .. } | Action::AwaitClass(_) | Action::Wait(_)
+        )
     }
 }
 
@@ -87,7 +108,20 @@ impl fmt::Display for Action {
             ),
             Action::Evict(pod) | Action::DeletePod(pod) => write!(formatter, "recreating {pod} with a new volume: its claim was deleted"),
             Action::ForceDelete { pod, node } => write!(formatter, "deleting {pod} by force: its node {node} is gone"),
-            Action::Wait(message) => formatter.write_str(message),
+            Action::ChangeTemplate => {
+                formatter.write_str("recreating the StatefulSet, without a restart, so that new volumes get the new class")
+            }
+            Action::DeleteUnused(claim) => write!(
+                formatter,
+                "deleting the volume claim {claim}: it has a previous class, and no volume"
+            ),
+            Action::DeleteOutdated { claim, class } => write!(
+                formatter,
+                "deleting the volume claim {claim}: its member moves to the StorageClass {class}"
+            ),
+            Action::StepDown { from, .. } => write!(formatter, "transferring leadership from {from}: it gets a new volume next"),
+            Action::Modify { claim, class } => write!(formatter, "setting the VolumeAttributesClass of {claim} to {class}"),
+            Action::Wait(message) | Action::AwaitClass(message) => formatter.write_str(message),
             Action::TransferLeadership { from, .. } => write!(formatter, "transferring leadership from {from}: its node is cordoned"),
         }
     }

@@ -65,9 +65,10 @@ pub fn failure(volumes: &Volumes) -> Option<String> {
     rejection.or_else(|| too_small(volumes).find_map(failed))
 }
 
+/// A template with other classes is left to [`super::classes`], which first checks that they exist.
 fn new_template_size(volumes: &Volumes) -> Option<u64> {
     let size = volumes.size_for_new();
-    (volumes.template? != size).then_some(size)
+    (volumes.template? != size && !volumes.classes.is_template_outdated()).then_some(size)
 }
 
 /// Only a bound PVC can be expanded.

@@ -99,7 +99,7 @@ fn has_majority_without(input: &PlanInput, group: &GroupView, pod: &str) -> bool
 }
 
 /// Counts the caught-up voters in other pods. Each must also respond itself, because the leader's view may be two seconds old.
-fn copies_without(input: &PlanInput, group: &GroupView, pod: &str) -> usize {
+pub(super) fn copies_without(input: &PlanInput, group: &GroupView, pod: &str) -> usize {
     let responds = |id: u64| input.slots.iter().any(|slot| slot.reported == Some((id, MemberState::Member)));
     let others = group.voters().filter(|voter| voter.pod != pod);
     others

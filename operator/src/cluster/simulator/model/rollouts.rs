@@ -18,7 +18,7 @@ fn stuck(replicas: i32, tag: &str) -> Simulator {
 
 #[test]
 fn bad_template_stops_at_one_member_until_fixed() {
-    for bad in BAD_TAGS {
+    for bad in ["blocked", "mute"] {
         for fix in [OLD, "2"] {
             let mut sim = stuck(3, bad);
             assert_eq!(sim.tags(), [OLD, OLD, bad]);
@@ -28,6 +28,67 @@ fn bad_template_stops_at_one_member_until_fixed() {
             assert_eq!((sim.tags(), sim.pods[&0].uid == first), (vec![fix; 3], fix == OLD));
         }
     }
+}
+
+/// Starts a rollout whose first pod has waited for about nine minutes.
+fn waiting(replicas: i32, tag: &str) -> Simulator {
+    let mut sim = Simulator::running(replicas);
+    sim.set_tag(tag);
+    for _ in 0..9 {
+        sim.run(5);
+        assert!(
+            find(&sim.status.conditions, ConditionType::RECONCILING).is_some(),
+            "{}",
+            sim.ready_text()
+        );
+        sim.now += Duration::from_secs(55);
+    }
+    assert_eq!(sim.tags().last(), Some(&tag), "the pod stays, so that an autoscaler sees it");
+    sim
+}
+
+#[test]
+fn late_node_or_slow_pull_is_progress_until_the_deadline() {
+    for (replicas, tag) in [(1, "late"), (3, "late"), (1, "slow"), (3, "slow")] {
+        let mut arrives = waiting(replicas, tag);
+        let (mut never, mut reverted) = (arrives.clone(), arrives.clone());
+        // The process needs some seconds to respond, and they count from its start.
+        arrives.stuck_state = |_| None;
+        let pod = arrives.pods.values_mut().next_back().unwrap();
+        (pod.state, pod.started) = (PodState::Running, Some(arrives.now));
+        arrives.down.insert(pod.uid.clone());
+        arrives.run(5);
+        assert!(arrives.ready_text().starts_with("RollingOut"), "{}", arrives.ready_text());
+        arrives.down.clear();
+        arrives.converge();
+        assert_eq!(arrives.tags(), vec![tag; replicas as usize]);
+
+        never.now += Duration::from_secs(70);
+        never.converge();
+        reverted.set_tag(OLD);
+        reverted.converge();
+        for (sim, reason) in [(never, "RolloutStuck"), (reverted, "Ready")] {
+            assert!(sim.ready_text().starts_with(reason), "{}", sim.ready_text());
+            assert_eq!(sim.tags(), vec![OLD; replicas as usize]);
+        }
+    }
+}
+
+#[test]
+fn lost_quorum_ends_the_wait_for_a_node() {
+    let mut sim = waiting(3, "late");
+    sim.down.insert(sim.pods[&1].uid.clone());
+    sim.run(10);
+    assert_eq!(sim.tags(), [OLD; 3]);
+    assert!(sim.leader.is_some());
+}
+
+#[test]
+fn pod_lost_during_the_wait_for_a_node_gets_last_good_template() {
+    let mut sim = waiting(5, "late");
+    sim.delete_pod("prod-s0-1");
+    sim.run(10);
+    assert_eq!(sim.tags(), [OLD, OLD, OLD, OLD, "late"]);
 }
 
 #[test]
@@ -62,7 +123,7 @@ fn lost_node_does_not_fail_the_rollout() {
 #[test]
 fn failed_pod_is_rolled_back_after_a_timeout() {
     assert_eq!(stuck(1, "blocked").tags(), [OLD], "a single member is rolled back immediately");
-    for bad in BAD_TAGS {
+    for bad in ["blocked", "mute"] {
         let mut sim = stuck(3, bad);
         sim.now += Duration::from_secs(600);
         sim.converge();

@@ -1,0 +1,144 @@
+//! Plans a change of the StorageClass or the VolumeAttributesClass.
+//!
+//! The StatefulSet gets a new PVC template first. Then one PVC at a time is deleted, and [`super::loss`] replaces it like any deleted PVC.
+//! A deletion cannot be undone, so it waits until the member could stop at once.
+
+use kvfleet_crds::{cluster::Formation, conditions::PROGRESS_DEADLINE_SECONDS};
+
+use super::{action::Action, loss::copies_without};
+use crate::cluster::{
+    observe::{
+        class_change::ClassDrift,
+        classes::ClassProblem,
+        volumes::{Volume, Volumes},
+    },
+    plan::{budget::VoterBudget, input::PlanInput},
+};
+
+/// Returns the next write that affects no data: a new template, or the deletion of a PVC that never got a volume.
+pub fn prepare(input: &PlanInput) -> Option<Action> {
+    let volumes = &input.volumes;
+    if input.hibernated || input.rebuild.is_some() || input.set_deleting || volumes.infra.resize_backoff {
+        return None;
+    }
+    let unused = volumes.with_drift(ClassDrift::Unused).find(|volume| volume.loss.is_none());
+    if input.formation != Formation::Formed {
+        if let Some(pod) = volumes.infra.claim_missing.first() {
+            return Some(Action::DeletePod(pod.clone()));
+        }
+        // A new cluster with a wrong class cannot form until its PVCs are replaced. Any other cluster forms or finds its group first.
+        unused.filter(|_| input.formed_claims.is_empty())?;
+    } else if volumes.infra.class_problem.is_some() {
+        return None;
+    }
+    if volumes.classes.is_template_outdated() {
+        return Some(Action::ChangeTemplate);
+    }
+    let unused = unused.filter(|_| volumes.classes.is_template_current())?;
+    Some(Action::DeleteUnused(unused.claim.clone()))
+}
+
+/// Returns the next step for the PVCs that have volumes, or the reason to wait.
+pub fn next(input: &PlanInput) -> Option<Action> {
+    let volumes = &input.volumes;
+    let wait = |message: String| Some(Action::AwaitClass(message));
+    if !volumes.has_class_drift() {
+        return None;
+    }
+    if let Some(message) = blocker(volumes).or_else(|| Some(volumes.infra.class_problem.as_ref()?.message().to_owned())) {
+        return wait(message);
+    }
+    if !volumes.classes.is_template_current() {
+        return wait(Action::ChangeTemplate.to_string());
+    }
+    let first = |drift| volumes.with_drift(drift).next();
+    if let Some(Volume { claim, .. }) = first(ClassDrift::Provisioning) {
+        return wait(format!(
+            "waiting for the volume of {claim}: `kubectl describe pvc` shows the storage driver's progress"
+        ));
+    }
+    if let Some((volume, class)) = first(ClassDrift::Attributes).zip(volumes.classes.desired.attributes.clone()) {
+        let claim = volume.claim.clone();
+        return Some(Action::Modify { claim, class });
+    }
+    replace(input).or_else(|| {
+        let claim = &first(ClassDrift::Modifying)?.claim;
+        wait(format!(
+            "modifying the volume of {claim}: `kubectl describe pvc` shows the storage driver's progress"
+        ))
+    })
+}
+
+/// Moves the next member to the new StorageClass. The primary goes last, after a leadership transfer.
+fn replace(input: &PlanInput) -> Option<Action> {
+    let (volumes, class) = (&input.volumes, input.volumes.classes.target()?);
+    let is_leader = |volume: &&Volume| input.leader.as_ref() == Some(&volume.pod);
+    let volume = volumes.with_drift(ClassDrift::Outdated).rev().min_by_key(is_leader)?;
+    let Volume { pod, claim, .. } = volume;
+    let wait = |until: &str| {
+        Some(Action::AwaitClass(format!(
+            "moving {pod} to the StorageClass {class} waits {until}"
+        )))
+    };
+    if let Some(until) = &input.turn {
+        return wait(until);
+    }
+    if let Err(blocked) = VoterBudget::of(input).may_stop(pod) {
+        return wait(&blocked.to_string());
+    }
+    let group = input.group.as_ref()?;
+    let others: Vec<u64> = group.voters().filter(|voter| voter.pod != *pod).map(|voter| voter.id).collect();
+    if others.len() < 2 || copies_without(input, group, pod) < others.len() {
+        return wait("until at least two other voters exist, and all of them respond");
+    }
+    Some(match is_leader(&volume) {
+        true => Action::StepDown {
+            from: pod.clone(),
+            to: others,
+        },
+        false => Action::DeleteOutdated {
+            claim: claim.clone(),
+            class: class.to_owned(),
+        },
+    })
+}
+
+/// Whether members are moving to another StorageClass, and need no action by the user.
+pub fn is_moving(volumes: &Volumes) -> bool {
+    volumes.with_drift(ClassDrift::Outdated).next().is_some() && blocker(volumes).is_none()
+}
+
+/// Returns the problem that the user has to fix before the change can continue, and its remedy.
+pub fn blocker(volumes: &Volumes) -> Option<String> {
+    if let Some(ClassProblem::Missing(message) | ClassProblem::Forbidden(message)) = &volumes.infra.class_problem {
+        return Some(message.clone());
+    }
+    if volumes.classes.is_template_outdated() {
+        return volumes.infra.resize_rejection.clone();
+    }
+    volumes.desired.iter().find_map(|volume| {
+        let claim = &volume.claim;
+        Some(match volume.drift.as_ref()? {
+            ClassDrift::Outdated if volumes.replicas < 3 => format!(
+                "{claim} has the only copy of the data, so it cannot move to another StorageClass: set replicas to 3, and back to 1 once \
+                 the cluster is Ready, or set storage.storageClassName back"
+            ),
+            ClassDrift::Outdated if volume.used > volumes.size_for_new() => {
+                format!("the files in {claim} may not fit into a new volume, so it keeps its StorageClass: raise storage.size")
+            }
+            ClassDrift::Rewritten => format!(
+                "the new volume claim {claim} has another class than storage.storageClassName: check for an admission policy that sets \
+                 the class, then delete the claim"
+            ),
+            ClassDrift::Unprovisioned => format!(
+                "{claim} has got no volume within {PROGRESS_DEADLINE_SECONDS} s: see `kubectl describe pvc {claim}`, or set the classes in \
+                 storage back"
+            ),
+            ClassDrift::Infeasible => format!(
+                "the storage driver cannot modify the volume of {claim}: see `kubectl describe pvc {claim}`, and correct \
+                 storage.volumeAttributesClassName"
+            ),
+            _ => return None,
+        })
+    })
+}

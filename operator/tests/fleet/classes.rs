@@ -1,0 +1,119 @@
+//! Tests changes of the StorageClass and the VolumeAttributesClass, under the API server's rules and the chart's admission policies.
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+
+use crate::{
+    convergence::converged,
+    harness::Fleet,
+    objects::{CLUSTER, PVC},
+    preview::plan,
+    run::TestRun,
+    simulator::state::{PROD, SimState},
+};
+
+async fn create_class(fleet: &Fleet, name: &str) -> Result<()> {
+    let class = json!({
+        "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": { "name": name }, "provisioner": "example.org/simulated",
+    });
+    Ok(fleet.plane.rest.create(&class).await.map(drop)?)
+}
+
+fn count(state: &SimState, field: &str, class: &str) -> usize {
+    state.all(PVC).filter(|claim| claim["spec"][field] == class).count()
+}
+
+async fn wait_for_class(run: &TestRun<'_>, class: &str) -> Result<()> {
+    run.wait_until(&converged).await?;
+    ensure!(
+        count(&run.state.borrow(), "storageClassName", class) == 3,
+        "Ready before all claims have the class {class}"
+    );
+    Ok(())
+}
+
+async fn members_move(fleet: &Fleet) -> Result<()> {
+    let run = TestRun::with_cluster(fleet, 0).await?;
+    let spec = "{storage: {size: 2Gi, storageClassName: fast}}";
+    let (_, output) = plan(&run, spec).await?;
+    ensure!(output.contains("stops here: the StorageClass fast does not exist"), "{output}");
+    run.edit_cluster(serde_yaml::from_str(spec)?).await?;
+    // Until here, the deletion of a voter's claim is a violation.
+    run.wait_for_degraded("VolumeChangeBlocked", "the StorageClass fast does not exist")
+        .await?;
+    run.allow_deletion(PVC);
+    create_class(fleet, "fast").await?;
+    wait_for_class(&run, "fast").await?;
+    ensure!(
+        run.events("VolumeLost").await?.is_empty(),
+        "a planned deletion was reported as a loss"
+    );
+    let (_, output) = plan(&run, &spec.replace("fast", "simulated")).await?;
+    ensure!(output.matches("moves to the StorageClass simulated").count() == 3, "{output}");
+    Ok(())
+}
+
+async fn broken_class_is_reverted(fleet: &Fleet) -> Result<()> {
+    let run = TestRun::with_cluster(fleet, 1).await?;
+    run.allow_deletion(PVC);
+    run.edit_cluster(json!({ "storage": { "storageClassName": "broken" } })).await?;
+    run.wait_for_condition(CLUSTER, PROD, "Progressing", "ChangingVolumes", "waiting for the volume of")
+        .await?;
+    ensure!(
+        count(&run.state.borrow(), "storageClassName", "simulated") == 2,
+        "a second claim was replaced"
+    );
+    run.edit_cluster(json!({ "storage": { "storageClassName": null } })).await?;
+    wait_for_class(&run, "simulated").await
+}
+
+async fn new_cluster_is_corrected(fleet: &Fleet) -> Result<()> {
+    let run = TestRun::new(fleet, 2).await?;
+    run.create(CLUSTER, PROD, json!({ "storage": { "size": "1Gi", "storageClassName": "broken" } }))
+        .await?;
+    run.wait_for_degraded("PodBlocked", "cannot be scheduled").await?;
+    run.edit_cluster(json!({ "storage": { "storageClassName": "simulated" } })).await?;
+    wait_for_class(&run, "simulated").await
+}
+
+async fn attributes_change_in_place(fleet: &Fleet) -> Result<()> {
+    let run = TestRun::with_cluster(fleet, 3).await?;
+    run.edit_cluster(json!({ "storage": { "volumeAttributesClassName": "gold" } }))
+        .await?;
+    run.wait_for_degraded("VolumeChangeBlocked", "the VolumeAttributesClass gold does not exist")
+        .await?;
+    let class = json!({
+        "apiVersion": "storage.k8s.io/v1", "kind": "VolumeAttributesClass", "metadata": { "name": "gold" },
+        "driverName": "simulated.example.org", "parameters": { "iops": "9000" },
+    });
+    run.rest.create(&class).await?;
+    run.wait_for("the claims request the class", &|state| {
+        count(state, "volumeAttributesClassName", "gold") == 3
+    })
+    .await?;
+    let path = |ordinal: u32| format!("{}/status", PVC.path(&run.namespace, &format!("data-prod-s0-{ordinal}")));
+    let rejected = json!({ "status": { "modifyVolumeStatus": { "targetVolumeAttributesClassName": "gold", "status": "Infeasible" } } });
+    run.rest.merge(&path(1), &rejected).await?;
+    run.wait_for_degraded("VolumeChangeBlocked", "cannot modify the volume of data-prod-s0-1")
+        .await?;
+    for ordinal in 0..3 {
+        let applied = json!({ "status": { "modifyVolumeStatus": null, "currentVolumeAttributesClassName": "gold" } });
+        run.rest.merge(&path(ordinal), &applied).await?;
+    }
+    run.wait_until(&converged).await?;
+    ensure!(run.state.borrow().starts == 3, "a member was restarted");
+    Ok(())
+}
+
+#[tokio::test]
+async fn volumes_follow_the_classes_of_the_spec() -> Result<()> {
+    let fleet = Fleet::start().await?;
+    create_class(&fleet, "broken").await?;
+    tokio::try_join!(
+        members_move(&fleet),
+        broken_class_is_reverted(&fleet),
+        new_cluster_is_corrected(&fleet),
+        attributes_change_in_place(&fleet)
+    )
+    .map(drop)
+}

@@ -258,7 +258,12 @@ mod tests {
                 "{{metadata: {{annotations: {{{ANNOTATION_GROWN_TO}: 11Gi}}}}, spec: {{resources: {{requests: {{storage: 11Gi}}}}}}, \
                  status: {{phase: Bound, capacity: {{storage: 2Gi}}}}}}"
             );
-            let volume = volume_of(&observed, &Arc::new(serde_yaml::from_str(&text).unwrap()), 0);
+            let volume = volume_of(
+                &observed,
+                &ClassChange::default(),
+                &Arc::new(serde_yaml::from_str(&text).unwrap()),
+                0,
+            );
             assert!(volume.is_own_request);
             assert_eq!(volume.grown_to.max(1 << 30), min << 30, "{policy}");
         }

@@ -3,10 +3,8 @@
 use k8s_openapi::jiff::Timestamp;
 use kvfleet_crds::conditions::PROGRESS_DEADLINE_SECONDS;
 
-use crate::cluster::{
-    observe::{Member, Observed, PodInfo},
-    shard::shard,
-};
+use crate::cluster::observe::{Member, Observed, PodInfo};
+use crate::cluster::shard::shard;
 
 /// A new pod may be blocked for this long in a normal start, while its volume is being bound.
 pub(super) const BLOCKED_TIMEOUT_SECONDS: i64 = 10;

@@ -6,14 +6,12 @@
 use kvfleet_crds::{cluster::Formation, conditions::PROGRESS_DEADLINE_SECONDS};
 
 use super::{action::Action, loss::copies_without};
-use crate::cluster::{
-    observe::{
-        class_change::ClassDrift,
-        classes::ClassProblem,
-        volumes::{Volume, Volumes},
-    },
-    plan::{budget::VoterBudget, input::PlanInput},
+use crate::cluster::observe::{
+    class_change::ClassDrift,
+    classes::ClassProblem,
+    volumes::{Volume, Volumes},
 };
+use crate::cluster::plan::{budget::VoterBudget, input::PlanInput};
 
 /// Returns the next write that affects no data: a new template, or the deletion of a PVC that never got a volume.
 pub fn prepare(input: &PlanInput) -> Option<Action> {

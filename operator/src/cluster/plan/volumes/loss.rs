@@ -7,10 +7,8 @@ use kvfleet_api::admin::MemberState;
 use kvfleet_crds::cluster::WhenScaled;
 
 use super::action::Action;
-use crate::cluster::{
-    observe::volumes::{Volume, VolumeLoss},
-    plan::{budget::VoterBudget, group::GroupView, input::PlanInput},
-};
+use crate::cluster::observe::volumes::{Volume, VolumeLoss};
+use crate::cluster::plan::{budget::VoterBudget, group::GroupView, input::PlanInput};
 
 /// Returns the next write that advances a replacement.
 pub fn next(input: &PlanInput) -> Option<Action> {

@@ -118,6 +118,8 @@ serviceMonitor:
 prometheusRule:
   enabled: false
   labels: {}
+  # The URL of your copy of docs/operations/alerts.md, to which each alert links. A published chart defaults to the page of its release.
+  runbookUrl: ""
 
 # A dashboard ConfigMap for Grafana's sidecar. `namespace` defaults to the operator's.
 dashboards:
@@ -181,11 +183,22 @@ tolerations: []
 affinity: {}
 topologySpreadConstraints: []
 priorityClassName: ""
+runtimeClassName: ""
+schedulerName: ""
 terminationGracePeriodSeconds: 30
 # With hostNetwork, pod selectors do not match the operator: open port 9443 of the members to its nodes.
 hostNetwork: false
 dnsPolicy: ""
 dnsConfig: {}
+
+# The pods of `helm test` and of the uninstall hook have the operator's pod settings, and these. The defaults turn off common sidecar
+# injectors, because `helm test` passes only if every container exits. Remove an entry with null.
+hooks:
+  podLabels:
+    sidecar.istio.io/inject: "false"
+  podAnnotations:
+    linkerd.io/inject: disabled
+    vault.hashicorp.com/agent-inject: "false"
 
 # Added to the operator's container and pod.
 extraArgs: []

@@ -1,5 +1,6 @@
 # Prometheus rules for the operator's metrics. In the first rule, the chart replaces the name `kvfleet` with that of the release's Lease.
 # No alert fires for an intended state: hibernation, a pause, a fenced member, a full cache or a suspended backup.
+# dev/release/chart, or the value prometheusRule.runbookUrl, turns the path of each runbook into a URL.
 groups:
 - name: kvfleet
   rules:
@@ -10,6 +11,7 @@ groups:
     annotations:
       summary: No kvfleet operator is active.
       description: Clusters serve and fail over, but nothing is repaired and the other alerts are silent. Check the operator's pods.
+      runbook_url: docs/operations/alerts.md#kvfleetoperatorinactive
   - alert: KvfleetOperatorLate
     expr: kvfleet_operator_objects_late > 0
     for: 5m
@@ -17,6 +19,7 @@ groups:
     annotations:
       summary: Reconciliation is overdue for {{ $value }} objects of kind {{ $labels.kind }}.
       description: Their status may be stale. The operator's log names them.
+      runbook_url: docs/operations/alerts.md#kvfleetoperatorlate
   - alert: KvfleetClusterUnavailable
     expr: max by (namespace, name) (kvfleet_cluster_condition{type="Available", status="False", reason!~"Hibernated|Waking|NotFormed"}) == 1
     for: 1m
@@ -24,6 +27,7 @@ groups:
     annotations:
       summary: KvCluster {{ $labels.namespace }}/{{ $labels.name }} has no quorum.
       description: Its Available condition names the missing members.
+      runbook_url: docs/operations/alerts.md#kvfleetclusterunavailable
   - alert: KvfleetClusterUnreachable
     expr: max by (namespace, name) (kvfleet_cluster_condition{type="Available", status="Unknown"}) == 1
     for: 5m
@@ -31,6 +35,7 @@ groups:
     annotations:
       summary: The operator cannot reach the members of KvCluster {{ $labels.namespace }}/{{ $labels.name }}.
       description: They may still be serving. The Available condition gives the cause.
+      runbook_url: docs/operations/alerts.md#kvfleetclusterunreachable
   - alert: KvfleetClusterDegraded
     expr: max by (namespace, name) (kvfleet_cluster_condition{type="Degraded", status="True", reason!~"MemberFenced|MoveBlocked"}) == 1
     for: 5m
@@ -38,6 +43,7 @@ groups:
     annotations:
       summary: KvCluster {{ $labels.namespace }}/{{ $labels.name }} is degraded.
       description: Its Degraded condition gives the cause and the remedy.
+      runbook_url: docs/operations/alerts.md#kvfleetclusterdegraded
   - alert: KvfleetMoveBlocked
     expr: >-
       max by (namespace, name) (max_over_time(kvfleet_cluster_condition{type="Degraded", reason="MoveBlocked"}[2m])) == 1
@@ -47,6 +53,7 @@ groups:
     annotations:
       summary: KvCluster {{ $labels.namespace }}/{{ $labels.name }} cannot move a tenant or remove a shard.
       description: Its Degraded condition and status.moves give the cause and the remedy.
+      runbook_url: docs/operations/alerts.md#kvfleetmoveblocked
   - alert: KvfleetMoveInterrupted
     expr: >-
       max by (namespace, name) (kvfleet_cluster_moves{phase="Switching", reason!=""} or kvfleet_cluster_moves{reason="SourceLost"}) > 0
@@ -56,6 +63,7 @@ groups:
     annotations:
       summary: A tenant of KvCluster {{ $labels.namespace }}/{{ $labels.name }} is between two shards, and may not be served.
       description: Its entry in status.moves gives the cause and the remedy.
+      runbook_url: docs/operations/alerts.md#kvfleetmoveinterrupted
   - alert: KvfleetTenantNotReady
     expr: max by (namespace, name) (kvfleet_tenant_ready) == 0 unless on (namespace, name) kvfleet_tenant_cluster_on_hold
     for: 15m
@@ -63,6 +71,7 @@ groups:
     annotations:
       summary: Tenant {{ $labels.namespace }}/{{ $labels.name }} is not ready.
       description: Its Ready condition gives the cause.
+      runbook_url: docs/operations/alerts.md#kvfleettenantnotready
   - alert: KvfleetTenantNearQuota
     expr: >-
       max by (namespace, name) (kvfleet_tenant_used_bytes / (kvfleet_tenant_quota_bytes > 0)) > 0.9
@@ -72,6 +81,7 @@ groups:
     annotations:
       summary: Tenant {{ $labels.namespace }}/{{ $labels.name }} uses {{ $value | humanizePercentage }} of its storage quota.
       description: At the quota, its writes are rejected. Raise quota.storage, or delete records.
+      runbook_url: docs/operations/alerts.md#kvfleettenantnearquota
   # The lag also grows before the first recovery point, and while the agent is missing or silent.
   - alert: KvfleetBackupBehind
     expr: >-
@@ -82,6 +92,7 @@ groups:
     annotations:
       summary: KvBackup {{ $labels.namespace }}/{{ $labels.name }} is {{ $value | humanizeDuration }} behind.
       description: Newer writes cannot be restored. Its Current condition gives the cause.
+      runbook_url: docs/operations/alerts.md#kvfleetbackupbehind
   - alert: KvfleetBackupUnknown
     expr: max by (namespace, name) (kvfleet_backup_suspended) == 0 unless on (namespace, name) kvfleet_backup_lag_seconds
     for: 10m
@@ -89,6 +100,7 @@ groups:
     annotations:
       summary: The lag of KvBackup {{ $labels.namespace }}/{{ $labels.name }} is unknown.
       description: Its status may be stale. Check the operator's log.
+      runbook_url: docs/operations/alerts.md#kvfleetbackupunknown
   - alert: KvfleetBackupAbsent
     expr: >-
       max by (namespace, name) (last_over_time(kvfleet_backup_suspended[6h])) == 0
@@ -99,6 +111,7 @@ groups:
     annotations:
       summary: KvBackup {{ $labels.namespace }}/{{ $labels.name }} was deleted, and the namespace has a KvCluster but no other KvBackup.
       description: Create it again, unless the cluster needs no backup. The alert ends six hours after the deletion.
+      runbook_url: docs/operations/alerts.md#kvfleetbackupabsent
   - alert: KvfleetBackupTaskFailing
     expr: max by (namespace, name) (kvfleet_backup_task_failing) == 1
     for: 15m
@@ -106,6 +119,7 @@ groups:
     annotations:
       summary: A task of KvBackup {{ $labels.namespace }}/{{ $labels.name }} keeps failing.
       description: The repository may fill up, or restores become slower. Its Healthy condition names the task and the cause.
+      runbook_url: docs/operations/alerts.md#kvfleetbackuptaskfailing
   - alert: KvfleetBackupDrillFailed
     expr: max by (namespace, name) (kvfleet_backup_drill_failed) == 1 unless on (namespace, name) kvfleet_backup_suspended == 1
     for: 15m
@@ -113,6 +127,7 @@ groups:
     annotations:
       summary: A restore drill of KvBackup {{ $labels.namespace }}/{{ $labels.name }} failed.
       description: The backup may not be restorable. Its Verified condition names the Job and the failure.
+      runbook_url: docs/operations/alerts.md#kvfleetbackupdrillfailed
   # A drill is due after one interval, and may take another, or at least an hour. The first one has a day.
   - alert: KvfleetBackupDrillOverdue
     expr: >-
@@ -128,6 +143,7 @@ groups:
     annotations:
       summary: A restore drill of KvBackup {{ $labels.namespace }}/{{ $labels.name }} is overdue.
       description: The backup is not being tested. Check its Verified condition and the drill's Job.
+      runbook_url: docs/operations/alerts.md#kvfleetbackupdrilloverdue
   - alert: KvfleetRestoreStalled
     expr: max by (namespace, name) (kvfleet_restore_condition{type="Stalled", status="True"}) == 1
     for: 5m
@@ -135,3 +151,4 @@ groups:
     annotations:
       summary: KvRestore {{ $labels.namespace }}/{{ $labels.name }} is stalled.
       description: Its Ready condition gives the cause and the remedy. Delete it if you no longer want it.
+      runbook_url: docs/operations/alerts.md#kvfleetrestorestalled

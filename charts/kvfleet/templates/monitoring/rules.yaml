@@ -1,8 +1,12 @@
 {{- if .Values.prometheusRule.enabled }}
+{{- $rules := .Files.Get "monitoring/alerts.yaml" }}
+{{- with .Values.prometheusRule.runbookUrl }}
+{{- $rules = regexReplaceAllLiteral "runbook_url: [^#]*" $rules (print "runbook_url: " (splitList "#" . | first | trim)) }}
+{{- end }}
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   {{- include "kvfleet.named" (dict "root" . "labels" .Values.prometheusRule.labels) | nindent 2 }}
 spec:
-  {{- .Files.Get "monitoring/alerts.yaml" | replace "name=\"kvfleet\"" (printf "name=%q" (include "kvfleet.name" .)) | nindent 2 }}
+  {{- $rules | replace "name=\"kvfleet\"" (printf "name=%q" (include "kvfleet.name" .)) | nindent 2 }}
 {{- end }}

@@ -1,5 +1,5 @@
 # A production cluster: five members that tolerate two failures, spread over zones and protected from deletion. Adjust the StorageClass
-# and the sizes.
+# and the sizes. docs/operations/production.md explains the fields, and lists those that depend on your platform.
 apiVersion: kvfleet.dev/v1alpha1
 kind: KvCluster
 metadata:
@@ -10,13 +10,15 @@ spec:
     size: 50Gi
     # A class with fast, durable writes: every acknowledged write waits for the disks of a majority.
     storageClassName: fast
+    autoGrow:
+      max: 200Gi
     retention:
       whenDeleted: Retain
   resources:
     requests:
       cpu: "1"
-      memory: 1Gi
     limits:
+      # Also the request, because the caches grow with the limit.
       memory: 2Gi
   # Members never share a node, and prefer different zones.
   spread: Required
@@ -27,12 +29,12 @@ spec:
     effect: NoSchedule
   podAnnotations:
     example.com/team: platform
+  tls:
+    mode: Required
   tenancy:
     defaults:
       quota:
         storage: 1Gi
-      ttl:
-        default: 720h
     ceilings:
       quota:
         storage: 10Gi
@@ -52,4 +54,6 @@ spec:
   quota:
     storage: 5Gi
     keys: 5000000
+  rateLimit:
+    requestsPerSecond: 5000
   deletionPolicy: Retain

@@ -92,9 +92,9 @@ features:
 # With the flags of dev/cluster/build, so that the standard library is compiled once.
 GO_RUN := CGO_ENABLED=0 go run -trimpath -gcflags all=-dwarf=false
 LINT := PATH="$(KIND_CACHE)/bin:$$PATH"
-verify: ## check formatting, lints, imports, docs, generated files, packages, the chart and its alerts; changes no file
+verify: ## check formatting, lints, imports, docs, generated files, packages, workflows, the chart and its alerts; changes no file
 	@dev/preflight rust verify disk=5
-	@dev/tool ruff mypy shellcheck promtool cargo-deny tsc > /dev/null
+	@dev/tool ruff mypy shellcheck promtool cargo-deny tsc actionlint > /dev/null
 	@dev/cluster/build helm
 	cargo fmt --all --check
 	$(LINT) dev/lint/scripts
@@ -103,6 +103,7 @@ verify: ## check formatting, lints, imports, docs, generated files, packages, th
 	  --target es2023 --module es2022 --lib es2023,dom cli/assets/console.js
 	dev/lint/named-tests
 	dev/lint/links
+	$(LINT) actionlint .github/workflows/*.yml
 	dev/benchmark-charts --check
 	python3 dev/imports_test.py --quiet
 	python3 dev/messages_test.py --quiet

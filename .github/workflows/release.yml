@@ -4,6 +4,9 @@
 #   chart      oci://ghcr.io/OWNER/charts/kvfleet, and a release asset
 #   binaries   one release asset for each architecture, and SHA256SUMS
 #   cli        one archive of kubectl-kv for each platform, and the krew manifest kv.yaml
+#   sbom       one release asset for each binary, and an attestation on each image
+#
+# The images and the chart are signed with the identity of this file. Users verify its path, so do not rename it.
 name: release
 on:
   push:
@@ -32,6 +35,7 @@ jobs:
       - name: Package the chart
         env:
           REGISTRY: ${{ steps.names.outputs.registry }}
+          SOURCE_URL: ${{ github.server_url }}/${{ github.repository }}/blob/${{ github.ref_name }}
         run: dev/release/chart "$REGISTRY" target/dist
       - uses: actions/upload-artifact@v4
         with: {name: asset-chart, path: target/dist, if-no-files-found: error, overwrite: true}
@@ -93,30 +97,58 @@ jobs:
       - uses: actions/upload-artifact@v4
         with: {name: 'asset-cli-${{ matrix.platform }}', path: target/dist, if-no-files-found: error, overwrite: true}
 
-  registry:
-    needs: [chart, images, cli]
+  sbom:
     runs-on: ubuntu-24.04
     timeout-minutes: 10
-    permissions: {packages: write}
+    permissions: {contents: read}
+    steps:
+      - uses: actions/checkout@v5
+        with: {persist-credentials: false}
+      - run: dev/release/sbom target/dist
+      - uses: actions/upload-artifact@v4
+        with: {name: asset-sbom, path: target/dist, if-no-files-found: error, overwrite: true}
+
+  registry:
+    needs: [chart, images, cli, sbom]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    # Only this job can sign, and it runs no build script of a dependency.
+    permissions: {contents: read, packages: write, id-token: write}
     env:
       REGISTRY: ${{ needs.chart.outputs.registry }}
       VERSION: ${{ needs.chart.outputs.version }}
     steps:
+      - uses: actions/checkout@v5
+        with: {persist-credentials: false}
       - uses: actions/download-artifact@v5
-        with: {name: asset-chart}
+        with: {pattern: 'asset-{chart,sbom}', merge-multiple: true, path: target/dist}
+      - uses: mamba-org/setup-micromamba@v2
+        with: {init-shell: none}
+      - run: dev/tool cosign
       - name: Log in
         env:
           TOKEN: ${{ github.token }}
         run: |
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
           helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
-      - name: Publish the multi-architecture images
+      - name: Publish and sign the multi-architecture images
         run: |
           for image in "$REGISTRY"/kvfleet-{operator,node,backup}:"$VERSION"; do
             docker buildx imagetools create --tag "$image" "$image-amd64" "$image-arm64"
+            digest=$(docker buildx imagetools inspect "$image" --format '{{json .Manifest}}' | jq --raw-output .digest)
+            dev/release/sign "${image%:*}@$digest" target/dist
           done
-      - name: Publish the chart
-        run: helm push "kvfleet-$VERSION.tgz" "oci://$REGISTRY/charts"
+      - name: Publish and sign the chart
+        run: |
+          chart=$(dev/release/push-chart "target/dist/kvfleet-$VERSION.tgz" "$REGISTRY")
+          dev/release/sign "$chart" target/dist
+      - name: Verify as in docs/getting-started/install.md
+        run: |
+          cosign=$(dev/tool cosign)
+          signer=(--certificate-oidc-issuer https://token.actions.githubusercontent.com
+            --certificate-identity "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/.github/workflows/release.yml@refs/tags/v$VERSION")
+          "$cosign" verify "${signer[@]}" "$REGISTRY"/{charts/kvfleet,kvfleet-{operator,node,backup}}:"$VERSION"
+          "$cosign" verify-attestation "${signer[@]}" --type cyclonedx "$REGISTRY"/kvfleet-{operator,node,backup}:"$VERSION" > /dev/null
 
   release:
     needs: [chart, registry]
@@ -141,6 +173,8 @@ jobs:
 
               helm install kvfleet oci://$REGISTRY/charts/kvfleet --version $VERSION --namespace kvfleet-system --create-namespace --wait
               kubectl krew install --manifest-url=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases/download/$GITHUB_REF_NAME/kv.yaml
+
+          The images and the chart are [signed]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/docs/getting-started/install.md#verify-a-release).
           NOTES
           options=(--verify-tag --title "kvfleet $VERSION" --notes-file target/notes.md)
           if [[ $VERSION = *-* ]]; then options+=(--prerelease); fi

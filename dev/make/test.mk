@@ -17,13 +17,13 @@ test: ## run the script, unit, process, model, backup, client and command-line t
 	@dev/preflight rust python disk=10
 	@dev/steps python-packages+build-tests
 	@dev/in-memory dev/steps --keep-going test-libraries,test-processes,test-doc+test-cli,test-moves,test-scripts+test-backups,test-model,test-clients,test-redis-alone
-test-all: ## run the checks of CI with SIZE=full, and the interoperability, fuzz, browser, image, installation and e2e tests
+test-all: ## run the checks of CI with SIZE=full, and the interoperability, fuzz, browser, image, release, installation, newest-Kubernetes and e2e tests
 	@$(MAKE) SIZE=full all-suites
 all-suites:
 	@dev/preflight rust python verify interop fuzz faults api browser maven sidekiq cluster disk=25
 	@dev/steps cluster-downloads
 	@dev/steps --keep-going verify test test-redis-compared test-interop test-compat-clients test-compat-members fuzz test-simulation faults upgrade integration \
-	  test-cli-servers test-redis-libraries test-optimized
+	  test-cli-servers test-newest-kubernetes test-redis-libraries test-release test-optimized
 test-optimized test-upgrade-cluster test-nodes: export override OPTIMIZE = yes
 test-optimized:
 	@dev/steps images
@@ -83,6 +83,8 @@ test-access: programs
 	dev/pytest tests/access
 test-manifests:
 	@dev/cluster/api-server run dev/pytest tests/compat/tests/api
+test-newest-kubernetes: ## run integration and test-cli-api against the Kubernetes version in dev/cluster/kubernetes-newest/go.mod
+	@KVFLEET_KUBERNETES=newest dev/steps --keep-going integration test-cli-api
 
 SMOKE_TESTS := keys::tenant_serves_put_get_and_delete failover::killed_primary_loses_no_writes rollouts::members_restart_on_request \
 	guides::a_wrong_delete_is_undone_while_another_tenant_is_served \
@@ -136,10 +138,10 @@ test-cli: programs ## test kubectl kv against kvnode processes
 	dev/pytest cli/tests/local --ignore=$(INTEROP_CLI)
 test-cli-servers: programs ## test kubectl kv against an API server, its importers against other stores, and the console in Chromium
 	@dev/preflight python api browser
-	@dev/cluster/build kubectl kube-apiserver etcd
+	@dev/cluster/build helm kubectl kube-apiserver etcd
 	dev/pytest cli/tests/{api,stores,browser}
 test-cli-api: programs ## test kubectl kv against an API server
-	@dev/cluster/build kubectl kube-apiserver etcd
+	@dev/cluster/build helm kubectl kube-apiserver etcd
 	dev/pytest cli/tests/api
 test-cli-kind: programs ## test kubectl kv and its documented examples on kind
 	@$(CLUSTER_STEPS) cluster-up images load install probe s3
@@ -156,6 +158,10 @@ test-image: ## test the node image without Kubernetes, started as in docs/gettin
 
 test-push: ## test make push against a registry on loopback, and run the pulled images
 	@dev/images/test
+test-release: ## test the SBOMs and the packaged chart, and sign and verify with a local key and a registry on loopback
+	@dev/cluster/build helm
+	@dev/tool cosign docker-registry > /dev/null
+	@$(HELM) dev/pytest tests/release
 test-install: ## install the binaries from the packages and from a Git URL, both clients, and the plugin through krew, and use each
 	@dev/preflight rust python api disk=6
 	@dev/test-install

@@ -15,7 +15,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::{api::core::v1::LimitRangeItem, jiff::Timestamp};
 use kube::ResourceExt;
 use kvfleet_crds::{KvBackup, KvBackupStatus, KvCluster, conditions::Reason};
 
@@ -27,6 +27,7 @@ use self::{
 };
 use crate::{
     error::{Error, ErrorKind, chain},
+    kvbackup::{resources::limit_ranges, workload::is_hibernated},
     runtime::{
         caches::triggers::Queues,
         context::Context,
@@ -39,6 +40,8 @@ const SYNC_TIMEOUT: Duration = Duration::from_secs(10);
 const SYNC_RETRY: Duration = Duration::from_millis(250);
 /// Time for which a failure to apply the agent may resolve by itself, before the backup is reported as stopped.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(20);
+/// Interval between reads of the LimitRanges, which the operator does not watch.
+const LIMIT_RANGE_INTERVAL: Duration = Duration::from_secs(60);
 
 struct BackupReconciler {
     context: Arc<Context>,
@@ -52,6 +55,8 @@ struct ReconcileState {
     source: (Option<String>, Option<String>),
     progress: Progress,
     apply_failing_since: Option<Instant>,
+    limit_ranges: Vec<LimitRangeItem>,
+    limit_ranges_read: Option<Instant>,
 }
 
 /// Runs the controller until the future is dropped.
@@ -82,6 +87,10 @@ impl Reconciler for BackupReconciler {
         if context.caches.workloads(&namespace).is_none() && waited < SYNC_TIMEOUT {
             return Ok(Some(SYNC_RETRY));
         }
+        if state.limit_ranges_read.is_none_or(|time| time.elapsed() >= LIMIT_RANGE_INTERVAL) {
+            state.limit_ranges = limit_ranges(context, &namespace).await?;
+            state.limit_ranges_read = Some(Instant::now());
+        }
         let cluster = context.caches.cluster(&(namespace, backup.spec.cluster_ref.name.clone()));
         let mut status = status::baseline(backup, cluster.as_deref());
         let source = (status.repository.clone(), status.cluster_id.clone());
@@ -98,7 +107,7 @@ impl Reconciler for BackupReconciler {
         let mut observations = vec![status::update(&mut status, &activity, &state.progress, now)];
         if let Ok(validated) = &validated {
             let cluster = cluster.as_deref().filter(|_| matches!(activity, Activity::Running { .. }));
-            observations.push(Box::pin(drill::reconcile(context, validated, cluster, &mut status, now)).await);
+            observations.push(Box::pin(drill::reconcile(context, validated, cluster, &state.limit_ranges, &mut status, now)).await);
         }
         observations.extend(state.progress.health().filter(|_| matches!(activity, Activity::Running { .. })));
         status::set_conditions(&mut status, observations, backup.metadata.generation, now);
@@ -129,20 +138,24 @@ async fn run_agent(
             };
         }
     };
-    let agent = match agent::Agent::build(validated, cluster, &context.config) {
+    let agent = match agent::Agent::build(validated, cluster, &state.limit_ranges, &context.config) {
         Ok(agent) => agent,
         Err(error) => return Activity::failed(&error),
     };
     let failure = agent.apply(context).await.err();
     state.apply_failing_since = failure.as_ref().map(|_| state.apply_failing_since.unwrap_or_else(Instant::now));
     let has_lasted = state.apply_failing_since.is_some_and(|since| since.elapsed() >= APPLY_TIMEOUT);
+    let suspension = if backup.spec.suspend {
+        Some("the agent is stopped: set suspend to false to continue")
+    } else {
+        is_hibernated(cluster).then_some("the agent is stopped while the KvCluster is hibernated, and continues when it wakes")
+    };
     if let Some(error) = &failure
-        && (error.kind() == ErrorKind::Permanent || has_lasted || backup.spec.suspend)
+        && (error.kind() == ErrorKind::Permanent || has_lasted || suspension.is_some())
     {
         return Activity::failed(error);
     }
-    if backup.spec.suspend {
-        let message = "the agent is stopped: set suspend to false to continue";
+    if let Some(message) = suspension {
         return Activity::Stopped(Reason::SUSPENDED, message.to_owned());
     }
     if state.progress.is_poll_due(now) {

@@ -29,7 +29,11 @@ pub enum Command {
     /// Fail unless the CRDs are up to date, KvClusters and Tenants can be read, and a replica is active. Takes the flags of `run`.
     Check,
     /// Remove the finalizer `kvfleet.dev/tenant-data` from every Tenant and exit. Used when the operator is uninstalled.
-    LiftFinalizers,
+    LiftFinalizers {
+        /// The Indexed Job that runs this command, in the pod's namespace. It is completed afterwards, even if its pod has a sidecar.
+        #[arg(long, env = "KVFLEET_HOOK_JOB", hide = true)]
+        job: Option<String>,
+    },
     /// Print the steps that applying a KvCluster would cause. Uses your kubeconfig, and changes nothing.
     Plan {
         /// The manifest; `-` for standard input.

@@ -7,12 +7,14 @@ mod bucket;
 pub mod diagnose;
 #[cfg(test)]
 pub(crate) mod fixtures;
+mod inherit;
 pub mod job;
 pub mod mover;
 pub mod network_policy;
 pub mod outcome;
 pub mod pod;
 pub mod poll;
+pub mod resources;
 #[cfg(test)]
 mod tests;
 pub mod workload;

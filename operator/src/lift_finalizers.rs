@@ -1,22 +1,54 @@
 //! Removes the finalizer from all Tenants when the operator is uninstalled. Otherwise a Tenant with `deletionPolicy: Delete` could never be
 //! deleted.
 //!
-//! It runs under an account that has no other permissions, and leaves the tenants' data in place.
+//! It runs under an account that may otherwise change only its own Job, and leaves the tenants' data in place.
 
+use std::time::{Duration, Instant};
+
+use k8s_openapi::api::batch::v1::Job;
 use kube::{
     Api, Client,
-    api::{ListParams, PartialObjectMeta},
+    api::{ListParams, PartialObjectMeta, Patch, PatchParams},
 };
 use kvfleet_crds::Tenant;
+use serde_json::json;
 
 use crate::{
-    error::{Error, ErrorKind},
+    error::{Error, ErrorKind, chain},
     runtime::caches::scope::Scope,
     tenant::cleanup::finalizer,
 };
 
 /// Keeps each response small regardless of the number of Tenants.
 const PAGE_SIZE: u32 = 500;
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Like [`run`], but waits for the API server, which a pod with an injected proxy reaches only after that has started.
+pub async fn run_with_retries(client: &Client, watch_namespaces: &[String]) -> Result<usize, Error> {
+    let start = Instant::now();
+    loop {
+        match run(client, watch_namespaces).await {
+            Err(error) if error.kind() == ErrorKind::Transient && start.elapsed() < RETRY_TIMEOUT => {
+                tracing::warn!(error = %chain(&error), "retrying");
+            }
+            result => return result,
+        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+}
+
+/// Scales an Indexed Job to zero completions. Kubernetes then deletes its pod with any sidecar, and marks the Job as complete.
+pub async fn complete_job(client: &Client, name: &str) {
+    let patch = Patch::Merge(json!({ "spec": { "completions": 0, "parallelism": 0 } }));
+    // The work is done, and a Job without a sidecar completes by itself.
+    if let Err(error) = Api::<Job>::default_namespaced(client.clone())
+        .patch(name, &PatchParams::default(), &patch)
+        .await
+    {
+        tracing::warn!(name, error = %chain(&error), "cannot complete the Job: a sidecar would keep it running");
+    }
+}
 
 /// Removes the finalizer from every Tenant in these namespaces, or in all if the list is empty. Returns the number of Tenants that had it.
 pub async fn run(client: &Client, watch_namespaces: &[String]) -> Result<usize, Error> {

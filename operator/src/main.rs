@@ -60,13 +60,16 @@ async fn main() -> anyhow::Result<()> {
         }
         Command::CheckDefinitions => check::crds(&kubernetes.try_into()?, check::TIMEOUT).await?,
         Command::Check => check::installation(&kubernetes.try_into()?, &Config::new(common, arguments)?, check::TIMEOUT).await?,
-        Command::LiftFinalizers => {
+        Command::LiftFinalizers { job } => {
             let client = api_client::for_command(kubernetes)?;
             let lifted = tokio::select! {
-                lifted = lift_finalizers::run(&client, &common.watch_namespaces) => lifted?,
+                lifted = lift_finalizers::run_with_retries(&client, &common.watch_namespaces) => lifted?,
                 () = shutdown => anyhow::bail!("stopped before all Tenants were processed"),
             };
             tracing::info!(lifted, "removed the finalizer from all Tenants; their data is kept");
+            if let Some(job) = job {
+                lift_finalizers::complete_job(&client, &job).await;
+            }
         }
     }
     Ok(())

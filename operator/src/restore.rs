@@ -18,7 +18,7 @@ use kvfleet_crds::KvRestore;
 use tokio::sync::Mutex;
 
 use self::{
-    apply::apply,
+    apply::{apply, stop_recorded_job},
     observe::{ProgressPoller, observe},
     plan::{Step, plan},
     status::{Outcome, report},
@@ -59,10 +59,14 @@ impl Reconciler for RestoreReconciler {
     type State = ProgressPoller;
 
     async fn reconcile(&self, restore: &Arc<KvRestore>, state: &mut ObjectState<ProgressPoller>) -> Result<Option<Duration>, Error> {
+        let context = &*self.context;
+        let Some(workloads) = context.caches.workloads(restore.metadata.namespace.as_deref().unwrap_or_default()) else {
+            return Ok(Some(CACHE_SYNC_RETRY));
+        };
+        Box::pin(stop_recorded_job(context, workloads, restore)).await?;
         if restore.is_completed() || restore.metadata.deletion_timestamp.is_some() {
             return Ok(None);
         }
-        let context = &*self.context;
         let Some(observed) = Box::pin(observe(context, restore)).await? else {
             return Ok(Some(CACHE_SYNC_RETRY));
         };

@@ -192,6 +192,32 @@ fn operator_pod(objects: &[DynamicObject]) -> &Value {
 }
 
 #[test]
+fn every_pod_has_the_platform_settings_and_a_network_policy() -> Result<()> {
+    let objects = render(&[ALL_VALUES, "--set=runtimeClassName=sandbox,schedulerName=packer"])?;
+    let pods = objects.iter().filter_map(|object| match kind(object) {
+        "Pod" => Some(json!(object)),
+        _ => object.data.pointer("/spec/template").cloned(),
+    });
+    assert_eq!(pods.clone().count(), 3);
+    for pod in pods {
+        let (metadata, spec) = (&pod["metadata"], &pod["spec"]);
+        assert!(
+            metadata["labels"]["tier"] == "control" && metadata["annotations"]["note"] == "pod",
+            "{metadata}"
+        );
+        assert!(spec["runtimeClassName"] == "sandbox" && spec["schedulerName"] == "packer", "{spec}");
+        let application = metadata["labels"]["app.kubernetes.io/name"].to_string();
+        assert!(
+            objects
+                .iter()
+                .any(|object| object.data["spec"]["podSelector"].to_string().contains(&application)),
+            "{application}"
+        );
+    }
+    Ok(())
+}
+
+#[test]
 fn numbers_and_booleans_are_rendered_as_strings() -> Result<()> {
     let set = "--set=image.tag=20261225,podLabels.build=20261225,podAnnotations.scrape=true,extraEnv[0].name=N,extraEnv[0].value=0";
     let file = tempfile::NamedTempFile::new()?;

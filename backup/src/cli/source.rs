@@ -1,15 +1,21 @@
 //! The flags of the commands that read records from a backup.
 
-use std::path::PathBuf;
+use std::{
+    path::PathBuf,
+    time::{Duration, Instant},
+};
 
+use super::values;
 use crate::{
     catalog::Scope,
-    error::Result,
+    error::{Reason, Result},
     findings::Findings,
     merge::{Source, TempSpace},
     recovery::{Backup, Selection},
     repository::{Access, Repository, RepositoryOptions, keys::Identities},
 };
+
+const STARTUP_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 #[derive(clap::Args)]
 #[command(next_help_heading = "Source")]
@@ -22,6 +28,10 @@ pub(super) struct SourceArguments {
     /// The directory for the changes since the full copies, which are stored unencrypted. Default: TMPDIR, or /tmp
     #[arg(long, value_name = "DIR")]
     temp_dir: Option<PathBuf>,
+    // The operator sets this as a variable, which an image of an earlier release ignores.
+    /// Wait this long for a repository that is unreachable at startup, as it is until the proxy of a service mesh has started
+    #[arg(long, env = "KVBACKUP_STARTUP_WAIT", value_parser = values::period, hide = true)]
+    startup_wait: Option<Duration>,
     #[command(flatten)]
     repository: RepositoryOptions,
 }
@@ -32,6 +42,19 @@ impl SourceArguments {
     }
 
     pub(super) async fn open(&self, scope: Scope, findings: Findings) -> Result<Backup> {
+        let start = Instant::now();
+        loop {
+            match self.open_once(&scope, findings.clone()).await {
+                Err(error) if error.reason == Reason::RepositoryUnreachable && Some(start.elapsed()) < self.startup_wait => {
+                    tracing::warn!("waiting for the repository: {error}");
+                }
+                result => return result,
+            }
+            tokio::time::sleep(STARTUP_RETRY_DELAY).await;
+        }
+    }
+
+    async fn open_once(&self, scope: &Scope, findings: Findings) -> Result<Backup> {
         let identities = Identities::read(&self.identity)?;
         let repository = Repository::open(&self.repository, Access::Existing)?;
         Box::pin(Backup::open(
@@ -41,7 +64,7 @@ impl SourceArguments {
                 findings,
             },
             &self.selection,
-            &scope,
+            scope,
         ))
         .await
     }

@@ -11,7 +11,7 @@ use crate::{
     rules,
 };
 
-/// Settings of the pods that run `kvbackup`. Their security contexts and pull secrets are those of the cluster's members.
+/// Settings of the pods that run `kvbackup`. They override what the pods inherit from the cluster's members.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PodSettings {
@@ -25,25 +25,29 @@ pub struct PodSettings {
     )))]
     pub image: Option<String>,
 
-    /// An existing ServiceAccount, for `workloadIdentity`. Its Kubernetes API token is never mounted. Default: the namespace's default.
+    /// An existing ServiceAccount, for `workloadIdentity`. Its Kubernetes API token is never mounted.
+    ///
+    /// Default: that of the members. With `workloadIdentity` or `image`, it is the namespace's default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253), extend("x-kubernetes-validations" = rules::object_name("pod.serviceAccountName", "ServiceAccount")))]
     pub service_account_name: Option<String>,
 
-    /// CPU and memory of kvbackup. Default: requests of 20m and 64Mi, and no limit.
+    /// CPU and memory of kvbackup. Default: requests of 20m and 64Mi, and limits if the members have them, within any LimitRange.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     #[schemars(extend("x-kubernetes-validations" = resource_rules()))]
     pub resources: Resources,
 
-    /// Labels that a node must have, in addition to `kubernetes.io/os: linux`. Default: none.
+    /// Labels that a node must have, in addition to `kubernetes.io/os: linux`.
+    ///
+    /// Default: the members' node selector and node affinity, except with `repository.volume`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub node_selector: BTreeMap<String, String>,
 
-    /// Taints that the pods tolerate, as in a Pod. Default: none.
+    /// Taints that the pods tolerate, in addition to the members' tolerations. Default: none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tolerations: Vec<Toleration>,
 
-    /// Labels added to the pods. Default: none.
+    /// Labels added to the cluster's `podLabels`. Default: none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 32, "x-kubernetes-validations" = rules::rule(
         "self.all(key, !key.startsWith('kvfleet.dev/') && !key.startsWith('app.kubernetes.io/'))",
@@ -51,7 +55,7 @@ pub struct PodSettings {
     )))]
     pub labels: BTreeMap<String, String>,
 
-    /// Annotations added to the pods. Default: none.
+    /// Annotations added to the cluster's `podAnnotations`. Default: none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 32, "x-kubernetes-validations" = rules::rule(
         "self.all(key, !key.startsWith('kvfleet.dev/'))",

@@ -93,7 +93,7 @@ pub struct DrillProgress {
     #[serde(skip_serializing_if = "crate::is_default")]
     pub finished: u32,
 
-    /// The time at which the first drill became due. Absent once a drill has passed.
+    /// The earliest time of the first drill of a new or resumed backup. Absent once that drill has passed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub first_due: Option<Time>,
 

@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::{
     apps::v1::{Deployment, DeploymentSpec, DeploymentStrategy},
-    core::v1::Pod,
+    core::v1::{LimitRangeItem, Pod},
 };
 use kube::{Api, ResourceExt, api::DeleteParams};
 use kvfleet_crds::{
@@ -18,7 +18,7 @@ use crate::{
     hash,
     kvbackup::{
         diagnose, network_policy, outcome, pod, poll,
-        workload::{Component, Workload, is_selected},
+        workload::{Component, Workload, is_hibernated, is_selected},
     },
     runtime::{apply::apply, caches::workloads::WorkloadCaches, context::Context, key::key},
 };
@@ -29,10 +29,16 @@ pub struct Agent<'a> {
 }
 
 impl<'a> Agent<'a> {
-    pub fn build(validated: &Validated<'a>, cluster: &'a KvCluster, config: &'a Config) -> Result<Self, Error> {
+    pub fn build(
+        validated: &Validated<'a>,
+        cluster: &'a KvCluster,
+        limit_ranges: &'a [LimitRangeItem],
+        config: &'a Config,
+    ) -> Result<Self, Error> {
         let spec = &validated.backup.spec;
         let workload = Workload {
             certificate_secret: Some(ClusterNames::new(cluster.name_any()).backup_tls_secret()),
+            limit_ranges,
             ..validated.workload(Component::Backup, cluster, config)
         };
         let mut flags = vec![
@@ -49,7 +55,7 @@ impl<'a> Agent<'a> {
         let deployment = Deployment {
             metadata: workload.metadata(deployment_name(validated.backup)),
             spec: Some(DeploymentSpec {
-                replicas: Some(i32::from(!spec.suspend)),
+                replicas: Some(i32::from(!spec.suspend && !is_hibernated(cluster))),
                 revision_history_limit: Some(1),
                 selector: matching(workload.selector()),
                 // A volume may be attachable to only one node.
@@ -82,8 +88,7 @@ impl<'a> Agent<'a> {
         };
         match poll::status(pod).await {
             Ok(status) => {
-                let containers = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
-                let restarts = containers.map(|container| container.restart_count).max();
+                let restarts = outcome::container(pod).map(|container| container.restart_count);
                 Ok(Response {
                     process: (pod.uid(), restarts),
                     status,
@@ -169,7 +174,12 @@ mod tests {
             backup
                 .annotations_mut()
                 .insert(ANNOTATION_FULL_REQUESTED.to_owned(), request.to_owned());
-            serde_yaml::to_string(&Agent::build(&validate(&backup).unwrap(), &cluster, &config).unwrap().deployment).unwrap()
+            serde_yaml::to_string(
+                &Agent::build(&validate(&backup).unwrap(), &cluster, &[], &config)
+                    .unwrap()
+                    .deployment,
+            )
+            .unwrap()
         });
         assert!(first != second && first.contains("--full-request="));
     }
@@ -180,7 +190,7 @@ mod tests {
             "{BUCKET}, encryption: {{recipients: [\"age1x\\r\\n\"], identitySecret: key}}"
         ));
         let (cluster, config) = (cluster(""), config());
-        let agent = Agent::build(&validate(&backup).unwrap(), &cluster, &config).unwrap();
+        let agent = Agent::build(&validate(&backup).unwrap(), &cluster, &[], &config).unwrap();
         let text = serde_yaml::to_string(&agent.deployment).unwrap();
         assert!(!text.contains("identity"));
         insta::assert_snapshot!(text);

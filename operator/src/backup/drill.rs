@@ -6,7 +6,7 @@
 mod job;
 mod schedule;
 
-use k8s_openapi::{api::batch::v1::Job, jiff::Timestamp};
+use k8s_openapi::{api::core::v1::LimitRangeItem, jiff::Timestamp};
 use kube::ResourceExt;
 use kvfleet_crds::{KvBackupStatus, KvCluster, conditions::Observation, names::ANNOTATION_DRILL_REQUESTED};
 
@@ -18,8 +18,7 @@ use crate::{
     kvbackup::{
         self, diagnose, network_policy,
         outcome::{last_pod, outcome},
-        pod::spec_hash,
-        workload::{Component, is_selected},
+        workload::{Component, Workload, is_hibernated, is_selected},
     },
     runtime::context::Context,
 };
@@ -29,12 +28,16 @@ pub async fn reconcile(
     context: &Context,
     validated: &Validated<'_>,
     cluster: Option<&KvCluster>,
+    limit_ranges: &[LimitRangeItem],
     status: &mut KvBackupStatus,
     now: Timestamp,
 ) -> Observation {
     let schedule = Schedule::of(validated);
+    if cluster.is_some() {
+        schedule.note_resumption(status, now);
+    }
     schedule.note_first_due(status, now);
-    let blocker = step(context, validated, cluster, status, now).await;
+    let blocker = step(context, validated, cluster, limit_ranges, status, now).await;
     let blocker = blocker.unwrap_or_else(|error| Some(chain(&error)));
     schedule.condition(status, blocker.as_deref(), now)
 }
@@ -44,6 +47,7 @@ async fn step(
     context: &Context,
     validated: &Validated<'_>,
     cluster: Option<&KvCluster>,
+    limit_ranges: &[LimitRangeItem],
     status: &mut KvBackupStatus,
     now: Timestamp,
 ) -> Result<Option<String>, Error> {
@@ -56,8 +60,11 @@ async fn step(
     let mut jobs = caches.jobs.of_cluster(&cluster_key);
     jobs.retain(|job| is_selected(&**job, &selector));
     let [last, next] = [0, 1].map(|offset| job_name(validated, status, status.drills.finished.saturating_add(offset)));
-    // The last Job is kept for its log.
-    for job in jobs.iter().filter(|job| ![&last, &next].contains(&&job.name_any())) {
+    // The result of the last Job is stored. It is kept for its log, unless a sidecar keeps it running.
+    for job in jobs
+        .iter()
+        .filter(|job| job.name_any() != next && (job.name_any() != last || kvbackup::job::end(job).is_none()))
+    {
         kvbackup::job::delete(context, job).await?;
     }
     let pods = caches.pods.of_cluster(&cluster_key);
@@ -74,26 +81,30 @@ async fn step(
         );
         return Ok(None);
     }
+    if let Some(job) = running
+        && context.caches.cluster(&cluster_key).is_some_and(|cluster| is_hibernated(&cluster))
+    {
+        return kvbackup::job::delete(context, job).await.map(|()| None);
+    }
     let request = backup.annotations().get(ANNOTATION_DRILL_REQUESTED);
     let schedule = Schedule::of(validated);
     let Some(cluster) = cluster.filter(|_| running.is_some() || schedule.is_due(status, request, now)) else {
         return Ok(None);
     };
-    let workload = job::workload(validated, cluster, &context.config);
+    let workload = Workload {
+        limit_ranges,
+        ..job::workload(validated, cluster, &context.config)
+    };
     let node = kvbackup::job::agent_node(&caches.pods.in_namespace(&cluster_key.0), workload.repository);
     let is_misplaced = running.is_some_and(|job| kvbackup::job::is_misplaced(job, last_pod(job, &pods), node.as_deref()));
     let desired = job::build(&workload, next, request, schedule.timeout(), node)?;
     network_policy::apply(context, &workload).await?;
     match running {
-        Some(job) if is_misplaced || is_outdated(job, &desired) => kvbackup::job::delete(context, job).await.map(|()| None),
+        // An edit may fix a drill that cannot start, so the drill starts again.
+        Some(job) if is_misplaced || kvbackup::job::is_outdated(job, &desired) => kvbackup::job::delete(context, job).await.map(|()| None),
         Some(job) => Ok(diagnose::job(context, job, last_pod(job, &pods)).await),
         None => kvbackup::job::create(context, &desired).await.map(|()| None),
     }
-}
-
-/// An edit may fix a drill that cannot start, so the drill starts again.
-fn is_outdated(job: &Job, desired: &Job) -> bool {
-    spec_hash(&job.metadata) != spec_hash(&desired.metadata)
 }
 
 /// The hash separates the Jobs of an earlier KvBackup, repository or cluster, whose numbers start again.

@@ -82,9 +82,11 @@ const GAUGES: [Gauge; 8] = [
         "1 if a task of the agent keeps failing: see the Healthy condition.",
         |backup, _| Some(f64::from(has_reason(backup, Reason::TASK_FAILING))),
     ),
-    ("kvfleet_backup_suspended", "1 if spec.suspend is true.", |backup, _| {
-        Some(f64::from(backup.spec.suspend))
-    }),
+    (
+        "kvfleet_backup_suspended",
+        "1 if spec.suspend is true, or the cluster is hibernated.",
+        |backup, _| Some(f64::from(backup.spec.suspend || has_reason(backup, Reason::SUSPENDED))),
+    ),
 ];
 
 #[derive(Debug)]

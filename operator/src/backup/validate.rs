@@ -69,6 +69,7 @@ impl<'a> Validated<'a> {
             settings: Cow::Borrowed(&self.backup.spec.pod),
             certificate_secret: None,
             identity_secret: None,
+            limit_ranges: &[],
             config,
         }
     }

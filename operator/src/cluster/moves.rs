@@ -21,7 +21,7 @@ use kube::{ResourceExt, runtime::events::EventType};
 use kvfleet_api::moves::MoverStatus;
 use kvfleet_crds::{
     KvCluster, KvClusterSpec, KvClusterStatus,
-    cluster::MoveStatus,
+    cluster::{MovePhase, MoveStatus},
     conditions::{ConditionType, Reason, find},
 };
 
@@ -47,7 +47,7 @@ const BLOCKED_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// The Job that copies tenants. It is a trait because [`crate::kvbackup`], which implements it, imports this controller's builders.
 pub trait MoveJob: Sync {
-    /// Keeps the Job running. Returns its status, or the reason why there is none.
+    /// Keeps the Job running, unless the cluster is hibernated. Returns its status, or the reason why there is none.
     fn run<'a>(&self, context: &'a Context, cluster: &'a KvCluster) -> BoxFuture<'a, Result<MoverStatus, Error>>;
     /// Deletes the Job and its NetworkPolicy.
     fn remove<'a>(&self, context: &'a Context, cluster: &'a KvCluster) -> BoxFuture<'a, Result<(), Error>>;
@@ -90,7 +90,7 @@ impl Moves {
         self.is_unsettled.then_some(POLL_INTERVAL)
     }
 
-    /// Polls the shards if that is due. Deletes what status is about to forget: the Job after the last move, and an empty shard.
+    /// Polls the shards if that is due. Deletes what status is about to forget: the Job after the last copy, and an empty shard.
     pub async fn prepare(
         &mut self,
         context: &Context,
@@ -142,8 +142,10 @@ impl Moves {
         let blocker = hold.or(reports.first_missing()).filter(|_| has_surplus);
         self.problem = blocker.map(|Blocker { reason, message }| format!("no shard can be removed: {reason}: {message}"));
         let [was_active, is_active] = [recorded, &plan.listed].map(|moves| moves.iter().any(MoveStatus::is_active));
-        if was_active
-            && !is_active
+        let needs_copy = |entry: &MoveStatus| entry.is_active() && entry.phase != MovePhase::Finishing;
+        let [was_copying, is_copying] = [recorded, &plan.listed].map(|moves| moves.iter().any(needs_copy));
+        // An earlier release kept the Job while moves were finishing.
+        if ((was_copying && !is_copying) || (was_active && !is_active))
             && let Err(error) = job.remove(context, cluster).await
         {
             // The entries stay, so that the deletion is repeated.
@@ -156,7 +158,7 @@ impl Moves {
         Some(Poll {
             removed: self.remove_if_due(context, shards.last()?, &plan.empty).await,
             // The Job's certificate follows status, so it exists from the second poll on.
-            needs_job: was_active && is_active,
+            needs_job: was_active && is_copying,
             started,
             plan,
         })

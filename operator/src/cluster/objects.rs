@@ -9,7 +9,7 @@ pub mod metadata;
 pub mod network_policy;
 mod otlp;
 pub mod placement;
-mod pod;
+pub mod pod;
 pub mod pod_monitor;
 pub mod security;
 mod service_account;

@@ -35,6 +35,7 @@ pub fn workload<'a>(component: Component, backup: &'a KvBackup, cluster: &'a KvC
         settings: Cow::Borrowed(&backup.spec.pod),
         certificate_secret: Some("prod-transfer-tls".to_owned()),
         identity_secret: backup.spec.encryption.as_ref().and_then(|keys| keys.identity_secret.as_deref()),
+        limit_ranges: &[],
         config,
     }
 }

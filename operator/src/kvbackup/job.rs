@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use k8s_openapi::api::{
     batch::v1::{
-        Job, JobSpec, PodFailurePolicy, PodFailurePolicyOnExitCodesRequirement, PodFailurePolicyOnPodConditionsPattern,
+        Job, JobCondition, JobSpec, PodFailurePolicy, PodFailurePolicyOnExitCodesRequirement, PodFailurePolicyOnPodConditionsPattern,
         PodFailurePolicyRule,
     },
     core::v1::{NodeSelectorRequirement, NodeSelectorTerm, Pod, PodSpec, PodTemplateSpec},
@@ -16,10 +16,13 @@ use kube::{
 use kvfleet_api::backup::EXIT_REFUSED;
 use kvfleet_crds::{
     backup::Repository,
-    names::{BACKUP_APPLICATION, LABEL_COMPONENT, MANAGER},
+    names::{ANNOTATION_SPEC_HASH, BACKUP_APPLICATION, LABEL_COMPONENT, MANAGER},
 };
 
-use super::workload::{Component, Workload};
+use super::{
+    pod::spec_hash,
+    workload::{Component, Workload},
+};
 use crate::{
     error::{Error, was_written},
     runtime::context::Context,
@@ -29,6 +32,8 @@ use crate::{
 pub const EXIT_USAGE: i32 = 2;
 /// The annotation of a Job with the node that it must run on. The cache omits the spec of a Job.
 const ANNOTATION_NODE: &str = "kvfleet.dev/node";
+/// Time for kvbackup to drop its staged records. It also bounds the life of a sidecar that ignores SIGTERM.
+const GRACE_SECONDS: i64 = 15;
 
 #[derive(Clone, Debug, Default)]
 pub struct JobOptions {
@@ -43,7 +48,13 @@ pub struct JobOptions {
 pub fn build(workload: &Workload, name: String, mut template: PodTemplateSpec, options: JobOptions) -> Job {
     let pod = template.spec.get_or_insert_default();
     pod.restart_policy = Some("Never".to_owned());
+    pod.termination_grace_period_seconds = Some(GRACE_SECONDS);
     let mut metadata = workload.metadata(name);
+    let hash = template.metadata.as_ref().and_then(spec_hash).unwrap_or_default();
+    metadata
+        .annotations
+        .get_or_insert_default()
+        .insert(ANNOTATION_SPEC_HASH.to_owned(), hash.to_owned());
     if let Some(node) = options.node {
         metadata
             .annotations
@@ -108,6 +119,17 @@ pub fn agent_node(pods: &[Arc<Pod>], repository: &Repository) -> Option<String> 
 /// Whether the Job must be replaced, because its newest pod has not started and the agent's `node` has changed.
 pub fn is_misplaced(job: &Job, last_pod: Option<&Pod>, node: Option<&str>) -> bool {
     last_pod.is_some_and(is_starting) && job.annotations().get(ANNOTATION_NODE).map(String::as_str) != node
+}
+
+/// Whether the Job has another pod template than `desired`.
+pub fn is_outdated(job: &Job, desired: &Job) -> bool {
+    spec_hash(&job.metadata) != spec_hash(&desired.metadata)
+}
+
+/// Returns the condition with which the Job has ended. A Job whose pod has an ordinary sidecar never ends.
+pub fn end(job: &Job) -> Option<&JobCondition> {
+    let mut conditions = job.status.as_ref()?.conditions.iter().flatten();
+    conditions.find(|condition| condition.status == "True" && matches!(condition.type_.as_str(), "Complete" | "Failed"))
 }
 
 pub fn is_starting(pod: &Pod) -> bool {

@@ -1,6 +1,6 @@
 //! The Job of a cluster that runs `kvbackup move --pending`. It takes its work from the shards, so one Job serves all moves.
 
-use std::{borrow::Cow, collections::BTreeMap};
+use std::borrow::Cow;
 
 use futures::{
     FutureExt,
@@ -8,7 +8,6 @@ use futures::{
 };
 use k8s_openapi::{
     api::{batch::v1::Job, networking::v1::NetworkPolicy},
-    apimachinery::pkg::api::resource::Quantity,
     jiff::{SignedDuration, Timestamp},
 };
 use kube::{Api, ResourceExt};
@@ -16,23 +15,21 @@ use kvfleet_api::moves::MoverStatus;
 use kvfleet_crds::{
     KvCluster,
     backup::{PodSettings, Repository},
-    cluster::Resources,
-    names::{ANNOTATION_SPEC_HASH, ClusterNames},
+    names::ClusterNames,
 };
-use serde_json::json;
 
 use super::{
     diagnose,
     job::{self, JobOptions},
-    network_policy, outcome, pod, poll,
-    workload::{Component, Workload, is_selected},
+    network_policy, outcome, pod, poll, resources,
+    workload::{Component, Workload, is_hibernated, is_selected},
 };
 use crate::{
     cluster::moves::{BackupView, MoveJob},
     config::Config,
     error::Error,
     runtime::{
-        apply::{adoption::controller, controller_of, delete_owned, quantity::amount},
+        apply::{adoption::controller, controller_of, delete_owned},
         context::Context,
         key::key,
     },
@@ -40,8 +37,8 @@ use crate::{
 
 /// Time that a new Job has to respond. A failed Job is replaced at this age, because the Job controller's own backoff grows to minutes.
 const START_TIME: SignedDuration = SignedDuration::from_secs(30);
-/// The mover streams its copies, so its needs do not grow with the members' size.
-const MAX_RESOURCES: [(&str, &str); 3] = [("cpu", "500m"), ("memory", "512Mi"), ("ephemeral-storage", "1Gi")];
+/// Time for a pod that shows no problem to start, for example while its image is pulled.
+const START_DEADLINE: SignedDuration = SignedDuration::from_mins(10);
 
 static NO_REPOSITORY: Repository = Repository {
     s3: None,
@@ -97,7 +94,7 @@ async fn poll_agent(context: &Context, cluster: &KvCluster, name: String) -> Bac
     BackupView { name, report }
 }
 
-/// The pod runs where members may run, and reaches only them and DNS.
+/// The pod reaches only the members and DNS.
 fn workload<'a>(cluster: &'a KvCluster, config: &'a Config) -> Result<Workload<'a>, Error> {
     let spec = &cluster.spec;
     Ok(Workload {
@@ -106,30 +103,14 @@ fn workload<'a>(cluster: &'a KvCluster, config: &'a Config) -> Result<Workload<'
         cluster,
         repository: &NO_REPOSITORY,
         settings: Cow::Owned(PodSettings {
-            service_account_name: spec.service_account_name.clone(),
-            node_selector: spec.node_selector.clone(),
-            tolerations: spec.tolerations.clone(),
-            resources: Resources {
-                requests: capped(&spec.resources.requests),
-                limits: capped(&spec.resources.limits),
-            },
             egress: spec.network_policy.enabled.then(Vec::new),
             ..PodSettings::default()
         }),
         certificate_secret: Some(ClusterNames::new(cluster.name_any()).transfer_tls_secret()),
         identity_secret: None,
+        limit_ranges: &[],
         config,
     })
-}
-
-/// Keeps the requests or limits that the members have, because a ResourceQuota or a LimitRange may require them of every pod.
-fn capped(amounts: &BTreeMap<String, Quantity>) -> BTreeMap<String, Quantity> {
-    let entries = MAX_RESOURCES.into_iter().filter_map(|(name, max)| {
-        let own = amounts.get(name)?.0.as_str();
-        let lower = if amount(&json!(own)) < amount(&json!(max)) { own } else { max };
-        Some((name.to_owned(), Quantity(lower.to_owned())))
-    });
-    entries.collect()
 }
 
 fn build(workload: &Workload) -> Result<Job, Error> {
@@ -139,14 +120,22 @@ fn build(workload: &Workload) -> Result<Job, Error> {
         ));
     }
     let template = pod::template(workload, vec!["--pending".to_owned()])?;
-    let hash = template.metadata.as_ref().and_then(pod::spec_hash).unwrap_or_default().to_owned();
-    let mut job = job::build(workload, workload.cluster_names().move_job(), template, JobOptions::default());
-    job.annotations_mut().insert(ANNOTATION_SPEC_HASH.to_owned(), hash);
-    Ok(job)
+    Ok(job::build(
+        workload,
+        workload.cluster_names().move_job(),
+        template,
+        JobOptions::default(),
+    ))
 }
 
 async fn run(context: &Context, cluster: &KvCluster) -> Result<MoverStatus, Error> {
-    let workload = workload(cluster, &context.config)?;
+    if is_hibernated(cluster) {
+        return Mover.remove(context, cluster).await.map(|()| MoverStatus::default());
+    }
+    let workload = Workload {
+        limit_ranges: &resources::limit_ranges(context, &key(cluster).0).await?,
+        ..workload(cluster, &context.config)?
+    };
     let desired = build(&workload)?;
     let (namespace, name) = key(&desired);
     Box::pin(network_policy::apply(context, &workload)).await?;
@@ -166,11 +155,11 @@ async fn run(context: &Context, cluster: &KvCluster) -> Result<MoverStatus, Erro
             name,
         });
     }
-    let is_new = live
+    let age = live
         .creation_timestamp()
-        .is_some_and(|time| Timestamp::now().duration_since(time.0) < START_TIME);
-    let is_current = controller(&live.metadata).is_some_and(|owner| owner.uid == workload.owner.uid)
-        && pod::spec_hash(&live.metadata) == pod::spec_hash(&desired.metadata);
+        .map_or(SignedDuration::MAX, |time| Timestamp::now().duration_since(time.0));
+    let is_new = age < START_TIME;
+    let is_current = controller(&live.metadata).is_some_and(|owner| owner.uid == workload.owner.uid) && !job::is_outdated(&live, &desired);
     let has_ended = outcome::outcome(&live, &pods).is_some();
     if !is_current || (has_ended && !is_new) {
         return job::delete(context, &live).await.map(|()| MoverStatus::default());
@@ -195,6 +184,9 @@ async fn run(context: &Context, cluster: &KvCluster) -> Result<MoverStatus, Erro
         Err(_) if is_new => Ok(MoverStatus::default()),
         Err(error) => {
             let cause = Box::pin(diagnose::job(context, &live, last_pod)).await;
+            if cause.is_none() && last_pod.is_some_and(job::is_starting) && age < START_DEADLINE {
+                return Ok(MoverStatus::default());
+            }
             Err(Error::Pending(cause.unwrap_or_else(|| format!("Job {name}: {error}"))))
         }
     }
@@ -202,6 +194,8 @@ async fn run(context: &Context, cluster: &KvCluster) -> Result<MoverStatus, Erro
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
     use crate::{cluster::fixtures::config, kvbackup::fixtures::cluster};
 

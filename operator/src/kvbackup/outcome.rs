@@ -1,11 +1,11 @@
-//! Reads the result of a finished Job from its conditions and from the termination message of its last pod.
+//! Reads the result of a Job from the exit and the termination message of `kvbackup` in its last pod, or else from its conditions.
 
 use std::sync::Arc;
 
 use k8s_openapi::{
     api::{
         batch::v1::Job,
-        core::v1::{ContainerStateTerminated, Pod},
+        core::v1::{ContainerStateTerminated, ContainerStatus, Pod},
     },
     apimachinery::pkg::apis::meta::v1::Time,
 };
@@ -13,7 +13,7 @@ use kube::ResourceExt;
 use kvfleet_api::backup::{Failure, FailureReason, RestoreStatus};
 use kvfleet_crds::names::BACKUP_APPLICATION;
 
-use super::job::EXIT_USAGE;
+use super::job::{self, EXIT_USAGE};
 use crate::runtime::apply::adoption::controller;
 
 /// Maximum length of text from a pod in a condition.
@@ -37,12 +37,17 @@ pub fn last_pod<'a>(job: &Job, pods: &'a [Arc<Pod>]) -> Option<&'a Pod> {
     own.max_by_key(|pod| pod.creation_timestamp()).map(Arc::as_ref)
 }
 
-/// Returns the result, or `None` while the Job runs. `pods` may include those of other Jobs.
+/// Returns the result, or `None` while kvbackup runs or the Job may retry it. `pods` may include those of other Jobs.
+///
+/// If the Job has no [`job::end`], the caller must store the result, and then delete the Job.
 pub fn outcome(job: &Job, pods: &[Arc<Pod>]) -> Option<JobOutcome> {
-    let mut conditions = job.status.as_ref()?.conditions.iter().flatten();
-    let end = conditions.find(|condition| condition.status == "True" && matches!(condition.type_.as_str(), "Complete" | "Failed"))?;
     let pod = last_pod(job, pods);
-    let exit = pod.and_then(termination);
+    let Some(end) = job::end(job) else {
+        return pod.filter(|pod| is_held_by_sidecar(pod)).and_then(of_exit);
+    };
+    if let Some(outcome) = pod.and_then(of_exit) {
+        return Some(outcome);
+    }
     // The pod cache may lag behind the Job cache. After a deadline, the pod is deleted and may never end.
     let has_ended = |pod: &Pod| {
         matches!(
@@ -50,23 +55,33 @@ pub fn outcome(job: &Job, pods: &[Arc<Pod>]) -> Option<JobOutcome> {
             Some("Succeeded" | "Failed")
         )
     };
-    if exit.is_none() && pod.is_some_and(|pod| !has_ended(pod)) && end.reason.as_deref() != Some("DeadlineExceeded") {
+    if pod.is_some_and(|pod| !has_ended(pod)) && end.reason.as_deref() != Some("DeadlineExceeded") {
         return None;
     }
-    let report = pod.and_then(report);
-    let reported = report.as_ref().and_then(|report| report.failures.first()).cloned();
-    let unreported = || match exit.filter(|exit| exit.exit_code != 0) {
-        Some(exit) => exit_failure(exit),
-        None => failure(
-            FailureReason::Internal,
-            format!("the Job failed: {}", end.message.as_deref().unwrap_or("see its events")),
-        ),
-    };
+    let message = format!("the Job failed: {}", end.message.as_deref().unwrap_or("see its events"));
     Some(JobOutcome {
         time: end.last_transition_time.clone(),
-        failure: reported.or_else(|| (end.type_ == "Failed").then(unreported)),
+        failure: (end.type_ == "Failed").then(|| failure(FailureReason::Internal, message)),
+        report: None,
+    })
+}
+
+/// Ignores the exit codes of other containers, which can fail a Job whose work is done.
+fn of_exit(pod: &Pod) -> Option<JobOutcome> {
+    let (exit, report) = (termination(pod)?, report(pod));
+    let reported = report.as_ref().and_then(|report| report.failures.first()).cloned();
+    Some(JobOutcome {
+        time: exit.finished_at.clone(),
+        failure: reported.or_else(|| (exit.exit_code != 0).then(|| exit_failure(exit))),
         report,
     })
+}
+
+/// Whether another container keeps the pod from ending. An evicted pod ends by itself, and its Job decides whether that counts.
+fn is_held_by_sidecar(pod: &Pod) -> bool {
+    let mut containers = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
+    pod.metadata.deletion_timestamp.is_none()
+        && containers.any(|container| container.state.as_ref().is_none_or(|state| state.terminated.is_none()))
 }
 
 /// Returns the report of a pod that has ended, such as an attempt that the Job retries.
@@ -87,10 +102,14 @@ pub fn truncated(text: &str) -> String {
     text.chars().take(MAX_MESSAGE_CHARS).collect()
 }
 
-fn termination(pod: &Pod) -> Option<&ContainerStateTerminated> {
+/// Returns the status of the container `kvbackup`. An injected container may come before it.
+pub fn container(pod: &Pod) -> Option<&ContainerStatus> {
     let mut containers = pod.status.as_ref()?.container_statuses.iter().flatten();
-    let container = containers.find(|container| container.name == BACKUP_APPLICATION)?;
-    container.state.as_ref()?.terminated.as_ref()
+    containers.find(|container| container.name == BACKUP_APPLICATION)
+}
+
+fn termination(pod: &Pod) -> Option<&ContainerStateTerminated> {
+    container(pod)?.state.as_ref()?.terminated.as_ref()
 }
 
 fn exit_failure(exit: &ContainerStateTerminated) -> Failure {

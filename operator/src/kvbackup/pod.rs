@@ -3,31 +3,25 @@
 //! The author of the resource chooses the image and the names of the Secrets. So the pod gets only fixed keys of those Secrets, and never
 //! an API token: the platforms that offer workload identity inject a token with their own audience.
 
-use std::collections::BTreeSet;
-
 use k8s_openapi::{
     api::core::v1::{
-        Affinity, ConfigMapVolumeSource, Container, ContainerPort, EmptyDirVolumeSource, EnvVar, HTTPGetAction, KeyToPath,
-        LocalObjectReference, PersistentVolumeClaimVolumeSource, PodSpec, PodTemplateSpec, Probe, SecretVolumeSource, Volume, VolumeMount,
+        ConfigMapVolumeSource, Container, ContainerPort, EmptyDirVolumeSource, EnvVar, HTTPGetAction, KeyToPath,
+        PersistentVolumeClaimVolumeSource, PodSpec, PodTemplateSpec, Probe, SecretVolumeSource, Volume, VolumeMount,
     },
-    apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::ObjectMeta, util::intstr::IntOrString},
+    apimachinery::pkg::{apis::meta::v1::ObjectMeta, util::intstr::IntOrString},
 };
 use kvfleet_api::backup::{STATUS_PATH, STATUS_PORT};
 use kvfleet_crds::{
     backup::IDENTITY_KEY,
-    cluster::Resources,
     names::{ANNOTATION_SPEC_HASH, BACKUP_APPLICATION, LABEL_CLUSTER_ID, PORT_ADMIN},
 };
 
 use super::{
     bucket::{self, Bucket},
+    inherit, resources,
     workload::{Component, Workload},
 };
-use crate::{
-    cluster::objects::{placement, security},
-    error::Error,
-    hash,
-};
+use crate::{cluster::objects::security, error::Error, hash};
 
 const REPOSITORY_DIR: &str = "/repository";
 const CERTS_DIR: &str = "/etc/kvbackup/certs";
@@ -36,7 +30,8 @@ const CA_DIR: &str = "/etc/kvbackup/s3";
 const CA_FILE: &str = "ca.crt";
 /// The kubelet copies this file into the container's status.
 const REPORT_FILE: &str = "/dev/termination-log";
-const DEFAULT_REQUESTS: [(&str, &str); 2] = [("cpu", "20m"), ("memory", "64Mi")];
+/// Lets a restore or a drill wait for the network, which an injected proxy may provide only after kvbackup has started.
+const STARTUP_WAIT: (&str, &str) = ("KVBACKUP_STARTUP_WAIT", "30s");
 
 /// The arguments, environment and volumes of the container.
 #[derive(Default)]
@@ -52,7 +47,7 @@ struct Inputs {
 /// # Errors
 /// See [`Workload::image`].
 pub fn template(workload: &Workload, flags: Vec<String>) -> Result<PodTemplateSpec, Error> {
-    let (settings, cluster, image) = (&workload.settings, &workload.cluster.spec, workload.image()?);
+    let (cluster, image) = (&workload.cluster.spec, workload.image()?);
     let mut inputs = Inputs::of(workload);
     inputs.args.extend(flags);
     let container = Container {
@@ -70,38 +65,19 @@ pub fn template(workload: &Workload, flags: Vec<String>) -> Result<PodTemplateSp
         }]),
         readiness_probe: (workload.component == Component::Backup).then(|| probe(5, 3)),
         liveness_probe: (workload.component == Component::Backup).then(|| probe(10, 6)),
-        resources: resources(&settings.resources).to_requirements(),
+        resources: resources::of_kvbackup(workload).to_requirements(),
         security_context: Some(security::container(cluster)),
         termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
         volume_mounts: non_empty(inputs.mounts),
         ..Container::default()
     };
-    let mut node_selector = settings.node_selector.clone();
-    node_selector
-        .entry("kubernetes.io/os".to_owned())
-        .or_insert_with(|| "linux".to_owned());
     let spec = PodSpec {
-        service_account_name: settings.service_account_name.clone(),
-        automount_service_account_token: Some(false),
-        enable_service_links: Some(false),
-        image_pull_secrets: pull_secrets(workload),
-        affinity: affinity(workload, image),
-        node_selector: Some(node_selector),
-        tolerations: non_empty(settings.tolerations.clone()),
-        security_context: Some(security::pod(cluster)),
         containers: vec![container],
         volumes: non_empty(inputs.volumes),
-        ..PodSpec::default()
+        ..inherit::spec(workload, image)
     };
-    let mut labels = cluster.inherited_metadata.labels.clone();
-    if workload.repository.azure.as_ref().is_some_and(|azure| azure.workload_identity) {
-        // Azure's webhook injects the token only into pods with this label.
-        labels.insert("azure.workload.identity/use".to_owned(), "true".to_owned());
-    }
-    labels.extend(settings.labels.clone());
-    labels.extend(workload.own_labels());
-    let mut annotations = cluster.inherited_metadata.annotations.clone();
-    annotations.extend(settings.annotations.clone());
+    let labels = inherit::labels(workload);
+    let mut annotations = inherit::annotations(workload);
     // The pod restarts for a new cluster of the same name, so that its status never describes the previous one.
     let cluster_id = workload.cluster.status.as_ref().and_then(|status| status.cluster_id.clone());
     annotations.extend(cluster_id.map(|id| (LABEL_CLUSTER_ID.to_owned(), id)));
@@ -179,6 +155,7 @@ impl Inputs {
         if matches!(workload.component, Component::Restore | Component::Drill) {
             inputs.flag("report-file", REPORT_FILE);
             inputs.flag("temp-dir", "/tmp");
+            inputs.env.push(bucket::variable(STARTUP_WAIT.0, STARTUP_WAIT.1));
             let source = Volume {
                 empty_dir: Some(EmptyDirVolumeSource::default()),
                 ..Volume::default()
@@ -261,38 +238,6 @@ fn probe(period_seconds: i32, failure_threshold: i32) -> Probe {
         timeout_seconds: Some(5),
         ..Probe::default()
     }
-}
-
-/// Adds the default requests. If only a limit is set, Kubernetes uses it as the request.
-pub fn resources(requested: &Resources) -> Resources {
-    let mut resources = requested.clone();
-    for (name, amount) in DEFAULT_REQUESTS
-        .into_iter()
-        .filter(|(name, _)| !requested.limits.contains_key(*name))
-    {
-        resources
-            .requests
-            .entry(name.to_owned())
-            .or_insert_with(|| Quantity(amount.to_owned()));
-    }
-    resources
-}
-
-fn pull_secrets(workload: &Workload) -> Option<Vec<LocalObjectReference>> {
-    let own = workload.cluster.spec.image.pull_secrets.iter().map(|secret| &secret.name);
-    let names: BTreeSet<_> = own.chain(&workload.config.node_image_pull_secrets).collect();
-    non_empty(names.into_iter().map(|name| LocalObjectReference { name: name.clone() }).collect())
-}
-
-/// The operator's images are all built for the same architectures.
-fn affinity(workload: &Workload, image: &str) -> Option<Affinity> {
-    let architectures = &workload.config.node_image_architectures;
-    let is_chosen = workload.settings.node_selector.contains_key(placement::LABEL_ARCHITECTURE);
-    (!architectures.is_empty() && workload.is_operator_image(image) && !is_chosen).then(|| {
-        let mut affinity = Affinity::default();
-        placement::require_architecture(&mut affinity, architectures);
-        affinity
-    })
 }
 
 fn non_empty<T>(items: Vec<T>) -> Option<Vec<T>> {

@@ -10,8 +10,8 @@ use super::{
     job::{self, JobOptions},
     network_policy,
     outcome::outcome,
-    pod,
-    workload::Component,
+    pod, resources,
+    workload::{Component, Workload},
 };
 use crate::cluster::fixtures::config;
 
@@ -186,5 +186,135 @@ fn each_store_gets_its_flags_credentials_and_proxy() {
     ] {
         let pod = template(&format!("repository: {{{repository}}}"), &[]).unwrap().to_string();
         assert!(expected.iter().all(|text| pod.contains(text)), "{expected:?}: {pod}");
+    }
+}
+
+const PLATFORM: &str = "priorityClassName: high, runtimeClassName: sandbox, schedulerName: packer, serviceAccountName: store, \
+    nodeSelector: {pool: db}, tolerations: [{key: db, operator: Exists}], podLabels: {team: a, app.kubernetes.io/name: kvnode}, \
+    podAnnotations: {owner: a, prometheus.io/scrape: 'true', container.apparmor.security.beta.kubernetes.io/kvnode: runtime/default}, \
+    affinity: {nodeAffinity: {preferredDuringSchedulingIgnoredDuringExecution: [{weight: 1, preference: {}}]}, podAntiAffinity: {}}";
+
+fn on_platform(component: Component, spec: &str) -> Value {
+    json!(pod::template(&workload(component, &backup(spec), &cluster(PLATFORM), &config()), Vec::new()).unwrap())
+}
+
+#[test]
+fn every_pod_inherits_the_platform_settings_of_the_members() {
+    let members = json!(cluster(PLATFORM).spec);
+    for component in [Component::Backup, Component::Restore, Component::Drill, Component::Move] {
+        let pod = on_platform(component, BUCKET);
+        for field in [
+            "priorityClassName",
+            "runtimeClassName",
+            "schedulerName",
+            "serviceAccountName",
+            "tolerations",
+        ] {
+            assert_eq!(pod["spec"][field], members[field], "{field}");
+        }
+        assert_eq!(pod["spec"]["nodeSelector"]["pool"], "db");
+        assert_eq!(
+            pod["spec"]["affinity"],
+            json!({ "nodeAffinity": members["affinity"]["nodeAffinity"] })
+        );
+        let (labels, annotations) = (&pod["metadata"]["labels"], pod["metadata"]["annotations"].as_object().unwrap());
+        assert!(labels["team"] == "a" && labels["app.kubernetes.io/name"] == "kvbackup", "{labels}");
+        let inherited: Vec<_> = annotations.keys().filter(|key| !key.starts_with("kvfleet.dev/")).collect();
+        assert_eq!(inherited, ["container.apparmor.security.beta.kubernetes.io/kvbackup", "owner"]);
+    }
+}
+
+#[test]
+fn own_settings_and_the_repository_override_inherited_ones() {
+    let own =
+        "pod: {nodeSelector: {disk: big}, tolerations: [{key: b}], labels: {team: b}, annotations: {owner: b}, serviceAccountName: b}";
+    let pod = on_platform(Component::Backup, &format!("{BUCKET}, {own}"));
+    for path in [
+        "/metadata/labels/team",
+        "/metadata/annotations/owner",
+        "/spec/serviceAccountName",
+        "/spec/tolerations/1/key",
+    ] {
+        assert_eq!(pod.pointer(path).unwrap(), "b", "{path}");
+    }
+    assert_eq!(pod["spec"]["nodeSelector"]["disk"], "big");
+    for pod in [pod, on_platform(Component::Backup, "repository: {volume: {claimName: c}}")] {
+        assert!(
+            pod["spec"]["affinity"].is_null() && pod["spec"]["nodeSelector"]["pool"].is_null(),
+            "{pod}"
+        );
+    }
+    let with_identity = on_platform(Component::Backup, "repository: {s3: {bucket: b, workloadIdentity: true}}");
+    assert!(with_identity["spec"]["serviceAccountName"].is_null());
+}
+
+#[test]
+fn resources_fit_a_limit_range_that_the_members_fit() {
+    use Component::{Backup, Drill, Move};
+    for (component, member, range, own, expected) in [
+        (Backup, "0", "", "", "64Mi of none"),
+        (Backup, "16Gi", "", "", "64Mi of 1024Mi"),
+        (Backup, "64Mi", "", "", "64Mi of 512Mi"),
+        (Backup, "16Gi", "", "requests: {memory: 1Gi}", "1Gi of none"),
+        (Backup, "16Gi", "type: Container, default: {memory: 256Mi}", "", "64Mi of 256Mi"),
+        (
+            Backup,
+            "16Gi",
+            "type: Container, maxLimitRequestRatio: {memory: '2'}",
+            "",
+            "512Mi of 1024Mi",
+        ),
+        (Move, "16Gi", "type: Container, min: {memory: 2Gi}", "", "2048Mi of 2048Mi"),
+        (Backup, "256Mi", "type: Pod, max: {memory: 300Mi}", "", "64Mi of 256Mi"),
+        (
+            Drill,
+            "256Mi",
+            "type: Pod, max: {memory: 300Mi}",
+            "",
+            "64Mi of 128Mi, 128Mi of 128Mi",
+        ),
+        (Drill, "256Mi", "type: Pod, max: {memory: 8Gi}", "", "64Mi of 512Mi, 256Mi of 256Mi"),
+    ] {
+        let backup = backup(&format!("{BUCKET}, pod: {{resources: {{{own}}}}}"));
+        let (cluster, config) = (cluster(&format!("resources: {{limits: {{memory: '{member}'}}}}")), config());
+        let workload = Workload {
+            limit_ranges: &[serde_yaml::from_str(&format!("{{{range}}}")).unwrap()],
+            ..workload(component, &backup, &cluster, &config)
+        };
+        let scratch = (component == Drill).then(|| resources::of_scratch_member(&workload));
+        let containers = [resources::of_kvbackup(&workload)].into_iter().chain(scratch);
+        let memory = containers.map(|own| {
+            format!(
+                "{} of {}",
+                own.requests["memory"].0,
+                own.limits.get("memory").map_or("none", |limit| &limit.0)
+            )
+        });
+        assert_eq!(memory.collect::<Vec<_>>().join(", "), expected, "{member} in {range}");
+    }
+}
+
+#[test]
+fn sidecar_neither_delays_nor_changes_the_outcome() {
+    let state = |exit: Option<i32>| exit.map_or(json!({ "running": {} }), |code| json!({ "terminated": { "exitCode": code } }));
+    for (condition, sidecar, kvbackup, deleted, has_passed) in [
+        ("", None, Some(0), None, Some(true)),
+        ("", None, Some(1), None, Some(false)),
+        ("", Some(0), None, None, None),
+        ("Failed", Some(1), Some(0), None, Some(true)),
+        // The Job may retry a pod that has ended or is evicted.
+        ("", Some(0), Some(1), None, None),
+        ("", None, Some(1), Some("2026-01-01T00:00:00Z"), None),
+    ] {
+        let job = json!({ "metadata": { "uid": "j" }, "status": { "conditions": [{ "type": condition, "status": "True" }] } });
+        let pod = json!({
+            "metadata": { "ownerReferences": [{ "uid": "j", "controller": true }], "deletionTimestamp": deleted },
+            "status": { "containerStatuses": [{ "name": "a", "state": state(sidecar) }, { "name": "kvbackup", "state": state(kvbackup) }] },
+        });
+        let found = outcome(
+            &serde_json::from_value(job).unwrap(),
+            &[Arc::new(serde_json::from_value(pod.clone()).unwrap())],
+        );
+        assert_eq!(found.map(|found| found.failure.is_none()), has_passed, "{pod}");
     }
 }

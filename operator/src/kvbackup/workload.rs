@@ -2,11 +2,15 @@
 
 use std::borrow::Cow;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
+use k8s_openapi::{
+    api::core::v1::LimitRangeItem,
+    apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
+};
 use kube::ResourceExt;
 use kvfleet_crds::{
     KvCluster,
     backup::{PodSettings, Repository},
+    conditions::{ConditionType, Reason, find},
     names::{
         BACKUP_APPLICATION, ClusterNames, LABEL_APPLICATION, LABEL_COMPONENT, LABEL_INSTANCE, LABEL_MANAGED_BY, LABEL_OWNER, Labels,
         MANAGER, with_label,
@@ -63,6 +67,8 @@ pub struct Workload<'a> {
     pub certificate_secret: Option<String>,
     /// The Secret with the age identities.
     pub identity_secret: Option<&'a str>,
+    /// The entries of the namespace's LimitRanges.
+    pub limit_ranges: &'a [LimitRangeItem],
     pub config: &'a Config,
 }
 
@@ -127,6 +133,15 @@ impl Workload<'_> {
         let default = self.config.backup_image.as_deref();
         default.is_some_and(|default| split_image(default).0 == split_image(image).0)
     }
+}
+
+/// Whether hibernation has stopped the members. The spec does not tell: a pause or a lost volume can keep them running.
+pub fn is_hibernated(cluster: &KvCluster) -> bool {
+    let available = cluster
+        .status
+        .as_ref()
+        .and_then(|status| find(&status.conditions, ConditionType::AVAILABLE));
+    available.is_some_and(|available| available.reason == Reason::HIBERNATED.as_str())
 }
 
 /// Whether an object has all labels of `selector`.

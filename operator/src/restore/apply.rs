@@ -22,7 +22,7 @@ use crate::{
         job::{self, is_starting},
         network_policy,
     },
-    runtime::{context::Context, key::key},
+    runtime::{caches::workloads::WorkloadCaches, context::Context, key::key},
 };
 
 pub async fn apply(
@@ -71,7 +71,7 @@ async fn start(context: &Context, observed: &Observed, validated: &Validated<'_>
     let of_cluster: Selector = workload.selector().into_iter().filter(|(key, _)| key != LABEL_OWNER).collect();
     let jobs = api.list(&ListParams::default().labels_from(&of_cluster)).await;
     let jobs = jobs.map_err(Error::kubernetes(format!("list the restore Jobs of {namespace}")))?;
-    if let Some(other) = jobs.iter().find(|job| !is_own(restore, job) && !has_ended(job)) {
+    if let Some(other) = jobs.iter().find(|job| !is_own(restore, job) && job::end(job).is_none()) {
         let message = format!("the Job {} of another restore of the same cluster has not ended", other.name_any());
         return Ok(Outcome::Blocked(Blocker::waiting(message)));
     }
@@ -98,7 +98,11 @@ async fn start(context: &Context, observed: &Observed, validated: &Validated<'_>
     Ok(started)
 }
 
-fn has_ended(job: &Job) -> bool {
-    let mut conditions = job.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    conditions.any(|condition| condition.status == "True" && matches!(condition.type_.as_str(), "Complete" | "Failed"))
+/// Deletes a Job that a sidecar keeps running, once the stored status has its result. So a crash of the operator cannot lose the result.
+pub async fn stop_recorded_job(context: &Context, workloads: &WorkloadCaches, restore: &KvRestore) -> Result<(), Error> {
+    let is_recorded = |job: &Job| restore.is_completed() || attempt(job) < failed_attempts(restore);
+    match workloads.jobs.get(&(key(restore).0, job_name(restore))) {
+        Some(job) if is_own(restore, &job) && is_recorded(&job) && job::end(&job).is_none() => job::delete(context, &job).await,
+        _ => Ok(()),
+    }
 }

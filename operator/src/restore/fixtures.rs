@@ -34,6 +34,7 @@ pub fn observed(spec: &str) -> Observed {
         job: None,
         pods: Vec::new(),
         agent_node: None,
+        limit_ranges: Vec::new(),
         now: Timestamp::from_second(1_800_000_000).unwrap(),
     }
 }

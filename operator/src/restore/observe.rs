@@ -1,4 +1,4 @@
-//! Reads the inputs of a KvRestore's reconcile. Only the version of the identity Secret comes from the API server.
+//! Reads the inputs of a KvRestore's reconcile. Only the LimitRanges and the version of the identity Secret come from the API server.
 
 use std::{
     sync::Arc,
@@ -8,7 +8,7 @@ use std::{
 use k8s_openapi::{
     api::{
         batch::v1::Job,
-        core::v1::{Pod, Secret},
+        core::v1::{LimitRangeItem, Pod, Secret},
     },
     jiff::Timestamp,
 };
@@ -21,6 +21,7 @@ use crate::{
     kvbackup::{
         job::agent_node,
         poll::{self, PollError},
+        resources::limit_ranges,
     },
     runtime::{apply::adoption::controller, context::Context, key::key},
 };
@@ -49,6 +50,7 @@ pub struct Observed {
     pub pods: Vec<Arc<Pod>>,
     /// The node of the agent that mounts the repository's volume.
     pub agent_node: Option<String>,
+    pub limit_ranges: Vec<LimitRangeItem>,
     pub now: Timestamp,
 }
 
@@ -149,6 +151,7 @@ pub async fn observe(context: &Context, restore: &Arc<KvRestore>) -> Result<Opti
         job: job.filter(|job| is_own(restore, job) && attempt(job) >= failed_attempts(restore)),
         pods: workloads.pods.of_cluster(&cluster),
         agent_node,
+        limit_ranges: limit_ranges(context, &namespace).await?,
         now: Timestamp::now(),
     };
     // The operator may read Secrets only in the namespace of a KvCluster.

@@ -11,12 +11,14 @@ use kvfleet_api::backup::FailureReason;
 use kvfleet_crds::{KvRestore, restore::RestoreFailure};
 
 use super::{
+    job::build,
     observe::{ANNOTATION_INPUTS, Observed, POLL_INTERVAL},
     validate::{Blocker, Validated},
 };
 use crate::kvbackup::{
-    job::{is_misplaced, is_starting},
+    job::{is_misplaced, is_outdated, is_starting},
     outcome::{self, JobOutcome},
+    workload::is_hibernated,
 };
 
 /// The delay after the first failed attempt, and its limit. It doubles with each attempt.
@@ -34,7 +36,7 @@ pub enum Step<'a> {
     Start(Box<Validated<'a>>),
     /// Report the progress of the Job. Holds its newest pod.
     Follow(&'a Job, Option<&'a Pod>),
-    /// Delete a Job whose pod has not started, and has outdated inputs or an outdated node.
+    /// Delete the Job of a hibernated cluster, or an outdated Job whose pod has not started. This does not count as a failed attempt.
     Replace(&'a Job),
     /// Record the result of the Job.
     Record(&'a Job, Box<JobOutcome>),
@@ -57,8 +59,16 @@ pub fn plan<'a>(observed: &'a Observed, validated: Result<Validated<'a>, Blocker
     let has_changed = |used: Option<&String>| validated.as_ref().is_ok_and(|validated| Some(&validated.inputs_hash) != used);
     if let Some(job) = observed.job.as_deref() {
         let pod = outcome::last_pod(job, &observed.pods);
+        // An edit of the cluster may fix a pod that is rejected or cannot be scheduled.
+        let desired = validated
+            .as_ref()
+            .ok()
+            .and_then(|validated| build(&observed.restore, validated, None).ok());
+        let has_old_template = desired.is_some_and(|desired| is_outdated(job, &desired));
         return match outcome::outcome(job, &observed.pods) {
             Some(outcome) => Step::Record(job, Box::new(outcome)),
+            None if observed.cluster.as_deref().is_some_and(is_hibernated) => Step::Replace(job),
+            None if pod.is_none_or(is_starting) && has_old_template => Step::Replace(job),
             None if pod.is_some_and(is_starting) && has_changed(job.annotations().get(ANNOTATION_INPUTS)) => Step::Replace(job),
             None if is_misplaced(job, pod, observed.agent_node.as_deref()) => Step::Replace(job),
             None => Step::Follow(job, pod),
@@ -214,6 +224,36 @@ mod tests {
         assert!(next(&observed).starts_with("the KvRestore undo comes first"));
     }
 
+    fn current_job(observed: &Observed) -> Job {
+        let mut job = build(&observed.restore, &validate(observed, &config()).unwrap(), None).unwrap();
+        job.metadata.uid = Some("j".to_owned());
+        job
+    }
+
+    #[test]
+    fn job_without_a_pod_follows_an_edit_of_the_cluster() {
+        let mut observed = observed(FROM_BACKUP);
+        observed.job = Some(Arc::new(current_job(&observed)));
+        assert_eq!(next(&observed), "follow");
+        Arc::make_mut(observed.cluster.as_mut().unwrap()).spec.priority_class_name = Some("high".to_owned());
+        assert_eq!(next(&observed), "replace");
+    }
+
+    #[test]
+    fn hibernation_stops_a_restore() {
+        let mut observed = observed(FROM_BACKUP);
+        observed.job = Some(Arc::new(current_job(&observed)));
+        Arc::make_mut(observed.cluster.as_mut().unwrap())
+            .status
+            .as_mut()
+            .unwrap()
+            .conditions[0]
+            .reason = "Hibernated".to_owned();
+        assert_eq!(next(&observed), "replace");
+        observed.job = None;
+        assert!(next(&observed).contains("is hibernated"));
+    }
+
     #[test]
     fn changed_inputs_or_node_replace_a_job_only_before_its_pod_runs() {
         for (phase, earlier_hash, node, expected) in [
@@ -224,11 +264,12 @@ mod tests {
         ] {
             let mut observed = observed(FROM_BACKUP);
             observed.agent_node = node.map(str::to_owned);
-            let hash = validate(&observed, &config()).unwrap().inputs_hash;
-            let job = json!({"metadata": {"uid": "j", "annotations": {ANNOTATION_INPUTS: earlier_hash.unwrap_or(&hash)}}});
+            let mut job = current_job(&observed);
+            job.annotations_mut()
+                .extend(earlier_hash.map(|hash: &str| (ANNOTATION_INPUTS.to_owned(), hash.to_owned())));
             let owner = json!({"apiVersion": "batch/v1", "kind": "Job", "name": "undo-restore", "uid": "j", "controller": true});
             let pod = json!({"metadata": {"ownerReferences": [owner]}, "status": {"phase": phase}});
-            observed.job = Some(Arc::new(serde_json::from_value(job).unwrap()));
+            observed.job = Some(Arc::new(job));
             observed.pods = vec![Arc::new(serde_json::from_value(pod).unwrap())];
             assert_eq!(next(&observed), expected);
         }

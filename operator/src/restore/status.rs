@@ -103,7 +103,7 @@ fn compose(observed: &Observed, outcome: Outcome) -> KvRestoreStatus {
             status.cluster_id = Some(cluster_id);
             (Reason::WAITING, starting)
         }
-        Outcome::Starting { cause: Some(cause) } => (Reason::WAITING, format!("the Job {job} has not started: {cause}")),
+        Outcome::Starting { cause: Some(cause) } => (Reason::POD_BLOCKED, format!("the Job {job} has not started: {cause}")),
         Outcome::Starting { cause: None } | Outcome::Unchanged => (Reason::WAITING, starting),
         Outcome::Running(Ok(report)) => {
             set_progress(&mut status, &report);

@@ -18,7 +18,7 @@ use crate::{
     config::Config,
     error::chain,
     hash,
-    kvbackup::workload::{Component, Workload},
+    kvbackup::workload::{Component, Workload, is_hibernated},
     runtime::apply::controller_of,
 };
 
@@ -92,6 +92,7 @@ pub fn validate<'a>(observed: &'a Observed, config: &'a Config) -> Result<Valida
         settings: Cow::Owned(observed.pod_settings()),
         certificate_secret: Some(ClusterNames::new(name).transfer_tls_secret()),
         identity_secret: observed.identity_secret(),
+        limit_ranges: &observed.limit_ranges,
         config,
     };
     workload.image().map_err(invalid)?;
@@ -119,6 +120,11 @@ fn check_serving(cluster: &KvCluster) -> Result<(), Blocker> {
     let (name, status) = (cluster.name_any(), cluster.status.clone().unwrap_or_default());
     if cluster.spec.maintenance.paused {
         return Err(Blocker::waiting(format!("maintenance.paused of the KvCluster {name} is true")));
+    }
+    if is_hibernated(cluster) {
+        return Err(Blocker::waiting(format!(
+            "the KvCluster {name} is hibernated: the restore continues when it wakes"
+        )));
     }
     let is_available = find(&status.conditions, ConditionType::AVAILABLE).is_some_and(|own| own.status == ConditionStatus::True.as_str());
     let formed = status

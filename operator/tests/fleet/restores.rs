@@ -14,7 +14,7 @@ use tokio::net::TcpListener;
 use crate::{
     convergence::converged,
     harness::Fleet,
-    objects::{CLUSTER, JOB, JsonExt, NETWORK_POLICY, POD, PVC, RESTORE, SECRET, TENANT},
+    objects::{CLUSTER, DEPLOYMENT, JOB, JsonExt, NETWORK_POLICY, POD, PVC, RESTORE, SECRET, TENANT},
     run::TestRun,
     simulator::{
         FOREIGN,
@@ -55,7 +55,7 @@ fn flag<'a>(job: &'a Value, name: &str) -> Option<&'a str> {
     arguments.find_map(|argument| argument.as_str()?.strip_prefix(name)?.strip_prefix('='))
 }
 
-/// Creates the Job's pod, which serves `report` on a loopback address of its own. Returns the pod's path.
+/// Creates the pod of a Job or Deployment, which serves `report` on a loopback address of its own. Returns the pod's path.
 pub async fn start_pod(run: &TestRun<'_>, job: &Value, report: Value) -> Result<String> {
     let address = Ipv4Addr::from(fastrand::u32(0x7f10_0000..0x7ff0_0000));
     let listener = TcpListener::bind((address, STATUS_PORT)).await?;
@@ -71,8 +71,9 @@ pub async fn start_pod(run: &TestRun<'_>, job: &Value, report: Value) -> Result<
     (pod["apiVersion"], pod["kind"]) = (json!("v1"), json!("Pod"));
     (pod["metadata"]["name"], pod["metadata"]["namespace"]) = (json!(job.uid()), json!(run.namespace));
     pod["metadata"]["labels"][FOREIGN] = json!("true");
+    let kind = if job["kind"] == DEPLOYMENT.name { DEPLOYMENT } else { JOB };
     pod["metadata"]["ownerReferences"] =
-        json!([{ "apiVersion": JOB.version, "kind": JOB.name, "name": job.name(), "uid": job.uid(), "controller": true }]);
+        json!([{ "apiVersion": kind.version, "kind": kind.name, "name": job.name(), "uid": job.uid(), "controller": true }]);
     let (rest, path) = (run.rest, POD.path(&run.namespace, job.uid()));
     rest.create(&pod).await?;
     rest.merge(
@@ -99,6 +100,17 @@ async fn end_job(run: &TestRun<'_>, job: &Value, pod: &str, exit_code: u8, repor
     let conditions = types.map(|type_| json!({ "type": type_, "status": "True", "lastTransitionTime": now }));
     let status = json!({ "status": { "startTime": now, "completionTime": completed, "conditions": conditions } });
     rest.merge(&format!("{}/status", JOB.path(&run.namespace, job.name())), &status)
+        .await?;
+    Ok(())
+}
+
+/// Ends `kvbackup` with success. A sidecar keeps the pod and its Job running.
+async fn exit_beside_sidecar(run: &TestRun<'_>, pod: &str, report: Value) -> Result<()> {
+    let exit = json!({ "terminated": { "exitCode": 0, "message": report.to_string() } });
+    let containers = [("injected", json!({ "running": {} })), ("kvbackup", exit)]
+        .map(|(name, state)| json!({ "name": name, "image": "i", "imageID": "", "ready": false, "restartCount": 0, "state": state }));
+    run.rest
+        .merge(&format!("{pod}/status"), &json!({ "status": { "containerStatuses": containers } }))
         .await?;
     Ok(())
 }
@@ -296,11 +308,17 @@ async fn restores_run_one_at_a_time_and_recover_from_failures() -> Result<()> {
     delete_job(&run, &other).await?;
     let third = wait_for_job(&run, "a", 2).await?;
     let pod = start_pod(&run, &third, json!({})).await?;
-    end_job(&run, &third, &pod, 0, json!({ "finished": true, "total": 2, "restored": 2 })).await?;
+    fleet.operator.kill();
+    exit_beside_sidecar(&run, &pod, json!({ "finished": true, "total": 2, "restored": 2 })).await?;
+    fleet.operator.start();
+    run.wait_for("the Job is deleted", &|state| state.current(JOB, &third).is_none())
+        .await?;
+    let stored = run.rest.call("GET", &RESTORE.path(&run.namespace, "a"), &Value::Null).await?;
+    ensure!(stored.is_ready(), "the Job was deleted before its result was stored");
     run.wait_for_condition(RESTORE, "a", "Ready", "Completed", "tenants: 2").await?;
     run.fixed_point(converged).await?;
     let state = run.state.borrow();
-    ensure!(state.all(JOB).count() == 1, "a refused restore has a Job");
+    ensure!(state.all(JOB).count() == 0, "a refused or completed restore has a Job");
     ensure!(state.starts == 3, "a member was restarted");
     Ok(())
 }

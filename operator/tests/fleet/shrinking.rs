@@ -267,11 +267,36 @@ async fn source_keeps_its_rows_until_the_agent_reports_a_recovery_point() -> Res
     reach(&run, "Finishing", Some("BackupPending")).await?;
     wait_for_poll(&run).await?;
     ensure!(run.state.borrow().groups[&1].tenants.contains_key("acme"), "the rows were deleted");
-    // The pod needs an owner that the simulator knows, so it gets the Job.
-    let path = DEPLOYMENT.path(&run.namespace, "nightly-backup");
-    let mut owner = run.get(JOB, MOVE_JOB)?;
-    owner["spec"]["template"] = run.rest.call("GET", &path, &Value::Null).await?["spec"]["template"].take();
+    run.wait_for("the Job ends with the copy", &|state| state.get(JOB, MOVE_JOB).is_none())
+        .await?;
+    let owner = run
+        .rest
+        .call("GET", &DEPLOYMENT.path(&run.namespace, "nightly-backup"), &Value::Null)
+        .await?;
     start_pod(&run, &owner, json!({ "backedUpMoves": { "acme": [0] } })).await?;
     run.wait_for("the move is finished", &|state| state.groups[&1].tenants.is_empty())
         .await
+}
+
+#[tokio::test]
+async fn hibernation_stops_the_job_of_an_unfinished_move() -> Result<()> {
+    let fleet = Fleet::start().await?;
+    let run = two_shards(&fleet).await?;
+    pin(&run, Some(0)).await?;
+    run.wait_for("the Job exists", &|state| job_objects(state) == 3).await?;
+    // A move whose tenant has left is not cancelled.
+    run.state.send_modify(|state| {
+        seal(state);
+        leave(state);
+        state.groups.get_mut(&0).unwrap().moves.stages.clear();
+    });
+    reach(&run, "Switching", None).await?;
+    for hibernated in [true, false] {
+        run.edit_cluster(json!({ "maintenance": { "hibernated": hibernated } })).await?;
+        run.wait_for("the Job follows the members", &|state| {
+            state.get(JOB, MOVE_JOB).is_none() == hibernated
+        })
+        .await?;
+    }
+    Ok(())
 }

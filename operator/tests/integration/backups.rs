@@ -11,7 +11,7 @@ use k8s_openapi::{
     api::{
         apps::v1::Deployment,
         batch::v1::Job,
-        core::v1::{Namespace, Pod, PodTemplateSpec, ResourceQuota},
+        core::v1::{Namespace, Pod, PodTemplateSpec, ResourceQuota, ServiceAccount},
         events::v1::Event,
         networking::v1::NetworkPolicy,
         rbac::v1::{Role, RoleBinding},
@@ -116,6 +116,8 @@ impl TestEnv {
         let mut pod = json!(template);
         (pod["metadata"]["name"], pod["metadata"]["ownerReferences"]) = (json!(name), json!([owner]));
         pod["spec"]["nodeName"] = json!("worker-1");
+        self.wait_for("prod", "creation", |account: Option<&ServiceAccount>| account.is_some())
+            .await?;
         self.create::<Pod>(pod).await?;
         self.edit_status(name, status).await
     }
@@ -401,6 +403,13 @@ async fn drills_run_one_at_a_time_and_their_results_are_reported() -> Result<()>
         metric(metrics, "last_drill_timestamp_seconds").await?,
         Some(passed.time.0.as_duration().as_secs_f64())
     );
+
+    let third = env.wait_for_drill(3).await?;
+    env.edit_cluster(json!({ "maintenance": { "hibernated": true } })).await?;
+    env.wait_for_backup(READY, "Suspended", &["hibernated"]).await?;
+    env.wait_for_deployment(0).await?;
+    env.wait_for_deletion::<Job>(&third.name_any()).await?;
+    env.wait_for_backup(VERIFIED, "DrillPassed", &[]).await?;
     operator.stop().await
 }
 

@@ -11,7 +11,7 @@ use kube::ResourceExt;
 use kvfleet_api::backup::PREFERRED_WRITER_VARIABLE;
 use kvfleet_crds::{
     KvCluster,
-    names::{ANNOTATION_DRILL_REQUESTED, ANNOTATION_SPEC_HASH, NODE_APPLICATION, PORT_ADMIN},
+    names::{ANNOTATION_DRILL_REQUESTED, NODE_APPLICATION, PORT_ADMIN},
     variant_name,
 };
 
@@ -22,7 +22,7 @@ use crate::{
     error::Error,
     kvbackup::{
         job::{self, JobOptions},
-        pod,
+        pod, resources,
         workload::{Component, Workload},
     },
 };
@@ -56,16 +56,14 @@ pub fn build(workload: &Workload, name: String, request: Option<&String>, timeou
     let mut template = pod::template(workload, flags)?;
     pod::set_variable(&mut template, PREFERRED_WRITER_VARIABLE, &workload.owner.uid);
     add_scratch_member(template.spec.get_or_insert_default(), workload, image);
-    let hash = template.metadata.as_ref().and_then(pod::spec_hash).map(str::to_owned);
     let options = JobOptions {
         backoff_limit: 1,
         deadline_seconds: i64::try_from(timeout.as_secs()).ok(),
         node,
     };
     let mut job = job::build(workload, name, template, options);
-    let annotations = [(ANNOTATION_SPEC_HASH, hash), (ANNOTATION_DRILL_REQUESTED, request.cloned())];
     job.annotations_mut()
-        .extend(annotations.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))));
+        .extend(request.map(|request| (ANNOTATION_DRILL_REQUESTED.to_owned(), request.clone())));
     Ok(job)
 }
 
@@ -82,7 +80,7 @@ fn add_scratch_member(pod: &mut PodSpec, workload: &Workload, image: &str) {
         image: Some(image.to_owned()),
         image_pull_policy: pull_policy.clone().or_else(|| Some(workload.config.node_image_pull_policy.clone())),
         args: Some(args.split(' ').map(str::to_owned).collect()),
-        resources: pod::resources(&cluster.resources).to_requirements(),
+        resources: resources::of_scratch_member(workload).to_requirements(),
         security_context: Some(security::container(cluster)),
         volume_mounts: Some(vec![mount(SCRATCH_DIR.to_owned())]),
         ..Container::default()

@@ -6,7 +6,7 @@ use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kvfleet_crds::{
     KvBackupStatus,
     backup::{DrillFailure, DrillResult},
-    conditions::{ConditionStatus, ConditionType, Observation, Reason},
+    conditions::{ConditionStatus, ConditionType, Observation, Reason, find},
 };
 
 use crate::{
@@ -41,10 +41,17 @@ impl Schedule {
 
     /// Makes the first drill due once every tenant has a recovery point, and there is a full copy to restore.
     pub fn note_first_due(self, status: &mut KvBackupStatus, now: Timestamp) {
-        if self.every.is_zero() || !self.can_decrypt || status.last_drill.is_some() {
+        if self.every.is_zero() || !self.can_decrypt {
             status.drills.first_due = None;
-        } else if status.last_full.is_some() && status.behind_since.is_none() {
+        } else if status.last_drill.is_none() && status.last_full.is_some() && status.behind_since.is_none() {
             status.drills.first_due.get_or_insert_with(|| time(now));
+        }
+    }
+
+    /// Restarts the time limit of a drill that was due while the backup was suspended. Call it only while the agent may run.
+    pub fn note_resumption(self, status: &mut KvBackupStatus, now: Timestamp) {
+        if was_suspended(status) && self.regular_due(status).is_some_and(|due| due < now) {
+            status.drills.first_due = Some(time(now));
         }
     }
 
@@ -77,7 +84,9 @@ impl Schedule {
                 "drills cannot decrypt the backup: set encryption.identitySecret",
             ),
             Some(failure) => (False, Reason::DRILL_FAILED, failure.message.as_str()),
-            None if is_overdue => (False, Reason::DRILL_OVERDUE, "no drill has ended in time: check the drill's Job"),
+            None if is_overdue && !was_suspended(status) => {
+                (False, Reason::DRILL_OVERDUE, "no drill has ended in time: check the drill's Job")
+            }
             None if status.last_drill.is_some() => (True, Reason::DRILL_PASSED, "the last drill restored every tenant"),
             None => (
                 Unknown,
@@ -96,7 +105,7 @@ impl Schedule {
 
     fn regular_due(self, status: &KvBackupStatus) -> Option<Timestamp> {
         let next = status.last_drill.as_ref().map(|last| after(&last.time, self.every));
-        next.or(status.drills.first_due.as_ref().map(|first| first.0))
+        next.max(status.drills.first_due.as_ref().map(|first| first.0))
     }
 }
 
@@ -122,6 +131,11 @@ pub fn record(status: &mut KvBackupStatus, job: &str, outcome: JobOutcome, reque
         records: report.map(|report| report.records),
         seconds: report.map(|report| report.seconds),
     });
+}
+
+/// Reads the conditions of the previous reconcile.
+fn was_suspended(status: &KvBackupStatus) -> bool {
+    find(&status.conditions, ConditionType::CURRENT).is_some_and(|current| current.reason == Reason::SUSPENDED.as_str())
 }
 
 fn after(start: &Time, delay: Duration) -> Timestamp {
@@ -209,6 +223,23 @@ mod tests {
         finish(&mut status, 0, None, None);
         assert_eq!(
             [2 * DAY, 2 * DAY + 1].map(|minute| reason(DAILY, &status, minute)),
+            ["DrillPassed", "DrillOverdue"]
+        );
+    }
+
+    #[test]
+    fn suspension_makes_no_drill_overdue() {
+        let mut status = after_first_full();
+        finish(&mut status, 0, None, None);
+        let suspended = Observation::new(ConditionType::CURRENT, false, Reason::SUSPENDED, "");
+        status.conditions = kvfleet_crds::conditions::transition(&[], vec![suspended], None, &time(at(0)));
+        assert_eq!(reason(DAILY, &status, 5 * DAY), "DrillPassed");
+        DAILY.note_resumption(&mut status, at(5 * DAY));
+        status.conditions.clear();
+        DAILY.note_first_due(&mut status, at(5 * DAY));
+        assert_eq!(next_due(&status), Some(5 * DAY));
+        assert_eq!(
+            [6 * DAY, 6 * DAY + 1].map(|minute| reason(DAILY, &status, minute)),
             ["DrillPassed", "DrillOverdue"]
         );
     }

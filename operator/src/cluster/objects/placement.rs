@@ -4,17 +4,25 @@ use k8s_openapi::api::core::v1::{
     Affinity, NodeSelectorRequirement, NodeSelectorTerm, PodAffinityTerm, PodAntiAffinity, TopologySpreadConstraint,
     WeightedPodAffinityTerm,
 };
-use kvfleet_crds::{cluster::Spread, names::Labels};
+use kvfleet_crds::{KvClusterSpec, cluster::Spread, names::Labels};
 
 use super::metadata::matching;
 use crate::{cluster::validate::Validated, config::split_image};
 
 pub const LABEL_ARCHITECTURE: &str = "kubernetes.io/arch";
 
-pub(super) fn node_selector(validated: &Validated) -> Labels {
-    let mut selector = validated.spec.node_selector.clone();
+pub fn on_linux(selector: &Labels) -> Labels {
+    let mut selector = selector.clone();
     selector.entry("kubernetes.io/os".to_owned()).or_insert_with(|| "linux".to_owned());
     selector
+}
+
+/// Omits the rules about other pods, which could keep a kvbackup pod off every node that has a member.
+pub(super) fn node_affinity(spec: &KvClusterSpec) -> Option<Affinity> {
+    Some(Affinity {
+        node_affinity: Some(spec.affinity.as_ref()?.node_affinity.clone()?),
+        ..Affinity::default()
+    })
 }
 
 pub(super) fn affinity(validated: &Validated) -> Affinity {

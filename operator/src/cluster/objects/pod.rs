@@ -9,7 +9,10 @@ use k8s_openapi::{
     },
     apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::ObjectMeta, util::intstr::IntOrString},
 };
-use kvfleet_crds::names::{ANNOTATION_SPEC_HASH, ClusterNames, PORT_ADMIN, PORT_DATA, PORT_HEALTH, PORT_METRICS, PORT_PEER, PORT_REDIS};
+use kvfleet_crds::{
+    KvClusterSpec,
+    names::{ANNOTATION_SPEC_HASH, ClusterNames, PORT_ADMIN, PORT_DATA, PORT_HEALTH, PORT_METRICS, PORT_PEER, PORT_REDIS},
+};
 
 use super::{
     config_map::{CONFIG_DIR, CONFIG_FILE, DATA_DIR, JWKS, JWT_DIR, TLS_DIR},
@@ -24,6 +27,25 @@ use crate::cluster::{
 
 /// Startup probe budget. A member may need this long to replay a long log or to migrate its data.
 const STARTUP_SECONDS: i32 = 3_600;
+
+/// Builds the fields that all pods of a cluster share, so that a platform that admits the members also admits the kvbackup pods.
+pub fn shared_spec(spec: &KvClusterSpec, names: &ClusterNames, operator_pull_secrets: &[String]) -> PodSpec {
+    PodSpec {
+        service_account_name: Some(spec.service_account_name.clone().unwrap_or_else(|| names.service_account())),
+        automount_service_account_token: Some(false),
+        enable_service_links: Some(false),
+        image_pull_secrets: pull_secrets(spec, operator_pull_secrets),
+        affinity: placement::node_affinity(spec),
+        node_selector: Some(placement::on_linux(&spec.node_selector)),
+        tolerations: (!spec.tolerations.is_empty()).then(|| spec.tolerations.clone()),
+        priority_class_name: spec.priority_class_name.clone(),
+        runtime_class_name: spec.runtime_class_name.clone(),
+        scheduler_name: spec.scheduler_name.clone(),
+        security_context: Some(security::pod(spec)),
+        ..PodSpec::default()
+    }
+}
+
 pub(super) fn build(validated: &Validated, config_map: &str) -> PodTemplateSpec {
     let spec = &validated.spec;
     let mut labels = spec.pod_labels.clone();
@@ -32,7 +54,6 @@ pub(super) fn build(validated: &Validated, config_map: &str) -> PodTemplateSpec 
     annotations.insert(ANNOTATION_SPEC_HASH.to_owned(), spec_hash(spec, &validated.image));
     annotations.insert(ANNOTATION_IMAGE.to_owned(), validated.image.clone());
     annotations.extend(notation::record(spec).map(|amounts| (ANNOTATION_AMOUNTS.to_owned(), amounts)));
-    let account = spec.service_account_name.clone();
     let mut metadata = ObjectMeta {
         labels: Some(labels),
         annotations: Some(annotations),
@@ -42,29 +63,21 @@ pub(super) fn build(validated: &Validated, config_map: &str) -> PodTemplateSpec 
     PodTemplateSpec {
         metadata: Some(metadata),
         spec: Some(PodSpec {
-            service_account_name: Some(account.unwrap_or_else(|| validated.names.service_account())),
-            automount_service_account_token: Some(false),
-            enable_service_links: Some(false),
-            image_pull_secrets: pull_secrets(validated),
             affinity: Some(placement::affinity(validated)),
-            node_selector: Some(placement::node_selector(validated)),
-            tolerations: (!spec.tolerations.is_empty()).then(|| spec.tolerations.clone()),
             topology_spread_constraints: Some(placement::constraints(validated)),
-            priority_class_name: spec.priority_class_name.clone(),
             termination_grace_period_seconds: Some(spec.termination_grace_period_seconds),
-            security_context: Some(security::pod(spec)),
             containers: vec![container(validated)],
             volumes: Some(volumes(validated, config_map)),
-            ..PodSpec::default()
+            ..shared_spec(spec, &validated.names, &validated.operator_pull_secrets)
         }),
     }
 }
 
 /// Removes duplicates, because server-side apply rejects a list with a repeated name.
-fn pull_secrets(validated: &Validated) -> Option<Vec<LocalObjectReference>> {
-    let own = validated.spec.image.pull_secrets.iter().map(|secret| &secret.name);
+fn pull_secrets(spec: &KvClusterSpec, of_operator: &[String]) -> Option<Vec<LocalObjectReference>> {
+    let own = spec.image.pull_secrets.iter().map(|secret| &secret.name);
     let mut seen = BTreeSet::new();
-    let names = own.chain(&validated.operator_pull_secrets).filter(|name| seen.insert(*name));
+    let names = own.chain(of_operator).filter(|name| seen.insert(*name));
     let secrets: Vec<_> = names.map(|name| LocalObjectReference { name: name.clone() }).collect();
     (!secrets.is_empty()).then_some(secrets)
 }

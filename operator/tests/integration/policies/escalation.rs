@@ -105,6 +105,16 @@ async fn operator_token_cannot_reach_accounts_nodes_or_traffic() -> Result<()> {
         ),
     ];
     assert_fields_rejected::<StatefulSet>(&account, owned_with(statefulset_spec(&pod_spec())), &escalations).await?;
+    let sets: Api<StatefulSet> = Api::default_namespaced(account.clone());
+    for (field, added, cause) in [
+        ("initContainers", json!([{ "name": "added", "image": "i" }]), "init container"),
+        ("volumes", json!([{ "name": "added", "csi": { "driver": "example.org" } }]), "CSI"),
+    ] {
+        let mut mutated = owned_with(statefulset_spec(&pod_spec()));
+        mutated["spec"]["template"]["spec"][field] = added;
+        let error = sets.create(&DRY_RUN, &from_json(mutated)).await.unwrap_err().to_string();
+        assert!(error.contains(cause) && error.contains("mutate Pods instead"), "{error}");
+    }
 
     let pods: Api<Pod> = Api::default_namespaced(account);
     env.create::<Pod>(json!({ "metadata": { "name": "theirs" }, "spec": pod_spec() }))

@@ -184,7 +184,7 @@ impl<'a> DetachedLoad<'a> {
 }
 
 /// With `projected`, the pod has the ServiceAccount `web` and a volume with these sources.
-fn start_pod(namespace: &Namespace, name: &str, arguments: &[&str], projected: Option<Value>) -> Result<()> {
+pub fn start_pod(namespace: &Namespace, name: &str, arguments: &[&str], projected: Option<Value>) -> Result<()> {
     let account = projected.as_ref().map(|_| "web");
     let mounts = projected.as_ref().map(|_| json!([{ "name": "kvfleet", "mountPath": MOUNT }]));
     let volumes = projected.map(|sources| json!([{ "name": "kvfleet", "projected": { "sources": sources } }]));

@@ -14,7 +14,7 @@ use kvfleet_client::{
     data::{Client, ClientBuilder},
     without_trust,
 };
-use kvfleet_e2e::{load, mixed_load::MixedLoad};
+use kvfleet_e2e::{injector, load, mixed_load::MixedLoad};
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -28,6 +28,19 @@ struct Arguments {
 enum Command {
     /// Waits for SIGTERM. Runs as the pod's main process.
     Idle,
+    /// Serves a mutating admission webhook.
+    Webhook {
+        /// The server's certificate and key.
+        #[arg(long)]
+        pem: String,
+        /// The JSON patch for every object.
+        patch: String,
+    },
+    /// Runs as a sidecar: a TCP proxy that starts late and never exits.
+    Proxy {
+        /// `HOST:PORT`.
+        upstream: String,
+    },
     /// Sends one HTTP request, retrying until it connects, and prints {status, headers, body} as JSON.
     Http {
         /// The HTTP method.
@@ -103,6 +116,8 @@ async fn main() -> Result<()> {
         Command::Idle => {
             signal(SignalKind::terminate())?.recv().await;
         }
+        Command::Webhook { pem, patch } => injector::serve(&pem, &patch)?,
+        Command::Proxy { upstream } => injector::proxy(&upstream).await?,
         Command::Http {
             method,
             url,

@@ -15,5 +15,6 @@ mod redis;
 mod rollouts;
 mod scaling;
 mod status;
+mod strict_platform;
 mod tenants;
 mod volumes;

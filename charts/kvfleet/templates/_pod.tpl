@@ -1,9 +1,40 @@
 {{/* Shared parts of the operator, hook and test pods. */}}
 
-{{/* Takes root and the pod's application label, which values cannot override. */}}
-{{- define "kvfleet.podLabels" -}}
+{{/* Takes root, the application label and the name of the container. A hook also passes its own labels and annotations as `hook`. */}}
+{{- define "kvfleet.podMetadata" -}}
+{{- $values := .root.Values -}}
+{{- $hook := .hook | default dict -}}
+{{- $labels := dict -}}
 {{- $own := dict "app.kubernetes.io/name" .application "app.kubernetes.io/instance" .root.Release.Name -}}
-{{ merge $own .root.Values.podLabels .root.Values.commonLabels | include "kvfleet.texts" }}
+{{- range list $own $hook.podLabels $values.podLabels $values.commonLabels -}}
+{{- $labels = merge $labels (include "kvfleet.texts" . | fromYaml) -}}
+{{- end -}}
+{{- $annotations := dict "kubectl.kubernetes.io/default-container" .container -}}
+{{- range list $hook.podAnnotations $values.podAnnotations $values.commonAnnotations -}}
+{{- $annotations = merge $annotations (include "kvfleet.texts" . | fromYaml) -}}
+{{- end -}}
+{{- /* The API server rejects an AppArmor annotation for a container that the pod does not have. */}}
+{{- $apparmor := "container.apparmor.security.beta.kubernetes.io/" -}}
+{{- if ne .container "operator" -}}
+{{- with get $annotations (print $apparmor "operator") -}}
+{{- $_ := set $annotations (print $apparmor $.container) . -}}
+{{- end -}}
+{{- $annotations = omit $annotations (print $apparmor "operator") (print $apparmor "check-definitions") "prometheus.io/scrape" -}}
+{{- end -}}
+{{ dict "labels" $labels "annotations" $annotations | toYaml }}
+{{- end }}
+
+{{/* The spec of a pod that runs one command. Takes root, account and command. */}}
+{{- define "kvfleet.hookPod" -}}
+serviceAccountName: {{ .account }}
+restartPolicy: Never
+terminationGracePeriodSeconds: 5
+{{ include "kvfleet.pod" .root }}
+{{ include "kvfleet.affinity" (dict "root" .root "affinity" (pick .root.Values.affinity "nodeAffinity")) }}
+containers:
+- name: {{ .command }}
+  args: [{{ .command }}]
+  {{- include "kvfleet.container" .root | nindent 2 }}
 {{- end }}
 
 {{- define "kvfleet.pod" -}}
@@ -12,7 +43,7 @@ enableServiceLinks: false
 automountServiceAccountToken: true
 securityContext:
   {{- toYaml .Values.podSecurityContext | nindent 2 }}
-{{- range $field := list "imagePullSecrets" "priorityClassName" "tolerations" "hostNetwork" "dnsPolicy" "dnsConfig" }}
+{{- range $field := list "imagePullSecrets" "priorityClassName" "runtimeClassName" "schedulerName" "tolerations" "hostNetwork" "dnsPolicy" "dnsConfig" }}
 {{- with get $.Values $field }}
 {{ dict $field . | toYaml }}
 {{- end }}

@@ -25,10 +25,7 @@ spec:
       {{- include "kvfleet.selector" . | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- include "kvfleet.podLabels" (dict "root" . "application" "kvfleet-operator") | nindent 8 }}
-      annotations:
-        {{- merge (dict "kubectl.kubernetes.io/default-container" "operator") .Values.podAnnotations .Values.commonAnnotations | include "kvfleet.texts" | nindent 8 }}
+      {{- include "kvfleet.podMetadata" (dict "root" . "application" "kvfleet-operator" "container" "operator") | nindent 6 }}
     spec:
       serviceAccountName: {{ include "kvfleet.account" . }}
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}

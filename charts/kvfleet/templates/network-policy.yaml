@@ -1,3 +1,15 @@
+{{- define "kvfleet.apiEgress" -}}
+# The API server and DNS, for which there is no portable selector.
+- ports:
+  {{- range .Values.networkPolicy.apiServerPorts }}
+  - port: {{ . }}
+  {{- end }}
+  {{- range list 53 5353 }}
+  - {port: {{ . }}, protocol: UDP}
+  - {port: {{ . }}, protocol: TCP}
+  {{- end }}
+{{- end }}
+
 {{- if .Values.networkPolicy.enabled }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -16,15 +28,7 @@ spec:
     ports:
     - port: {{ .Values.metrics.port }}
   egress:
-  # The API server and DNS, for which there is no portable selector.
-  - ports:
-    {{- range .Values.networkPolicy.apiServerPorts }}
-    - port: {{ . }}
-    {{- end }}
-    {{- range list 53 5353 }}
-    - {port: {{ . }}, protocol: UDP}
-    - {port: {{ . }}, protocol: TCP}
-    {{- end }}
+  {{- include "kvfleet.apiEgress" . | nindent 2 }}
   - to:
     - namespaceSelector: {}
       podSelector:

@@ -28,6 +28,7 @@
     message: the operator of kvfleet may evict no pod but members
 
 {{- /* Restricts the pod templates of the operator's workloads: StatefulSets for members, Deployments and Jobs for kvbackup. */}}
+{{- $mutated := "The operator does not write this. If a mutating webhook or policy adds it, let that mutate Pods instead of their workloads" }}
 {{- $workloads := dict "apps" (list "statefulsets" "deployments") "batch" (list "jobs") }}
 {{ include "kvfleet.bound" (dict "root" . "name" "templates" "resources" $workloads) }}
   - name: written
@@ -40,23 +41,26 @@
   - name: members
     expression: request.resource.resource == 'statefulsets'
   validations:
+  - expression: request.resource.resource == 'jobs' || !has(variables.pod.initContainers)
+    message: the operator of kvfleet may write no StatefulSet or Deployment with an init container. {{ $mutated }}
   - expression: >-
       !variables.pod.?hostNetwork.orValue(false) && !variables.pod.?hostPID.orValue(false) && !variables.pod.?hostIPC.orValue(false)
       && variables.containers.all(container, container.?ports.orValue([]).all(port, !has(port.hostPort)))
-    message: the operator of kvfleet may start no pod with a part of its node
+    message: the operator of kvfleet may start no pod with a host namespace or a host port. {{ $mutated }}
+  - expression: "!variables.pod.?automountServiceAccountToken.orValue(true)"
+    message: the operator of kvfleet may start no pod with the token of an account. {{ $mutated }}
   # A projected volume could contain a token.
   - expression: >-
-      !variables.pod.?automountServiceAccountToken.orValue(true)
-      && variables.pod.?volumes.orValue([]).all(volume, has(volume.configMap) || has(volume.secret) || has(volume.emptyDir)
+      variables.pod.?volumes.orValue([]).all(volume, has(volume.configMap) || has(volume.secret) || has(volume.emptyDir)
       || (!variables.members && has(volume.persistentVolumeClaim)))
       && dyn(object).spec.?volumeClaimTemplates.orValue([]).all(claim, claim.metadata.name == 'data' && object.metadata.name.matches('-s[0-9]+$')
       && !has(claim.spec.volumeName) && !has(claim.spec.dataSource) && !has(claim.spec.dataSourceRef))
-    message: the operator of kvfleet may start no pod with the token of an account, or with a kind of volume that it does not need
+    message: the operator of kvfleet may start no pod with a projected, CSI, hostPath or other foreign volume. {{ $mutated }}
   - expression: >-
-      (request.resource.resource == 'jobs' || !has(variables.pod.initContainers)) && variables.pod.?securityContext.?runAsNonRoot.orValue(false)
+      variables.pod.?securityContext.?runAsNonRoot.orValue(false)
       && variables.containers.all(container, !container.?securityContext.?allowPrivilegeEscalation.orValue(true)
       && container.?securityContext.?runAsNonRoot.orValue(true) && size(container.?securityContext.?capabilities.?add.orValue([])) == 0)
-    message: the operator of kvfleet may start no pod as root or with a privilege
+    message: the operator of kvfleet may start no container that can run as root or gain a privilege. {{ $mutated }}
   # With another selector, a workload could adopt foreign pods or ReplicaSets, and delete them.
   - expression: >-
       variables.members || (object.spec.template.metadata.?labels[?'app.kubernetes.io/name'].orValue('') == 'kvbackup'

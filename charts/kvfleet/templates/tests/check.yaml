@@ -4,16 +4,10 @@ kind: Pod
 metadata:
   name: {{ include "kvfleet.name" . }}-test
   namespace: {{ include "kvfleet.namespace" . | quote }}
-  labels:
-    {{- include "kvfleet.podLabels" (dict "root" . "application" "kvfleet-test") | nindent 4 }}
-  annotations:
-    {{- merge (dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation") .Values.commonAnnotations | include "kvfleet.texts" | nindent 4 }}
+  {{- $hook := dict "podAnnotations" (dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation") }}
+  {{- $hook = merge $hook (.Values.hooks | default dict) }}
+  {{- include "kvfleet.podMetadata" (dict "root" . "application" "kvfleet-test" "container" "check" "hook" $hook) | nindent 2 }}
 spec:
-  serviceAccountName: {{ include "kvfleet.account" . }}
-  restartPolicy: Never
-  {{- include "kvfleet.pod" . | nindent 2 }}
-  {{- include "kvfleet.affinity" (dict "root" . "affinity" (pick .Values.affinity "nodeAffinity")) | nindent 2 }}
-  containers:
-  - name: check
-    args: [check]
-    {{- include "kvfleet.container" . | nindent 4 }}
+  # Ends a pod that a sidecar keeps running, before Helm's default timeout. The wait for a node does not count.
+  activeDeadlineSeconds: 240
+  {{- include "kvfleet.hookPod" (dict "root" . "account" (include "kvfleet.account" .) "command" "check") | nindent 2 }}

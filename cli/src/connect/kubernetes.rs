@@ -88,7 +88,8 @@ impl ApiCall {
         let ApiCall { verb, resource, scope, .. } = self;
         let message = match status {
             401 => format!("the API server rejected your credentials ({message}); log in again, or choose another --context"),
-            403 if message.contains(" cannot impersonate ") => {
+            // Kubernetes 1.37 names verbs such as `impersonate-on:user-info:list`.
+            403 if message.contains(" cannot impersonate") => {
                 format!("{message}; you need that permission for --as and its related flags")
             }
             403 if message.contains("User \"system:anonymous\"") => {

@@ -72,6 +72,8 @@ pub struct SiblingShard {
     pub shard: u32,
     /// Whether it has a lower index than the observed shard, and an unfinished rollout.
     pub is_rolling: bool,
+    /// Whether a member has yet to get a volume of a new StorageClass.
+    pub is_changing_class: bool,
     pub members: Vec<Member>,
     pub claims: Vec<Claim>,
 }

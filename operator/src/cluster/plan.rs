@@ -108,6 +108,7 @@ const RULES: &[PlanRule] = &[
     |input| volumes::drain::next(input).map(Step::Volumes),
     |input| change_members(input).map(Step::Change),
     |input| volumes::loss::pending(input).map(Step::Volumes),
+    |input| volumes::classes::before_rollout(input).map(Step::Volumes),
     |input| restart::next(input).map(Step::Restart),
     // Comes late, so that a scale-up that needs manual intervention blocks nothing else.
     |input| membership::blocked(input).map(Step::Change),

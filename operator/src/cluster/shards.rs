@@ -173,7 +173,7 @@ async fn reconcile_shard(
     let hash = built.as_ref().ok().map(|(objects, _)| objects.spec_hash.clone());
     // 4. Apply.
     let mut outcome = Box::pin(apply(context, &mut observed, built, state)).await;
-    if hash.is_some_and(|hash| is_rolling(&observed, &hash)) || classes::is_moving(&Volumes::of(&observed)) {
+    if hash.is_some_and(|hash| is_rolling(&observed, &hash)) {
         rolling.get_or_insert(observed.shard);
     }
     // 5. Status.
@@ -192,6 +192,7 @@ fn link_siblings(shards: &mut [Observed]) {
     let sibling = |observed: &Observed| SiblingShard {
         shard: observed.shard,
         is_rolling: false,
+        is_changing_class: classes::is_unfinished(&Volumes::of(observed)),
         members: observed.members.clone(),
         claims: observed.claims.clone(),
     };

@@ -26,7 +26,7 @@ fn count(state: &SimState, field: &str, class: &str) -> usize {
 async fn wait_for_class(run: &TestRun<'_>, class: &str) -> Result<()> {
     run.wait_until(&converged).await?;
     ensure!(
-        count(&run.state.borrow(), "storageClassName", class) == 3,
+        run.state.borrow().all(PVC).all(|claim| claim["spec"]["storageClassName"] == class),
         "Ready before all claims have the class {class}"
     );
     Ok(())
@@ -55,12 +55,14 @@ async fn members_move(fleet: &Fleet) -> Result<()> {
 
 async fn broken_class_is_reverted(fleet: &Fleet) -> Result<()> {
     let run = TestRun::with_cluster(fleet, 1).await?;
+    run.edit_cluster(json!({ "shards": 2 })).await?;
+    run.wait_until(&converged).await?;
     run.allow_deletion(PVC);
     run.edit_cluster(json!({ "storage": { "storageClassName": "broken" } })).await?;
     run.wait_for_condition(CLUSTER, PROD, "Progressing", "ChangingVolumes", "waiting for the volume of")
         .await?;
     ensure!(
-        count(&run.state.borrow(), "storageClassName", "simulated") == 2,
+        count(&run.state.borrow(), "storageClassName", "simulated") == 5,
         "a second claim was replaced"
     );
     run.edit_cluster(json!({ "storage": { "storageClassName": null } })).await?;

@@ -5,11 +5,18 @@ use std::sync::Arc;
 use futures::future::join_all;
 use k8s_openapi::{api::core::v1::ConfigMap, jiff::Timestamp};
 use kube::{Api, ResourceExt, api::ListParams, core::Selector};
-use kvfleet_crds::{KvCluster, cluster::Formation, names::ClusterNames};
+use kvfleet_crds::{
+    KvCluster,
+    cluster::Formation,
+    conditions::{ConditionType, is_true},
+    names::ClusterNames,
+};
 use serde_json::Value;
 
 use super::{
-    InfraState, LoadedAccess, Member, Observed, claims, live_claims,
+    InfraState, LoadedAccess, Member, Observed, claims,
+    classes::VolumeClasses,
+    live_claims,
     members::{poll, poll_access},
     nodes,
     pods::pod_info,
@@ -42,6 +49,12 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, state: &mut Reco
     let mut fetch_error = Box::pin(stateful_set::refresh(context, &set_key, &mut state.stateful_set))
         .await
         .err();
+    // Release 0.4.0 did not record the classes that it wrote, and admission may have changed them. Ready proves that they are the spec's.
+    if is_true(&status.conditions, ConditionType::READY, cluster.metadata.generation)
+        && let Some(classes) = state.stateful_set.as_mut().and_then(|set| set.claim_classes.as_mut())
+    {
+        *classes = VolumeClasses::of_spec(&cluster.spec.storage);
+    }
     let set_size = state.stateful_set.as_ref().map(|set| set.replicas);
     let admin = context.admins.get(cluster).await.map_err(|error| chain(&error));
     let pods = context.caches.pods(&key);

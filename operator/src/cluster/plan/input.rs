@@ -91,7 +91,7 @@ pub struct PlanInput {
     pub restarting: Option<String>,
     /// The reason why no restart may begin, such as a stuck rollout or a closed window.
     pub restart_hold: Option<String>,
-    /// The window or the earlier shard that a planned restart waits for.
+    /// The window or the earlier shard that a change of StorageClass waits for.
     pub turn: Option<String>,
     /// Pods that differ from the StatefulSet's template and can be recreated at no cost.
     pub recreatable: Vec<String>,
@@ -166,7 +166,7 @@ impl PlanInput {
             leader: primary(observed).map(|(member, _)| member.pod.clone()),
             restarting: observed.restarting.clone(),
             restart_hold: rollout::hold_reason(observed, spec_hash),
-            turn: rollout::wait_for_turn(observed),
+            turn: rollout::wait_for_turn(observed).or_else(|| wait_for_earlier_volumes(observed)),
             recreatable: recreate::recreatable(observed, spec_hash),
             set_deleting: observed.stateful_set.as_ref().is_some_and(|set| set.deleting),
             drift: Drift::default(),
@@ -265,4 +265,13 @@ impl PlanInput {
              lost, spec.rebuild continues from the survivors. A KvCluster of another name starts empty"
         )
     }
+}
+
+/// A shard whose change is blocked keeps its turn, so that a broken StorageClass costs only one member of the cluster.
+fn wait_for_earlier_volumes(observed: &Observed) -> Option<String> {
+    let earlier = observed
+        .siblings
+        .iter()
+        .find(|other| other.shard < observed.shard && other.is_changing_class)?;
+    Some(format!("until all members of shard {} have moved", earlier.shard))
 }

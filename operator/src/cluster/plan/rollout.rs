@@ -69,7 +69,7 @@ pub(super) fn hold_reason(observed: &Observed, hash: &str) -> Option<String> {
 
 /// Returns what a planned restart has to wait for. The text completes "… waits ".
 ///
-/// Shards take turns, so that a broken template or StorageClass costs only one member of the cluster.
+/// Shards take turns, so that a broken template costs only one member of the cluster.
 pub(super) fn wait_for_turn(observed: &Observed) -> Option<String> {
     if let Some(earlier) = observed.siblings.iter().find(|other| other.is_rolling) {
         return Some(format!("until shard {} has finished its rollout", earlier.shard));

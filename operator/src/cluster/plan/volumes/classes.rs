@@ -36,6 +36,13 @@ pub fn prepare(input: &PlanInput) -> Option<Action> {
     Some(Action::DeleteUnused(unused.claim.clone()))
 }
 
+/// Like [`next`], ahead of a rollout. A member then gets its new pod and volume at once, which it must if the class needs other nodes.
+pub fn before_rollout(input: &PlanInput) -> Option<Action> {
+    let needs_restart = input.slots.iter().any(|slot| slot.pod_is(|flags| flags.outdated && !flags.ready));
+    let is_rollout_idle = input.restart_hold.is_none() && input.restarting.is_none() && !needs_restart;
+    next(input).filter(|_| is_rollout_idle && is_moving(&input.volumes))
+}
+
 /// Returns the next step for the PVCs that have volumes, or the reason to wait.
 pub fn next(input: &PlanInput) -> Option<Action> {
     let volumes = &input.volumes;
@@ -99,6 +106,13 @@ fn replace(input: &PlanInput) -> Option<Action> {
             class: class.to_owned(),
         },
     })
+}
+
+/// Whether a member lacks a volume of the new StorageClass.
+pub fn is_unfinished(volumes: &Volumes) -> bool {
+    use ClassDrift::{Outdated, Provisioning, Rewritten, Unprovisioned, Unused};
+    let lacks_class = |volume: &Volume| matches!(volume.drift, Some(Outdated | Unused | Rewritten | Provisioning | Unprovisioned));
+    volumes.classes.target().is_some() && volumes.desired.iter().any(lacks_class)
 }
 
 /// Whether members are moving to another StorageClass, and need no action by the user.

@@ -106,3 +106,18 @@ fn class_that_admission_rewrites_stops_the_change() {
     sim.assert_keeps_volumes("admission policy");
     assert_eq!(sim.classes(), ["", "", "forced"]);
 }
+
+#[test]
+fn member_gets_a_new_template_and_class_at_once() {
+    let mut sim = Simulator::running(3);
+    sim.set_class("fast");
+    sim.set_tag("2");
+    for _ in 0..60 {
+        sim.run(1);
+        for (ordinal, pod) in &sim.pods {
+            let has_class = sim.claims[ordinal].spec.as_ref().unwrap().storage_class_name.is_some();
+            assert_eq!(pod.image.as_ref().unwrap().ends_with(":2"), has_class);
+        }
+    }
+    assert_eq!(sim.tags(), ["2"; 3]);
+}

@@ -7,7 +7,7 @@
 
 mod auth;
 mod image;
-pub(crate) mod inherited;
+mod inherited;
 mod monitoring;
 mod moves;
 mod network_policy;

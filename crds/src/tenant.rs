@@ -8,14 +8,16 @@
 
 mod grant;
 mod policy;
+mod secret_template;
 mod status;
 
 use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-pub use grant::{Grant, GrantRule, GrantState, GrantStatus, OidcHolder, RequiredClaim, Scope};
+pub use grant::{Grant, GrantRule, GrantState, GrantStatus, OidcHolder, PasswordSource, RequiredClaim, Scope};
 pub use policy::{TenantLimits, TenantPolicy, TenantQuota, TenantRateLimit, TenantTtl};
+pub use secret_template::SecretTemplate;
 pub use status::{CredentialsStatus, ResolvedClusterRef, ResolvedQuota, TenantStatus, TenantUsage};
 
 use crate::{
@@ -242,6 +244,10 @@ pub struct Credentials {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1_000_000_000_000_u64))]
     pub min_generation: Option<u64>,
+
+    /// Additional keys, labels and annotations for every Secret that the Tenant owns. Default: none.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub secret_template: SecretTemplate,
 }
 
 impl Credentials {

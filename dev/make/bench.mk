@@ -20,6 +20,8 @@ benchmark-suite: kvbench ## compare kvfleet with etcd and Redis, and measure the
 	cargo bench --locked -p kvfleet-node --bench reads -- $(BUILT) --json $(abspath target/bench-reads.json)
 	$(BUILT)/release/kvbench all --log target/bench-log.json --point-reads target/bench-reads.json --output target/bench.json
 	$(BUILT)/release/kvbench access
+benchmark-passwords: kvbench ## compare requests with a password and with a token, on both ports (ARGS='--rounds 40')
+	$(BUILT)/release/kvbench access --parts passwords $(ARGS)
 benchmark-backup: kvbench ## measure a full copy and a restore of RECORDS=1000000, their effect on writes, and the writes lost with a cluster
 	$(RELEASE) -p kvfleet-backup --bin kvbackup
 	$(BUILT)/release/kvbench backup --records $(or $(RECORDS),1000000)

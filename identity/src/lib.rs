@@ -5,6 +5,7 @@
 //!   `kvfleet://<cluster id>/<role>` with an allowed role.
 //! - [`Signer`] signs tokens, and [`KeySet`] verifies them.
 //! - [`ExternalKeys`] verifies ServiceAccount and OIDC tokens.
+//! - [`password`] checks and hashes the passwords of grants.
 //! - [`ServerCertificate`] checks the certificate of the data port.
 //!
 //! Members never verify each other's host names, because pods move and an address proves nothing. Files, Secrets, renewal and
@@ -17,6 +18,7 @@ mod external;
 mod handshake;
 mod issuer;
 mod name;
+pub mod password;
 mod server;
 mod tls;
 mod token;

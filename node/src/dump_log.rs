@@ -6,6 +6,7 @@
 //!
 //! A directory in use is rejected, because a running member recycles segments while they are read, which would look like damage.
 
+mod access;
 mod account;
 mod command;
 mod transfer;

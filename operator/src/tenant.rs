@@ -184,7 +184,7 @@ fn requeue_after(tenant: &Tenant, report: &StatusReport) -> Option<Duration> {
         (_, _, CredentialsState::Written) => None,
     };
     let grants_retry = report.grants_problem().map(|(reason, _)| match *reason {
-        Reason::CREDENTIALS_PENDING => SIGNING_KEY_RETRY,
+        Reason::CREDENTIALS_PENDING if report.has_pending_grant() => SIGNING_KEY_RETRY,
         _ => USER_ACTION_RETRY,
     });
     // A grant's Secret that cannot be written holds the overlap open, so its end may be in the past.

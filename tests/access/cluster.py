@@ -1,4 +1,4 @@
-"""A KvCluster of one real member, with the real operator and API server. This module plays the kubelet."""
+"""A KvCluster of real members, with the real operator and API server. This module plays the kubelet."""
 
 import base64
 import contextlib
@@ -8,11 +8,11 @@ import subprocess
 import threading
 
 import yaml
-from harness.group import Kvnode, as_flags
+from harness.group import STABLE_LEADER, Kvnode, as_flags
 from harness.kubernetes import api_server, resource
-from harness.programs import ROOT, background, built, repeatedly, wait_for
+from harness.programs import ROOT, TIMEOUT, background, built, repeatedly, wait_for
+from harness.redis_group import build_resolver
 
-POD = "prod-s0-0"
 PORTS = (8080, 8081, 9090, 9443, 7400)
 
 
@@ -29,9 +29,10 @@ def mount(link, files):
 
 
 class Cluster(contextlib.ExitStack):
-    def start(self, directory, environment):
-        # The operator expects fixed ports, so the member gets a loopback address of its own.
-        self.address = "127." + ".".join(str(1 + secrets.randbelow(250)) for _ in range(3))
+    def start(self, directory, environment, replicas=1, **spec):
+        # The operator expects fixed ports, so each member gets a loopback address of its own.
+        self.network = "127." + ".".join(str(3 + secrets.randbelow(250)) for _ in range(2))
+        self.address, self.members, self.resolver = f"{self.network}.1", [], build_resolver(directory)
         self.directory, self.client_secret, self.paused = directory, directory / "client", threading.Lock()
         self.api = self.enter_context(api_server(directory / "api"))
         subprocess.run([ROOT / "dev/cluster/api-server", "control", directory / "api"], check=True)
@@ -39,13 +40,15 @@ class Cluster(contextlib.ExitStack):
         flags = ["--node-image=kvnode:0.4.0", "--backup-image=kvbackup:0.4.0", "--watch-namespaces=default", "--namespace=default"]
         flags += ["--service-account=operator", "--pod-name=operator", "--health-listen=127.0.0.1:0", "--metrics-listen=127.0.0.1:0"]
         log, environment = self.enter_context((directory / "operator.log").open("w")), {"KUBECONFIG": self.api.kubeconfig, **environment}
-        self.enter_context(background([built("kvfleet-operator"), *flags], env=environment, stdout=log, stderr=log))
+        self.run_operator = lambda: self.enter_context(background([built("kvfleet-operator"), *flags], env=environment, stdout=log, stderr=log))
+        self.operator = self.run_operator()
         self.api.apply(
             "default",
-            resource("KvCluster", "prod", {"replicas": 1, "storage": {"size": "1Gi"}}),
+            resource("KvCluster", "prod", {"replicas": replicas, "storage": {"size": "1Gi"}, **spec}),
             resource("Tenant", "acme", {"clusterRef": {"name": "prod"}}),
         )
-        self.start_member(wait_for(f"the pod; see {directory}", lambda: self.get(f"pods/{POD}")))
+        for _ in range(replicas):
+            self.start_member(wait_for(f"the pod; see {directory}", lambda: self.get(f"pods/prod-s0-{len(self.members)}")))
 
         def sync():
             with self.paused:
@@ -55,21 +58,30 @@ class Cluster(contextlib.ExitStack):
         self.wait_until_ready()
         wait_for("the Tenant's Secret", self.client_secret.exists)
 
+    def restart_operator(self):
+        self.operator.terminate()
+        self.operator.wait(TIMEOUT)
+        self.operator = self.run_operator()
+
     def start_member(self, pod):
+        member, address = pod["metadata"]["name"], f"{self.network}.{len(self.members) + 1}"
         wait_for("the members' Secret", lambda: self.secret("prod-peer-tls"))
         self.mount_secrets()
         (name,) = (volume["configMap"]["name"] for volume in pod["spec"]["volumes"] if "configMap" in volume)
         cluster_id = json.loads(self.get(f"configmaps/{name}")["data"]["node.yaml"])["clusterId"]
-        paths = {"data-dir": "data", "tls-dir": "prod-peer-tls", "token-keys": "prod-jwt/jwks.json"}
-        flags = [f"--name={POD}", f"--cluster-id={cluster_id}", f"--peer-advertise={POD}.prod-peers.default.svc:7400", "--disk-reserve=16Mi"]
+        paths = {"data-dir": member, "tls-dir": "prod-peer-tls", "token-keys": "prod-jwt/jwks.json"}
+        flags = [f"--name={member}", f"--cluster-id={cluster_id}", f"--peer-advertise={member}.prod-peers.default.svc:7400", "--disk-reserve=16Mi"]
         flags += [f"--{flag}={self.directory / path}" for flag, path in paths.items()]
-        node = Kvnode(POD, self.directory / "kvnode.log", self.address, PORTS)
-        node.start([built("kvnode"), f"--peer-listen={self.address}:{node.peer}", *as_flags(node.listen_settings(), flags)], env={})
+        node = Kvnode(member, self.directory / f"{member}.log", address, PORTS)
+        node.redis = next((port["containerPort"] for port in pod["spec"]["containers"][0]["ports"] if port["name"] == "redis"), None)
+        self.members.append(node)
+        environment = {"LD_PRELOAD": str(self.resolver), "POD_NETWORK": self.network}
+        node.start([built("kvnode"), f"--peer-listen={address}:{node.peer}", STABLE_LEADER, *as_flags(node.listen_settings(), flags)], env=environment)
         self.callback(node.kill)
         container = {"name": "kvnode", "image": "kvnode:0.4.0", "imageID": "", "ready": True, "restartCount": 0, "state": {"running": {}}}
         ready = {"type": "Ready", "status": "True", "lastTransitionTime": pod["metadata"]["creationTimestamp"]}
-        self.patch(f"pods/{POD}/status", status={"phase": "Running", "podIP": self.address, "conditions": [ready], "containerStatuses": [container]})
-        self.patch(f"persistentvolumeclaims/data-{POD}/status", status={"phase": "Bound", "capacity": {"storage": "1Gi"}})
+        self.patch(f"pods/{member}/status", status={"phase": "Running", "podIP": address, "conditions": [ready], "containerStatuses": [container]})
+        self.patch(f"persistentvolumeclaims/data-{member}/status", status={"phase": "Bound", "capacity": {"storage": "1Gi"}})
 
     def mount_secrets(self):
         for name in ("prod-peer-tls", "prod-jwt"):

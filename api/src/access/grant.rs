@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::rules::{InvalidField, Permissions, Rule, bounds, check_name};
+use super::{
+    password::PasswordHmac,
+    rules::{InvalidField, Permissions, Rule, bounds, check_name},
+};
 use crate::{
     tenant::{TenantStatus, Weight},
     token::Claims,
@@ -44,6 +47,8 @@ pub enum Holder {
         /// 2 to 9 claims.
         claims: Vec<RequiredClaim>,
     },
+    /// The bearer of a password. Needs [`LEVEL_PASSWORDS`](super::LEVEL_PASSWORDS).
+    Password(PasswordHmac),
 }
 
 impl Holder {
@@ -54,6 +59,11 @@ impl Holder {
             Ok([RequiredClaim { claim, value }]) => Holder::Oidc { issuer, claim, value },
             Err(claims) => Holder::OidcClaims { issuer, claims },
         }
+    }
+
+    /// Whether this is [`Holder::Password`].
+    pub fn is_password(&self) -> bool {
+        matches!(self, Holder::Password(_))
     }
 
     /// Whether this is [`Holder::OidcClaims`].
@@ -123,7 +133,7 @@ impl Grant {
     fn validate(&self) -> Result<(), InvalidField> {
         check_name("/name", &self.name)?;
         let fields = match &self.holder {
-            Holder::Token => Vec::new(),
+            Holder::Token | Holder::Password(_) => Vec::new(),
             Holder::ServiceAccount { namespace, name } => vec![("/serviceAccount", namespace), ("/serviceAccount", name)],
             Holder::Oidc { issuer, claim, value } => vec![("/oidc/issuer", issuer), ("/oidc/claim", claim), ("/oidc/value", value)],
             Holder::OidcClaims { claims, .. } if !(2..=bounds::CLAIMS).contains(&claims.len()) => {
@@ -148,13 +158,49 @@ impl Grant {
 /// [`TenantConfig`](crate::tenant::TenantConfig). An absent field means the default. Any other value needs
 /// [`LEVEL_ACCESS`](super::LEVEL_ACCESS).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+#[serde(from = "AccessFields", into = "AccessFields")]
 #[non_exhaustive]
 pub struct TenantAccess {
     /// Whether the tenant's own token is accepted. Setting this to false revokes that token permanently.
     pub own_token: bool,
-    /// The grants.
+    /// The grants. In JSON, those with a password are in the field `passwordGrants`, so they come last after parsing.
     pub grants: Vec<Grant>,
+}
+
+/// The JSON form of [`TenantAccess`]. Clients up to 0.4.0 skip an unknown field, but fail on an unknown holder.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default, expecting = "struct TenantAccess")]
+struct AccessFields {
+    own_token: bool,
+    grants: Vec<Grant>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    password_grants: Vec<Grant>,
+}
+
+impl Default for AccessFields {
+    fn default() -> Self {
+        TenantAccess::default().into()
+    }
+}
+
+impl From<TenantAccess> for AccessFields {
+    fn from(TenantAccess { own_token, grants }: TenantAccess) -> Self {
+        let (password_grants, grants) = grants.into_iter().partition(|grant| grant.holder.is_password());
+        AccessFields {
+            own_token,
+            grants,
+            password_grants,
+        }
+    }
+}
+
+impl From<AccessFields> for TenantAccess {
+    fn from(fields: AccessFields) -> Self {
+        TenantAccess {
+            own_token: fields.own_token,
+            grants: fields.grants.into_iter().chain(fields.password_grants).collect(),
+        }
+    }
 }
 
 impl Default for TenantAccess {
@@ -178,6 +224,18 @@ impl TenantAccess {
     /// Whether a grant needs [`LEVEL_CLAIMS`](super::LEVEL_CLAIMS).
     pub fn has_several_claims(&self) -> bool {
         self.grants.iter().any(|grant| grant.holder.has_several_claims())
+    }
+
+    /// Whether a grant needs [`LEVEL_PASSWORDS`](super::LEVEL_PASSWORDS).
+    pub fn has_passwords(&self) -> bool {
+        self.grants.iter().any(|grant| grant.holder.is_password())
+    }
+
+    /// Removes the grants that have a password.
+    #[must_use]
+    pub fn without_passwords(mut self) -> Self {
+        self.grants.retain(|grant| !grant.holder.is_password());
+        self
     }
 
     /// Checks the grants against their bounds.

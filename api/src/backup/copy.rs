@@ -280,7 +280,7 @@ pub struct TenantSettings {
     /// The configuration.
     #[serde(deserialize_with = "tolerant::deserialize")]
     pub config: TenantConfig,
-    /// The declared credentials.
+    /// The declared credentials. A copy omits the grants that have a password.
     #[serde(default, deserialize_with = "tolerant::deserialize")]
     pub access: TenantAccess,
     /// The weight.

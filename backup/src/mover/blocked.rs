@@ -1,6 +1,7 @@
 //! The failure of an attempt to move a tenant.
 
 use kvfleet_api::{
+    access::LEVEL_PASSWORDS,
     backup::{FROM_POINTER, conflict::NOT_STAGED},
     moves::{LEVEL_MOVES, conflict},
 };
@@ -46,7 +47,8 @@ impl Cause {
 
 pub(super) fn level_too_low() -> Blocked {
     Cause::LevelTooLow.with(format!(
-        "moves need feature level {LEVEL_MOVES} on every shard; upgrade all members, and stop holding the level"
+        "moves need feature level {LEVEL_MOVES} on every shard, and level {LEVEL_PASSWORDS} for a tenant with passwords; upgrade all \
+         members, and stop holding the level"
     ))
 }
 

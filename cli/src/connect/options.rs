@@ -166,8 +166,16 @@ impl GivenToken {
             GivenToken::File(file) => (format!("--token-file {}", file.display()), read_text("--token-file", file)?),
             GivenToken::Value(text) => ("KVFLEET_TOKEN".to_owned(), text.clone()),
         };
-        // It may have been copied from a header or a manifest.
-        let token = text.trim().trim_matches(['"', '\'']);
+        // It may have been copied from a header or a manifest. A quote at only one end may be part of a password.
+        let text = text.trim();
+        let is_quoted = ['"', '\'']
+            .into_iter()
+            .any(|quote| text.starts_with(quote) && text.ends_with(quote));
+        let token = if is_quoted || text.contains("eyJ") {
+            text.trim_matches(['"', '\''])
+        } else {
+            text
+        };
         let token = token.strip_prefix("Bearer ").unwrap_or(token).trim();
         if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(Error::usage(format!("{name} must hold one token on one line, and nothing else")));

@@ -16,7 +16,7 @@ use hyper::{
 };
 use kvfleet_api::{
     Code, Problem,
-    access::{AccessReport, IssuerKeySet, LEVEL_ACCESS, LEVEL_CLAIMS, TenantAccess, TenantReport},
+    access::{AccessReport, IssuerKeySet, LEVEL_ACCESS, LEVEL_CLAIMS, LEVEL_PASSWORDS, TenantAccess, TenantReport},
     admin::{
         EPOCH_HEADER, Fenced, Initialize, MemberReport, MembersChanged, NewMember, Rebuild, Released, SHARD_HEADER, Settings,
         SettingsStatus,
@@ -351,6 +351,7 @@ impl AdminClient {
         }
         let (subject, level) = match (access.is_default(), weight.is_default()) {
             (true, true) => return self.put_tenant_config(address, name, config).await,
+            _ if access.has_passwords() => ("a grant with a password needs", LEVEL_PASSWORDS),
             _ if access.has_several_claims() => ("a grant with several claims needs", LEVEL_CLAIMS),
             (false, true) => ("grants need", LEVEL_ACCESS),
             (_, false) => ("a weight above 1 needs", LEVEL_WEIGHT),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::inherited::{label_rules, label_value};
+use crate::metadata_rules::{label_rules, label_value};
 use crate::rules::{self, Rules};
 
 /// The Service that clients use.

@@ -11,7 +11,7 @@ const NAME: &str = "^[a-z0-9][a-z0-9._@-]*$";
 /// The name of a Secret or a ServiceAccount, without anchors.
 const OBJECT_NAME: &str = r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*";
 
-/// Permissions for one holder: the readers of a Secret, a ServiceAccount, or users of an OIDC issuer.
+/// Permissions for one holder: the readers of a Secret, a ServiceAccount, users of an OIDC issuer, or clients with a password.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-preserve-unknown-fields" = true, "x-kubernetes-validations" = grant_rules()))]
@@ -44,6 +44,11 @@ pub struct Grant {
     #[schemars(with = "OidcHolder")]
     pub oidc: Option<OidcHolder>,
 
+    /// An existing Secret with a random password, which clients send in place of a token. Needs feature level 8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "PasswordSource")]
+    pub password_from: Option<PasswordSource>,
+
     /// Allows everything in the tenant, including the management of tokens and users. Default false.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub admin: bool,
@@ -61,6 +66,25 @@ pub struct Grant {
         "grants[].expiresAt must be before the year 9999: leave it out for a grant that does not expire",
     )))]
     pub expires_at: Option<String>,
+}
+
+/// Selects a key of a Secret in the Tenant's namespace.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(extend("x-kubernetes-preserve-unknown-fields" = true, "x-kubernetes-validations" = only_fields(
+    &["name", "key"],
+    "grants[].passwordFrom has an unknown field: its fields are name and key, and the Secret must be in the Tenant's namespace",
+)))]
+pub struct PasswordSource {
+    /// The name of a Secret in the Tenant's namespace. The operator only reads it.
+    #[schemars(length(min = 1, max = 253), extend("x-kubernetes-validations" = rules::object_name("grants[].passwordFrom.name", "Secret")))]
+    pub name: String,
+
+    /// The key that holds the password: 24 to 256 visible ASCII characters, optionally after the tenant's name and `_`.
+    #[schemars(length(min = 1, max = 253), extend("x-kubernetes-validations" = rules::rule(
+        "self.matches('^[-._a-zA-Z0-9]+$')",
+        "grants[].passwordFrom.key must be a key of the Secret, such as password: letters, digits, `-`, `_` and `.`",
+    )))]
+    pub key: String,
 }
 
 /// Selects OIDC tokens by their claims.
@@ -145,7 +169,7 @@ pub struct GrantStatus {
     /// The grant's state. The Tenant is Ready only if every grant is Active or Expired.
     pub state: GrantState,
 
-    /// The problem and its remedy. Absent if the grant is Active or Expired.
+    /// The problem and its remedy. An Active grant has a message only if its password lacks the tenant prefix.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 
@@ -175,13 +199,13 @@ pub enum GrantState {
     Expired,
     /// Not stored yet, or its Secret is not written yet.
     Pending,
-    /// The members cannot store this version.
+    /// The members cannot store this version, or its password is missing or weak.
     Invalid,
     /// The KvCluster has no such issuer.
     IssuerNotFound,
     /// A Secret of that name has another owner.
     SecretNotOwned,
-    /// Its Secret cannot be written.
+    /// Its Secret cannot be written or read.
     ApplyFailed,
 }
 
@@ -195,13 +219,13 @@ fn only_fields(names: &[&str], message: &str) -> Rules {
 fn grant_rules() -> Rules {
     [
         only_fields(
-            &["name", "secretName", "serviceAccount", "oidc", "admin", "rules", "expiresAt"],
-            "a grant has an unknown field: its fields are name, secretName, serviceAccount, oidc, admin, rules and expiresAt, and prefix \
-             belongs in a rule",
+            &["name", "secretName", "serviceAccount", "oidc", "passwordFrom", "admin", "rules", "expiresAt"],
+            "a grant has an unknown field: its fields are name, secretName, serviceAccount, oidc, passwordFrom, admin, rules and expiresAt, \
+             and prefix belongs in a rule",
         ),
         rules::rule(
-            "[has(self.secretName), has(self.serviceAccount), has(self.oidc)].exists_one(holder, holder)",
-            "a grant needs exactly one of secretName, serviceAccount and oidc: write one grant for each holder",
+            "[has(self.secretName), has(self.serviceAccount), has(self.oidc), has(self.passwordFrom)].exists_one(holder, holder)",
+            "a grant needs exactly one of secretName, serviceAccount, oidc and passwordFrom: write one grant for each holder",
         ),
         rules::rule(
             "(has(self.admin) && self.admin) != (has(self.rules) && self.rules.size() > 0)",

@@ -3,12 +3,14 @@
 //! Whether a credential still gives access depends on the replicated state (a tenant may be suspended, or a token revoked), so `app`
 //! decides that for every request.
 
+mod constant_time;
 mod credential;
 mod external;
 mod files;
 #[cfg(any(test, fuzzing))]
 #[allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::type_complexity)]
 pub(crate) mod fuzzing;
+mod grant_password;
 mod issued;
 mod key_requests;
 mod key_status;
@@ -28,6 +30,7 @@ use std::{
 use arc_swap::ArcSwap;
 use axum::http::{HeaderMap, HeaderValue, header};
 use files::Files;
+use grant_password::GrantPassword;
 use kvfleet_api::{
     access::{AccessReport, InvalidField, IssuerKeySet, TlsMode},
     token::JoinClaims,
@@ -146,7 +149,10 @@ impl Authenticator {
 
     /// Verifies the request's token.
     pub fn authenticate(&self, headers: &HeaderMap) -> Result<Arc<Credential>, AuthError> {
-        let token = bearer_token(authorization_header(headers)?)?;
+        self.verify_token(bearer_token(authorization_header(headers)?)?)
+    }
+
+    fn verify_token(&self, token: &str) -> Result<Arc<Credential>, AuthError> {
         if token.len() > MAX_TOKEN_BYTES {
             return Err(AuthError::Invalid(
                 "it exceeds 16 KiB; have its issuer include fewer claims or groups",
@@ -166,12 +172,25 @@ impl Authenticator {
         Ok(credential)
     }
 
-    /// Like [`Authenticator::authenticate`], but faster if the request repeats the `last` token of its connection.
-    pub fn authenticate_with(&self, headers: &HeaderMap, last: &LastToken) -> Result<Arc<Credential>, AuthError> {
+    /// Like [`Authenticator::authenticate`], but the token may also be a password. `named` is the tenant that the request names.
+    pub fn authenticate_for(&self, headers: &HeaderMap, named: Option<&str>) -> Result<Arc<Credential>, AuthError> {
+        let token = bearer_token(authorization_header(headers)?)?;
+        if !kvfleet_identity::password::is_candidate(token) {
+            return self.verify_token(token);
+        }
+        let password = GrantPassword::new(token, named).ok_or(AuthError::WrongPassword)?;
+        Ok(Arc::new(Credential::from_password(password)))
+    }
+
+    /// Like [`Authenticator::authenticate_for`], but faster if the request repeats the `last` token of its connection.
+    pub fn authenticate_with(&self, headers: &HeaderMap, named: Option<&str>, last: &LastToken) -> Result<Arc<Credential>, AuthError> {
         let header = authorization_header(headers)?.as_bytes();
-        match last.get(header) {
+        let has_same_tenant = |known: &Arc<Credential>| known.password().is_none_or(|password| password.is_for(named));
+        match last.get(header).filter(has_same_tenant) {
             Some(known) if !known.is_outdated() && known.check_current().is_ok() => Ok(known),
-            _ => self.authenticate(headers).inspect(|credential| last.set(header, credential)),
+            _ => self
+                .authenticate_for(headers, named)
+                .inspect(|credential| last.set(header, credential)),
         }
     }
 

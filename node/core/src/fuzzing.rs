@@ -37,7 +37,7 @@ pub fn parsers() -> impl Iterator<Item = (&'static str, fn(&[u8]))> {
 /// Parses the input as a `--tenants` file.
 fn tenants(bytes: &[u8]) {
     if let Ok(text) = std::str::from_utf8(bytes) {
-        let _ = standalone::tenants::parse(text, &Default::default());
+        let _ = standalone::tenants::parse(text, &Default::default(), &|file| Ok(file.as_os_str().as_encoded_bytes().to_vec()));
     }
 }
 

@@ -370,7 +370,7 @@ impl ReadableCommand {
             } => ReadableCommand::PutTenant {
                 name,
                 config: Box::new(config),
-                access: Some(access.as_ref().into()),
+                access: Some(super::access::redacted(&access)),
                 weight,
             },
             Command::Account(command) => ReadableCommand::Account((*command).into()),

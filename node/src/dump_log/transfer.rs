@@ -149,7 +149,7 @@ impl From<Target> for ReadableTarget {
         match target {
             Target::Existing { uid, replace } => ReadableTarget::Existing { uid, replace },
             Target::Missing(tenant) => ReadableTarget::Missing {
-                access: (&tenant.access).into(),
+                access: super::access::redacted(&tenant.access),
                 weight: tenant.weight,
                 config: Box::new(tenant.config),
                 users: tenant.users.into_iter().map(|user| user.name).collect(),

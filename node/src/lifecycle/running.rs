@@ -141,7 +141,9 @@ async fn apply_tenants<'a>(open: &OpenMember<'_>, tenants: Vec<&'a TenantSpec>) 
         tracing::info!(tenant, revision = report.status.revision, "configured the tenant");
         outcome.revision = report.status.revision.max(outcome.revision);
         if report.access != spec.access {
-            let needed = if spec.access.has_several_claims() {
+            let needed = if spec.access.has_passwords() {
+                Level::PASSWORDS
+            } else if spec.access.has_several_claims() {
                 Level::CLAIMS
             } else {
                 Level::ACCESS

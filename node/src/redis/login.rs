@@ -112,6 +112,11 @@ pub(super) fn client_name(name: &Bytes) -> Result<Bytes, Reply> {
 }
 
 impl Password {
+    /// Whether it is a grant's password, which only its tenant's shard can verify.
+    pub(super) fn is_unsigned(&self) -> bool {
+        str::from_utf8(&self.token).is_ok_and(kvfleet_identity::password::is_candidate)
+    }
+
     /// Verifies the token. A caller of this shard is also admitted.
     pub(super) async fn authenticate(&self, port: &RedisPort, origin: Origin) -> Result<Caller, Failure> {
         let (data, deadline) = (&port.data, port.data.app.deadline(None)?);
@@ -122,14 +127,17 @@ impl Password {
             .filter(|_| !token.is_empty() && token.is_ascii());
         let headers = HeaderMap::from_iter([(
             header::AUTHORIZATION,
-            bearer.ok_or_else(|| invalid("the password must be a token"))?,
+            bearer.ok_or_else(|| app::unauthenticated(AuthError::WrongPassword))?,
         )]);
-        let mut verified = data.auth.authenticate(&headers);
+        let user = excerpt(&self.user);
+        // Clients send `default` if they have no user name. It names a tenant only for a password that cannot have a prefix.
+        let is_unnamed = user.is_empty() || (user == "default" && token.contains(&b'_'));
+        let mut verified = data.auth.authenticate_for(&headers, (!is_unnamed).then_some(user.as_ref()));
         if matches!(verified, Err(AuthError::UnknownIssuerKey)) {
             data.auth.wait_for_key(&headers, deadline).await;
             verified = data.auth.authenticate(&headers);
         }
-        let (credential, user) = (verified.map_err(app::unauthenticated)?, excerpt(&self.user));
+        let credential = verified.map_err(app::unauthenticated)?;
         if credential
             .tenant()
             .is_some_and(|claimed| !["", "default", claimed.name].contains(&user.as_ref()))

@@ -34,6 +34,7 @@ use super::{
 };
 use crate::{
     app::{self, Action, App, Keys, Principal, SELF_ALIAS, TenantMemory, UNTRACKED_BYTES, Verb},
+    auth::AuthError,
     ingress::Caller,
     limits::{fair_share::Share, rate::RateScope},
     locked::Locked,
@@ -284,6 +285,8 @@ impl<'a> Session<'a> {
                 Ok(())
             }
             _ if self.has_moved() => Err(app::moving()),
+            // The reply must not reveal that the other tenant exists.
+            Caller::Remote(_) if password.is_unsigned() => Err(app::unauthenticated(AuthError::WrongPassword)),
             _ => Err(Failure::new(
                 Code::TokenInvalid,
                 "the token is for another tenant than this connection; open a new connection",

@@ -8,7 +8,7 @@ use kvfleet_api::admin::Settings;
 use kvfleet_crds::{
     KvCluster, KvClusterSpec,
     cluster::{FromNamespaces, ShardStatus, TlsMode, WhenDeleted},
-    names::ClusterNames,
+    names::{ClusterNames, LEVEL_REDIS},
     variant_name,
 };
 use kvfleet_units::{duration, quantity};
@@ -24,9 +24,6 @@ use crate::{
     error::Error,
     runtime::apply::controller_of,
 };
-
-/// The feature level that the Redis port needs.
-const LEVEL_REDIS: u32 = 7;
 
 /// A KvCluster that can be built.
 #[derive(Clone, Debug)]

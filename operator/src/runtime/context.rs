@@ -115,7 +115,11 @@ impl Context {
 
     /// Records that a cluster's members need new issuer keys promptly, if one of these grants is for an external token.
     pub fn note_grants(&self, cluster: &KvCluster, access: &TenantAccess) {
-        if access.grants.iter().any(|grant| grant.holder != Holder::Token) {
+        if access
+            .grants
+            .iter()
+            .any(|grant| grant.holder != Holder::Token && !grant.holder.is_password())
+        {
             self.externally_granted.lock().insert(key(cluster));
         }
     }

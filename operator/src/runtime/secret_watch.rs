@@ -2,6 +2,8 @@
 //!
 //! Only namespaces with a KvCluster or a Tenant are watched, because the operator may not read Secrets in any other. One watch serves both
 //! kinds, since each watch costs a connection. Only metadata is received, and none of it is cached.
+//!
+//! Once a Tenant takes a password from a Secret, a second watch covers the other Secrets of its namespace.
 
 mod stagger;
 
@@ -25,6 +27,8 @@ pub trait CredentialsHandler: Sync {
     /// Called after each list. Any Secret may have been changed or deleted while it was not watched.
     fn listed(&self, namespace: &str);
     fn changed(&self, namespace: &str, secret: &PartialObjectMeta<Secret>);
+    /// Called for a Secret that the operator did not create. Without a name, any of them may have changed.
+    fn foreign_changed(&self, namespace: &str, secret: Option<&str>);
     /// Called when the operator lacks permission to watch the namespace.
     fn forbidden(&self, namespace: &str) -> impl Future<Output = ()> + Send;
 }
@@ -43,35 +47,58 @@ pub async fn run(context: &Context, handler: &impl CredentialsHandler) {
 
 async fn watch_namespace(context: &Context, client: Client, handler: &impl CredentialsHandler, namespace: String) {
     let api: Api<PartialObjectMeta<Secret>> = Api::namespaced(client, &namespace);
+    tokio::select! {
+        () = watch_own(context, api.clone(), handler, &namespace) => {}
+        () = watch_foreign(context, api, handler, &namespace) => {}
+    }
+    context.secrets.remove(&namespace);
+}
+
+/// Never returns. A missing permission is left to [`watch_own`].
+async fn watch_foreign(context: &Context, api: Api<PartialObjectMeta<Secret>>, handler: &impl CredentialsHandler, namespace: &str) {
+    context.secrets.foreign_request(namespace).notified().await;
+    let others = watch::config().labels(&format!("{LABEL_MANAGED_BY}!={MANAGER}"));
+    let mut events = watch::events(api, others).boxed();
+    while let Some(event) = events.next().await {
+        match event {
+            Ok(Event::Init | Event::InitApply(_)) => {}
+            Ok(Event::InitDone) => handler.foreign_changed(namespace, None),
+            Ok(Event::Apply(secret) | Event::Delete(secret)) => handler.foreign_changed(namespace, secret.metadata.name.as_deref()),
+            Err(error) => tracing::debug!(namespace, error = %crate::error::chain(&error), "restarting the watch of password Secrets"),
+        }
+    }
+}
+
+/// Returns once the operator has left the namespace.
+async fn watch_own(context: &Context, api: Api<PartialObjectMeta<Secret>>, handler: &impl CredentialsHandler, namespace: &str) {
     let ours = watch::config().labels(&format!("{LABEL_MANAGED_BY}={MANAGER}"));
     let mut events = watch::events(api, ours).boxed();
     while let Some(event) = events.next().await {
         match event {
             Ok(Event::Init | Event::InitApply(_)) => {}
             Ok(Event::InitDone) => {
-                context.secrets.reset(&namespace);
-                for cluster in context.caches.clusters(&namespace) {
+                context.secrets.reset(namespace);
+                for cluster in context.caches.clusters(namespace) {
                     trigger(context, &key(&*cluster));
                 }
-                handler.listed(&namespace);
+                handler.listed(namespace);
             }
             Ok(Event::Apply(secret) | Event::Delete(secret)) => match cluster_of(&secret) {
                 Some(cluster) => trigger(context, &cluster),
-                None => handler.changed(&namespace, &secret),
+                None => handler.changed(namespace, &secret),
             },
             // The RoleBinding was removed with the last Tenant or KvCluster of the namespace.
-            Err(_) if !context.caches.has_tenants_in(&namespace) && context.caches.clusters(&namespace).is_empty() => break,
+            Err(_) if !context.caches.has_tenants_in(namespace) && context.caches.clusters(namespace).is_empty() => break,
             // For example, a new RoleBinding has not reached the authorizer yet.
             Err(error) => {
-                context.secrets.reset(&namespace);
+                context.secrets.reset(namespace);
                 tracing::debug!(namespace, error = %crate::error::chain(&error), "restarting the watch of Secrets");
-                if is_forbidden(&error) && context.caches.has_tenants_in(&namespace) {
-                    Box::pin(handler.forbidden(&namespace)).await;
+                if is_forbidden(&error) && context.caches.has_tenants_in(namespace) {
+                    Box::pin(handler.forbidden(namespace)).await;
                 }
             }
         }
     }
-    context.secrets.remove(&namespace);
 }
 
 /// Returns the KvCluster that owns a Secret: by its controller reference or, if an edit removed that, by its labels.

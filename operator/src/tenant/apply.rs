@@ -14,11 +14,11 @@ pub mod signers;
 
 use k8s_openapi::jiff::Timestamp;
 use kvfleet_api::access::TenantReport;
-use kvfleet_crds::{KvCluster, Tenant};
+use kvfleet_crds::{KvCluster, Tenant, conditions::Reason};
 use serde_json::json;
 
 use super::{
-    observe::{fetch::TenantObservation, input::ReconcileInput},
+    observe::{fetch::TenantObservation, input::ReconcileInput, redis_port::RedisPort},
     state::{CachedSecret, ReconcileState},
     status::{
         grants,
@@ -81,12 +81,20 @@ async fn write_all(
         (secrets, failure) = grant_secrets::apply(input, builder.as_ref(), &wanted, &mut state.grant_secrets).await;
         outcome.failure = outcome.failure.take().or(failure);
     }
+    secrets.passwords.clone_from(&observed.passwords);
+    let redis_obstacle = builder
+        .as_ref()
+        .filter(|builder| builder.template.redis_keys)
+        .and_then(|builder| builder.redis.obstacle());
     let has_secret = |grant| matches!(secrets.states.get(grant), Some((_, CredentialsState::Written)));
     if let Some(builder) = builder.filter(|_| is_own_written && wanted.keys().all(has_secret)) {
         let uid = tenant.metadata.uid.as_deref().unwrap_or_default();
         shared.context.signed_tenants.record(&names.cluster, uid, builder.signer.key_id());
     }
-    let grants = grants::report(tenant, cluster, stored, &secrets, outcome);
+    let mut grants = grants::report(tenant, cluster, stored, &secrets, outcome);
+    if let Some(obstacle) = redis_obstacle {
+        grants.problem.get_or_insert((Reason::CREDENTIALS_PENDING, obstacle.to_owned()));
+    }
     if is_own_written && (delivers_own_token(tenant) || !wanted.is_empty()) {
         outcome.report.token = Some(rotation::delivered_status(
             tenant,
@@ -147,6 +155,8 @@ async fn secret_builder<'a>(
         stored,
         shard,
         signer: input.shared.signers.get(cluster).await?,
+        redis: RedisPort::for_tenant(input, cluster).await?,
+        template: input.tenant.spec.credentials.secret_template.clone(),
     })
 }
 

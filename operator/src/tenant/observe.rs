@@ -6,4 +6,6 @@ pub mod copies;
 pub mod fetch;
 pub mod input;
 pub mod members;
+pub mod passwords;
+pub mod redis_port;
 pub mod restores;

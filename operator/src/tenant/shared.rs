@@ -38,6 +38,8 @@ pub struct SharedState {
     pub stats: StatsCache,
     /// Tenants whose Secret may have changed since their last reconcile. Other Secrets are not read again.
     pub dirty_secrets: Locked<HashSet<Key>>,
+    /// By Tenant, the Secrets from which its last reconcile read passwords.
+    pub password_secrets: Locked<HashMap<Key, Vec<String>>>,
     /// By cluster, the tenant names that its last resync found on another shard than their Tenant's status has.
     pub relocated: Locked<HashMap<Key, HashSet<String>>>,
 }
@@ -52,6 +54,7 @@ impl SharedState {
             consents: ConsentChecker::new(context.clone()),
             stats: StatsCache::default(),
             dirty_secrets: Locked::default(),
+            password_secrets: Locked::default(),
             relocated: Locked::default(),
             balancers: Balancers::default(),
             bindings: RoleBindings::new(context.clone()),
@@ -110,6 +113,14 @@ impl CredentialsHandler for SharedState {
             let Some(status) = &tenant.status else { continue };
             if status.credentials_secret == *name || status.grants.iter().any(|grant| grant.secret_name == *name) {
                 self.invalidate_secret(&key(&*tenant));
+            }
+        }
+    }
+
+    fn foreign_changed(&self, namespace: &str, secret: Option<&str>) {
+        for (tenant, names) in self.password_secrets.lock().iter() {
+            if tenant.0 == namespace && secret.is_none_or(|secret| names.iter().any(|name| name == secret)) {
+                self.context.triggers.tenant(reference(tenant));
             }
         }
     }

@@ -4,6 +4,7 @@
 //! a name is free.
 
 pub mod grants;
+pub mod password;
 pub mod rejection;
 pub mod resolve;
 

@@ -1,13 +1,14 @@
 //! Tests `spec.redis`: the ports, `redisUrl` in the Secrets, and members that are too old.
 
 use anyhow::Result;
+use k8s_openapi::jiff::{Timestamp, tz::TimeZone};
 use serde_json::{Value, json};
 
 use crate::{
     convergence::converged,
     grants::entry,
     harness::Fleet,
-    objects::{CLUSTER, JsonExt, NETWORK_POLICY, POD, SERVICE},
+    objects::{CLUSTER, JsonExt, NETWORK_POLICY, POD, SECRET, SERVICE, TENANT},
     run::TestRun,
     simulator::state::PROD,
 };
@@ -37,6 +38,47 @@ async fn redis_ports_and_urls_follow_the_spec() -> Result<()> {
     wait_for_scheme(&run, Some("rediss")).await?;
     run.edit_cluster(json!({ "redis": null })).await?;
     wait_for_scheme(&run, None).await
+}
+
+#[tokio::test]
+async fn redis_address_is_published_once_the_members_serve_it() -> Result<()> {
+    const OWN: &str = "acme-kv-credentials";
+    let fleet = Fleet::start().await?;
+    let run = TestRun::with_tenant(&fleet, 0).await?;
+    let grants = json!([{ "name": "ops", "secretName": "ops", "admin": true }]);
+    run.edit_tenant(json!({ "grants": grants, "credentials": { "secretTemplate": { "redisKeys": true } } }))
+        .await?;
+    run.wait_for_condition(TENANT, "acme", "Ready", "CredentialsPending", "set redis.enabled")
+        .await?;
+    let hour = (Timestamp::now().to_zoned(TimeZone::UTC).hour() + 12) % 24;
+    let closed = json!({ "window": { "schedule": format!("0 {hour} * * *"), "duration": "1h" } });
+    run.edit_cluster(json!({ "image": { "tag": "0.4.0" }, "redis": { "enabled": true }, "maintenance": closed }))
+        .await?;
+    run.create_tenant("early", "Retain").await?;
+    run.wait_for_reason("early", "Ready").await?;
+    run.wait_for("the new Secret", &|state| entry(state, "early-kv-credentials", "token").is_some())
+        .await?;
+    assert_eq!(
+        entry(&run.state.borrow(), "early-kv-credentials", "redisUrl"),
+        None,
+        "published too early"
+    );
+    run.wait_for_condition(TENANT, "acme", "Ready", "CredentialsPending", "until every member serves")
+        .await?;
+    assert_eq!(["redisUrl", "host"].map(|key| entry(&run.state.borrow(), OWN, key)), [None, None]);
+
+    // Operator 0.4.0 wrote the key at once. The new one keeps maintaining it.
+    run.edit(SECRET, "early-kv-credentials", &json!({ "stringData": { "redisUrl": "outdated" } }))
+        .await?;
+    run.wait_for("the published URL is maintained", &|state| {
+        entry(state, "early-kv-credentials", "redisUrl").is_some_and(|url| url.starts_with("redis://"))
+    })
+    .await?;
+
+    run.edit_cluster(json!({ "maintenance": { "window": null } })).await?;
+    wait_for_scheme(&run, Some("redis")).await?;
+    assert_eq!(entry(&run.state.borrow(), OWN, "port").as_deref(), Some("6379"));
+    Ok(())
 }
 
 /// With `None`, waits until no object has the port or the URL.

@@ -1,20 +1,22 @@
-//! `kvbench access`: measures the cost of TLS, of many tokens and of a flood of logins, and the delay of a revocation.
+//! `kvbench access`: measures the cost of TLS, of passwords, of many tokens and of a flood of logins, and the delay of a revocation.
 //!
 //! Each comparison loads one cluster alternately with and without the feature, so that drift in the machine's speed affects both equally.
 
 mod logins;
+mod passwords;
 mod tls;
 mod tokens;
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
+use kvfleet_local_cluster::cluster::Port;
 use serde_json::Value;
 
 use super::{
     cluster::{Cluster, poll_until, send_request},
     compare::Ratio,
-    kvfleet::TenantKind,
+    kvfleet::{self, TenantKind},
     launcher::Launcher,
     load::{self, Callers, Load, LoadMode, LoadStats},
     request::Operation,
@@ -29,7 +31,7 @@ const KEYS: usize = 1_000;
 #[derive(Clone, Debug, clap::Args)]
 pub struct AccessOptions {
     /// Parts to run.
-    #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Part::Tls, Part::Logins, Part::Revocation, Part::Tokens])]
+    #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Part::Tls, Part::Logins, Part::Revocation, Part::Tokens, Part::Passwords])]
     pub parts: Vec<Part>,
     /// Number of rounds of each comparison.
     #[arg(long, alias = "turns", default_value_t = 20)]
@@ -46,6 +48,8 @@ pub enum Part {
     Revocation,
     /// Reads with 10,000 issued tokens, relative to the tenants' own tokens.
     Tokens,
+    /// Throughput with a grant's password on both ports, relative to the tenant's own token.
+    Passwords,
 }
 
 /// A tenant with its own token and the token of its admin grant.
@@ -61,7 +65,13 @@ pub fn run(launcher: &Launcher, options: &AccessOptions) -> Result<()> {
     let yaml = names
         .iter()
         .map(|name| format!("- {{name: {name}, grants: [{{name: ops, admin: true}}]}}\n"));
-    let (mut cluster, group) = launcher.start_kvfleet(3, TenantKind::Store, &yaml.collect::<String>())?;
+    let (with_password, _password_file) = passwords::tenant()?;
+    let mut local = launcher.build_kvfleet(3, TenantKind::Store, &(with_password + &yaml.collect::<String>()))?;
+    for member in &mut local.members {
+        member.flags.push(format!("--redis-listen={}", member.address(Port::Redis)));
+    }
+    let redis: Vec<_> = local.members.iter().map(|member| member.address(Port::Redis)).collect();
+    let (mut cluster, group) = kvfleet::start(local, TenantKind::Store)?;
     let mut tenants = Vec::new();
     for name in names {
         let admin = poll_until("kvfleet writes a grant's token", &mut cluster.members, || {
@@ -79,6 +89,10 @@ pub fn run(launcher: &Launcher, options: &AccessOptions) -> Result<()> {
             Part::Logins => logins::run(&cluster, &tenants, options.rounds)?,
             Part::Revocation => tokens::revocation(&cluster, &tenants)?,
             Part::Tokens => tokens::reads(&cluster, &tenants, options.rounds)?,
+            Part::Passwords => {
+                let leader = *redis.get(cluster.leader).context("no such member")?;
+                passwords::run(&mut cluster, leader, options.rounds)?;
+            }
         }
     }
     Ok(())
@@ -120,13 +134,28 @@ fn alternate(
 
 /// Compares the throughput of `variant` with that of `baseline` at 64 connections, and prints the ratio.
 fn compare_rates(label: &str, cluster: &Cluster, operation: Operation, baseline: &Callers, variant: &Callers, rounds: usize) -> Result<()> {
+    let run = |callers, duration| measure(&load_of(cluster, operation, 64, duration), callers);
+    compare_loads(
+        &format!("{label}, {operation:?}"),
+        rounds,
+        |duration| run(baseline, duration),
+        |duration| run(variant, duration),
+    )
+}
+
+/// Like [`compare_rates`], for two functions that run a load for a given time.
+fn compare_loads(
+    label: &str,
+    rounds: usize,
+    baseline: impl Fn(Duration) -> Result<LoadStats>,
+    variant: impl Fn(Duration) -> Result<LoadStats>,
+) -> Result<()> {
     let duration = Duration::from_millis(700);
-    let load = load_of(cluster, operation, 64, duration);
-    let pairs = alternate(rounds, || measure(&load, baseline), || measure(&load, variant))?;
+    let pairs = alternate(rounds, || baseline(duration), || variant(duration))?;
     let rate = |stats: &LoadStats| stats.measured as f64 / duration.as_secs_f64();
     let ratio = Ratio::from_pairs(pairs.iter().map(|(variant, baseline)| (rate(variant), rate(baseline))));
     let median = workload::median(pairs.iter().map(|(_, baseline)| rate(baseline)).collect());
-    println!("{label}, {operation:?}: {ratio} of {median:.0}/s");
+    println!("{label}: {ratio} of {median:.0}/s");
     Ok(())
 }
 

@@ -84,7 +84,11 @@ fn holder(grant: &Grant) -> String {
         let others = oidc.required_claims.iter().map(|one| format!(" and {} = {}", one.claim, one.value));
         format!("{}: {} = {}{}", oidc.issuer, oidc.claim, oidc.value, others.collect::<String>())
     });
-    secret.or(account).or(oidc).unwrap_or_default()
+    let password = grant
+        .password_from
+        .as_ref()
+        .map(|source| format!("Password in Secret {}", source.name));
+    secret.or(account).or(oidc).or(password).unwrap_or_default()
 }
 
 fn grants(tenant: &TenantRef, object: &Tenant) -> Markup {

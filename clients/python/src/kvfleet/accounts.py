@@ -149,7 +149,8 @@ class Accounts:
             return self._call(method, url, body)
         except Refused as error:
             # Members of earlier releases reject the parameter, so it is sent only on demand.
-            if error.code != "tenant-forbidden" or self._tenant == "@me":
+            needs_tenant = error.code == "tenant-forbidden" or (error.code, error.pointer) == ("token-invalid", "tenant")
+            if not needs_tenant or self._tenant == "@me":
                 raise
         return self._call(method, url, body, tenant=self._tenant)
 

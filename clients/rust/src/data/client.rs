@@ -203,7 +203,10 @@ impl Client {
         // Members of earlier releases reject the parameter, so it is sent only on demand.
         let copy = request.try_clone().filter(|_| self.tenant() != "@me");
         match (self.send(effect, request).await, copy) {
-            (Err(Error::Refused(problem)), Some(copy)) if problem.code == Code::TenantForbidden => {
+            (Err(Error::Refused(problem)), Some(copy))
+                if problem.code == Code::TenantForbidden
+                    || (problem.code == Code::TokenInvalid && problem.pointer.as_deref() == Some("tenant")) =>
+            {
                 self.send(effect, copy.query(&[("tenant", self.tenant())])).await
             }
             (result, _) => result,

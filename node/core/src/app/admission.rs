@@ -2,7 +2,7 @@
 //! the member.
 //!
 //! A member may lag behind the group, so a denial based on its latest view is checked again behind a read barrier. A slow member therefore
-//! never rejects a tenant that was just created or got new credentials. Only tokens with a valid signature get this far, so unauthenticated
+//! never rejects a tenant that was just created or got new credentials. A wrong password is the exception, so that unauthenticated
 //! clients cannot cause work for the group.
 
 use std::sync::Arc;
@@ -225,8 +225,8 @@ impl App {
         denial.is_none_or(|denial| denial.0.code == Code::TenantSuspended)
     }
 
-    /// Binds a ServiceAccount or OIDC token to a tenant of this shard. Any pod can get such a token, so it must have a grant before it uses
-    /// anything of the tenant's. Fails like [`App::admit`].
+    /// Binds a password, or a ServiceAccount or OIDC token, to a tenant of this shard. Any pod can send one, so it must have a grant before
+    /// it uses anything of the tenant's. Fails like [`App::admit`].
     pub async fn bind_external(&self, credential: &Arc<Credential>, tenant: &Tenant, deadline: Instant) -> Result<Principal, Failure> {
         let principal = Principal::new(credential, tenant);
         self.admit_part(&principal, Action::new(&tenant.name, Verb::Whoami, Keys::None, 0), deadline)

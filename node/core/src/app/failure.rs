@@ -218,6 +218,8 @@ pub fn unauthenticated(error: AuthError) -> Failure {
         AuthError::Missing => Code::TokenMissing,
         AuthError::Invalid(_) | AuthError::UnknownIssuerKey => Code::TokenInvalid,
         AuthError::Expired => Code::TokenExpired,
+        // The pointer tells a client that the parameter may help.
+        AuthError::WrongPassword => return Failure::new(Code::TokenInvalid, error.to_string()).pointer("tenant"),
     };
     Failure::new(code, error.to_string())
 }

@@ -6,7 +6,7 @@ use kvfleet_api::{Code, tenant::TenantState};
 
 use super::failure;
 use crate::{
-    auth::{CachedRow, Credential, CredentialKind, IssuedToken, Purpose, unix_seconds},
+    auth::{AuthError, CachedRow, Credential, CredentialKind, IssuedToken, Purpose, unix_seconds},
     protocol::problem::Failure,
     state::{
         Tenant, TenantId, View,
@@ -44,7 +44,7 @@ pub(super) struct Rights<'a> {
 }
 
 impl Principal {
-    /// Binds a token to the tenant of its name and origin, or a ServiceAccount or OIDC token to the tenant that its request names.
+    /// Binds a token to the tenant of its name and origin, or any other credential to the tenant that its request names.
     pub fn new(credential: &Arc<Credential>, tenant: &Tenant) -> Self {
         Principal {
             credential: Arc::clone(credential),
@@ -55,7 +55,7 @@ impl Principal {
                 origin_shard: tenant.origin.map(|origin| origin.shard),
                 is_departing: tenant.departure.is_some(),
             },
-            name: credential.tenant().is_none().then(|| tenant.name.as_str().into()),
+            name: matches!(credential.kind, CredentialKind::External(_)).then(|| tenant.name.as_str().into()),
         }
     }
 
@@ -75,6 +75,7 @@ impl Principal {
     /// Returns the tenant name in the credential.
     pub fn claimed_name(&self) -> &str {
         let claimed = self.credential.tenant().map(|tenant| tenant.name);
+        let claimed = claimed.or_else(|| Some(self.credential.password()?.tenant()));
         claimed.or(self.name.as_deref()).unwrap_or_default()
     }
 
@@ -102,7 +103,10 @@ impl Principal {
     }
 
     pub(super) fn depends_on_grants(&self) -> bool {
-        matches!(self.credential.kind, CredentialKind::Grant { .. } | CredentialKind::External(_))
+        matches!(
+            self.credential.kind,
+            CredentialKind::Grant { .. } | CredentialKind::External(_) | CredentialKind::Password(_)
+        )
     }
 
     /// Returns the cached row of an issued token, if it still describes `view`.
@@ -116,10 +120,12 @@ impl Principal {
         }
     }
 
-    /// Whether no newer view can reverse a denial with this code.
+    /// Whether a denial with this code needs no confirmation, usually because no newer view can reverse it.
     pub(super) fn is_denial_final(&self, code: Code) -> bool {
         let is_revoked = |token: &IssuedToken| matches!(token.row.load().as_deref(), Some(CachedRow::Revoked));
         match code {
+            // Anyone can send a wrong password, so it must not cause a read barrier.
+            Code::TokenInvalid if self.credential.password().is_some() => true,
             Code::TenantForbidden | Code::ScopeMissing => !self.depends_on_grants(),
             Code::TokenInvalid | Code::TokenExpired => self.credential.check_current().is_err() || self.issued().is_some_and(is_revoked),
             _ => false,
@@ -162,7 +168,15 @@ impl Principal {
             (CredentialKind::External(identity), _) => {
                 Rights::of(grants.filter(|grant| identity.is(&grant.holder)).filter(is_live).collect()).ok_or_else(no_grant)
             }
+            (CredentialKind::Password(password), _) => {
+                Rights::of(grants.filter(|grant| password.is(&grant.holder)).filter(is_live).collect()).ok_or_else(wrong_password)
+            }
         }
+    }
+
+    /// Whether the principal may use `tenant`'s share of the member before it is admitted. A password has no signature, so it needs a grant.
+    pub fn may_be_scheduled(&self, tenant: &Tenant) -> bool {
+        self.credential.password().is_none() || self.rights(tenant, None).is_ok()
     }
 
     /// Returns the name under which `whoami` and the audit trail show the principal.
@@ -173,7 +187,7 @@ impl Principal {
                 CredentialId::Token(id) => format!("token:{}", format_id(*id)),
                 CredentialId::Session { user, .. } => format!("user:{user}"),
             },
-            CredentialKind::Grant { .. } | CredentialKind::External(_) => {
+            CredentialKind::Grant { .. } | CredentialKind::External(_) | CredentialKind::Password(_) => {
                 let names: Vec<_> = rights.grants.iter().map(|grant| grant.name.as_str()).collect();
                 format!("grant:{}", names.join(","))
             }
@@ -212,9 +226,14 @@ impl<'a> Rights<'a> {
 pub(crate) fn no_tenant(credential: &Credential) -> Failure {
     match credential.kind {
         CredentialKind::External(_) => no_grant(),
+        CredentialKind::Password(_) => wrong_password(),
         CredentialKind::Issued(_) => revoked(),
         CredentialKind::Own { .. } | CredentialKind::Grant { .. } => outdated(),
     }
+}
+
+fn wrong_password() -> Failure {
+    failure::unauthenticated(AuthError::WrongPassword)
 }
 
 fn outdated() -> Failure {

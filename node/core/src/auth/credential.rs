@@ -1,11 +1,11 @@
-//! A token whose signature has been verified. It says who the caller claims to be; `app` decides what that allows.
+//! A token whose signature has been verified, or a password. It says who the caller claims to be; `app` decides what that allows.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use arc_swap::ArcSwapOption;
 use kvfleet_api::token::Claims;
 
-use super::{external::ExternalIdentity, key_status::KeyStatus};
+use super::{external::ExternalIdentity, grant_password::GrantPassword, key_status::KeyStatus};
 use crate::state::{
     Tenant, TenantId,
     access::{Permissions, Rule, Scope},
@@ -28,6 +28,12 @@ pub enum AuthError {
     UnknownIssuerKey,
     #[error("the token has expired; get a new one")]
     Expired,
+    /// The message must not reveal whether the tenant exists.
+    #[error(
+        "the token is not accepted: it is not a signed JWT, nor a password of the tenant; unless a password starts with `TENANT_`, name \
+         its tenant in the URL or as the Redis user name"
+    )]
+    WrongPassword,
 }
 
 #[derive(Debug)]
@@ -53,6 +59,7 @@ pub enum CredentialKind {
     },
     Issued(IssuedToken),
     External(ExternalIdentity),
+    Password(GrantPassword),
 }
 
 /// The tenant that a token names, by the shard and the id that it was created with.
@@ -92,27 +99,42 @@ impl Credential {
         }
     }
 
+    pub(super) fn from_password(password: GrantPassword) -> Self {
+        Credential {
+            kind: CredentialKind::Password(password),
+            valid_until: None,
+            key: KeyStatus::default(),
+        }
+    }
+
+    pub fn password(&self) -> Option<&GrantPassword> {
+        match &self.kind {
+            CredentialKind::Password(password) => Some(password),
+            _ => None,
+        }
+    }
+
     #[cfg(test)]
     pub(crate) fn from_claims(claims: Claims) -> std::sync::Arc<Self> {
         std::sync::Arc::new(Credential::own(claims, KeyStatus::default()))
     }
 
-    /// Returns the tenant that the token names. An external token names none.
+    /// Returns the tenant that the token names by its id. An external token or a password names none.
     pub fn tenant(&self) -> Option<ClaimedTenant<'_>> {
         let (name, id, shard) = match &self.kind {
             CredentialKind::Own { claims, .. } | CredentialKind::Grant { claims, .. } => (&claims.sub, TenantId(claims.tid), claims.shard),
             CredentialKind::Issued(token) => (&token.tenant_name, token.tenant, token.shard),
-            CredentialKind::External(_) => return None,
+            CredentialKind::External(_) | CredentialKind::Password(_) => return None,
         };
         Some(ClaimedTenant { name, id, shard })
     }
 
-    /// Returns the issue time in Unix seconds, except for an external token.
+    /// Returns the issue time in Unix seconds, except for an external token or a password.
     pub fn issued_at(&self) -> Option<u64> {
         match &self.kind {
             CredentialKind::Own { claims, .. } | CredentialKind::Grant { claims, .. } => Some(claims.iat),
             CredentialKind::Issued(token) => Some(token.issued_at),
-            CredentialKind::External(_) => None,
+            CredentialKind::External(_) | CredentialKind::Password(_) => None,
         }
     }
 

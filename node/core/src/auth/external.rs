@@ -68,7 +68,7 @@ impl ExternalIdentity {
                 .is_ok()
         };
         match holder {
-            Holder::Token => false,
+            Holder::Token | Holder::Password { .. } => false,
             Holder::ServiceAccount { namespace, name } => self.service_account() == Some((namespace, name)),
             Holder::Oidc { issuer, claim, value } => is_from(issuer) && has(claim, value),
             Holder::OidcClaims { issuer, claims } => is_from(issuer) && claims.iter().all(|one| has(&one.claim, &one.value)),

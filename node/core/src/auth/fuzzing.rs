@@ -58,7 +58,7 @@ fn bearer(bytes: &[u8]) {
                 CredentialKind::Own { .. } | CredentialKind::Grant { .. } => 0,
                 CredentialKind::Issued(_) => 1,
                 CredentialKind::External(ref identity) if identity.service_account().is_some() => 2,
-                CredentialKind::External(_) => 3,
+                CredentialKind::External(_) | CredentialKind::Password(_) => 3,
             };
             assert_eq!(index, expected, "{credential:?}");
         }

@@ -106,7 +106,7 @@ impl Fixture {
     }
 
     fn check_headers(&self, headers: &HeaderMap) -> Result<Claims, AuthError> {
-        match &self.auth.authenticate_with(headers, &self.last)?.kind {
+        match &self.auth.authenticate_with(headers, None, &self.last)?.kind {
             CredentialKind::Own { claims, .. } => Ok(claims.clone()),
             other => panic!("{other:?}"),
         }
@@ -189,7 +189,10 @@ async fn only_valid_tokens_are_accepted() {
         ("too long", format!("{good}{}", "A".repeat(MAX_TOKEN_BYTES))),
     ];
     for (case, token) in invalid {
-        assert!(matches!(fixture.check(&token), Err(AuthError::Invalid(_))), "{case}");
+        assert!(
+            matches!(fixture.check(&token), Err(AuthError::Invalid(_) | AuthError::WrongPassword)),
+            "{case}"
+        );
     }
     assert_eq!(fixture.check_headers(&HeaderMap::new()), Err(AuthError::Missing));
     assert_eq!(fixture.check_headers(&authorization("Bearer ")), Err(AuthError::Missing));

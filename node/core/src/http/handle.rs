@@ -69,7 +69,7 @@ impl DataPort {
         let mut scheduled = Scheduled::default();
         let mut outcome = match check_head(&ctx).and(route) {
             Ok(route) => {
-                if !route.is_public() && !ctx.authenticate(&connection.last_token) {
+                if !route.is_public() && !ctx.authenticate(&route.tenant, &connection.last_token) {
                     Box::pin(ctx.identify(&route.tenant)).await;
                 }
                 scheduled = Scheduled::begin(&ctx, &connection);

@@ -43,12 +43,15 @@ pub(crate) fn other_shard() -> Failure {
     Failure::new(Code::TokenInvalid, "the token is for another shard")
 }
 
-/// Returns the tenant that a token names, or `None` for a ServiceAccount or OIDC token.
+/// Returns the tenant that a token or a password is for, or `None` for a ServiceAccount or OIDC token.
 pub fn claimed_tenant<'c>(
     port: &DataPort,
     credential: &'c Credential,
     forwarded: impl FnOnce() -> Option<Forwarded>,
 ) -> Option<TenantRef<&'c str>> {
+    if let Some(password) = credential.password() {
+        return Some(TenantRef::named(password.tenant()));
+    }
     let (claimed, own) = (credential.tenant()?, port.relay.shard());
     let mut shard = claimed.shard;
     if shard != own && port.relay.ignores_shard_claim(shard, || forwarded().is_some()) {
@@ -66,7 +69,12 @@ pub fn by_token(port: &DataPort, credential: &Arc<Credential>, forwarded: impl F
     let (tenant, own) = (claimed_tenant(port, credential, &forwarded)?, port.relay.shard());
     let row = port.app.find_tenant(tenant, own);
     if let Some(row) = row.as_ref().filter(|row| row.left_for().is_none()) {
-        return Some(Caller::Local(Principal::new(credential, row)));
+        let principal = Principal::new(credential, row);
+        return principal.may_be_scheduled(row).then_some(Caller::Local(principal));
+    }
+    // The route of a password must expire, because its tenant may no longer exist.
+    if credential.password().is_some() {
+        return None;
     }
     if forwarded().is_some() || !port.relay.knows_other_shards() {
         return None;

@@ -22,6 +22,7 @@ use bytes::Bytes;
 use futures::future::{BoxFuture, Either};
 use hyper::body::{Body as _, Frame};
 use kvfleet_api::{access::TlsMode, error::ExtendedCode, path::TENANTS, token::Claims};
+use kvfleet_identity::password;
 use tokio::time::Instant;
 
 use crate::{locked::Locked, net::data_tls::DataTls, protocol::problem::Failure};
@@ -133,7 +134,11 @@ impl PlainRequests {
 
 /// Returns the tenant that the request's token names, without verifying the token.
 fn subject(headers: &HeaderMap) -> Option<String> {
-    let payload = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split('.').nth(1)?;
+    let token = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split_once(' ')?.1.trim();
+    if password::is_candidate(token) {
+        return password::prefix(token).map(str::to_owned);
+    }
+    let payload = token.split('.').nth(1)?;
     let claims: Claims = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(payload).ok()?).ok()?;
     Some(claims.sub)
 }

@@ -232,8 +232,8 @@ impl Relay {
         let searcher = match (origin, credential) {
             (Some(_), Some(credential)) if is_older_than(credential, NEW_TOKEN_AGE) => Searcher::Token,
             (Some(_), _) => Searcher::NewToken,
-            (None, Some(_)) => Searcher::ExternalToken,
-            (None, None) => Searcher::Login,
+            (None, Some(credential)) if credential.password().is_none() => Searcher::ExternalToken,
+            (None, _) => Searcher::Login,
         };
         // If a token or another member says that the tenant is here, neither the cache nor a lagging view may deny it.
         let is_expected = origin == Some(self.shard) || routing == Routing::Fresh;

@@ -75,6 +75,8 @@ pub async fn put(group: &Group, views: &Views, spec: &TenantSpec) -> Result<Tena
                 let barrier = group.read_barrier(tokio::time::Instant::now() + ATTEMPT_TIMEOUT).await;
                 if barrier.is_err() || views.latest().level() != level {
                     tokio::time::sleep(RETRY_DELAY).await;
+                } else if access.has_passwords() {
+                    access = access.without_passwords();
                 } else if access.has_several_claims() {
                     access.grants.retain(|grant| !grant.holder.has_several_claims());
                 } else if weight.is_default() {

@@ -14,7 +14,11 @@
 //!   grants: [{name: ops, admin: true}]
 //! ```
 
-use std::path::{Path, PathBuf};
+use std::{
+    fs::File,
+    io::Read,
+    path::{Path, PathBuf},
+};
 
 use kvfleet_api::{
     access::TenantAccess,
@@ -23,7 +27,7 @@ use kvfleet_api::{
 use kvfleet_units::{duration, encoding, quantity};
 use serde::Deserialize;
 
-use super::grants::{self, Credentials, GrantEntry};
+use super::grants::{self, Credentials, GrantEntry, ReadFile};
 use crate::{
     config::{Scalar, is_dns_label},
     state::Tenant,
@@ -31,6 +35,8 @@ use crate::{
 
 /// The uid of all tenants from this file. It differs from that of any Tenant resource, so neither kind can take over the other's name.
 const UID: &str = Tenant::STANDALONE_UID;
+/// Only this much of a password file is read. It exceeds the longest password in every encoding.
+const PASSWORD_FILE_BYTES: u64 = 64 << 10;
 
 #[derive(Debug, thiserror::Error)]
 pub enum TenantsFileError {
@@ -149,14 +155,19 @@ pub fn read(path: &Path, defaults: &TenantLimits) -> Result<Vec<TenantSpec>, Ten
         source,
     })?;
     let text = encoding::decode(&bytes).map_err(|error| error.to_string());
-    text.and_then(|text| parse(&text, defaults))
+    let read_file = |file: &Path| {
+        let mut bytes = Vec::new();
+        let file = File::open(path.parent().unwrap_or(path).join(file))?;
+        file.take(PASSWORD_FILE_BYTES).read_to_end(&mut bytes).map(|_| bytes)
+    };
+    text.and_then(|text| parse(&text, defaults, &read_file))
         .map_err(|message| TenantsFileError::Invalid {
             path: path.to_owned(),
             message,
         })
 }
 
-pub(crate) fn parse(text: &str, defaults: &TenantLimits) -> Result<Vec<TenantSpec>, String> {
+pub(crate) fn parse(text: &str, defaults: &TenantLimits, read_file: ReadFile<'_>) -> Result<Vec<TenantSpec>, String> {
     let file: TenantsFile = serde_yaml::from_str(text).map_err(|error| error.to_string())?;
     let mut specs: Vec<TenantSpec> = Vec::with_capacity(file.tenants.len());
     for tenant in file.tenants {
@@ -164,12 +175,12 @@ pub(crate) fn parse(text: &str, defaults: &TenantLimits) -> Result<Vec<TenantSpe
         if specs.iter().any(|other| other.name == name) {
             return Err(format!("tenants: `{name}` is listed twice: give each tenant its own name"));
         }
-        specs.push(resolve(tenant, defaults).map_err(|problem| format!("tenant `{name}`: {problem}"))?);
+        specs.push(resolve(tenant, defaults, read_file).map_err(|problem| format!("tenant `{name}`: {problem}"))?);
     }
     Ok(specs)
 }
 
-fn resolve(tenant: TenantEntry, defaults: &TenantLimits) -> Result<TenantSpec, String> {
+fn resolve(tenant: TenantEntry, defaults: &TenantLimits, read_file: ReadFile<'_>) -> Result<TenantSpec, String> {
     let TenantEntry { name, limits, .. } = tenant;
     if !is_dns_label(&name) {
         return Err("name: must be a DNS label: lower-case letters, digits and `-`, at most 63 characters".to_owned());
@@ -234,7 +245,7 @@ fn resolve(tenant: TenantEntry, defaults: &TenantLimits) -> Result<TenantSpec, S
         return Err("ttl.default: is longer than ttl.max: shorten it, or raise ttl.max".to_owned());
     }
     let mut spec = TenantSpec::with_limits(&name, limits);
-    spec.access = grants::resolve(&tenant.credentials, tenant.grants).map_err(|error| error.to_string())?;
+    spec.access = grants::resolve(&name, &tenant.credentials, tenant.grants, read_file).map_err(|error| error.to_string())?;
     spec.weight = parse_weight(tenant.weight)?;
     Ok(spec)
 }
@@ -286,7 +297,7 @@ mod tests {
     use super::*;
 
     fn parse(text: &str) -> Result<Vec<TenantSpec>, String> {
-        super::parse(text, &TenantLimits::default())
+        super::parse(text, &TenantLimits::default(), &|file| std::fs::read(file))
     }
 
     #[test]

@@ -1,11 +1,16 @@
 //! Permissions and grants as the state stores them, and their conversion from and to the types of the API.
 
+use bytes::Bytes;
 use kvfleet_api::{
-    access::{self as api, TenantReport},
+    access::{self as api, PasswordHmac, TenantReport},
     tenant::{TenantStatus, Weight},
 };
 
-use super::codec::numbered::{choice, message, numbers};
+use super::codec::{
+    DecodeError,
+    fields::{Message, Output},
+    numbered::{choice, message, numbers},
+};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
@@ -55,6 +60,21 @@ pub enum Holder {
     ServiceAccount { namespace: String, name: String },
     Oidc { issuer: String, claim: String, value: String },
     OidcClaims { issuer: String, claims: Vec<RequiredClaim> },
+    Password { hash: PasswordHmac },
+}
+
+impl Message for PasswordHmac {
+    fn put_body(&self, output: &mut Output) {
+        output.put_slice(&self.0);
+    }
+
+    fn take_body(bytes: &mut Bytes, left: usize) -> Result<Self, DecodeError> {
+        let hash = Bytes::take_body(bytes, left)?;
+        hash.as_ref().try_into().map(PasswordHmac).map_err(|_| DecodeError::InvalidValue {
+            field: "length of a password's hash",
+            value: hash.len() as u64,
+        })
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,6 +90,7 @@ choice!("grant holder", Holder {
     2 = ServiceAccount { 1 = namespace, 2 = name },
     3 = Oidc { 1 = issuer, 2 = claim, 3 = value },
     4 = OidcClaims { 1 = issuer, 2 = claims },
+    5 = Password { 1 = hash },
 });
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -116,6 +137,10 @@ impl TenantAccess {
 
     pub(super) fn has_several_claims(&self) -> bool {
         self.grants.iter().any(|grant| matches!(grant.holder, Holder::OidcClaims { .. }))
+    }
+
+    pub(super) fn has_passwords(&self) -> bool {
+        self.grants.iter().any(|grant| matches!(grant.holder, Holder::Password { .. }))
     }
 
     /// Whether the tenant's own token is accepted if it was issued at this time, in Unix seconds.
@@ -176,6 +201,7 @@ impl From<&api::TenantAccess> for TenantAccess {
                         .collect();
                     Holder::OidcClaims { issuer, claims }
                 }
+                api::Holder::Password(hash) => Holder::Password { hash },
                 _ => return None,
             };
             Some(Grant {
@@ -206,6 +232,7 @@ impl From<&Grant> for api::Grant {
     fn from(grant: &Grant) -> Self {
         let holder = match grant.holder.clone() {
             Holder::Token => api::Holder::Token,
+            Holder::Password { hash } => api::Holder::Password(hash),
             Holder::ServiceAccount { namespace, name } => api::Holder::ServiceAccount { namespace, name },
             Holder::Oidc { issuer, claim, value } => api::Holder::Oidc { issuer, claim, value },
             Holder::OidcClaims { issuer, claims } => {

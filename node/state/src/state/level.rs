@@ -48,6 +48,8 @@ impl Level {
     pub const NUMBERED_LOADS: Level = Level(kvfleet_api::moves::LEVEL_NUMBERED_LOADS);
     /// A shard remembers every tenant that has moved away.
     pub const FINISHED_MOVES: Level = Level(8);
+    /// Grants with a password.
+    pub const PASSWORDS: Level = Level(kvfleet_api::access::LEVEL_PASSWORDS);
     /// The highest level that this binary supports.
     pub const NEWEST: Level = Level::NUMBERED_LOADS;
 

@@ -3,6 +3,7 @@
 
 use std::{
     collections::HashMap,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -27,6 +28,8 @@ struct WatchState {
     since: Option<Instant>,
     /// For each cluster, the time of the last change to one of its Secrets, if within [`MAX_AGE`].
     changed: HashMap<String, Instant>,
+    /// Notified once the Secrets that the operator did not create must be watched too.
+    foreign: Arc<Notify>,
 }
 
 impl SecretChanges {
@@ -38,6 +41,19 @@ impl SecretChanges {
             self.pending.lock().push(namespace.to_owned());
             self.wake.notify_one();
         }
+    }
+
+    /// Extends the watch of a namespace to the Secrets that the operator did not create. Call it after [`SecretChanges::watch`].
+    pub fn watch_foreign(&self, namespace: &str) {
+        self.foreign_request(namespace).notify_one();
+    }
+
+    pub(in crate::runtime) fn foreign_request(&self, namespace: &str) -> Arc<Notify> {
+        self.namespaces
+            .lock()
+            .get(namespace)
+            .map(|state| state.foreign.clone())
+            .unwrap_or_default()
     }
 
     /// Whether a read that started at `read_at` is still current. A read that no watch covers is valid for `unwatched_ttl`.

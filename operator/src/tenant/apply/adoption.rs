@@ -20,12 +20,9 @@ use serde_json::{json, value::RawValue};
 
 use crate::{
     error::Error,
-    runtime::{
-        apply::{
-            adoption::{adopt, controller},
-            controller_of,
-        },
-        context::Context,
+    runtime::apply::{
+        adoption::{adopt, controller},
+        controller_of,
     },
     tenant::{
         names::{TenantNames, is_own},
@@ -53,10 +50,7 @@ pub async fn inherit_tokens(observed: &TenantObservation<'_>) -> Result<bool, Er
     let of_grants = tenant.spec.grants.iter().filter_map(|grant| grant.secret_name.as_ref());
     let mut secrets = Vec::new();
     for name in std::iter::once(&names.secret).chain(of_grants).cloned().collect::<Vec<_>>() {
-        let secret = shared
-            .bindings
-            .with(&names.namespace, read(context, &names.namespace, &name))
-            .await?;
+        let secret = observed.input.read_secret(&name).await?;
         secrets.extend(secret.filter(|secret| is_orphan(secret, names) || is_controlled(secret)));
     }
     if secrets.is_empty() {
@@ -92,20 +86,12 @@ pub async fn inherit_tokens(observed: &TenantObservation<'_>) -> Result<bool, Er
 /// [`Error::Pending`] if the Tenant is being deleted.
 pub async fn adopt_secret(input: &ReconcileInput<'_>, name: &str) -> Result<bool, Error> {
     let ReconcileInput { shared, tenant, names, .. } = input;
-    let Some(secret) = read(&shared.context, &names.namespace, name)
-        .await?
-        .filter(|secret| is_orphan(secret, names))
-    else {
+    let Some(secret) = input.read_secret(name).await?.filter(|secret| is_orphan(secret, names)) else {
         return Ok(false);
     };
     input.confirm().await?;
     adopt::<Secret>(&shared.context, &secret.metadata, &controller_of(&**tenant)?).await?;
     Ok(true)
-}
-
-async fn read(context: &Context, namespace: &str, secret: &str) -> Result<Option<Secret>, Error> {
-    let live = Api::<Secret>::namespaced(context.client.clone(), namespace).get_opt(secret).await;
-    live.map_err(Error::kubernetes(format!("read Secret {namespace}/{secret}")))
 }
 
 /// The endpoint names the KvCluster, its namespace and the tenant, so the Secret of another tenant never matches.
@@ -185,6 +171,8 @@ mod tests {
 
     fn orphans<'a>(names: &'a TenantNames, stored: &'a TenantReport) -> SecretBuilder<'a> {
         SecretBuilder {
+            redis: crate::tenant::observe::redis_port::RedisPort::Off,
+            template: kvfleet_crds::tenant::SecretTemplate::default(),
             names,
             owner: OwnerReference::default(),
             connection: Connection::of(names, &cluster("")),

@@ -1,6 +1,6 @@
 //! Builds the Secrets with a tenant's credentials: its own, and one for each grant with a `secretName`.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use k8s_openapi::{
     ByteString,
@@ -13,10 +13,12 @@ use kvfleet_crds::{
     KvCluster,
     cluster::TlsMode,
     names::{ANNOTATION_GRANT, LABEL_CLUSTER, LABEL_GRANT_OF, LABEL_MANAGED_BY, MANAGER, PORT_REDIS, tenant_endpoint},
+    tenant::SecretTemplate,
 };
 use kvfleet_identity::Signer;
 
 use crate::tenant::names::TenantNames;
+use crate::tenant::observe::redis_port::RedisPort;
 
 /// The inputs that all Secrets of a Tenant share.
 pub struct SecretBuilder<'a> {
@@ -30,6 +32,8 @@ pub struct SecretBuilder<'a> {
     /// The shard that holds the tenant. Tokens name it, unless the tenant has moved.
     pub shard: u32,
     pub signer: Arc<Signer>,
+    pub redis: RedisPort,
+    pub template: SecretTemplate,
 }
 
 impl SecretBuilder<'_> {
@@ -54,12 +58,21 @@ impl SecretBuilder<'_> {
     }
 
     fn build(&self, name: &str, token: Option<String>) -> Secret {
+        let redis = self.connection.redis_address().filter(|_| self.redis == RedisPort::Published);
+        // A token has no character that a URL must encode.
+        let redis_url = |((scheme, host), token)| format!("{scheme}://default:{token}@{host}:{PORT_REDIS}");
+        let host = redis.map(|(_, host)| host).filter(|_| self.template.redis_keys);
+        let password = host.and(token.as_ref());
         let entries = [
             ("tenant", Some(self.stored.status.name.clone())),
             ("endpoint", Some(self.connection.endpoint.clone())),
             ("tlsEndpoint", self.connection.tls_endpoint.clone()),
             ("ca.crt", self.connection.ca_bundle.clone()),
-            ("redisUrl", token.as_ref().and_then(|token| self.connection.redis_url(token))),
+            ("redisUrl", redis.zip(token.as_ref()).map(redis_url)),
+            ("host", host.map(|host| host.trim_matches(['[', ']']).to_owned())),
+            ("port", host.map(|_| PORT_REDIS.to_string())),
+            ("username", password.map(|_| "default".to_owned())),
+            ("password", password.cloned()),
             ("token", token),
         ];
         let entry = |(key, value): (&str, Option<String>)| Some((key.to_owned(), ByteString(value?.into_bytes())));
@@ -69,7 +82,9 @@ impl SecretBuilder<'_> {
             metadata: ObjectMeta {
                 name: Some(name.to_owned()),
                 namespace: Some(self.names.namespace.clone()),
-                labels: Some(BTreeMap::from(labels)),
+                labels: Some(self.template.labels.clone().into_iter().chain(labels).collect()),
+                // An empty map would change the applied hash of every existing Secret.
+                annotations: Some(self.template.annotations.clone()).filter(|annotations| !annotations.is_empty()),
                 owner_references: Some(vec![self.owner.clone()]),
                 ..ObjectMeta::default()
             },
@@ -88,11 +103,10 @@ pub struct Connection {
     pub tls_endpoint: Option<String>,
     /// Absent without TLS, and if the certificate's Secret has no CA.
     pub ca_bundle: Option<String>,
-    has_redis: bool,
 }
 
 impl Connection {
-    /// Derives the values from `status.tls` and `spec.redis` of the KvCluster.
+    /// Derives the values from `status.tls` of the KvCluster.
     pub fn of(names: &TenantNames, cluster: &KvCluster) -> Self {
         let tls = cluster.status.as_ref().and_then(|status| status.tls.as_ref());
         let tls = tls.filter(|tls| tls.mode != TlsMode::Off);
@@ -105,16 +119,15 @@ impl Connection {
                 .unwrap_or_else(|| names.endpoint.clone()),
             tls_endpoint,
             ca_bundle: tls.and_then(|tls| tls.ca_bundle.clone()),
-            has_redis: cluster.spec.redis.enabled,
         }
     }
 
-    /// Uses the host of `endpoint`, and TLS if that does. A token has no character that a URL must encode.
-    fn redis_url(&self, token: &str) -> Option<String> {
-        let (scheme, address) = self.endpoint.split_once("://").filter(|_| self.has_redis)?;
+    /// Returns the scheme and the host of the Redis port: the host of `endpoint`, with TLS if that has it.
+    fn redis_address(&self) -> Option<(&str, &str)> {
+        let (scheme, address) = self.endpoint.split_once("://")?;
         let (host, _) = address.rsplit_once(':')?;
         let scheme = if scheme == "https" { "rediss" } else { "redis" };
-        Some(format!("{scheme}://default:{token}@{host}:{PORT_REDIS}"))
+        Some((scheme, host))
     }
 }
 
@@ -156,6 +169,8 @@ mod tests {
             stored,
             shard: 0,
             signer: Arc::new(Signer::from_pem(KEY).unwrap()),
+            redis: RedisPort::of(cluster),
+            template: SecretTemplate::default(),
         }
     }
 

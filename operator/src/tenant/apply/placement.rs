@@ -33,6 +33,7 @@ use crate::{
         status::outcome::{Acceptance, ApplyOutcome, ConfigProgress},
         validate::{
             ValidatedTenant, grants,
+            password::Passwords,
             rejection::{self, TenantRejection},
             resolve, with_limits,
         },
@@ -85,9 +86,9 @@ pub async fn place(observed: &TenantObservation<'_>, verdict: Result<ValidatedTe
         } else if let (Some(cluster), Lookup::Reached { members, .. }) = (&observed.cluster, &observed.lookup)
             && let Some(own) = observed.lookup.report_for(tenant)
             && may_write(cluster)
-            && revokes(tenant, own)
+            && revokes(tenant, own, &observed.passwords)
         {
-            let desired = fallback_config(tenant, cluster, own, &observed.consent, Timestamp::now());
+            let desired = fallback_config(tenant, cluster, own, &observed.consent, &observed.passwords, Timestamp::now());
             if let Err(error) = Box::pin(store_config(observed.input, &desired, members, Some(own))).await {
                 return Some(ApplyOutcome::failed(error, tenant, names));
             }
@@ -131,7 +132,7 @@ pub async fn place(observed: &TenantObservation<'_>, verdict: Result<ValidatedTe
         validated.uid.clone_from(&own.status.config.uid);
     }
     let tokens = rotation::desired(tenant, observed.lookup.stored(), Timestamp::now());
-    let access = grants::resolve(tenant, &stored_access(own)).access;
+    let access = grants::resolve_with(tenant, &stored_access(own), &observed.passwords).access;
     observed.input.shared.context.note_grants(cluster, &access);
     let (rate_limit, weight) = (validated.limits.rate_limit, validated.weight);
     let desired = DesiredConfig { validated, tokens, access };
@@ -189,7 +190,7 @@ fn may_write(cluster: &KvCluster) -> bool {
 }
 
 /// Returns whether the spec revokes access, a token or a grant that the members still accept. A revocation does not wait for the finalizer.
-fn revokes(tenant: &Tenant, report: &TenantReport) -> bool {
+fn revokes(tenant: &Tenant, report: &TenantReport, passwords: &Passwords) -> bool {
     let own = &report.status;
     let tokens = ValidTokens::of(own);
     let oldest = tokens.generation.saturating_sub(u64::from(tokens.previous.is_some()));
@@ -198,7 +199,7 @@ fn revokes(tenant: &Tenant, report: &TenantReport) -> bool {
         (Access::ReadWrite, Access::ReadOnly | Access::Suspended) | (Access::ReadOnly, Access::Suspended)
     );
     let revokes_token = tenant.spec.credentials.min_generation.is_some_and(|min| oldest < min);
-    own.state == TenantState::Active && (narrows || revokes_token || grants::revokes(tenant, &report.access))
+    own.state == TenantState::Active && (narrows || revokes_token || grants::revokes(tenant, &report.access, passwords))
 }
 
 /// Handles a rejected Tenant. If it was accepted before, its access, tokens and grants are still updated.
@@ -209,7 +210,7 @@ async fn reject(observed: &TenantObservation<'_>, cluster: &KvCluster, mut rejec
     match (&observed.lookup, own) {
         (Lookup::Busy { .. }, _) => return None,
         (Lookup::Reached { members, .. }, Some(own)) if may_write(cluster) => {
-            let desired = fallback_config(tenant, cluster, own, &observed.consent, Timestamp::now());
+            let desired = fallback_config(tenant, cluster, own, &observed.consent, &observed.passwords, Timestamp::now());
             match store_config(observed.input, &desired, members, Some(own)).await {
                 Ok(Placement::Stored { status, lagging, .. }) => {
                     (is_enforced, is_rotation_postponed) = (lagging.is_empty(), ValidTokens::of(&status.status) != desired.tokens);
@@ -238,7 +239,14 @@ async fn reject(observed: &TenantObservation<'_>, cluster: &KvCluster, mut rejec
 /// Returns the configuration of a rejected Tenant, which keeps its last accepted limits and weight. Access, credentials and grants have no
 /// ceiling and follow the spec, so that a leaked token can always be revoked. Without consent, the tenant is suspended and the spec is
 /// ignored.
-fn fallback_config(tenant: &Tenant, cluster: &KvCluster, report: &TenantReport, consent: &Consent, now: Timestamp) -> DesiredConfig {
+fn fallback_config(
+    tenant: &Tenant,
+    cluster: &KvCluster,
+    report: &TenantReport,
+    consent: &Consent,
+    passwords: &Passwords,
+    now: Timestamp,
+) -> DesiredConfig {
     let own = &report.status;
     let (access, tokens) = match consent {
         Ok(()) => (resolve::access(&tenant.spec), rotation::desired(tenant, Some(own), now)),
@@ -251,7 +259,7 @@ fn fallback_config(tenant: &Tenant, cluster: &KvCluster, report: &TenantReport, 
         ..with_limits(tenant, cluster, limits, report.weight)
     };
     let access = match consent {
-        Ok(()) => grants::resolve(tenant, &report.access).access,
+        Ok(()) => grants::resolve_with(tenant, &report.access, passwords).access,
         Err(_) => report.access.clone(),
     };
     DesiredConfig { validated, tokens, access }
@@ -398,6 +406,9 @@ async fn put_or_postpone(
         };
         let rotated = own_status.filter(|own| desired.tokens.previous.is_some() && desired.tokens != ValidTokens::of(own));
         match (source.code(), rotated) {
+            (Some(Code::NotYetSupported), _) if desired.access.has_passwords() && !own_access.has_passwords() => {
+                desired.access = desired.access.without_passwords();
+            }
             (Some(Code::NotYetSupported), _) if desired.access.has_several_claims() && !own_access.has_several_claims() => {
                 desired.access.grants.retain(|grant| !grant.holder.has_several_claims());
             }
@@ -462,7 +473,7 @@ mod tests {
             message: String::new(),
         });
         for (consent, access, generation, grants) in [(Ok(()), Access::ReadOnly, 5, 0), (denied, Access::Suspended, 1, 1)] {
-            let desired = fallback_config(&tenant, &cluster(""), &stored, &consent, Timestamp::UNIX_EPOCH);
+            let desired = fallback_config(&tenant, &cluster(""), &stored, &consent, &Passwords::new(), Timestamp::UNIX_EPOCH);
             assert_eq!(
                 desired.validated.limits,
                 TenantLimits {
@@ -477,8 +488,12 @@ mod tests {
 
     #[test]
     fn only_a_revocation_bypasses_the_finalizer() {
-        let is_revoked = |spec, own: &TenantStatus| revokes(&tenant("name: acme, uid: u1", spec), &own.clone().into());
-        assert!(revokes(&tenant("name: acme, uid: u1", ""), &stored_with_grants(OPS)));
+        let is_revoked = |spec, own: &TenantStatus| revokes(&tenant("name: acme, uid: u1", spec), &own.clone().into(), &Passwords::new());
+        assert!(revokes(
+            &tenant("name: acme, uid: u1", ""),
+            &stored_with_grants(OPS),
+            &Passwords::new()
+        ));
         let (mut own, second) = (stored_tenant(), "credentials: {minGeneration: 2}");
         assert!(is_revoked("access: Suspended", &own) && is_revoked(second, &own));
         assert!(!is_revoked("quota: {keys: 7}", &own));

@@ -11,7 +11,7 @@ use kube::ResourceExt;
 use kvfleet_api::{access::TenantReport, tenant::TenantStatus};
 use kvfleet_crds::{KvCluster, Tenant, conditions::Reason};
 
-use super::{consent::Consent, input::ReconcileInput, members::ShardMembers};
+use super::{consent::Consent, input::ReconcileInput, members::ShardMembers, passwords};
 use crate::{
     error::chain,
     runtime::{
@@ -22,7 +22,7 @@ use crate::{
         apply::route::{self, NameLocation},
         names::{TenantNames, is_own},
         shared::SharedState,
-        validate::{NameOwner, rejection::TenantRejection},
+        validate::{NameOwner, password::Passwords, rejection::TenantRejection},
     },
 };
 
@@ -34,6 +34,8 @@ pub struct TenantObservation<'a> {
     pub lookup: Lookup,
     /// Other Tenants of the cluster, in allowed namespaces, that claim the same name.
     pub competitors: Vec<Arc<Tenant>>,
+    /// Empty unless the members were reached and the spec applies.
+    pub passwords: Passwords,
 }
 
 /// Result of looking up the tenant name on the members.
@@ -127,6 +129,7 @@ pub async fn fetch<'a>(input: &'a ReconcileInput<'a>) -> TenantObservation<'a> {
         consent: input.consent.clone(),
         lookup: Lookup::Unavailable("there is no cluster".to_owned()),
         competitors: Vec::new(),
+        passwords: Passwords::new(),
     };
     let Some(cluster) = observed.cluster.clone() else {
         let namespace = &names.cluster.0;
@@ -146,6 +149,9 @@ pub async fn fetch<'a>(input: &'a ReconcileInput<'a>) -> TenantObservation<'a> {
         return observed;
     }
     observed.lookup = look_up(shared, tenant, names, &cluster).await;
+    if matches!(observed.lookup, Lookup::Reached { .. }) && observed.consent.is_ok() && tenant.metadata.deletion_timestamp.is_none() {
+        observed.passwords = Box::pin(passwords::read(input)).await;
+    }
     observed.competitors = caches.tenants_named(&names.cluster, Some(&names.tenant));
     let is_allowed = |other: &Tenant| shared.consents.is_allowed(&cluster, &other.namespace().unwrap_or_default());
     observed

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Resource, ResourceExt};
 use kvfleet_crds::{KvCluster, Tenant, cluster::Formation};
 use tokio::sync::OnceCell;
@@ -88,6 +89,18 @@ impl<'a> ReconcileInput<'a> {
         let compare = || async { Box::pin(self.live()).await.map(|live| live.is_some_and(|live| self.matches(&live))) };
         let is_current = self.is_current.get_or_try_init(compare).await?;
         is_current.then_some(Confirmation(())).ok_or(Error::Stale)
+    }
+
+    /// Reads a Secret of the Tenant's namespace from the API server.
+    pub async fn read_secret(&self, name: &str) -> Result<Option<Secret>, Error> {
+        let namespace = &self.names.namespace;
+        let read = async {
+            let live = Api::<Secret>::namespaced(self.shared.context.client.clone(), namespace)
+                .get_opt(name)
+                .await;
+            live.map_err(Error::kubernetes(format!("read Secret {namespace}/{name}")))
+        };
+        Box::pin(self.shared.bindings.with(namespace, read)).await
     }
 
     /// Returns whether a confirmation has found the input stale.

@@ -7,7 +7,7 @@ use std::{
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
-use kvfleet_api::access::{LEVEL_ACCESS, LEVEL_CLAIMS};
+use kvfleet_api::access::{LEVEL_ACCESS, LEVEL_CLAIMS, LEVEL_PASSWORDS};
 use kvfleet_crds::{
     KvCluster, KvRestore,
     cluster::{MovePhase, Tenancy, TlsMode},
@@ -15,7 +15,7 @@ use kvfleet_crds::{
 
 use crate::{
     runtime::key::Key,
-    tenant::{apply::route, shared::SharedState},
+    tenant::{apply::route, observe::redis_port::RedisPort, shared::SharedState},
 };
 
 /// Holds the last observed summary of each cluster.
@@ -38,7 +38,7 @@ struct ClusterSummary {
     cluster_id: Option<String>,
     /// The mode, the endpoint and the CA bundle, which go into Secrets.
     tls: Option<(TlsMode, Option<String>, Option<String>)>,
-    has_redis: bool,
+    redis: Option<RedisPort>,
     /// The names of the OIDC issuers.
     issuers: Vec<String>,
     /// The pending KvRestores, which placement may wait for.
@@ -53,6 +53,7 @@ struct ShardSummary {
     bootstrap_id: Option<String>,
     supports_grants: bool,
     supports_claims: bool,
+    supports_passwords: bool,
     available: Option<String>,
     /// Detects that `Available` changed and changed back between two events, so that Tenants that saw the first change are requeued.
     available_since: Option<Time>,
@@ -122,7 +123,7 @@ impl ClusterSummary {
             tls: status
                 .and_then(|status| status.tls.as_ref())
                 .map(|tls| (tls.mode, tls.endpoint.clone(), tls.ca_bundle.clone())),
-            has_redis: cluster.is_some_and(|cluster| cluster.spec.redis.enabled),
+            redis: cluster.map(RedisPort::of),
             issuers: issuers.map(|issuer| issuer.name.clone()).collect(),
             restores: restores
                 .iter()
@@ -150,6 +151,7 @@ impl ShardSummary {
             bootstrap_id: own.and_then(|shard| shard.bootstrap_id.clone()),
             supports_grants: own.is_some_and(|shard| shard.level >= Some(LEVEL_ACCESS)),
             supports_claims: own.is_some_and(|shard| shard.level >= Some(LEVEL_CLAIMS)),
+            supports_passwords: own.is_some_and(|shard| shard.level >= Some(LEVEL_PASSWORDS)),
             available_since: available.map(|condition| condition.last_transition_time.clone()),
             available: available.map(|condition| condition.status.clone()),
         }

@@ -74,6 +74,7 @@ pub async fn run(shared: &SharedState, mut changes: UnboundedReceiver<ClusterCha
             _ = tick.tick() => scheduler.tick(),
             _ = cleanup.tick() => {
                 shared.dirty_secrets.lock().retain(|tenant| caches.has_tenant(tenant));
+                shared.password_secrets.lock().retain(|tenant, _| caches.has_tenant(tenant));
                 scheduler.start(Task::RemoveBindings);
             }
             change = changes.next() => match change {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
-use kvfleet_api::access::{Holder, LEVEL_ACCESS, LEVEL_CLAIMS, Permissions, Rule, Scope, TenantReport};
+use kvfleet_api::access::{Holder, LEVEL_ACCESS, LEVEL_CLAIMS, LEVEL_PASSWORDS, Permissions, Rule, Scope, TenantReport};
 use kvfleet_crds::{
     KvCluster, Tenant,
     conditions::Reason,
@@ -11,20 +11,28 @@ use kvfleet_crds::{
 };
 
 use super::outcome::{ApplyOutcome, CredentialsState, GrantSecrets, GrantsReport};
-use crate::tenant::validate::grants::{ResolvedGrants, resolve};
+use crate::tenant::validate::{
+    grants::{ResolvedGrants, resolve_with},
+    password::PasswordError,
+};
 
 type Problem = (GrantState, Reason, String);
 
 /// Compares the spec with the stored tenant and the Secrets. Expiry is left to [`mark_expired`].
 pub fn report(tenant: &Tenant, cluster: &KvCluster, stored: &TenantReport, secrets: &GrantSecrets, outcome: &ApplyOutcome) -> GrantsReport {
-    let resolved = resolve(tenant, &stored.access);
+    let resolved = resolve_with(tenant, &stored.access, &secrets.passwords);
     let mut report = GrantsReport::default();
     if outcome.is_access_postponed {
         report.problem = Some((Reason::FEATURE_LEVEL_TOO_LOW, level_too_low()));
     }
     for spec in &tenant.spec.grants {
         let secret = secrets.states.get(&spec.name);
-        let problem = storage_problem(spec, &resolved, stored, outcome).or_else(|| holder_problem(spec, cluster, secret));
+        let password = secrets.passwords.get(&spec.name).map(Result::as_ref);
+        let problem = match password {
+            Some(Err(error)) => Some(password_problem(spec, error, stored)),
+            _ => storage_problem(spec, &resolved, stored, outcome).or_else(|| holder_problem(spec, cluster, secret)),
+        };
+        let advice = matches!(password, Some(Ok(password)) if !password.has_prefix).then(|| prefix_advice(&stored.status.name));
         if let Some((_, reason, message)) = &problem {
             report.problem.get_or_insert((*reason, format!("grant {}: {message}", spec.name)));
         }
@@ -38,7 +46,7 @@ pub fn report(tenant: &Tenant, cluster: &KvCluster, stored: &TenantReport, secre
         report.statuses.push(GrantStatus {
             name: spec.name.clone(),
             state: problem.as_ref().map_or(GrantState::Active, |(state, ..)| *state),
-            message: problem.map(|(.., message)| message),
+            message: problem.map(|(.., message)| message).or(advice),
             allows: in_force.map(|grant| describe(&grant.permissions())),
             expires_at: expires_at.map(Time),
             secret_name,
@@ -86,9 +94,30 @@ fn previous<'a>(tenant: &'a Tenant, name: &str) -> Option<&'a GrantStatus> {
 
 fn level_too_low() -> String {
     format!(
-        "grants and credentials.token: false need feature level {LEVEL_ACCESS}, and oidc.requiredClaims level {LEVEL_CLAIMS}: upgrade the \
-         KvCluster's image and clear its maintenance.holdLevel; below level {LEVEL_ACCESS} the Tenant's own token stays valid"
+        "grants and credentials.token: false need feature level {LEVEL_ACCESS}, oidc.requiredClaims level {LEVEL_CLAIMS}, and \
+         passwordFrom level {LEVEL_PASSWORDS} on every shard: upgrade the KvCluster's image and clear its maintenance.holdLevel; below \
+         level {LEVEL_ACCESS} the Tenant's own token stays valid"
     )
+}
+
+fn prefix_advice(tenant: &str) -> String {
+    format!("the password does not start with {tenant}_, so Redis clients must send the user name {tenant}, and URLs cannot use @me")
+}
+
+fn password_problem(spec: &Grant, error: &PasswordError, stored: &TenantReport) -> Problem {
+    let (state, reason) = match error {
+        // Another controller may be about to create the Secret, so the Tenant must not be Stalled.
+        PasswordError::Missing(_) => (GrantState::Invalid, Reason::CREDENTIALS_PENDING),
+        PasswordError::Unusable { .. } => (GrantState::Invalid, Reason::INVALID_SPEC),
+        PasswordError::Unreadable(_) => (GrantState::ApplyFailed, Reason::APPLY_FAILED),
+    };
+    let previous = stored
+        .access
+        .grants
+        .iter()
+        .find(|grant| grant.name == spec.name && grant.holder.is_password());
+    let consequence = previous.map_or("", |_| "; the previous password stays valid");
+    (state, reason, format!("passwordFrom: {error}{consequence}"))
 }
 
 /// Returns why the members do not store this version of the grant.
@@ -106,6 +135,12 @@ fn storage_problem(spec: &Grant, resolved: &ResolvedGrants, stored: &TenantRepor
 
 /// Returns why the holder of a stored grant cannot use it.
 fn holder_problem(spec: &Grant, cluster: &KvCluster, secret: Option<&(String, CredentialsState)>) -> Option<Problem> {
+    if spec.password_from.is_some() {
+        // Clients reach the members of every shard, and those of an older release do not forward a password.
+        let shards = cluster.status.iter().flat_map(|status| &status.shards);
+        let lowest = shards.filter_map(|shard| shard.supported_level.or(shard.level)).min()?;
+        return (lowest < LEVEL_PASSWORDS).then(|| (GrantState::Pending, Reason::FEATURE_LEVEL_TOO_LOW, level_too_low()));
+    }
     if let Some(oidc) = &spec.oidc {
         let message = format!(
             "oidc.issuer is {}, which is not in auth.issuers of the KvCluster: correct the name, or ask the team that runs the cluster \

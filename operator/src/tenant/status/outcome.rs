@@ -6,12 +6,15 @@ use kvfleet_api::{access::TenantReport, tenant::Weight};
 use kvfleet_crds::{
     Tenant,
     conditions::Reason,
-    tenant::{CredentialsStatus, GrantStatus},
+    tenant::{CredentialsStatus, GrantState, GrantStatus},
 };
 
 use crate::{
     error::{Error, chain},
-    tenant::{names::TenantNames, validate::rejection::TenantRejection},
+    tenant::{
+        names::TenantNames,
+        validate::{password::Passwords, rejection::TenantRejection},
+    },
 };
 
 #[derive(Debug)]
@@ -58,6 +61,11 @@ impl StatusReport {
     pub fn grants_problem(&self) -> Option<&(Reason, String)> {
         self.grants.as_ref()?.problem.as_ref()
     }
+
+    pub fn has_pending_grant(&self) -> bool {
+        let mut statuses = self.grants.iter().flat_map(|grants| &grants.statuses);
+        statuses.any(|status| status.state == GrantState::Pending)
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -67,13 +75,14 @@ pub struct GrantsReport {
     pub problem: Option<(Reason, String)>,
 }
 
-/// Result of applying the Secrets of the grants.
+/// Result of reading and applying the Secrets of the grants.
 #[derive(Debug, Default)]
 pub struct GrantSecrets {
     /// The name and the state of each Secret, by grant.
     pub states: BTreeMap<String, (String, CredentialsState)>,
     /// The error that prevented the deletion of an obsolete Secret.
     pub removal_error: Option<String>,
+    pub passwords: Passwords,
 }
 
 /// Whether the cluster accepts the tenant.

@@ -11,6 +11,8 @@ use kvfleet_api::access::{Grant, Holder, InvalidField, Permissions, RequiredClai
 use kvfleet_crds::{Tenant, names::LAST_APPLIED, tenant as spec};
 use serde_json::Value;
 
+use super::password::Passwords;
+
 #[derive(Debug)]
 pub struct ResolvedGrants {
     /// The credentials to store. Always valid.
@@ -19,8 +21,14 @@ pub struct ResolvedGrants {
     pub errors: BTreeMap<String, String>,
 }
 
-/// Resolves the grants of the spec. An invalid grant keeps its version in `stored`, unless its holder has changed.
+/// Like [`resolve_with`], for callers that have read no Secret: each grant keeps its stored password.
 pub fn resolve(tenant: &Tenant, stored: &TenantAccess) -> ResolvedGrants {
+    resolve_with(tenant, stored, &Passwords::new())
+}
+
+/// Resolves the grants of the spec. An invalid grant keeps its version in `stored`, unless its holder has changed. A grant without a usable
+/// entry in `passwords` keeps only its stored password, so that its rules can still be narrowed.
+pub fn resolve_with(tenant: &Tenant, stored: &TenantAccess, passwords: &Passwords) -> ResolvedGrants {
     let namespace = tenant.namespace().unwrap_or_default();
     let specs = &tenant.spec.grants;
     let applied = tenant
@@ -28,7 +36,11 @@ pub fn resolve(tenant: &Tenant, stored: &TenantAccess) -> ResolvedGrants {
         .get(LAST_APPLIED)
         .and_then(|text| serde_json::from_str(text).ok())
         .unwrap_or_default();
-    let checked = |spec| check_applied(spec, &applied).and_then(|()| convert(spec, &namespace));
+    let holder_of = |spec: &spec::Grant| match spec.password_from {
+        Some(_) => password_holder(&spec.name, stored, passwords),
+        None => holder(spec, &namespace),
+    };
+    let checked = |spec| check_applied(spec, &applied).and_then(|()| convert(spec, holder_of(spec)?));
     let converted: Vec<_> = specs.iter().map(checked).collect();
     let mut access = TenantAccess::new(converted.iter().flatten().cloned().collect());
     let mut errors = BTreeMap::new();
@@ -36,7 +48,7 @@ pub fn resolve(tenant: &Tenant, stored: &TenantAccess) -> ResolvedGrants {
         // Start from the stored versions, which fit into the size limit together, and apply each edit that still fits.
         let is_declared = |grant: &&Grant| {
             let mut same_name = specs.iter().filter(|spec| spec.name == grant.name);
-            same_name.any(|spec| holder(spec, &namespace).is_ok_and(|holder| holder == grant.holder))
+            same_name.any(|spec| holder_of(spec).is_ok_and(|holder| holder == grant.holder))
         };
         access.grants = stored.grants.iter().filter(is_declared).cloned().collect();
         for (index, (spec, grant)) in specs.iter().zip(converted).enumerate() {
@@ -49,12 +61,14 @@ pub fn resolve(tenant: &Tenant, stored: &TenantAccess) -> ResolvedGrants {
     }
     access.own_token = tenant.spec.credentials.has_token();
     access.grants.sort_by(|one, other| one.name.cmp(&other.name));
+    // Members report the grants with a password last.
+    access.grants.sort_by_key(|grant| grant.holder.is_password());
     ResolvedGrants { access, errors }
 }
 
 /// Returns whether `stored` allows something that the spec may no longer allow.
-pub fn revokes(tenant: &Tenant, stored: &TenantAccess) -> bool {
-    let desired = resolve(tenant, stored).access;
+pub fn revokes(tenant: &Tenant, stored: &TenantAccess, passwords: &Passwords) -> bool {
+    let desired = resolve_with(tenant, stored, passwords).access;
     (stored.own_token && !desired.own_token) || stored.grants.iter().any(|grant| !desired.grants.contains(grant))
 }
 
@@ -82,9 +96,9 @@ fn check_applied(spec: &spec::Grant, applied: &Value) -> Result<(), InvalidField
 }
 
 /// Converts and validates one grant. The error's pointer is relative to the grant.
-fn convert(spec: &spec::Grant, namespace: &str) -> Result<Grant, InvalidField> {
+fn convert(spec: &spec::Grant, holder: Holder) -> Result<Grant, InvalidField> {
     let permissions = Permissions::new(spec.admin, spec.rules.iter().map(rule).collect());
-    let mut grant = Grant::new(&spec.name, holder(spec, namespace)?, permissions);
+    let mut grant = Grant::new(&spec.name, holder, permissions);
     grant.expires_at = spec.expires_at.as_deref().map(unix_seconds).transpose()?;
     let alone = TenantAccess::new(vec![grant.clone()]).validate();
     alone.map_err(|error| InvalidField::new(error.pointer.trim_start_matches("/grants/0"), error.detail))?;
@@ -93,6 +107,15 @@ fn convert(spec: &spec::Grant, namespace: &str) -> Result<Grant, InvalidField> {
         (rule.prefix.clone(), allows(Scope::Write), allows(Scope::Read))
     });
     Ok(grant)
+}
+
+fn password_holder(name: &str, stored: &TenantAccess, passwords: &Passwords) -> Result<Holder, InvalidField> {
+    if let Some(Ok(password)) = passwords.get(name) {
+        return Ok(Holder::Password(password.hash));
+    }
+    let previous = stored.grants.iter().find(|grant| grant.name == name && grant.holder.is_password());
+    let previous = previous.map(|grant| grant.holder.clone());
+    previous.ok_or_else(|| InvalidField::new("/passwordFrom", "has no usable password"))
 }
 
 fn holder(spec: &spec::Grant, own_namespace: &str) -> Result<Holder, InvalidField> {
@@ -109,7 +132,10 @@ fn holder(spec: &spec::Grant, own_namespace: &str) -> Result<Holder, InvalidFiel
             let others = oidc.required_claims.into_iter().map(|one| RequiredClaim::new(one.claim, one.value));
             Ok(Holder::oidc(oidc.issuer, RequiredClaim::new(oidc.claim, oidc.value), others))
         }
-        _ => Err(InvalidField::new("", "set exactly one of secretName, serviceAccount and oidc")),
+        _ => Err(InvalidField::new(
+            "",
+            "set exactly one of secretName, serviceAccount, oidc and passwordFrom",
+        )),
     }
 }
 
@@ -185,6 +211,19 @@ mod tests {
     }
 
     #[test]
+    fn unusable_password_keeps_the_stored_one_with_the_new_rules() {
+        let app = "{name: app, passwordFrom: {name: app, key: password}, rules: [{scopes: [read]}]}";
+        let holder = Holder::Password(kvfleet_identity::password::hash("acme", "previous"));
+        let stored = TenantAccess::new(vec![Grant::new("app", holder.clone(), Permissions::admin())]);
+        assert_eq!(
+            resolved(&[app], &stored).access.grants,
+            [Grant::new("app", holder, Permissions::rules(vec![Rule::read("")]))]
+        );
+        let with_token = access(&["{name: app, secretName: app, admin: true}"]);
+        assert_eq!(resolved(&[app], &with_token).access.grants, []);
+    }
+
+    #[test]
     fn grants_above_the_size_limit_do_not_displace_stored_ones() {
         let rules = vec![format!("{{scopes: [read], prefix: {}}}", "x".repeat(256)); 16].join(", ");
         let large = |number| format!("{{name: g{number}, secretName: s{number}, rules: [{rules}]}}");
@@ -210,7 +249,11 @@ mod tests {
             (format!("grants: [{WEB}]"), true),
             ("grants: [{name: ops, secretName: ops, rules: [{scopes: [read]}]}]".to_owned(), true),
         ] {
-            assert_eq!(revokes(&tenant("name: acme", &spec), &stored), expected, "{spec}");
+            assert_eq!(
+                revokes(&tenant("name: acme", &spec), &stored, &Passwords::new()),
+                expected,
+                "{spec}"
+            );
         }
     }
 }

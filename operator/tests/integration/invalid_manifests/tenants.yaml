@@ -318,7 +318,7 @@ spec:
   - {name: report, secretName: keys, rules: [{scopes: [read]}]}
 ---
 # case: tenant-grant-two-holders
-# expect: exactly one of secretName, serviceAccount and oidc
+# expect: exactly one of secretName, serviceAccount, oidc and passwordFrom
 apiVersion: kvfleet.dev/v1alpha1
 kind: Tenant
 metadata:
@@ -330,7 +330,7 @@ spec:
   - {name: ops, secretName: ops, serviceAccount: ops, admin: true}
 ---
 # case: tenant-grant-without-holder
-# expect: exactly one of secretName, serviceAccount and oidc
+# expect: exactly one of secretName, serviceAccount, oidc and passwordFrom
 apiVersion: kvfleet.dev/v1alpha1
 kind: Tenant
 metadata:
@@ -660,3 +660,99 @@ spec:
   clusterRef:
     name: demo
   weight: 0
+---
+# case: tenant-password-and-token
+# expect: exactly one of secretName, serviceAccount, oidc and passwordFrom
+apiVersion: kvfleet.dev/v1alpha1
+kind: Tenant
+metadata:
+  name: acme
+spec:
+  clusterRef:
+    name: demo
+  grants:
+  - {name: app, secretName: app, passwordFrom: {name: app, key: password}, admin: true}
+---
+# case: tenant-password-in-another-namespace
+# expect: the Secret must be in the Tenant's namespace
+apiVersion: kvfleet.dev/v1alpha1
+kind: Tenant
+metadata:
+  name: acme
+spec:
+  clusterRef:
+    name: demo
+  grants:
+  - {name: app, passwordFrom: {namespace: other, name: app, key: password}, admin: true}
+---
+# case: tenant-password-secret-name
+# expect: passwordFrom.name must be the name of a Secret
+apiVersion: kvfleet.dev/v1alpha1
+kind: Tenant
+metadata:
+  name: acme
+spec:
+  clusterRef:
+    name: demo
+  grants:
+  - {name: app, passwordFrom: {name: other/app, key: password}, admin: true}
+---
+# case: tenant-password-key
+# expect: passwordFrom.key must be a key of the Secret
+apiVersion: kvfleet.dev/v1alpha1
+kind: Tenant
+metadata:
+  name: acme
+spec:
+  clusterRef:
+    name: demo
+  grants:
+  - {name: app, passwordFrom: {name: app, key: "my password"}, admin: true}
+---
+# case: tenant-template-managed-by
+# expect: secretTemplate.labels may not set
+apiVersion: kvfleet.dev/v1alpha1
+kind: Tenant
+metadata:
+  name: acme
+spec:
+  clusterRef:
+    name: demo
+  credentials:
+    secretTemplate: {labels: {app.kubernetes.io/managed-by: Helm}}
+---
+# case: tenant-template-own-label
+# expect: secretTemplate.labels may not set
+apiVersion: kvfleet.dev/v1alpha1
+kind: Tenant
+metadata:
+  name: acme
+spec:
+  clusterRef:
+    name: demo
+  credentials:
+    secretTemplate: {labels: {kvfleet.dev/cluster: other}}
+---
+# case: tenant-template-label-value
+# expect: secretTemplate.labels has a malformed value
+apiVersion: kvfleet.dev/v1alpha1
+kind: Tenant
+metadata:
+  name: acme
+spec:
+  clusterRef:
+    name: demo
+  credentials:
+    secretTemplate: {labels: {team: "web shop"}}
+---
+# case: tenant-template-own-annotation
+# expect: secretTemplate.annotations may not set
+apiVersion: kvfleet.dev/v1alpha1
+kind: Tenant
+metadata:
+  name: acme
+spec:
+  clusterRef:
+    name: demo
+  credentials:
+    secretTemplate: {annotations: {kvfleet.dev/grant: ops}}

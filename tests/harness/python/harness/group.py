@@ -158,7 +158,7 @@ class Group:
     def wait_until_serving(self):
         for tenant in self.tenants:
             # A grant for an external identity has no token.
-            grants = [grant["name"] for grant in tenant.get("grants", []) if not grant.keys() & {"oidc", "serviceAccount"}]
+            grants = [grant["name"] for grant in tenant.get("grants", []) if not grant.keys() & {"oidc", "serviceAccount", "passwordFrom"}]
             for grant in [None, *grants]:
                 self.members[0].wait_for(f"the tokens of {tenant['name']}", self.token_file(tenant["name"], grant).exists)
         for member in self.members:

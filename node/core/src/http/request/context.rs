@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::{body::RequestBody, expiry, headers, query::Query, reject, trace::TraceContext};
 use crate::{
-    app::{CountAs, Principal, ReadInfo, ReadOptions, TenantRef, unauthenticated},
+    app::{CountAs, Principal, ReadInfo, ReadOptions, SELF_ALIAS, TenantRef, unauthenticated},
     auth::{AuthError, Credential, LastToken},
     ingress::{
         DataPort,
@@ -87,8 +87,11 @@ impl RequestContext {
 
     /// Verifies the request's token. A failure is reported by [`RequestContext::principal`], so that a public resource can ignore it.
     /// Returns false if the caller is not known yet, and needs [`RequestContext::identify`].
-    pub(in crate::http) fn authenticate(&mut self, last: &LastToken) -> bool {
-        match self.port.auth.authenticate_with(self.headers(), last) {
+    pub(in crate::http) fn authenticate(&mut self, path_tenant: &str, last: &LastToken) -> bool {
+        // The handler reports a malformed query.
+        let parameter = path_tenant.is_empty().then(|| self.query().ok()?.take("tenant").ok()?).flatten();
+        let named = Some(parameter.as_deref().unwrap_or(path_tenant)).filter(|name| !["", SELF_ALIAS].contains(name));
+        match self.port.auth.authenticate_with(self.headers(), named, last) {
             Ok(credential) => {
                 self.caller = caller::by_token(&self.port, &credential, || self.forwarded()).map(Ok);
                 self.credential = Some(credential);
@@ -115,7 +118,7 @@ impl RequestContext {
                 self.port.auth.authenticate(self.headers()).map_err(unauthenticated)?
             }
         };
-        if credential.tenant().is_none() {
+        if credential.tenant().is_none() && credential.password().is_none() {
             self.named_tenant = match path_tenant {
                 "" => self.query()?.take("tenant")?,
                 name => Some(name.to_owned()),

@@ -36,6 +36,7 @@ pub(super) enum Searcher {
     /// A token that may be newer than a cached absence, because its released tenant has just been adopted.
     NewToken,
     ExternalToken,
+    /// A login, or a request with a grant's password.
     Login,
 }
 

@@ -3,6 +3,7 @@
 //! Only the tenant's shard knows whether a token is revoked, but any member can see that a newer one exists. So each tenant has two keys:
 //! one for the newest token seen here, and one shared by all older tokens, however many there are. Grants' tokens and issued
 //! tokens get one more key each. Anyone may hold an external token, so those are keyed by namespace or issuer, and all logins share a key.
+//! A password is not verified before it is forwarded, so the passwords of each tenant have a key of their own.
 
 use kvfleet_api::token::Claims;
 use quick_cache::unsync::Cache;
@@ -50,6 +51,7 @@ impl ShareKeys {
                 Some((namespace, _)) => external(namespace),
                 None => external(&format!("oidc:{}", identity.issuer())),
             },
+            Some(CredentialKind::Password(password)) => external(&format!("password:{}", password.tenant())),
             None => LOGIN_KEY,
         })
     }

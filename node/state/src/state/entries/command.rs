@@ -132,6 +132,8 @@ impl Command {
     pub fn level(&self) -> Level {
         match self {
             Command::Write(write) => write.level(),
+            Command::Transfer(command) if command.has_passwords() => Level::PASSWORDS,
+            Command::PutTenantAccess { access, .. } if access.has_passwords() => Level::PASSWORDS,
             Command::Transfer(TransferCommand::Commit(commit)) if commit.has_several_claims() => Level::CLAIMS,
             Command::Transfer(command) if command.is_numbered() => Level::NUMBERED_LOADS,
             Command::Transfer(command) if command.is_move() => Level::MOVES,

@@ -76,6 +76,15 @@ impl TransferCommand {
         matches!(self, Self::Replace { number: Some(_), .. } | Self::LoadRows { number: Some(_), .. })
     }
 
+    /// Whether it carries a grant with a password.
+    pub fn has_passwords(&self) -> bool {
+        match self {
+            Self::Commit(commit) => matches!(&commit.target, Target::Missing(tenant) if tenant.access.has_passwords()),
+            Self::LoadRows { rows, .. } => rows.seal.as_ref().is_some_and(|seal| seal.tenant.access.has_passwords()),
+            _ => false,
+        }
+    }
+
     pub fn is_load(&self) -> bool {
         matches!(self, Self::Load { .. } | Self::Replace { .. } | Self::LoadRows { .. })
     }

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kvfleet_api::access::TenantAccess;
 use kvfleet_api::backup::{CopiedUser, Fingerprint, Position, RangeDelete, TenantSettings, Tombstone, TombstoneAge};
 
 use super::View;
@@ -70,7 +71,8 @@ impl View {
         Ok(TenantSettings {
             state: tenant.state,
             config: tenant.config.clone(),
-            access: (&tenant.access).into(),
+            // The hash is fast, so the reader of a backup could test guesses against it.
+            access: TenantAccess::from(&tenant.access).without_passwords(),
             weight: tenant.weight,
             users: users.collect(),
         })

@@ -130,3 +130,18 @@ fn account_rows_are_stable() {
         .map(Result::unwrap);
     assert_golden("accounts.txt", rows.flat_map(|(key, value)| [("key", key), ("value", value)]));
 }
+
+#[test]
+fn password_encoding_is_stable() {
+    use kvfleet_api::access as api;
+    let grant = api::Grant::new("a", api::Holder::Password(api::PasswordHmac([7; 32])), api::Permissions::admin());
+    let command = Command::put_tenant(
+        "acme".to_owned(),
+        full_config(),
+        &api::TenantAccess::new(vec![grant]),
+        Weight::DEFAULT,
+    );
+    let proposal = Proposal { time_ms: TIME, command };
+    assert_golden("passwords.txt", [("put tenant with a password", proposal.encode())].into_iter());
+    assert_eq!(Proposal::decode(&proposal.encode()).unwrap(), proposal);
+}

@@ -1,0 +1,103 @@
+name: a-password-opens-another-tenant
+proves: a password matches only the hash of its own tenant
+file: node/core/src/auth/grant_password.rs
+find: 'password::check(tenant, text)'
+replace: 'password::check(password::prefix(text).unwrap_or(tenant), text)'
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves, -k, test_password_opens_no_other]
+---
+name: any-password-matches-a-grant
+proves: a wrong password is refused
+file: node/core/src/auth/grant_password.rs
+find: 'eq(&hash.0, &self.hash.0)'
+replace: 'eq(&hash.0, &hash.0) || hash.0 == self.hash.0'
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves, -k, test_password_opens_no_other]
+---
+name: a-connection-keeps-the-tenant-of-its-password
+proves: each request chooses the tenant of a reused password
+file: node/core/src/auth/grant_password.rs
+find: 'named.map_or(self.has_prefix,'
+replace: 'named.map_or(self.has_prefix || named.is_none(),'
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves, -k, test_reused_password]
+---
+name: a-removed-password-keeps-its-connections
+proves: each command of an open connection needs the grant
+file: node/core/src/app/principal.rs
+find: 'grants.filter(|grant| password.is(&grant.holder))'
+replace: 'grants.filter(|grant| password.is(&grant.holder) || tenant.access.grants.len() == 1)'
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves, -k, test_removed_password]
+---
+name: an-expired-password-is-accepted
+proves: expiresAt applies to a password
+file: node/core/src/app/principal.rs
+find: 'password.is(&grant.holder)).filter(is_live)'
+replace: 'password.is(&grant.holder))'
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves, -k, test_password_opens_no_other]
+---
+name: a-wrong-password-causes-a-read-barrier
+proves: a wrong password causes no work for the group
+file: node/core/src/app/principal.rs
+find: 'password().is_some() => true'
+replace: 'password().is_some() => false'
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves, -k, test_wrong_password_needs]
+---
+name: a-backup-has-password-hashes
+proves: backups omit the grants with a password
+file: node/state/src/state/view/copy.rs
+find: '.without_passwords()'
+replace: ''
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves, -k, test_backup_omits_passwords]
+---
+name: a-password-is-stored-below-its-level
+proves: no member gets a holder that it cannot decode
+file: node/state/src/state/entries/command.rs
+find: 'access.has_passwords() => Level::PASSWORDS'
+replace: 'access.has_passwords() => Level::ACCESS'
+prepare: [[make, programs]]
+check: [dev/pytest, tests/access, -k, test_password_waits_for]
+---
+name: a-password-moves-below-its-level
+proves: a move carries no password to a shard that cannot decode it
+file: node/state/src/state/entries/command.rs
+find: 'command.has_passwords() => Level::PASSWORDS'
+replace: 'command.has_passwords() => Level::MOVES'
+prepare: [[make, programs]]
+environment: {KVFLEET_SIZE: full}
+check: [dev/pytest, tests/moves, -k, test_shard_below_the_feature_level]
+---
+name: a-dump-prints-a-password-hash
+proves: dump-log hides the hash
+file: node/src/dump_log/access.rs
+find: 'grant.holder.is_password()'
+replace: '!grant.holder.is_password()'
+prepare: [[make, programs]]
+check: [dev/pytest, tests/access, -k, test_clients_take_a_password]
+---
+name: the-operators-secret-serves-as-a-password
+proves: passwordFrom reads only ordinary Secrets of the user
+file: operator/src/tenant/validate/password.rs
+find: 'is_foreign && matches!'
+replace: 'is_foreign || matches!'
+prepare: [[make, programs]]
+environment: {KVFLEET_SIZE: full}
+check: [dev/pytest, tests/access, -k, test_unusable_secrets]
+---
+name: redis-address-is-published-before-the-rollout
+proves: Secrets name the Redis port only once members serve it
+file: operator/src/tenant/observe/redis_port.rs
+find: 'true => RedisPort::Pending'
+replace: 'true => RedisPort::Published'
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, "redis::redis_address_is_published"]
+---
+name: an-unusable-secret-revokes-the-password
+proves: a grant keeps its stored password
+file: operator/src/tenant/validate/grants.rs
+find: 'grant.name == name && grant.holder.is_password()'
+replace: 'grant.name != name && grant.holder.is_password()'
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::validate::grants"]

@@ -600,10 +600,8 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::observ
 name: shards-roll-together
 proves: a shard restarts no member before the earlier ones run the spec
 file: operator/src/cluster/plan/rollout.rs
-find: |2-
-  other.is_rolling
-replace: |2-
-  other.is_rolling && other.shard > observed.shard
+find: "find(|other| other.is_rolling)"
+replace: "find(|other| other.is_rolling && false)"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::shards::"]
 ---
 name: steady-state-poll-misses-an-unreachable-follower

@@ -120,7 +120,7 @@ def test_previous_password_outlasts_a_weak_or_missing_secret_and_a_restart(clust
     wait_for_grant(cluster, "edited", "Active", "must send the user name edited")
     wait_for_status(cluster, "edited", first, 401)
     put_secret(cluster, "edited", weak)
-    seen = [str(wait_for_grant(cluster, "edited", "Invalid", "`openssl rand -hex 16`; the previous password stays valid"))]
+    seen = [str(wait_for_grant(cluster, "edited", "Invalid", "basic-auth; the previous password stays valid"))]
     wait_for_status(cluster, "edited", weak, 401)
     wait_for_status(cluster, "edited", second, 204)
 

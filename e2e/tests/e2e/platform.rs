@@ -165,6 +165,9 @@ fn fixed_node_ports_serve_and_can_be_removed() -> Result<()> {
         let response = probe.http("GET", &format!("http://{node}:30011/v1/tenants/acme/keys/a"), &[]);
         Ok(response.is_ok_and(|response| response.code().is_some()))
     })?;
+    namespace.patch(CLUSTER, r#"{"spec":{"service":{"nodePorts":{"data":80}}}}"#)?;
+    let refusal = namespace.await_reason(CLUSTER, "Degraded", "InvalidSpec", TIMEOUT)?;
+    assert!(refusal.message.contains("service.nodePorts: 80"), "{refusal:?}");
     namespace.patch(CLUSTER, r#"{"spec":{"service":{"type":"ClusterIP","nodePorts":null}}}"#)?;
     namespace.ready(CLUSTER)?;
     assert_eq!(namespace.field("service/fit", ".spec.ports[*].nodePort")?, "");

@@ -95,13 +95,13 @@ pub async fn plan_shards(client: &Client, config: &Config, namespace: &str, mani
             false => Vec::new(),
         };
         let moves = plan_moves(&edited.spec, &tenants);
-        // The user may lack a permission that the operator has.
-        let checked = Box::pin(VolumeClasses::of_spec(&edited.spec.storage).check(client)).await;
-        let class_problem = checked.err().filter(|problem| !matches!(problem, ClassProblem::Forbidden(_)));
         for shard in 0..desired.max(running).min(MAX_SHARDS) {
             let mut sim = Box::pin(load::load_shard(client, config, live.as_ref().unwrap_or(&edited), shard)).await?;
             sim.cluster = edited.clone();
-            sim.class_problem.clone_from(&class_problem);
+            let claims: Vec<_> = sim.claims.values().cloned().map(Arc::new).collect();
+            let checked = Box::pin(VolumeClasses::of_spec(&edited.spec.storage).check(client, &claims)).await;
+            // The user may lack a permission that the operator has.
+            sim.class_problem = checked.err().filter(|problem| !matches!(problem, ClassProblem::Forbidden(_)));
             let mut steps = report::describe_steps(sim, config)?;
             if shard >= desired || moves.iter().any(|planned| planned.from == shard) {
                 steps.extend(report::after_moves(&edited, shard));

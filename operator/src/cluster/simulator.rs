@@ -69,6 +69,8 @@ pub struct Simulator {
     lost_nodes: BTreeMap<u32, Timestamp>,
     /// Ordinals whose claim is local to a deleted node.
     stranded: BTreeSet<u32>,
+    /// Ordinals whose claim gets no volume, so that their pod is not scheduled.
+    pub unprovisioned: BTreeSet<u32>,
     /// Returns the state in which pods of an image get stuck, if any.
     pub stuck_state: fn(&str) -> Option<PodState>,
     pub class_problem: Option<ClassProblem>,
@@ -153,6 +155,7 @@ impl Simulator {
             next_transfer: now,
             lost_nodes: BTreeMap::new(),
             stranded: BTreeSet::new(),
+            unprovisioned: BTreeSet::new(),
             stuck_state: |_| None,
             class_problem: None,
             serial: 0,

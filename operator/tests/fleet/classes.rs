@@ -65,6 +65,12 @@ async fn broken_class_is_reverted(fleet: &Fleet) -> Result<()> {
         count(&run.state.borrow(), "storageClassName", "simulated") == 5,
         "a second claim was replaced"
     );
+    run.wait_for_degraded("MemberMissing", "cannot be scheduled").await?;
+    let (_, output) = plan(&run, "{shards: 2, storage: {size: 1Gi}}").await?;
+    ensure!(
+        output.contains("rejoins as a new member") && !output.contains("stops here"),
+        "{output}"
+    );
     run.edit_cluster(json!({ "storage": { "storageClassName": null } })).await?;
     wait_for_class(&run, "simulated").await
 }
@@ -80,7 +86,7 @@ async fn new_cluster_is_corrected(fleet: &Fleet) -> Result<()> {
 
 async fn attributes_change_in_place(fleet: &Fleet) -> Result<()> {
     let run = TestRun::with_cluster(fleet, 3).await?;
-    run.edit_cluster(json!({ "storage": { "volumeAttributesClassName": "gold" } }))
+    run.edit_cluster(json!({ "storage": { "storageClassName": "simulated", "volumeAttributesClassName": "gold" } }))
         .await?;
     run.wait_for_degraded("VolumeChangeBlocked", "the VolumeAttributesClass gold does not exist")
         .await?;
@@ -89,6 +95,10 @@ async fn attributes_change_in_place(fleet: &Fleet) -> Result<()> {
         "driverName": "simulated.example.org", "parameters": { "iops": "9000" },
     });
     run.rest.create(&class).await?;
+    run.wait_for_degraded("VolumeChangeBlocked", "is for the driver simulated.example.org")
+        .await?;
+    // Simulated claims name no driver.
+    run.edit_cluster(json!({ "storage": { "storageClassName": null } })).await?;
     run.wait_for("the claims request the class", &|state| {
         count(state, "volumeAttributesClassName", "gold") == 3
     })

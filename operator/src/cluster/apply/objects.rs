@@ -6,7 +6,7 @@ use kvfleet_crds::names::LABEL_SHARD;
 
 use crate::{
     cluster::{objects::Objects, observe::Observed, validate::Validated},
-    error::Error,
+    error::{Error, chain},
     runtime::{
         apply::{adopt_if_orphan, adoption::controller, apply as apply_object, difference},
         context::Context,
@@ -58,8 +58,20 @@ pub async fn apply_services(context: &Context, objects: &Objects) -> Result<(), 
         Some(policy) => apply_object(context, policy.clone()).await,
         None => Ok(()),
     };
-    apply_object(context, objects.client_service.clone()).await?;
+    let applied = apply_object(context, objects.client_service.clone()).await;
+    applied.map_err(name_node_port)?;
     apply_object(context, objects.primary_service.clone()).await.and(policy_result)
+}
+
+/// The API server's message names a field of the Service, which the user did not write.
+fn name_node_port(error: Error) -> Error {
+    match chain(&error).split_once("nodePort: Invalid value: ") {
+        Some((_, cause)) => Error::InvalidSpec {
+            field: "service.nodePorts",
+            problem: format!("{cause}: choose another port, or leave it out"),
+        },
+        None => error,
+    }
 }
 
 /// Returns the objects that differ from the desired state, each as `Kind name`. Writes nothing.

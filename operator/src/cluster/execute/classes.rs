@@ -15,7 +15,9 @@ use crate::{
 
 /// Confirms with uncached reads that the classes exist, and that no other member's PVC is being replaced.
 pub async fn confirm_replacement(context: &Context, observed: &Observed) -> Result<(), Error> {
-    let checked = VolumeClasses::of_spec(&observed.cluster.spec.storage).check(&context.client).await;
+    let checked = VolumeClasses::of_spec(&observed.cluster.spec.storage)
+        .check(&context.client, &observed.claims)
+        .await;
     checked.map_err(|problem| Error::Pending(problem.message().to_owned()))?;
     let desired = Volumes::of(observed).desired;
     for claim in live_claims::all(context, &observed.namespace(), &observed.names()).await? {

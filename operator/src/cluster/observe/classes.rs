@@ -1,5 +1,7 @@
 //! The StorageClass and VolumeAttributesClass of a spec, a PVC template or a PVC, and whether they exist.
 
+use std::sync::Arc;
+
 use k8s_openapi::{
     api::{apps::v1::StatefulSet, core::v1::PersistentVolumeClaim},
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
@@ -17,6 +19,7 @@ use crate::error::chain;
 /// StatefulSet annotation: the classes of the PVC template as the operator wrote them. Admission may change the template, and comparing
 /// with the result would recreate the StatefulSet forever.
 const ANNOTATION_CLASSES: &str = "kvfleet.dev/volume-classes";
+const ANNOTATION_PROVISIONER: &str = "volume.kubernetes.io/storage-provisioner";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VolumeClasses {
@@ -29,7 +32,7 @@ pub struct VolumeClasses {
 /// The reason why no volume may get a class now. Each variant holds the message for status.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClassProblem {
-    Missing(String),
+    Unusable(String),
     Forbidden(String),
     /// The read failed, and is retried.
     Unknown(String),
@@ -37,7 +40,7 @@ pub enum ClassProblem {
 
 impl ClassProblem {
     pub fn message(&self) -> &str {
-        let (ClassProblem::Missing(message) | ClassProblem::Forbidden(message) | ClassProblem::Unknown(message)) = self;
+        let (ClassProblem::Unusable(message) | ClassProblem::Forbidden(message) | ClassProblem::Unknown(message)) = self;
         message
     }
 }
@@ -73,28 +76,46 @@ impl VolumeClasses {
         annotations.insert(ANNOTATION_CLASSES.to_owned(), json!(self).to_string());
     }
 
-    /// Reads both classes from the API server.
-    pub async fn check(&self, client: &Client) -> Result<(), ClassProblem> {
-        for (kind, field, name) in [
-            ("StorageClass", "storageClassName", &self.storage),
-            ("VolumeAttributesClass", "volumeAttributesClassName", &self.attributes),
-        ] {
-            let Some(name) = name else { continue };
-            // Untyped, because the oldest supported Kubernetes has no VolumeAttributesClass.
-            let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("storage.k8s.io", "v1", kind));
-            let read = Api::<DynamicObject>::all_with(client.clone(), &resource).get_metadata(name).await;
-            read.map_err(|error| match error {
-                kube::Error::Api(status) if status.code == 404 => ClassProblem::Missing(format!(
-                    "the {kind} {name} does not exist, so no volume is changed: create it, or correct storage.{field}"
-                )),
-                kube::Error::Api(status) if status.code == 403 => ClassProblem::Forbidden(format!(
-                    "the operator may not read the {kind} {name}, so no volume is changed: bind a ClusterRole with `get` on {} to its \
-                     ServiceAccount, or set storage.{field} back",
-                    resource.plural
-                )),
-                error => ClassProblem::Unknown(format!("cannot read the {kind} {name}: {}", chain(&error))),
-            })?;
+    /// Checks that both classes exist and have the same driver. Without a StorageClass, the driver is that of the current `claims`.
+    pub async fn check(&self, client: &Client, claims: &[Arc<PersistentVolumeClaim>]) -> Result<(), ClassProblem> {
+        let text = |class: DynamicObject, field: &str| Some(class.data.get(field)?.as_str()?.to_owned());
+        let provisioner = match &self.storage {
+            Some(name) => text(read(client, "StorageClass", "storageClassName", name).await?, "provisioner"),
+            None => claims
+                .iter()
+                .find_map(|claim| claim.annotations().get(ANNOTATION_PROVISIONER).cloned()),
+        };
+        let Some(name) = &self.attributes else { return Ok(()) };
+        let driver = text(
+            read(client, "VolumeAttributesClass", "volumeAttributesClassName", name).await?,
+            "driverName",
+        );
+        match driver.zip(provisioner) {
+            // Kubernetes redirects its built-in provisioners to drivers of other names.
+            Some((driver, provisioner)) if driver != provisioner && !provisioner.starts_with("kubernetes.io/") => {
+                Err(ClassProblem::Unusable(format!(
+                    "the VolumeAttributesClass {name} is for the driver {driver}, not for {provisioner}, so no volume is changed: correct \
+                     storage.volumeAttributesClassName"
+                )))
+            }
+            _ => Ok(()),
         }
-        Ok(())
     }
+}
+
+/// Untyped, because the oldest supported Kubernetes has no VolumeAttributesClass.
+async fn read(client: &Client, kind: &str, field: &str, name: &str) -> Result<DynamicObject, ClassProblem> {
+    let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("storage.k8s.io", "v1", kind));
+    let class = Api::<DynamicObject>::all_with(client.clone(), &resource).get(name).await;
+    class.map_err(|error| match error {
+        kube::Error::Api(status) if status.code == 404 => ClassProblem::Unusable(format!(
+            "the {kind} {name} does not exist, so no volume is changed: create it, or correct storage.{field}"
+        )),
+        kube::Error::Api(status) if status.code == 403 => ClassProblem::Forbidden(format!(
+            "the operator may not read the {kind} {name}, so no volume is changed: bind a ClusterRole with `get` on {} to its \
+             ServiceAccount, or set storage.{field} back",
+            resource.plural
+        )),
+        error => ClassProblem::Unknown(format!("cannot read the {kind} {name}: {}", chain(&error))),
+    })
 }

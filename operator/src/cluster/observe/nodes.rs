@@ -68,7 +68,9 @@ pub async fn inspect(context: &Context, observed: &Observed, tracker: &mut Infra
         _ => Some(ClassCheck {
             at: now,
             generation,
-            problem: Box::pin(volumes.classes.desired.check(&context.client)).await.err(),
+            problem: Box::pin(volumes.classes.desired.check(&context.client, &observed.claims))
+                .await
+                .err(),
         }),
     };
     let to_check: Vec<&Member> = observed

@@ -62,7 +62,7 @@ impl fmt::Display for Action {
             Action::Promote { pod, .. } => write!(formatter, "promoting {pod} to a voter"),
             Action::Remove { pod, .. } => write!(formatter, "removing {pod} from the group"),
             Action::Release { pod } => write!(formatter, "{pod} is quarantined and sets its data aside"),
-            Action::Replace { pod, .. } => write!(formatter, "{pod} lost its data and rejoins as a new member"),
+            Action::Replace { pod, .. } => write!(formatter, "{pod} has no data and rejoins as a new member"),
         }
     }
 }

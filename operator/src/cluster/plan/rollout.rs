@@ -46,6 +46,7 @@ pub fn stuck(observed: &Observed) -> Option<&StuckStatus> {
 pub fn stuck_message(observed: &Observed) -> Option<String> {
     let StuckStatus { pod, cause, hash, .. } = stuck(observed)?;
     let Some(pod) = pod else { return Some(cause.clone()) };
+    let cause = cause.trim_end_matches('.');
     let fallback_hint = fallback(observed, hash).map_or("", |_| ", and a lost pod is recreated from the last good template");
     Some(format!(
         "the rollout stopped at {pod}: {cause}. No other member is restarted{fallback_hint}. Correct the spec, or set \

@@ -39,6 +39,11 @@ pub(super) async fn load_shard(client: &Client, config: &Config, cluster: &KvClu
             sim.claims.extend(claim.map(|claim| (ordinal, claim)));
         }
     }
+    if shard(&sim.status).is_some_and(|status| status.volume_change.is_some()) {
+        let unscheduled = sim.pods.iter().filter(|(_, pod)| pod.node.is_none()).map(|(ordinal, _)| *ordinal);
+        let phase = |ordinal: &u32| sim.claims.get(ordinal)?.status.as_ref()?.phase.as_deref();
+        sim.unprovisioned = unscheduled.filter(|ordinal| phase(ordinal) == Some("Pending")).collect();
+    }
     load_members(&mut sim);
     if !sim.group.is_empty() {
         sim.settings = sim.decide(config).ok().map(|decision| (decision.validated.settings, 1));

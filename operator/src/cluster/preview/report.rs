@@ -89,7 +89,7 @@ fn switchover_refusal(Decision { observed, .. }: &Decision) -> Option<String> {
     (is_new && !is_for_sibling).then(|| format!("refusing maintenance.switchover: {}", status.message))
 }
 
-fn to_line(step: &Step, Decision { set, .. }: &Decision) -> Line {
+fn to_line(step: &Step, Decision { set, observed, .. }: &Decision) -> Line {
     match step {
         Step::Converged | Step::MarkFormed | Step::RecordIntent(_) | Step::Hibernate => Line::Skip,
         Step::Wait(text) | Step::FormationLost(text) => Line::Wait(text.clone()),
@@ -110,6 +110,9 @@ fn to_line(step: &Step, Decision { set, .. }: &Decision) -> Line {
         },
         Step::Restart(restart) => match &restart.action {
             restart::Action::Wait(_) | restart::Action::Halt(_) => Line::Wait(restart.to_string()),
+            restart::Action::Evict(pod) if observed.members.len() == 1 => Line::Action(format!(
+                "restarting {pod}: the shard has no other member, and is down until this one is ready"
+            )),
             action => Line::Action(
                 restart::Restart {
                     action: action.clone(),

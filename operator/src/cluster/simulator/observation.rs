@@ -67,6 +67,8 @@ impl Simulator {
                     .extend((*since + NODE_GRACE_PERIOD <= self.now).then(|| (name, "node".to_owned())));
             } else if self.cordoned.contains(ordinal) && pod.node.is_some() {
                 infra.cordoned.push(name);
+            } else if self.unprovisioned.contains(ordinal) && !pod.deleting && !self.claims.contains_key(ordinal) {
+                infra.claim_missing.push(name);
             } else if self.stranded.contains(ordinal) && !pod.deleting {
                 match self.claims.contains_key(ordinal) {
                     true => drop(infra.stranded.insert(name, "node".to_owned())),

@@ -26,7 +26,8 @@ impl Simulator {
         }
         for claim in self
             .claims
-            .values_mut()
+            .iter_mut()
+            .filter_map(|(ordinal, claim)| (!self.unprovisioned.contains(ordinal)).then_some(claim))
             .filter(|claim| claim.status.as_ref().is_none_or(|status| status.phase.as_deref() != Some("Lost")))
         {
             claim.status = Some(PersistentVolumeClaimStatus {
@@ -87,7 +88,7 @@ impl Simulator {
         match self.pods.get_mut(&ordinal) {
             Some(pod) if pod.deleting => drop(self.pods.remove(&ordinal)),
             Some(pod) if is_surplus => pod.deleting = true,
-            Some(pod) if pod.state == PodState::Starting && !self.down.contains(&pod.uid) => {
+            Some(pod) if pod.state == PodState::Starting && !self.unprovisioned.contains(&ordinal) && !self.down.contains(&pod.uid) => {
                 pod.state = pod
                     .container_image
                     .as_deref()
@@ -97,7 +98,7 @@ impl Simulator {
                 pod.started = Some(self.now).filter(|_| !pod.never_ran);
             }
             // An unscheduled pod does not block the deletion of its claim.
-            Some(_) if self.stranded.contains(&ordinal) => {
+            Some(_) if self.stranded.contains(&ordinal) || self.unprovisioned.contains(&ordinal) => {
                 self.claims
                     .retain(|index, claim| *index != ordinal || claim.metadata.deletion_timestamp.is_none());
             }
@@ -111,6 +112,7 @@ impl Simulator {
                     self.claims.remove(&ordinal);
                     self.disks.remove(&ordinal);
                     self.stranded.remove(&ordinal);
+                    self.unprovisioned.remove(&ordinal);
                 }
                 self.create_pod(ordinal);
             }

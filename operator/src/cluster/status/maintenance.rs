@@ -13,7 +13,7 @@ use crate::cluster::observe::{
     hibernation::{self, HibernationPhase},
 };
 use crate::cluster::outcome::Outcome;
-use crate::cluster::plan::Step;
+use crate::cluster::plan::{Step, rollout};
 
 const HIBERNATED_MESSAGE: &str = "the members are stopped and their volumes kept: set maintenance.hibernated to false to start them";
 
@@ -25,6 +25,8 @@ pub(super) struct MaintenanceState {
     is_any_pod_ready: bool,
     is_any_pod_blocked: bool,
     has_pull_failure: bool,
+    /// Whether the shard is down because a rollout has stopped its only member.
+    is_only_member_restarting: bool,
     has_error: bool,
     rebuilding: Option<String>,
     rebuild_rejection: Option<String>,
@@ -50,6 +52,7 @@ impl MaintenanceState {
                 .iter()
                 .flat_map(|member| &member.pod_info)
                 .any(|pod| pod.state.is_pull_failure()),
+            is_only_member_restarting: observed.members.len() == 1 && (observed.restarting.is_some() || rollout::stuck(observed).is_some()),
             has_error: outcome.error.as_ref().is_some_and(|error| !error.is_pending()),
             rebuilding: match &outcome.step {
                 Some(Step::Rebuild(action)) => Some(action.to_string()),
@@ -148,6 +151,10 @@ impl MaintenanceState {
             available.message.push_str(match self.has_pull_failure {
                 true => {
                     "; an image cannot be pulled, which loses no data: fix the image or the registry access instead of using spec.rebuild"
+                }
+                false if self.is_only_member_restarting => {
+                    "; the only member is restarting, which loses no data. If its pod cannot start, revert the edit, or wait up to ten \
+                     minutes for the rollback"
                 }
                 false => "; if a majority is permanently lost, use spec.rebuild to recover from the survivors",
             });

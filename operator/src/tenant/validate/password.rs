@@ -20,8 +20,11 @@ pub type Passwords = BTreeMap<String, Result<CheckedPassword, PasswordError>>;
 pub enum PasswordError {
     #[error("the Secret {0} does not exist: create it in the Tenant's namespace")]
     Missing(String),
-    #[error("the Secret {name} must be your own, of type Opaque or kubernetes.io/basic-auth, and have the key {key} with {REQUIREMENTS}")]
-    Unusable { name: String, key: String },
+    #[error(
+        "the Secret {name} needs the key {key} with {REQUIREMENTS}, and put `{tenant}_` before it. The Secret must be your own, of type \
+         Opaque or kubernetes.io/basic-auth"
+    )]
+    Unusable { name: String, key: String, tenant: String },
     /// The request to the API server failed.
     #[error("{0}")]
     Unreadable(String),
@@ -36,5 +39,9 @@ pub fn extract(tenant: &str, source: &PasswordSource, secret: Option<&Secret>) -
     let is_allowed = is_foreign && matches!(secret.type_.as_deref(), Some("Opaque" | "kubernetes.io/basic-auth"));
     let value = secret.data.as_ref().and_then(|data| data.get(&key)).filter(|_| is_allowed);
     let checked = value.and_then(|value| password::check(tenant, &encoding::decode(&value.0).ok()?));
-    checked.ok_or(PasswordError::Unusable { name, key })
+    checked.ok_or(PasswordError::Unusable {
+        tenant: tenant.to_owned(),
+        name,
+        key,
+    })
 }

@@ -122,7 +122,7 @@ pub fn is_moving(volumes: &Volumes) -> bool {
 
 /// Returns the problem that the user has to fix before the change can continue, and its remedy.
 pub fn blocker(volumes: &Volumes) -> Option<String> {
-    if let Some(ClassProblem::Missing(message) | ClassProblem::Forbidden(message)) = &volumes.infra.class_problem {
+    if let Some(ClassProblem::Unusable(message) | ClassProblem::Forbidden(message)) = &volumes.infra.class_problem {
         return Some(message.clone());
     }
     if volumes.classes.is_template_outdated() {

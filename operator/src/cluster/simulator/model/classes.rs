@@ -34,7 +34,7 @@ impl Simulator {
 #[test]
 fn missing_class_reaches_neither_a_claim_nor_the_template() {
     let mut sim = Simulator::running(3);
-    sim.class_problem = Some(ClassProblem::Missing("no such class".to_owned()));
+    sim.class_problem = Some(ClassProblem::Unusable("no such class".to_owned()));
     sim.set_class("fast");
     sim.edit(grow);
     sim.assert_keeps_volumes("VolumeChangeBlocked: no such class");

@@ -43,6 +43,12 @@ fn waiting(replicas: i32, tag: &str) -> Simulator {
         );
         sim.now += Duration::from_secs(55);
     }
+    assert!(
+        sim.status
+            .conditions
+            .iter()
+            .all(|condition| !condition.message.contains("spec.rebuild"))
+    );
     assert_eq!(sim.tags().last(), Some(&tag), "the pod stays, so that an autoscaler sees it");
     sim
 }

@@ -14,6 +14,7 @@ spec:
     size: 1Gi
   redis:
     enabled: true
+    pageAbove: 16Ki
 ---
 apiVersion: kvfleet.dev/v1alpha1
 kind: Tenant

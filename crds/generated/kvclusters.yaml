@@ -1627,6 +1627,16 @@ spec:
 
                       The port shares `service`, `tls` and `networkPolicy.dataFrom` with the data port. It needs members of 0.4.0 or newer.
                     type: boolean
+                  pageAbove:
+                    description: |-
+                      The size above which a hash, set or sorted set is stored in pages, from 1 to 8Mi. 16Ki is recommended. Default: the tenant's `maxValueSize`.
+
+                      A change to a paged collection writes a few pages, not the whole value. Its change feed events may omit the value, and HSCAN, SSCAN and ZSCAN return it in parts. The field has no effect below feature level 8, which needs members of 0.5.0 or newer.
+                    maxLength: 32
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: 'redis.pageAbove must be a whole number of bytes from 1 to 8Mi, or a number with a unit: 4096, 64Ki, 1.5Mi'
+                      rule: 'type(self) == int ? int(self) >= 1 && int(self) <= 8388608 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''1'')) >= 0 && q.compareTo(quantity(''8Mi'')) <= 0)'
                   scripts:
                     default: true
                     description: Whether Redis clients may run Lua scripts, which most libraries for locks and rate limits need. Default true.

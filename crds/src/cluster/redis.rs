@@ -3,6 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::{quantity::Quantity, rules};
+
 /// The Redis protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
@@ -14,6 +16,15 @@ pub struct Redis {
 
     /// Whether Redis clients may run Lua scripts, which most libraries for locks and rate limits need. Default true.
     pub scripts: bool,
+
+    /// The size above which a hash, set or sorted set is stored in pages, from 1 to 8Mi. 16Ki is recommended. Default: the tenant's
+    /// `maxValueSize`.
+    ///
+    /// A change to a paged collection writes a few pages, not the whole value. Its change feed events may omit the value, and HSCAN, SSCAN
+    /// and ZSCAN return it in parts. The field has no effect below feature level 8, which needs members of 0.5.0 or newer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("x-kubernetes-validations" = rules::quantity("redis.pageAbove", "1", "8Mi")))]
+    pub page_above: Option<Quantity>,
 }
 
 impl Default for Redis {
@@ -21,6 +32,7 @@ impl Default for Redis {
         Redis {
             enabled: false,
             scripts: true,
+            page_above: None,
         }
     }
 }

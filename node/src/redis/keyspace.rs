@@ -38,6 +38,8 @@ pub(super) struct TenantState {
     pub(super) app: App,
     /// `None` if scripts are disabled.
     pub(super) sandboxes: Option<Arc<Sandboxes>>,
+    /// Size in bytes above which a hash, set or sorted set is paged. `None` uses the tenant's `maxValueSize`.
+    pub(super) page_above: Option<u64>,
     pub(super) shared: Arc<TenantShared>,
     pub(super) collections: Collections,
     pub(super) cursors: Cursors,

@@ -29,6 +29,7 @@ const MAX_RUNNING_ROUNDS: u64 = 32;
 pub(super) struct RedisPort {
     pub(super) data: Arc<DataPort>,
     sandboxes: Option<Arc<Sandboxes>>,
+    page_above: Option<u64>,
     rounds: RoundPools,
     collections: Arc<SharePool>,
     scripts: Arc<SharePool>,
@@ -63,10 +64,11 @@ pub(super) enum Origin {
 }
 
 impl RedisPort {
-    pub(super) fn new(data: Arc<DataPort>, scripts: bool) -> Arc<Self> {
+    pub(super) fn new(data: Arc<DataPort>, scripts: bool, page_above: Option<u64>) -> Arc<Self> {
         Arc::new(RedisPort {
             data,
             sandboxes: scripts.then(Arc::default),
+            page_above,
             rounds: RoundPools {
                 threads: SharePool::new(MAX_RUNNING_ROUNDS),
                 memory: SharePool::budgeted(|budget| budget.requests / 2),
@@ -90,6 +92,7 @@ impl RedisPort {
         let state = TenantState {
             app: self.data.app.clone(),
             sandboxes: self.sandboxes.clone(),
+            page_above: self.page_above,
             shared: Arc::clone(&shared),
             collections: Retained::new(&self.collections, tenant, USUAL_ENTRIES),
             cursors: Cursors::new(&self.cursors, tenant),

@@ -47,12 +47,13 @@ pub fn serve(
     data: Arc<DataPort>,
     (members, clients): (TlsDirectory, &PortTls),
     scripts: bool,
+    page_above: Option<u64>,
 ) -> io::Result<RedisServer> {
     let (own_port, (stop, stopping)) = (listener.local_addr()?.port(), watch::channel(false));
     data.app.leader().set_redis_port(own_port);
     let tls = clients.with_members(members.clone());
     let forwarder = Arc::new(Forwarder {
-        port: RedisPort::new(data, scripts),
+        port: RedisPort::new(data, scripts, page_above),
         tls: members,
         limiter,
         own_port,

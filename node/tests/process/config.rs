@@ -27,6 +27,7 @@ const SETTINGS: &[(&str, &str, Option<&str>)] = &[
     ("electionTimeout", "1s500ms", Some("100ms")),
     ("maxBatch", "128", Some("0")),
     ("compressAbove", "64Ki", Some("4KB")),
+    ("redisPageAbove", "16Ki", Some("16Mi")),
     ("memoryLimit", "1.5 GiB", Some("100Mi")),
     ("diskReserve", "512Mi", Some("512 MB")),
     ("diskTimeout", "2m", Some("1s")),

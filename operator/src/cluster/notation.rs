@@ -70,6 +70,8 @@ fn with_portable_units(mut spec: KvClusterSpec) -> KvClusterSpec {
     replication.election_timeout = replication.election_timeout.portable();
     replication.compress_above = replication.compress_above.portable();
     spec.storage.size = spec.storage.size.portable();
+    // No pod has this field in another notation, so it can be normalized.
+    spec.redis.page_above = spec.redis.page_above.map(|size| size.bytes().map_or(size, Into::into));
     spec
 }
 
@@ -144,6 +146,10 @@ mod tests {
             ),
             ("", "resources: {requests: {cpu: 20m, memory: 64Mi}}"),
             ("", "replication: {compressAbove: 4096}"),
+            (
+                "redis: {enabled: true, pageAbove: 16Ki}",
+                "redis: {enabled: true, pageAbove: 16384}",
+            ),
             ("replication: {electionTimeout: 1m}", "replication: {electionTimeout: 60s}"),
             ("replication: {heartbeatInterval: 1s}", "replication: {heartbeatInterval: 1000ms}"),
         ] {
@@ -163,6 +169,7 @@ mod tests {
                 "resources: {limits: {cpu: 1000m}}, priorityClassName: high",
             ),
             ("", "replication: {maxBatch: 7}"),
+            ("redis: {enabled: true, pageAbove: 16Ki}", "redis: {enabled: true, pageAbove: 16k}"),
             ("replication: {electionTimeout: 1m}", "replication: {electionTimeout: 1s}"),
         ] {
             assert_eq!(changes_nothing(one, other), [false; 3], "{one} to {other}");

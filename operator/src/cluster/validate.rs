@@ -102,6 +102,9 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
     milliseconds("replication.heartbeatInterval", spec.replication.heartbeat_interval.as_str())?;
     milliseconds("replication.electionTimeout", spec.replication.election_timeout.as_str())?;
     milliseconds("tls.caOverlap", spec.tls.ca_overlap.as_str())?;
+    if let Some(size) = &spec.redis.page_above {
+        bytes("redis.pageAbove", size.as_str())?;
+    }
     let data_protocols = match (spec.tls.mode, observed.status.tls.as_ref().map(|tls| tls.mode)) {
         (TlsMode::Off, None) => TlsMode::Off,
         (TlsMode::Required, Some(TlsMode::Required)) => TlsMode::Required,

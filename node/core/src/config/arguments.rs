@@ -111,6 +111,9 @@ settings! {
         "Address of the Redis port, such as [::]:6379. Set it on every member. Off by default, except that --dev uses a free port";
     redis_scripts: "redis-scripts", "KVNODE_REDIS_SCRIPTS", "redisScripts", "BOOL", Some("true"), Some("true"),
         "Allow Lua scripts on the Redis port. They run in sandboxed child processes";
+    redis_page_above: "redis-page-above", "KVNODE_REDIS_PAGE_ABOVE", "redisPageAbove", "BYTES", None, None,
+        "Store a hash, set or sorted set in pages above this size, from 1 to 8Mi. 16Ki is recommended. Defaults to the tenant's \
+         maxValueSize";
     health_listen: "health-listen", "KVNODE_HEALTH_LISTEN", "healthListen", "HOST:PORT", Some("[::]:8081"), Some("127.0.0.1:8081"),
         "Address of the health port, which serves /livez, /readyz and /startupz";
     metrics_listen: "metrics-listen", "KVNODE_METRICS_LISTEN", "metricsListen", "HOST:PORT", Some("[::]:9090"), Some("127.0.0.1:9090"),

@@ -110,6 +110,9 @@ fn environment(validated: &Validated) -> Vec<EnvVar> {
     if redis.enabled {
         variables.push(variable("KVNODE_REDIS_LISTEN", format!("[::]:{PORT_REDIS}")));
         variables.push(variable("KVNODE_REDIS_SCRIPTS", redis.scripts.to_string()));
+        if let Some(size) = &redis.page_above {
+            variables.push(variable("KVNODE_REDIS_PAGE_ABOVE", size.as_str().to_owned()));
+        }
     }
     variables
 }

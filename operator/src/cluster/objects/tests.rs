@@ -94,7 +94,10 @@ fn tenant_metrics_are_passed_in_a_form_that_earlier_releases_ignore() {
 #[test]
 fn disabled_redis_changes_no_object() {
     let built = |spec| serde_json::to_string(&build(&validated(spec))).unwrap();
-    assert_eq!(built("{storage: {size: 1Gi}, redis: {scripts: false}}"), built(SMALL));
+    assert_eq!(
+        built("{storage: {size: 1Gi}, redis: {scripts: false, pageAbove: 16Ki}}"),
+        built(SMALL)
+    );
 }
 
 #[test]
@@ -113,6 +116,21 @@ fn redis_is_passed_in_a_form_that_earlier_releases_ignore() {
         ]);
         assert_eq!(serde_json::json!(container.env.unwrap()[2..]), expected);
     }
+}
+
+#[test]
+fn page_threshold_changes_the_pods_only_if_it_is_set() {
+    let unset = validated("{storage: {size: 1Gi}, redis: {enabled: true}}");
+    let hashed_by_0_4 = serde_json::json!([unset.image, {"redis": {"enabled": true, "scripts": true}}]);
+    let unset = build(&unset);
+    assert_eq!(unset.spec_hash, crate::hash::short(hashed_by_0_4.to_string().as_bytes()));
+
+    let set = build(&validated("{storage: {size: 1Gi}, redis: {enabled: true, pageAbove: 16384}}"));
+    assert_ne!(set.spec_hash, unset.spec_hash);
+    assert_eq!(set.config_map, unset.config_map, "0.4.0 exits on an unknown key");
+    let container = set.stateful_set.spec.unwrap().template.spec.unwrap().containers.remove(0);
+    let expected = serde_json::json!({"name": "KVNODE_REDIS_PAGE_ABOVE", "value": "16Ki"});
+    assert_eq!(serde_json::json!(container.env.unwrap().last()), expected);
 }
 
 #[test]

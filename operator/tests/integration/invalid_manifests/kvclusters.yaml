@@ -1483,3 +1483,36 @@ spec:
   storage:
     size: 1Gi
   redis: true
+---
+# case: page-above-zero
+# expect: redis.pageAbove must be a whole number of bytes from 1 to 8Mi
+apiVersion: kvfleet.dev/v1alpha1
+kind: KvCluster
+metadata:
+  name: demo
+spec:
+  storage:
+    size: 1Gi
+  redis: {enabled: true, pageAbove: 0}
+---
+# case: page-above-too-large
+# expect: redis.pageAbove must be a whole number of bytes from 1 to 8Mi
+apiVersion: kvfleet.dev/v1alpha1
+kind: KvCluster
+metadata:
+  name: demo
+spec:
+  storage:
+    size: 1Gi
+  redis: {enabled: true, pageAbove: 16Mi}
+---
+# case: page-above-with-an-unknown-unit
+# expect: redis.pageAbove must be a whole number of bytes from 1 to 8Mi
+apiVersion: kvfleet.dev/v1alpha1
+kind: KvCluster
+metadata:
+  name: demo
+spec:
+  storage:
+    size: 1Gi
+  redis: {enabled: true, pageAbove: 16KB}

@@ -48,6 +48,13 @@ pub(super) fn parse_memory_limit(text: &str) -> Result<u64, String> {
     Ok(bytes)
 }
 
+/// The upper bound is the highest `maxValueSize`. 0 is rejected, because it could mean either always or never.
+pub(super) fn parse_page_above(text: &str) -> Result<u64, String> {
+    Some(value::quantity(&as_quantity(text))?)
+        .filter(|bytes| (1..=8 << 20).contains(bytes))
+        .ok_or_else(|| "must be from 1 to 8Mi, such as 16Ki; leave it unset to page only above the tenant's maxValueSize".to_owned())
+}
+
 /// Rewrites the spellings of other tools, such as `2g`, `512 MB` and `1GiB`, as a Kubernetes quantity.
 fn as_quantity(text: &str) -> String {
     let number = text.trim_end_matches(|character: char| character.is_ascii_alphabetic());
@@ -62,6 +69,26 @@ fn as_quantity(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn page_threshold_accepts_common_spellings_within_its_bounds() {
+        for (text, bytes) in [
+            ("1", 1),
+            ("64B", 64),
+            ("16Ki", 16_384),
+            ("16 KiB", 16_384),
+            ("16kb", 16_000),
+            ("8Mi", 8 << 20),
+        ] {
+            assert_eq!(parse_page_above(text), Ok(bytes), "{text}");
+        }
+        for text in ["0", "8388609", "16Mi"] {
+            assert!(parse_page_above(text).unwrap_err().contains("from 1 to 8Mi"), "{text}");
+        }
+        for text in ["", "true", "-1", "1.5"] {
+            assert!(parse_page_above(text).unwrap_err().contains("is not a quantity"), "{text}");
+        }
+    }
 
     #[test]
     fn common_spellings_are_accepted() {

@@ -152,6 +152,8 @@ impl ExtendedCode {
     pub const USER_NOT_FOUND: Self = Self::new("user-not-found", "The user does not exist", Code::KeyNotFound);
     /// The tenant already has a user with this name.
     pub const USER_EXISTS: Self = Self::new("user-exists", "The user exists already", Code::KeyExists);
+    /// The collection has more than 8 MiB, so its value cannot be read or patched in one request.
+    pub const COLLECTION_TOO_LARGE: Self = Self::new("collection-too-large", "The collection is too large", Code::KindMismatch);
 
     /// All extended codes, in catalog order.
     pub const ALL: &'static [Self] = &[
@@ -160,6 +162,7 @@ impl ExtendedCode {
         Self::TLS_REQUIRED,
         Self::USER_NOT_FOUND,
         Self::USER_EXISTS,
+        Self::COLLECTION_TOO_LARGE,
     ];
 
     const fn new(text: &'static str, title: &'static str, base: Code) -> Self {

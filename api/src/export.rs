@@ -1,4 +1,7 @@
 //! The lines that `GET /export` writes and `POST /import` reads: records, and an end line that counts them.
+//!
+//! A collection above 8 MiB takes several lines: its parts, and then its record with `parts` instead of a value. A part has no `key`. So an
+//! export resumes before the first part, and a reader that does not know parts cannot mistake one for a record.
 
 use std::borrow::Cow;
 
@@ -8,7 +11,10 @@ use serde_json::value::RawValue;
 /// The fields of an end line.
 pub const END_FIELDS: [&str; 5] = ["end", "count", "revision", "start_after", "problem"];
 
-/// A record or an end line, before validation. A raw field keeps `null`, which differs from an absent field.
+/// The usual size of a part's value. In base64 it fits a request of 1 MiB.
+pub const PART_BYTES: usize = 256 << 10;
+
+/// A record, a part or an end line, before validation. A raw field keeps `null`, which differs from an absent field.
 ///
 /// The type parameters set how strictly a reader parses `meta`, `end` and the revisions.
 #[derive(Debug, Deserialize)]
@@ -17,6 +23,9 @@ pub const END_FIELDS: [&str; 5] = ["end", "count", "revision", "start_after", "p
 #[allow(missing_docs, reason = "the manual of the REST API describes the fields")]
 pub struct Line<'a, Meta, Flag, Revision> {
     pub key: Option<String>,
+    pub part_of: Option<String>,
+    pub part: Option<u64>,
+    pub parts: Option<u64>,
     #[serde(borrow, default, deserialize_with = "present")]
     pub value: Option<&'a RawValue>,
     pub value_base64: Option<String>,
@@ -64,14 +73,32 @@ impl<Meta, Flag: Copy + Into<bool>, Revision> Line<'_, Meta, Flag, Revision> {
         fields.into_iter().find_map(|(pointer, is_present)| is_present.then_some(pointer))
     }
 
-    /// Whether the line has a field that only a record may have.
+    /// Whether the line has a field that only a record or a part may have.
     pub fn has_record_fields(&self) -> bool {
-        let raw = [self.value, self.ttl, self.ttl_seconds, self.expires_at, self.timestamp];
+        let texts = [&self.part_of, &self.value_base64, &self.kind, &self.content_type];
+        self.has_header_fields() || self.value.is_some() || self.part.is_some() || texts.into_iter().any(Option::is_some)
+    }
+
+    /// Returns the key and the number of a part, or `None` for any other line.
+    ///
+    /// # Errors
+    /// The cause and the remedy, if the line mixes the fields of a part with others.
+    pub fn as_part(&self) -> Result<Option<(&str, u64)>, &'static str> {
+        match (&self.part_of, self.part) {
+            (None, None) if self.parts.is_some() && (self.value.is_some() || self.value_base64.is_some()) => {
+                Err("a record has `parts` or a value; remove one of them")
+            }
+            (None, None) => Ok(None),
+            (Some(key), Some(number)) if !self.has_header_fields() => Ok(Some((key, number))),
+            _ => Err("a part has `part_of`, `part`, `kind`, `content_type` and a value; put other fields on the line with `parts`"),
+        }
+    }
+
+    fn has_header_fields(&self) -> bool {
+        let raw = [self.ttl, self.ttl_seconds, self.expires_at, self.timestamp];
         let others = [
             self.key.is_some(),
-            self.value_base64.is_some(),
-            self.kind.is_some(),
-            self.content_type.is_some(),
+            self.parts.is_some(),
             self.meta.is_some(),
             self.create_revision.is_some(),
             self.created_at.is_some(),

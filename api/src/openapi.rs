@@ -146,6 +146,7 @@ fn extended_errors(call: &Call) -> &'static [ExtendedCode] {
         "registerUser" => &[ExtendedCode::TOO_MANY_CREDENTIALS, ExtendedCode::USER_EXISTS],
         "updateUser" => &[ExtendedCode::LOGIN_FAILED, ExtendedCode::USER_NOT_FOUND],
         "login" => &[ExtendedCode::LOGIN_FAILED],
+        "getKey" | "patchKey" | "listKeys" => &[ExtendedCode::COLLECTION_TOO_LARGE],
         _ => &[],
     }
 }
@@ -223,8 +224,9 @@ fn response(spec: &Response) -> Value {
 
 fn ndjson_content() -> Value {
     let line = format!("{}\n", example("Item"));
+    let description = "One Item per line. A collection above 8 MiB has lines with part_of and part, and then an Item with parts.";
     json!({
-        "application/x-ndjson": {"schema": {"type": "string", "description": "One Item per line."}, "example": line},
+        "application/x-ndjson": {"schema": {"type": "string", "description": description}, "example": line},
         "application/octet-stream": {"schema": binary("The same lines, for generators without NDJSON support."), "example": line},
     })
 }
@@ -363,7 +365,9 @@ fn record_schemas() -> Value {
                 "key": text(), "kind": {"type": "string", "enum": ["string", "json", "bytes", "counter", "list"]},
                 "value": {"description": "The value as it was written: JSON as JSON, other kinds as a string."},
                 "value_base64": {"type": "string", "contentEncoding": "base64", "description": "Replaces value if that is not text."},
-                "count": {"type": "integer", "minimum": 0, "description": "The length of a long list. Replaces value in a change."},
+                "count": {"type": "integer", "minimum": 0, "description": "The number of elements, if a collection's value is left out."},
+                "size": {"type": "integer", "minimum": 0, "description": "The bytes of a collection above 8 MiB, whose value is left out."},
+                "parts": {"type": "integer", "minimum": 1, "description": "In an export: the number of preceding lines that hold the value."},
                 "content_type": text(),
                 "revision": number(), "create_revision": number(),
                 "created_at": {"type": "string", "format": "date-time"}, "updated_at": {"type": "string", "format": "date-time"},

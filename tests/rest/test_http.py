@@ -172,6 +172,7 @@ ELSEWHERE = {
     "tenant-name-taken": "of the admin port",
     "login-failed": "it needs a user: clients/conformance/access.yaml",
     "user-exists": "it needs an admin: clients/conformance/access.yaml",
+    "collection-too-large": "it needs a collection above 8 MiB: tests/redis/test_large_records.py",
     "user-not-found": "it needs an admin: clients/conformance/access.yaml",
     "too-many-credentials": "it needs 1,000 tokens: node/state/src/state/tests/accounts/tokens.rs",
     "tls-required": "it needs a member that requires TLS: node/tests/process/tls.rs",

@@ -522,11 +522,17 @@ pub const CALLS: &[Call] = &[
         path: path::IMPORT,
         id: "importRecords",
         summary: "Import records from NDJSON in the format of an export.",
-        query: &[Parameter {
-            name: "on_conflict",
-            about: "The action for a key that already exists. Defaults to overwrite.",
-            form: ParameterType::OneOf(&["overwrite", "skip", "fail"]),
-        }],
+        query: &[
+            Parameter {
+                name: "on_conflict",
+                about: "The action for a key that already exists. Defaults to overwrite.",
+                form: ParameterType::OneOf(&["overwrite", "skip", "fail"]),
+            },
+            text(
+                "upload",
+                "A random id. Requests with the same id may each send some parts of a large collection.",
+            ),
+        ],
         headers: &[],
         body: Body::Lines,
         answers: &[Response {

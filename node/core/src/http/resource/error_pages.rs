@@ -76,6 +76,7 @@ const EXTENDED_PAGES: [&str; ExtendedCode::ALL.len()] = [
     include_str!("../../../errors/tls-required.md"),
     include_str!("../../../errors/user-not-found.md"),
     include_str!("../../../errors/user-exists.md"),
+    include_str!("../../../errors/collection-too-large.md"),
 ];
 
 /// Returns every code with its status and its page.

@@ -41,6 +41,8 @@ benchmark-neighbours: kvbench ## measure a hot key, mass expiry, and export and 
 benchmark-redis: kvbench ## compare the Redis port with Redis and with REST (ARGS='--only set,incr --seconds 5')
 	@dev/tool redis-server > /dev/null
 	$(BUILT)/release/kvbench redis $(ARGS)
+benchmark-collections: kvbench ## compare large Redis collections with small ones (ARGS='--only log,latency --elements 100000')
+	$(BUILT)/release/kvbench collections $(ARGS)
 benchmark-rollouts: ## measure the time to Ready, and RUNS=20 rolling restarts under load
 	@$(CLUSTER_STEPS) cluster-up images load install probe
 	@dev/cluster/run dev/cargo run rollouts --runs $(or $(RUNS),20)

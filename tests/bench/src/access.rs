@@ -9,7 +9,7 @@ mod tokens;
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use kvfleet_local_cluster::cluster::Port;
 use serde_json::Value;
 
@@ -66,12 +66,8 @@ pub fn run(launcher: &Launcher, options: &AccessOptions) -> Result<()> {
         .iter()
         .map(|name| format!("- {{name: {name}, grants: [{{name: ops, admin: true}}]}}\n"));
     let (with_password, _password_file) = passwords::tenant()?;
-    let mut local = launcher.build_kvfleet(3, TenantKind::Store, &(with_password + &yaml.collect::<String>()))?;
-    for member in &mut local.members {
-        member.flags.push(format!("--redis-listen={}", member.address(Port::Redis)));
-    }
-    let redis: Vec<_> = local.members.iter().map(|member| member.address(Port::Redis)).collect();
-    let (mut cluster, group) = kvfleet::start(local, TenantKind::Store)?;
+    let local = launcher.build_kvfleet(3, TenantKind::Store, &(with_password + &yaml.collect::<String>()))?;
+    let (mut cluster, group) = kvfleet::start_with_redis(local)?;
     let mut tenants = Vec::new();
     for name in names {
         let admin = poll_until("kvfleet writes a grant's token", &mut cluster.members, || {
@@ -90,7 +86,7 @@ pub fn run(launcher: &Launcher, options: &AccessOptions) -> Result<()> {
             Part::Revocation => tokens::revocation(&cluster, &tenants)?,
             Part::Tokens => tokens::reads(&cluster, &tenants, options.rounds)?,
             Part::Passwords => {
-                let leader = *redis.get(cluster.leader).context("no such member")?;
+                let leader = kvfleet::leader_address(&cluster, Port::Redis);
                 passwords::run(&mut cluster, leader, options.rounds)?;
             }
         }

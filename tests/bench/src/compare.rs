@@ -5,11 +5,15 @@
 
 use std::{fmt, path::PathBuf};
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
+use kvfleet_local_cluster::cluster::Port;
 
 use super::{
     cluster::{Cluster, System},
+    kvfleet::{self, TenantKind},
     launcher::Launcher,
+    load::{Load, LoadMode},
+    request::{KEY_PLACEHOLDER, Operation, Template, VALUE_PLACEHOLDER},
     workload::{self, RunStats, Workload},
 };
 
@@ -57,16 +61,28 @@ pub struct BinaryComparison {
     pub p99: Ratio,
 }
 
+/// The API that receives the load.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Api {
+    Rest,
+    /// SET for puts, and GET for gets.
+    Redis,
+}
+
 /// Measures each binary and computes its ratios to the first. Fails if any request fails.
-pub fn run(launcher: &Launcher, binaries: &[PathBuf], workload: &Workload, rounds: usize) -> Result<Vec<BinaryComparison>> {
+pub fn run(launcher: &Launcher, binaries: &[PathBuf], workload: &Workload, api: Api, rounds: usize) -> Result<Vec<BinaryComparison>> {
+    let redis = (api == Api::Redis).then(|| redis_template(workload)).transpose()?;
     let mut clusters: Vec<Cluster> = Vec::new();
     for binary in binaries {
         let kvnode = Some(binary.clone());
-        let mut cluster = Launcher {
+        let launcher = Launcher {
             kvnode,
             ..launcher.clone()
-        }
-        .start(System::Kvfleet, 3)?;
+        };
+        let mut cluster = match api {
+            Api::Rest => launcher.start(System::Kvfleet, 3)?,
+            Api::Redis => kvfleet::start_with_redis(launcher.build_kvfleet(3, TenantKind::Store, "")?)?.0,
+        };
         workload::fill(&mut cluster, workload.keys)?;
         cluster.wait_idle()?;
         clusters.push(cluster);
@@ -77,7 +93,10 @@ pub fn run(launcher: &Launcher, binaries: &[PathBuf], workload: &Workload, round
             // Rotate the order each round, so that leftover work of one cluster does not always affect the same successor.
             let index = (round + offset) % binaries.len();
             if let (Some(cluster), Some(stats)) = (clusters.get_mut(index), measured.get_mut(index)) {
-                let result = workload::measure(cluster, workload)?;
+                let result = match &redis {
+                    Some(template) => measure_redis(cluster, workload, template)?,
+                    None => workload::measure(cluster, workload)?,
+                };
                 ensure!(result.errors.is_empty(), "{:?}: {:?}", binaries.get(index), result.errors);
                 stats.push(result);
             }
@@ -102,6 +121,29 @@ pub fn run(launcher: &Launcher, binaries: &[PathBuf], workload: &Workload, round
         }
     });
     Ok(comparisons.collect())
+}
+
+fn redis_template(workload: &Workload) -> Result<Template> {
+    Ok(match workload.operation {
+        Operation::Puts => Template::redis_pipelines(&[&[b"SET", KEY_PLACEHOLDER, VALUE_PLACEHOLDER]], 1, workload.keys),
+        Operation::Gets => Template::redis(Operation::Gets, workload.keys),
+        _ => bail!("--api redis supports only puts and gets"),
+    })
+}
+
+fn measure_redis(cluster: &mut Cluster, workload: &Workload, template: &Template) -> Result<RunStats> {
+    cluster.refresh_leader()?;
+    let load = Load {
+        address: kvfleet::leader_address(cluster, Port::Redis),
+        template: template.clone().with_password(&cluster.token),
+        connections: workload.connections,
+        threads: workload.threads,
+        mode: LoadMode::Timed {
+            warm_up: workload.warm_up,
+            duration: workload.duration,
+        },
+    };
+    workload::measure_load(cluster, &load, None)
 }
 
 #[cfg(test)]

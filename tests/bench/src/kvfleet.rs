@@ -1,6 +1,6 @@
 //! Starts a kvfleet cluster like `examples/standalone` does: with mutual TLS between members, token checks and limits.
 
-use std::fs;
+use std::{fs, net::SocketAddr};
 
 use anyhow::{Context, Result};
 use kvfleet_local_cluster::{
@@ -68,6 +68,18 @@ pub fn wait_for_limit(cluster: &mut Cluster, group: &GroupConfig, tenant: &str, 
         let has_limit = |port: &u16| usage(*port, tenant, &token, "any").is_ok_and(|usage| usage.contains(marker));
         cluster.data_ports.iter().all(has_limit).then_some(token)
     })
+}
+
+pub fn leader_address(cluster: &Cluster, port: Port) -> SocketAddr {
+    (cluster.address.ip(), cluster.address.port() + port as u16).into()
+}
+
+/// Like [`start`], with the Redis port and a [`TenantKind::Store`].
+pub fn start_with_redis(mut local: local::Cluster) -> Result<(Cluster, GroupConfig)> {
+    for member in &mut local.members {
+        member.flags.push(format!("--redis-listen={}", member.address(Port::Redis)));
+    }
+    start(local, TenantKind::Store)
 }
 
 /// Starts the members, and waits until the leader accepts a write. Also returns their shared files.

@@ -129,7 +129,7 @@ pub fn probe(address: SocketAddr, mut template: Template) -> bool {
     matches!(outcome, Ok(Ok(Some(Outcome::Success(_)))))
 }
 
-fn runtime() -> Result<tokio::runtime::Runtime> {
+pub(crate) fn runtime() -> Result<tokio::runtime::Runtime> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.context("cannot create a runtime for the load")
 }

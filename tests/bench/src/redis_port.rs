@@ -11,10 +11,10 @@ use anyhow::{Context, Result};
 use clap::{builder::RangedU64ValueParser, value_parser};
 
 use self::{
-    targets::{Group, HEADER, ROWS},
+    targets::{Group, ROWS},
     testbed::Testbed,
 };
-use crate::launcher::Launcher;
+use crate::{launcher::Launcher, target::HEADER};
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct RedisOptions {

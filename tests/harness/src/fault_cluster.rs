@@ -227,12 +227,16 @@ impl Drop for FaultCluster {
     }
 }
 
-/// Limits a member of a plain cluster to `bytes` of memory and one CPU, as a container does. Drop the cgroup after the process.
-/// Requires root.
-pub fn confine(member: &mut Member, bytes: u64, cpu: usize) -> Result<MemoryCgroup> {
+/// Limits a member of a plain cluster to `bytes` of memory and optionally one CPU, as a container does. Drop the cgroup after the
+/// process. Requires root.
+pub fn confine(member: &mut Member, bytes: u64, cpu: Option<usize>) -> Result<MemoryCgroup> {
     cleanup::remove_orphan_cgroups();
     let cgroup = MemoryCgroup::new(&format!("{}{:x}-{}", cleanup::PREFIX, std::process::id(), member.name), bytes)?;
-    let taskset = ["taskset", "--cpu-list", &cpu.to_string()].map(str::to_owned);
-    member.wrapper = [&tool::kill_with_parent()[..], &cgroup.wrapper(), &taskset].concat();
+    member.wrapper = [&tool::kill_with_parent()[..], &cgroup.wrapper()].concat();
+    if let Some(cpu) = cpu {
+        member
+            .wrapper
+            .extend(["taskset", "--cpu-list", &cpu.to_string()].map(str::to_owned));
+    }
     Ok(cgroup)
 }

@@ -14,7 +14,7 @@ use clap::{Args, Parser, Subcommand};
 use kvfleet_bench::{
     access, backup, bare,
     cluster::System,
-    compare, feeds,
+    collections, compare, feeds,
     kvfleet::TenantKind,
     launcher::Launcher,
     migration, moves, neighbours,
@@ -83,6 +83,8 @@ enum Command {
     Compare(WithLauncher<PeerOptions>),
     /// Compare kvfleet's Redis port with Redis and with REST, and the ratios with their targets.
     Redis(WithLauncher<redis_port::RedisOptions>),
+    /// Compare large Redis collections with small ones and with strings, and the ratios with their targets.
+    Collections(WithLauncher<collections::CollectionOptions>),
     /// The whole suite, as run by `make bench`.
     All(All),
     /// Run the baseline HTTP server.
@@ -131,6 +133,9 @@ struct CommitsArgs {
     /// The `kvnode` binaries to compare. The first is the baseline.
     #[arg(required = true, num_args = 2..)]
     kvnodes: Vec<PathBuf>,
+    /// API that receives the load.
+    #[arg(long, value_enum, default_value = "rest")]
+    api: compare::Api,
     /// Number of connections, each with one request in flight.
     #[arg(long, default_value_t = 64)]
     connections: usize,
@@ -210,6 +215,7 @@ fn run_command(command: Command) -> Result<()> {
             Ok(())
         }
         Command::Redis(WithLauncher { launcher, options }) => redis_port::run(&launcher, &options),
+        Command::Collections(WithLauncher { launcher, options }) => collections::run(&launcher, &options),
         Command::All(all) => run_suite(&all),
         Command::ServeBare { port } => bare::serve(port),
     }
@@ -255,7 +261,7 @@ fn compare_commits(args: CommitsArgs) -> Result<()> {
         directory: args.directory,
         ..Launcher::default()
     };
-    for result in compare::run(&launcher, &args.kvnodes, &workload, args.rounds)? {
+    for result in compare::run(&launcher, &args.kvnodes, &workload, args.api, args.rounds)? {
         let cpu = result.stats.members_cpu() * 1e3;
         println!(
             "{}: {:.0}/s, p99 {:.1} ms, {cpu:.0} µs of CPU; relative to the first: rate {}, p99 {}, CPU {}",

@@ -66,7 +66,7 @@ fn redis_pipeline(mut bytes: &[u8], commands: usize) -> Parsed<'_> {
             Reply::Bulk([]) => Outcome::Rejected("short".to_owned()),
             Reply::Bulk(value) => Outcome::Success(length + value.len()),
             Reply::Status(b"OK") | Reply::Integer(_) => Outcome::Success(length),
-            Reply::Status(_) => Outcome::Unreadable,
+            Reply::Status(_) | Reply::Array(_) => Outcome::Unreadable,
         };
     }
     Ok(Some((outcome, bytes)))

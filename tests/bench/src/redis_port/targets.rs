@@ -1,20 +1,17 @@
-//! The pairs of loads that are compared, their targets, and the table of results.
+//! The pairs of loads that are compared, and their targets.
 
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
 
-use self::{
-    Metric::{GetP99, MeanLatency, PutP99, Rate},
-    Target::{AtLeast, AtMost},
-};
+use self::Metric::{GetP99, MeanLatency, PutP99, Rate};
 use super::testbed::{Case, Sample};
-use crate::{compare::Ratio, workload::median};
+use crate::target::{
+    Comparison,
+    Target::{self, AtLeast, AtMost},
+};
 
-pub const HEADER: &str = "| load | baseline | metric | value | baseline's value | ratio | target | result |\n\
-                          |---|---|---|---|---|---|---|---|";
-
-pub const ROWS: [Row; 14] = [
+pub const ROWS: [Row; 13] = [
     row(Group::Set, Case::Set, Case::RedisSet, Rate, Some(AtLeast(0.9))),
     row(Group::Set, Case::Set, Case::RestPut, Rate, Some(AtLeast(0.8))),
     row(Group::Get, Case::Get, Case::RestGet, Rate, Some(AtLeast(0.8))),
@@ -23,7 +20,6 @@ pub const ROWS: [Row; 14] = [
     row(Group::Limiter, Case::Limiter, Case::Set, Rate, Some(AtLeast(0.5))),
     row(Group::Pipelines, Case::Pipelines, Case::RedisPipelines, Rate, Some(AtLeast(0.5))),
     row(Group::Latency, Case::OnePipeline, Case::OneSet, MeanLatency, Some(AtMost(3.0))),
-    row(Group::Backlog, Case::Backlog, Case::EmptyList, MeanLatency, Some(AtMost(2.0))),
     row(Group::Follower, Case::FollowerSet, Case::Set, Rate, None),
     row(Group::Neighbour, Case::BesideScript, Case::Alone, GetP99, Some(AtMost(2.0))),
     row(Group::Neighbour, Case::BesideScript, Case::Alone, PutP99, Some(AtMost(2.0))),
@@ -41,7 +37,6 @@ pub enum Group {
     Limiter,
     Pipelines,
     Latency,
-    Backlog,
     Follower,
     Neighbour,
 }
@@ -67,12 +62,6 @@ impl Metric {
     }
 }
 
-#[derive(Clone, Copy)]
-enum Target {
-    AtLeast(f64),
-    AtMost(f64),
-}
-
 pub struct Row {
     pub group: Group,
     pub case: Case,
@@ -96,28 +85,18 @@ impl Row {
     pub fn render(&self, samples: &BTreeMap<Case, Vec<Sample>>) -> Result<String> {
         let values = |case| -> Option<Vec<f64>> { samples.get(&case)?.iter().map(|sample| self.metric.of(sample)).collect() };
         let (values, baselines) = values(self.case).zip(values(self.baseline)).context("a metric was not measured")?;
-        let ratio = Ratio::from_pairs(values.iter().copied().zip(baselines.iter().copied()));
-        let result = |is_met| if is_met { "met" } else { "**missed**" };
-        let verdict = match self.target {
-            // The ratio omits such a round, which would hide a stall.
-            _ if !values.iter().chain(&baselines).all(|value| value.is_normal()) => "| **invalid**: a round had no response".to_owned(),
-            Some(AtLeast(limit)) => format!("≥ {limit} | {}", result(ratio.mean >= limit)),
-            Some(AtMost(limit)) => format!("≤ {limit} | {}", result(ratio.mean <= limit)),
-            None => "|".to_owned(),
+        let comparison = Comparison {
+            load: self.case.title(),
+            baseline: self.baseline.title(),
+            metric: match self.metric {
+                Rate => "per second",
+                MeanLatency => "mean latency, ms",
+                GetP99 => "p99 of gets, ms",
+                PutP99 => "p99 of puts, ms",
+            },
+            target: self.target,
         };
-        let (metric, digits) = match self.metric {
-            Rate => ("per second", 0),
-            MeanLatency => ("mean latency, ms", 2),
-            GetP99 => ("p99 of gets, ms", 2),
-            PutP99 => ("p99 of puts, ms", 2),
-        };
-        Ok(format!(
-            "| {} | {} | {metric} | {:.digits$} | {:.digits$} | {ratio} | {verdict} |",
-            self.case.title(),
-            self.baseline.title(),
-            median(values),
-            median(baselines)
-        ))
+        Ok(comparison.render(&values.into_iter().zip(baselines).collect::<Vec<_>>()))
     }
 }
 
@@ -138,9 +117,9 @@ mod tests {
             (Group::Get, 81.0, "≥ 0.8 | met"),
             (Group::Get, 79.0, "missed"),
             (Group::Get, 0.0, "invalid"),
-            (Group::Backlog, 51.0, "≤ 2 | met"),
-            (Group::Backlog, 49.0, "missed"),
-            (Group::Backlog, 0.0, "invalid"),
+            (Group::Latency, 34.0, "≤ 3 | met"),
+            (Group::Latency, 33.0, "missed"),
+            (Group::Latency, 0.0, "invalid"),
         ] {
             let row = ROWS.iter().find(|row| row.group == group).unwrap();
             let samples = BTreeMap::from([(row.case, sample(rate)), (row.baseline, sample(100.0))]);

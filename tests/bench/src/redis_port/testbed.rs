@@ -2,11 +2,11 @@
 
 use std::{fmt, net::SocketAddr, thread, time::Duration};
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use kvfleet_local_cluster::{cluster::Port, wait};
 
 use crate::{
-    cluster::{Cluster, System, round_trip},
+    cluster::{Cluster, System},
     kvfleet::{self, OTHER, TenantKind},
     launcher::Launcher,
     load::{self, Load, LoadMode, LoadStats},
@@ -14,8 +14,8 @@ use crate::{
         client::TenantClient,
         light::{LightStats, LightTenant},
     },
+    redis_client::RedisClient,
     request::{BATCH_SIZE, KEY_PLACEHOLDER, Operation, Template, VALUE_PLACEHOLDER, redis_command},
-    response::redis::{self, Reply},
     workload::{self, RunStats},
 };
 
@@ -27,10 +27,6 @@ const INCR: &[&[u8]] = &[b"INCR", b"counter"];
 const LIMITER: &[u8] = b"local hits = redis.call('INCR', KEYS[1])
 if redis.call('PTTL', KEYS[1]) < 0 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
 return hits";
-const ELEMENT: &[u8] = &[b'e'; 1024];
-/// Leaves space below 8 MiB for the one element that each round may add.
-const BACKLOG_ELEMENTS: usize = 8_000;
-const ELEMENTS_PER_PUSH: usize = 500;
 
 /// A load. They run in this order, which keeps each one close to its baselines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,8 +43,6 @@ pub enum Case {
     Limiter,
     Incr,
     RedisIncr,
-    EmptyList,
-    Backlog,
     OneSet,
     OnePipeline,
     Pipelines,
@@ -70,8 +64,6 @@ impl Case {
             Case::Limiter => "limiter script on one key",
             Case::Incr => "INCR of one key",
             Case::RedisIncr => "Redis: INCR of one key",
-            Case::EmptyList => "push or pop, empty list",
-            Case::Backlog => "push or pop, 8 MiB of backlog",
             Case::OneSet => "SET, one client",
             Case::OnePipeline => "pipeline of 100 SETs, one client",
             Case::Pipelines => "pipeline of 100 SETs",
@@ -113,13 +105,10 @@ impl Testbed {
     pub fn start(launcher: &Launcher, cases: &[Case], keys: usize, duration: Duration) -> Result<Self> {
         let needs_redis = cases.iter().any(|case| case.runs_on_redis());
         let redis = needs_redis.then(|| launcher.start(System::Redis, MEMBERS)).transpose()?;
-        let mut local = launcher.build_kvfleet(MEMBERS, TenantKind::Store, "")?;
-        for member in &mut local.members {
-            member.flags.push(format!("--redis-listen={}", member.address(Port::Redis)));
-        }
+        let local = launcher.build_kvfleet(MEMBERS, TenantKind::Store, "")?;
         let mut testbed = Testbed {
             addresses: local.members.iter().map(|member| member.address(Port::Redis)).collect(),
-            kvfleet: kvfleet::start(local, TenantKind::Store)?.0,
+            kvfleet: kvfleet::start_with_redis(local)?.0,
             redis,
             keys,
             duration,
@@ -127,12 +116,6 @@ impl Testbed {
         // A new cluster refuses this until it has raised its feature level.
         let probe = || testbed.call(&[b"SET", b"probe", b"1", b"PX", b"1"]);
         wait::blocking(wait::TIMEOUT, || probe().ok()).or_else(|_| probe())?;
-        if cases.contains(&Case::Backlog) {
-            let push = [&[b"RPUSH".as_slice(), b"backlog"][..], &[ELEMENT; ELEMENTS_PER_PUSH]].concat();
-            for _ in 0..BACKLOG_ELEMENTS / ELEMENTS_PER_PUSH {
-                testbed.call(&push).context("cannot create the backlog")?;
-            }
-        }
         LightTenant::prepare(&testbed.light_client()?)?;
         for cluster in testbed.redis.iter_mut().chain([&mut testbed.kvfleet]) {
             workload::fill(cluster, keys)?;
@@ -148,8 +131,6 @@ impl Testbed {
         let (cluster, keys) = (redis.unwrap_or(&self.kvfleet), self.keys);
         let baseline = |template| self.load(cluster.address, template, CLIENTS);
         let pipeline = |words: &[&[u8]], commands| Template::redis_pipelines(&[words], commands, keys);
-        // One client and no pipeline, because a push and a pop in the same commit would cancel out on an empty list.
-        let queue = |key: &[u8]| self.port_load(Template::redis_pipelines(&[&[b"RPUSH", key, ELEMENT], &[b"LPOP", key]], 1, 1), 1);
         let load = match case {
             Case::RestGet => baseline(cluster.template(Operation::Gets, keys)),
             Case::RestPut | Case::RedisSet => baseline(cluster.template(Operation::Puts, keys)),
@@ -167,13 +148,7 @@ impl Testbed {
             },
             Case::Limiter => {
                 let sha = self.call(&[b"SCRIPT", b"LOAD", LIMITER])?;
-                self.port_load(pipeline(&[b"EVALSHA", &sha, b"1", b"limiter", b"60000"], 1), CLIENTS)?
-            }
-            Case::Backlog => queue(b"backlog")?,
-            Case::EmptyList => {
-                // The previous round may have ended with a push.
-                self.call(&[b"DEL", b"queue"])?;
-                queue(b"queue")?
+                self.port_load(pipeline(&[b"EVALSHA", sha.as_bytes(), b"1", b"limiter", b"60000"], 1), CLIENTS)?
             }
             Case::Alone => return run_light(self.light_tenant()?),
             Case::BesidePipelines => {
@@ -261,19 +236,9 @@ impl Testbed {
         self.addresses.get(member).copied().context("no such member")
     }
 
-    /// Sends one command to the leader. Returns the reply if it is a string, and otherwise no bytes.
-    fn call(&self, words: &[&[u8]]) -> Result<Vec<u8>> {
-        let request = [redis_command(&[b"AUTH", self.kvfleet.token.as_bytes()]), redis_command(words)].concat();
-        round_trip(self.address(self.kvfleet.leader)?.port(), &request, |bytes| {
-            let Some((auth, rest)) = redis::parse(bytes)? else {
-                return Ok(None);
-            };
-            match (auth, redis::parse(rest)?) {
-                (Reply::Error(error), _) | (_, Some((Reply::Error(error), _))) => bail!("{}", String::from_utf8_lossy(error)),
-                (_, Some((Reply::Bulk(value), _))) => Ok(Some(value.to_vec())),
-                (_, reply) => Ok(reply.map(|_| Vec::new())),
-            }
-        })
+    /// Sends one command to the leader, and returns its reply as text.
+    fn call(&self, words: &[&[u8]]) -> Result<String> {
+        Ok(RedisClient::connect(&self.kvfleet)?.send(&[redis_command(words)])?.concat())
     }
 }
 

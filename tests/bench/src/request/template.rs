@@ -158,6 +158,11 @@ impl Template {
         Template { protocol, ..self }
     }
 
+    pub fn with_password(mut self, password: &str) -> Template {
+        self.password = Some(password.to_owned());
+        self
+    }
+
     /// Adds requests to the round-robin.
     pub(super) fn extend(&mut self, requests: impl Iterator<Item = Request>) {
         self.requests.extend(requests);

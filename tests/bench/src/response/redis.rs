@@ -9,6 +9,8 @@ pub enum Reply<'a> {
     Integer(i64),
     /// A string. That of a missing key is empty.
     Bulk(&'a [u8]),
+    /// The header of an array. This many replies follow.
+    Array(usize),
 }
 
 /// Parses the reply at the start of `bytes`, and returns it with the bytes that follow. Returns `None` while it is incomplete.
@@ -19,13 +21,15 @@ pub fn parse(bytes: &[u8]) -> Result<Option<(Reply<'_>, &[u8])>, MalformedRespon
     let (line, rest) = bytes.split_at(end + 1);
     let (kind, text) = line.trim_ascii_end().split_first().ok_or(MalformedResponse)?;
     let number = || str::from_utf8(text).ok().and_then(|text| text.parse::<i64>().ok());
+    let length = || number().and_then(|length| usize::try_from(length).ok()).ok_or(MalformedResponse);
     Ok(match kind {
         b'+' => Some((Reply::Status(text), rest)),
         b'-' => Some((Reply::Error(text), rest)),
         b':' => Some((Reply::Integer(number().ok_or(MalformedResponse)?), rest)),
         b'$' if text == b"-1" => Some((Reply::Bulk(&[]), rest)),
+        b'*' => Some((Reply::Array(length()?), rest)),
         b'$' => {
-            let length = number().and_then(|length| usize::try_from(length).ok()).ok_or(MalformedResponse)?;
+            let length = length()?;
             let parts = rest.get(..length).zip(rest.get(length + b"\r\n".len()..));
             parts.map(|(value, rest)| (Reply::Bulk(value), rest))
         }
@@ -43,6 +47,7 @@ mod tests {
             (&b"+OK\r\n"[..], Reply::Status(b"OK")),
             (b"-OOM no memory\r\n", Reply::Error(b"OOM no memory")),
             (b":2\r\n", Reply::Integer(2)),
+            (b"*2\r\n", Reply::Array(2)),
             (b"$4\r\na\r\nb\r\n", Reply::Bulk(b"a\r\nb")),
             (b"$-1\r\n", Reply::Bulk(b"")),
         ] {

@@ -75,7 +75,7 @@ impl Testbed {
 
         let cpu = scheduling::pin_clients()?;
         let mut local = launcher.build_kvfleet(3, TenantKind::Store, &yaml.collect::<String>())?;
-        let confine = |member| fault_cluster::confine(member, MEMORY_LIMIT, cpu);
+        let confine = |member| fault_cluster::confine(member, MEMORY_LIMIT, Some(cpu));
         let cgroups = local.members.iter_mut().map(confine).collect::<Result<_>>()?;
         let (cluster, group) = kvfleet::start(local, TenantKind::Store).with_context(|| match weighted {
             [] => "cannot start the members",

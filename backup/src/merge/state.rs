@@ -42,7 +42,7 @@ pub struct Batch {
 #[derive(Clone, Debug)]
 pub struct MergeSummary {
     pub settings: TenantSettings,
-    /// The number of records in the stream.
+    /// The number of records in the stream, without pages.
     pub records: u64,
     /// The number of records that were left out because they had expired.
     pub expired: u64,
@@ -164,13 +164,15 @@ impl<'a> Output<'a> {
         if !is_expired(point_ms) {
             self.at_point += fingerprint;
         }
+        // Keys that start with NUL hold the pages of large collections, or an unfinished import.
+        let records = u64::from(!key.starts_with('\0'));
         if is_expired(self.options.expiry_ms) {
-            self.summary.expired += 1;
+            self.summary.expired += records;
             return self.leave_tombstone(key, record.timestamp_ms, record.expires_at_ms.unwrap_or_default().max(point_ms));
         }
-        self.summary.records += 1;
+        self.summary.records += records;
         self.summary.fingerprints.add(fingerprint, record.expires_at_ms);
-        self.write(line, 1)
+        self.write(line, records)
     }
 
     /// Writes the tombstone that a member would leave when it removes a record with a client timestamp.

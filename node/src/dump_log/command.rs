@@ -10,7 +10,8 @@ use serde::Serialize;
 
 use super::{account::ReadableAccount, transfer::ReadableTransfer};
 use crate::state::{
-    Add, Check, Command, Condition, Delete, Level, ListEnd, Operation, Pop, Push, Put, TenantId, Timed, Ttl, Update, WorkLimit, Write,
+    Add, Check, Command, Condition, Delete, Exemption, Level, ListEnd, Operation, PageWrite, Pop, Push, Put, PutPaged, TenantId, Timed,
+    Ttl, UnownedPages, Update, WorkLimit, Write,
 };
 
 #[derive(Serialize)]
@@ -30,6 +31,8 @@ pub(super) enum ReadableCommand {
         otherwise: Option<Vec<ReadableOperation>>,
         #[serde(skip_serializing_if = "Vec::is_empty")]
         victims: Vec<String>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        exemption: Option<&'static str>,
     },
     Sweep {
         rows: u32,
@@ -96,6 +99,28 @@ pub(super) enum ReadableCommand {
         until_ms: u64,
         next_ms: u64,
     },
+    ReapPages {
+        tenant: u32,
+        sets: Vec<ReadableUnowned>,
+    },
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ReadableUnowned {
+    id: u64,
+    pages: Vec<u64>,
+    is_last: bool,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ReadablePage {
+    number: u64,
+    /// `None` for a deletion.
+    value_bytes: Option<usize>,
+    #[serde(flatten)]
+    value: Option<Value>,
 }
 
 #[derive(Serialize)]
@@ -123,6 +148,24 @@ pub(super) enum ReadableOperation {
         value_bytes: usize,
         #[serde(flatten)]
         value: Option<Value>,
+    },
+    PutPaged {
+        key: String,
+        kind: &'static str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        content_type: Option<String>,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        metadata: Vec<(String, String)>,
+        #[serde(with = "ReadableTtl")]
+        ttl: Ttl,
+        #[serde(with = "ReadableCondition")]
+        condition: Condition,
+        id: u64,
+        count: u64,
+        bytes: u64,
+        next_page: u64,
+        growth: u64,
+        pages: Vec<ReadablePage>,
     },
     Delete {
         key: String,
@@ -232,6 +275,28 @@ enum ReadableCondition {
 }
 
 impl ReadableOperation {
+    fn put_paged(put: PutPaged, show_values: bool) -> ReadableOperation {
+        let page = |PageWrite { number, value }| ReadablePage {
+            number,
+            value_bytes: value.as_ref().map(Bytes::len),
+            value: value.as_ref().filter(|_| show_values).map(Value::new),
+        };
+        ReadableOperation::PutPaged {
+            key: put.key,
+            kind: put.kind.as_str(),
+            content_type: put.content_type,
+            metadata: put.metadata,
+            ttl: put.ttl,
+            condition: put.condition,
+            id: put.paged.id,
+            count: put.paged.count,
+            bytes: put.paged.bytes,
+            next_page: put.paged.next_page,
+            growth: put.growth,
+            pages: put.pages.into_iter().map(page).collect(),
+        }
+    }
+
     fn new(operation: Operation, show_values: bool) -> ReadableOperation {
         match operation {
             Operation::Put(Put {
@@ -252,6 +317,7 @@ impl ReadableOperation {
                 value_bytes: value.len(),
                 value: show_values.then(|| Value::new(&value)),
             },
+            Operation::PutPaged(put) => ReadableOperation::put_paged(*put, show_values),
             Operation::Delete(Delete { key, condition }) => ReadableOperation::Delete { key, condition },
             Operation::Update(Update {
                 key,
@@ -332,6 +398,7 @@ impl ReadableCommand {
                 all_or_nothing,
                 otherwise,
                 victims,
+                exemption,
             }) => {
                 let check = |Check { key, condition }| ReadableCheck { key, condition };
                 let operation = |operation| ReadableOperation::new(operation, show_values);
@@ -343,6 +410,11 @@ impl ReadableCommand {
                     all_or_nothing,
                     otherwise: otherwise.map(|other| other.operations.into_iter().map(operation).collect()),
                     victims,
+                    exemption: match exemption {
+                        Exemption::None => None,
+                        Exemption::Shrinks => Some("shrinks"),
+                        Exemption::Drains => Some("drains"),
+                    },
                 }
             }
             Command::Sweep {
@@ -404,6 +476,14 @@ impl ReadableCommand {
                 keys,
                 next,
             },
+            Command::ReapPages {
+                tenant: TenantId(tenant),
+                sets,
+            } => {
+                let set = |UnownedPages { id, pages, is_last }| ReadableUnowned { id, pages, is_last };
+                let sets = sets.into_iter().map(set).collect();
+                ReadableCommand::ReapPages { tenant, sets }
+            }
             Command::Converted(command) => ReadableCommand::new(*command, show_values),
             Command::ReapTombstones {
                 tenant: TenantId(tenant),

@@ -13,6 +13,7 @@ pub mod accounts;
 mod batch;
 mod change;
 pub mod codec;
+mod collection;
 mod entries;
 #[cfg(any(feature = "testing", fuzzing))]
 #[allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::type_complexity)]
@@ -37,6 +38,7 @@ pub use entries::refusal::ApplyError;
 pub use entries::{
     command::{Command, Proposal},
     committed::{CommittedEntry, EntryBody},
+    exemption::Exemption,
     refusal::Refusal,
     request_id::RequestId,
     response::{OpOutcome, Response, WritePart},
@@ -48,7 +50,8 @@ pub use maintenance::WorkLimit;
 pub use operation::checks;
 pub use operation::parse_counter;
 pub use operation::{
-    Add, CounterResult, Delete, DeleteResult, ListResult, NewValue, OpResponse, Operation, Pop, Push, Put, PutResult, Timed, Update,
+    Add, CounterResult, Delete, DeleteResult, ListResult, NewValue, OpResponse, Operation, Pop, Push, Put, PutPaged, PutResult, Timed,
+    Update,
     checks::{Condition, Ttl},
 };
 pub use publisher::{KeyWatch, Stopped, Views};
@@ -58,8 +61,9 @@ pub use rows::{
     digest::{Checkpoint, Digest},
     list::ListEnd,
     meta::EntryId,
+    pages::{MAX_JOINED_BYTES, PageWrite, Paged, UnownedPages, draft_key, is_draft_key, is_internal_key, page_key, parse_page_key},
     ranges::RangeProgress,
-    record::{Header, Kind, MAX_INLINE_BYTES, Record, ValueLocation},
+    record::{Header, Kind, MAX_INLINE_BYTES, Omission, Record, ValueLocation},
 };
 pub use tenants::commands::{first_level_limits, without_raised_batch_limits};
 pub use tenants::{Restored, Tenant, TenantId};

@@ -10,7 +10,7 @@ use kvfleet_api::{
 use kvfleet_node::{
     dump_log::{self, DumpError},
     log::{Entry, LogId, OpenError, Vote, Wal, WalOptions, WriteCallback},
-    state::{Check, Command, Condition, Delete, Kind, Operation, Proposal, Put, TenantId, Ttl, WorkLimit, Write},
+    state::{Check, Command, Condition, Delete, Exemption, Kind, Operation, Proposal, Put, TenantId, Ttl, WorkLimit, Write},
 };
 
 fn wait(request: impl FnOnce(WriteCallback)) {
@@ -76,6 +76,7 @@ fn commands() -> Vec<Command> {
             all_or_nothing: true,
             otherwise: None,
             victims: vec!["c".to_owned()],
+            exemption: Exemption::None,
         }),
         Command::Sweep { limit: WorkLimit::STEP },
         Command::Reap { limit: WorkLimit::STEP },

@@ -149,6 +149,7 @@ fn check_write(permissions: &Permissions, write: &Write) -> Result<(), Failure> 
         operations,
         otherwise,
         victims: _,
+        exemption: _,
         tenant: _,
         request: _,
         all_or_nothing: _,
@@ -174,7 +175,7 @@ fn check_write(permissions: &Permissions, write: &Write) -> Result<(), Failure> 
 /// Returns the scopes that an operation needs on its key.
 fn scopes_for(operation: &Operation) -> &'static [Scope] {
     match operation {
-        Operation::Put(_) | Operation::Delete(_) | Operation::Push(_) => WRITE,
+        Operation::Put(_) | Operation::PutPaged(_) | Operation::Delete(_) | Operation::Push(_) => WRITE,
         Operation::Update(_) | Operation::Add(_) | Operation::Pop(_) => READ_AND_WRITE,
         Operation::Timed(timed) => scopes_for(&timed.operation),
     }

@@ -35,7 +35,7 @@ impl App {
         deadline: Instant,
     ) -> Result<Option<Eviction<'a>>, Failure> {
         let records = write.all_operations().filter(|operation| Operation::may_grow(operation)).count() as u64;
-        if records == 0 {
+        if !write.may_grow() {
             return Ok(None);
         }
         let mut needed = Capacity { records, bytes };

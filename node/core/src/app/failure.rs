@@ -203,6 +203,17 @@ pub fn refusal(refusal: Refusal) -> Failure {
             );
             not_applied(with_limit(Code::Overloaded, limit, detail))
         }
+        Refusal::DamagedCollection => {
+            let detail =
+                "the stored collection is damaged: a page is missing or malformed; delete the key, or restore the tenant from a backup";
+            let Failure(mut problem) = not_applied(Failure::new(Code::Internal, detail));
+            problem.retryable = false;
+            Failure(problem)
+        }
+        Refusal::TooManyPages { limit } => {
+            let detail = format!("one write may change at most {limit} pages of large collections; change fewer elements at once");
+            with_limit(Code::BatchTooLarge, limit, detail)
+        }
         Refusal::Account(_) => unexpected("a refusal of an account command"),
         Refusal::Transfer(_) => unexpected("a refusal of a transfer"),
         // Only admin commands get these refusals.

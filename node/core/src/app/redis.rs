@@ -6,7 +6,7 @@ use super::{blocking::blocking, propose::WriteOutcome, service::App};
 use crate::{
     protocol::problem::Failure,
     raft::{ForwardCost, LeaderLocator, ReadPoint},
-    state::{KeyWatch, Operation, Tenant, TenantId, Write},
+    state::{Exemption, KeyWatch, Operation, Tenant, TenantId, Write},
     storage::StoreError,
 };
 
@@ -43,6 +43,7 @@ impl App {
     /// With a `term`, it also fails unless this member still leads in it.
     pub async fn commit(&self, tenant: &Tenant, write: &Write, term: Option<u64>, deadline: Instant) -> Result<WriteOutcome, Failure> {
         if let Some(Operation::Put(first)) = write.operations.first()
+            && write.exemption == Exemption::None
             && !tenant.config.limits.evicts()
             && self.views.peek().check_quota(tenant, first.charge()).is_err()
         {

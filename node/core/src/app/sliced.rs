@@ -88,7 +88,7 @@ impl App {
 fn has_bounded_cost(operation: &Operation) -> bool {
     match operation {
         Operation::Put(_) | Operation::Delete(_) | Operation::Add(_) => true,
-        Operation::Update(_) | Operation::Push(_) | Operation::Pop(_) => false,
+        Operation::Update(_) | Operation::Push(_) | Operation::Pop(_) | Operation::PutPaged(_) => false,
         Operation::Timed(timed) => has_bounded_cost(&timed.operation),
     }
 }

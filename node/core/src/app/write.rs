@@ -184,10 +184,14 @@ impl App {
     }
 }
 
-/// A change has neither a long list nor a large value that the write has left as it was. The current record may still have the latter.
+/// A change has no long list, no paged collection and no large value that the write has left as it was. The current record may still have
+/// that value.
 fn complete_record(mut change: Change, current: Option<Record>) -> Option<Record> {
     if let Some(location) = change.unchanged_value() {
         change.value = Some(current.filter(|current| current.header.value == location)?.value);
     }
-    change.record().ok()?.filter(|record| record.header.long_list().is_none())
+    change
+        .record()
+        .ok()?
+        .filter(|record| record.header.long_list().is_none() && record.paged().is_none())
 }

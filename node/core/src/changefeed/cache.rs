@@ -314,7 +314,7 @@ impl ChangeCache {
             if scanned >= MAX_SCANNED || !page.fits(limits, change.bytes()) {
                 return CacheRead::Page(page);
             }
-            if change.key.starts_with(prefix) {
+            if change.is_in_feed(prefix) {
                 page.push(change.clone());
             } else {
                 page.through = change.revision;

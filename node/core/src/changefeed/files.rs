@@ -191,7 +191,7 @@ fn read_segment(segment: &Segment, query: Query<'_>, page: &mut ChangePage, shou
                 let body = cursor.read_body(&header)?;
                 let change = header.kind.and_then(|kind| header.decode_change(kind, body));
                 let change = change.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "a key is not valid UTF-8"))?;
-                if change.key.starts_with(prefix) {
+                if change.is_in_feed(prefix) {
                     page.push(change);
                 }
             }

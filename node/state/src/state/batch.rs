@@ -7,6 +7,8 @@ mod elements;
 mod eviction;
 mod expiry;
 mod overlay;
+mod owners;
+mod pages;
 mod records;
 pub(super) mod requests;
 mod savepoint;
@@ -22,6 +24,7 @@ use overlay::Overlay;
 use super::{
     accounts::AuditEntry,
     change::Change,
+    entries::exemption::Exemption,
     rows::{
         keys,
         meta::{EntryId, encode_applied, encode_membership, encode_number},
@@ -53,6 +56,10 @@ pub(super) struct Batch {
     victims: Victims,
     /// The cost of the current write so far.
     cost: WriteCost,
+    /// The exemption of the current write.
+    pub(super) exemption: Exemption,
+    /// Those of the current command.
+    owner_changes: Vec<OwnerChange>,
     /// Scratch space for the row key of a record that is read.
     lookup_key: Vec<u8>,
 }
@@ -89,6 +96,14 @@ pub(super) struct FinishedBatch {
     pub(super) access: AccessEvents,
 }
 
+/// A change to the number of owners of a paged collection.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct OwnerChange {
+    tenant: TenantId,
+    id: u64,
+    added: i64,
+}
+
 /// Records that the current write may evict.
 #[derive(Default)]
 struct Victims {
@@ -110,6 +125,8 @@ struct WriteCost {
     elements: u64,
     /// Bytes of the elements actually popped.
     popped_bytes: u64,
+    /// Pages of existing collections that the write names.
+    pages: usize,
 }
 
 impl Batch {
@@ -126,6 +143,8 @@ impl Batch {
             savepoints: Savepoints::default(),
             victims: Victims::default(),
             cost: WriteCost::default(),
+            exemption: Exemption::None,
+            owner_changes: Vec::new(),
             lookup_key: Vec::with_capacity(64),
         }
     }

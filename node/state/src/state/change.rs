@@ -9,7 +9,10 @@ use bytes::Bytes;
 
 use super::{
     codec::DecodeError,
-    rows::record::{Header, Record, ValueLocation},
+    rows::{
+        pages::is_internal_key,
+        record::{Header, Kind, MAX_INLINE_BYTES, Record, ValueLocation},
+    },
     tenants::TenantId,
 };
 use crate::storage::CommitStatus;
@@ -48,7 +51,7 @@ pub struct Change {
     /// Shard time of the change, in Unix milliseconds.
     pub time_ms: u64,
     pub kind: ChangeKind,
-    /// For a put, the encoded header, which includes an inline value. Empty otherwise.
+    /// For a put, the encoded header, which includes an inline value. Empty otherwise, and for a page.
     pub header: Bytes,
     /// For a put, the separately stored value. `None` if there is none, or if the put left it unchanged and did not read it.
     pub value: Option<Bytes>,
@@ -73,6 +76,24 @@ impl Change {
         }
         let header = Header::decode(&self.header).ok()?;
         header.is_separate().then_some(header.value)
+    }
+
+    /// Returns the header of a put whose value is not in the history, but may still be in the store. See [`Header::has_value_of`].
+    pub fn fillable_header(&self) -> Option<Header> {
+        if self.kind != ChangeKind::Put || self.value.is_some() {
+            return None;
+        }
+        Header::decode(&self.header).ok().filter(|header| match header.paged() {
+            // The event of a long list has only its length, however the list is stored.
+            Some(paged) if header.kind == Kind::List => paged.bytes <= (MAX_INLINE_BYTES + "[]".len()) as u64,
+            Some(_) => header.read_length() > 0,
+            None => header.is_separate(),
+        })
+    }
+
+    /// Whether a feed for this key prefix shows the change.
+    pub fn is_in_feed(&self, prefix: &str) -> bool {
+        self.key.starts_with(prefix) && !is_internal_key(&self.key)
     }
 
     /// The number of feed events: two for a put that is preceded by the `expire` of the record that it overwrote.
@@ -128,7 +149,7 @@ pub struct ChangeCounts([u64; ChangeKind::ALL.len()]);
 impl ChangeCounts {
     /// Counts the changes of a batch.
     pub(super) fn add(&mut self, changes: &[Change]) {
-        for change in changes {
+        for change in changes.iter().filter(|change| !is_internal_key(&change.key)) {
             let implied = change.replaces_expired.then_some(ChangeKind::Expire);
             for kind in implied.into_iter().chain([change.kind]) {
                 if let Some(count) = self.0.get_mut(kind as usize) {

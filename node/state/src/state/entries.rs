@@ -2,6 +2,7 @@
 
 pub(super) mod command;
 pub(super) mod committed;
+pub(super) mod exemption;
 pub(super) mod refusal;
 pub(super) mod request_id;
 pub(super) mod response;

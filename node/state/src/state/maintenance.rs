@@ -1,7 +1,8 @@
-//! Maintenance commands: removal of expired records, range-deleted records, tombstones and deleted tenants.
+//! Maintenance commands: removal of expired records, range-deleted records, unowned pages, tombstones and deleted tenants.
 //! `raft` schedules them. Each removal has a [`WorkLimit`].
 
 pub(super) mod expiry;
+pub(super) mod pages;
 pub(super) mod range;
 pub(super) mod reap;
 

@@ -7,9 +7,11 @@ mod delete;
 mod key_slot;
 mod list_result;
 pub(super) mod op_time;
+mod paged_list;
 mod pop;
 mod push;
 mod put;
+mod put_paged;
 mod update;
 
 pub use add::parse_counter;
@@ -20,6 +22,7 @@ pub use list_result::ListResult;
 pub use pop::Pop;
 pub use push::Push;
 pub use put::Put;
+pub use put_paged::PutPaged;
 pub use update::{NewValue, Update};
 
 use checks::{Condition, Ttl};
@@ -58,6 +61,8 @@ pub enum Operation {
     Pop(Pop),
     /// Wraps another operation with a client timestamp.
     Timed(Box<Timed>),
+    /// Writes a paged collection.
+    PutPaged(Box<PutPaged>),
 }
 
 choice!("operation", Operation {
@@ -68,6 +73,7 @@ choice!("operation", Operation {
     5 = Push(push),
     6 = Pop(pop),
     7 = Timed(timed),
+    8 = PutPaged(put),
 });
 
 /// An operation with a client timestamp, for last-writer-wins ordering (see `op_time`).
@@ -173,6 +179,10 @@ impl Operation {
                 condition: Condition::Absent,
                 ..put
             }),
+            Operation::PutPaged(put) => Operation::PutPaged(Box::new(PutPaged {
+                condition: Condition::Absent,
+                ..*put
+            })),
             Operation::Timed(timed) => timed.operation.if_absent().with_timestamp(Some(timed.timestamp_ms)),
             other => other,
         }
@@ -181,6 +191,7 @@ impl Operation {
     pub fn key(&self) -> &str {
         match self {
             Operation::Put(put) => &put.key,
+            Operation::PutPaged(put) => &put.key,
             Operation::Delete(delete) => &delete.key,
             Operation::Update(update) => &update.key,
             Operation::Add(add) => &add.key,
@@ -193,6 +204,8 @@ impl Operation {
     /// Returns the required feature level.
     pub(super) fn level(&self) -> Level {
         match self {
+            Operation::PutPaged(_) => Level::PAGES,
+            Operation::Timed(_) if matches!(self.inner(), Operation::PutPaged(_)) => Level::PAGES,
             // A member of an earlier release would refuse the operation while the others apply it.
             _ if self.key().len() > kvfleet_api::tenant::bounds::KEY_LENGTH_MAX as usize => Level::LONG_KEYS,
             Operation::Put(Put { ttl: Ttl::At(_), .. }) | Operation::Update(Update { ttl: Ttl::At(_), .. }) => Level::EXACT_EXPIRY,
@@ -206,6 +219,7 @@ impl Operation {
     pub fn charge(&self) -> u64 {
         match self {
             Operation::Put(put) => put.charge(),
+            Operation::PutPaged(put) => put.charge(),
             Operation::Delete(delete) => delete.key.len() as u64,
             Operation::Update(update) => update.charge(),
             Operation::Add(add) => add.key.len() as u64 + MAX_COUNTER_BYTES,
@@ -215,10 +229,19 @@ impl Operation {
         }
     }
 
-    /// Returns the size of the value in the operation.
+    /// Returns the number of records that the operation names: its key and its pages.
+    pub fn rows(&self) -> usize {
+        match self.inner() {
+            Operation::PutPaged(put) => 1 + put.pages.len(),
+            _ => 1,
+        }
+    }
+
+    /// Returns the size of the value in the operation, or the growth of a paged collection.
     pub fn value_bytes(&self) -> u64 {
         let length = match self.inner() {
             Operation::Put(put) => put.value.len(),
+            Operation::PutPaged(put) => return put.growth,
             Operation::Update(update) => update.value.as_ref().map_or(0, |new| new.value.len()),
             Operation::Push(push) => push.values.len(),
             Operation::Delete(_) | Operation::Add(_) | Operation::Pop(_) | Operation::Timed(_) => 0,
@@ -244,7 +267,8 @@ impl Operation {
                 checks::sizes(limits, &push.key, &[])?;
                 checks::value_size(limits, true, push.values.len())
             }
-            Operation::Delete(_) | Operation::Pop(_) => Ok(()),
+            Operation::PutPaged(put) if put.growth > 0 => put.check_sizes(limits),
+            Operation::Delete(_) | Operation::Pop(_) | Operation::PutPaged(_) => Ok(()),
             Operation::Timed(timed) => timed.operation.check_sizes(limits),
         }
     }
@@ -254,6 +278,7 @@ impl Operation {
         match self {
             Operation::Put(_) | Operation::Update(_) | Operation::Add(_) | Operation::Push(_) => true,
             Operation::Delete(_) | Operation::Pop(_) => false,
+            Operation::PutPaged(put) => put.growth > 0,
             Operation::Timed(timed) => timed.operation.may_grow(),
         }
     }
@@ -271,6 +296,7 @@ impl Operation {
     pub(super) fn validates_first(&self) -> bool {
         match self {
             Operation::Put(_)
+            | Operation::PutPaged(_)
             | Operation::Delete(_)
             | Operation::Update(_)
             | Operation::Add(_)
@@ -288,6 +314,7 @@ impl Operation {
     fn apply_at(self, batch: &mut Batch, time: OpTime, tenant: &Tenant) -> Result<OpResponse, ApplyError> {
         match self {
             Operation::Put(put) => put.apply(batch, time, tenant).map(OpResponse::Put),
+            Operation::PutPaged(put) => put.apply(batch, time, tenant).map(OpResponse::Put),
             Operation::Delete(delete) => delete.apply(batch, time, tenant).map(OpResponse::Delete),
             Operation::Update(update) => update.apply(batch, time, tenant).map(OpResponse::Put),
             Operation::Add(add) => add.apply(batch, time, tenant).map(OpResponse::Counter),

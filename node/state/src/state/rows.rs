@@ -4,6 +4,7 @@ pub(super) mod digest;
 pub mod keys;
 pub(super) mod list;
 pub mod meta;
+pub(super) mod pages;
 pub(super) mod ranges;
 pub(super) mod record;
 pub(super) mod tombstone;

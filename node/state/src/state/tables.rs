@@ -197,6 +197,10 @@ impl Tables {
             let stored = Usage::decode(&value).map_err(|error| StoreError::damaged(Keyspace::Usage, error))?;
             self.usage.change(tenant, |usage| *usage = stored);
         }
+        for row in reader.range(Keyspace::Elements, keys::all_unowned(), Direction::Ascending) {
+            let (tenant, _) = keys::parse_unowned(&row?.0)?;
+            self.usage.change(tenant, |usage| usage.unowned += 1);
+        }
         Ok(())
     }
 
@@ -282,6 +286,15 @@ impl Tables {
     /// Whether deleted lists or tenants await `Reap`.
     pub(super) fn reap_due(&self) -> bool {
         self.deleted_lists_ms.is_some() || self.tenants.has_tombstones()
+    }
+
+    /// Whether the unowned pages under a storage id may be removed.
+    pub(super) fn may_reap_pages(&self, storage_id: TenantId) -> bool {
+        match self.tenants.by_id(storage_id) {
+            Some(tenant) => !tenant.refuses_changes(self.clock_ms),
+            // A later load can bring the owner without its unchanged pages.
+            None => !self.transfers.staged.contains_key(&storage_id),
+        }
     }
 
     /// Whether idempotency records have been expired for long enough to be reaped.

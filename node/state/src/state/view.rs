@@ -9,10 +9,12 @@ pub(super) mod carried;
 pub(super) mod copy;
 pub(super) mod eviction;
 pub(super) mod expired;
+mod pages;
 pub(super) mod ranges;
 mod requests;
 pub(super) mod scan;
 mod transfers;
+mod unowned;
 
 use std::sync::Arc;
 
@@ -251,7 +253,7 @@ impl View {
         let Some(header) = self.visible_header(tenant, key, &row, now_ms)? else {
             return Ok(Some(None));
         };
-        if header.long_list().is_some() {
+        if header.long_list().is_some() || header.paged().is_some() {
             return Ok(None);
         }
         if !header.is_separate() {
@@ -282,8 +284,17 @@ impl View {
         self.tables.ranges.hiding(tenant, key, header.revision).is_some()
     }
 
-    /// Builds the record, reading and verifying a separate value or the element rows of a list.
+    /// Builds the record as a client reads it. The caller must check [`Record::omission`].
     fn load_record(&self, key: &[u8], header: Header) -> Result<Record, StoreError> {
+        if header.paged().is_some() {
+            let value = self.join(keys::parse_record(key)?.0, &header)?;
+            return Ok(header.into_record(value));
+        }
+        self.stored_record(key, header)
+    }
+
+    /// Builds the record, reading and verifying a separate value or the element rows of a list. Reads no pages.
+    fn stored_record(&self, key: &[u8], header: Header) -> Result<Record, StoreError> {
         if let Some(list) = header.long_list() {
             let value = self.elements(keys::parse_record(key)?.0, list)?;
             return Ok(header.into_record(Some(value)));

@@ -2,6 +2,7 @@
 
 use std::io::Write;
 
+use bytes::Bytes;
 use kvfleet_api::backup::{ControlLine, ENTRY_PREFIX, End, Section};
 use serde::Serialize;
 
@@ -12,7 +13,7 @@ use crate::{
         json::OneLine,
         sink::Sink,
     },
-    state::{KeyState, Tenant, View},
+    state::{Header, KeyState, Paged, Record, Tenant, ValueLocation, View},
 };
 
 /// Writes lines without buffering them, and counts the entries.
@@ -51,7 +52,10 @@ impl<'o, W: Write> LineWriter<'o, W> {
     /// `now_ms` only determines the envelope's `ttl_seconds`.
     pub(super) fn entry(&mut self, key: &str, state: &KeyState, now_ms: u64) -> Result<(), CopyError> {
         match state {
-            KeyState::Record(record) => item::write(self, key, record, now_ms, Detail::Export),
+            KeyState::Record(record) => match record.paged() {
+                Some(paged) => self.owner(key, record, *paged, now_ms),
+                None => item::write(self, key, record, now_ms, Detail::Export),
+            },
             KeyState::Tombstone(tombstone) => self.without_record(key, "tombstone", tombstone),
             KeyState::Absent => self.without_record(key, "deleted", &true),
         }
@@ -70,6 +74,30 @@ impl<'o, W: Write> LineWriter<'o, W> {
     pub(super) fn send(&mut self) -> Result<(), CopyError> {
         self.failed = self.failed || self.output.flush().is_err();
         self.check()
+    }
+
+    /// Writes the envelope of a paged collection, with the field `paged` instead of a value.
+    fn owner(&mut self, key: &str, header: &Header, paged: Paged, now_ms: u64) {
+        let header = Header {
+            value: ValueLocation::Inline(Bytes::new()),
+            ..header.clone()
+        };
+        let mut envelope = Vec::new();
+        item::write(
+            &mut envelope,
+            key,
+            &Record {
+                header,
+                value: Bytes::new(),
+            },
+            now_ms,
+            Detail::NoValue,
+        );
+        envelope.pop();
+        OneLine(&mut *self).put(&envelope);
+        self.put(b",\"paged\":");
+        self.json(&paged);
+        self.put(b"}");
     }
 
     fn without_record(&mut self, key: &str, field: &str, value: &impl Serialize) {

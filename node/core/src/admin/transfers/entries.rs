@@ -1,4 +1,4 @@
-//! Parses the body of a load: one export envelope or tombstone per line.
+//! Parses the body of a load: one export envelope, owner of pages or tombstone per line.
 //!
 //! Only the bounds that hold for every tenant are checked, and that a value is valid for its kind. Stricter rules for new writes do not
 //! apply, because a restore must accept every record that a member has stored.
@@ -13,6 +13,7 @@ use kvfleet_api::{
     export::{Text, present},
     tenant::bounds,
 };
+use kvfleet_redis::{collection::MAX_PAGE_BYTES, value::Type};
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::value::RawValue;
 
@@ -23,13 +24,15 @@ use crate::{
         time,
     },
     state::{
-        Header, Kind, ValueLocation, each_element, parse_counter,
+        Header, Kind, Paged, ValueLocation, each_element, is_draft_key, parse_counter, parse_page_key,
         transfers::{LoadEntry, LoadedRow, MAX_SOURCE_REVISION},
     },
 };
 
 /// Maximum number of entries in a body, which bounds their memory. A body of [`LOAD_BYTES`] has fewer.
 const MAX_ENTRIES: usize = LOAD_BYTES / 16;
+/// More than any volume holds, and low enough that sums of sizes do not overflow.
+const MAX_PAGED_BYTES: u64 = 1 << 48;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -44,6 +47,7 @@ struct Line<'l> {
     value: Option<&'l RawValue>,
     #[serde(borrow)]
     value_base64: Option<Text<'l>>,
+    paged: Option<Paged>,
     content_type: Option<String>,
     revision: Option<u64>,
     create_revision: Option<u64>,
@@ -86,7 +90,9 @@ fn parse_line(line: &[u8]) -> Result<LoadEntry, Failure> {
     // The second parser is slower, but names the field.
     let mut line: Line<'_> = serde_json::from_slice(line).or_else(|_| json::parse(line))?;
     let key = std::mem::take(&mut line.key);
-    if !(1..=bounds::LONG_KEY_LENGTH_MAX as usize).contains(&key.len()) || key.contains('\0') {
+    let page_id = parse_page_key(&key).map(|(id, _)| id);
+    let is_internal = page_id.is_some() || is_draft_key(&key);
+    if !(1..=bounds::LONG_KEY_LENGTH_MAX as usize).contains(&key.len()) || (key.contains('\0') && !is_internal) {
         return Err(invalid(
             "/key",
             &format!("must have 1 to {} bytes, and no NUL", bounds::LONG_KEY_LENGTH_MAX),
@@ -95,8 +101,8 @@ fn parse_line(line: &[u8]) -> Result<LoadEntry, Failure> {
     let row = match line.tombstone {
         None if line.deleted && line.kind.is_none() => LoadedRow::Absent,
         _ if line.deleted => return Err(invalid("/deleted", "a deleted key has no record and no tombstone")),
-        None => line.into_record()?,
-        Some(_) if line.kind.is_some() || line.value.is_some() || line.value_base64.is_some() => {
+        None => line.into_record(page_id)?,
+        Some(_) if line.kind.is_some() || line.value.is_some() || line.value_base64.is_some() || line.paged.is_some() => {
             return Err(invalid("/tombstone", "a line is a record or a tombstone, not both"));
         }
         Some(Tombstone { timestamp_ms, since_ms }) => LoadedRow::Tombstone { timestamp_ms, since_ms },
@@ -105,7 +111,8 @@ fn parse_line(line: &[u8]) -> Result<LoadEntry, Failure> {
 }
 
 impl Line<'_> {
-    fn into_record(self) -> Result<LoadedRow, Failure> {
+    /// `page_id` is the id in the key, if the record is a page.
+    fn into_record(self, page_id: Option<u64>) -> Result<LoadedRow, Failure> {
         let kind = self.kind.as_ref().and_then(|Text(name)| Kind::parse(name));
         let kind = kind.ok_or_else(|| invalid("/kind", "must be string, json, bytes, counter or list"))?;
         let value = self.decode_value(kind)?;
@@ -127,11 +134,23 @@ impl Line<'_> {
         check_size("/meta", header.charge(""), bounds::METADATA_SIZE_MAX)?;
         let content_type_bytes = header.content_type.as_ref().map_or(0, String::len);
         check_size("/content_type", content_type_bytes as u64, bounds::METADATA_SIZE_MAX)?;
-        if kind == Kind::List {
+        if let Some(id) = page_id {
+            if kind != Kind::Json || header.expires_at_ms.is_some() || self.paged.is_some() || id > revision {
+                return Err(invalid(
+                    "/key",
+                    "a page has a JSON value, no expiry, and an id of at most its revision",
+                ));
+            }
+            // A malformed page fails the commands that read it, and not the restore of its tenant.
+            check_size("/value", value.len() as u64, MAX_PAGE_BYTES as u64)?;
+        } else if let Some(paged) = self.paged {
+            return into_owner(header, paged);
+        } else if kind == Kind::List {
             let elements = parse_elements(&value)?;
             return Ok(LoadedRow::List { header, elements });
+        } else {
+            check_value(kind, &value)?;
         }
-        check_value(kind, &value)?;
         let value = Bytes::from(value.into_owned());
         header.value = ValueLocation::new(&value);
         let separate = if header.is_separate() { value } else { Bytes::new() };
@@ -143,6 +162,8 @@ impl<'l> Line<'l> {
     /// Returns the bytes of the value, or the JSON array of a list.
     fn decode_value(&self, kind: Kind) -> Result<Cow<'l, [u8]>, Failure> {
         match (self.value, &self.value_base64) {
+            (None, None) if self.paged.is_some() => Ok(Cow::default()),
+            _ if self.paged.is_some() => Err(invalid("/paged", "a record has either pages or a value")),
             (Some(raw), None) if matches!(kind, Kind::Json | Kind::List) => Ok(Cow::Borrowed(raw.get().as_bytes())),
             (Some(raw), None) => {
                 let text = serde_json::from_str::<String>(raw.get()).map(|text| Cow::Owned(text.into_bytes()));
@@ -155,6 +176,18 @@ impl<'l> Line<'l> {
             (Some(_), Some(_)) | (None, None) => Err(invalid("/value", "a record has either value or value_base64")),
         }
     }
+}
+
+fn into_owner(mut header: Header, paged: Paged) -> Result<LoadedRow, Failure> {
+    if Type::of(header.kind, header.content_type.as_deref()) == Type::String {
+        return Err(invalid("/paged", "only a list, hash, set, sorted set or stream has pages"));
+    }
+    // A higher id could be given to a new collection after the commit.
+    check_revision("/paged/id", Some(paged.id), header.revision)?;
+    check_size("/paged/bytes", paged.bytes, MAX_PAGED_BYTES)?;
+    header.value = ValueLocation::Paged(paged);
+    let separate = Bytes::new();
+    Ok(LoadedRow::Record { header, separate })
 }
 
 fn check_revision(pointer: &str, revision: Option<u64>, max: u64) -> Result<u64, Failure> {

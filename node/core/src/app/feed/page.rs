@@ -1,6 +1,6 @@
 //! Turns the changes that a feed has read into a page of events. It reuses the encodings of the tenant's other feeds, and shares its own.
 
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::{collections::VecDeque, ops::ControlFlow, sync::Arc, time::Duration};
 
 use tokio::time::Instant;
 
@@ -9,7 +9,7 @@ use crate::{
     changefeed::{ChangePage, EncodedEvent, ReadLimits, SharedEvents, Subscriber},
     limits::fair_share::Share,
     protocol::problem::Failure,
-    state::{Change, ValueLocation},
+    state::Change,
 };
 
 /// The fixed cost of encoding a change, as the bytes of a value that take equally long.
@@ -125,24 +125,27 @@ impl<F: EventFormat> PageBuilder<F> {
             .find(missing.map(|pending| (pending.change.revision, &mut pending.encoded)));
     }
 
-    /// Fills in large values that the history omits because a put changed only the metadata or the expiry. The store still has such a
-    /// value, unless it has been overwritten since.
+    /// Fills in the values that the history omits: paged collections, and large values of which a put changed only the metadata or the
+    /// expiry. The store still has such a value, unless it has changed since.
     pub(super) async fn fill_values(&mut self, app: &App, timeout: Duration) -> Result<(), Failure> {
         let mut bytes = 0;
         let mut filled = 0;
         for pending in &mut self.pending {
             let change = &mut pending.change;
             if pending.encoded.is_none()
-                && let Some(location) = change.unchanged_value()
+                && let Some(written) = change.fillable_header()
             {
-                if filled > 0 && bytes + value_len(&location) > self.limits.bytes {
-                    break;
-                }
+                let fits = filled == 0 || bytes + written.value_length() <= self.limits.bytes;
                 let (view, tenant, key) = (app.latest_view(), change.tenant, Arc::clone(&change.key));
-                // Read as of time 0, so that expired records are returned too.
-                let deadline = Instant::now() + timeout;
-                let found = blocking(&app.pools.points, tenant, deadline, move || view.get(tenant, &key, 0)).await?;
-                change.value = found.filter(|record| record.header.value == location).map(|record| record.value);
+                let read = move || match view.header(tenant, &key)?.filter(|current| current.has_value_of(&written)) {
+                    None => Ok(ControlFlow::Continue(None)),
+                    Some(current) if fits => Ok(ControlFlow::Continue(Some(view.with_value(tenant, &key, current)?))),
+                    Some(_) => Ok(ControlFlow::Break(())),
+                };
+                let ControlFlow::Continue(found) = blocking(&app.pools.points, tenant, Instant::now() + timeout, read).await? else {
+                    break;
+                };
+                change.value = found.filter(|record| record.omission().is_none()).map(|record| record.value);
                 // The event depends on the time of this read.
                 pending.is_shared = false;
             }
@@ -217,14 +220,5 @@ impl<F: EventFormat> PageBuilder<F> {
     /// Returns the memory for the page so far and for the changes that remain.
     pub(super) fn memory(&self) -> u64 {
         self.page.bytes + self.pending.iter().map(|pending| pending.change.bytes()).sum::<u64>()
-    }
-}
-
-fn value_len(value: &ValueLocation) -> u64 {
-    match value {
-        ValueLocation::Inline(value) => value.len() as u64,
-        ValueLocation::Separate { length: encoded_len, .. } => *encoded_len,
-        // Lists are never filled in.
-        ValueLocation::List(_) => 0,
     }
 }

@@ -28,7 +28,7 @@ use crate::{
     },
     limits::scheduler,
     protocol::{json, problem::Failure},
-    state::{Check, OpOutcome, OpResponse, Operation, Otherwise, Refusal, RequestId, Write, WritePart},
+    state::{Check, Exemption, OpOutcome, OpResponse, Operation, Otherwise, Refusal, RequestId, Write, WritePart},
 };
 
 /// Allowance for the keys, names and metadata in a body, in addition to twice the limit on values. Twice, because text is escaped and bytes
@@ -183,6 +183,7 @@ async fn execute(
         operations: then_ops,
         otherwise: has_else.then_some(Otherwise { operations: else_ops }),
         victims: Vec::new(),
+        exemption: Exemption::None,
         all_or_nothing: parsed.atomic,
     };
     // Restart the deadline: the time of the upload does not count against it.

@@ -33,7 +33,7 @@ use crate::{
         engine::{encoding::ProposeAttempt, state_machine::progress::ApplyProgress},
         error::ProposeError,
     },
-    state::{Command, Operation, View, accounts::AccountChange, transfers::TransferCommand},
+    state::{Command, View, accounts::AccountChange, transfers::TransferCommand},
 };
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -305,7 +305,7 @@ impl LeaderHealth {
 /// Whether a command adds data. Commands that free space or configure the shard must still work when the disks are full.
 fn grows(command: &Command, view: &View) -> bool {
     match command {
-        Command::Write(write) => write.all_operations().any(Operation::may_grow),
+        Command::Write(write) => write.may_grow(),
         Command::PutTenant { name, .. } | Command::PutTenantAccess { name, .. } => view.tenant(name).is_none(),
         // Sessions are bounded per user, and a user needs one to revoke a credential or to delete records.
         Command::Account(account) => matches!(account.change, AccountChange::CreateToken(_) | AccountChange::CreateUser(_)),
@@ -316,6 +316,7 @@ fn grows(command: &Command, view: &View) -> bool {
         | Command::Reap { .. }
         | Command::DeleteRange { .. }
         | Command::ReapRange { .. }
+        | Command::ReapPages { .. }
         | Command::ReapTombstones { .. }
         | Command::Converted(_)
         | Command::ReleaseTenant { .. }

@@ -1,5 +1,5 @@
-//! The leader's garbage collection. Sweeps expired records, tokens and sessions, reaps range deletes, old tombstones and deleted tenants,
-//! shrinks caches whose quota was lowered, and drops abandoned transfers.
+//! The leader's garbage collection. Sweeps expired records, tokens and sessions, reaps range deletes, unowned pages, old tombstones and
+//! deleted tenants, shrinks caches whose quota was lowered, and drops abandoned transfers.
 //!
 //! The work is proposed as ordinary commands: a bounded amount per log entry, one entry at a time, and idle for half of the time.
 
@@ -46,6 +46,8 @@ enum Task {
     Reap,
     /// The records hidden by this tenant's range deletes.
     ReapRange(TenantId),
+    /// This tenant's pages without an owner.
+    ReapPages(TenantId),
     /// This tenant's tombstones that are too old or too many.
     ReapTombstones(TenantId),
     /// This cache's records above a lowered quota.
@@ -71,6 +73,11 @@ impl Task {
                 let hidden = scan.await.ok()?.ok()??;
                 Some(Command::reap_range(tenant, hidden))
             }
+            Task::ReapPages(tenant) => {
+                let view = Arc::clone(view);
+                let sets = runtime::blocking(move || view.unowned_pages(tenant, limit)).await.ok()?.ok()?;
+                (!sets.is_empty()).then_some(Command::ReapPages { tenant, sets })
+            }
             Task::ReapTombstones(tenant) => {
                 let view = Arc::clone(view);
                 let scan = runtime::blocking(move || view.old_tombstones(tenant, limit));
@@ -95,6 +102,8 @@ struct Scheduler {
     shrunk_last: (Option<TenantId>, bool),
     /// Whether the most recent task other than a sweep of records was a sweep of accounts.
     accounts_last: bool,
+    /// The tenant whose pages were reaped last, and whether that was the most recent task other than a sweep of records.
+    pages_last: (Option<TenantId>, bool),
     /// The earliest time of the next sweep.
     sweep_at: Instant,
 }
@@ -107,6 +116,7 @@ impl Scheduler {
             tombstones_last: (None, false),
             shrunk_last: (None, false),
             accounts_last: false,
+            pages_last: (None, false),
             sweep_at: Instant::now(),
         }
     }
@@ -142,10 +152,19 @@ impl Scheduler {
         let caches = || view.shrink_due(last).map(Task::Shrink);
         let data = || if was_last { rows().or_else(caches) } else { caches().or_else(rows) };
         let accounts = || view.sweep_accounts_due(now_ms).map(Task::SweepAccounts);
-        if self.accounts_last {
-            data().or_else(accounts)
+        let others = || {
+            if self.accounts_last {
+                data().or_else(accounts)
+            } else {
+                accounts().or_else(data)
+            }
+        };
+        let (last, was_last) = self.pages_last;
+        let pages = || view.reap_pages_due(last).map(Task::ReapPages);
+        if was_last {
+            others().or_else(pages)
         } else {
-            accounts().or_else(data)
+            pages().or_else(others)
         }
     }
 
@@ -161,7 +180,12 @@ impl Scheduler {
     /// Records a completed task. `more` is true if it left work behind.
     fn done(&mut self, task: Task, more: bool) {
         self.swept_last = task == Task::Sweep;
+        if let Task::ReapPages(tenant) = task {
+            self.pages_last = (Some(tenant), true);
+            return;
+        }
         if task != Task::Sweep {
+            self.pages_last.1 = false;
             self.accounts_last = matches!(task, Task::SweepAccounts(_));
         }
         if !matches!(task, Task::Sweep | Task::SweepAccounts(_)) {
@@ -171,7 +195,7 @@ impl Scheduler {
             self.tombstones_last.1 = matches!(task, Task::ReapTombstones(_));
         }
         match task {
-            Task::SweepAccounts(_) | Task::DropIdleTransfers => {}
+            Task::SweepAccounts(_) | Task::DropIdleTransfers | Task::ReapPages(_) => {}
             Task::Sweep if more => {}
             Task::Sweep => self.sweep_at = Instant::now() + MIN_INTERVAL,
             Task::Reap => self.reaped_last = None,
@@ -222,6 +246,8 @@ pub(crate) async fn sweep(core: Arc<Core>, writes: Arc<WriteRouter>, evictor: Ar
         let due = expiries.sweep_due(&view, now_ms, interval).await;
         let task = scheduler.next(due.is_some_and(|due| due <= now_ms), scheduler.next_reap(&view, now_ms));
         let limit = match writes.contention() {
+            // One delete can leave millions of pages, so their tenant need not be active while they are reaped.
+            _ if matches!(task, Some(Task::ReapPages(_))) && writes.has_light_tenant() => SMALL_STEP,
             Contention::None | Contention::HeavyOnly => WorkLimit::STEP,
             Contention::WithLight => SMALL_STEP,
         };

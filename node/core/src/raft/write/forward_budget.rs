@@ -81,6 +81,7 @@ pub(super) fn payer(command: &Command) -> Option<TenantId> {
         Command::SweepTenant { tenant, .. } | Command::DeleteRange { tenant, .. } | Command::ReapRange { tenant, .. } => Some(*tenant),
         Command::Sweep { .. }
         | Command::Reap { .. }
+        | Command::ReapPages { .. }
         | Command::PutTenant { .. }
         | Command::PutTenantAccess { .. }
         | Command::ReleaseTenant { .. }

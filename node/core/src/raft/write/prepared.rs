@@ -97,7 +97,7 @@ fn kind(command: &Command) -> Kind {
     match command {
         Command::Write(write) if write.all_operations().any(Operation::needs_own_entry) => Kind::Exclusive,
         Command::Write(write) => Kind::Bounded {
-            records: (write.checks.len() + write.all_operations().count() + write.victims.len()).max(1),
+            records: (write.checks.len() + write.all_operations().map(Operation::rows).sum::<usize>() + write.victims.len()).max(1),
         },
         Command::DeleteRange { .. } => Kind::Exclusive,
         Command::Transfer(command) if command.is_load() => Kind::Exclusive,

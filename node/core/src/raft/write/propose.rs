@@ -55,6 +55,11 @@ impl WriteRouter {
         self.writers.contention(&self.core.scheduler)
     }
 
+    /// Whether a tenant is active that is not a heavy writer.
+    pub(crate) fn has_light_tenant(&self) -> bool {
+        matches!(self.writers.active_tenants(&self.core.scheduler), Contention::WithLight)
+    }
+
     #[cfg(test)]
     pub(crate) fn forwarded_bytes(&self) -> u64 {
         self.budget.used_bytes()

@@ -70,11 +70,16 @@ impl Writers {
         }
     }
 
-    /// Also forgets the writers without debt, which bounds the table by the writers of the last second.
     pub(super) fn contention(&self, scheduler: &Scheduler) -> Contention {
         if !scheduler.is_contended() {
             return Contention::None;
         }
+        self.active_tenants(scheduler)
+    }
+
+    /// Classifies the active tenants, even if there is only one. Also forgets the writers without debt, which bounds the table by the
+    /// writers of the last second.
+    pub(super) fn active_tenants(&self, scheduler: &Scheduler) -> Contention {
         let (mut writers, now) = (self.0.lock(), Instant::now());
         writers.retain(|_, covered_at| *covered_at > now);
         let heavy = writers.values().filter(|covered_at| **covered_at > now + LIGHT_BURST).count();

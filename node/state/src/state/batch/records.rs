@@ -12,6 +12,7 @@ use crate::{
         rows::{
             keys,
             meta::encode_number,
+            pages::parse_page_key,
             ranges::RangeDelete,
             record::{Header, Record, StoredHeader},
         },
@@ -73,6 +74,10 @@ impl Batch {
 
     /// Writes a record of a staged transfer, without a change event. The key must have no record, and the new one must not be expired.
     pub(crate) fn load_record(&mut self, tenant: TenantId, key: &str, new: &Header, separate: Bytes) {
+        if let Some((id, _)) = parse_page_key(key) {
+            self.page_loaded(tenant, id);
+            return self.store_page(tenant, key, None, new, separate);
+        }
         if new.is_separate() {
             self.touch(0, separate.len() as u64);
             self.rows.put(Keyspace::Values, keys::record(tenant, key), separate);
@@ -83,7 +88,10 @@ impl Batch {
     /// Removes the record or the tombstone of a staged transfer, without a change event.
     pub(crate) fn unload(&mut self, tenant: TenantId, key: &str) -> Result<(), StoreError> {
         if let Some(old) = self.raw_record(tenant, key)? {
-            self.remove(tenant, key, &old, None);
+            match parse_page_key(key) {
+                Some(_) => self.remove_rows(tenant, key, &old),
+                None => self.remove(tenant, key, &old, None),
+            }
         } else if let Some(old) = self.tombstone(tenant, key)? {
             self.remove_tombstone(tenant, key, &old);
         }
@@ -113,15 +121,21 @@ impl Batch {
                 .put(Keyspace::Ttl, keys::ttl(expires, tenant, key), encode_number(new.revision));
             self.tables.next_expiry_ms = self.tables.next_expiry_ms.min(expires);
         }
+        self.change_usage(tenant, |usage| {
+            usage.bytes = usage.bytes.saturating_add(new.charge(key));
+            usage.rows += 1;
+        });
+        self.replace_owner(tenant, old.map(|old| &**old), Some(new));
+        self.store_row(tenant, key, old, new)
+    }
+
+    /// Writes a header and updates the digest. Returns the encoded header.
+    pub(super) fn store_row(&mut self, tenant: TenantId, key: &str, old: Option<&StoredHeader>, new: &Header) -> Bytes {
         let (row, header) = (keys::record(tenant, key), new.encode());
         self.touch(0, header.len() as u64);
         let old_row = old.map(|old| &old.row);
         self.tables.digest.replace(Keyspace::Records, &row, old_row, Some(&header));
         self.rows.put(Keyspace::Records, row, header.clone());
-        self.change_usage(tenant, |usage| {
-            usage.bytes = usage.bytes.saturating_add(new.charge(key));
-            usage.rows += 1;
-        });
         header
     }
 
@@ -164,19 +178,25 @@ impl Batch {
     /// Removes a record and, if `timestamp_ms` is set, leaves a tombstone.
     pub(super) fn remove(&mut self, tenant: TenantId, key: &str, old: &StoredHeader, timestamp_ms: Option<u64>) {
         self.unaccount(tenant, key, old);
-        let row = keys::record(tenant, key);
-        self.tables.digest.replace(Keyspace::Records, &row, Some(&old.row), None);
-        self.remove_value(tenant, key, Some(old));
-        self.remove_elements(tenant, Some(old));
-        self.rows.delete(Keyspace::Records, row);
+        self.replace_owner(tenant, Some(old), None);
+        self.remove_rows(tenant, key, old);
         if let Some(timestamp_ms) = timestamp_ms {
             // A key with a record has no tombstone to replace.
             self.put_tombstone(tenant, key, None, timestamp_ms);
         }
     }
 
+    /// Deletes a header and its value, and updates the digest.
+    pub(super) fn remove_rows(&mut self, tenant: TenantId, key: &str, old: &StoredHeader) {
+        let row = keys::record(tenant, key);
+        self.tables.digest.replace(Keyspace::Records, &row, Some(&old.row), None);
+        self.remove_value(tenant, key, Some(old));
+        self.remove_elements(tenant, Some(old));
+        self.rows.delete(Keyspace::Records, row);
+    }
+
     /// Deletes the separately stored value, if the header has one. Needs no read.
-    fn remove_value(&mut self, tenant: TenantId, key: &str, old: Option<&StoredHeader>) {
+    pub(super) fn remove_value(&mut self, tenant: TenantId, key: &str, old: Option<&StoredHeader>) {
         if old.is_some_and(|old| old.is_separate()) {
             self.rows.delete(Keyspace::Values, keys::record(tenant, key));
         }
@@ -188,7 +208,7 @@ impl Batch {
     }
 
     /// Builds an event without record data at the latest allocated revision.
-    fn new_change(&self, tenant: TenantId, key: &str, kind: ChangeKind) -> Change {
+    pub(super) fn new_change(&self, tenant: TenantId, key: &str, kind: ChangeKind) -> Change {
         Change {
             tenant,
             key: key.into(),
@@ -223,7 +243,7 @@ impl Batch {
 
     /// Removes records of a deleted tenant, starting at `from`. Reads their headers one at a time, and none beyond `limit`.
     pub(crate) fn reap_records(&mut self, tenant: TenantId, from: Vec<u8>, limit: WorkLimit) -> Result<ReapedRecords, StoreError> {
-        let (mut removed, mut lists) = (Vec::new(), Vec::new());
+        let (mut removed, mut collections) = (Vec::new(), Vec::new());
         let mut bytes = 0;
         let mut rows = self.rows.range(Keyspace::Records, keys::records_of(tenant, from));
         let next = loop {
@@ -239,13 +259,14 @@ impl Batch {
             self.tables.digest.remove(Keyspace::Records, &row, &stored.row);
             let ttl = stored.expires_at_ms.map(|expires| keys::ttl(expires, tenant, key));
             removed.push((row.to_vec(), ttl, stored.is_separate()));
-            lists.extend(stored.long_list().is_some().then_some(stored));
+            collections.extend((stored.long_list().is_some() || stored.paged().is_some()).then_some(stored));
         };
         drop(rows);
         let rows = u32::try_from(removed.len()).unwrap_or(u32::MAX);
         self.touch(removed.len(), bytes);
-        for list in lists {
-            self.remove_elements(tenant, Some(&list));
+        for collection in collections {
+            self.remove_elements(tenant, Some(&collection));
+            self.replace_owner(tenant, Some(&collection), None);
         }
         for (row, ttl, separate) in removed {
             if separate {

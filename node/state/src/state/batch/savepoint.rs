@@ -14,6 +14,7 @@ pub(crate) struct Savepoint {
     rows: usize,
     undo: usize,
     changes: usize,
+    owner_changes: usize,
     /// Number of eviction candidates consumed.
     victims: usize,
     open: usize,
@@ -30,6 +31,7 @@ impl Batch {
             rows: self.rows.savepoint(),
             undo: self.savepoints.undo.len(),
             changes: self.changes.len(),
+            owner_changes: self.owner_changes.len(),
             victims: self.victims.next,
             open,
             tables: self.tables.without_usage(),
@@ -41,6 +43,7 @@ impl Batch {
         self.rows.roll_back(savepoint.rows);
         self.changes.truncate(savepoint.changes);
         self.victims.next = savepoint.victims;
+        self.owner_changes.truncate(savepoint.owner_changes);
         while self.savepoints.undo.len() > savepoint.undo {
             match self.savepoints.undo.pop() {
                 Some(UndoEntry::Usage(tenant, old)) => self.tables.usage.change(tenant, |usage| *usage = old),

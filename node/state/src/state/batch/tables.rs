@@ -68,6 +68,7 @@ impl Batch {
             *usage = Usage {
                 tombstones: usage.tombstones,
                 tombstones_from_ms: usage.tombstones_from_ms,
+                unowned: usage.unowned,
                 ..Usage::default()
             };
         });

@@ -16,6 +16,8 @@ const MAX_POPPED_BYTES: u64 = 16 << 20;
 impl Batch {
     /// Limit on eviction attempts per write. Repeated attempts on the same record all count.
     pub(crate) const MAX_VICTIMS: usize = 10_000;
+    /// Limit on the pages of existing collections per write. Each costs a row read.
+    pub(crate) const MAX_PAGES: usize = 10_000;
 
     /// Resets the cost counters.
     pub(crate) fn begin_write(&mut self) {
@@ -24,6 +26,11 @@ impl Batch {
 
     pub(super) fn charge_written(&mut self, bytes: u64) {
         self.cost.written_bytes += bytes;
+    }
+
+    pub(crate) fn charge_read(&mut self, bytes: u64) {
+        self.touch(0, bytes);
+        self.cost.read_bytes += bytes;
     }
 
     /// Checks that the write is within its limits. Call before each operation.
@@ -45,6 +52,15 @@ impl Batch {
             return Err(Refusal::WriteTooCostly { limit });
         }
         self.cost.victims += 1;
+        Ok(())
+    }
+
+    pub(crate) fn charge_pages(&mut self, pages: usize) -> Result<(), Refusal> {
+        self.cost.pages += pages;
+        if self.cost.pages > Batch::MAX_PAGES {
+            let limit = Batch::MAX_PAGES as u64;
+            return Err(Refusal::TooManyPages { limit });
+        }
         Ok(())
     }
 

@@ -23,6 +23,7 @@ use crate::{
         level::Level,
         maintenance::{self, WorkLimit},
         operation::Operation,
+        rows::pages::UnownedPages,
         tenants::{self, TenantId},
         transfers::{self, TransferCommand},
         view::{expired::OldTombstones, ranges::HiddenKeys},
@@ -125,6 +126,8 @@ pub enum Command {
     SweepAccounts { tenant: TenantId },
     /// A step of a restore or a move.
     Transfer(TransferCommand),
+    /// Removes pages of collections that have no owner. The leader selects them, so that apply does not have to scan.
+    ReapPages { tenant: TenantId, sets: Vec<UnownedPages> },
 }
 
 impl Command {
@@ -132,6 +135,8 @@ impl Command {
     pub fn level(&self) -> Level {
         match self {
             Command::Write(write) => write.level(),
+            Command::ReapPages { .. } => Level::PAGES,
+            Command::Transfer(command) if command.has_pages() => Level::PAGES,
             Command::Transfer(command) if command.has_passwords() => Level::PASSWORDS,
             Command::PutTenantAccess { access, .. } if access.has_passwords() => Level::PASSWORDS,
             Command::Transfer(TransferCommand::Commit(commit)) if commit.has_several_claims() => Level::CLAIMS,
@@ -176,6 +181,7 @@ choice!("command", Command {
     16 = Account(command),
     17 = SweepAccounts { 1 = tenant },
     18 = Transfer(command),
+    19 = ReapPages { 1 = tenant, 2 = sets },
 });
 
 impl Command {
@@ -263,6 +269,7 @@ impl Command {
                 until_ms,
                 next_ms,
             } => maintenance::reap::reap_tombstones(batch, tenant, keys, until_ms, next_ms)?,
+            Command::ReapPages { tenant, sets } => maintenance::pages::reap(batch, tenant, sets)?,
             Command::Account(command) => accounts::commands::apply(batch, *command)?,
             Command::SweepAccounts { tenant } => accounts::commands::sweep(batch, tenant)?,
             Command::Transfer(command) => transfers::commands::apply(batch, command)?,
@@ -288,9 +295,11 @@ impl Command {
 
 /// Applies the command at `now_ms`. A refused command changes nothing.
 pub(crate) fn apply(command: Command, batch: &mut Batch, now_ms: u64) -> Result<Response, StoreError> {
-    match command.run(batch, now_ms) {
-        Ok(response) => Ok(response),
-        Err(ApplyError::Refused(refusal)) => Ok(Response::Refused(refusal)),
-        Err(ApplyError::Store(error)) => Err(error),
-    }
+    let response = match command.run(batch, now_ms) {
+        Ok(response) => response,
+        Err(ApplyError::Refused(refusal)) => Response::Refused(refusal),
+        Err(ApplyError::Store(error)) => return Err(error),
+    };
+    batch.settle_owners()?;
+    Ok(response)
 }

@@ -139,6 +139,12 @@ pub enum Refusal {
     Transfer(TransferRefusal),
     /// A move has frozen the tenant, taken it to another shard, or reserved its name.
     TenantMoving,
+    /// A page of the collection is missing or malformed.
+    DamagedCollection,
+    /// The write changes too many pages of existing collections.
+    TooManyPages {
+        limit: u64,
+    },
 }
 
 impl Refusal {
@@ -190,6 +196,8 @@ choice!("refusal", Refusal {
     31 = TenantRestored,
     32 = Transfer(refusal),
     33 = TenantMoving,
+    34 = DamagedCollection,
+    35 = TooManyPages { 1 = limit },
 });
 
 /// An error that aborts a command.

@@ -144,9 +144,7 @@ fn with_record(batch: &mut Batch, tenant: &Tenant, key: &str, response: Response
     if !matches!(response.single_result(), Some(OpResponse::Put(_))) {
         return Ok(response);
     }
-    let inline = batch
-        .record(tenant.id, key)?
-        .filter(|record| !record.is_separate() && record.long_list().is_none());
+    let inline = batch.record(tenant.id, key)?.filter(|record| record.is_self_contained());
     Ok(inline.map_or(response, |record| Response::Written {
         results: vec![Ok(OpResponse::PutRecord(Box::new(Header::clone(&record))))],
     }))

@@ -7,6 +7,7 @@ use std::{collections::HashSet, sync::Arc};
 use kvfleet_api::tenant::TenantLimits;
 
 use super::{
+    exemption::Exemption,
     refusal::{ApplyError, Refusal},
     request_id::RequestId,
     response::{Response, WritePart},
@@ -36,6 +37,7 @@ pub struct Write {
     /// Eviction candidates, coldest first, for a tenant with eviction enabled. Only as many as needed are evicted. A write with only
     /// victims shrinks the tenant towards a lowered quota.
     pub victims: Vec<String>,
+    pub exemption: Exemption,
 }
 
 /// The else branch of a transaction.
@@ -55,6 +57,7 @@ message!(Write {
     5 = all_or_nothing,
     6 = otherwise,
     7 = victims,
+    8 = exemption,
 });
 
 /// A precondition on a record, which the write need not modify.
@@ -69,6 +72,8 @@ message!(Check { 1 = key, 2 = condition });
 impl Write {
     /// Maximum checks plus operations per write. Every member and all later writes wait while it is applied.
     pub const MAX_PARTS: usize = 10_000;
+    /// Maximum pages of existing collections per write. Only the size of a command limits the pages of new ones.
+    pub const MAX_PAGES: usize = Batch::MAX_PAGES;
 
     /// Maximum eviction candidates per write.
     pub const MAX_VICTIMS: usize = Batch::MAX_VICTIMS;
@@ -85,6 +90,7 @@ impl Write {
             all_or_nothing: false,
             otherwise: None,
             victims: Vec::new(),
+            exemption: Exemption::None,
         }
     }
 
@@ -128,10 +134,17 @@ impl Write {
         numbered.find_map(|(index, refusal)| Some((WritePart::Operation(to_u32(index)), refusal?)))
     }
 
+    /// Whether the write may add data. Such writes are refused while the disks are full.
+    pub fn may_grow(&self) -> bool {
+        self.exemption != Exemption::Shrinks && self.all_operations().any(Operation::may_grow)
+    }
+
     /// Returns the required feature level.
     pub fn level(&self) -> Level {
         let required = self.operations.iter().map(Operation::level).max().unwrap_or(Level::FIRST);
-        if self.request.is_some() || self.otherwise.is_some() || !self.victims.is_empty() {
+        if self.exemption != Exemption::None {
+            required.max(Level::PAGES)
+        } else if self.request.is_some() || self.otherwise.is_some() || !self.victims.is_empty() {
             required.max(Level::FULL_API)
         } else {
             required
@@ -143,6 +156,7 @@ impl Write {
         checks::writable(tenant)?;
         let tenant = Arc::clone(tenant);
         batch.begin_write();
+        batch.exemption = self.exemption;
         let Some(request) = self.request.take() else {
             return self.run(batch, now_ms, &tenant);
         };

@@ -12,6 +12,7 @@ use crate::state::entries::refusal::{ApplyError, Refusal};
 use crate::state::level::Level;
 use crate::state::rows::{
     list::{List, ListEdit, ListEnd},
+    pages::{PageWrite, Paged},
     record::{Header, Kind, Record, StoredHeader, ValueLocation, charge},
     tombstone::Tombstone,
 };
@@ -47,6 +48,23 @@ pub(super) struct Attrs {
     pub(super) kind: Kind,
     pub(super) content_type: Option<String>,
     pub(super) metadata: Vec<(String, String)>,
+}
+
+impl Attrs {
+    pub(super) fn of(header: &Header) -> Self {
+        Attrs {
+            kind: header.kind,
+            content_type: header.content_type.clone(),
+            metadata: header.metadata.clone(),
+        }
+    }
+}
+
+/// A change to a paged collection. `PutPaged` describes the fields.
+pub(super) struct PagedEdit {
+    pub(super) paged: Paged,
+    pub(super) pages: Vec<PageWrite>,
+    pub(super) growth: u64,
 }
 
 /// The content of a record to write.
@@ -190,6 +208,35 @@ impl<'t> KeySlot<'t> {
         batch.put_record(self.tenant.id, &self.key, self.stored.as_ref(), &Record { header, value });
     }
 
+    /// Writes the header of a paged collection, and then its changed pages.
+    pub(super) fn write_paged(
+        &self,
+        batch: &mut Batch,
+        edit: PagedEdit,
+        attrs: Attrs,
+        expires_at_ms: Option<u64>,
+    ) -> Result<Header, ApplyError> {
+        let PagedEdit { mut paged, pages, growth } = edit;
+        // Without growth, only the key quota applies.
+        let charge = if growth == 0 {
+            0
+        } else {
+            charge(&self.key, paged.bytes, &attrs.metadata)
+        };
+        self.check_quota(batch, charge)?;
+        if paged.id == 0 {
+            paged.id = batch.tables.revision + 1;
+        }
+        let record = self
+            .header(batch, expires_at_ms, ValueLocation::Paged(paged), attrs)
+            .into_record(None);
+        batch.put_record(self.tenant.id, &self.key, self.stored.as_ref(), &record);
+        for page in pages {
+            batch.write_page(self.tenant.id, paged.id, page)?;
+        }
+        Ok(record.header)
+    }
+
     /// Replaces the metadata and expiry of an existing record without reading or rewriting its value.
     pub(super) fn update_header(
         self,
@@ -229,6 +276,11 @@ impl<'t> KeySlot<'t> {
             let Err(refusal) = checks::quota(limits, batch.tables.quota_usage(self.tenant.id), replaced, charge) else {
                 return Ok(());
             };
+            if let Some(raised) = batch.exemption.raise(limits)
+                && checks::quota(&raised, batch.tables.quota_usage(self.tenant.id), replaced, charge).is_ok()
+            {
+                return Ok(());
+            }
             let refusal = first_refusal.get_or_insert(refusal);
             // Evicting cannot help a record that exceeds the whole quota.
             if !checks::may_ever_fit(limits, charge) || !batch.evict_next(self.tenant.id, self.time.now_ms)? {
@@ -264,7 +316,7 @@ impl<'t> KeySlot<'t> {
         }
     }
 
-    fn put_result(&self, header: &Header) -> PutResult {
+    pub(super) fn put_result(&self, header: &Header) -> PutResult {
         PutResult {
             revision: header.revision,
             created: self.live().is_none(),

@@ -30,6 +30,7 @@ impl ListResult {
     pub(super) fn new(mut header: Header, popped: Bytes, changed: bool) -> Self {
         let count = match std::mem::replace(&mut header.value, ValueLocation::Inline(Bytes::new())) {
             ValueLocation::List(list) => list.count,
+            ValueLocation::Paged(paged) => paged.count,
             _ => 0,
         };
         ListResult {

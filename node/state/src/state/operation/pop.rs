@@ -7,13 +7,14 @@ use super::{
     key_slot::{Attrs, KeySlot},
     list_result::ListResult,
     op_time::OpTime,
+    paged_list,
 };
 use crate::state::batch::Batch;
 use crate::state::codec::numbered::message;
 use crate::state::entries::refusal::{ApplyError, Refusal};
 use crate::state::rows::{
     list::ListEnd,
-    record::{Header, ValueLocation},
+    record::{Header, Kind, ValueLocation},
 };
 use crate::state::tenants::Tenant;
 
@@ -47,6 +48,16 @@ impl Pop {
         let Some(live) = slot.live() else {
             return Err(Refusal::KeyNotFound.into());
         };
+        let count = self.count.min(Pop::MAX_COUNT);
+        if let (Kind::List, Some(paged)) = (live.kind, live.paged()) {
+            if paged.count == 0 && self.ttl == Ttl::Default {
+                return Ok(ListResult::new(Header::clone(live), Bytes::new(), false));
+            }
+            let expires_at_ms = slot.expiry(self.ttl)?;
+            let (edit, popped) = paged_list::pop(batch, tenant, paged, self.end, count)?;
+            let header = slot.write_paged(batch, edit, Attrs::of(live), expires_at_ms)?;
+            return Ok(ListResult::new(header, popped, true));
+        }
         let ValueLocation::List(list) = &live.value else {
             return Err(Refusal::KindMismatch { found: live.kind }.into());
         };
@@ -54,13 +65,8 @@ impl Pop {
             return Ok(ListResult::new(Header::clone(live), Bytes::new(), false));
         }
         let old = list.clone();
-        let attrs = Attrs {
-            kind: live.kind,
-            content_type: live.content_type.clone(),
-            metadata: live.metadata.clone(),
-        };
+        let attrs = Attrs::of(live);
         let expires_at_ms = slot.expiry(self.ttl)?;
-        let count = self.count.min(Pop::MAX_COUNT);
         let budget = batch.charge_pop(count)?;
         let (edited, popped) = batch.edit_list(tenant.id, old, |edit| {
             let mut popped = Vec::new();

@@ -7,6 +7,7 @@ use super::{
     key_slot::{Attrs, KeySlot},
     list_result::ListResult,
     op_time::OpTime,
+    paged_list,
 };
 use crate::state::batch::Batch;
 use crate::state::codec::numbered::message;
@@ -43,6 +44,17 @@ impl Push {
         checks::sizes(limits, &self.key, &[])?;
         let slot = KeySlot::load(batch, time, tenant, self.key)?;
         slot.check(self.condition)?;
+        if let Some(live) = slot.live()
+            && let (Kind::List, Some(paged)) = (live.kind, live.paged())
+        {
+            if self.ttl == Ttl::Default && list::charge(&self.values) == Some(0) {
+                return Ok(ListResult::new(Header::clone(live), Bytes::new(), false));
+            }
+            let expires_at_ms = slot.expiry(self.ttl)?;
+            let edit = paged_list::push(batch, tenant, paged, self.end, &self.values)?;
+            let header = slot.write_paged(batch, edit, Attrs::of(live), expires_at_ms)?;
+            return Ok(ListResult::new(header, Bytes::new(), true));
+        }
         let (list, content_type, metadata) = match slot.live() {
             None => (List::default(), None, Vec::new()),
             Some(live) => match &live.value {

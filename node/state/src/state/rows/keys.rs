@@ -28,6 +28,8 @@
 //! values    tenant:u32 key:UTF-8                       raw: a value above 1 KiB
 //! elements  'd' clock:u64 tenant:u32 list:u64          list deleted at this time: its first row index and exclusive end
 //!           'e' tenant:u32 list:u64 index:u64          raw: list elements as comma-separated JSON strings
+//!           'o' tenant:u32 id:u64                      number of headers that own this paged collection
+//!           'u' tenant:u32 id:u64                      paged collection without an owner: the page at which reaping resumes
 //! requests  'e' expires_ms:u64 tenant:u32 request:u128 empty: expiry index of idempotency records
 //!           'r' tenant:u32 request:u128                idempotency record: expiry, request hash and response
 //! tombstones
@@ -283,6 +285,36 @@ pub fn parse_deleted_list(key: &[u8]) -> Result<(u64, TenantId, u64), StoreError
         let (tenant, list) = rest.split_first_chunk::<4>()?;
         let list = u64::from_be_bytes(list.try_into().ok()?);
         Some((u64::from_be_bytes(*clock), TenantId(u32::from_be_bytes(*tenant)), list))
+    };
+    or_damaged(Keyspace::Elements, parsed())
+}
+
+const OWNERS: u8 = b'o';
+const UNOWNED: u8 = b'u';
+
+/// `elements`: the number of owners of a paged collection.
+pub fn owners(tenant: TenantId, id: u64) -> Vec<u8> {
+    [tagged(OWNERS, tenant).as_slice(), &id.to_be_bytes()].concat()
+}
+
+/// `elements`: a paged collection that awaits reaping.
+pub fn unowned(tenant: TenantId, id: u64) -> Vec<u8> {
+    [tagged(UNOWNED, tenant).as_slice(), &id.to_be_bytes()].concat()
+}
+
+/// `elements`: the unowned collections of all tenants.
+pub fn all_unowned() -> KeyRange {
+    KeyRange {
+        start: Bound::Included(vec![UNOWNED]),
+        end: Bound::Excluded(vec![UNOWNED + 1]),
+    }
+}
+
+/// Parses a key built by [`unowned`].
+pub fn parse_unowned(key: &[u8]) -> Result<(TenantId, u64), StoreError> {
+    let parsed = || {
+        let (tenant, id) = key.strip_prefix(&[UNOWNED])?.split_last_chunk::<8>()?;
+        Some((tenant_id(tenant)?, u64::from_be_bytes(*id)))
     };
     or_damaged(Keyspace::Elements, parsed())
 }

@@ -8,7 +8,10 @@ use std::ops::Deref;
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::list::List;
+use super::{
+    list::List,
+    pages::{MAX_JOINED_BYTES, Paged},
+};
 use crate::{
     state::codec::{
         DecodeError, fields,
@@ -31,6 +34,27 @@ pub struct Record {
     pub header: Header,
     /// The value as it was sent.
     pub value: Bytes,
+}
+
+/// The reason why a read has returned a paged collection without its value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Omission {
+    /// It exceeds [`MAX_JOINED_BYTES`].
+    TooLarge,
+    /// A page is missing or malformed.
+    Damaged,
+}
+
+impl Record {
+    /// Returns why the value is missing, for a record that was read with its value.
+    pub fn omission(&self) -> Option<Omission> {
+        let paged = self.paged().filter(|_| self.value.is_empty())?;
+        Some(if paged.bytes > MAX_JOINED_BYTES {
+            Omission::TooLarge
+        } else {
+            Omission::Damaged
+        })
+    }
 }
 
 impl Deref for Record {
@@ -88,9 +112,11 @@ pub enum ValueLocation {
     },
     /// A list: the last chunk is in the header's row, and earlier chunks are in keyspace `elements`.
     List(List),
+    /// A collection whose elements are in pages.
+    Paged(Paged),
 }
 
-choice!("value location", ValueLocation { 1 = Inline(bytes), 2 = Separate { 1 = length, 2 = hash }, 3 = List(list) });
+choice!("value location", ValueLocation { 1 = Inline(bytes), 2 = Separate { 1 = length, 2 = hash }, 3 = List(list), 4 = Paged(paged) });
 
 impl ValueLocation {
     /// Chooses the location by the size of the value.
@@ -116,7 +142,39 @@ impl Header {
             ValueLocation::Inline(value) => value.len() as u64,
             ValueLocation::Separate { length, .. } => *length,
             ValueLocation::List(list) => list.json_len(),
+            ValueLocation::Paged(paged) => paged.bytes,
         }
+    }
+
+    /// Returns the length of the value that a read returns: 0 for a collection that is too large to be joined.
+    pub fn read_length(&self) -> u64 {
+        match self.paged() {
+            Some(paged) if paged.bytes > MAX_JOINED_BYTES => 0,
+            _ => self.value_length(),
+        }
+    }
+
+    pub fn paged(&self) -> Option<&Paged> {
+        match &self.value {
+            ValueLocation::Paged(paged) => Some(paged),
+            _ => None,
+        }
+    }
+
+    /// Whether this record still has the value that it had with the `earlier` header.
+    pub fn has_value_of(&self, earlier: &Header) -> bool {
+        // The header of a paged collection has no hash of its elements.
+        self.value == earlier.value && (self.paged().is_none() || self.revision == earlier.revision)
+    }
+
+    /// Whether the header's row has the whole value.
+    pub fn is_self_contained(&self) -> bool {
+        !self.is_separate() && self.long_list().is_none() && self.paged().is_none()
+    }
+
+    /// Like [`Header::charge`], but without the pages, which are records of their own.
+    pub fn own_bytes(&self, key: &str) -> u64 {
+        self.paged().map_or_else(|| self.charge(key), |_| charge(key, 0, &self.metadata))
     }
 
     /// Whether the value has its own row.
@@ -138,8 +196,8 @@ impl Header {
         let (found, length, hash) = match (found, &self.value) {
             (None, ValueLocation::Inline(_)) => return None,
             (None, ValueLocation::Separate { .. }) => return Some("the value of a record is missing".to_owned()),
-            (None, ValueLocation::List(_)) => return None,
-            (Some(_), ValueLocation::Inline(_) | ValueLocation::List(_)) => {
+            (None, ValueLocation::List(_) | ValueLocation::Paged(_)) => return None,
+            (Some(_), ValueLocation::Inline(_) | ValueLocation::List(_) | ValueLocation::Paged(_)) => {
                 return Some("a record with an inline value also has a value row".to_owned());
             }
             (Some(found), ValueLocation::Separate { length, hash }) => (found, *length, *hash),
@@ -167,7 +225,7 @@ impl Header {
     pub(crate) fn into_record(self, separate: Option<Bytes>) -> Record {
         let value = match &self.value {
             ValueLocation::Inline(value) => value.clone(),
-            ValueLocation::Separate { .. } => separate.unwrap_or_default(),
+            ValueLocation::Separate { .. } | ValueLocation::Paged(_) => separate.unwrap_or_default(),
             ValueLocation::List(list) => separate.unwrap_or_else(|| list.inline_json()),
         };
         Record { header: self, value }

@@ -29,6 +29,10 @@ pub(crate) struct Usage {
     pub(crate) tombstones: u64,
     /// A lower bound on the creation time of the tenant's tombstones, in Unix milliseconds.
     pub(crate) tombstones_from_ms: u64,
+    /// Number of paged collections without an owner. Derived from keyspace `elements`, so it is not stored.
+    pub(crate) unowned: u64,
+    /// The id at which the leader starts to search for them. Only a hint, which may differ between members.
+    pub(crate) unowned_from: u64,
 }
 
 impl Usage {
@@ -53,10 +57,10 @@ impl Usage {
         Ok(Usage {
             bytes,
             rows,
-            expired: 0,
             request_bytes,
             tombstones,
             tombstones_from_ms,
+            ..Usage::default()
         })
     }
 }
@@ -109,11 +113,16 @@ impl UsageTable {
             .unwrap_or_default()
     }
 
+    /// Iterates in id order over all storage ids, including those of deleted tenants and staged transfers.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (TenantId, Usage)> {
+        let all = self.chunks.iter().flat_map(|chunk| chunk.iter()).copied();
+        (0..).map(TenantId).zip(all)
+    }
+
     /// Iterates in id order over the tenants after `last` that have tombstones, including deleted tenants.
     pub(crate) fn with_tombstones(&self, last: Option<TenantId>) -> impl Iterator<Item = (TenantId, Usage)> {
-        let all = self.chunks.iter().flat_map(|chunk| chunk.iter()).copied();
-        let with_ids = (0..).map(TenantId).zip(all);
-        with_ids.filter(move |(tenant, usage)| usage.tombstones > 0 && Some(*tenant) > last)
+        self.iter()
+            .filter(move |(tenant, usage)| usage.tombstones > 0 && Some(*tenant) > last)
     }
 
     pub(crate) fn change(&mut self, tenant: TenantId, change: impl FnOnce(&mut Usage)) {

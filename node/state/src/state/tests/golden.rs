@@ -89,6 +89,7 @@ fn commands() -> Vec<(&'static str, Command)> {
         all_or_nothing: true,
         otherwise: None,
         victims: Vec::new(),
+        exemption: crate::state::Exemption::None,
     };
     let limit = WorkLimit {
         rows: 1_000,

@@ -324,6 +324,7 @@ fn command(rng: &mut Rng, revision: u64, view: &View) -> Command {
             all_or_nothing: rng.u64(..2) == 0,
             otherwise: None,
             victims: Vec::new(),
+            exemption: Exemption::None,
         }),
         _ => Command::single(tenant, operation(rng, revision)),
     }

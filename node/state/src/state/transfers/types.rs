@@ -12,7 +12,7 @@ pub use super::name::TransferName;
 use crate::state::access::TenantAccess;
 use crate::state::accounts::User;
 use crate::state::codec::numbered::{choice, message};
-use crate::state::rows::record::Header;
+use crate::state::rows::{pages::is_internal_key, record::Header};
 use crate::state::tenants::TenantId;
 
 /// The highest revision that a transfer accepts from its source. After the commit, 2^32 revisions remain below 2^53, above which JSON
@@ -83,6 +83,15 @@ impl TransferCommand {
             Self::LoadRows { rows, .. } => rows.seal.as_ref().is_some_and(|seal| seal.tenant.access.has_passwords()),
             _ => false,
         }
+    }
+
+    /// Whether it loads a part of a paged collection.
+    pub fn has_pages(&self) -> bool {
+        let (Self::Load { entries, .. } | Self::Replace { entries, .. }) = self else {
+            return false;
+        };
+        let is_owner = |row: &LoadedRow| matches!(row, LoadedRow::Record { header, .. } if header.paged().is_some());
+        entries.iter().any(|entry| is_internal_key(&entry.key) || is_owner(&entry.row))
     }
 
     pub fn is_load(&self) -> bool {
@@ -173,7 +182,7 @@ impl LoadEntry {
         /// The cost of pushing a list element, in addition to its text.
         const ELEMENT_BYTES: u64 = 64;
         match &self.row {
-            LoadedRow::Record { header, .. } => header.charge(&self.key),
+            LoadedRow::Record { header, .. } => header.own_bytes(&self.key),
             LoadedRow::List { header, elements } => {
                 header.charge(&self.key) + elements.iter().map(|element| element.len() as u64 + ELEMENT_BYTES).sum::<u64>()
             }

@@ -108,7 +108,7 @@ impl View {
 
     pub fn key_state(&self, tenant: TenantId, key: &str) -> Result<KeyState, StoreError> {
         if let Some(header) = self.raw_header(tenant, key)? {
-            return Ok(KeyState::Record(Box::new(self.load_record(&keys::record(tenant, key), header)?)));
+            return Ok(KeyState::Record(Box::new(self.stored_record(&keys::record(tenant, key), header)?)));
         }
         if self.tombstone_bytes(tenant) == 0 {
             return Ok(KeyState::Absent);
@@ -117,9 +117,11 @@ impl View {
         row.map_or(Ok(KeyState::Absent), |row| decode_tombstone(&row))
     }
 
-    /// Returns the bytes of a key, its value and its metadata, without reading a separate value.
+    /// Returns the bytes of a key, its value and its metadata, without reading a separate value. Pages count under their own keys.
     pub fn key_bytes(&self, tenant: TenantId, key: &str) -> Result<u64, StoreError> {
-        Ok(self.raw_header(tenant, key)?.map_or(key.len() as u64, |header| header.charge(key)))
+        Ok(self
+            .raw_header(tenant, key)?
+            .map_or(key.len() as u64, |header| header.own_bytes(key)))
     }
 
     /// Passes a tenant's records and tombstones after the key `after` to `visit`, in key order, until it returns `false`. Returns the last
@@ -151,7 +153,7 @@ impl View {
                 return Ok(None);
             };
             let (key, state) = if is_record {
-                let record = self.load_record(&row, decode_header(&value)?)?;
+                let record = self.stored_record(&row, decode_header(&value)?)?;
                 (keys::parse_record(&row)?.1, KeyState::Record(Box::new(record)))
             } else {
                 (keys::parse_tombstone(&row)?, decode_tombstone(&value)?)

@@ -38,7 +38,7 @@ impl View {
             let within_limit = read_bytes < MAX_READ_BYTES;
             if within_limit {
                 let bytes = header.charge(key);
-                read_bytes += if header.is_separate() { 0 } else { bytes };
+                read_bytes += if header.is_separate() { 0 } else { header.own_bytes(key) };
                 records.push(RecordStat {
                     key: key.to_owned(),
                     revision: header.revision,

@@ -3,7 +3,7 @@
 use super::View;
 use crate::{
     state::{
-        rows::{keys, record::Header},
+        rows::{keys, pages::FIRST_CLIENT_KEY, record::Header},
         tenants::TenantId,
     },
     storage::{Direction, Keyspace, StoreError},
@@ -80,7 +80,7 @@ impl View {
     }
 
     /// Visits the records with `prefix`, starting at `from`, until `visit` returns `false` or the scan limit is reached. Returns the key at
-    /// which it stopped, or `None` at the end.
+    /// which it stopped, or `None` at the end. Skips internal keys.
     pub(super) fn walk(
         &self,
         tenant: TenantId,
@@ -88,7 +88,7 @@ impl View {
         from: &str,
         mut visit: impl FnMut(&str, &Header) -> bool,
     ) -> Result<Option<String>, StoreError> {
-        let rows = keys::records_with_prefix(tenant, prefix, from);
+        let rows = keys::records_with_prefix(tenant, prefix, from.max(FIRST_CLIENT_KEY));
         for (scanned, row) in self.reader.range(Keyspace::Records, rows, Direction::Ascending).enumerate() {
             let (row, header) = row?;
             let (_, key) = keys::parse_record(&row)?;

@@ -9,6 +9,7 @@ use crate::{
     state::{
         rows::{
             keys,
+            pages::FIRST_CLIENT_KEY,
             record::{Header, Record},
         },
         tenants::TenantId,
@@ -157,8 +158,8 @@ impl View {
                 if added && let Some(prefix) = &group {
                     added = page.add_prefix(prefix);
                 } else if added {
-                    let record = if (header.is_separate() || header.long_list().is_some()) && page.needs_values() {
-                        budget.read_bytes = budget.read_bytes.saturating_sub(header.value_length());
+                    let record = if !header.is_self_contained() && page.needs_values() {
+                        budget.read_bytes = budget.read_bytes.saturating_sub(header.read_length());
                         self.load_record(&row, header)?
                     } else {
                         header.into_record(None)
@@ -227,7 +228,7 @@ fn key_range(tenant: TenantId, range: &ScanRange) -> KeyRange {
     let highest = [prefix_end.as_deref(), end].into_iter().chain(before).flatten().min();
     let row = |key: &[u8]| [tenant.0.to_be_bytes().as_slice(), key].concat();
     KeyRange {
-        start: Bound::Included(row(lowest.unwrap_or_default())),
+        start: Bound::Included(row(lowest.unwrap_or_default().max(FIRST_CLIENT_KEY.as_bytes()))),
         end: highest.map_or_else(|| keys::tenant_end(tenant), |key| Bound::Excluded(row(key))),
     }
 }

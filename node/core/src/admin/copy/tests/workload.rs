@@ -85,6 +85,7 @@ pub(super) fn command(rng: &mut Rng, view: &View, now_ms: u64) -> Command {
                     operations: operations(rng),
                 }),
                 victims: vec![key(rng), key(rng)],
+                exemption: Exemption::None,
             })
         }
         _ => Command::Write(Write {

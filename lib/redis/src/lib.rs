@@ -1,6 +1,7 @@
 //! The parts of the Redis port that need no I/O: the wire protocol, the data commands, and the mapping of values to records.
 #![allow(missing_docs, reason = "not a public library")]
 
+pub mod collection;
 pub mod command;
 pub mod escape;
 pub mod glob;
@@ -8,6 +9,8 @@ pub mod keyspace;
 pub mod number;
 pub mod reply;
 pub mod request;
+pub mod stream;
+pub mod tree;
 pub mod value;
 
 #[cfg(test)]

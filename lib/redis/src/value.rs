@@ -18,10 +18,11 @@ use self::spelling::Duplicates;
 pub use self::spelling::Spelling;
 use crate::escape::BLOCK_LEAD_BYTE;
 
-const MEDIA_TYPES: [(Type, &str); 3] = [
+const MEDIA_TYPES: [(Type, &str); 4] = [
     (Type::Hash, "application/vnd.kv.hash+json"),
     (Type::Set, "application/vnd.kv.set+json"),
     (Type::SortedSet, "application/vnd.kv.zset+json"),
+    (Type::Stream, "application/vnd.kv.stream+json"),
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +32,7 @@ pub enum Type {
     Hash,
     Set,
     SortedSet,
+    Stream,
 }
 
 impl Type {
@@ -54,7 +56,14 @@ impl Type {
             Type::Hash => "hash",
             Type::Set => "set",
             Type::SortedSet => "zset",
+            Type::Stream => "stream",
         }
+    }
+
+    /// The kind and the media type of a collection's record. `None` means the default media type of the kind.
+    pub fn record_type(self) -> (Kind, Option<String>) {
+        let media = MEDIA_TYPES.iter().find(|(value_type, _)| *value_type == self);
+        media.map_or((Kind::List, None), |(_, name)| (Kind::Json, Some((*name).to_owned())))
     }
 }
 
@@ -84,6 +93,7 @@ impl Value {
         Some(match Type::of(kind, content_type) {
             Type::String if kind == Kind::Counter => Value::Counter(str::from_utf8(value).ok()?.parse().ok()?),
             Type::String => Value::String(value.clone()),
+            Type::Stream => return None,
             Type::List => Value::List(List::stored(json::decode_array(value)?)),
             Type::Set => Value::Set(json::decode_array(value)?),
             Type::Hash => Value::Hash(json::decode_object(value)?.map(|(field, Text(text))| (field, text)).collect()),
@@ -109,7 +119,7 @@ impl Value {
     /// Returns the spelling of the record that this collection was decoded from, if encoding it would alter an element.
     pub fn spelling(&self, stored: &Bytes) -> Option<Spelling> {
         let may_differ = match self.value_type() {
-            Type::String => false,
+            Type::String | Type::Stream => false,
             Type::SortedSet => true,
             Type::List | Type::Hash | Type::Set => stored.contains(&BLOCK_LEAD_BYTE) || stored.windows(2).any(|pair| pair == br"\u"),
         };

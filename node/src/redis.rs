@@ -14,8 +14,10 @@
 mod backlog;
 mod blocked;
 mod channels;
+mod clients;
 mod cursors;
 mod decision;
+mod draining;
 mod executor;
 mod flush;
 mod forward;
@@ -27,6 +29,7 @@ mod outcome;
 mod overlay;
 mod port;
 mod retained;
+mod rewrites;
 mod round;
 mod scripts;
 mod server;

@@ -69,7 +69,8 @@ pub trait Keyspace {
     /// Fails with `WRONGTYPE` if the record is malformed.
     fn get(&mut self, key: &[u8]) -> Result<Option<&Value>, Error>;
 
-    /// Marks an existing collection as changed, so call it only for a change. A collection that is left empty is deleted.
+    /// Marks an existing collection as changed, so call it only for a change. A collection that is left empty is deleted,
+    /// unless it is a stream.
     fn modify(&mut self, key: &[u8]) -> Result<Option<&mut Value>, Error>;
 
     /// Replaces a key of any type. Reads it only for [`Expiry::Keep`].
@@ -86,6 +87,19 @@ pub trait Keyspace {
 
     /// Returns the next cursor, or 0 at the end, and about `count` keys that match the glob `pattern`. Without a count it returns all.
     fn scan(&mut self, cursor: u64, pattern: &[u8], count: Option<usize>) -> Result<(u64, Vec<(Bytes, Type)>), Error>;
+
+    /// Returns the position that a cursor of [`Keyspace::open_cursor`] stands for.
+    fn resume_cursor(&mut self, cursor: u64) -> Result<Bytes, Error>;
+
+    /// Returns a new cursor, which is not 0, for a position in a collection.
+    fn open_cursor(&mut self, position: &[u8]) -> Result<u64, Error>;
+
+    /// Fails unless a collection may get an element of this size.
+    fn check_element(&mut self, bytes: usize) -> Result<(), Error>;
+
+    /// Asks for another run of the command after its changes are committed. The client gets the sum of the integer replies.
+    /// Returns false in a transaction or script, which must be atomic.
+    fn continue_later(&mut self) -> bool;
 
     /// Counts the keys.
     fn size(&mut self) -> Result<u64, Error>;

@@ -29,6 +29,8 @@ pub enum Reply {
     Map(Vec<(Reply, Reply)>),
     /// A flat array in RESP2, and an array of pairs in RESP3.
     Pairs(Vec<(Reply, Reply)>),
+    /// An array of pairs in RESP2, and a map in RESP3.
+    PairMap(Vec<(Reply, Reply)>),
 }
 
 impl Reply {
@@ -81,10 +83,10 @@ impl Reply {
                 write_number(marker, items.len(), out);
                 items.iter().for_each(|item| item.encode(protocol, out));
             }
-            Reply::Map(pairs) | Reply::Pairs(pairs) => {
+            Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::PairMap(pairs) => {
                 let (marker, length, pair_header) = match self {
-                    _ if !is_resp3 => (b'*', pairs.len() * 2, ""),
-                    Reply::Map(_) => (b'%', pairs.len(), ""),
+                    Reply::Map(_) | Reply::Pairs(_) if !is_resp3 => (b'*', pairs.len() * 2, ""),
+                    Reply::Map(_) | Reply::PairMap(_) if is_resp3 => (b'%', pairs.len(), ""),
                     _ => (b'*', pairs.len(), "*2\r\n"),
                 };
                 write_number(marker, length, out);
@@ -103,7 +105,9 @@ impl Reply {
             Reply::Status(bytes) | Reply::Error(bytes) | Reply::Bulk(bytes) | Reply::Verbatim(bytes) => bytes.len(),
             Reply::Integer(_) | Reply::Nil | Reply::NilArray | Reply::Double(_) => 0,
             Reply::Array(items) | Reply::Set(items) | Reply::Push(items) => items.iter().map(Reply::size).sum(),
-            Reply::Map(pairs) | Reply::Pairs(pairs) => pairs.iter().map(|(first, second)| first.size() + second.size()).sum(),
+            Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::PairMap(pairs) => {
+                pairs.iter().map(|(first, second)| first.size() + second.size()).sum()
+            }
         };
         size_of::<Reply>() + content
     }

@@ -1,7 +1,5 @@
 //! Seeded properties of the parser and of the mapping to records.
 
-use std::collections::VecDeque;
-
 use bytes::{Bytes, BytesMut};
 use fastrand::Rng;
 use kvfleet_api::record::Kind;
@@ -9,7 +7,8 @@ use kvfleet_api::record::Kind;
 use crate::escape::{DATABASES, record_key, record_prefix, redis_key};
 use crate::reply::{Protocol, Reply};
 use crate::request::{self, Parser};
-use crate::value::{End, Value};
+use crate::tree::Item;
+use crate::value::Value;
 use crate::{glob, number};
 
 fn seeds() -> impl Iterator<Item = (u64, Rng)> {
@@ -97,17 +96,16 @@ fn keys_map_back_and_keep_their_prefixes() {
 fn values_survive_encoding_exactly() {
     for (seed, mut rng) in seeds() {
         let [a, b] = [(); 2].map(|()| binary(&mut rng));
-        for value in [
-            Value::String(a.clone()),
-            Value::Counter(rng.i64(..)),
-            Value::Hash([(a.clone(), b.clone())].into()),
-            Value::Set([a.clone(), b.clone()].into()),
-            Value::SortedSet([(a, f64::from_bits(rng.u64(..))), (b, rng.f64())].into_iter().collect()),
-        ] {
-            let record = value.encode();
+        let field = Item::field(&a, &b);
+        assert_eq!((&*field.name().unwrap(), &*field.text().unwrap()), (&*a, &*b), "seed {seed}");
+        for score in [f64::from_bits(rng.u64(..)).max(f64::NEG_INFINITY), rng.f64(), rng.i32(..).into()] {
+            assert_eq!(Item::scored(&a, score).score(), Ok(score), "seed {seed}");
+        }
+        for value in [Value::String(a), Value::Counter(rng.i64(..))] {
+            let record = value.encode().unwrap();
             assert_eq!(
-                Value::decode(record.kind, record.content_type.as_deref(), &record.value),
-                Some(value),
+                Value::decode(record.kind, None, &record.value).unwrap().encode(),
+                Ok(record),
                 "seed {seed}"
             );
         }
@@ -120,43 +118,22 @@ fn collections_have_a_fixed_format() {
         ("hash", r#"{"a":"1","b":"\n"}"#, r#"{"a":1}"#),
         ("set", "[\"a\",\"\u{f7ff}\"]", "[[]]"),
         ("zset", r#"{"a":"inf","b":"-inf","c":1,"d":0.1}"#, r#"{"a":"nan"}"#),
+        (
+            "stream",
+            r#"{"entries":{"9-0":["a","1"],"10-0":["a","2"]},"state":{}}"#,
+            r#"{"entries":{"9":[]},"state":{}}"#,
+        ),
     ] {
         let media = format!("application/vnd.kv.{name}+json");
-        assert_eq!(Value::decode(Kind::Json, Some(&media), &malformed.into()), None);
+        assert!(Value::decode(Kind::Json, Some(&media), &malformed.into()).is_none());
         let record = Value::decode(Kind::Json, Some(&format!("{media}; charset=utf-8")), &golden.into())
             .unwrap()
-            .encode();
+            .encode()
+            .unwrap();
         assert_eq!(
             (record.kind, record.content_type, record.value),
             (Kind::Json, Some(media), golden.into())
         );
-    }
-}
-
-#[test]
-fn list_edits_reproduce_the_list() {
-    let strings = |json: Option<Bytes>| json.map_or(VecDeque::<String>::new(), |json| serde_json::from_slice(&json).unwrap());
-    for (seed, mut rng) in seeds() {
-        let json = Bytes::from(r#"["a","b"]"#);
-        let Some(Value::List(mut list)) = Value::decode(Kind::List, None, &json) else {
-            panic!("not a list")
-        };
-        let mut stored = strings(Some(json));
-        for _ in 0..3 {
-            for _ in 0..rng.usize(..10) {
-                match (rng.bool(), rng.choice([End::Head, End::Tail]).unwrap()) {
-                    (true, end) => list.push(end, binary(&mut rng)),
-                    (false, end) => drop(list.pop(end)),
-                }
-            }
-            let edits = list.take_edits().unwrap();
-            stored = stored.drain(edits.pop_head..stored.len() - edits.pop_tail).collect();
-            strings(edits.push_head).into_iter().for_each(|element| stored.push_front(element));
-            stored.extend(strings(edits.push_tail));
-            assert_eq!(stored, strings(Some(Value::List(list.clone()).encode().value)), "seed {seed}");
-        }
-        list.rewrite().clear();
-        assert_eq!(list.take_edits(), None);
     }
 }
 

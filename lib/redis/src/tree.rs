@@ -18,7 +18,7 @@ use bytes::Bytes;
 use self::edit::{Editor, Place};
 pub use self::item::{Item, quote, unquote};
 pub use self::layout::id_key;
-pub(crate) use self::layout::{Layout, score_key, score_order};
+pub(crate) use self::layout::{Layout, score_key, score_order, separator};
 use self::node::{Child, Node, child_by_key, child_by_rank, miscounted, search_leaf};
 use self::pages::Pages;
 pub use self::source::{PageSource, SharedSource, damaged};

@@ -1,22 +1,10 @@
 //! Redis values, and the records that store them.
 
-mod json;
-mod list;
-mod sorted_set;
-mod spelling;
-
-use std::collections::{BTreeMap, BTreeSet};
-
 use bytes::Bytes;
 use kvfleet_api::record::Kind;
 
-use self::json::{Score, Text};
-pub(crate) use self::list::End;
-pub use self::list::{List, ListEdits};
-pub use self::sorted_set::SortedSet;
-use self::spelling::Duplicates;
-pub use self::spelling::Spelling;
-use crate::escape::BLOCK_LEAD_BYTE;
+use crate::collection::Collection;
+use crate::keyspace::Error;
 
 const MEDIA_TYPES: [(Type, &str); 4] = [
     (Type::Hash, "application/vnd.kv.hash+json"),
@@ -67,15 +55,12 @@ impl Type {
     }
 }
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone)]
 pub enum Value {
     String(Bytes),
     /// A string that REST can increment too.
     Counter(i64),
-    List(List),
-    Hash(BTreeMap<Bytes, Bytes>),
-    Set(BTreeSet<Bytes>),
-    SortedSet(SortedSet),
+    Collection(Box<Collection>),
 }
 
 /// The content of a record.
@@ -93,75 +78,34 @@ impl Value {
         Some(match Type::of(kind, content_type) {
             Type::String if kind == Kind::Counter => Value::Counter(str::from_utf8(value).ok()?.parse().ok()?),
             Type::String => Value::String(value.clone()),
-            Type::Stream => return None,
-            Type::List => Value::List(List::stored(json::decode_array(value)?)),
-            Type::Set => Value::Set(json::decode_array(value)?),
-            Type::Hash => Value::Hash(json::decode_object(value)?.map(|(field, Text(text))| (field, text)).collect()),
-            Type::SortedSet => Value::SortedSet(json::decode_object(value)?.map(|(member, Score(score))| (member, score)).collect()),
+            value_type => Value::Collection(Box::new(Collection::decode(value_type, value)?)),
         })
     }
 
-    pub fn encode(&self) -> Encoded {
-        let (kind, value) = match self {
-            Value::String(bytes) if str::from_utf8(bytes).is_ok() => (Kind::String, bytes.clone()),
-            Value::String(bytes) => (Kind::Bytes, bytes.clone()),
-            Value::Counter(number) => (Kind::Counter, number.to_string().into()),
-            Value::List(list) => (Kind::List, json::encode_array(list.elements().iter())),
-            Value::Set(set) => (Kind::Json, json::encode_array(set.iter())),
-            Value::Hash(hash) => (Kind::Json, json::encode_object(hash, json::write_text)),
-            Value::SortedSet(set) => (Kind::Json, json::encode_object(set.scores(), json::write_score)),
+    /// Returns the flat record. Fails only for a paged collection.
+    pub fn encode(&self) -> Result<Encoded, Error> {
+        let ((kind, content_type), value) = match self {
+            Value::String(bytes) if str::from_utf8(bytes).is_ok() => ((Kind::String, None), bytes.clone()),
+            Value::String(bytes) => ((Kind::Bytes, None), bytes.clone()),
+            Value::Counter(number) => ((Kind::Counter, None), number.to_string().into()),
+            Value::Collection(collection) => (collection.value_type().record_type(), collection.encode()?),
         };
-        let media = MEDIA_TYPES.iter().find(|(value_type, _)| *value_type == self.value_type());
-        let content_type = media.map(|(_, name)| (*name).to_owned());
-        Encoded { kind, content_type, value }
+        Ok(Encoded { kind, content_type, value })
     }
 
-    /// Returns the spelling of the record that this collection was decoded from, if encoding it would alter an element.
-    pub fn spelling(&self, stored: &Bytes) -> Option<Spelling> {
-        let may_differ = match self.value_type() {
-            Type::String | Type::Stream => false,
-            Type::SortedSet => true,
-            Type::List | Type::Hash | Type::Set => stored.contains(&BLOCK_LEAD_BYTE) || stored.windows(2).any(|pair| pair == br"\u"),
-        };
-        may_differ.then(|| Spelling::of(stored, &self.encode().value))?
-    }
-
-    /// Encodes a changed collection with the stored spelling of its other elements, and updates `spelling` to the result.
-    pub fn encode_with(&self, spelling: &mut Option<Spelling>) -> Encoded {
-        let mut encoded = self.encode();
-        let duplicates = match self {
-            Value::List(_) => Duplicates::Distinct,
-            _ => Duplicates::Merged,
-        };
-        if let Some(restored) = spelling.take().and_then(|stored| stored.restore(&encoded.value, duplicates)) {
-            *spelling = Spelling::of(&restored, &encoded.value);
-            encoded.value = restored;
+    pub fn collection(&self) -> Option<&Collection> {
+        match self {
+            Value::String(_) | Value::Counter(_) => None,
+            Value::Collection(collection) => Some(collection),
         }
-        encoded
     }
 
     pub fn value_type(&self) -> Type {
-        match self {
-            Value::String(_) | Value::Counter(_) => Type::String,
-            Value::List(_) => Type::List,
-            Value::Hash(_) => Type::Hash,
-            Value::Set(_) => Type::Set,
-            Value::SortedSet(_) => Type::SortedSet,
-        }
+        self.collection().map_or(Type::String, Collection::value_type)
     }
 
-    pub fn is_empty_collection(&self) -> bool {
-        self.value_type() != Type::String && self.elements() == 0
-    }
-
-    /// The length of a collection, or 0 for a string. Takes constant time.
-    pub fn elements(&self) -> usize {
-        match self {
-            Value::String(_) | Value::Counter(_) => 0,
-            Value::List(list) => list.len(),
-            Value::Hash(hash) => hash.len(),
-            Value::Set(set) => set.len(),
-            Value::SortedSet(set) => set.len(),
-        }
+    /// Whether a key with this value does not exist. Unlike the other collections, a stream exists without elements.
+    pub fn is_absent(&self) -> bool {
+        self.value_type() != Type::Stream && self.collection().is_some_and(Collection::is_empty)
     }
 }

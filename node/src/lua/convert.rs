@@ -46,7 +46,9 @@ fn from_resp3(lua: &Lua, reply: &Reply) -> Result<Value> {
         Reply::Array(items) | Reply::Push(items) => list(&mut items.iter().map(item)),
         Reply::Pairs(pairs) => list(&mut pairs.iter().map(|(first, second)| list(&mut [first, second].into_iter().map(item)))),
         Reply::Set(items) => field("set", table(&mut items.iter().map(|key| Ok((item(key)?, Value::Boolean(true)))))?),
-        Reply::Map(pairs) => field("map", table(&mut pairs.iter().map(|(key, value)| Ok((item(key)?, item(value)?))))?),
+        Reply::Map(pairs) | Reply::PairMap(pairs) => {
+            field("map", table(&mut pairs.iter().map(|(key, value)| Ok((item(key)?, item(value)?))))?)
+        }
         other => from_resp2(lua, other),
     }
 }
@@ -69,6 +71,13 @@ fn from_resp2(lua: &Lua, reply: &Reply) -> Result<Value> {
         Reply::Error(text) => field("err", text),
         Reply::Array(items) | Reply::Set(items) | Reply::Push(items) => list(items.len(), &mut items.iter()),
         Reply::Map(pairs) | Reply::Pairs(pairs) => list(2 * pairs.len(), &mut pairs.iter().flat_map(|(key, value)| [key, value])),
+        Reply::PairMap(pairs) => {
+            let table = lua.create_table_with_capacity(pairs.len(), 0)?;
+            for (key, value) in pairs {
+                table.raw_push(list(2, &mut [key, value].into_iter())?)?;
+            }
+            Ok(Value::Table(table))
+        }
     }
 }
 

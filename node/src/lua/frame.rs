@@ -100,6 +100,7 @@ fn encode(value: &Reply, out: &mut Vec<u8>) {
         Reply::Set(items) => (b'~', items.len() as u64),
         Reply::Map(pairs) => (b'%', pairs.len() as u64),
         Reply::Pairs(pairs) => (b'&', pairs.len() as u64),
+        Reply::PairMap(pairs) => (b'@', pairs.len() as u64),
     };
     out.put_u8(tag);
     out.put_u64(word);
@@ -107,7 +108,7 @@ fn encode(value: &Reply, out: &mut Vec<u8>) {
         Reply::Nil | Reply::NilArray | Reply::Integer(_) | Reply::Double(_) => {}
         Reply::Status(text) | Reply::Error(text) | Reply::Bulk(text) | Reply::Verbatim(text) => out.extend_from_slice(text),
         Reply::Array(items) | Reply::Push(items) | Reply::Set(items) => items.iter().for_each(|item| encode(item, out)),
-        Reply::Map(pairs) | Reply::Pairs(pairs) => pairs
+        Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::PairMap(pairs) => pairs
             .iter()
             .flat_map(|(key, value)| [key, value])
             .for_each(|item| encode(item, out)),
@@ -138,6 +139,7 @@ impl Decoder<'_> {
             b'*' => Reply::Array(collect(word, item)?),
             b'~' => Reply::Set(collect(word, item)?),
             b'%' => Reply::Map(collect(word, || Some((item()?, item()?)))?),
+            b'@' => Reply::PairMap(collect(word, || Some((item()?, item()?)))?),
             b'&' => Reply::Pairs(collect(word, || Some((item()?, item()?)))?),
             _ => return None,
         })

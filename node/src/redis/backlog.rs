@@ -5,7 +5,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 use kvfleet_api::{Code, Problem};
 
 use super::{
-    blocked::{BlockedPops, ReadyKeys, Ticket},
+    blocked::{BlockedPops, Ticket},
     job::{Queued, Unit},
     outcome::Outcome,
 };
@@ -54,7 +54,7 @@ impl Backlog {
             UnitId::Blocked(ticket) => (self.blocked.get_mut(ticket), 0),
         };
         if let Some(unit) = queued.and_then(|queued| queued.job.units.get_mut(unit)) {
-            *unit = Unit::Done(unit.name(), outcome);
+            *unit = Unit::Done(unit.name(), unit.total(outcome));
         }
     }
 
@@ -62,7 +62,7 @@ impl Backlog {
     pub(super) fn postpone_first(&mut self) {
         if !self.queue.is_empty() {
             self.queue.rotate_left(1);
-            self.blocked.ready = ReadyKeys::default();
+            self.blocked.leave_to_next_poll();
         }
     }
 
@@ -98,6 +98,6 @@ impl Backlog {
     /// Fails every queued unit. Blocked pops keep waiting.
     pub(super) fn fail_all(&mut self, problem: &Arc<Problem>) {
         self.fail(&vec![usize::MAX; self.queue.len()], problem);
-        self.blocked.ready = ReadyKeys::default();
+        self.blocked.leave_to_next_poll();
     }
 }

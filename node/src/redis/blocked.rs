@@ -1,11 +1,12 @@
-//! The jobs of one tenant that wait for a push. A pop stays here until it is served, times out or is withdrawn, so it keeps its place.
+//! The jobs of one tenant that wait for an element of a list, a sorted set or a stream. All are called pops here.
+//! A pop stays until it is served, times out or is withdrawn, so it keeps its place.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque},
     time::Duration,
 };
 
-use kvfleet_redis::reply::Reply;
+use kvfleet_redis::{reply::Reply, value::Type};
 use tokio::time::Instant;
 
 use super::job::{Queued, Unit};
@@ -19,19 +20,31 @@ pub(super) type Ticket = u64;
 #[derive(Default)]
 pub(super) struct BlockedPops {
     pops: BTreeMap<Ticket, BlockedPop>,
-    by_key: HashMap<String, BTreeSet<Ticket>>,
+    by_key: HashMap<String, Waiters>,
     last_ticket: Ticket,
-    /// The next round serves these lists before it runs any command.
+    /// The next round serves these keys before it runs any command.
     pub(super) ready: ReadyKeys,
+    /// The revision of the shard at the last poll.
+    pub(super) polled_revision: Option<u64>,
+}
+
+#[derive(Default)]
+struct Waiters {
+    tickets: BTreeSet<Ticket>,
+    /// Those that wait for a stream.
+    readers: BTreeSet<Ticket>,
+    /// The revision of the key at the last poll, or 0 if it had nothing to wait for.
+    polled_revision: Option<u64>,
 }
 
 struct BlockedPop {
     queued: Queued,
     keys: Vec<String>,
     until: Option<Instant>,
+    is_reader: bool,
 }
 
-/// Awaited keys that have become lists, in that order and without duplicates.
+/// Awaited keys that may have an element, in the order of their changes and without duplicates.
 #[derive(Clone, Default)]
 pub(super) struct ReadyKeys {
     order: VecDeque<String>,
@@ -74,9 +87,31 @@ impl BlockedPops {
         self.by_key.contains_key(key)
     }
 
+    pub(super) fn awaits_stream(&self, key: &str) -> bool {
+        self.by_key.get(key).is_some_and(|waiters| !waiters.readers.is_empty())
+    }
+
+    /// Marks a key as ready if it has changed since the last poll. `revision` is `None` after a store error, which the pop then reports.
+    pub(super) fn record_poll(&mut self, key: String, revision: Option<u64>) {
+        let Some(waiters) = self.by_key.get_mut(&key) else { return };
+        let has_changed = std::mem::replace(&mut waiters.polled_revision, revision) != revision || revision.is_none();
+        // The deletion of a stream ends the reads of its groups.
+        if has_changed && (revision != Some(0) || !waiters.readers.is_empty()) {
+            self.ready.add(key);
+        }
+    }
+
+    /// Gives up serving the ready keys until a poll finds them again.
+    pub(super) fn leave_to_next_poll(&mut self) {
+        self.polled_revision = None;
+        for key in std::mem::take(&mut self.ready).order {
+            self.by_key.entry(key).and_modify(|waiters| waiters.polled_revision = None);
+        }
+    }
+
     /// Returns the pops that wait for a key, oldest first.
     pub(super) fn tickets(&self, key: &str) -> impl Iterator<Item = Ticket> {
-        self.by_key.get(key).into_iter().flatten().copied()
+        self.by_key.get(key).into_iter().flat_map(|waiters| &waiters.tickets).copied()
     }
 
     pub(super) fn get(&self, ticket: Ticket) -> Option<&Queued> {
@@ -89,24 +124,34 @@ impl BlockedPops {
 
     /// Adds a job whose first unit is a pop that has found nothing.
     pub(super) fn add(&mut self, queued: Queued) {
-        let timeout = queued.job.units.front().and_then(Unit::blocking).and_then(|pop| pop.timeout);
-        let until = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
+        let blocking = queued.job.units.front().and_then(Unit::blocking);
+        let until = blocking.and_then(|pop| Instant::now().checked_add(pop.timeout?));
+        let is_reader = blocking.is_some_and(|pop| pop.value_type == Type::Stream);
         let keys = queued.job.awaited_keys();
         self.last_ticket += 1;
         for key in &keys {
-            self.by_key.entry(key.clone()).or_default().insert(self.last_ticket);
+            let waiters = self.by_key.entry(key.clone()).or_default();
+            waiters.tickets.insert(self.last_ticket);
+            waiters.readers.extend(is_reader.then_some(self.last_ticket));
         }
-        self.pops.insert(self.last_ticket, BlockedPop { queued, keys, until });
+        self.pops.insert(
+            self.last_ticket,
+            BlockedPop {
+                queued,
+                keys,
+                until,
+                is_reader,
+            },
+        );
     }
 
     pub(super) fn remove(&mut self, ticket: Ticket) -> Option<Queued> {
         let BlockedPop { mut queued, keys, .. } = self.pops.remove(&ticket)?;
         for key in keys {
-            if self
-                .by_key
-                .get_mut(&key)
-                .is_some_and(|tickets| tickets.remove(&ticket) && tickets.is_empty())
-            {
+            let Some(waiters) = self.by_key.get_mut(&key) else { continue };
+            waiters.readers.remove(&ticket);
+            waiters.tickets.remove(&ticket);
+            if waiters.tickets.is_empty() {
                 self.by_key.remove(&key);
             }
         }
@@ -122,7 +167,8 @@ impl BlockedPops {
         let now = Instant::now();
         let mut ended = Vec::new();
         for (ticket, pop) in &mut self.pops {
-            let is_ready = || pop.keys.iter().any(|key| self.ready.keys.contains(key));
+            // A busy stream is ready at every poll, also without an entry for this reader.
+            let is_ready = || !pop.is_reader && pop.keys.iter().any(|key| self.ready.keys.contains(key));
             let overdue = pop.until.and_then(|until| now.checked_duration_since(until));
             if overdue.is_some_and(|overdue| overdue >= READY_GRACE || !is_ready())
                 && let Some(unit @ Unit::Call(_)) = pop.queued.job.units.front_mut()

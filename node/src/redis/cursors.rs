@@ -1,11 +1,11 @@
-//! The SCAN cursors of a tenant. Used cursors are evicted first, together with the oldest of a connection that abandons many scans.
+//! The scan cursors of a tenant. Used cursors are evicted first, together with the oldest of a connection that abandons many scans.
 
 use std::{collections::VecDeque, sync::Arc};
 
 use super::retained::{Retained, USUAL_ENTRIES};
 use crate::{limits::fair_share::SharePool, state::TenantId};
 
-/// The last key that each cursor has visited.
+/// The last key that each cursor has visited, or the position of the next name in a collection.
 pub(super) struct Cursors(Retained<u64, String>);
 
 impl Cursors {

@@ -16,13 +16,13 @@ use tokio::{
 
 use super::{
     backlog::Backlog,
-    blocked::ReadyKeys,
     decision::{Basis, Step, next_step},
     flush::flush,
     job::{Call, Job, Queued, Unit},
     keyspace::{Effect, TenantState},
     outcome::{deposed, failed, is_unknown},
-    overlay::{self, Overlay},
+    overlay::{self, Overlay, can_be_awaited, type_of},
+    rewrites::Rewrites,
     round::{Round, RoundLimits, Spoiled},
     shared::{ClosedGate, TenantShared},
 };
@@ -32,7 +32,7 @@ use crate::{
     locked::Locked,
     protocol::problem::Failure,
     raft::ReadPoint,
-    state::{OpOutcome, Refusal, TenantId, ValueLocation, WorkLimit, Write},
+    state::{Exemption, Level, OpOutcome, Refusal, TenantId, WorkLimit, Write},
 };
 
 const MAX_SIZE: WorkLimit = WorkLimit {
@@ -68,8 +68,9 @@ pub(super) struct Executor {
     backlog: Backlog,
     /// Set while a push is committed but its blocked pops are not served yet, which no GET may see.
     unserved_push: Option<ClosedGate>,
-    /// The revision at which no blocked pop could be served.
-    polled_revision: Option<u64>,
+    /// The time of the last pop from a list.
+    last_pop: Option<std::time::Instant>,
+    rewrites: Rewrites,
     /// Halved when a round is refused, until the unit at fault runs alone. Doubled when a round succeeds.
     max_units: usize,
     /// Whether the latest view has proved to be outdated.
@@ -86,7 +87,8 @@ impl Executor {
             state: Arc::new(Locked::new(state)),
             backlog: Backlog::default(),
             unserved_push: None,
-            polled_revision: None,
+            last_pop: None,
+            rewrites: Rewrites::default(),
             max_units: MAX_UNITS,
             had_conflict: false,
         }
@@ -110,7 +112,7 @@ impl Executor {
                 () = sleep_until(poll_at), if self.backlog.blocked.count() > 0 => {
                     let started = Instant::now();
                     self.poll_blocked().await;
-                    // Polling takes at most a tenth of the time, however many lists there are.
+                    // Polling takes at most a tenth of the time, however many keys there are.
                     poll_at = Instant::now() + POLL_INTERVAL.max(9 * started.elapsed()).min(20 * POLL_INTERVAL);
                 }
                 () = std::future::ready(()), if self.backlog.runnable().is_some() => {}
@@ -259,10 +261,11 @@ impl Executor {
         let state = Arc::clone(&self.state);
         let mut backlog = std::mem::take(&mut self.backlog);
         let task = tokio::task::spawn_blocking(scheduler::charged(move || {
-            let mut round = Round::run(&mut state.lock(), &mut backlog, overlay, limits);
+            let mut state = state.lock();
+            let mut round = Round::run(&mut state, &mut backlog, overlay, limits);
             let write = match round.spoiled {
                 Some(_) => Ok(Write::new(round.overlay.tenant.id, Vec::new())),
-                None => round.overlay.plan(),
+                None => round.overlay.plan(state.page_above),
             };
             (backlog, round, write)
         }));
@@ -280,7 +283,7 @@ impl Executor {
         Ok(None)
     }
 
-    async fn commit(&mut self, round: Round, write: Write) -> Result<(), Failure> {
+    async fn commit(&mut self, round: Round, mut write: Write) -> Result<(), Failure> {
         if round.ready.first().is_some() {
             self.unserved_push = Some(self.shared.direct_reads.close());
         }
@@ -289,7 +292,14 @@ impl Executor {
             return Ok(());
         }
         let term = round.required_term();
-        match self.app.commit(&round.overlay.tenant, &write, term, self.app.deadline(None)?).await {
+        let outcome = loop {
+            let outcome = self.app.commit(&round.overlay.tenant, &write, term, self.app.deadline(None)?).await;
+            match (write.exemption == Exemption::None && lacks_space(&outcome)).then(|| self.exemption(&round, &write)) {
+                None | Some(Exemption::None) => break outcome,
+                Some(exemption) => write.exemption = exemption,
+            }
+        };
+        match outcome {
             Ok(WriteOutcome::Applied { results, .. }) => {
                 // No later command may see a key whose expiry passed during the round.
                 if round.overlay.next_expiry_ms <= self.app.latest_view().clock_ms() {
@@ -325,6 +335,19 @@ impl Executor {
         Ok(())
     }
 
+    /// Returns the exemption with which a write is sent again after a refusal for lack of space.
+    fn exemption(&self, round: &Round, write: &Write) -> Exemption {
+        if round.overlay.view.level() < Level::PAGES || !round.draining.has_changed_collection {
+            Exemption::None
+        } else if round.overlay.adds_nothing(write) {
+            Exemption::Shrinks
+        } else if round.draining.has_only_consumers(self.last_pop) {
+            Exemption::Drains
+        } else {
+            Exemption::None
+        }
+    }
+
     /// Runs half of a round next, because some of its units may succeed without the others. Fails a unit that has run alone.
     fn refuse(&mut self, round: Round, failure: Failure) {
         if round.units <= 1 {
@@ -341,7 +364,7 @@ impl Executor {
         let counts: Vec<_> = round
             .progress
             .iter()
-            .map(|progress| progress.outcomes.len().max(at_least))
+            .map(|progress| (progress.outcomes.len() + usize::from(progress.has_step())).max(at_least))
             .collect();
         self.backlog.fail(&counts, &problem);
         if round.units == 1 || is_unknown(&problem) {
@@ -350,8 +373,7 @@ impl Executor {
                 queued.hand_back();
             }
         } else {
-            // The next poll tries again.
-            self.backlog.blocked.ready = ReadyKeys::default();
+            self.backlog.blocked.leave_to_next_poll();
         }
         self.discard(round);
     }
@@ -362,12 +384,16 @@ impl Executor {
 
     /// Makes a committed round visible.
     fn finish(&mut self, round: Round, write: &Write, results: &[OpOutcome]) {
-        let mut overlay = round.overlay;
+        let overlay = round.overlay;
+        if round.draining.has_popped_list {
+            self.last_pop = Some(std::time::Instant::now());
+        }
+        self.rewrites.record(&overlay.tenant.name, write);
         let mut state = self.state.lock();
         let Backlog { queue, blocked } = &mut self.backlog;
         self.max_units = (2 * self.max_units).min(MAX_UNITS);
         round.effects.into_iter().for_each(|effect| state.apply(effect));
-        let memory = overlay.memory.take().map(Arc::new);
+        let memory = overlay.budget.take_memory().map(Arc::new);
         blocked.ready = round.ready;
         for (ticket, outcome) in round.served {
             let Some(mut queued) = blocked.remove(ticket) else { continue };
@@ -376,14 +402,19 @@ impl Executor {
             queued.hand_back();
         }
         for (mut queued, progress) in queue.drain(..round.progress.len()).zip(round.progress) {
-            if progress.outcomes.is_empty() {
-                blocked.add(queued);
-                continue;
-            }
+            let must_wait = progress.outcomes.is_empty() && !progress.has_step();
             let job = &mut queued.job;
-            (job.database, job.watches, job.memory) = (progress.database, progress.watches, memory.clone());
+            job.has_written |= progress.has_step();
             progress.outcomes.into_iter().for_each(|outcome| job.finish_marked(outcome));
-            queued.hand_back();
+            if let (Some(unit), Some(next)) = (job.units.front_mut(), progress.next) {
+                *unit = next;
+            }
+            if must_wait {
+                blocked.add(queued);
+            } else {
+                (job.database, job.watches, job.memory) = (progress.database, progress.watches, memory.clone());
+                queued.hand_back();
+            }
         }
         overlay.written().for_each(|key| state.watches.record_write(key));
         if overlay.tenant.config.limits.evicts() {
@@ -398,20 +429,36 @@ impl Executor {
         let view = self.app.latest_view();
         let (tenant, revision) = (view.storage_id(self.tenant), view.revision());
         let Backlog { queue, blocked } = &mut self.backlog;
-        if self.polled_revision != Some(revision) {
+        if blocked.polled_revision != Some(revision) {
             let keys = blocked.keys();
-            // A store error counts as a list, so that the pop reports it.
-            let is_list = move |key: &String| match view.header(tenant, key) {
-                Ok(header) => header.is_some_and(|header| matches!(header.value, ValueLocation::List(list) if list.count > 0)),
-                Err(_) => true,
+            let with_revision = move |key: String| {
+                let header = view.header(tenant, &key).ok();
+                let awaited = header.map(|header| header.filter(|header| type_of(header).is_some_and(can_be_awaited)));
+                (key, awaited.map(|header| header.map_or(0, |header| header.revision)))
             };
-            let read = move || Ok(keys.into_iter().filter(is_list).collect::<Vec<_>>());
+            let read = move || Ok(keys.into_iter().map(with_revision).collect::<Vec<_>>());
             // If no thread is free, the next poll tries again.
-            if let Ok(lists) = self.app.read_blocking(tenant, read).await {
-                self.polled_revision = lists.is_empty().then_some(revision);
-                lists.into_iter().for_each(|key| blocked.ready.add(key));
+            if let Ok(polled) = self.app.read_blocking(tenant, read).await {
+                blocked.polled_revision = Some(revision);
+                polled.into_iter().for_each(|(key, revision)| blocked.record_poll(key, revision));
             }
         }
         blocked.expire(queue);
+    }
+}
+
+/// Whether a quota or a full disk has refused a write, which is then certainly not applied.
+fn lacks_space(outcome: &Result<WriteOutcome, Failure>) -> bool {
+    let is_full = |Failure(problem): &Failure| {
+        !is_unknown(problem)
+            && matches!(
+                problem.code,
+                Code::StorageQuotaExceeded | Code::KeyCountExceeded | Code::InsufficientStorage
+            )
+    };
+    match outcome {
+        Ok(WriteOutcome::Applied { .. }) => false,
+        Ok(WriteOutcome::Refused { refusal, .. }) => is_full(&app::refused(refusal.clone())),
+        Err(failure) => is_full(failure),
     }
 }

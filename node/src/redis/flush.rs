@@ -1,12 +1,13 @@
 //! FLUSHDB, FLUSHALL and a large DEL outside a transaction. They may need several writes, so the executor runs them between two rounds.
 
 use bytes::Bytes;
-use kvfleet_api::{Code, error::Outcome, tenant::bounds};
+use kvfleet_api::{Code, tenant::bounds};
 use kvfleet_redis::{command::Server, escape::record_prefix, reply::Reply};
 
 use super::{
     job::Call,
     keyspace::lookup_key,
+    outcome::partly_applied,
     overlay::scan::{database_of, page},
 };
 use crate::{
@@ -32,7 +33,9 @@ pub(super) async fn flush(app: &App, principal: &Principal, database: u8, call: 
         Some(Server::FlushDb) => {
             let mut after = delete_page(app, principal, None).await?;
             while after.is_some() {
-                after = delete_page(app, principal, after).await.map_err(partly_applied)?;
+                after = delete_page(app, principal, after)
+                    .await
+                    .map_err(|Failure(cause)| partly_applied("keys", &cause))?;
             }
         }
         _ => return delete_in_parts(app, principal, database, call.arguments()).await.map(Reply::count),
@@ -57,19 +60,11 @@ async fn delete_in_parts(app: &App, principal: &Principal, database: u8, keys: &
         let keys = keys.filter(|key| key.len() <= bounds::LONG_KEY_LENGTH_MAX as usize).collect();
         match delete_keys(app, &admission, tenant.id, keys).await {
             Ok(count) => deleted += count,
-            Err(failure) if deleted > 0 => return Err(partly_applied(failure)),
+            Err(Failure(cause)) if deleted > 0 => return Err(partly_applied("keys", &cause)),
             Err(failure) => return Err(failure),
         }
     }
     Ok(deleted)
-}
-
-fn partly_applied(Failure(cause): Failure) -> Failure {
-    let detail = format!(
-        "only some of the keys may have been deleted; send the command again. The cause: {}",
-        cause.detail
-    );
-    Failure::new(Code::DeadlineExceeded, detail).outcome(Outcome::Unknown)
 }
 
 async fn delete_prefix(app: &App, principal: &Principal, prefix: String) -> Result<(), Failure> {

@@ -1,7 +1,7 @@
 //! INFO, which describes the tenant as a server. Like the tenant's usage, it needs no scope.
 
 use std::{
-    sync::{Arc, atomic::Ordering::Relaxed},
+    sync::atomic::Ordering::Relaxed,
     time::{Duration, Instant},
 };
 
@@ -65,7 +65,7 @@ impl ServerInfo {
         );
         let clients = format!(
             "connected_clients:{} blocked_clients:{}",
-            Arc::strong_count(&shared.connected) - 1,
+            shared.clients.count(),
             shared.blocked_pops.load(Relaxed)
         );
         let memory = format!(

@@ -13,12 +13,13 @@ use tokio::{sync::oneshot, time::Instant};
 
 use super::{
     channels::Mailbox,
-    outcome::{Outcome, is_unknown},
+    outcome::{Outcome, failed, is_unknown, partly_applied},
     watches::Watch,
 };
 use crate::{app::Principal, limits::fair_share::Share, locked::Locked};
 
 /// A known command with a valid number of arguments.
+#[derive(Clone)]
 pub(super) struct Call {
     pub(super) command: &'static Command,
     /// The name and the arguments.
@@ -31,6 +32,8 @@ pub(super) enum Unit {
     Exec(Vec<Call>, Vec<Watch>),
     /// FLUSHDB, FLUSHALL, or a DEL of more keys than one write may change. It runs between two rounds.
     Flush(Call),
+    /// A long removal from a collection, with the number of elements that its earlier rounds have removed.
+    Rest(Call, i64),
     /// A command whose outcome is known, and only waits for the replies before it.
     Done(&'static str, Outcome),
     /// A known reply that is true only if this member still leads: the timeout of a pop, or a reply within a subscriber's pipeline.
@@ -88,13 +91,16 @@ impl Call {
         }
     }
 
-    /// Returns this blocking pop with the list of the record `key` as its only source.
-    pub(super) fn popping_only(&self, database: u8, key: &str) -> Option<Call> {
+    pub(super) fn with_arguments(&self, arguments: Vec<Bytes>) -> Call {
+        let words = self.words.iter().take(1).cloned().chain(arguments).collect();
+        Call { words, ..*self }
+    }
+
+    /// Returns this blocking command with the record `key` as its only source.
+    pub(super) fn narrowed(&self, database: u8, key: &str) -> Option<Call> {
         let sources = self.command.blocking(self.arguments())?.keys;
-        let source = sources.iter().find(|source| record_key(database, source) == key)?;
-        let rest = self.arguments().iter().skip(sources.len());
-        let words = self.words.iter().take(1).chain([source]).chain(rest).cloned().collect();
-        Some(Call { words, ..*self })
+        let index = sources.iter().position(|source| record_key(database, source) == key)?;
+        Some(self.with_arguments(self.command.narrowed(self.arguments(), index)?))
     }
 
     fn may_write(&self) -> bool {
@@ -106,7 +112,7 @@ impl Call {
 impl Unit {
     pub(super) fn name(&self) -> &'static str {
         match self {
-            Unit::Call(call) | Unit::Flush(call) => call.command.name,
+            Unit::Call(call) | Unit::Flush(call) | Unit::Rest(call, _) => call.command.name,
             Unit::Exec(..) => "EXEC",
             Unit::Done(name, _) | Unit::Confirm(name, _) => name,
         }
@@ -114,16 +120,27 @@ impl Unit {
 
     pub(super) fn may_write(&self) -> bool {
         match self {
-            Unit::Call(call) | Unit::Flush(call) => call.may_write(),
+            Unit::Call(call) | Unit::Flush(call) | Unit::Rest(call, _) => call.may_write(),
             Unit::Exec(calls, _) => calls.iter().any(Call::may_write),
             Unit::Done(..) | Unit::Confirm(..) => false,
+        }
+    }
+
+    /// Combines the outcome of the unit's last round with its earlier ones.
+    pub(super) fn total(&self, last: Outcome) -> Outcome {
+        match (self, last) {
+            (Unit::Rest(_, removed), Ok(Reply::Integer(count))) => Ok(Reply::Integer(removed + count)),
+            // Another client has replaced the key.
+            (Unit::Rest(_, removed), Ok(_)) => Ok(Reply::Integer(*removed)),
+            (Unit::Rest(..), Err(cause)) => failed(partly_applied("elements", &cause)),
+            (_, last) => last,
         }
     }
 
     pub(super) fn blocking(&self) -> Option<Blocking<'_>> {
         match self {
             Unit::Call(call) => call.command.blocking(call.arguments()),
-            Unit::Exec(..) | Unit::Flush(_) | Unit::Done(..) | Unit::Confirm(..) => None,
+            Unit::Exec(..) | Unit::Flush(_) | Unit::Rest(..) | Unit::Done(..) | Unit::Confirm(..) => None,
         }
     }
 }
@@ -148,7 +165,7 @@ impl Job {
         self.client.principal.lock().clone()
     }
 
-    /// Returns the record keys of the lists that the first unit may wait for.
+    /// Returns the record keys that the first unit may wait for.
     pub(super) fn awaited_keys(&self) -> Vec<String> {
         let keys = self.units.front().and_then(Unit::blocking).into_iter().flat_map(|pop| pop.keys);
         keys.map(|key| record_key(self.database, key)).collect()
@@ -157,6 +174,7 @@ impl Job {
     /// Ends the first unit, whose round has marked the position of its reply.
     pub(super) fn finish_marked(&mut self, outcome: Outcome) {
         let Some(unit) = self.units.pop_front() else { return };
+        let outcome = unit.total(outcome);
         self.has_written = self.has_written || (unit.may_write() && outcome.as_ref().err().is_none_or(|problem| is_unknown(problem)));
         self.finished.push((unit.name(), outcome));
     }

@@ -6,10 +6,10 @@ use std::{
 };
 
 use bytes::Bytes;
-use kvfleet_api::tenant::bounds;
+use kvfleet_api::{Code, tenant::bounds};
 use kvfleet_redis::{
     command::Access,
-    escape::{record_key, record_prefix, redis_key},
+    escape::{escape, record_key, record_prefix, redis_key, unescape},
     glob,
     keyspace::{Error, Expiry, KeyInfo, Keyspace},
     value::{Type, Value},
@@ -18,6 +18,7 @@ use kvfleet_redis::{
 use super::{
     channels::{ENTRY_BYTES, MAX_CHANNEL_BYTES, Mailbox, Message, Topic},
     cursors::Cursors,
+    draining::Draining,
     info::ServerInfo,
     job::Client,
     outcome::out_of_memory,
@@ -30,7 +31,8 @@ use crate::{
     app::{self, Action, App, Keys, Principal, SELF_ALIAS, Verb},
     locked::Locked,
     lua::{Sandboxes, Script},
-    state::{Ttl, checks},
+    protocol::problem::Failure,
+    state::{Level, Ttl, checks},
 };
 
 /// The memory of a tenant's executor, which a change of leader loses.
@@ -71,6 +73,16 @@ pub(super) struct Context<'a> {
     /// The access that the running command needs to each of its keys.
     pub(super) access: Access,
     pub(super) has_changed_collection: bool,
+    pub(super) draining: &'a mut Draining,
+    pub(super) continuation: Continuation,
+}
+
+/// Whether the running command goes on in a later round.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Continuation {
+    Forbidden,
+    Allowed,
+    Requested,
 }
 
 impl Effect {
@@ -126,8 +138,31 @@ impl Context<'_> {
 
     fn loaded_key(&mut self, key: &[u8]) -> Result<String, Error> {
         let key = self.key(key)?;
-        let is_valid = self.overlay.load(&key, &mut self.state.collections)?;
-        if is_valid { Ok(key) } else { Err(Error::wrong_type()) }
+        self.overlay.load(&key, &mut self.state.collections).map(|()| key)
+    }
+
+    /// Refuses a stream while the shard can still return to a release that has none.
+    fn check_level(&self, value: &Value) -> Result<(), Failure> {
+        if value.value_type() == Type::Stream && self.overlay.view.level() < Level::PAGES {
+            return Err(Failure::new(
+                Code::NotYetSupported,
+                "streams need feature level 8; finish the upgrade of the cluster",
+            ));
+        }
+        Ok(())
+    }
+
+    fn cursor_position(&mut self, cursor: u64) -> Result<String, Error> {
+        let position = self.state.cursors.position(cursor).ok_or_else(|| Error::new("invalid cursor"))?;
+        self.effects.push(Effect::FinishCursor(cursor));
+        Ok(position)
+    }
+
+    fn new_cursor(&mut self, position: String) -> Result<u64, Error> {
+        // JavaScript and Lua hold cursors in doubles.
+        let cursor = self.random() >> 11 | 1;
+        let is_stored = self.state.cursors.open(cursor, position, &mut self.client.cursors.lock());
+        Ok(is_stored.then_some(cursor).ok_or_else(out_of_memory)?)
     }
 
     /// Applies the tenant's TTL policy as a PUT does, but without a minimum. Clients use a far expiry to mean none, so a TTL
@@ -182,13 +217,15 @@ impl Keyspace for Context<'_> {
 
     fn modify(&mut self, key: &[u8]) -> Result<Option<&mut Value>, Error> {
         let key = self.loaded_key(key)?;
+        self.overlay.value(&key).map_or(Ok(()), |value| self.check_level(value))?;
         self.has_changed_collection = true;
         Ok(self.overlay.value_mut(&key)?)
     }
 
     fn set(&mut self, key: &[u8], value: Value, expiry: Expiry) -> Result<(), Error> {
         let key = self.key(key)?;
-        self.has_changed_collection |= value.elements() > 0;
+        self.check_level(&value)?;
+        self.has_changed_collection |= value.collection().is_some();
         self.check_size(&key, if let Value::String(text) = &value { text.len() } else { 0 })?;
         let (expires_at_ms, attributes) = match expiry {
             Expiry::At(at_ms) if at_ms <= self.overlay.now_ms => return Ok(self.overlay.replace(&key, None)?),
@@ -221,11 +258,8 @@ impl Keyspace for Context<'_> {
     fn scan(&mut self, cursor: u64, pattern: &[u8], count: Option<usize>) -> Result<(u64, Vec<(Bytes, Type)>), Error> {
         let prefix = record_prefix(self.database, &glob::literal_prefix(pattern));
         self.admit(Keys::Prefix(&prefix))?;
-        let (mut after, mut found) = (self.state.cursors.position(cursor), Vec::new());
-        if cursor != 0 && after.is_none() {
-            return Err(Error::Reply("ERR invalid cursor".to_owned()));
-        }
-        self.effects.extend(after.is_some().then_some(Effect::FinishCursor(cursor)));
+        let mut after = (cursor != 0).then(|| self.cursor_position(cursor)).transpose()?;
+        let mut found = Vec::new();
         loop {
             let page = self
                 .overlay
@@ -242,13 +276,30 @@ impl Keyspace for Context<'_> {
             }
             let Some(last) = page.next else { return Ok((0, found)) };
             if count.is_some() {
-                // JavaScript and Lua hold cursors in doubles.
-                let cursor = self.random() >> 11 | 1;
-                let is_stored = self.state.cursors.open(cursor, last, &mut self.client.cursors.lock());
-                return Ok(is_stored.then_some((cursor, found)).ok_or_else(out_of_memory)?);
+                return Ok((self.new_cursor(last)?, found));
             }
             after = Some(last);
         }
+    }
+
+    fn resume_cursor(&mut self, cursor: u64) -> Result<Bytes, Error> {
+        Ok(unescape(&self.cursor_position(cursor)?).into_owned().into())
+    }
+
+    fn open_cursor(&mut self, position: &[u8]) -> Result<u64, Error> {
+        self.overlay.needs_leader = true;
+        self.new_cursor(escape(position).into_owned())
+    }
+
+    fn check_element(&mut self, bytes: usize) -> Result<(), Error> {
+        self.check_size("", bytes)
+    }
+
+    fn continue_later(&mut self) -> bool {
+        if self.continuation == Continuation::Allowed {
+            self.continuation = Continuation::Requested;
+        }
+        self.continuation == Continuation::Requested
     }
 
     fn size(&mut self) -> Result<u64, Error> {

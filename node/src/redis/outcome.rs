@@ -25,6 +25,7 @@ pub(super) fn error_reply(problem: &Problem) -> Reply {
         Code::TenantForbidden | Code::ScopeMissing | Code::TenantSuspended | Code::TenantReadOnly => "NOPERM",
         Code::StorageQuotaExceeded | Code::KeyCountExceeded | Code::InsufficientStorage => "OOM",
         Code::NotYetSupported | Code::RateLimited => "TRYAGAIN",
+        Code::Internal if !problem.retryable => "ERR",
         _ if problem.status >= 500 => "TRYAGAIN",
         _ => "ERR",
     };
@@ -60,4 +61,13 @@ pub(super) fn out_of_memory() -> Failure {
 
 pub(super) fn deposed() -> Failure {
     Failure::new(Code::NoLeader, "the leader has changed; connect again").outcome(WriteOutcome::NotApplied)
+}
+
+/// The failure of a command that has already committed some of its writes.
+pub(super) fn partly_applied(objects: &str, cause: &Problem) -> Failure {
+    let detail = format!(
+        "only some of the {objects} may have been deleted; send the command again. The cause: {}",
+        cause.detail
+    );
+    Failure::new(Code::DeadlineExceeded, detail).outcome(WriteOutcome::Unknown)
 }

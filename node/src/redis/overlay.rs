@@ -1,42 +1,40 @@
 //! The keys that one round has read and changed, on top of a view. Reads block. The caller authorises every access.
 
+mod budget;
+mod entry;
+mod pages;
 pub(super) mod plan;
 pub(super) mod scan;
 
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
-use kvfleet_api::{Code, record::Kind};
 use kvfleet_redis::{
-    keyspace::KeyInfo,
-    value::{Encoded, Spelling, Type, Value},
+    collection::{Collection, Summary},
+    keyspace::Error,
+    value::{Encoded, Type, Value},
 };
 
-use super::{outcome::out_of_memory, retained::Retained};
+pub(super) use self::entry::{Attributes, Entry, type_of};
+use self::{budget::Budget, pages::RoundPages};
+use super::retained::Retained;
 use crate::{
     app,
-    limits::{
-        fair_share::{Share, SharePool},
-        scheduler,
-    },
+    limits::fair_share::SharePool,
     protocol::problem::Failure,
-    state::{Header, Tenant, TenantId, View},
+    state::{Paged, Tenant, TenantId, View},
 };
 
-/// A round takes a share of memory only beyond this size.
-const UNTRACKED_BYTES: u64 = 128 << 10;
-/// Limit on the memory of a round: its values, arguments and replies.
-const MAX_BYTES: u64 = 48 << 20;
 /// Approximate memory of a key in the overlay, and of a decoded string, without their contents.
 const SLOT_BYTES: u64 = 512;
 const STRING_BYTES: u64 = 64;
 
 pub(super) type Collections = Retained<String, DecodedCollection>;
 
+/// A large flat collection.
 pub(super) struct DecodedCollection {
     /// The storage id and the revision of the record.
     version: (TenantId, u64),
     value: Value,
-    spelling: Option<Spelling>,
 }
 
 pub(super) struct Overlay {
@@ -50,7 +48,7 @@ pub(super) struct Overlay {
     is_time_fixed: bool,
     /// The earliest expiry of the keys that were read or written.
     pub(super) next_expiry_ms: u64,
-    pub(super) deadline: Instant,
+    pub(super) budget: Arc<Budget>,
     slots: BTreeMap<String, Box<Slot>>,
     /// Whether a read has skipped a record whose expiry the log has not recorded.
     pub(super) has_unrecorded_expiry: bool,
@@ -58,99 +56,29 @@ pub(super) struct Overlay {
     pub(super) has_scanned: bool,
     /// Whether a result would be wrong if another member's executor had the tenant's subscribers, blocked pops, watches or clock.
     pub(super) needs_leader: bool,
-    /// The stored lists that the running unit was the first to read.
-    pub(super) found_lists: Vec<String>,
-    /// The keys at which the running unit has created a list, in order.
-    pub(super) created_lists: Vec<String>,
+    /// The stored lists and sorted sets that the running unit was the first to read.
+    pub(super) found_queues: Vec<String>,
+    /// The keys at which the running unit has created a list or a sorted set, or changed a stream, in order.
+    pub(super) signalled_keys: Vec<String>,
     /// The number of the running unit.
     unit: usize,
     unit_written_keys: u64,
-    pool: Arc<SharePool>,
-    pub(super) memory: Option<Share>,
-    pub(super) bytes: u64,
+    /// Set by each change, and cleared by the caller.
+    pub(super) has_new_write: bool,
 }
 
 #[derive(Default)]
 struct Slot {
     /// The revision that was read, or 0 for no record. `None` if the key was written without being read.
     revision: Option<u64>,
+    /// The size of the key and the value that were read.
+    read_bytes: u64,
     /// `None` if the key is absent.
     entry: Option<Entry>,
     /// The last unit that wrote the key.
     writer: Option<usize>,
     /// Whether the writes have cancelled each other out.
     is_unchanged: bool,
-}
-
-pub(super) struct Entry {
-    pub(super) info: KeyInfo,
-    pub(super) attributes: Attributes,
-    /// The key's record, unless the entry has replaced it.
-    stored: Option<Header>,
-    /// The unchanged record of a renamed key.
-    moved: Option<Encoded>,
-    /// `None` until the value is needed.
-    value: Option<Value>,
-    spelling: Option<Spelling>,
-    is_modified: bool,
-    /// Upper bound of the encoded size.
-    bytes: u64,
-}
-
-/// The parts of a record that only REST can set. They survive a change of the value in place.
-#[derive(Clone, Default)]
-pub(super) struct Attributes {
-    metadata: Vec<(String, String)>,
-    /// With the kind of the record that had it.
-    content_type: Option<(Kind, String)>,
-}
-
-impl Entry {
-    pub(super) fn new(value: Value, expires_at_ms: Option<u64>, attributes: Attributes) -> Self {
-        let info = KeyInfo {
-            value_type: value.value_type(),
-            expires_at_ms,
-        };
-        Entry {
-            info,
-            attributes,
-            spelling: None,
-            stored: None,
-            moved: None,
-            value: Some(value),
-            is_modified: true,
-            bytes: 0,
-        }
-    }
-
-    fn of(header: Header) -> Option<Self> {
-        Some(Entry {
-            info: KeyInfo {
-                value_type: type_of(&header)?,
-                expires_at_ms: header.expires_at_ms,
-            },
-            attributes: Attributes {
-                metadata: header.metadata.clone(),
-                content_type: header.content_type.clone().map(|media| (header.kind, media)),
-            },
-            spelling: None,
-            bytes: header.value_length(),
-            stored: Some(header),
-            moved: None,
-            value: None,
-            is_modified: false,
-        })
-    }
-
-    fn is_empty(&self) -> bool {
-        self.value.as_ref().is_some_and(Value::is_empty_collection)
-    }
-}
-
-/// Returns the Redis type of a record, or `None` for an empty collection, which reads as absent.
-pub(super) fn type_of(header: &Header) -> Option<Type> {
-    let found = Type::of(header.kind, header.content_type.as_deref());
-    (found == Type::String || header.value_length() > "[]".len() as u64).then_some(found)
 }
 
 impl Overlay {
@@ -162,20 +90,18 @@ impl Overlay {
             started: Instant::now(),
             is_time_fixed: false,
             next_expiry_ms: u64::MAX,
+            budget: Arc::new(Budget::new(deadline, tenant.permanent_id(), pool)),
             view,
             tenant,
-            deadline,
             slots: BTreeMap::new(),
             has_unrecorded_expiry: false,
             has_scanned: false,
             needs_leader: false,
-            found_lists: Vec::new(),
-            created_lists: Vec::new(),
+            found_queues: Vec::new(),
+            signalled_keys: Vec::new(),
             unit: 0,
             unit_written_keys: 0,
-            pool,
-            memory: None,
-            bytes: 0,
+            has_new_write: false,
         }
     }
 
@@ -209,9 +135,9 @@ impl Overlay {
         self.unit_written_keys > 0
     }
 
-    /// Returns the number of keys that were read or written.
-    pub(super) fn keys(&self) -> usize {
-        self.slots.len()
+    /// Returns the number of keys that were read or written, and of changed pages.
+    pub(super) fn rows(&self) -> usize {
+        self.slots.len() + self.budget.changed_pages()
     }
 
     pub(super) fn is_written(&self, key: &str) -> bool {
@@ -220,34 +146,12 @@ impl Overlay {
 
     /// Accounts for memory that is held until the round's replies are sent.
     pub(super) fn charge(&mut self, bytes: u64) -> Result<(), Failure> {
-        let total = self.bytes + bytes;
-        if total > MAX_BYTES {
-            return Err(app::batch_too_large("bytes of values and replies", MAX_BYTES));
-        }
-        if total > UNTRACKED_BYTES {
-            if self.memory.is_none() {
-                self.memory = self.pool.try_acquire(self.tenant.permanent_id(), UNTRACKED_BYTES);
-            }
-            if !self
-                .memory
-                .as_mut()
-                .is_some_and(|share| share.try_grow(total.next_multiple_of(UNTRACKED_BYTES)))
-            {
-                return Err(out_of_memory());
-            }
-        }
-        self.bytes = total;
-        Ok(())
+        self.budget.charge(bytes)
     }
 
     /// Lets other tenants run, and fails after the deadline.
     pub(super) fn checkpoint(&self) -> Result<(), Failure> {
-        scheduler::checkpoint();
-        if Instant::now() >= self.deadline {
-            let detail = "the command did not finish within the request timeout, and changed nothing; split it, or use SCAN";
-            return Err(Failure::new(Code::DeadlineExceeded, detail));
-        }
-        Ok(())
+        self.budget.checkpoint()
     }
 
     fn read(&mut self, key: &str) -> Result<&mut Slot, Failure> {
@@ -260,15 +164,17 @@ impl Overlay {
                 .map_or(0, |header| header.charge("").saturating_sub(header.value_length()));
             self.charge(SLOT_BYTES + key.len() as u64 + 2 * attributes)?;
             let revision = Some(header.as_ref().map_or(0, |header| header.revision));
-            let entry = header.and_then(Entry::of);
+            let entry = header.and_then(|header| Entry::of(key, header));
             if let Some(Entry { info, .. }) = &entry {
                 self.track_expiry(info.expires_at_ms);
-                self.found_lists.extend((info.value_type == Type::List).then(|| key.to_owned()));
+                self.found_queues
+                    .extend(matches!(info.value_type, Type::List | Type::SortedSet).then(|| key.to_owned()));
             }
             self.slots.insert(
                 key.to_owned(),
                 Box::new(Slot {
                     revision,
+                    read_bytes: entry.as_ref().map_or(0, |entry| entry.read_bytes),
                     entry,
                     ..Slot::default()
                 }),
@@ -284,10 +190,17 @@ impl Overlay {
             self.charge(SLOT_BYTES + key.len() as u64)?;
         }
         let slot = self.slots.entry(key.to_owned()).or_default();
-        self.unit_written_keys += u64::from(slot.writer.replace(self.unit) != Some(self.unit));
+        self.has_new_write = true;
+        let is_first_write = slot.writer.replace(self.unit) != Some(self.unit);
+        self.unit_written_keys += u64::from(is_first_write);
         let limit = self.tenant.config.limits.max_batch_operations;
         if self.unit_written_keys > limit {
             return Err(app::batch_too_large("changed keys (spec.limits.maxBatchOperations)", limit));
+        }
+        let is_stream = slot.entry.as_ref().is_some_and(|entry| entry.info.value_type == Type::Stream);
+        if is_stream && is_first_write {
+            self.signalled_keys.push(key.to_owned());
+            self.needs_leader = true;
         }
         Ok(slot)
     }
@@ -302,38 +215,53 @@ impl Overlay {
         Ok(slot.revision.filter(|_| slot.writer.is_none()))
     }
 
-    /// Decodes the key's value, if it has one. Returns false if its record is malformed.
-    pub(super) fn load(&mut self, key: &str, cache: &mut Collections) -> Result<bool, Failure> {
+    /// Decodes or opens the key's value, if it has one. Fails with `WRONGTYPE` if its record is malformed.
+    pub(super) fn load(&mut self, key: &str, cache: &mut Collections) -> Result<(), Error> {
         let tenant = self.tenant.id;
         let Some(entry) = self.entry(key)?.filter(|entry| entry.value.is_none()) else {
-            return Ok(true);
+            return Ok(());
         };
-        let (version, bytes) = (entry.stored.as_ref().map(|header| (tenant, header.revision)), entry.bytes);
-        let is_string = entry.info.value_type == Type::String;
-        let (value, spelling) = if let Some(cached) = cache.remove(key).filter(|cached| Some(cached.version) == version) {
-            self.charge(decoded_bytes(&cached.value, bytes))?;
-            (Some(cached.value), cached.spelling)
-        } else if let Some(Encoded { kind, content_type, value }) = self.record(key)? {
-            if !is_string {
+        let version = entry.stored.as_ref().map(|header| (tenant, header.revision));
+        let value_type = entry.info.value_type;
+        let value = if let Some(paged) = entry.paged {
+            self.open(value_type, paged)?
+        } else if let Some(cached) = cache.remove(key).filter(|cached| Some(cached.version) == version) {
+            self.charge(cached.value.collection().map_or(0, decoded_bytes))?;
+            cached.value
+        } else {
+            let Encoded { kind, content_type, value } = self.record(key)?.ok_or_else(Error::wrong_type)?;
+            if value_type != Type::String {
                 self.charge(STRING_BYTES * count_strings(&value))?;
             }
-            let decoded = Value::decode(kind, content_type.as_deref(), &value).filter(|value| !value.is_empty_collection());
-            let spelling = decoded.as_ref().and_then(|decoded| decoded.spelling(&value));
-            (decoded, spelling)
-        } else {
-            (None, None)
+            let decoded = Value::decode(kind, content_type.as_deref(), &value);
+            decoded.filter(|value| !value.is_absent()).ok_or_else(Error::wrong_type)?
         };
-        let is_valid = value.is_some();
         if let Some(entry) = &mut self.read(key)?.entry {
-            entry.value = value;
-            entry.spelling = spelling;
+            entry.value = Some(value);
         }
-        Ok(is_valid)
+        Ok(())
     }
 
-    /// Returns the key's record, unless the round has changed its value.
+    fn open(&self, value_type: Type, paged: Paged) -> Result<Value, Error> {
+        let Paged {
+            id,
+            count,
+            bytes,
+            next_page,
+        } = paged;
+        let pages = RoundPages {
+            view: Arc::clone(&self.view),
+            tenant: self.tenant.id,
+            id,
+            budget: Arc::clone(&self.budget),
+        };
+        let collection = <Collection>::open(value_type, Summary { count, bytes, next_page }, Arc::new(pages))?;
+        Ok(Value::Collection(Box::new(collection)))
+    }
+
+    /// Returns the key's flat record, unless the round has changed its value.
     fn record(&mut self, key: &str) -> Result<Option<Encoded>, Failure> {
-        let Some(entry) = self.entry(key)?.filter(|entry| !entry.is_modified) else {
+        let Some(entry) = self.entry(key)?.filter(|entry| !entry.is_modified && entry.paged.is_none()) else {
             return Ok(None);
         };
         let Some(header) = entry.stored.clone() else {
@@ -369,8 +297,8 @@ impl Overlay {
         let info = entry.as_ref().map(|entry| entry.info);
         self.write(key)?.entry = entry;
         self.track_expiry(info.and_then(|info| info.expires_at_ms));
-        if info.is_some_and(|info| info.value_type == Type::List) {
-            self.created_lists.push(key.to_owned());
+        if info.is_some_and(|info| can_be_awaited(info.value_type)) {
+            self.signalled_keys.push(key.to_owned());
             self.needs_leader = true;
         }
         Ok(())
@@ -410,9 +338,14 @@ impl Overlay {
     }
 }
 
-/// Estimates the memory of a collection whose record has `bytes`.
-fn decoded_bytes(value: &Value, bytes: u64) -> u64 {
-    bytes + 2 * STRING_BYTES * value.elements() as u64
+pub(super) fn can_be_awaited(value_type: Type) -> bool {
+    matches!(value_type, Type::List | Type::SortedSet | Type::Stream)
+}
+
+/// Estimates the memory of a flat collection.
+fn decoded_bytes(collection: &Collection) -> u64 {
+    let copies = if collection.value_type() == Type::SortedSet { 2 } else { 1 };
+    copies * (collection.bytes() + STRING_BYTES / 2 * collection.positions() as u64)
 }
 
 /// Counts the strings of a JSON document, so that their memory is known before they are decoded.

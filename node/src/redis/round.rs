@@ -1,5 +1,7 @@
 //! Runs the waiting units of a tenant on one overlay. Nothing that a round does is visible until it is committed, so it can run again.
 
+mod serve;
+
 use std::{
     collections::{BTreeMap, HashMap},
     time::{Duration, Instant},
@@ -11,15 +13,15 @@ use kvfleet_redis::{
     escape::record_key,
     keyspace::Error,
     reply::Reply,
-    value::Type,
 };
 
 use super::{
     backlog::{Backlog, UnitId},
     blocked::{ReadyKeys, Ticket},
     decision::RunSummary,
+    draining::Draining,
     job::{Job, Unit},
-    keyspace::{Context, Effect, TenantState},
+    keyspace::{Context, Continuation, Effect, TenantState},
     outcome::Outcome,
     overlay::Overlay,
     watches::Watch,
@@ -39,11 +41,12 @@ pub(super) struct Round {
     pub(super) progress: Vec<Progress>,
     /// The outcomes of the pops that were blocked before this round.
     pub(super) served: BTreeMap<Ticket, Outcome>,
-    /// The lists whose pops are left to the next round.
+    /// The keys whose pops are left to the next round.
     pub(super) ready: ReadyKeys,
     /// The number of units that have run, without one that must run later.
     pub(super) units: usize,
     pub(super) spoiled: Option<Spoiled>,
+    pub(super) draining: Draining,
     /// The oldest term of the round's connections.
     term: u64,
 }
@@ -55,7 +58,7 @@ pub(super) enum Spoiled {
     Failed,
     /// The units before it, or other requests, have used up the memory.
     LacksMemory,
-    /// It has read lists that blocked pops must get first. REST has pushed to them.
+    /// It has read lists or sorted sets that blocked pops must get first. REST has written them.
     Overtakes(Vec<String>),
 }
 
@@ -65,12 +68,21 @@ pub(super) struct Progress {
     pub(super) outcomes: Vec<Outcome>,
     pub(super) database: u8,
     pub(super) watches: Vec<Watch>,
+    /// Replaces the first unit that has no outcome.
+    pub(super) next: Option<Unit>,
+}
+
+impl Progress {
+    /// Whether a long removal has made a step.
+    pub(super) fn has_step(&self) -> bool {
+        matches!(self.next, Some(Unit::Rest(..)))
+    }
 }
 
 #[derive(Clone, Copy)]
 pub(super) struct RoundLimits {
     pub(super) units: usize,
-    /// Limits the keys and the memory, except those of the first unit and of the blocked pops that a push serves.
+    /// Limits the rows and the memory, except those of the first unit and of the blocked pops that a push serves.
     pub(super) size: WorkLimit,
 }
 
@@ -95,6 +107,7 @@ impl Round {
             ready: backlog.blocked.ready.clone(),
             units: 0,
             spoiled: None,
+            draining: Draining::default(),
             term: u64::MAX,
         };
         let mut runner = Runner {
@@ -106,7 +119,7 @@ impl Round {
             failures: Vec::new(),
         };
         runner.round.overlay.advance_time(runner.state.last_clock_us / 1_000);
-        runner.serve_ready_lists();
+        runner.serve_ready_keys();
         runner.run_queue();
         let Runner { round, failures, .. } = runner;
         failures.into_iter().for_each(|(id, outcome)| backlog.settle(id, outcome));
@@ -154,10 +167,10 @@ impl Runner<'_> {
                     &principal,
                     unit,
                 );
-                self.serve_ready_lists();
+                self.serve_ready_keys();
                 let overlay = &self.round.overlay;
-                if overlay.keys() >= self.limits.size.rows as usize
-                    || overlay.bytes >= *max_bytes.get_or_insert(overlay.bytes + self.limits.size.bytes)
+                if overlay.rows() >= self.limits.size.rows as usize
+                    || overlay.budget.bytes() >= *max_bytes.get_or_insert(overlay.budget.bytes() + self.limits.size.bytes)
                     || started.elapsed() >= MAX_DURATION
                 {
                     return;
@@ -194,10 +207,13 @@ impl Runner<'_> {
         let Some(outcome) = self.execute(id, job, principal, unit) else {
             return false;
         };
-        let mut overtaken = std::mem::take(&mut self.round.overlay.found_lists);
+        let mut overtaken = std::mem::take(&mut self.round.overlay.found_queues);
         overtaken.retain(|key| self.backlog.blocked.awaits(key));
         if !overtaken.is_empty() {
             self.round.spoiled = Some(Spoiled::Overtakes(overtaken));
+            return false;
+        }
+        if self.round.progress.last().is_some_and(Progress::has_step) {
             return false;
         }
         if !matches!(outcome, Ok(Reply::Nil | Reply::NilArray)) || unit.blocking().is_none() {
@@ -211,58 +227,6 @@ impl Runner<'_> {
             }
         }
         false
-    }
-
-    /// Serves the lists in the order of their creation, and the pops of each in order of arrival. A served BLMOVE may create another list.
-    fn serve_ready_lists(&mut self) {
-        let backlog = self.backlog;
-        while let Some(key) = self.round.ready.first().cloned() {
-            let newly_blocked = self.newly_blocked.get(&key).cloned().into_iter().flatten();
-            let waiting = backlog.blocked.tickets(&key).map(UnitId::Blocked);
-            for id in waiting.chain(newly_blocked.map(|job| UnitId::Queued { job, unit: 0 })) {
-                if self.is_finished(id) {
-                    continue;
-                }
-                // If the read fails, the pop's own read reports that.
-                let entry = self.round.overlay.entry(&key);
-                if entry.is_ok_and(|entry| entry.is_none_or(|entry| entry.info.value_type != Type::List)) {
-                    break;
-                }
-                if self.has_ended() {
-                    return;
-                }
-                self.serve(id, &key);
-            }
-            self.signal_lists();
-            self.round.ready.remove_first();
-        }
-    }
-
-    fn serve(&mut self, id: UnitId, key: &str) {
-        let Some((queued, unit)) = self.backlog.get(id).filter(|(queued, _)| !queued.is_abandoned()) else {
-            return;
-        };
-        let job = &queued.job;
-        // The pop's other keys may have elements for earlier pops, or another type.
-        let narrowed = match unit {
-            Unit::Call(call) => call.popping_only(job.database, key).map(Unit::Call),
-            _ => None,
-        };
-        self.round.overlay.needs_leader = true;
-        match self.execute(id, job, &job.principal(), narrowed.as_ref().unwrap_or(unit)) {
-            None | Some(Ok(Reply::Nil | Reply::NilArray)) => {}
-            Some(outcome) => self.finish(id, job, outcome),
-        }
-    }
-
-    /// Marks the awaited lists that the overlay has found or created as ready.
-    fn signal_lists(&mut self) {
-        let overlay = &mut self.round.overlay;
-        for key in overlay.found_lists.drain(..).chain(overlay.created_lists.drain(..)) {
-            if self.backlog.blocked.awaits(&key) || self.newly_blocked.contains_key(&key) {
-                self.round.ready.add(key);
-            }
-        }
     }
 
     /// Returns `None` if the unit must run in a later round.
@@ -287,6 +251,8 @@ impl Runner<'_> {
             database: progress.as_ref().map_or(job.database, |progress| progress.database),
             access: Access::None,
             has_changed_collection: false,
+            draining: &mut round.draining,
+            continuation: Continuation::Forbidden,
         };
         let result = match (unit, &mut progress) {
             (Unit::Done(_, outcome), _) => return Some(outcome.clone()),
@@ -295,9 +261,18 @@ impl Runner<'_> {
                 progress.watches.extend(watches);
                 Reply::OK
             }),
-            (Unit::Call(call) | Unit::Flush(call), _) => context.call(call),
+            // A blocked command that runs again keeps its replacement.
+            (Unit::Call(call) | Unit::Rest(call, _), Some(progress)) if progress.next.is_none() => {
+                let removed = if let Unit::Rest(_, removed) = unit { *removed } else { 0 };
+                context.call_alone(call, removed).map(|(reply, next)| {
+                    progress.next = next;
+                    reply
+                })
+            }
+            (Unit::Call(call) | Unit::Flush(call) | Unit::Rest(call, _), _) => context.call(call),
             (Unit::Exec(calls, watches), _) => context.exec(calls, watches),
         };
+        context.draining.end_unit();
         match result {
             Ok(reply) => {
                 progress.into_iter().for_each(|progress| progress.database = context.database);
@@ -336,11 +311,12 @@ impl Runner<'_> {
             UnitId::Queued { job, .. } => {
                 if let Some(progress) = self.round.progress.get_mut(job) {
                     progress.outcomes.push(outcome);
+                    progress.next = None;
                 }
             }
             UnitId::Blocked(ticket) => drop(self.round.served.insert(ticket, outcome)),
         }
         self.round.effects.extend(job.mailbox.clone().map(Effect::MarkReply));
-        self.signal_lists();
+        self.signal_keys();
     }
 }

@@ -1,6 +1,7 @@
 //! An authenticated connection on the leader. It collects the commands that have arrived, has the executor run them, and sends the
 //! replies in order.
 
+mod client;
 mod commands;
 mod submit;
 mod subscribe;
@@ -25,6 +26,7 @@ use tokio::time::Instant;
 
 use self::subscriptions::Subscriptions;
 use super::{
+    clients::Registration,
     job::{Call, Client, Unit},
     login::{AUTH_TIMEOUT, MAX_LOGIN_BYTES, Password, RECHECK_INTERVAL},
     outcome::{Outcome, error_reply, out_of_memory},
@@ -97,12 +99,11 @@ pub(super) struct Session<'a> {
     wire: &'a mut Wire,
     peer: Peer<'a>,
     executor: Arc<TenantHandle>,
-    _connected: Arc<()>,
+    registration: Registration,
     client: Arc<Client>,
     principal: Principal,
     password: Password,
     standing: Standing,
-    id: u64,
     name: Bytes,
     database: u8,
     pending: VecDeque<Unit>,
@@ -122,11 +123,11 @@ impl<'a> Session<'a> {
             .map(drop)
             .boxed()
             .fuse();
+        let id = executor.shared.total_connections.fetch_add(1, Relaxed) + 1;
         Session {
             port,
             app: &port.data.app,
-            id: executor.shared.total_connections.fetch_add(1, Relaxed) + 1,
-            _connected: Arc::clone(&executor.shared.connected),
+            registration: executor.shared.clients.register(id),
             client: Arc::new(Client {
                 term: peer.term,
                 principal: Locked::new(principal.clone()),
@@ -159,6 +160,7 @@ impl<'a> Session<'a> {
             work.run(pin!(self.serve_received())).await?;
             work.finish_handler(held.saturating_sub(self.wire.input.bytes()) as u64);
             drop(work);
+            self.update_registration();
             // A subscriber is not idle.
             if self.subscriptions.is_none() {
                 self.peer.activity.response_ready();

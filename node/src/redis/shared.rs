@@ -5,14 +5,13 @@ use std::sync::{
     atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst},
 };
 
-use super::channels::Channels;
+use super::{channels::Channels, clients::ClientRegistry};
 
 #[derive(Default)]
 pub(super) struct TenantShared {
     pub(super) channels: Arc<Channels>,
     pub(super) direct_reads: Arc<ReadGate>,
-    /// Each open connection holds a clone.
-    pub(super) connected: Arc<()>,
+    pub(super) clients: Arc<ClientRegistry>,
     pub(super) total_connections: AtomicU64,
     pub(super) total_commands: AtomicU64,
     pub(super) blocked_pops: AtomicUsize,

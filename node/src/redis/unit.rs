@@ -15,8 +15,8 @@ use kvfleet_redis::{
 
 use super::{
     flush::check_mode,
-    job::Call,
-    keyspace::{Context, Effect},
+    job::{Call, Unit},
+    keyspace::{Context, Continuation, Effect},
     outcome::{unknown_subcommand, wrong_arity},
     watches::Watch,
 };
@@ -28,6 +28,8 @@ use crate::{
 };
 
 const MAX_SCRIPT_BYTES: usize = 256 << 10;
+/// Ends a removal whose range other clients refill as fast as it proceeds.
+const MAX_REMOVED_IN_STEPS: i64 = 1 << 30;
 
 /// Parses the argument of SELECT.
 pub(super) fn database(arguments: &[Bytes]) -> Result<u8, Reply> {
@@ -55,6 +57,24 @@ impl Context<'_> {
         let reply = self.dispatch(call)?;
         self.overlay.charge(reply.size() as u64)?;
         Ok(reply)
+    }
+
+    /// Like [`Context::call`], outside a transaction. Also returns the unit that must run next in its place: the rest of a long removal,
+    /// or a read that has to wait. `removed` is the sum of the earlier steps.
+    pub(super) fn call_alone(&mut self, call: &Call, removed: i64) -> Result<(Reply, Option<Unit>), Error> {
+        if call.server().is_none() && removed < MAX_REMOVED_IN_STEPS {
+            self.continuation = Continuation::Allowed;
+        }
+        let reply = self.call(call)?;
+        let next = match reply {
+            Reply::Integer(count) if self.continuation == Continuation::Requested => Some(Unit::Rest(call.clone(), removed + count)),
+            Reply::NilArray if call.command.blocking(call.arguments()).is_some() => {
+                let pinned = call.command.pinned(self, call.arguments())?;
+                pinned.map(|arguments| Unit::Call(call.with_arguments(arguments)))
+            }
+            _ => None,
+        };
+        Ok((reply, next))
     }
 
     pub(super) fn exec(&mut self, calls: &[Call], watches: &[Watch]) -> Result<Reply, Error> {
@@ -97,7 +117,11 @@ impl Context<'_> {
             Handler::Server(server @ (Server::Eval | Server::EvalSha)) => self.eval(server, arguments),
             Handler::Server(_) => Ok(Reply::error("ERR Command not allowed inside a transaction")),
         };
+        if std::mem::take(&mut self.overlay.has_new_write) {
+            self.draining.add_command(call.command.name);
+        }
         if std::mem::take(&mut self.has_changed_collection) {
+            self.draining.has_changed_collection = true;
             self.overlay
                 .charge(arguments.iter().map(|argument| json_overhead(argument)).sum())?;
         }
@@ -199,7 +223,7 @@ impl Context<'_> {
             sha,
             source: source.clone(),
         });
-        self.in_sandbox(|this, sandboxes, tenant| sandboxes.compile(tenant, &script, this.overlay.deadline))?;
+        self.in_sandbox(|this, sandboxes, tenant| sandboxes.compile(tenant, &script, this.overlay.budget.deadline))?;
         self.effects.push(Effect::LoadScript(Arc::clone(&script), None));
         Ok(script)
     }
@@ -222,7 +246,7 @@ impl Context<'_> {
         let Some(script) = script else {
             return Ok(Reply::error("NOSCRIPT No matching script. Please use EVAL."));
         };
-        let (database, deadline) = (self.database, self.overlay.deadline);
+        let (database, deadline) = (self.database, self.overlay.budget.deadline);
         let access = if script.is_read_only() { Access::Read } else { Access::Modify };
         let mut abort = None;
         let reply = self.in_sandbox(|this, sandboxes, tenant| {
@@ -244,6 +268,12 @@ impl Context<'_> {
         match call.server() {
             _ if allowed == Access::Read && matches!(call.command.access(call.arguments()), Access::Write | Access::Modify) => {
                 Ok(Reply::error("ERR Write commands are not allowed from read-only scripts."))
+            }
+            None if matches!(call.command.name, "XREAD" | "XREADGROUP") && call.command.blocking(call.arguments()).is_some() => {
+                let name = String::from_utf8_lossy(call.words.first().map_or(&[], Bytes::as_ref));
+                Ok(Reply::error(format!(
+                    "ERR {name} command is not allowed with BLOCK option from scripts"
+                )))
             }
             None | Some(Server::Select | Server::Info | Server::FlushDb | Server::FlushAll) => self.dispatch(&call),
             Some(_) => Ok(Reply::error("ERR This Redis command is not allowed from script")),

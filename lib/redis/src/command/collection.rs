@@ -1,132 +1,193 @@
 //! Typed access to collections. An absent key is an empty collection.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::LazyLock;
 
 use bytes::Bytes;
 
 use super::arguments::{exactly, split};
+use crate::collection::{Collection, End};
 use crate::keyspace::{Error, Expiry, Keyspace};
 use crate::reply::Reply;
-use crate::value::{List, SortedSet, Value};
+use crate::tree::Item;
+use crate::value::{Type, Value};
 
-/// Limits the replies that can repeat a value any number of times.
 const MAX_REPLY_BYTES: usize = 24 << 20;
 
-pub(super) type Hash = BTreeMap<Bytes, Bytes>;
-pub(super) type Set = BTreeSet<Bytes>;
+/// Fails with `WRONGTYPE` if the key has another type.
+pub(super) fn read<'a>(db: &'a mut dyn Keyspace, key: &[u8], value_type: Type) -> Result<&'a Collection, Error> {
+    static EMPTY: LazyLock<[Collection; 5]> =
+        LazyLock::new(|| [Type::List, Type::Hash, Type::Set, Type::SortedSet, Type::Stream].map(Collection::new));
+    let has_type = |collection: &&Collection| collection.value_type() == value_type;
+    let found = db
+        .get(key)?
+        .map_or_else(|| EMPTY.iter().find(has_type), |value| value.collection().filter(has_type));
+    found.ok_or_else(Error::wrong_type)
+}
 
-pub(super) trait Collection: 'static {
-    /// Fails with `WRONGTYPE` if the key has another type.
-    fn read<'a>(db: &'a mut dyn Keyspace, key: &[u8]) -> Result<&'a Self, Error>;
-
-    /// Changes or creates the collection. Call it only for a change.
-    fn update<T>(db: &mut dyn Keyspace, key: &[u8], change: impl FnOnce(&mut Self) -> T) -> Result<T, Error>;
-
-    fn length(db: &mut dyn Keyspace, key: &[u8]) -> Result<usize, Error>;
-
-    /// Reads the collection for a loop over all of it.
-    fn read_all<'a>(db: &'a mut dyn Keyspace, key: &[u8]) -> Result<&'a Self, Error> {
-        let length = Self::length(db, key)?;
-        db.spend(length)?;
-        Self::read(db, key)
+/// Changes or creates the collection. Call it only for a change.
+pub(super) fn update<T>(
+    db: &mut dyn Keyspace,
+    key: &[u8],
+    value_type: Type,
+    change: impl FnOnce(&mut Collection) -> Result<T, Error>,
+) -> Result<T, Error> {
+    read(db, key, value_type)?;
+    if let Some(Value::Collection(collection)) = db.modify(key)? {
+        return change(collection);
     }
+    let mut collection = Box::new(Collection::new(value_type));
+    let result = change(&mut collection)?;
+    db.set(key, Value::Collection(collection), Expiry::Default)?;
+    Ok(result)
 }
-
-macro_rules! collections {
-    ($($name:ident),*) => {$(
-        impl Collection for $name {
-            fn read<'a>(db: &'a mut dyn Keyspace, key: &[u8]) -> Result<&'a Self, Error> {
-                static EMPTY: $name = $name::new();
-                match db.get(key)? {
-                    Some(Value::$name(collection)) => Ok(collection),
-                    Some(_) => Err(Error::wrong_type()),
-                    None => Ok(&EMPTY),
-                }
-            }
-
-            fn update<T>(db: &mut dyn Keyspace, key: &[u8], change: impl FnOnce(&mut Self) -> T) -> Result<T, Error> {
-                if Self::length(db, key)? > 0
-                    && let Some(Value::$name(collection)) = db.modify(key)?
-                {
-                    return Ok(change(collection));
-                }
-                let mut collection = Self::new();
-                let result = change(&mut collection);
-                db.set(key, Value::$name(collection), Expiry::Default)?;
-                Ok(result)
-            }
-
-            fn length(db: &mut dyn Keyspace, key: &[u8]) -> Result<usize, Error> {
-                Ok(Self::read(db, key)?.len())
-            }
-        }
-    )*};
-}
-
-collections!(List, Hash, Set, SortedSet);
 
 /// LLEN, HLEN, SCARD and ZCARD.
-pub(super) fn length<C: Collection>(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn length(db: &mut dyn Keyspace, arguments: &[Bytes], value_type: Type) -> Result<Reply, Error> {
     let [key] = exactly(arguments)?;
-    C::length(db, key).map(Reply::count)
+    Ok(Reply::count(read(db, key, value_type)?.len()))
+}
+
+/// Skips names until `stop` accepts the result of a lookup.
+pub(super) fn skip_until<'a>(
+    collection: &Collection,
+    mut names: &'a [Bytes],
+    stop: fn(&Option<Item>) -> bool,
+) -> Result<&'a [Bytes], Error> {
+    while let [name, rest @ ..] = names
+        && !stop(&collection.elements.find(name)?)
+    {
+        names = rest;
+    }
+    Ok(names)
 }
 
 /// HDEL, SREM and ZREM.
-pub(super) fn remove_members<C: Collection>(
-    db: &mut dyn Keyspace,
-    arguments: &[Bytes],
-    contains: fn(&C, &[u8]) -> bool,
-    remove: fn(&mut C, &[u8]) -> bool,
-) -> Result<Reply, Error> {
-    let ([key], members) = split(arguments)?;
-    db.spend(members.len())?;
-    let collection = C::read(db, key)?;
-    if !members.iter().any(|member| contains(collection, member)) {
-        return Ok(Reply::Integer(0));
-    }
-    C::update(db, key, |collection| {
-        Reply::count(members.iter().filter(|member| remove(collection, member)).count())
+pub(super) fn remove_members(db: &mut dyn Keyspace, arguments: &[Bytes], value_type: Type) -> Result<Reply, Error> {
+    let ([key], names) = split(arguments)?;
+    let names = skip_until(read(db, key, value_type)?, names, Option::is_some)?;
+    remove_names(db, key, value_type, names).map(Reply::count)
+}
+
+/// Returns the number of removed elements. The first name must exist.
+pub(super) fn remove_names(db: &mut dyn Keyspace, key: &[u8], value_type: Type, names: &[Bytes]) -> Result<usize, Error> {
+    update_each(db, key, value_type, names, |collection, name| {
+        Ok(collection.remove(name)?.is_some())
     })
 }
 
-/// HMGET, SMISMEMBER and ZMSCORE.
-pub(super) fn read_members<C: Collection>(
+/// Applies a change for each input, and counts those that return true. Other tenants can run in between.
+pub(super) fn update_each<T>(
     db: &mut dyn Keyspace,
-    arguments: &[Bytes],
-    reply: fn(&C, &[u8]) -> Reply,
-) -> Result<Reply, Error> {
-    let ([key], members) = split(arguments)?;
-    db.spend(members.len())?;
-    let collection = C::read(db, key)?;
-    bounded_array(members.iter().map(|member| Ok(reply(collection, member))))
+    key: &[u8],
+    value_type: Type,
+    inputs: &[T],
+    change: impl Fn(&mut Collection, &T) -> Result<bool, Error>,
+) -> Result<usize, Error> {
+    let mut count = 0;
+    for part in inputs.chunks(256) {
+        db.spend(part.len())?;
+        count += update(db, key, value_type, |collection| {
+            part.iter()
+                .map(|input| change(collection, input).map(usize::from))
+                .sum::<Result<usize, _>>()
+        })?;
+    }
+    Ok(count)
+}
+
+/// Removes a range of ranks in one write, and returns its length.
+pub(super) fn remove_ranks(db: &mut dyn Keyspace, key: &[u8], value_type: Type, ranks: Range<usize>) -> Result<usize, Error> {
+    if !ranks.is_empty() {
+        update(db, key, value_type, |collection| collection.remove_range(ranks.clone()))?;
+    }
+    Ok(ranks.len())
+}
+
+/// Like [`remove_ranks`], for a command that selects the rest of its range when it runs again.
+pub(super) fn remove_in_steps(db: &mut dyn Keyspace, key: &[u8], value_type: Type, mut ranks: Range<usize>) -> Result<usize, Error> {
+    let collection = read(db, key, value_type)?;
+    let step = collection.removal_step();
+    if ranks.len() > step {
+        let kept = [0..ranks.start, ranks.end..collection.len()];
+        if update(db, key, value_type, |collection| collection.rebuild_with(kept))? {
+            return Ok(ranks.len());
+        } else if db.continue_later() {
+            ranks.end = ranks.start + step;
+        }
+    }
+    remove_ranks(db, key, value_type, ranks)
+}
+
+/// Iterates from one end.
+pub(super) fn from_end<T>(end: End, mut items: impl DoubleEndedIterator<Item = T>) -> impl Iterator<Item = T> {
+    std::iter::from_fn(move || if end == End::Head { items.next() } else { items.next_back() })
+}
+
+/// Builds the reply for an element, or for its absence.
+type MemberReply = fn(Option<Item>) -> Result<Reply, Error>;
+
+/// HMGET, SMISMEMBER and ZMSCORE.
+pub(super) fn read_members(db: &mut dyn Keyspace, arguments: &[Bytes], value_type: Type, reply: MemberReply) -> Result<Reply, Error> {
+    let ([key], names) = split(arguments)?;
+    let elements = read(db, key, value_type)?.elements.clone();
+    bounded_array(names.iter().map(|name| db.spend(1).and_then(|()| reply(elements.find(name)?))))
 }
 
 /// HGET, HEXISTS, HSTRLEN, SISMEMBER and ZSCORE.
-pub(super) fn read_member<C: Collection>(
-    db: &mut dyn Keyspace,
-    arguments: &[Bytes],
-    reply: fn(&C, &[u8]) -> Reply,
-) -> Result<Reply, Error> {
-    let [key, member] = exactly(arguments)?;
-    Ok(reply(C::read(db, key)?, member))
+pub(super) fn read_member(db: &mut dyn Keyspace, arguments: &[Bytes], value_type: Type, reply: MemberReply) -> Result<Reply, Error> {
+    let [key, name] = exactly(arguments)?;
+    reply(read(db, key, value_type)?.elements.find(name)?)
 }
 
-/// Collects an array, and fails as soon as it exceeds [`MAX_REPLY_BYTES`].
+pub(super) fn exists(found: Option<Item>) -> Result<Reply, Error> {
+    Ok(Reply::flag(found.is_some()))
+}
+
+/// Copies the name, so that a reply does not keep a page in memory.
+pub(super) fn name(item: &Item) -> Result<Reply, Error> {
+    Ok(Reply::bulk(item.name()?.into_owned()))
+}
+
+pub(super) fn names(items: impl Iterator<Item = Result<Item, Error>>) -> Result<Vec<Reply>, Error> {
+    bounded(items.map(|item| name(&item?)))
+}
+
+/// Pairs the name of each item with its value.
+pub(super) fn named_values(items: impl Iterator<Item = Result<Item, Error>>, value: MemberReply) -> Result<Vec<(Reply, Reply)>, Error> {
+    let pairs = items.map(|item| item.and_then(|item| Ok((name(&item)?, value(Some(item))?))));
+    collect_bounded(pairs, |(name, value)| name.size() + value.size())
+}
+
+pub(super) fn bounded(items: impl Iterator<Item = Result<Reply, Error>>) -> Result<Vec<Reply>, Error> {
+    collect_bounded(items, Reply::size)
+}
+
 pub(super) fn bounded_array(items: impl Iterator<Item = Result<Reply, Error>>) -> Result<Reply, Error> {
-    let (mut array, mut size) = (Vec::new(), 0);
-    for item in items {
-        let item = item?;
-        size += item.size();
-        if size > MAX_REPLY_BYTES {
-            return Err(Error::new(format_args!(
-                "the reply exceeds {MAX_REPLY_BYTES} bytes; request fewer values"
-            )));
-        }
-        array.push(item);
-    }
-    Ok(Reply::Array(array))
+    bounded(items).map(Reply::Array)
 }
 
-pub(super) fn bulks<'a>(elements: impl IntoIterator<Item = &'a Bytes>) -> Vec<Reply> {
-    elements.into_iter().cloned().map(Reply::Bulk).collect()
+/// Copies the names of items.
+pub(super) fn name_bytes(items: impl Iterator<Item = Result<Item, Error>>) -> Result<Vec<Bytes>, Error> {
+    let names = items.map(|item| Ok(Bytes::from(item?.name()?.into_owned())));
+    collect_bounded(names, |name| size_of::<Reply>() + name.len())
+}
+
+/// Fails as soon as the items exceed [`MAX_REPLY_BYTES`].
+pub(super) fn collect_bounded<T>(items: impl Iterator<Item = Result<T, Error>>, size: impl Fn(&T) -> usize) -> Result<Vec<T>, Error> {
+    let mut bytes = 0;
+    let check = |item: Result<T, Error>| {
+        bytes += item.as_ref().map_or(0, &size);
+        check_reply_bytes(bytes).and(item)
+    };
+    items.map(check).collect()
+}
+
+pub(super) fn check_reply_bytes(bytes: usize) -> Result<(), Error> {
+    if bytes > MAX_REPLY_BYTES {
+        return Err(Error::new(format_args!(
+            "the reply exceeds {MAX_REPLY_BYTES} bytes; request fewer values, with a range or a scan"
+        )));
+    }
+    Ok(())
 }

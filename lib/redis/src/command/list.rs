@@ -1,13 +1,20 @@
 //! List commands.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 
 use super::arguments::{exactly, index_range, is, optional_count, parse_timeout, split, wrong_arity};
-use super::collection::{Collection, bulks};
+use super::collection::{bounded, from_end, name, names, read, remove_ranks, update, update_each};
+use crate::collection::{Collection, End};
 use crate::keyspace::{Error, Keyspace};
 use crate::number::parse_integer;
 use crate::reply::Reply;
-use crate::value::{End, List};
+use crate::tree::Item;
+use crate::value::Type::List;
+
+/// Limits the separate ranges that one LREM removes.
+const MAX_REMOVED_RANGES: usize = 500_000;
 
 fn parse_end(argument: &[u8], [head, tail]: [&str; 2]) -> Result<End, Error> {
     match argument {
@@ -24,26 +31,37 @@ fn parse_index(argument: &[u8], length: usize) -> Result<Option<usize>, Error> {
 
 /// Pops up to `count` elements.
 fn take(db: &mut dyn Keyspace, key: &[u8], end: End, count: usize) -> Result<Vec<Reply>, Error> {
-    let count = count.min(List::length(db, key)?);
-    db.spend(count.max(1))?;
-    if count == 0 {
-        return Ok(Vec::new());
-    }
-    List::update(db, key, |list| (0..count).map(|_| Reply::optional(list.pop(end))).collect())
+    db.spend(count)?;
+    let list = read(db, key, List)?;
+    let ranks = list.ranks_at(end, count);
+    let elements = names(from_end(end, list.elements.range(ranks.clone())))?;
+    remove_ranks(db, key, List, ranks).map(|_| elements)
+}
+
+/// Returns the ranks of an element among the first `limit` from one end.
+fn occurrences<'a>(list: &'a Collection, element: &'a [u8], end: End, limit: usize) -> impl Iterator<Item = Result<usize, Error>> + 'a {
+    let ranks = list.ranks_at(end, limit);
+    let items = from_end(end, ranks.clone()).zip(from_end(end, list.elements.range(ranks)));
+    items.filter_map(move |(rank, item)| item.and_then(|item| Ok((*item.name()? == *element).then_some(rank))).transpose())
+}
+
+fn new_element(db: &mut dyn Keyspace, element: &[u8]) -> Result<Item, Error> {
+    db.check_element(element.len()).map(|()| Item::element(element))
 }
 
 pub(super) fn push(db: &mut dyn Keyspace, arguments: &[Bytes], end: End) -> Result<Reply, Error> {
     let ([key], elements) = split(arguments)?;
-    db.spend(elements.len())?;
-    List::update(db, key, |list| {
-        elements.iter().for_each(|element| list.push(end, element.clone()));
-        Reply::count(list.len())
-    })
+    let length = read(db, key, List)?.len();
+    elements.iter().try_for_each(|element| db.check_element(element.len()))?;
+    let added = update_each(db, key, List, elements, |list, element| {
+        list.push(end, &Item::element(element)).map(|()| true)
+    })?;
+    Ok(Reply::count(length + added))
 }
 
 pub(super) fn push_existing(db: &mut dyn Keyspace, arguments: &[Bytes], end: End) -> Result<Reply, Error> {
     let ([key], _) = split(arguments)?;
-    match List::length(db, key)? {
+    match read(db, key, List)?.len() {
         0 => Ok(Reply::Integer(0)),
         _ => push(db, arguments, end),
     }
@@ -55,7 +73,7 @@ pub(super) fn pop(db: &mut dyn Keyspace, arguments: &[Bytes], end: End, command:
     };
     match optional_count(count)? {
         None => Ok(take(db, key, end, 1)?.pop().unwrap_or(Reply::Nil)),
-        Some(_) if List::length(db, key)? == 0 => Ok(Reply::NilArray),
+        Some(_) if read(db, key, List)?.len() == 0 => Ok(Reply::NilArray),
         Some(count) => take(db, key, end, count).map(Reply::Array),
     }
 }
@@ -81,79 +99,132 @@ pub(super) fn lmove(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply,
     if let [timeout] = timeout {
         parse_timeout(timeout)?;
     }
-    let elements = List::read(db, source)?.elements();
-    let element = if from == End::Head { elements.front() } else { elements.back() };
-    let Some(element) = element.cloned() else { return Ok(Reply::Nil) };
+    let list = read(db, source, List)?;
+    let Some(element) = list.elements.get(list.ranks_at(from, 1).start)? else {
+        return Ok(Reply::Nil);
+    };
     // The push comes first: it can fail with WRONGTYPE, and a list that is moved onto itself must not become empty and lose its expiry.
-    List::update(db, destination, |list| list.push(to, element.clone()))?;
-    List::update(db, source, |list| list.pop(from))?;
-    Ok(Reply::Bulk(element))
+    update(db, destination, List, |list| list.push(to, &element))?;
+    update(db, source, List, |list| list.pop(from, 1))?;
+    name(&element)
 }
 
 pub(super) fn lindex(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let [key, index] = exactly(arguments)?;
-    let elements = List::read(db, key)?.elements();
-    if elements.is_empty() {
+    let list = read(db, key, List)?;
+    if list.is_empty() {
         return Ok(Reply::Nil);
     }
-    let index = parse_index(index, elements.len())?;
-    Ok(Reply::optional(index.and_then(|index| elements.get(index).cloned())))
+    let element = parse_index(index, list.len())?.map_or(Ok(None), |index| list.elements.get(index))?;
+    element.as_ref().map_or(Ok(Reply::Nil), name)
 }
 
 pub(super) fn lrange(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let [key, start, stop] = exactly(arguments)?;
-    let range = index_range(parse_integer(start)?, parse_integer(stop)?, List::length(db, key)?);
-    db.spend(range.len())?;
-    let elements = List::read(db, key)?.elements();
-    Ok(Reply::Array(bulks(elements.iter().skip(range.start).take(range.len()))))
+    let (start, stop, list) = (parse_integer(start)?, parse_integer(stop)?, read(db, key, List)?);
+    names(list.elements.range(index_range(start, stop, list.len()))).map(Reply::Array)
 }
 
 pub(super) fn lset(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let [key, index, element] = exactly(arguments)?;
-    let index = match List::length(db, key)? {
+    let index = match read(db, key, List)?.len() {
         0 => return Err(Error::new("no such key")),
         length => parse_index(index, length)?.ok_or_else(|| Error::new("index out of range"))?,
     };
-    List::update(db, key, |list| list.rewrite().get_mut(index).map(|slot| slot.clone_from(element)))?;
+    let element = new_element(db, element)?;
+    update(db, key, List, |list| list.elements.replace(index, &element))?;
     Ok(Reply::OK)
 }
 
 pub(super) fn linsert(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let [key, side, pivot, element] = exactly(arguments)?;
     let offset = usize::from(parse_end(side, ["BEFORE", "AFTER"])? == End::Tail);
-    let elements = List::read_all(db, key)?.elements();
-    let Some(index) = elements.iter().position(|candidate| candidate == pivot) else {
-        return Ok(Reply::Integer(if elements.is_empty() { 0 } else { -1 }));
+    let list = read(db, key, List)?;
+    let Some(index) = occurrences(list, pivot, End::Head, usize::MAX).next().transpose()? else {
+        return Ok(Reply::Integer(if list.is_empty() { 0 } else { -1 }));
     };
-    List::update(db, key, |list| {
-        list.rewrite().insert(index + offset, element.clone());
-        Reply::count(list.len())
+    let element = new_element(db, element)?;
+    update(db, key, List, |list| {
+        list.elements.insert(index + offset, &element)?;
+        Ok(Reply::count(list.len()))
+    })
+}
+
+/// A negative number counts from the tail, and 0 means all.
+fn direction(count: i64) -> (End, usize) {
+    let end = if count < 0 { End::Tail } else { End::Head };
+    (end, if count == 0 { usize::MAX } else { count.unsigned_abs() as usize })
+}
+
+pub(super) fn lpos(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
+    let ([key, element], options) = split(arguments)?;
+    let (mut rank, mut count, mut compared) = (1, None, usize::MAX);
+    for option in options.chunks(2) {
+        let [option, value] = exactly(option)?;
+        let limit = |name: &str| match parse_integer(value) {
+            Ok(limit @ 0..) => Ok(direction(limit).1),
+            _ => Err(Error::new(format_args!("{name} can't be negative"))),
+        };
+        match option.to_ascii_uppercase().as_slice() {
+            b"RANK" => rank = parse_integer(value)?,
+            b"COUNT" => count = Some(limit("COUNT")?),
+            b"MAXLEN" => compared = limit("MAXLEN")?,
+            _ => return Err(Error::syntax()),
+        }
+        if rank == 0 {
+            return Err(Error::new(
+                "RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list",
+            ));
+        }
+    }
+    let (end, rank) = direction(rank);
+    let mut found = occurrences(read(db, key, List)?, element, end, compared);
+    found.by_ref().take(rank - 1).try_for_each(|skipped| skipped.map(drop))?;
+    let mut ranks = bounded(found.take(count.unwrap_or(1)).map(|rank| rank.map(Reply::count)))?;
+    Ok(if count.is_some() {
+        Reply::Array(ranks)
+    } else {
+        ranks.pop().unwrap_or(Reply::Nil)
     })
 }
 
 pub(super) fn lrem(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let [key, count, element] = exactly(arguments)?;
-    let count = parse_integer(count)?;
-    let elements = List::read_all(db, key)?.elements();
-    let matches = elements.iter().filter(|candidate| *candidate == element).count();
-    // The occurrences to remove, numbered from the head.
-    let removed = match count {
-        1.. => index_range(0, count - 1, matches),
-        _ => index_range(count, -1, matches),
-    };
-    if !removed.is_empty() {
-        let mut occurrences = 0..;
-        let keep = |candidate: &Bytes| candidate != element || occurrences.next().is_some_and(|number| !removed.contains(&number));
-        List::update(db, key, |list| list.rewrite().retain(keep))?;
+    let (end, count) = direction(parse_integer(count)?);
+    let mut ranges = Vec::<Range<usize>>::new();
+    for rank in occurrences(read(db, key, List)?, element, end, usize::MAX).take(count) {
+        match (rank?, ranges.len(), ranges.last_mut()) {
+            (rank, _, Some(last)) if last.end == rank => last.end += 1,
+            (rank, _, Some(last)) if last.start == rank + 1 => last.start = rank,
+            (rank, ..MAX_REMOVED_RANGES, _) => ranges.push(rank..rank + 1),
+            _ => {
+                return Err(Error::new(format_args!(
+                    "LREM may remove at most {MAX_REMOVED_RANGES} elements; give it a count"
+                )));
+            }
+        }
     }
-    Ok(Reply::count(removed.len()))
+    // A removal changes the ranks after it.
+    if end == End::Head {
+        ranges.reverse();
+    }
+    update_each(db, key, List, &ranges, |list, ranks| {
+        list.remove_range(ranks.clone()).map(|()| true)
+    })?;
+    Ok(Reply::count(ranges.iter().map(Range::len).sum()))
 }
 
 pub(super) fn ltrim(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let [key, start, stop] = exactly(arguments)?;
-    let (start, stop, length) = (parse_integer(start)?, parse_integer(stop)?, List::length(db, key)?);
+    let (start, stop, length) = (parse_integer(start)?, parse_integer(stop)?, read(db, key, List)?.len());
     let kept = index_range(start, stop, length);
-    take(db, key, End::Head, kept.start)?;
-    take(db, key, End::Tail, length - kept.end)?;
+    if kept.len() < length {
+        update(db, key, List, |list| match list.rebuild_with([kept.clone(), 0..0])? {
+            true => Ok(()),
+            false => [kept.end..length, 0..kept.start]
+                .into_iter()
+                .try_for_each(|ranks| list.elements.remove_range(ranks)),
+        })?;
+    }
     Ok(Reply::OK)
 }

@@ -1,20 +1,23 @@
-//! KEYS and the SCAN family. A collection is one record, so a scan returns all of it at once.
+//! KEYS and the SCAN family. A scan returns all of a flat collection at once.
 
 use bytes::Bytes;
 
 use super::arguments::{exactly, is, split};
-use super::collection::{Collection, Hash, Set};
+use super::collection::read;
 use crate::glob;
 use crate::keyspace::{Error, Keyspace};
 use crate::number::{format_double, parse, parse_integer};
 use crate::reply::Reply;
-use crate::value::SortedSet;
+use crate::tree::separator;
+use crate::value::Type;
 
 const MAX_PATTERN_BYTES: usize = 4096;
 /// Limits the product of the lengths of a pattern and a member, because one match cannot be interrupted.
 const MAX_MATCH_STEPS: usize = 1 << 26;
 /// This many steps of a match cost about as much as visiting one element.
 const STEPS_PER_ELEMENT: usize = 64;
+/// A scan of a paged collection ends its reply after visiting this much, whatever its count.
+const MAX_VISITED_BYTES: usize = 4 << 20;
 
 struct Options<'a> {
     pattern: &'a [u8],
@@ -79,42 +82,49 @@ pub(super) fn scan(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, 
     Ok(page(next, keys.into_iter().map(|(key, _)| Reply::Bulk(key)).collect()))
 }
 
-pub(super) fn hscan(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
-    scan_collection(db, arguments, |hash: &Hash| hash.clone(), |(field, value)| (field, Some(value)))
-}
-
-pub(super) fn sscan(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
-    scan_collection(db, arguments, |set: &Set| set.clone(), |member| (member, None))
-}
-
-pub(super) fn zscan(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
-    let copy = |set: &SortedSet| Vec::from_iter(set.iter().map(|(member, score)| (member.clone(), score)));
-    scan_collection(db, arguments, copy, |(member, score)| (member, Some(format_double(score).into())))
-}
-
-/// Iterates over a shallow copy, so that it can account for each match. `entry` returns a name and its value.
-fn scan_collection<C: Collection, I: IntoIterator>(
-    db: &mut dyn Keyspace,
-    arguments: &[Bytes],
-    copy: impl Fn(&C) -> I,
-    entry: impl Fn(I::Item) -> (Bytes, Option<Bytes>),
-) -> Result<Reply, Error> {
+/// HSCAN, SSCAN and ZSCAN.
+pub(super) fn scan_collection(db: &mut dyn Keyspace, arguments: &[Bytes], value_type: Type) -> Result<Reply, Error> {
     let ([key, cursor], options) = split(arguments)?;
-    parse_cursor(cursor)?;
-    let mut items = Vec::new();
-    if C::length(db, key)? > 0 {
-        let pattern = Options::parse(options, &["MATCH", "COUNT"])?.pattern;
-        for (name, value) in copy(C::read_all(db, key)?).into_iter().map(entry) {
-            let steps = pattern.len().saturating_mul(name.len() + 1);
-            if steps > MAX_MATCH_STEPS {
-                return Err(Error::new("the pattern is too long for the members of this collection; shorten it"));
-            }
-            db.spend(steps.div_ceil(STEPS_PER_ELEMENT))?;
-            if glob::matches(pattern, &name) {
-                items.push(Reply::Bulk(name));
-                items.extend(value.map(Reply::Bulk));
+    let cursor = parse_cursor(cursor)?;
+    let collection = read(db, key, value_type)?.clone();
+    let mut replies = Vec::new();
+    if collection.is_empty() {
+        return Ok(page(0, replies));
+    }
+    let Options { pattern, count, .. } = Options::parse(options, &["MATCH", "COUNT"])?;
+    let tree = if collection.is_paged() {
+        &collection.elements
+    } else {
+        collection.ranked()
+    };
+    let start = if collection.is_paged() && cursor != 0 {
+        tree.rank(&db.resume_cursor(cursor)?)?
+    } else {
+        0
+    };
+    let mut previous = Bytes::new();
+    let mut visited_bytes = 0;
+    for (visited, item) in tree.range(start..tree.len()).enumerate() {
+        let item = item?;
+        let name = Bytes::from(item.name()?.into_owned());
+        if collection.is_paged() && (visited >= count || visited_bytes >= MAX_VISITED_BYTES) {
+            return Ok(page(db.open_cursor(separator(&previous, &name))?, replies));
+        }
+        visited_bytes += item.weight() + size_of::<Reply>();
+        let steps = pattern.len().saturating_mul(name.len() + 1);
+        if steps > MAX_MATCH_STEPS {
+            return Err(Error::new("the pattern is too long for the members of this collection; shorten it"));
+        }
+        db.spend(steps.div_ceil(STEPS_PER_ELEMENT))?;
+        if glob::matches(pattern, &name) {
+            replies.push(Reply::Bulk(name.clone()));
+            match value_type {
+                Type::Hash => replies.push(Reply::bulk(item.text()?.into_owned())),
+                Type::SortedSet => replies.push(Reply::bulk(format_double(item.score()?))),
+                _ => {}
             }
         }
+        previous = name;
     }
-    Ok(page(0, items))
+    Ok(page(0, replies))
 }

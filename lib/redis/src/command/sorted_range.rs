@@ -4,30 +4,15 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::arguments::{exactly, index_range, is, optional_count, split};
-use super::collection::Collection;
+use super::arguments::{exactly, index_range, is, optional_count, parse_timeout, split};
+use super::collection::{from_end, name_bytes, named_values, names, read, remove_in_steps, remove_names, remove_ranks};
+use super::sorted_set::score;
+use crate::collection::End;
 use crate::keyspace::{Error, Keyspace};
 use crate::number::{parse, parse_integer};
 use crate::reply::Reply;
-use crate::value::SortedSet;
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Order {
-    Ascending,
-    Descending,
-}
-
-impl Order {
-    pub(super) fn apply<T>(self, mut items: impl DoubleEndedIterator<Item = T>) -> impl Iterator<Item = T> {
-        std::iter::from_fn(move || {
-            if self == Order::Ascending {
-                items.next()
-            } else {
-                items.next_back()
-            }
-        })
-    }
-}
+use crate::tree::{Tree, score_key, score_order};
+use crate::value::Type::SortedSet;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum By {
@@ -36,27 +21,18 @@ pub(super) enum By {
     Lex,
 }
 
-/// A position among member names.
-#[derive(PartialEq, PartialOrd)]
-enum LexBound<'a> {
-    First,
-    /// At a name (0), or just before (-1) or after it (1).
-    Name(&'a [u8], i8),
-    Last,
-}
-
-/// `inward` is 1 for a minimum and -1 for a maximum.
-fn lex_bound(text: &[u8], inward: i8) -> Result<LexBound<'_>, Error> {
+/// Returns the first name after a bound, or `None` for the end. A name after `skipping` is itself before the bound.
+fn lex_bound(text: &[u8], skipping: u8) -> Result<Option<Vec<u8>>, Error> {
     match text {
-        b"-" => Ok(LexBound::First),
-        b"+" => Ok(LexBound::Last),
-        [b'[', name @ ..] => Ok(LexBound::Name(name, 0)),
-        [b'(', name @ ..] => Ok(LexBound::Name(name, inward)),
+        b"-" => Ok(Some(Vec::new())),
+        b"+" => Ok(None),
+        [bracket, name @ ..] if *bracket == skipping => Ok(Some([name, &[0]].concat())),
+        [b'[' | b'(', name @ ..] => Ok(Some(name.to_vec())),
         _ => Err(Error::new("min or max not valid string range item")),
     }
 }
 
-/// Returns an inclusive sort key. Unlike a score, a bound may be empty, start with spaces, or overflow.
+/// Returns an inclusive [`score_order`]. Unlike a score, a bound may be empty, start with spaces, or overflow.
 fn score_bound(text: &[u8], inward: i64) -> Result<i64, Error> {
     let (text, offset) = text.strip_prefix(b"(").map_or((text, 0), |rest| (rest, inward));
     let score = if text.is_empty() {
@@ -65,61 +41,39 @@ fn score_bound(text: &[u8], inward: i64) -> Result<i64, Error> {
         parse::<f64>(text.trim_ascii_start())
     };
     match score {
-        Some(score) if !score.is_nan() => Ok(SortedSet::sort_key(score) + offset),
+        Some(score) if !score.is_nan() => Ok(score_order(score) + offset),
         _ => Err(Error::new("min or max is not a float")),
     }
 }
 
-type Members = Vec<(Bytes, f64)>;
-
-const UNLIMITED: Range<usize> = 0..usize::MAX;
-
-fn window<'a>(members: impl DoubleEndedIterator<Item = (&'a Bytes, f64)>, order: Order, limit: Range<usize>) -> Members {
-    let members = order.apply(members).skip(limit.start).take(limit.len());
-    members.map(|(member, score)| (member.clone(), score)).collect()
-}
-
-/// Returns the members between two bounds, which are given in `order`. `limit` does not apply to ranks.
-fn select(db: &mut dyn Keyspace, [key, from, to]: &[Bytes; 3], by: By, order: Order, limit: Range<usize>) -> Result<Members, Error> {
-    let (min, max) = if order == Order::Ascending { (from, to) } else { (to, from) };
-    match by {
+/// Returns the tree that has the order `by`, and the ascending ranks between two bounds, which are given from the end `order`.
+fn select<'a>(db: &'a mut dyn Keyspace, [key, from, to]: &[Bytes; 3], by: By, order: End) -> Result<(&'a Tree, Range<usize>), Error> {
+    let (min, max) = if order == End::Head { (from, to) } else { (to, from) };
+    let bounds = match by {
         By::Rank => {
-            let ranks = index_range(parse_integer(from)?, parse_integer(to)?, SortedSet::length(db, key)?);
-            db.spend(ranks.end)?;
-            Ok(window(SortedSet::read(db, key)?.iter(), order, ranks))
+            let (from, to, set) = (parse_integer(from)?, parse_integer(to)?, read(db, key, SortedSet)?);
+            return Ok((&set.index, window(0..set.len(), order, index_range(from, to, set.len()))));
         }
-        By::Score => {
-            let keys = score_bound(min, 1)?..score_bound(max, -1)? + 1;
-            // The cost is known only afterwards, and is at most one pass over the set.
-            let mut visited = 0;
-            let members = window(SortedSet::read(db, key)?.range(keys).inspect(|_| visited += 1), order, limit);
-            db.spend(visited)?;
-            Ok(members)
-        }
-        By::Lex => {
-            let names = lex_bound(min, 1)?..=lex_bound(max, -1)?;
-            let members = SortedSet::read_all(db, key)?.iter();
-            let members = members.filter(|(member, _)| names.contains(&LexBound::Name(member, 0)));
-            Ok(window(members, order, limit))
-        }
-    }
+        By::Score => [score_bound(min, 1)?, score_bound(max, -1)? + 1].map(|bound| Some(score_key(bound, b""))),
+        By::Lex => [lex_bound(min, b'(')?, lex_bound(max, b'[')?],
+    };
+    let set = read(db, key, SortedSet)?;
+    let tree = if by == By::Lex { &set.elements } else { &set.index };
+    let [start, end] = bounds.map(|bound| bound.map_or(Ok(tree.len()), |key| tree.rank(&key)));
+    Ok((tree, start?..end?))
 }
 
-fn with_scores(members: Members) -> impl Iterator<Item = (Reply, Reply)> {
-    members
-        .into_iter()
-        .map(|(member, score)| (Reply::Bulk(member), Reply::Double(score)))
-}
-
-fn remove_all(db: &mut dyn Keyspace, key: &[u8], members: &Members) -> Result<usize, Error> {
-    if members.is_empty() {
-        return Ok(0);
+/// Returns the part of `ranks` whose distance from one end is within `limit`.
+fn window(ranks: Range<usize>, from: End, limit: Range<usize>) -> Range<usize> {
+    let [near, far] = [limit.start, limit.end].map(|distance| distance.min(ranks.len()));
+    match from {
+        End::Head => ranks.start + near..ranks.start + far,
+        End::Tail => ranks.end - far..ranks.end - near,
     }
-    SortedSet::update(db, key, |set| members.iter().filter(|(member, _)| set.remove(member)).count())
 }
 
 /// ZRANGE, or one of its older forms, whose name implies `preset`.
-pub(super) fn range(db: &mut dyn Keyspace, arguments: &[Bytes], preset: Option<(By, Order)>) -> Result<Reply, Error> {
+pub(super) fn range(db: &mut dyn Keyspace, arguments: &[Bytes], preset: Option<(By, End)>) -> Result<Reply, Error> {
     let (bounds, mut options) = split(arguments)?;
     let (mut by, mut order) = preset.unzip();
     let (mut has_scores, mut offset, mut count) = (false, 0, -1);
@@ -129,7 +83,7 @@ pub(super) fn range(db: &mut dyn Keyspace, arguments: &[Bytes], preset: Option<(
                 (offset, count, options) = (parse_integer(first)?, parse_integer(second)?, rest)
             }
             _ if is(word, "WITHSCORES") => has_scores = true,
-            _ if is(word, "REV") && order.is_none() => order = Some(Order::Descending),
+            _ if is(word, "REV") && order.is_none() => order = Some(End::Tail),
             _ if is(word, "BYSCORE") && by.is_none() => by = Some(By::Score),
             _ if is(word, "BYLEX") && by.is_none() => by = Some(By::Lex),
             _ => return Err(Error::syntax()),
@@ -145,33 +99,64 @@ pub(super) fn range(db: &mut dyn Keyspace, arguments: &[Bytes], preset: Option<(
     }
     // A negative offset selects nothing, and a negative count everything.
     let [offset, count] = [offset, count].map(|number| usize::try_from(number).unwrap_or(usize::MAX));
-    let order = order.unwrap_or(Order::Ascending);
-    let members = with_scores(select(db, bounds, by, order, offset..offset.saturating_add(count))?);
-    Ok(match has_scores {
-        true => Reply::Pairs(members.collect()),
-        false => Reply::Array(members.map(|(member, _)| member).collect()),
-    })
+    let order = order.unwrap_or(End::Head);
+    let (tree, mut ranks) = select(db, bounds, by, order)?;
+    if by != By::Rank {
+        ranks = window(ranks, order, offset..offset.saturating_add(count));
+    }
+    let members = from_end(order, tree.range(ranks));
+    match has_scores {
+        true => named_values(members, score).map(Reply::Pairs),
+        false => names(members).map(Reply::Array),
+    }
 }
 
 pub(super) fn count(db: &mut dyn Keyspace, arguments: &[Bytes], by: By) -> Result<Reply, Error> {
-    select(db, exactly(arguments)?, by, Order::Ascending, UNLIMITED).map(|members| Reply::count(members.len()))
+    select(db, exactly(arguments)?, by, End::Head).map(|(_, ranks)| Reply::count(ranks.len()))
 }
 
 pub(super) fn remove(db: &mut dyn Keyspace, arguments: &[Bytes], by: By) -> Result<Reply, Error> {
     let bounds @ [key, _, _] = exactly(arguments)?;
-    let members = select(db, bounds, by, Order::Ascending, UNLIMITED)?;
-    remove_all(db, key, &members).map(Reply::count)
+    let (_, ranks) = select(db, bounds, by, End::Head)?;
+    let set = read(db, key, SortedSet)?;
+    let removed = match by {
+        By::Rank => remove_ranks(db, key, SortedSet, ranks),
+        // The ranks by name are those by score only if all scores are equal.
+        By::Lex if score(set.index.get(0)?)? != score(set.index.get(set.len().saturating_sub(1))?)? => {
+            let members = name_bytes(set.elements.range(ranks))?;
+            remove_names(db, key, SortedSet, &members)
+        }
+        By::Score | By::Lex => remove_in_steps(db, key, SortedSet, ranks),
+    };
+    removed.map(Reply::count)
 }
 
-pub(super) fn pop(db: &mut dyn Keyspace, arguments: &[Bytes], order: Order) -> Result<Reply, Error> {
+/// Pops up to `count` members, with their scores.
+fn take(db: &mut dyn Keyspace, key: &[u8], end: End, count: usize) -> Result<Vec<(Reply, Reply)>, Error> {
+    db.spend(count)?;
+    let set = read(db, key, SortedSet)?;
+    let ranks = set.ranks_at(end, count);
+    let members = named_values(from_end(end, set.index.range(ranks.clone())), score)?;
+    remove_ranks(db, key, SortedSet, ranks).map(|_| members)
+}
+
+pub(super) fn pop(db: &mut dyn Keyspace, arguments: &[Bytes], end: End) -> Result<Reply, Error> {
     let ([key], count) = split(arguments)?;
     let count = optional_count(count)?;
-    let length = count.unwrap_or(1).min(SortedSet::length(db, key)?);
-    db.spend(length)?;
-    let members = window(SortedSet::read(db, key)?.iter(), order, 0..length);
-    remove_all(db, key, &members)?;
+    let members = take(db, key, end, count.unwrap_or(1))?;
     Ok(match count {
-        Some(_) => Reply::Pairs(with_scores(members).collect()),
-        None => Reply::Array(with_scores(members).flat_map(<[Reply; 2]>::from).collect()),
+        Some(_) => Reply::Pairs(members),
+        None => Reply::Array(members.into_iter().flat_map(<[Reply; 2]>::from).collect()),
     })
+}
+
+pub(super) fn blocking_pop(db: &mut dyn Keyspace, arguments: &[Bytes], end: End) -> Result<Reply, Error> {
+    let (timeout, keys) = arguments.split_last().ok_or_else(Error::syntax)?;
+    parse_timeout(timeout)?;
+    for key in keys {
+        if let Some((member, score)) = take(db, key, end, 1)?.pop() {
+            return Ok(Reply::Array(vec![Reply::Bulk(key.clone()), member, score]));
+        }
+    }
+    Ok(Reply::NilArray)
 }

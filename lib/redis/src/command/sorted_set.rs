@@ -1,19 +1,18 @@
 //! Sorted set commands that name their members.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 
 use super::arguments::{exactly, flags, split};
-use super::collection::{Collection, remove_members};
-use super::sorted_range::Order;
+use super::collection::{read, update};
+use crate::collection::End;
 use crate::keyspace::{Error, Keyspace};
 use crate::number::parse_float;
 use crate::reply::Reply;
-use crate::value::SortedSet;
+use crate::tree::{Item, Layout};
+use crate::value::Type::SortedSet;
 
-pub(super) fn score(set: &SortedSet, member: &[u8]) -> Reply {
-    set.score(member).map_or(Reply::Nil, Reply::Double)
+pub(super) fn score(member: Option<Item>) -> Result<Reply, Error> {
+    member.map_or(Ok(Reply::Nil), |member| member.score().map(Reply::Double))
 }
 
 pub(super) fn zadd(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
@@ -30,11 +29,11 @@ pub(super) fn zadd(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, 
         return Err(Error::new("INCR option supports a single increment-element pair"));
     }
     let scores: Vec<f64> = pairs.iter().map(|[score, _]| parse_float(score)).collect::<Result<_, _>>()?;
-    db.spend(pairs.len())?;
-    let set = SortedSet::read(db, key)?;
-    let (mut changes, mut count, mut last_score) = (BTreeMap::new(), 0, Reply::Nil);
+    let (mut count, mut last_score) = (0, Reply::Nil);
     for ([_, member], score) in pairs.iter().zip(scores) {
-        let old = changes.get(member).copied().or_else(|| set.score(member));
+        db.spend(1)?;
+        let stored = read(db, key, SortedSet)?.elements.find(member)?;
+        let old = stored.as_ref().map(Item::score).transpose()?;
         let new = old.filter(|_| incr).map_or(score, |old| old + score);
         if old.map_or(xx, |old| nx || (gt && new <= old) || (lt && new >= old)) {
             continue;
@@ -43,15 +42,14 @@ pub(super) fn zadd(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, 
             return Err(Error::new("resulting score is not a number (NaN)"));
         }
         if old != Some(new) {
-            changes.insert(member.clone(), new);
+            let item = match &stored {
+                Some(stored) => Item::scored(member, new).named_like(stored),
+                None => db.check_element(member.len()).map(|()| Item::scored(member, new))?,
+            };
+            update(db, key, SortedSet, |set| set.put(&item))?;
             count += i64::from(ch || old.is_none());
         }
         last_score = Reply::Double(new);
-    }
-    if !changes.is_empty() {
-        SortedSet::update(db, key, |set| {
-            changes.into_iter().for_each(|(member, score)| set.insert(member, score))
-        })?;
     }
     Ok(if incr { last_score } else { Reply::Integer(count) })
 }
@@ -61,17 +59,16 @@ pub(super) fn zincrby(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Repl
     zadd(db, &[key, "INCR".into(), amount, member])
 }
 
-pub(super) fn zrem(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
-    remove_members(
-        db,
-        arguments,
-        |set: &SortedSet, member| set.score(member).is_some(),
-        SortedSet::remove,
-    )
-}
-
-pub(super) fn rank(db: &mut dyn Keyspace, arguments: &[Bytes], order: Order) -> Result<Reply, Error> {
+pub(super) fn rank(db: &mut dyn Keyspace, arguments: &[Bytes], from: End) -> Result<Reply, Error> {
     let [key, member] = exactly(arguments)?;
-    let mut members = order.apply(SortedSet::read_all(db, key)?.iter());
-    Ok(members.position(|(other, _)| other == member).map_or(Reply::Nil, Reply::count))
+    let set = read(db, key, SortedSet)?;
+    let Some(member) = set.elements.find(member)? else {
+        return Ok(Reply::Nil);
+    };
+    let rank = set.index.rank(&Layout::Scores.key(&member)?)?;
+    Ok(Reply::count(if from == End::Head {
+        rank
+    } else {
+        set.len().saturating_sub(rank + 1)
+    }))
 }

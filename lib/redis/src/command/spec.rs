@@ -1,10 +1,8 @@
 //! The description of one command.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 
-use super::arguments::{is, parse_timeout};
+use super::arguments::is;
 use crate::keyspace::{Error, Keyspace};
 use crate::reply::Reply;
 
@@ -66,32 +64,11 @@ pub enum Access {
     Modify,
 }
 
-/// What a blocking pop waits for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Blocking<'a> {
-    /// The source lists, which are the first arguments.
-    pub keys: &'a [Bytes],
-    /// `None` waits indefinitely.
-    pub timeout: Option<Duration>,
-}
-
 impl Command {
     /// Takes the arguments without the name.
     pub fn access(&self, arguments: &[Bytes]) -> Access {
         let returns_old_value = self.name == "SET" && arguments.iter().skip(2).any(|option| is(option, "GET"));
         if returns_old_value { Access::Modify } else { self.access }
-    }
-
-    /// Takes the arguments without the name. Returns `None` unless this is a blocking pop with a valid timeout.
-    pub fn blocking<'a>(&self, arguments: &'a [Bytes]) -> Option<Blocking<'a>> {
-        let (timeout, rest) = arguments.split_last()?;
-        let keys = match self.name {
-            "BLPOP" | "BRPOP" => rest,
-            "BLMOVE" | "BRPOPLPUSH" => rest.get(..1)?,
-            _ => return None,
-        };
-        let timeout = parse_timeout(timeout).ok()?;
-        Some(Blocking { keys, timeout })
     }
 
     /// The entry in the reply of COMMAND, without ACL categories, tips, key specifications or subcommands.

@@ -13,7 +13,7 @@ use crate::value::{Type, Value};
 /// Copying this many bytes costs about as much as visiting one element of a collection.
 const BYTES_PER_ELEMENT: usize = 64;
 
-fn read(db: &mut dyn Keyspace, key: &[u8]) -> Result<Option<Bytes>, Error> {
+pub(super) fn read(db: &mut dyn Keyspace, key: &[u8]) -> Result<Option<Bytes>, Error> {
     match db.get(key)? {
         None => Ok(None),
         Some(Value::String(bytes)) => Ok(Some(bytes.clone())),

@@ -6,14 +6,15 @@ use bytes::Bytes;
 
 use super::arguments::TimeFormat::{Millis, Seconds, UnixMillis, UnixSeconds};
 use super::arguments::{MAX_QUOTED_BYTES, excerpt, is, wrong_arity};
-use super::collection::{Hash, Set, bounded_array, length, read_member, read_members};
-use super::sorted_range::{By, Order::Ascending, Order::Descending};
+use super::collection::{bounded_array, exists, length, read_member, read_members, remove_members};
+use super::sorted_range::By;
 use super::spec::Access::{self, Modify, Read, Write};
 use super::spec::{Command, DataHandler, Handler, Server};
-use super::{hash, key, list, scan, server, set, sorted_range, sorted_set, string};
+use super::{bitfield, hash, key, list, scan, server, set, sorted_range, sorted_set, stream, string};
+use crate::collection::End::{Head, Tail};
 use crate::keyspace::{Error, Keyspace};
 use crate::reply::Reply;
-use crate::value::{End::Head, End::Tail, List, SortedSet};
+use crate::value::Type::{Hash, List, Set, SortedSet, Stream};
 
 const NO_KEYS: [i8; 3] = [0, 0, 0];
 const ONE_KEY: [i8; 3] = [1, 1, 1];
@@ -80,62 +81,66 @@ pub(super) static GROUPS: &[(&str, &[Command])] = &[
         data("APPEND", 3, Modify, ONE_KEY, string::append),
         data("STRLEN", 2, Read, ONE_KEY, string::strlen),
         data("GETRANGE", 4, Read, ONE_KEY, string::getrange),
+        data("BITFIELD", -2, Modify, ONE_KEY, |db, args| bitfield::bitfield(db, args, Modify)),
+        data("BITFIELD_RO", -2, Read, ONE_KEY, |db, args| bitfield::bitfield(db, args, Read)),
     ]),
     ("Hashes", &[
         data("HSET", -4, Modify, ONE_KEY, hash::hset),
         data("HMSET", -4, Modify, ONE_KEY, hash::hmset),
         data("HSETNX", 4, Modify, ONE_KEY, hash::hsetnx),
-        data("HGET", 3, Read, ONE_KEY, |db, args| read_member(db, args, hash::value)),
-        data("HMGET", -3, Read, ONE_KEY, |db, args| read_members(db, args, hash::value)),
+        data("HGET", 3, Read, ONE_KEY, |db, args| read_member(db, args, Hash, hash::value)),
+        data("HMGET", -3, Read, ONE_KEY, |db, args| read_members(db, args, Hash, hash::value)),
         data("HGETALL", 2, Read, ONE_KEY, hash::hgetall),
-        data("HDEL", -3, Modify, ONE_KEY, hash::hdel),
-        data("HEXISTS", 3, Read, ONE_KEY, |db, args| read_member(db, args, hash::exists)),
-        data("HSTRLEN", 3, Read, ONE_KEY, |db, args| read_member(db, args, hash::value_length)),
-        data("HLEN", 2, Read, ONE_KEY, length::<Hash>),
+        data("HDEL", -3, Modify, ONE_KEY, |db, args| remove_members(db, args, Hash)),
+        data("HEXISTS", 3, Read, ONE_KEY, |db, args| read_member(db, args, Hash, exists)),
+        data("HSTRLEN", 3, Read, ONE_KEY, |db, args| read_member(db, args, Hash, hash::value_length)),
+        data("HLEN", 2, Read, ONE_KEY, |db, args| length(db, args, Hash)),
         data("HKEYS", 2, Read, ONE_KEY, hash::hkeys),
         data("HVALS", 2, Read, ONE_KEY, hash::hvals),
         data("HINCRBY", 4, Modify, ONE_KEY, hash::hincrby),
         data("HINCRBYFLOAT", 4, Modify, ONE_KEY, hash::hincrbyfloat),
-        data("HSCAN", -3, Read, ONE_KEY, scan::hscan),
+        data("HSCAN", -3, Read, ONE_KEY, |db, args| scan::scan_collection(db, args, Hash)),
     ]),
     ("Sets", &[
         data("SADD", -3, Modify, ONE_KEY, set::sadd),
-        data("SREM", -3, Modify, ONE_KEY, set::srem),
+        data("SREM", -3, Modify, ONE_KEY, |db, args| remove_members(db, args, Set)),
         data("SMEMBERS", 2, Read, ONE_KEY, set::smembers),
-        data("SISMEMBER", 3, Read, ONE_KEY, |db, args| read_member(db, args, set::contains)),
-        data("SMISMEMBER", -3, Read, ONE_KEY, |db, args| read_members(db, args, set::contains)),
-        data("SCARD", 2, Read, ONE_KEY, length::<Set>),
+        data("SISMEMBER", 3, Read, ONE_KEY, |db, args| read_member(db, args, Set, exists)),
+        data("SMISMEMBER", -3, Read, ONE_KEY, |db, args| read_members(db, args, Set, exists)),
+        data("SCARD", 2, Read, ONE_KEY, |db, args| length(db, args, Set)),
         data("SPOP", -2, Modify, ONE_KEY, set::spop),
         data("SRANDMEMBER", -2, Read, ONE_KEY, set::srandmember),
         data("SMOVE", 4, Modify, TWO_KEYS, set::smove),
         data("SUNION", -2, Read, ALL_KEYS, set::sunion),
         data("SINTER", -2, Read, ALL_KEYS, set::sinter),
         data("SDIFF", -2, Read, ALL_KEYS, set::sdiff),
-        data("SSCAN", -3, Read, ONE_KEY, scan::sscan),
+        data("SSCAN", -3, Read, ONE_KEY, |db, args| scan::scan_collection(db, args, Set)),
     ]),
     ("Sorted sets", &[
         data("ZADD", -4, Modify, ONE_KEY, sorted_set::zadd),
         data("ZINCRBY", 4, Modify, ONE_KEY, sorted_set::zincrby),
-        data("ZREM", -3, Modify, ONE_KEY, sorted_set::zrem),
-        data("ZSCORE", 3, Read, ONE_KEY, |db, args| read_member(db, args, sorted_set::score)),
-        data("ZMSCORE", -3, Read, ONE_KEY, |db, args| read_members(db, args, sorted_set::score)),
-        data("ZCARD", 2, Read, ONE_KEY, length::<SortedSet>),
+        data("ZREM", -3, Modify, ONE_KEY, |db, args| remove_members(db, args, SortedSet)),
+        data("ZSCORE", 3, Read, ONE_KEY, |db, args| read_member(db, args, SortedSet, sorted_set::score)),
+        data("ZMSCORE", -3, Read, ONE_KEY, |db, args| read_members(db, args, SortedSet, sorted_set::score)),
+        data("ZCARD", 2, Read, ONE_KEY, |db, args| length(db, args, SortedSet)),
         data("ZCOUNT", 4, Read, ONE_KEY, |db, args| sorted_range::count(db, args, By::Score)),
         data("ZLEXCOUNT", 4, Read, ONE_KEY, |db, args| sorted_range::count(db, args, By::Lex)),
-        data("ZRANK", 3, Read, ONE_KEY, |db, args| sorted_set::rank(db, args, Ascending)),
-        data("ZREVRANK", 3, Read, ONE_KEY, |db, args| sorted_set::rank(db, args, Descending)),
+        data("ZRANK", 3, Read, ONE_KEY, |db, args| sorted_set::rank(db, args, Head)),
+        data("ZREVRANK", 3, Read, ONE_KEY, |db, args| sorted_set::rank(db, args, Tail)),
         data("ZRANGE", -4, Read, ONE_KEY, |db, args| sorted_range::range(db, args, None)),
-        data("ZREVRANGE", -4, Read, ONE_KEY, |db, args| sorted_range::range(db, args, Some((By::Rank, Descending)))),
-        data("ZRANGEBYSCORE", -4, Read, ONE_KEY, |db, args| sorted_range::range(db, args, Some((By::Score, Ascending)))),
-        data("ZREVRANGEBYSCORE", -4, Read, ONE_KEY, |db, args| sorted_range::range(db, args, Some((By::Score, Descending)))),
-        data("ZRANGEBYLEX", -4, Read, ONE_KEY, |db, args| sorted_range::range(db, args, Some((By::Lex, Ascending)))),
-        data("ZREVRANGEBYLEX", -4, Read, ONE_KEY, |db, args| sorted_range::range(db, args, Some((By::Lex, Descending)))),
+        data("ZREVRANGE", -4, Read, ONE_KEY, |db, args| sorted_range::range(db, args, Some((By::Rank, Tail)))),
+        data("ZRANGEBYSCORE", -4, Read, ONE_KEY, |db, args| sorted_range::range(db, args, Some((By::Score, Head)))),
+        data("ZREVRANGEBYSCORE", -4, Read, ONE_KEY, |db, args| sorted_range::range(db, args, Some((By::Score, Tail)))),
+        data("ZRANGEBYLEX", -4, Read, ONE_KEY, |db, args| sorted_range::range(db, args, Some((By::Lex, Head)))),
+        data("ZREVRANGEBYLEX", -4, Read, ONE_KEY, |db, args| sorted_range::range(db, args, Some((By::Lex, Tail)))),
         data("ZREMRANGEBYRANK", 4, Modify, ONE_KEY, |db, args| sorted_range::remove(db, args, By::Rank)),
         data("ZREMRANGEBYSCORE", 4, Modify, ONE_KEY, |db, args| sorted_range::remove(db, args, By::Score)),
         data("ZREMRANGEBYLEX", 4, Modify, ONE_KEY, |db, args| sorted_range::remove(db, args, By::Lex)),
-        data("ZPOPMIN", -2, Modify, ONE_KEY, |db, args| sorted_range::pop(db, args, Ascending)),
-        data("ZPOPMAX", -2, Modify, ONE_KEY, |db, args| sorted_range::pop(db, args, Descending)),
-        data("ZSCAN", -3, Read, ONE_KEY, scan::zscan),
+        data("ZPOPMIN", -2, Modify, ONE_KEY, |db, args| sorted_range::pop(db, args, Head)),
+        data("ZPOPMAX", -2, Modify, ONE_KEY, |db, args| sorted_range::pop(db, args, Tail)),
+        data("BZPOPMIN", -3, Modify, KEYS_AND_TIMEOUT, |db, args| sorted_range::blocking_pop(db, args, Head)),
+        data("BZPOPMAX", -3, Modify, KEYS_AND_TIMEOUT, |db, args| sorted_range::blocking_pop(db, args, Tail)),
+        data("ZSCAN", -3, Read, ONE_KEY, |db, args| scan::scan_collection(db, args, SortedSet)),
     ]),
     ("Lists", &[
         data("LPUSH", -3, Write, ONE_KEY, |db, args| list::push(db, args, Head)),
@@ -150,13 +155,31 @@ pub(super) static GROUPS: &[(&str, &[Command])] = &[
         data("BLMOVE", 6, Modify, TWO_KEYS, list::lmove),
         data("RPOPLPUSH", 3, Modify, TWO_KEYS, list::lmove),
         data("BRPOPLPUSH", 4, Modify, TWO_KEYS, list::lmove),
-        data("LLEN", 2, Read, ONE_KEY, length::<List>),
+        data("LLEN", 2, Read, ONE_KEY, |db, args| length(db, args, List)),
         data("LINDEX", 3, Read, ONE_KEY, list::lindex),
+        data("LPOS", -3, Read, ONE_KEY, list::lpos),
         data("LRANGE", 4, Read, ONE_KEY, list::lrange),
         data("LSET", 4, Modify, ONE_KEY, list::lset),
         data("LINSERT", 5, Modify, ONE_KEY, list::linsert),
         data("LREM", 4, Modify, ONE_KEY, list::lrem),
         data("LTRIM", 4, Modify, ONE_KEY, list::ltrim),
+    ]),
+    ("Streams", &[
+        data("XADD", -5, Write, ONE_KEY, stream::xadd),
+        data("XTRIM", -4, Modify, ONE_KEY, stream::xtrim),
+        data("XDEL", -3, Modify, ONE_KEY, stream::xdel),
+        data("XSETID", -3, Modify, ONE_KEY, stream::xsetid),
+        data("XLEN", 2, Read, ONE_KEY, |db, args| length(db, args, Stream)),
+        data("XRANGE", -4, Read, ONE_KEY, |db, args| stream::xrange(db, args, Head)),
+        data("XREVRANGE", -4, Read, ONE_KEY, |db, args| stream::xrange(db, args, Tail)),
+        data("XREAD", -4, Read, NO_KEYS, stream::xread),
+        data("XREADGROUP", -7, Modify, NO_KEYS, stream::xreadgroup),
+        data("XGROUP", -2, Modify, NO_KEYS, stream::xgroup),
+        data("XACK", -4, Modify, ONE_KEY, stream::xack),
+        data("XPENDING", -3, Read, ONE_KEY, stream::xpending),
+        data("XCLAIM", -6, Modify, ONE_KEY, stream::xclaim),
+        data("XAUTOCLAIM", -6, Modify, ONE_KEY, stream::xautoclaim),
+        data("XINFO", -2, Read, NO_KEYS, stream::xinfo),
     ]),
     ("Transactions", &[
         node("MULTI", 1, Access::None, NO_KEYS, Server::Multi),
@@ -226,7 +249,7 @@ pub fn lookup(command: &[Bytes]) -> Result<&'static Command, String> {
     if command.len() < words || (found.arity > 0 && command.len() > words) {
         return Err(wrong_arity(&found.name.to_ascii_lowercase()));
     }
-    Ok(found)
+    stream::check_subcommand(found.name, arguments).map(|()| found)
 }
 
 fn unknown_command(name: &[u8], arguments: &[Bytes]) -> String {

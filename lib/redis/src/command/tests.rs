@@ -48,7 +48,11 @@ fn command_reference_is_up_to_date() {
 #[test]
 fn every_command_is_found_by_its_whole_name_only() {
     for command in GROUPS.iter().flat_map(|(_, commands)| *commands) {
-        let find = |name: String| lookup(&vec![name.into(); command.arity.unsigned_abs().into()]).map(|found| found.name);
+        let find = |name: String| {
+            let mut words = vec![Bytes::from(name)];
+            words.resize(command.arity.unsigned_abs().into(), "HELP".into());
+            lookup(&words).map(|found| found.name)
+        };
         assert_eq!(find(command.name.to_lowercase()), Ok(command.name));
         assert!(find(format!("\0{}", command.name)).is_err() && find(format!("{}_", command.name)).is_err());
     }

@@ -61,6 +61,14 @@ impl Item {
         }
     }
 
+    /// Returns this member with the stored text of its name.
+    pub(crate) fn named_like(&self, stored: &Item) -> Item {
+        match self.name_json() == stored.name_json() {
+            true => self.clone(),
+            false => Item::from_json(stored.name_json(), Some(self.value_json())),
+        }
+    }
+
     /// Joins earlier members whose names decode to the same bytes.
     pub(super) fn after_aliases(&self, aliases: &[&[u8]]) -> Item {
         let aliases = aliases.join(ALIAS_SEPARATOR);

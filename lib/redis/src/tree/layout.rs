@@ -73,3 +73,9 @@ pub fn id_key(ms: u64, sequence: u64) -> Vec<u8> {
     }
     key
 }
+
+/// Returns the shortest prefix of `key` that is above the lower key `previous`.
+pub(crate) fn separator<'k>(previous: &[u8], key: &'k [u8]) -> &'k [u8] {
+    let common = previous.iter().zip(key).take_while(|(left, right)| left == right).count();
+    key.get(..=common).unwrap_or(key)
+}

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::item::{Item, quote};
-use super::layout::Layout;
+use super::layout::{Layout, separator};
 use super::leaf::Leaf;
 use super::node::{Child, NO_SEPARATOR, Node};
 use crate::keyspace::Error;
@@ -76,16 +76,7 @@ pub(super) fn parent(height: u8, mut children: Vec<Child>) -> Child {
 fn leaves(items: &[Item<&[u8]>], layout: Layout, first_capacity: usize, capacity: usize) -> Result<Vec<Child>, Error> {
     let leaf = |range: Range<usize>| {
         let separator = match items.get(range.start.saturating_sub(1)..=range.start) {
-            Some([before, first]) if layout != Layout::List => {
-                let key = layout.key(first)?;
-                let common = layout
-                    .key(before)?
-                    .iter()
-                    .zip(key.iter())
-                    .take_while(|(left, right)| left == right)
-                    .count();
-                quote(key.get(..=common).unwrap_or(&key)).into()
-            }
+            Some([before, first]) if layout != Layout::List => quote(separator(&layout.key(before)?, &layout.key(first)?)).into(),
             _ => NO_SEPARATOR,
         };
         let items = items.get(range).unwrap_or_default();

@@ -3,36 +3,66 @@
 use std::collections::HashMap;
 
 use kvfleet_api::{Code, record::Kind, tenant::TenantLimits};
-use kvfleet_redis::value::{Encoded, ListEdits, Spelling, Value};
+use kvfleet_redis::{
+    collection::{Changes, Collection},
+    keyspace::Error,
+    value::{Encoded, Type, Value},
+};
 
-use super::{Collections, DecodedCollection, Entry, Overlay, decoded_bytes};
+use super::{Collections, DecodedCollection, Entry, Overlay, budget::check_pages, decoded_bytes};
 use crate::{
     app,
     protocol::problem::Failure,
-    state::{Check, Condition, Delete, ListEnd, MAX_INLINE_BYTES, OpOutcome, Operation, Pop, Push, Put, Refusal, Ttl, Update, Write},
+    state::{
+        Check, Condition, Delete, Level, MAX_INLINE_BYTES, OpOutcome, Operation, PageWrite, Paged, Put, PutPaged, Refusal, Ttl, Update,
+        Write,
+    },
 };
 
-/// Limit on the elements of any collection, so that the largest one can be decoded within the memory of a round.
-const MAX_ELEMENTS: usize = 100_000;
+/// Limit on the elements of a flat collection, so that the largest one can be decoded within the memory of a round.
+const MAX_FLAT_ELEMENTS: u64 = 100_000;
+const MAX_FLAT_STREAM_BYTES: u64 = 16 << 10;
+
+/// Decides how collections are stored.
+#[derive(Clone, Copy)]
+struct Paging<'a> {
+    limits: &'a TenantLimits,
+    level: Level,
+    /// The threshold of hashes, sets and sorted sets.
+    page_above: Option<u64>,
+}
+
+impl Paging<'_> {
+    fn is_needed(self, collection: &Collection) -> Result<bool, Failure> {
+        let (max_bytes, max_elements) = match collection.value_type() {
+            Type::List => (MAX_INLINE_BYTES as u64, self.limits.max_list_length),
+            Type::Stream => (MAX_FLAT_STREAM_BYTES, MAX_FLAT_ELEMENTS),
+            _ => (self.page_above.unwrap_or(u64::MAX), MAX_FLAT_ELEMENTS),
+        };
+        let count = collection.len() as u64;
+        match self.level >= Level::PAGES {
+            true => Ok(collection.is_paged() || count > max_elements || collection.bytes() > max_bytes.min(self.limits.max_value_size)),
+            false if count > MAX_FLAT_ELEMENTS => Err(too_large(format!("{MAX_FLAT_ELEMENTS} elements"))),
+            false => Ok(false),
+        }
+    }
+}
 
 impl Overlay {
     /// Builds the write. It has no operations if nothing has changed. Fails if it exceeds a limit.
-    pub(crate) fn plan(&mut self) -> Result<Write, Failure> {
+    pub(crate) fn plan(&mut self, page_above: Option<u64>) -> Result<Write, Failure> {
         let limits = &self.tenant.config.limits;
         let mut write = Write {
             all_or_nothing: true,
             ..Write::new(self.tenant.id, Vec::new())
         };
         let mut changes = Vec::new();
-        // The edits of a list take up to five operations, so a round with many keys rewrites its small lists instead.
-        let min_edited_bytes = if 5 * self.slots.len() > Write::MAX_PARTS {
-            MAX_INLINE_BYTES as u64
-        } else {
-            0
-        };
+        let mut added_bytes = 0;
+        let level = self.view.level();
+        let paging = Paging { limits, level, page_above };
         for (key, slot) in &mut self.slots {
             slot.entry.take_if(|entry| entry.is_empty());
-            // The first operation on the key takes the condition.
+            // Unless an operation takes the condition, it becomes a check.
             let mut condition = slot.revision.map(|revision| {
                 if revision == 0 {
                     Condition::Absent
@@ -48,7 +78,11 @@ impl Overlay {
                     key: key.clone(),
                     condition: take_condition(),
                 })),
-                Some(entry) => entry.plan(key, limits, min_edited_bytes, &mut take_condition, &mut changes)?,
+                Some(entry) => {
+                    let change = entry.plan(key, paging, &mut take_condition).map_err(failure)?;
+                    added_bytes += change.as_ref().map_or(0, |change| entry.added_bytes(change));
+                    changes.extend(change);
+                }
             }
             slot.is_unchanged = condition.is_some();
             // Such a write may leave no revision, so only this executor's watches notice it.
@@ -58,22 +92,35 @@ impl Overlay {
                 condition,
             }));
         }
-        let has_several_keys = changes.first().map(Operation::key) != changes.last().map(Operation::key);
-        if has_several_keys && changes.iter().map(Operation::value_bytes).sum::<u64>() > limits.max_batch_size {
+        if changes.len() > 1 && added_bytes > limits.max_batch_size {
             return Err(app::batch_too_large(
-                "bytes of changed values and whole collections (spec.limits.maxBatchSize)",
+                "bytes of new values and elements (spec.limits.maxBatchSize)",
                 limits.max_batch_size,
             ));
         }
+        let changed_pages = changes.iter().map(|change| match change {
+            Operation::PutPaged(put) if put.paged.id != 0 => put.pages.len(),
+            _ => 0,
+        });
+        check_pages(changed_pages.sum())?;
         // Deletes come first, because they free quota.
         write.operations.append(&mut changes);
         if !write.operations.is_empty() && write.checks.len() + write.operations.len() > Write::MAX_PARTS {
-            return Err(app::batch_too_large(
-                "keys that it reads or changes, of which a list above 1 KiB counts up to five times",
-                Write::MAX_PARTS as u64,
-            ));
+            return Err(app::batch_too_large("keys that it reads or changes", Write::MAX_PARTS as u64));
         }
         write.find_oversized(limits).map_or(Ok(write), |(_, refusal)| Err(refused(refusal)))
+    }
+
+    /// Whether a planned write leaves the tenant with no more keys and no more bytes.
+    pub(crate) fn adds_nothing(&self, write: &Write) -> bool {
+        let (mut keys, mut bytes) = (0, 0);
+        for operation in &write.operations {
+            let before = self.slots.get(operation.key()).map_or(0, |slot| slot.read_bytes);
+            let after = record_bytes(operation).unwrap_or(before);
+            keys += i64::from(after > 0) - i64::from(before > 0);
+            bytes += after as i64 - before as i64;
+        }
+        keys <= 0 && bytes <= 0
     }
 
     pub(crate) fn written(&self) -> impl Iterator<Item = &str> {
@@ -89,25 +136,25 @@ impl Overlay {
         used.map(|(key, _)| key.as_str())
     }
 
-    /// Moves the large collections to `cache`: the unchanged ones, and those that `operations` have written with these results.
+    /// Moves the large flat collections to `cache`: the unchanged ones, and those that `operations` have written with these results.
     pub(crate) fn retain(self, cache: &mut Collections, operations: &[Operation], results: &[OpOutcome]) {
         let mut revisions = None;
         let list_revisions = || -> HashMap<&str, u64> {
             let done = operations.iter().zip(results);
-            done.filter_map(|(operation, result)| Some((operation.key(), result.as_ref().ok()?.revision()?)))
+            done.filter(|(operation, _)| !matches!(operation, Operation::PutPaged(_)))
+                .filter_map(|(operation, result)| Some((operation.key(), result.as_ref().ok()?.revision()?)))
                 .collect()
         };
         for (key, slot) in self.slots {
             let Some(Entry {
-                value: Some(value),
-                spelling,
-                bytes,
+                value: Some(Value::Collection(collection)),
+                paged: None,
                 ..
             }) = slot.entry
             else {
                 continue;
             };
-            if value.elements() == 0 || bytes <= MAX_INLINE_BYTES as u64 {
+            if collection.bytes() <= MAX_INLINE_BYTES as u64 {
                 continue;
             }
             let revision = match slot.writer.is_none() || slot.is_unchanged {
@@ -115,115 +162,121 @@ impl Overlay {
                 false => revisions.get_or_insert_with(list_revisions).get(key.as_str()).copied(),
             };
             if let Some(revision) = revision {
-                let bytes = decoded_bytes(&value, bytes) + (2 * key.len() + spelling.as_ref().map_or(0, Spelling::bytes)) as u64;
+                let bytes = decoded_bytes(&collection) + 2 * key.len() as u64;
                 let version = (self.tenant.id, revision);
-                cache.insert(key, DecodedCollection { version, value, spelling }, bytes);
+                let value = Value::Collection(collection);
+                cache.insert(key, DecodedCollection { version, value }, bytes);
             }
         }
     }
 }
 
+/// Returns the size of the key and the value that an operation leaves, or `None` if it keeps the value.
+fn record_bytes(operation: &Operation) -> Option<u64> {
+    match operation {
+        Operation::Put(put) => Some((put.key.len() + put.value.len()) as u64),
+        Operation::PutPaged(put) => Some(put.key.len() as u64 + put.paged.bytes),
+        Operation::Delete(_) => Some(0),
+        _ => None,
+    }
+}
+
 impl Entry {
-    /// Keeps the record's media type, if its kind can hold the new value.
-    fn encode(&mut self) -> Option<Encoded> {
-        let mut encoded = self.value.as_ref()?.encode_with(&mut self.spelling);
-        if let Some((kind, media)) = self.attributes.content_type.take()
-            && (kind == encoded.kind || (kind == Kind::Bytes && encoded.kind == Kind::String))
-        {
-            encoded.kind = kind;
-            encoded.content_type = Some(media);
-        }
-        Some(encoded)
+    fn added_bytes(&self, change: &Operation) -> u64 {
+        let before = self.read_bytes.max(change.key().len() as u64);
+        record_bytes(change).map_or(0, |after| after.saturating_sub(before))
     }
 
-    fn plan(
-        &mut self,
-        key: &str,
-        limits: &TenantLimits,
-        min_edited_bytes: u64,
-        condition: &mut dyn FnMut() -> Condition,
-        operations: &mut Vec<Operation>,
-    ) -> Result<(), Failure> {
+    /// Keeps the record's media type, if its kind can hold the new value.
+    fn record_type(&mut self, new: (Kind, Option<String>)) -> (Kind, Option<String>) {
+        match self.attributes.content_type.take() {
+            Some((kind, media)) if kind == new.0 || (kind, new.0) == (Kind::Bytes, Kind::String) => (kind, Some(media)),
+            _ => new,
+        }
+    }
+
+    /// Returns the header and the changed pages, or `None` if the value is flat.
+    fn pages(&self, paging: Paging) -> Result<Option<(Paged, Vec<PageWrite>)>, Error> {
+        let Some(collection) = self.value.as_ref().and_then(Value::collection).filter(|_| self.is_modified) else {
+            return Ok(self.paged.map(|paged| (paged, Vec::new())));
+        };
+        if !paging.is_needed(collection)? {
+            return Ok(None);
+        }
+        let Changes { summary, is_new, pages } = collection.changes()?;
+        let paged = Paged {
+            id: self.paged.filter(|_| !is_new).map_or(0, |stored| stored.id),
+            count: summary.count,
+            bytes: summary.bytes,
+            next_page: summary.next_page,
+        };
+        Ok(Some((
+            paged,
+            pages.into_iter().map(|(number, value)| PageWrite { number, value }).collect(),
+        )))
+    }
+
+    fn plan(&mut self, key: &str, paging: Paging, condition: &mut dyn FnMut() -> Condition) -> Result<Option<Operation>, Error> {
+        let key = key.to_owned();
         let ttl = match self.info.expires_at_ms {
             Some(at_ms) => Ttl::At(at_ms),
             // The record is older than the tenant's maximum TTL, which applies to it from now on.
-            None if limits.ttl_max_ms.is_some() => Ttl::Default,
+            None if paging.limits.ttl_max_ms.is_some() => Ttl::Default,
             None => Ttl::Never,
         };
-        let edits = match &mut self.value {
-            Some(value) if self.is_modified && value.elements() > MAX_ELEMENTS => {
-                return Err(too_large(format!("{MAX_ELEMENTS} elements")));
-            }
-            Some(Value::List(list)) => list
-                .take_edits()
-                .filter(|_| self.bytes >= min_edited_bytes)
-                // An element that moves within its list keeps its spelling only in a rewrite.
-                .filter(|edits| self.spelling.is_none() || !may_rotate(edits))
-                .filter(|edits| edits.pop_head.max(edits.pop_tail) <= Pop::MAX_COUNT as usize),
-            _ => None,
-        };
-        if let Some(stored) = self.stored.as_ref().filter(|_| !self.is_modified || edits.is_some()) {
-            if stored.expires_at_ms != self.info.expires_at_ms {
-                operations.push(Operation::Update(Update {
-                    key: key.to_owned(),
-                    value: None,
-                    metadata: Vec::new(),
-                    ttl,
-                    condition: condition(),
-                }));
-            }
-            self.bytes += edits.map_or(0, |edits| plan_list(key, edits, condition, operations));
-        } else if let Some(Encoded { kind, content_type, value }) = self.moved.take().or_else(|| self.encode()) {
-            self.bytes = value.len() as u64;
-            let metadata = std::mem::take(&mut self.attributes.metadata);
-            operations.push(Operation::Put(Put {
-                key: key.to_owned(),
-                value,
+        if let Some(stored) = self.stored.as_ref().filter(|_| !self.is_modified) {
+            let update = || Update {
+                key,
+                value: None,
+                metadata: Vec::new(),
+                ttl,
+                condition: condition(),
+            };
+            return Ok((stored.expires_at_ms != self.info.expires_at_ms)
+                .then(update)
+                .map(Operation::Update));
+        }
+        let metadata = std::mem::take(&mut self.attributes.metadata);
+        if let Some((paged, pages)) = self.pages(paging)? {
+            let (kind, content_type) = self.record_type(self.info.value_type.record_type());
+            return Ok(Some(Operation::PutPaged(Box::new(PutPaged {
+                growth: (key.len() as u64 + paged.bytes).saturating_sub(self.read_bytes),
+                key,
                 kind,
                 content_type,
                 metadata,
                 ttl,
                 condition: condition(),
-            }));
+                paged,
+                pages,
+            }))));
         }
-        Ok(())
+        let encoded = self.moved.take().map(Ok).or_else(|| self.value.as_ref().map(Value::encode));
+        let Some(Encoded { kind, content_type, value }) = encoded.transpose()? else {
+            return Ok(None);
+        };
+        let (kind, content_type) = self.record_type((kind, content_type));
+        Ok(Some(Operation::Put(Put {
+            key,
+            value,
+            kind,
+            content_type,
+            metadata,
+            ttl,
+            condition: condition(),
+        })))
     }
 }
 
-fn may_rotate(edits: &ListEdits) -> bool {
-    edits.pop_head + edits.pop_tail > 0 && (edits.push_head.is_some() || edits.push_tail.is_some())
+fn failure(error: Error) -> Failure {
+    match error {
+        Error::Aborted(problem) => Failure(problem),
+        Error::Reply(text) => Failure::new(Code::Internal, text),
+    }
 }
 
-/// Adds the operations that change the ends of a stored list, and returns the pushed bytes.
-fn plan_list(key: &str, edits: ListEdits, condition: &mut dyn FnMut() -> Condition, operations: &mut Vec<Operation>) -> u64 {
-    let (ttl, mut bytes) = (Ttl::Default, 0);
-    for (end, count) in [(ListEnd::Head, edits.pop_head as u32), (ListEnd::Tail, edits.pop_tail as u32)] {
-        if count > 0 {
-            operations.push(Operation::Pop(Pop {
-                key: key.to_owned(),
-                count,
-                end,
-                ttl,
-                condition: condition(),
-            }));
-        }
-    }
-    for (end, values) in [(ListEnd::Head, edits.push_head), (ListEnd::Tail, edits.push_tail)] {
-        if let Some(values) = values {
-            bytes += values.len() as u64;
-            operations.push(Operation::Push(Push {
-                key: key.to_owned(),
-                values,
-                end,
-                ttl,
-                condition: condition(),
-            }));
-        }
-    }
-    bytes
-}
-
-/// Converts the refusal of a round's write. Strings were checked when they were set, so a value that is too large is a collection.
+/// Converts the refusal of a round's write. Strings were checked when they were set, so a value that is too large is a flat
+/// collection.
 pub(crate) fn refused(refusal: Refusal) -> Failure {
     match refusal {
         Refusal::ValueTooLarge { limit } => too_large(format!("{limit} bytes (spec.limits.maxValueSize)")),
@@ -233,6 +286,6 @@ pub(crate) fn refused(refusal: Refusal) -> Failure {
 }
 
 fn too_large(limit: String) -> Failure {
-    let detail = format!("the collection would exceed {limit}; remove elements, or spread them over several keys");
+    let detail = format!("the collection would exceed {limit}; larger ones need feature level 8, so finish the upgrade or remove elements");
     Failure::new(Code::StorageQuotaExceeded, detail)
 }

@@ -16,8 +16,8 @@ use crate::{
     redis::{
         flush::check_mode,
         job::{Call, Unit},
-        login::{AUTH_TIMEOUT, Greeting, NO_AUTH, client_name, delay_refusal},
-        outcome::{Outcome, error_reply, excerpt, failed, unknown_subcommand, wrong_arity},
+        login::{AUTH_TIMEOUT, Greeting, NO_AUTH, delay_refusal},
+        outcome::{Outcome, error_reply, failed},
         unit::database,
         watches::Watch,
     },
@@ -182,7 +182,7 @@ impl Session<'_> {
                 Ok(reply) => Ok(reply),
             },
             Server::Select => Ok(database(arguments).map(|number| self.database = number).err().unwrap_or(Reply::OK)),
-            Server::Client => Ok(self.client(arguments)),
+            Server::Client => self.client(arguments).await.or_else(failed),
             Server::Reset => {
                 self.end_subscriptions().await?;
                 (self.transaction, self.watches) = (None, Vec::new());
@@ -195,6 +195,7 @@ impl Session<'_> {
             }
             _ => return self.watch(call).await,
         };
+        self.update_registration();
         self.reply(name, outcome);
         Ok(())
     }
@@ -231,28 +232,11 @@ impl Session<'_> {
             ("server", Reply::bulk("redis")),
             ("version", Reply::bulk("7.0.0")),
             ("proto", Reply::Integer(if protocol == Protocol::Resp3 { 3 } else { 2 })),
-            ("id", Reply::count(self.id as usize)),
+            ("id", Reply::count(self.registration.info().id as usize)),
             ("mode", Reply::bulk("standalone")),
             ("role", Reply::bulk("master")),
             ("modules", Reply::Array(Vec::new())),
         ];
         Ok(Reply::Map(fields.map(|(name, value)| (Reply::bulk(name), value)).into()))
-    }
-
-    fn client(&mut self, arguments: &[Bytes]) -> Reply {
-        let Some((name, rest)) = arguments.split_first() else {
-            return wrong_arity("client");
-        };
-        match (excerpt(name).to_ascii_lowercase().as_str(), rest) {
-            ("id", []) => Reply::count(self.id as usize),
-            ("getname", []) if self.name.is_empty() => Reply::Nil,
-            ("getname", []) => Reply::Bulk(self.name.clone()),
-            ("setname", [name]) => client_name(name).map(|name| self.name = name).err().unwrap_or(Reply::OK),
-            // No command shows these attributes, so they are not kept.
-            ("setinfo", [field, _]) if field.eq_ignore_ascii_case(b"lib-name") || field.eq_ignore_ascii_case(b"lib-ver") => Reply::OK,
-            ("setinfo", [field, _]) => Reply::error(format!("ERR Unrecognized option '{}'", excerpt(field))),
-            (known @ ("id" | "getname" | "setname" | "setinfo"), _) => wrong_arity(&format!("client|{known}")),
-            _ => unknown_subcommand(name, "ID, GETNAME, SETNAME and SETINFO"),
-        }
     }
 }

@@ -135,6 +135,11 @@ impl Session<'_> {
     /// and its next run reports the error.
     async fn wait_for_pop(&mut self, job: Job) -> io::Result<Job> {
         let keys = job.awaited_keys();
+        let verbs: &[Verb] = if job.units.front().is_some_and(Unit::may_write) {
+            &[Verb::Get, Verb::Put]
+        } else {
+            &[Verb::Get]
+        };
         let (interest, is_interested) = oneshot::channel();
         let mut returned = self.enqueue(job, Some(interest))?;
         let mut checks = tokio::time::interval_at(Instant::now() + RECHECK_INTERVAL, RECHECK_INTERVAL);
@@ -150,7 +155,7 @@ impl Session<'_> {
                 _ = self.wire.input.closed() => must_close = true,
                 _ = checks.tick() => {
                     must_close = !self.may_stay().await;
-                    if self.admit_pop(&keys).await.is_err_and(|Failure(problem)| problem.status < 500) {
+                    if self.admit_pop(&keys, verbs).await.is_err_and(|Failure(problem)| problem.status < 500) {
                         break;
                     }
                 }
@@ -166,9 +171,9 @@ impl Session<'_> {
         job.ok_or_else(|| io::ErrorKind::ConnectionAborted.into())
     }
 
-    async fn admit_pop(&mut self, keys: &[String]) -> Result<(), Failure> {
+    async fn admit_pop(&mut self, keys: &[String], verbs: &[Verb]) -> Result<(), Failure> {
         for key in keys {
-            for verb in [Verb::Get, Verb::Put] {
+            for &verb in verbs {
                 let action = Action::new(SELF_ALIAS, verb, Keys::One(key), 0);
                 self.app.admit_part(&self.principal, action, self.app.deadline(None)?).await?;
             }

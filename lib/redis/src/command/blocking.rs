@@ -1,0 +1,59 @@
+//! The arguments of the commands that can wait. All functions take them without the command's name.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::arguments::{is, parse_timeout};
+use super::spec::Command;
+use super::stream;
+use crate::keyspace::{Error, Keyspace};
+use crate::value::Type;
+
+/// What a blocking pop or a blocking read of streams waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Blocking<'a> {
+    pub keys: &'a [Bytes],
+    pub value_type: Type,
+    /// The group of XREADGROUP.
+    pub group: Option<&'a Bytes>,
+    /// `None` waits indefinitely.
+    pub timeout: Option<Duration>,
+}
+
+impl Command {
+    /// Returns `None` unless the command can wait, and has a valid timeout.
+    pub fn blocking<'a>(&self, arguments: &'a [Bytes]) -> Option<Blocking<'a>> {
+        let (last, rest) = arguments.split_last()?;
+        let timeout = || parse_timeout(last).ok();
+        let (value_type, (keys, timeout)) = match self.name {
+            "BLPOP" | "BRPOP" => (Type::List, (rest, timeout()?)),
+            "BLMOVE" | "BRPOPLPUSH" => (Type::List, (rest.get(..1)?, timeout()?)),
+            "BZPOPMIN" | "BZPOPMAX" => (Type::SortedSet, (rest, timeout()?)),
+            "XREAD" | "XREADGROUP" => (Type::Stream, stream::blocking(arguments)?),
+            _ => return None,
+        };
+        let group = (self.name == "XREADGROUP").then(|| arguments.iter().skip_while(|word| !is(word, "GROUP")).nth(1));
+        Some(Blocking {
+            keys,
+            value_type,
+            group: group.flatten(),
+            timeout,
+        })
+    }
+
+    /// Returns the arguments with only one of the [`Blocking::keys`].
+    pub fn narrowed(&self, arguments: &[Bytes], index: usize) -> Option<Vec<Bytes>> {
+        match self.blocking(arguments)? {
+            Blocking {
+                value_type: Type::Stream, ..
+            } => stream::narrowed(arguments, index),
+            Blocking { keys, .. } => Some([keys.get(index..=index)?, arguments.get(keys.len()..)?].concat()),
+        }
+    }
+
+    /// Returns the arguments for the later runs of a command that has to wait, if they differ. XREAD resolves `$` only once.
+    pub fn pinned(&self, db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Option<Vec<Bytes>>, Error> {
+        (self.name == "XREAD").then(|| stream::pinned(db, arguments)).transpose()
+    }
+}

@@ -1,0 +1,54 @@
+//! Recognises the writes of a queue's consumers, which may exceed the quota by a margin. Otherwise a backlog that has filled the quota
+//! could not be processed: most consumers record an element as in progress before they remove it.
+
+use std::time::{Duration, Instant};
+
+/// Celery records a task with HSET and ZADD after it has popped it, on another connection. A refusal would lose the task.
+const RECORDING_TIME: Duration = Duration::from_secs(10);
+
+/// The purpose of a command's change. That of a unit is the highest among its commands.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Purpose {
+    #[default]
+    None,
+    Recording,
+    Producing,
+    Consuming,
+}
+
+/// The changes of one round.
+#[derive(Default)]
+pub(super) struct Draining {
+    unit: Purpose,
+    has_producer: bool,
+    has_recorder: bool,
+    pub(super) has_popped_list: bool,
+    pub(super) has_changed_collection: bool,
+}
+
+impl Draining {
+    /// Records a command that has written.
+    pub(super) fn add_command(&mut self, name: &str) {
+        let is_list_pop = matches!(name, "LPOP" | "RPOP" | "BLPOP" | "BRPOP");
+        self.has_popped_list |= is_list_pop;
+        self.unit = self.unit.max(match name {
+            _ if is_list_pop => Purpose::Consuming,
+            "LMOVE" | "BLMOVE" | "RPOPLPUSH" | "BRPOPLPUSH" | "LREM" => Purpose::Consuming,
+            "ZPOPMIN" | "ZPOPMAX" | "BZPOPMIN" | "BZPOPMAX" | "ZREM" | "SPOP" | "SMOVE" => Purpose::Consuming,
+            "XREADGROUP" | "XACK" | "XCLAIM" | "XAUTOCLAIM" | "XGROUP" => Purpose::Consuming,
+            "HSET" | "ZADD" => Purpose::Recording,
+            _ => Purpose::Producing,
+        });
+    }
+
+    pub(super) fn end_unit(&mut self) {
+        let purpose = std::mem::take(&mut self.unit);
+        self.has_producer |= purpose == Purpose::Producing;
+        self.has_recorder |= purpose == Purpose::Recording;
+    }
+
+    /// Whether every unit that has written belongs to a consumer. `last_pop` is the time of the tenant's last pop from a list.
+    pub(super) fn has_only_consumers(&self, last_pop: Option<Instant>) -> bool {
+        !self.has_producer && (!self.has_recorder || last_pop.is_some_and(|at| at.elapsed() < RECORDING_TIME))
+    }
+}

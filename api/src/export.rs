@@ -3,6 +3,8 @@
 //! A collection above 8 MiB takes several lines: its parts, and then its record with `parts` instead of a value. A part has no `key`. So an
 //! export resumes before the first part, and a reader that does not know parts cannot mistake one for a record.
 
+pub mod parts;
+
 use std::borrow::Cow;
 
 use serde::{Deserialize, Deserializer, de::IgnoredAny};
@@ -10,9 +12,6 @@ use serde_json::value::RawValue;
 
 /// The fields of an end line.
 pub const END_FIELDS: [&str; 5] = ["end", "count", "revision", "start_after", "problem"];
-
-/// The usual size of a part's value. In base64 it fits a request of 1 MiB.
-pub const PART_BYTES: usize = 256 << 10;
 
 /// A record, a part or an end line, before validation. A raw field keeps `null`, which differs from an absent field.
 ///

@@ -22,6 +22,7 @@ mod lists;
 mod operation;
 mod options;
 mod origin;
+mod parts;
 mod ranges;
 mod records;
 mod scan;
@@ -65,6 +66,6 @@ pub mod raw {
     pub use super::{
         backoff::Backoff,
         error::send,
-        export_lines::{ExportError, ExportLines},
+        export_lines::{ExportError, ExportLine, ExportLines},
     };
 }

@@ -20,7 +20,7 @@ from .changes import Changes
 from .credentials import TokenFile, clean_token
 from .errors import Refused, Unexpected
 from .headers import METADATA, metadata, record_revision, required, stated_revision, without_metadata_header
-from .importing import import_all
+from .importing import Chunk, import_all
 from .operations import Check, Duration, Operation, Timestamp, milliseconds, unix_milliseconds
 from .secret import SecretOrigin, read_endpoint
 from .transfer import Export
@@ -528,11 +528,12 @@ class Client(Accounts):
         Refused: ``key-exists``, ``invalid-body``, ``storage-quota-exceeded``; `Refused.pointer` names a record by its place in the request.
         """
 
-        def write(body: bytes) -> Imported:
+        def write(chunk: Chunk) -> Imported:
+            query = {"on_conflict": on_conflict} | ({} if chunk.upload is None else {"upload": chunk.upload})
             headers = {"content-type": "application/x-ndjson"}
             # Not by `_send`: an import refuses an `Idempotency-Key`.
-            request = self._request("POST", f"{self._endpoint}/import", query={"on_conflict": on_conflict}, headers=headers, content=body)
-            response = send(self._http, request, is_read=False, within=self._within, auth=self._auth)
+            request = self._request("POST", f"{self._endpoint}/import", query=query, headers=headers, content=chunk.body())
+            response = send(self._http, request, is_read=chunk.last_key is None, within=self._within, auth=self._auth)
             return _read(response, lambda text: _imported(json.loads(text)))
 
         return import_all(records, write)

@@ -64,13 +64,23 @@ def _list(reader: Reader) -> Reader:
 
 def _record(text: str, at: int) -> tuple[Record, int]:
     sent, end = _object(text, at, {"value": _raw})
+    return record_of(sent), end
+
+
+def members(text: str, *, raw: tuple[str, ...]) -> dict[str, Any]:
+    """Returns the members of an object. Those named in `raw` stay JSON text."""
+    return _object(text, _skip(text, 0), dict.fromkeys(raw, _raw))[0]
+
+
+def record_of(sent: Mapping[str, Any]) -> Record:
+    """Returns the record with these members. `value` is JSON text."""
     value = None
     if "value" in sent:
         is_text = sent["kind"] in ("string", "bytes", "counter")
         value = (json.loads(sent["value"]) if is_text else sent["value"]).encode()
     elif "value_base64" in sent:
         value = base64.b64decode(sent["value_base64"])
-    record = Record(
+    return Record(
         key=sent["key"],
         kind=sent["kind"],
         value=value,
@@ -84,7 +94,6 @@ def _record(text: str, at: int) -> tuple[Record, int]:
         count=sent.get("count"),
         timestamp=sent.get("timestamp"),
     )
-    return record, end
 
 
 def _change(text: str, at: int) -> tuple[Change, int]:

@@ -5,6 +5,8 @@ In: a call that begins an export. Out: a record for each ``next``.
 
 from __future__ import annotations
 
+import base64
+import dataclasses
 import json
 import time
 from collections.abc import Callable, Iterator
@@ -15,6 +17,7 @@ import httpx
 from . import envelopes
 from .errors import Error, Unexpected, Unreachable, refusal
 from .headers import stated_revision
+from .parts import join
 from .types import Record
 
 #: Between an attempt and the next one, in seconds; doubled each time, up to the longest.
@@ -72,16 +75,24 @@ class Export(Iterator[Record]):
             raise self._gap
         if self._lines is None:
             self._lines, self._count = self._received(), 0
-        line = next(self._lines, None)
-        if line is None:
-            raise Unreachable(httpx.RemoteProtocolError("the export broke off before its end"))
-        try:
-            record = envelopes.record(line.decode())
-        except (ValueError, LookupError, TypeError) as cause:
-            self._end(line, cause)
-        self.reached = record.key
-        self._count += 1
-        return record
+        parts: list[str] = []
+        for line in self._lines:
+            try:
+                sent = envelopes.members(line.decode(), raw=("value",))
+                if "end" not in sent and sent.get("part", sent.get("parts", 0)) != len(parts):
+                    raise Unexpected(200, "a part of a large collection did not arrive; export again")
+                if "part" in sent:
+                    parts.append(sent.get("value") or base64.b64decode(sent["value_base64"]).decode())
+                    continue
+                record = envelopes.record_of(sent)
+                if parts:
+                    record = dataclasses.replace(record, value=join(record, parts))
+            except (ValueError, LookupError, TypeError) as cause:
+                self._end(line, cause)
+            self.reached = record.key
+            self._count += 1
+            return record
+        raise Unreachable(httpx.RemoteProtocolError("the export broke off before its end"))
 
     def _end(self, line: bytes, cause: Exception) -> NoReturn:
         """What is no record is the last line: it says that these were all, or why not."""

@@ -50,7 +50,7 @@ class Record:
     #: None = never.
     expires_at: str | None
     meta: dict[str, str]
-    #: In a change of a long list, which comes without its value: how many elements it has.
+    #: The number of elements, if the value is left out: that of a long collection in a change, or of one above 8 MiB.
     count: int | None = None
     #: The ``timestamp`` that decides between late writes; None if the record was never written with one.
     timestamp: str | None = None

@@ -287,7 +287,7 @@ async fn before<T>(deadline: Option<Instant>, token: impl Future<Output = Result
 }
 
 /// Generates a unique idempotency key.
-fn random_key() -> String {
+pub(super) fn random_key() -> String {
     let mut bytes = [0; 16];
     // Fails only if the system has no random source, which would also break TLS. The server would reject the empty key.
     let filled = SystemRandom::new().fill(&mut bytes);

@@ -23,11 +23,31 @@ pub enum ExportError {
     /// A line exceeds 50 MiB.
     #[error("a line of the response is longer than any record; check the endpoint")]
     LineTooLong,
+    /// A line of a large collection was lost.
+    #[error("a part of a large collection did not arrive; export again")]
+    PartMissing,
 }
 
 #[derive(Deserialize)]
 struct RecordKey {
     key: String,
+    #[serde(default)]
+    parts: u64,
+}
+
+#[derive(Deserialize)]
+struct PartNumber {
+    part: u64,
+}
+
+/// A line of an export.
+#[derive(Debug)]
+pub enum ExportLine<T = Bytes> {
+    /// Some elements of a large collection, as the member sent them. Discard the parts since the last record after
+    /// [`ExportLines::restart`], because the next response starts that collection again.
+    Part(Bytes),
+    /// A record. It completes the parts that precede it.
+    Record(T),
 }
 
 #[derive(Deserialize)]
@@ -46,6 +66,8 @@ pub struct ExportLines {
     last_key: Option<String>,
     /// Records of the current response.
     received: u64,
+    /// Parts since the last record.
+    parts: u64,
     /// The count of the end line. A mismatch is permanent, because resuming after the last key would leave a gap.
     sent: Option<u64>,
 }
@@ -65,7 +87,7 @@ impl ExportLines {
     pub fn restart(&mut self) {
         if self.sent.is_none() {
             self.buffer.clear();
-            (self.searched, self.received) = (0, 0);
+            (self.searched, self.received, self.parts) = (0, 0, 0);
         }
     }
 
@@ -75,19 +97,49 @@ impl ExportLines {
     }
 
     /// Returns the next record as the member sent it, with its line feed. `None` if the export is complete or needs another chunk.
+    /// Fails at a collection above 8 MiB, which needs [`ExportLines::next_line_or_part`].
     pub fn next_line(&mut self) -> Result<Option<Bytes>, ExportError> {
-        self.next_record(|line| Some((serde_json::from_slice::<RecordKey>(line).ok()?.key, line.clone())))
+        match self.next_line_or_part()? {
+            Some(ExportLine::Part(line)) => {
+                // A caller that continues must not get the record without its parts.
+                self.parts = 0;
+                Err(ExportError::Malformed(line, "a part of a large collection".to_owned()))
+            }
+            Some(ExportLine::Record(line)) => Ok(Some(line)),
+            None => Ok(None),
+        }
     }
 
-    /// Like [`ExportLines::next_line`]. `parse` returns the key and the result if a line is a record.
-    pub(super) fn next_record<T>(&mut self, parse: impl FnOnce(&Bytes) -> Option<(String, T)>) -> Result<Option<T>, ExportError> {
+    /// Like [`ExportLines::next_line`], but also returns the parts of large collections.
+    pub fn next_line_or_part(&mut self) -> Result<Option<ExportLine>, ExportError> {
+        self.next_record(|line| {
+            let RecordKey { key, parts } = serde_json::from_slice(line).ok()?;
+            Some((key, parts, line.clone()))
+        })
+    }
+
+    /// Like [`ExportLines::next_line_or_part`]. `parse` returns the key, the number of parts and the result if a line is a record.
+    pub(super) fn next_record<T>(
+        &mut self,
+        parse: impl FnOnce(&Bytes) -> Option<(String, u64, T)>,
+    ) -> Result<Option<ExportLine<T>>, ExportError> {
         if self.sent.is_none()
             && let Some(line) = self.split_line()?
         {
-            if let Some((key, record)) = parse(&line) {
+            if let Some((key, parts, record)) = parse(&line) {
+                if parts != std::mem::take(&mut self.parts) {
+                    return Err(ExportError::PartMissing);
+                }
                 self.last_key = Some(key);
                 self.received += 1;
-                return Ok(Some(record));
+                return Ok(Some(ExportLine::Record(record)));
+            }
+            if let Ok(PartNumber { part }) = serde_json::from_slice(&line) {
+                if part != self.parts {
+                    return Err(ExportError::PartMissing);
+                }
+                self.parts += 1;
+                return Ok(Some(ExportLine::Part(line)));
             }
             self.sent = Some(parse_end(&line)?);
         }
@@ -142,6 +194,25 @@ mod tests {
             assert!(lines.is_complete());
             assert_eq!(records, all);
         }
+    }
+
+    #[test]
+    fn collection_that_lacks_any_line_fails_the_export() {
+        let all = [
+            "{\"part_of\":\"a\",\"part\":0}\n",
+            "{\"part_of\":\"a\",\"part\":1}\n",
+            "{\"key\":\"a\",\"parts\":2}\n",
+            "{\"end\":true,\"count\":1}\n",
+        ];
+        for lost in [None, Some(0), Some(1), Some(2)] {
+            let mut lines = ExportLines::default();
+            (0..4)
+                .filter(|index| Some(*index) != lost)
+                .for_each(|index| lines.push(all[index].as_bytes()));
+            let result: Result<Vec<_>, _> = std::iter::from_fn(|| lines.next_line_or_part().transpose()).collect();
+            assert_eq!(result.map(|lines| lines.len()).ok(), lost.is_none().then_some(3));
+        }
+        assert!(read(&mut ExportLines::default(), all[0].as_bytes()).is_err());
     }
 
     #[test]

@@ -84,7 +84,7 @@ pub struct Record {
     pub key: String,
     /// The kind of the value: `string`, `json`, `bytes`, `counter` or `list`. Later servers may add more kinds.
     pub kind: String,
-    /// The value as it was written. A list is a JSON array. `None` with `keys_only`.
+    /// The value as it was written. A list is a JSON array. `None` with `keys_only`, and if `count` replaces it.
     pub value: Option<Bytes>,
     /// The media type as it was written.
     pub content_type: Option<String>,
@@ -100,7 +100,7 @@ pub struct Record {
     pub expires_at: Option<String>,
     /// The metadata.
     pub meta: BTreeMap<String, String>,
-    /// The length of a long list in a change, which omits the value.
+    /// The number of elements, if the value is left out: that of a long collection in a change, or of one above 8 MiB.
     pub count: Option<u64>,
 }
 
@@ -122,6 +122,8 @@ pub(super) struct Envelope {
     meta: BTreeMap<String, String>,
     count: Option<u64>,
     pub(super) timestamp: Option<String>,
+    #[serde(default)]
+    pub(super) parts: u64,
 }
 
 fn common_prefixes<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {

@@ -1,4 +1,4 @@
-//! Streaming export and import of a tenant's records. Memory use does not depend on the number of records.
+//! Streaming export and import of a tenant's records. Memory use depends on the largest record, and not on their number.
 
 use std::time::Duration;
 
@@ -10,12 +10,13 @@ use tokio::time::timeout;
 
 use super::{
     backoff::Backoff,
-    client::{Client, Effect},
+    client::{Client, Effect, random_key},
     error::{Error, check_status, unexpected},
-    export_lines::{ExportError, ExportLines},
+    export_lines::{ExportError, ExportLine, ExportLines},
     headers::response_revision,
     operation::Operation,
     options::GetOptions,
+    parts,
     scan::{Envelope, Record},
 };
 
@@ -48,6 +49,8 @@ pub struct Export {
     /// `None` before the first record and after a failure.
     response: Option<Response>,
     lines: ExportLines,
+    /// The parts of the next record.
+    parts: Vec<Bytes>,
 }
 
 /// A record with all the data needed to copy it.
@@ -69,6 +72,7 @@ impl Client {
             revision: None,
             response: None,
             lines: ExportLines::default(),
+            parts: Vec::new(),
         }
     }
 
@@ -109,6 +113,7 @@ impl Export {
             };
             self.response = None;
             self.lines.restart();
+            self.parts.clear();
             // The token may have expired during the response. A new request renews it.
             if error.is_token_rejected() && std::mem::take(&mut may_reconnect) {
                 continue;
@@ -132,8 +137,15 @@ impl Export {
 
     async fn read(&mut self) -> Result<Option<ExportedRecord>, Error> {
         loop {
-            if let Some(record) = self.lines.next_record(parse_record).map_err(convert)? {
-                return Ok(Some(record));
+            while let Some(line) = self
+                .lines
+                .next_record(|line| parse_record(line, &mut self.parts))
+                .map_err(convert)?
+            {
+                match line {
+                    ExportLine::Part(part) => self.parts.push(part),
+                    ExportLine::Record(record) => return Ok(Some(record)),
+                }
             }
             if self.lines.is_complete() {
                 self.response = None;
@@ -163,10 +175,15 @@ impl Export {
     }
 }
 
-fn parse_record(line: &Bytes) -> Option<(String, ExportedRecord)> {
+fn parse_record(line: &Bytes, parts: &mut Vec<Bytes>) -> Option<(String, u64, ExportedRecord)> {
     let mut envelope: Envelope = serde_json::from_slice(line).ok()?;
-    let (timestamp, record) = (envelope.timestamp.take(), Record::try_from(envelope).ok()?);
-    Some((record.key.clone(), ExportedRecord { record, timestamp }))
+    let part_count = envelope.parts;
+    let timestamp = envelope.timestamp.take();
+    let mut record = Record::try_from(envelope).ok()?;
+    if part_count > 0 {
+        record.value = Some(parts::join(&record, std::mem::take(parts))?);
+    }
+    Some((record.key.clone(), part_count, ExportedRecord { record, timestamp }))
 }
 
 fn convert(error: ExportError) -> Error {
@@ -176,7 +193,7 @@ fn convert(error: ExportError) -> Error {
         ExportError::CountMismatch(sent, received) => {
             format!("the export counted {sent} records, but {received} arrived; start a new export")
         }
-        ExportError::LineTooLong => error.to_string(),
+        ExportError::LineTooLong | ExportError::PartMissing => error.to_string(),
     };
     Error::Unexpected { status: 200, body }
 }
@@ -231,37 +248,56 @@ struct ImportResponse {
 pub struct Import {
     client: Client,
     on_conflict: OnConflict,
-    /// Buffered lines. `bytes` is their total length.
-    lines: Vec<String>,
+    /// `bytes` is the total length of these lines, without their parts.
+    lines: Vec<BufferedRecord>,
     bytes: usize,
     progress: Imported,
 }
 
+#[derive(Debug)]
+struct BufferedRecord {
+    line: String,
+    parts: Vec<serde_json::Value>,
+}
+
 /// A record to import: an [`ExportedRecord`] or an [`Operation::put`]. A plain [`Record`] is written without a timestamp.
 #[derive(Clone, Debug)]
-pub struct NewRecord(serde_json::Value);
+pub struct NewRecord {
+    line: serde_json::Value,
+    /// The lines that precede it, if it is a large collection.
+    parts: Vec<serde_json::Value>,
+}
 
 impl From<Record> for NewRecord {
     fn from(record: Record) -> Self {
-        // Use base64, because a JSON value may contain line breaks and must be preserved exactly.
-        NewRecord(serde_json::json!({
+        let parts = parts::split(&record).unwrap_or_default();
+        let (field, content) = match parts.len() {
+            // Use base64, because a JSON value may contain line breaks and must be preserved exactly.
+            0 => (
+                "value_base64",
+                serde_json::Value::from(record.value.map(|value| STANDARD.encode(value))),
+            ),
+            count => ("parts", count.into()),
+        };
+        let line = serde_json::json!({
             "key": record.key,
             "kind": record.kind,
-            "value_base64": record.value.map(|value| STANDARD.encode(value)),
+            field: content,
             "content_type": record.content_type,
             "expires_at": record.expires_at,
             "meta": record.meta,
-        }))
+        });
+        NewRecord { line, parts }
     }
 }
 
 impl From<ExportedRecord> for NewRecord {
     fn from(ExportedRecord { record, timestamp }: ExportedRecord) -> Self {
-        let NewRecord(mut line) = record.into();
+        let NewRecord { mut line, parts } = record.into();
         if let (Some(fields), Some(timestamp)) = (line.as_object_mut(), timestamp) {
             fields.insert("timestamp".to_owned(), timestamp.into());
         }
-        NewRecord(line)
+        NewRecord { line, parts }
     }
 }
 
@@ -274,7 +310,7 @@ impl From<Operation> for NewRecord {
         {
             fields.remove("op");
         }
-        NewRecord(line)
+        NewRecord { line, parts: Vec::new() }
     }
 }
 
@@ -286,11 +322,12 @@ impl Import {
     /// [`Error::Refused`] with `key-exists`, `invalid-body` or `storage-quota-exceeded`. The problem identifies the record by its position
     /// in the request.
     pub async fn add(&mut self, record: impl Into<NewRecord>) -> Result<(), Error> {
-        let NewRecord(line) = record.into();
+        let NewRecord { line, parts } = record.into();
         let line = format!("{line}\n");
         self.bytes += line.len();
-        self.lines.push(line);
-        while self.lines.len() >= MAX_IMPORT_RECORDS || self.bytes > MAX_IMPORT_BYTES {
+        self.lines.push(BufferedRecord { line, parts });
+        let has_parts = |record: &BufferedRecord| !record.parts.is_empty();
+        while self.lines.len() >= MAX_IMPORT_RECORDS || self.bytes > MAX_IMPORT_BYTES || self.lines.last().is_some_and(has_parts) {
             self.write().await?;
         }
         Ok(())
@@ -326,31 +363,29 @@ impl Import {
         Ok(self.progress)
     }
 
-    /// Writes the first lines that fit one request. A line above the size limit gets a request of its own.
+    /// Writes the first lines that fit one request. A line above the size limit gets a request of its own, and so does each part.
     async fn write(&mut self) -> Result<(), Error> {
         let (mut body, mut count) = (String::new(), 0);
-        for line in self.lines.iter().take(MAX_IMPORT_RECORDS) {
-            if count > 0 && body.len() + line.len() > MAX_IMPORT_BYTES {
+        let mut upload = None;
+        for BufferedRecord { line, parts } in self.lines.iter().take(MAX_IMPORT_RECORDS) {
+            if count > 0 && (body.len() + line.len() > MAX_IMPORT_BYTES || !parts.is_empty()) {
                 break;
+            }
+            for part in parts {
+                // The server ignores a part that it already has, so a retry is as safe as that of a read.
+                self.send(
+                    Effect::Read,
+                    format!("{part}\n"),
+                    0,
+                    Some(upload.get_or_insert_with(random_key).as_str()),
+                )
+                .await?;
             }
             body.push_str(line);
             count += 1;
         }
         let bytes = body.len();
-        // The server rejects a request whose count differs from the number of lines that arrived.
-        body.push_str(&format!("{{\"end\":true,\"count\":{count}}}\n"));
-        let request = self.client.request(Method::POST, "import");
-        let request = request
-            .query(&[("on_conflict", self.on_conflict.as_str())])
-            .header(CONTENT_TYPE, "application/x-ndjson")
-            .body(body);
-        let ImportResponse { written, end_seen } = self.client.send(Effect::Write, request).await?.json().await?;
-        if end_seen == Some(false) {
-            return Err(Error::Unexpected {
-                status: 200,
-                body: "only a part of the import request arrived; import again".to_owned(),
-            });
-        }
+        let written = self.send(Effect::Write, body, count, upload.as_deref()).await?;
         self.lines.drain(..count);
         self.bytes -= bytes;
         self.progress = Imported {
@@ -359,6 +394,24 @@ impl Import {
             revision: self.progress.revision.max(written.revision),
         };
         Ok(())
+    }
+
+    async fn send(&self, effect: Effect, mut body: String, records: usize, upload: Option<&str>) -> Result<Imported, Error> {
+        // The server rejects a request whose count differs from the number of records that arrived.
+        body.push_str(&format!("{{\"end\":true,\"count\":{records}}}\n"));
+        let request = self.client.request(Method::POST, "import");
+        let request = request
+            .query(&[("on_conflict", Some(self.on_conflict.as_str())), ("upload", upload)])
+            .header(CONTENT_TYPE, "application/x-ndjson")
+            .body(body);
+        let ImportResponse { written, end_seen } = self.client.send(effect, request).await?.json().await?;
+        if end_seen == Some(false) {
+            return Err(Error::Unexpected {
+                status: 200,
+                body: "only a part of the import request arrived; import again".to_owned(),
+            });
+        }
+        Ok(written)
     }
 }
 
@@ -370,12 +423,12 @@ mod tests {
     fn import_line_preserves_record() {
         let line = r#"{"key":"a","kind":"string","value":"x","revision":2,"create_revision":1,"created_at":"","updated_at":""}"#;
         let record: Record = serde_json::from_str(line).unwrap();
-        let NewRecord(json) = record.into();
+        let NewRecord { line: json, .. } = record.into();
         assert_eq!(
             (&json["key"], &json["value_base64"], &json["kind"]),
             (&"a".into(), &"eA==".into(), &"string".into())
         );
-        let NewRecord(json) = Operation::put("a", "x").into();
+        let NewRecord { line: json, .. } = Operation::put("a", "x").into();
         assert_eq!(json, serde_json::json!({"key": "a", "value": "x"}));
     }
 }

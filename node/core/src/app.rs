@@ -8,12 +8,15 @@ mod accounts;
 mod action;
 mod admission;
 mod blocking;
+mod draft;
 mod eviction;
 mod failure;
 mod feed;
 mod memory;
 mod moves;
+mod omission;
 mod operations;
+mod parts;
 mod principal;
 mod propose;
 mod range;
@@ -34,6 +37,7 @@ pub use accounts::{AccountCall, AccountOptions, AccountVerb, TokenRequest, UserC
 pub use action::{Action, CostEstimate, Keys, Verb};
 pub use admission::admit_blocking;
 pub use admission::{Admission, Identity, SELF_ALIAS};
+pub use draft::{Draft, Piece, Progress, malformed_collection};
 pub use failure::{
     batch_too_large, history_left_behind, is_moving, key_exists, key_not_found, moving, precondition_failed, refusal as refused,
     sweep_incomplete, unauthenticated, unexpected, value_too_large,
@@ -42,7 +46,9 @@ pub use feed::{EventFormat, Feed, FeedEvent, FeedPage, FeedStart};
 pub use memory::{TenantMemory, UNTRACKED_BYTES};
 pub use moves::HOLD_INTERVAL;
 pub use moves::{Presence, TenantRef};
+pub use omission::require_value;
 pub use operations::PatchOptions;
+pub use parts::PartReader;
 pub(crate) use principal::no_tenant;
 pub use principal::{InitialTenant, Principal};
 pub use propose::WriteOutcome;

@@ -62,6 +62,25 @@ impl<S: Clone + Deref<Target: PageSource>> Collection<S> {
         })
     }
 
+    /// Whether an element, a name or a field's value has more than `max_bytes`. Reads the whole collection.
+    pub fn has_string_above(&self, max_bytes: u64) -> Result<bool, Error> {
+        let is_above = |json: &[u8]| crate::tree::unquote(json).map_or(json.len(), |bytes| bytes.len()) as u64 > max_bytes;
+        for item in self.elements.iter() {
+            let item = item?;
+            if item.json().len() as u64 <= max_bytes {
+                continue;
+            }
+            let is_value_above = match serde_json::from_slice::<Vec<&RawValue>>(item.value_json()) {
+                Ok(words) => words.iter().any(|word| is_above(word.get().as_bytes())),
+                Err(_) => is_above(item.value_json()),
+            };
+            if is_value_above || is_above(item.name_json()) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Returns the flat JSON. The caller must check [`bytes`](Self::bytes) first.
     pub fn encode(&self) -> Result<Bytes, Error> {
         match self.part(0, self.bytes() as usize)? {

@@ -9,6 +9,7 @@ use super::{
     admission::Admission,
     blocking::blocking,
     failure,
+    omission::require_value,
     principal::Principal,
     propose::WriteOutcome,
     read::{CountAs, GetResult, ReadOptions},
@@ -206,6 +207,7 @@ impl App {
             if record.kind != Kind::Json {
                 return Err(failure::refusal(Refusal::KindMismatch { found: record.kind }));
             }
+            require_value(key, &record)?;
             let text = std::str::from_utf8(&record.value).map_err(|_| failure::unexpected_response(&Response::None))?;
             let value = Bytes::from(patch(text)?);
             let update = Operation::Update(Update {

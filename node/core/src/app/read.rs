@@ -21,6 +21,7 @@ use super::{
     blocking::{acquire_slot, blocking, read_in_slot},
     failure,
     memory::{TenantMemory, UNTRACKED_BYTES, memory_exhausted, try_wait_slot},
+    omission::IntactPage,
     principal::Principal,
     read_tracking::TrackedPage,
     service::App,
@@ -121,7 +122,8 @@ pub struct PageResult<P, L> {
 }
 
 impl App {
-    /// Reads one record. `response_len` returns the size of its response in bytes.
+    /// Reads one record. `response_len` returns the size of its response in bytes. A paged collection may lack its value: see
+    /// [`Record::omission`].
     ///
     /// # Errors
     /// Those of [`App::admit`]; `too-stale`; `overloaded` when there is no memory for a large response; or no leader responded in time.
@@ -318,7 +320,7 @@ impl App {
         held: Option<Share>,
         deadline: Instant,
         new_page: impl FnOnce(u64, Share) -> P + Send + 'static,
-        read: impl FnOnce(&ReadPoint, TenantId, &dyn Fn() -> bool, &mut P) -> Result<PageEnd<L>, StoreError> + Send + 'static,
+        read: impl FnOnce(&ReadPoint, TenantId, &dyn Fn() -> bool, &mut IntactPage<P>) -> Result<PageEnd<L>, StoreError> + Send + 'static,
     ) -> Result<PageResult<P, L>, Failure> {
         let tenant = admission.tenant().id;
         let info = ReadInfo::new(&point, tenant);
@@ -327,11 +329,14 @@ impl App {
         let bytes = admission.estimate().bytes_out;
         let share = self.memory(admission).acquire_or_grow(held, bytes, deadline).await?;
         let result = read_in_slot(slot, deadline, move |waiter| {
-            let mut page = new_page(info.now_ms, share);
+            let mut page = IntactPage {
+                page: new_page(info.now_ms, share),
+                damage: None,
+            };
             Ok(match read(&point, tenant, &|| waiter.is_waiting(), &mut page)? {
-                PageEnd::Complete => Some(Ok((page, None))),
-                PageEnd::After(last) => Some(Ok((page, Some(last)))),
-                PageEnd::NoSpace => Some(Err(memory_exhausted())),
+                PageEnd::Complete => Some(Ok((page.page, None))),
+                PageEnd::After(last) => Some(Ok((page.page, Some(last)))),
+                PageEnd::NoSpace => Some(Err(page.damage.unwrap_or_else(memory_exhausted))),
                 PageEnd::Cancelled => None,
             })
         });

@@ -188,7 +188,7 @@ fn strip_body(response: &mut Response) {
     let body = std::mem::take(response.body_mut());
     let has_content = !matches!(response.status(), StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
     if let Some(length) = body.size_hint().exact().filter(|_| has_content) {
-        response.headers_mut().insert(header::CONTENT_LENGTH, length.into());
+        response.headers_mut().entry(header::CONTENT_LENGTH).or_insert(length.into());
     }
 }
 

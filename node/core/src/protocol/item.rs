@@ -40,7 +40,7 @@ pub(crate) fn encode_list(key: &str, result: ListResult, now_ms: u64) -> Vec<u8>
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Detail {
     Full,
-    /// Everything but the elements of a list.
+    /// Everything but the elements of a collection.
     List {
         count: u64,
     },
@@ -50,6 +50,8 @@ pub(crate) enum Detail {
     NoValue,
     /// Everything on one line, encoded so that an import restores the value byte for byte.
     Export,
+    /// The line of an export that follows this many parts, which hold the value.
+    AfterParts(u64),
 }
 
 pub(crate) fn encoded_len(key: &str, record: &Record, now_ms: u64, detail: Detail) -> u64 {
@@ -59,9 +61,27 @@ pub(crate) fn encoded_len(key: &str, record: &Record, now_ms: u64, detail: Detai
 /// Appends an envelope.
 pub(crate) fn write(json: &mut impl Sink, key: &str, record: &Record, now_ms: u64, detail: Detail) {
     match detail {
-        Detail::Export => write_envelope(&mut OneLine(json), key, record, now_ms, detail),
+        Detail::Export | Detail::AfterParts(_) => write_envelope(&mut OneLine(json), key, record, now_ms, detail),
         _ => write_envelope(json, key, record, now_ms, detail),
     }
+}
+
+/// Appends a part of a large collection in an export. `part` has the collection's header, and some of its elements as the value.
+pub(crate) fn write_part(json: &mut impl Sink, key: &str, number: u64, part: &Record) {
+    let json = &mut OneLine(json);
+    json.put(b"{\"part_of\":");
+    json.put_json(key);
+    json.put(format!(",\"part\":{number},\"kind\":\"{}\"", part.kind.as_str()).as_bytes());
+    if let Some(content_type) = &part.content_type {
+        field(json, "content_type");
+        json.put_json(content_type);
+    }
+    if json::embeds_verbatim(&part.value) {
+        write_value(json, part);
+    } else {
+        write_base64(json, &part.value);
+    }
+    json.put(b"}");
 }
 
 fn write_envelope(json: &mut impl Sink, key: &str, record: &Record, now_ms: u64, detail: Detail) {
@@ -70,6 +90,11 @@ fn write_envelope(json: &mut impl Sink, key: &str, record: &Record, now_ms: u64,
     field(json, "kind");
     json.put_json(record.kind.as_str());
     match detail {
+        Detail::Full if record.omission().is_some() => {
+            let paged = record.paged().copied().unwrap_or_default();
+            json.put(format!(",\"count\":{},\"size\":{}", paged.count, paged.bytes).as_bytes());
+        }
+        Detail::AfterParts(parts) => json.put(format!(",\"parts\":{parts}").as_bytes()),
         Detail::Export if must_stay_verbatim(record) && !json::embeds_verbatim(&record.value) => write_base64(json, &record.value),
         Detail::Full | Detail::Export => write_value(json, record),
         Detail::List { count } => {

@@ -167,6 +167,9 @@ impl<S: Store> Machine<S> {
         };
         let mut finished = batch.finish(last, membership.as_ref());
         finished.tables.change_counts.add(&finished.changes);
+        for row in &finished.writes {
+            finished.tables.written_bytes += (size_of_val(row) + row.key.len() + row.value.as_ref().map_or(0, bytes::Bytes::len)) as u64;
+        }
         self.publisher.announce(&finished.changes);
         // Prepare the changes before writing the rows. A crash in between leaves extra changes, which are truncated, but never loses any.
         if let Some(sink) = &mut self.sink {
@@ -264,6 +267,7 @@ impl<S: Store> Machine<S> {
         std::mem::replace(&mut self.store, store).retire();
         self.store.set_commit_status(&self.commits);
         view.tables.change_counts = self.view.tables.change_counts;
+        view.tables.written_bytes = self.view.tables.written_bytes;
         self.publish(view);
         if let Some(sink) = &mut self.sink {
             sink.reset(self.view.revision(), self.view.clock_ms());

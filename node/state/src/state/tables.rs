@@ -73,6 +73,8 @@ pub(super) struct Tables {
     pub(super) tokens: Arc<BTreeMap<u64, (u64, u64)>>,
     /// Changes that this member has applied since it started.
     pub(super) change_counts: ChangeCounts,
+    /// Not stored. See `View::written_bytes`.
+    pub(super) written_bytes: u64,
     /// Not persisted: after a restart there are none until the log reaches the next checkpoint index.
     pub(super) checkpoints: Checkpoints,
 }
@@ -112,6 +114,7 @@ impl Tables {
             },
             tokens: Arc::new(tokens.into_iter().collect()),
             change_counts: ChangeCounts::default(),
+            written_bytes: 0,
             checkpoints: Checkpoints::default(),
         };
         tables.load_tenants(reader)?;

@@ -97,6 +97,11 @@ impl View {
         self.tables.change_counts
     }
 
+    /// Returns the size of the rows that this member has written since it started. An older view keeps about the difference in memory.
+    pub fn written_bytes(&self) -> u64 {
+        self.tables.written_bytes
+    }
+
     /// Recomputes the digest from the rows and compares it with the stored one. Large values are skipped, because every read verifies them.
     /// Blocks for a long time.
     ///

@@ -1,5 +1,7 @@
 //! `GET /export`: streams a tenant's records, one per line, in the format that `POST /import` takes. The body is produced as the client
 //! reads it. The last line confirms that the export is complete, and gives the revision from which `/changes` has the concurrent writes.
+//!
+//! A collection above 8 MiB is sent in parts, one per chunk. The range advances only after its last line.
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
@@ -11,7 +13,7 @@ use tokio::time::Instant;
 
 use super::scan::check_range;
 use crate::{
-    app::{CountAs, PageLimits, PageResult, Principal, ReadOptions, ScanRequest, moving},
+    app::{CountAs, PageLimits, PageResult, PartReader, Principal, ReadOptions, ScanRequest, moving},
     http::{
         request::{context::RequestContext, headers},
         response::body,
@@ -58,6 +60,7 @@ pub(in crate::http) async fn export(ctx: &mut RequestContext, tenant: String) ->
         revision: 0,
         storage_id: None,
         count: 0,
+        large: None,
     };
     // Read the first chunk before sending the head, so that an early failure gets an error status.
     let deadline = ctx.deadline()?;
@@ -93,6 +96,14 @@ struct Export {
     /// The tenant's storage id in the first chunk.
     storage_id: Option<TenantId>,
     count: u64,
+    /// The first record of the range, while its parts are being sent.
+    large: Option<LargeCollection>,
+}
+
+struct LargeCollection {
+    reader: PartReader,
+    position: usize,
+    sent_parts: u64,
 }
 
 impl Export {
@@ -111,24 +122,29 @@ impl Export {
         let Some(range) = self.range.clone() else {
             return Ok(Bytes::new());
         };
+        if let Some(large) = self.large.take() {
+            return self.read_part(large, range, deadline).await;
+        }
         let new_page = |now_ms, share| ExportPage {
+            large_key: None,
             lines: Vec::new(),
             count: 0,
             now_ms,
             share,
         };
-        let app = &self.port.app;
+        let app = &Arc::clone(&self.port).app;
         let request = ScanRequest::list(range.clone(), CHUNK_LIMITS);
         let listing = app
             .scan(&self.principal, &self.tenant, request, self.options, deadline, new_page)
             .await?;
         let PageResult { page, next, info } = listing;
-        if *self.storage_id.get_or_insert(info.tenant) != info.tenant {
-            let detail = "a restore replaced the tenant's records during the export; discard it and export again from the start";
-            return Err(Failure::new(Code::RevisionCompacted, detail));
-        }
+        self.check_not_restored(info.tenant)?;
         let ExportPage {
-            mut lines, count, share, ..
+            mut lines,
+            count,
+            share,
+            large_key,
+            ..
         } = page;
         self.count += count;
         app.charge_bytes(info.tenant, RateScope::Leader, 0, lines.len() as u64);
@@ -140,6 +156,16 @@ impl Export {
                 min_revision: Some(info.revision),
                 count_as: CountAs::Part,
             };
+        }
+        if let Some(key) = large_key {
+            // If the key was replaced meanwhile, the next chunk scans it again.
+            let reader = app.open_parts(&self.principal, &self.tenant, key, self.options, deadline).await?;
+            self.large = reader.map(|reader| LargeCollection {
+                reader,
+                position: 0,
+                sent_parts: 0,
+            });
+            return Ok(Bytes::new());
         }
         self.range = match next {
             Some(ScanPosition::Key(last)) => Some(ScanRange {
@@ -157,10 +183,57 @@ impl Export {
         };
         Ok(body::chunk(lines, Some(share)))
     }
+
+    async fn read_part(&mut self, large: LargeCollection, range: ScanRange, deadline: Instant) -> Result<Bytes, Failure> {
+        let LargeCollection {
+            reader,
+            position,
+            mut sent_parts,
+        } = large;
+        let read = reader.read(&self.port.app, &self.principal, &self.tenant, position, self.options, deadline);
+        let PageResult {
+            page: (value, share),
+            next,
+            info,
+        } = read.await?;
+        self.check_not_restored(info.tenant)?;
+        let mut lines = Vec::with_capacity(value.len() + 1_024);
+        let part = Record {
+            header: reader.header.clone(),
+            value,
+        };
+        item::write_part(&mut lines, &reader.key, sent_parts, &part);
+        lines.push(b'\n');
+        sent_parts += 1;
+        if let Some(position) = next {
+            self.large = Some(LargeCollection {
+                reader,
+                position,
+                sent_parts,
+            });
+        } else {
+            item::write(&mut lines, &reader.key, &part, info.now_ms, Detail::AfterParts(sent_parts));
+            lines.push(b'\n');
+            self.count += 1;
+            self.range = Some(range.after(ScanPosition::Key(reader.key)));
+        }
+        self.port.app.charge_bytes(info.tenant, RateScope::Leader, 0, lines.len() as u64);
+        Ok(body::chunk(lines, Some(share)))
+    }
+
+    fn check_not_restored(&mut self, storage_id: TenantId) -> Result<(), Failure> {
+        if *self.storage_id.get_or_insert(storage_id) != storage_id {
+            let detail = "a restore replaced the tenant's records during the export; discard it and export again from the start";
+            return Err(Failure::new(Code::RevisionCompacted, detail));
+        }
+        Ok(())
+    }
 }
 
 /// Encodes records as they are read.
 struct ExportPage {
+    /// A collection that needs parts. It is the only record of its page.
+    large_key: Option<String>,
     lines: Vec<u8>,
     count: u64,
     now_ms: u64,
@@ -169,10 +242,14 @@ struct ExportPage {
 
 impl PageSink for ExportPage {
     fn may_fit(&self, header: &Header) -> bool {
-        self.lines.is_empty() || header.value_length() <= CHUNK_LIMITS.memory
+        self.large_key.is_none() && (self.lines.is_empty() || header.value_length() <= CHUNK_LIMITS.memory)
     }
 
     fn add(&mut self, key: &str, record: &Record) -> bool {
+        if record.omission().is_some() {
+            self.large_key = Some(key.to_owned());
+            return true;
+        }
         let bytes = self.lines.len() as u64 + item::encoded_len(key, record, self.now_ms, Detail::Export) + 1;
         if !(self.lines.is_empty() || bytes <= CHUNK_LIMITS.memory) || !self.share.try_grow(bytes) {
             return false;

@@ -1,14 +1,14 @@
 //! `GET` and `HEAD` of a record. For a HEAD, `handle` drops the body and keeps its length.
 
 use axum::{
-    http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header},
+    http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header},
     response::{IntoResponse, Response},
 };
 use kvfleet_api::header as kv;
 use tokio::time::Instant;
 
 use crate::{
-    app::{Principal, key_not_found, precondition_failed},
+    app::{Principal, key_not_found, precondition_failed, require_value},
     http::{
         request::{
             condition::{ReadConditions, ReadVerdict},
@@ -27,7 +27,7 @@ use crate::{
         item::{self, Detail},
         problem::Failure,
     },
-    state::Record,
+    state::{Omission, Record},
 };
 
 pub(in crate::http) async fn get(ctx: &mut RequestContext, tenant: &str, path_key: Option<&str>) -> Result<Response, Failure> {
@@ -57,9 +57,19 @@ pub(in crate::http) async fn get(ctx: &mut RequestContext, tenant: &str, path_ke
         None => return Err(key_not_found()),
     };
     let envelope = view.is_envelope(ctx.headers(), &record);
-    let mut response = match conditions.evaluate(record.revision) {
+    let verdict = conditions.evaluate(record.revision);
+    let is_large_head = record.omission() == Some(Omission::TooLarge) && ctx.head.method == Method::HEAD;
+    if matches!(verdict, ReadVerdict::Send) && !is_large_head {
+        require_value(&key, &record)?;
+    }
+    let mut response = match verdict {
         ReadVerdict::Failed => return Err(precondition_failed(record.revision)),
         ReadVerdict::NotModified => StatusCode::NOT_MODIFIED.into_response(),
+        ReadVerdict::Send if is_large_head => {
+            let mut response = value_response(&record, None);
+            response.headers_mut().insert(header::CONTENT_LENGTH, record.value_length().into());
+            response
+        }
         // Only a large envelope is encoded on another thread. For a small one, the handoff would cost more than the work.
         ReadVerdict::Send if envelope && found.share.is_some() => {
             let (key, record) = (key.to_string(), record.clone());
@@ -97,6 +107,9 @@ pub(super) async fn read_back(
     let found = ctx.port.app.get_written(principal, tenant, key, revision, deadline, length).await?;
     ctx.tenant = Some(found.info.tenant);
     let record = found.record.ok_or_else(key_not_found)?;
+    if record.omission() == Some(Omission::Damaged) {
+        require_value(key, &record)?;
+    }
     let json = item::encode(key, &record, found.info.now_ms);
     let mut response = body::with_type("application/json", body::from_bytes(json, found.share));
     let headers = response.headers_mut();

@@ -3,21 +3,29 @@
 //! Up to 500 lines form one batch, which is written whole or in slices. The response reports how far the import got. Each batch costs
 //! the tenant one request even if it writes nothing; otherwise a few compressed bytes could cause unbounded work.
 
+mod collections;
 mod format;
 
 use axum::response::Response;
 use bytes::Bytes;
-use kvfleet_api::{Code, error::Outcome};
+use kvfleet_api::{Code, error::Outcome, export::parts::MAX_WHOLE_BYTES};
 use serde::Serialize;
 
+use self::collections::{CollectionLine, CollectionWriter};
 use crate::{
-    app::{self, Action, App, Keys, SlicedOutcome, Slicing, StreamThrottle, Verb, WriteOutcome, value_too_large},
+    app::{self, Action, Admission, App, Keys, SlicedOutcome, Slicing, StreamThrottle, Verb, WriteOutcome, value_too_large},
     http::{
-        request::{context::RequestContext, expiry, headers, lines::LineReader, operations::import_line::ImportLine, reject},
+        request::{
+            context::RequestContext,
+            expiry, headers,
+            lines::LineReader,
+            operations::import_line::{Extent, ImportLine},
+            reject,
+        },
         response::body,
     },
     protocol::{json, problem::Failure},
-    state::{OpOutcome, Operation, Refusal, TenantId, Write, WritePart, list_text_limit},
+    state::{Level, OpOutcome, Operation, Refusal, TenantId, Write, WritePart, list_text_limit},
 };
 
 const MAX_BATCH_LINES: u64 = 500;
@@ -34,6 +42,12 @@ enum OnConflict {
     Overwrite,
     Skip,
     Fail,
+}
+
+impl OnConflict {
+    fn apply(self, put: Operation) -> Operation {
+        if self == OnConflict::Overwrite { put } else { put.if_absent() }
+    }
 }
 
 /// The progress of an import, which is also its response.
@@ -80,6 +94,10 @@ pub(in crate::http) async fn import(ctx: &mut RequestContext, tenant: String) ->
         Some("fail") => OnConflict::Fail,
         Some(_) => return Err(reject::parameter("on_conflict", "it is overwrite, skip or fail")),
     };
+    let upload = query.take("upload")?;
+    if upload.as_ref().is_some_and(String::is_empty) {
+        return Err(reject::parameter("upload", "it is a random id, such as a UUID"));
+    }
     query.finish()?;
     headers::check(ctx.headers(), &[], &[])?;
     format::check_media_type(ctx.headers())?;
@@ -87,87 +105,150 @@ pub(in crate::http) async fn import(ctx: &mut RequestContext, tenant: String) ->
     let action = Action::new(&tenant, Verb::Put, Keys::InBody, 0);
     let admission = ctx.port.app.admit(&principal, action, deadline).await?;
     let limits = &admission.tenant().config.limits;
-    let limit = limits.max_value_size;
     // A list is charged less than its text, which an export may have in base64.
-    let max_value_bytes = limit.saturating_mul(MAX_ESCAPE_FACTOR).max(2 * list_text_limit(limits));
+    let max_value_bytes = limits
+        .max_value_size
+        .saturating_mul(MAX_ESCAPE_FACTOR)
+        .max(2 * list_text_limit(limits));
+    let max_collection_bytes = MAX_WHOLE_BYTES as u64 / 3 * 4;
     let port = std::sync::Arc::clone(&ctx.port);
     let memory = port.app.tenant_memory(admission.tenant().id);
-    let mut lines = LineReader::new(&mut ctx.body, memory, max_value_bytes.saturating_add(LINE_OVERHEAD))?;
-    let mut pacer = StreamThrottle::new(&port.app, &principal, action, lines.deadline());
-    let (mut summary, mut batch, mut line_no, mut blank) = (ImportSummary::default(), ImportBatch::default(), 0, 0);
-    loop {
-        let next = lines
-            .next(|start| format::explain_start(start).unwrap_or_else(|| value_too_large(limit)))
-            .await;
-        pacer.charge_bytes(lines.take_uncharged());
-        let next = next.map_err(|failure| at_line(failure, line_no + 1, &summary))?;
-        let is_eof = next.is_none();
-        // Each of several concatenated files may start with a byte order mark.
-        if let Some(line) = next.map(json::strip_bom) {
-            line_no += 1;
+    let mut lines = LineReader::new(
+        &mut ctx.body,
+        memory,
+        max_value_bytes.max(max_collection_bytes).saturating_add(LINE_OVERHEAD),
+    )?;
+    let mut import = Import {
+        app: &port.app,
+        admission: &admission,
+        conflict,
+        max_put_bytes: max_value_bytes.saturating_add(LINE_OVERHEAD),
+        pacer: StreamThrottle::new(&port.app, &principal, action, lines.deadline()),
+        collections: CollectionWriter::new(&port.app, &principal, action, conflict, upload),
+        batch: ImportBatch::default(),
+        summary: ImportSummary::default(),
+        line_no: 0,
+    };
+    if let Err(failure) = import.run(&mut lines).await {
+        Box::pin(import.collections.abandon(&failure)).await;
+        return Err(failure);
+    }
+    body::json(&import.summary)
+}
+
+struct Import<'a> {
+    app: &'a App,
+    admission: &'a Admission,
+    conflict: OnConflict,
+    /// Only a collection can have a longer line.
+    max_put_bytes: u64,
+    pacer: StreamThrottle<'a>,
+    collections: CollectionWriter<'a>,
+    batch: ImportBatch,
+    summary: ImportSummary,
+    line_no: u64,
+}
+
+impl Import<'_> {
+    async fn run(&mut self, lines: &mut LineReader<'_>) -> Result<(), Failure> {
+        let limit = self.admission.tenant().config.limits.max_value_size;
+        let mut blank = 0;
+        loop {
+            let next = lines
+                .next(|start| format::explain_start(start).unwrap_or_else(|| value_too_large(limit)))
+                .await;
+            self.pacer.charge_bytes(lines.take_uncharged());
+            let next = next.map_err(|failure| at_line(failure, self.line_no + 1, &self.summary))?;
+            // Each of several concatenated files may start with a byte order mark.
+            let Some(line) = next.map(json::strip_bom) else { break };
+            self.line_no += 1;
             blank = if line.iter().all(u8::is_ascii_whitespace) { blank + 1 } else { 0 };
             let read = match blank {
                 0 => match json::parse(&line) {
-                    Ok(parsed) => batch.add_line(line_no, &line, parsed, port.app.now_ms(), conflict, &mut summary),
-                    Err(failure) => Err(Box::pin(format::explain(&line, &mut lines)).await.unwrap_or(failure)),
+                    Ok(parsed) => self.add_line(&line, parsed).await,
+                    Err(failure) => Err(Box::pin(format::explain(&line, lines)).await.unwrap_or(failure)),
                 },
-                1..=MAX_BLANK_LINES => Ok(()),
+                1..=MAX_BLANK_LINES => Ok(None),
                 _ => Err(too_many_blank_lines()),
             };
-            read.map_err(|failure| at_line(failure, line_no, &summary))?;
-            if let Some(record) = batch.records.last().filter(|record| record.line == line_no) {
-                let checked = pacer.check_key(record.operation.key()).await;
-                checked.map_err(|failure| at_line(failure, line_no, &summary))?;
+            if let Some(collection) = read.map_err(|failure| self.at_line(failure))? {
+                self.write_records().await?;
+                let written = Box::pin(self.collections.write(collection, &mut self.pacer, &mut self.summary)).await;
+                written.map_err(|failure| self.at_line(failure))?;
+                continue;
             }
-            batch.line_count += 1;
-            batch.bytes += line.len() as u64;
+            self.batch.line_count += 1;
+            self.batch.bytes += line.len() as u64;
+            if self.batch.is_full() {
+                self.write_batch().await?;
+            }
         }
-        if batch.is_full() || is_eof && !batch.records.is_empty() {
-            pacer.acquire().await.map_err(|failure| at_line(failure, line_no, &summary))?;
-            batch
-                .write(&port.app, &mut pacer, admission.tenant().id, conflict, &mut summary)
-                .await?;
-            batch = ImportBatch::default();
+        self.collections.check_end().map_err(|failure| self.at_line(failure))?;
+        self.write_records().await
+    }
+
+    /// Adds a line to the batch, or returns it if it needs a draft.
+    async fn add_line(&mut self, line: &Bytes, parsed: ImportLine<'_>) -> Result<Option<CollectionLine>, Failure> {
+        self.summary.end_seen = false;
+        if parsed.is_end()? {
+            self.collections.check_end()?;
+            self.summary.end_seen = parsed.check_count(std::mem::take(&mut self.summary.since_end))?;
+            return Ok(None);
         }
-        if is_eof {
-            return body::json(&summary);
+        let limits = &self.admission.tenant().config.limits;
+        let is_whole = parsed.extent()? == Extent::Whole;
+        if is_whole {
+            self.collections.check_closed()?;
         }
+        if !is_whole || (CollectionLine::is_oversized(&parsed, line, limits) && self.app.latest_view().level() >= Level::PAGES) {
+            return CollectionLine::parse(parsed, line, self.app.now_ms()).map(Some);
+        }
+        if line.len() as u64 > self.max_put_bytes {
+            return Err(value_too_large(limits.max_value_size));
+        }
+        self.summary.since_end += 1;
+        let expires_at = parsed.expires_at();
+        let Some(operation) = parsed.into_operation(line, self.app.now_ms())? else {
+            self.summary.skipped += 1;
+            return Ok(None);
+        };
+        self.pacer.check_key(operation.key()).await?;
+        self.batch.records.push(PendingRecord {
+            line: self.line_no,
+            expires_at,
+            operation: self.conflict.apply(operation),
+        });
+        Ok(None)
+    }
+
+    async fn write_records(&mut self) -> Result<(), Failure> {
+        if self.batch.records.is_empty() {
+            Ok(())
+        } else {
+            self.write_batch().await
+        }
+    }
+
+    async fn write_batch(&mut self) -> Result<(), Failure> {
+        self.pacer.acquire().await.map_err(|failure| self.at_line(failure))?;
+        let batch = std::mem::take(&mut self.batch);
+        batch
+            .write(
+                self.app,
+                &mut self.pacer,
+                self.admission.tenant().id,
+                self.conflict,
+                &mut self.summary,
+            )
+            .await
+    }
+
+    fn at_line(&self, failure: Failure) -> Failure {
+        at_line(failure, self.line_no, &self.summary)
     }
 }
 
 impl ImportBatch {
-    /// Adds a parsed line to the batch.
-    fn add_line(
-        &mut self,
-        line_no: u64,
-        line: &Bytes,
-        parsed: ImportLine<'_>,
-        now_ms: u64,
-        conflict: OnConflict,
-        summary: &mut ImportSummary,
-    ) -> Result<(), Failure> {
-        summary.end_seen = false;
-        if parsed.is_end()? {
-            summary.end_seen = parsed.check_count(std::mem::take(&mut summary.since_end))?;
-            return Ok(());
-        }
-        summary.since_end += 1;
-        let expires_at = parsed.expires_at();
-        let Some(operation) = parsed.into_operation(line, now_ms)? else {
-            summary.skipped += 1;
-            return Ok(());
-        };
-        self.records.push(PendingRecord {
-            line: line_no,
-            expires_at,
-            operation: match conflict {
-                OnConflict::Overwrite => operation,
-                OnConflict::Skip | OnConflict::Fail => operation.if_absent(),
-            },
-        });
-        Ok(())
-    }
-
     fn is_full(&self) -> bool {
         self.line_count >= MAX_BATCH_LINES || self.bytes >= MAX_BATCH_BYTES
     }

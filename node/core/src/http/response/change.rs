@@ -61,7 +61,8 @@ fn write(out: &mut impl Sink, format: FeedFormat, change: &Change) {
         write_fields(json, change.kind.name(), Some(&change.key), revision, change.time_ms);
         // An invalid header would have stopped the member when the entry was applied.
         if let Ok(Some(record)) = change.record() {
-            let detail = match record.long_list_len() {
+            let omitted = record.omission().and(record.paged()).map(|paged| paged.count);
+            let detail = match record.long_list_len().or(omitted) {
                 Some(count) => Detail::List { count },
                 None if change.unchanged_value().is_some() => Detail::NoValue,
                 None => Detail::Full,

@@ -43,7 +43,7 @@ async fn on_conflict_controls_existing_keys() {
         (refused.error(), refused.problem().pointer.as_deref()),
         ((400, Code::InvalidBody), Some("/2/key"))
     );
-    let endless = "x".repeat(8 << 20);
+    let endless = "x".repeat(17 << 20);
     assert_eq!(
         client.call("POST", "import", LINES, endless).await.error(),
         (413, Code::ValueTooLarge)

@@ -1,9 +1,11 @@
-//! One line of an import: a record, or the end line of an export.
+//! One line of an import: a record, a part of a large collection, or the end line of an export.
 
 use std::{borrow::Cow, collections::BTreeMap};
 
+use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use kvfleet_api::export::{CountCheck, Line, not_null};
+use kvfleet_api::export::{CountCheck, Line, not_null, parts::Shape};
+use kvfleet_redis::value::Type;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -11,7 +13,7 @@ use super::{OpType, RawOperation, parse_expiry, unquote};
 use crate::{
     http::request::{boolean, expiry, metadata::string_map},
     protocol::{json::invalid, problem::Failure},
-    state::Operation,
+    state::{Kind, Operation},
 };
 
 /// A line of an import. The target assigns revisions, `created_at` and `updated_at` itself; every other field takes effect or is rejected.
@@ -34,7 +36,60 @@ impl From<EndFlag> for bool {
     }
 }
 
+pub(in crate::http) struct CollectionValue {
+    pub(in crate::http) value_type: Type,
+    pub(in crate::http) shape: Shape,
+    /// Valid JSON, whose structure is not checked yet.
+    pub(in crate::http) json: Bytes,
+}
+
+/// How much of its value a line has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::http) enum Extent {
+    Whole,
+    /// The part with this number.
+    Part(u64),
+    /// No value: this many parts precede the line.
+    AfterParts(u64),
+}
+
 impl<'b> ImportLine<'b> {
+    /// Fails if the line mixes the fields of a part and of a record.
+    pub(in crate::http) fn extent(&self) -> Result<Extent, Failure> {
+        Ok(match self.fields.as_part().map_err(|detail| invalid("", detail))? {
+            Some((_, number)) => Extent::Part(number),
+            None => self.fields.parts.map_or(Extent::Whole, Extent::AfterParts),
+        })
+    }
+
+    pub(in crate::http) fn key(&self) -> &str {
+        self.fields.key.as_ref().or(self.fields.part_of.as_ref()).map_or("", String::as_str)
+    }
+
+    /// Returns the value, if the line declares it as a collection and it is readable.
+    pub(in crate::http) fn collection(&self, line: &Bytes) -> Option<CollectionValue> {
+        let (kind, content_type) = (self.fields.kind.as_deref()?, self.fields.content_type.as_deref());
+        let shape = Shape::of(kind, content_type)?;
+        let json = match (self.fields.value, &self.fields.value_base64) {
+            (Some(raw), None) => line.slice_ref(raw.get().as_bytes()),
+            (None, Some(text)) => STANDARD
+                .decode(text)
+                .ok()
+                .filter(|json| serde_json::from_slice::<&RawValue>(json).is_ok())?
+                .into(),
+            _ => return None,
+        };
+        let value_type = Type::of(Kind::parse(kind)?, content_type);
+        Some(CollectionValue { value_type, shape, json })
+    }
+
+    /// Replaces the value, which a draft has, with an empty array.
+    pub(in crate::http) fn without_value(mut self) -> Self {
+        self.fields.value = None;
+        self.fields.value_base64 = Some(STANDARD.encode("[]"));
+        self
+    }
+
     /// Tests whether this is the end line of an export.
     ///
     /// # Errors

@@ -194,7 +194,7 @@ impl PageSink for InitialPage {
     }
 
     fn may_fit(&self, header: &Header) -> bool {
-        self.lines.is_empty() || header.value_length() <= CHUNK_LIMITS.bytes
+        self.lines.is_empty() || header.read_length() <= CHUNK_LIMITS.bytes
     }
 
     fn add(&mut self, key: &str, record: &Record) -> bool {

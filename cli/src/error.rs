@@ -146,6 +146,12 @@ impl Error {
         self.has_code(Code::KeyNotFound)
     }
 
+    /// Whether the record is a collection whose value does not fit a response.
+    pub fn is_large_collection(&self) -> bool {
+        let code = kvfleet_api::error::ExtendedCode::COLLECTION_TOO_LARGE;
+        self.problem.as_ref().is_some_and(|problem| problem.code_text() == code.text)
+    }
+
     /// Converts an error of writing to stdout.
     pub fn of_stdout(error: &io::Error) -> Self {
         let is_closed = error.kind() == io::ErrorKind::BrokenPipe;

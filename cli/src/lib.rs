@@ -19,6 +19,7 @@ mod operations;
 mod output;
 mod records;
 mod redact;
+mod sized_record;
 
 use std::process::ExitCode;
 

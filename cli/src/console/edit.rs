@@ -102,10 +102,10 @@ pub async fn perform(data: &Data, request: EditRequest) -> Result<Reply> {
         Action::Compact(draft) => editor.reformat(draft, Layout::Compact).await,
         Action::Review(draft) => editor.review(draft, editor.current().await?).await,
         Action::Save(draft) => editor.save(draft).await,
-        Action::OpenTtl => Ok(dialog::ttl(editor.key()?, &editor.current().await?).into()),
+        Action::OpenTtl => Ok(dialog::ttl(editor.key()?, &editor.summary().await?).into()),
         Action::SetTtl { revision, ttl } => editor.set_ttl(&revision, Some(ttl.trim())).await,
         Action::RemoveTtl { revision } => editor.set_ttl(&revision, None).await,
-        Action::OpenDelete => Ok(dialog::delete(editor.key()?, &editor.current().await?).into()),
+        Action::OpenDelete => Ok(dialog::delete(editor.key()?, &editor.summary().await?).into()),
         Action::Delete { revision } => editor.delete(&revision).await,
         Action::OpenDeleteRange => editor.open_delete_range().await,
         Action::DeleteRange { confirmation } => editor.delete_range(&confirmation).await,
@@ -144,8 +144,20 @@ impl Editor<'_> {
     }
 
     async fn current(&self) -> Result<Stored> {
+        self.read(Method::GET).await
+    }
+
+    /// Like `current`, but the value may be left out. HEAD is only the fallback, because its errors have no problem document.
+    async fn summary(&self) -> Result<Stored> {
+        match self.current().await {
+            Err(error) if error.is_large_collection() => self.read(Method::HEAD).await,
+            result => result,
+        }
+    }
+
+    async fn read(&self, method: Method) -> Result<Stored> {
         let (connection, _) = self.connect().await?;
-        let request = connection.request(Method::GET, "keys").await?.query(&[("key", self.key()?)]);
+        let request = connection.request(method, "keys").await?.query(&[("key", self.key()?)]);
         let response = send(request).await.map_err(|error| match Error::from(error) {
             error if error.is_missing_key() => Error::not_found("the key has been deleted or has expired; nothing was written"),
             error => error,
@@ -155,11 +167,16 @@ impl Editor<'_> {
         let (revision, kind) = revision
             .zip(text(header::KIND))
             .ok_or_else(|| Error::other("the response lacks ETag or KV-Kind"))?;
+        let kind = kind.to_owned();
+        let expires_at = text(header::EXPIRES).map(str::to_owned);
+        let length = text("content-length").and_then(|length| length.parse().ok());
+        let value = response.bytes().await.map_err(data::Error::from)?;
         Ok(Stored {
+            size: length.unwrap_or(value.len() as u64),
+            value,
+            kind,
             revision,
-            kind: kind.to_owned(),
-            expires_at: text(header::EXPIRES).map(str::to_owned),
-            value: response.bytes().await.map_err(data::Error::from)?,
+            expires_at,
         })
     }
 

@@ -3,7 +3,7 @@
 use std::{collections::HashMap, time::Duration};
 
 use kvfleet_api::usage::Usage;
-use kvfleet_client::data::{GetManyResponse, Record, ScanOptions, raw::Backoff};
+use kvfleet_client::data::{ScanOptions, raw::Backoff};
 use serde_json::json;
 
 use super::{
@@ -17,6 +17,7 @@ use crate::{
     connect::TenantConnection,
     error::{Error, ErrorKind, Result},
     output::{bytes, count},
+    sized_record::{SizedRecord, SizedRecords},
 };
 
 pub struct Check<'a> {
@@ -31,6 +32,8 @@ pub struct Check<'a> {
     replaced_keys: u64,
     written_bytes: u64,
     replaced_bytes: u64,
+    /// The largest record that still uses quota while the parts of its replacement arrive.
+    overlap_bytes: u64,
 }
 
 impl<'a> Check<'a> {
@@ -46,6 +49,7 @@ impl<'a> Check<'a> {
             replaced_keys: 0,
             written_bytes: 0,
             replaced_bytes: 0,
+            overlap_bytes: 0,
         }
     }
 
@@ -64,6 +68,7 @@ impl<'a> Check<'a> {
                     self.replaced_keys += u64::from(replaced.is_some());
                     self.written_bytes += record.charge;
                     self.replaced_bytes += replaced.unwrap_or(&0);
+                    self.overlap_bytes = self.overlap_bytes.max(*replaced.filter(|_| record.has_parts).unwrap_or(&0));
                 }
             }
         }
@@ -81,8 +86,8 @@ impl<'a> Check<'a> {
         while self.usage.keys.used > 0 && self.sees_existing && !keys.is_empty() {
             let request = Request::repeatable("batch/get", json!({"keys": keys}).to_string());
             match request.send(self.connection, &mut Backoff::new(self.retry_timeout)).await {
-                Ok(GetManyResponse { items, left, .. }) if left.len() < keys.len() => {
-                    existing.extend(items.iter().map(|record| (record.key.clone(), size(record))));
+                Ok(SizedRecords { items, left }) if left.len() < keys.len() => {
+                    existing.extend(items.iter().map(|item| (item.record.key.clone(), size(item))));
                     keys = left;
                 }
                 Ok(_) => return Err(Error::other("the member returned none of the requested keys")),
@@ -126,7 +131,7 @@ impl<'a> Check<'a> {
     /// Describes the quota that the import exceeds in a tenant with this usage.
     fn excess(&self, used_keys: u64, used_bytes: u64) -> Option<String> {
         let (keys, limits) = (used_keys + self.new_keys, &self.usage.limits);
-        let storage = (used_bytes + self.written_bytes).saturating_sub(self.replaced_bytes);
+        let storage = (used_bytes + self.written_bytes + self.overlap_bytes).saturating_sub(self.replaced_bytes);
         let (needed, quota) = if keys > limits.quota_keys.max(used_keys) {
             (count(keys, "key"), count(limits.quota_keys, "key"))
         } else if storage > limits.quota_storage.max(used_bytes) {
@@ -149,7 +154,7 @@ impl<'a> Check<'a> {
 }
 
 /// Returns the quota charge of a record, or slightly more for a list.
-fn size(record: &Record) -> u64 {
+fn size(SizedRecord { record, size }: &SizedRecord) -> u64 {
     let meta: usize = record.meta.iter().map(|(name, value)| name.len() + value.len()).sum();
-    (record.key.len() + record.value.as_ref().map_or(0, |value| value.len()) + meta) as u64
+    (record.key.len() + meta) as u64 + size
 }

@@ -55,10 +55,21 @@ pub enum Expiry {
     Until(u64),
 }
 
+/// How much of its value a record has. A large collection arrives as its parts, followed by its other fields.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Extent {
+    Whole,
+    /// The part with this number, from 0.
+    Part(u64),
+    /// No value: this many parts precede it.
+    AfterParts(u64),
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
     pub key: String,
     pub value: Vec<u8>,
+    pub extent: Extent,
     pub kind: Kind,
     pub content_type: Option<String>,
     pub meta: BTreeMap<String, String>,
@@ -72,6 +83,7 @@ impl Record {
         Record {
             key,
             value,
+            extent: Extent::Whole,
             kind,
             content_type: None,
             meta: BTreeMap::new(),

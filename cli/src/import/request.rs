@@ -22,9 +22,15 @@ pub async fn wait(backoff: &mut Backoff) -> bool {
     }
 }
 
+pub fn random_id() -> Result<String, Error> {
+    let random = ring::rand::generate::<[u8; 16]>(&SystemRandom::new()).map_err(|_| Error::other("the system has no random source"))?;
+    Ok(URL_SAFE_NO_PAD.encode(random.expose()))
+}
+
 /// A POST with a JSON body.
 pub struct Request {
     resource: &'static str,
+    query: Vec<(&'static str, String)>,
     body: Bytes,
     idempotency_key: Option<String>,
 }
@@ -34,6 +40,7 @@ impl Request {
     pub fn repeatable(resource: &'static str, body: String) -> Self {
         Request {
             resource,
+            query: Vec::new(),
             body: body.into(),
             idempotency_key: None,
         }
@@ -41,11 +48,15 @@ impl Request {
 
     /// Creates a request that is applied once, and whose retries get the first response.
     pub fn once(resource: &'static str, body: String) -> Result<Self, Error> {
-        let random = ring::rand::generate::<[u8; 16]>(&SystemRandom::new()).map_err(|_| Error::other("the system has no random source"))?;
         Ok(Request {
-            idempotency_key: Some(URL_SAFE_NO_PAD.encode(random.expose())),
+            idempotency_key: Some(random_id()?),
             ..Request::repeatable(resource, body)
         })
+    }
+
+    pub fn with_parameter(mut self, name: &'static str, value: &str) -> Self {
+        self.query.push((name, value.to_owned()));
+        self
     }
 
     /// Fails with [`ErrorKind::OutcomeUnknown`] if any attempt may have been applied.
@@ -74,7 +85,10 @@ impl Request {
     }
 
     async fn attempt<T: DeserializeOwned>(&self, request: RequestBuilder) -> Result<T, data::Error> {
-        let mut request = request.header(CONTENT_TYPE, "application/json").body(self.body.clone());
+        let mut request = request
+            .query(&self.query)
+            .header(CONTENT_TYPE, "application/json")
+            .body(self.body.clone());
         if let Some(key) = &self.idempotency_key {
             request = request.header(header::IDEMPOTENCY_KEY, key);
         }

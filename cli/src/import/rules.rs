@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use kvfleet_api::{
     access::{Permissions, Scope},
+    export::parts::Shape,
     record::Kind,
     tenant::{Access, TenantLimits, bounds},
 };
@@ -14,7 +15,7 @@ use serde::{Serialize, de::IgnoredAny};
 
 use super::{
     number,
-    record::{Expiry, Record},
+    record::{Expiry, Extent, Record},
 };
 use crate::{
     error::{Error, ErrorKind},
@@ -46,13 +47,18 @@ pub struct Encoded {
     /// Bytes that count against the storage quota.
     pub charge: u64,
     pub gets_default_ttl: bool,
+    /// Whether the value was sent before, in parts.
+    pub has_parts: bool,
 }
 
 #[derive(Serialize)]
 struct Fields<'a> {
     key: &'a str,
     kind: &'static str,
-    value_base64: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_base64: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    parts: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     content_type: Option<&'a str>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -128,7 +134,11 @@ impl Rules {
         if let Some(ms) = ttl.or(expires_at.map(|at_ms| at_ms - now_ms)) {
             self.check_ttl(ms)?;
         }
-        let charge = key.len() as u64 + self.value_charge(record)? + self.meta_charge(&record.meta)?;
+        let (parts, value_charge) = match record.extent {
+            Extent::AfterParts(parts) => (Some(parts), 0),
+            Extent::Whole | Extent::Part(_) => (None, self.value_charge(record)?),
+        };
+        let charge = key.len() as u64 + value_charge + self.meta_charge(&record.meta)?;
         let is_header = |text: &str| text.len() <= MAX_MEDIA_TYPE_BYTES && text.trim() == text && HeaderValue::from_str(text).is_ok();
         if !record.content_type.as_deref().is_none_or(is_header) {
             return Err("content_type must be a media type of at most 256 characters, such as text/plain".to_owned());
@@ -136,7 +146,8 @@ impl Rules {
         let fields = Fields {
             key: &key,
             kind: record.kind.as_str(),
-            value_base64: STANDARD.encode(&record.value),
+            value_base64: parts.is_none().then(|| STANDARD.encode(&record.value)),
+            parts,
             content_type: record.content_type.as_deref(),
             meta: &record.meta,
             ttl: ttl.map(|ms| format!("{ms}ms")),
@@ -147,6 +158,7 @@ impl Rules {
             json: serde_json::to_string(&fields).map_err(|error| error.to_string())?,
             key,
             charge,
+            has_parts: parts.is_some(),
             gets_default_ttl: ttl.or(expires_at).is_none() && self.default_ttl_ms().is_some(),
         }))
     }
@@ -156,7 +168,13 @@ impl Rules {
         self.limits.ttl_default_ms.or(self.limits.ttl_max_ms)
     }
 
-    fn key(&self, original: &str) -> Result<String, String> {
+    /// Whether the record is a collection that a put would not accept.
+    pub fn needs_parts(&self, record: &Record) -> bool {
+        Shape::of(record.kind.as_str(), record.content_type.as_deref()).is_some() && self.value_charge(record).is_err()
+    }
+
+    /// Returns the key in the tenant.
+    pub fn key(&self, original: &str) -> Result<String, String> {
         let (key, limit) = (format!("{}{original}", self.prefix), self.limits.max_key_length);
         if original.is_empty() || key.contains('\0') {
             return Err("a key must not be empty or contain NUL; rename it in the source".to_owned());
@@ -215,10 +233,9 @@ impl Rules {
             Kind::Counter => return Err("a counter must be a 64-bit integer, such as -17".to_owned()),
             Kind::List => {
                 let elements: Vec<String> = serde_json::from_slice(value).map_err(|_| "a list must be a JSON array of strings")?;
-                if elements.len() as u64 > self.limits.max_list_length {
-                    return Err(self.too_long());
-                }
-                if charge > (2 * self.limits.max_value_size).clamp(64 << 10, 12 << 20) {
+                if elements.len() as u64 > self.limits.max_list_length
+                    || charge > (2 * self.limits.max_value_size).clamp(64 << 10, 12 << 20)
+                {
                     return Err(self.too_large());
                 }
                 charge = elements.iter().map(|element| element.len().max(1) as u64).sum();
@@ -229,11 +246,6 @@ impl Rules {
         } else {
             Ok(charge)
         }
-    }
-
-    pub fn too_long(&self) -> String {
-        let limit = self.limits.max_list_length;
-        format!("the list has more than {limit} elements; raise the Tenant's limits.maxListLength")
     }
 
     fn meta_charge(&self, meta: &BTreeMap<String, String>) -> Result<u64, String> {

@@ -1,5 +1,7 @@
 //! Receives the entries of a source, checks them, and sends them on in batches.
 
+mod upload;
+
 use std::{
     collections::BTreeMap,
     sync::Arc,
@@ -8,9 +10,10 @@ use std::{
 
 use tokio::sync::mpsc;
 
+use self::upload::Upload;
 use super::{
     duplicates::{MAX_TRACKED_KEYS, SeenKeys},
-    record::{Invalid, Omission, OnInvalid, Position, Record, Skip},
+    record::{Extent, Invalid, Omission, OnInvalid, Position, Record, Skip},
     rules::{Encoded, Rules},
 };
 use crate::{
@@ -37,9 +40,18 @@ pub enum OnPartial {
 pub struct Batch {
     pub records: Vec<(Position, Encoded)>,
     pub omissions: Vec<Omission>,
-    /// The only record exceeds the tenant's `maxBatchSize`.
+    /// The only record exceeds the tenant's `maxBatchSize`, or has parts.
     pub is_oversized: bool,
+    /// Sent after the records.
+    pub part: Option<PartLine>,
     bytes: usize,
+}
+
+/// A line for `POST /import` that changes only the draft of a large collection.
+pub struct PartLine {
+    pub position: Position,
+    pub json: String,
+    pub is_first: bool,
 }
 
 pub struct Sink {
@@ -48,6 +60,7 @@ pub struct Sink {
     on_partial: OnPartial,
     sender: mpsc::Sender<Batch>,
     batch: Batch,
+    upload: Option<Upload>,
     seen: SeenKeys,
     warnings: Vec<String>,
     /// The number of records for each remark.
@@ -67,6 +80,7 @@ impl Sink {
             on_partial,
             sender,
             batch: Batch::default(),
+            upload: None,
             seen: SeenKeys::new(MAX_TRACKED_KEYS),
             warnings: Vec::new(),
             remarks: BTreeMap::new(),
@@ -75,8 +89,15 @@ impl Sink {
 
     /// Takes the next entry of a file. Blocks while the previous batches are being written.
     pub fn entry(&mut self, position: Position, entry: std::result::Result<Record, Invalid>) -> Result<()> {
+        if let Ok(record) = &entry {
+            match record.extent {
+                Extent::Part(number) => return self.part(position, record, number),
+                Extent::Whole | Extent::AfterParts(_) => self.expect_last_line(record)?,
+            }
+        }
         match entry {
             Ok(record) if !self.is_new(&record.key) => {
+                self.discard_parts()?;
                 let detail = "the key occurs earlier in the source; remove one of the two";
                 self.refuse(position, Invalid::new(&record.key, detail))
             }
@@ -92,7 +113,21 @@ impl Sink {
 
     /// Takes a record whose key has passed [`Sink::is_new`].
     pub fn distinct(&mut self, position: Position, record: &Record) -> Result<()> {
-        let encoded = match self.rules.encode(record, now_ms()) {
+        if let Extent::AfterParts(parts) = record.extent {
+            return self.complete(position, record, parts);
+        }
+        match self.rules.encode(record, now_ms()) {
+            Err(_) if self.rules.needs_parts(record) => {
+                self.part(position, record, 0)?;
+                self.complete(position, record, 1)
+            }
+            encoded => self.add(position, record, encoded),
+        }
+    }
+
+    /// Takes a record with the result of [`Rules::encode`].
+    fn add(&mut self, position: Position, record: &Record, encoded: std::result::Result<Option<Encoded>, String>) -> Result<()> {
+        let encoded = match encoded {
             Ok(Some(encoded)) => encoded,
             Ok(None) => return self.skip(position, &record.key, Skip::Expired),
             Err(detail) => return self.refuse(position, Invalid::new(&record.key, detail)),
@@ -105,12 +140,13 @@ impl Sink {
         }
         let max_bytes = usize::try_from(self.rules.limits.max_batch_size).unwrap_or(usize::MAX);
         if self.batch.is_oversized
+            || encoded.has_parts
             || self.batch.bytes + encoded.json.len() > max_bytes.min(MAX_BATCH_BYTES)
             || self.batch.records.len() as u64 >= self.rules.limits.max_batch_operations
         {
             self.flush()?;
         }
-        self.batch.is_oversized = record.value.len() > max_bytes;
+        self.batch.is_oversized = encoded.has_parts || record.value.len() > max_bytes;
         self.batch.bytes += encoded.json.len();
         self.batch.records.push((position, encoded));
         self.flush_if_full()
@@ -157,10 +193,12 @@ impl Sink {
 
     /// Takes the result of reading the source, sends the last batch, and returns the warnings.
     pub fn finish(mut self, result: Result<()>) -> Result<Vec<String>> {
+        let result = result.and_then(|()| self.refuse_incomplete());
         if result.is_err() {
             // A short stream with an error then writes nothing.
             self.batch.records.clear();
         }
+        self.discard_parts()?;
         self.flush()?;
         result?;
         if !self.seen.is_exact() {

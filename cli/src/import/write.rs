@@ -1,7 +1,7 @@
 //! Writes batches, each exactly once.
 //!
 //! It uses `POST /batch`, because `POST /import` takes no idempotency key: after a lost response, a retry would find its own keys, and count
-//! them as skipped or fail on them.
+//! them as skipped or fail on them. Only a value that no batch can hold goes to `POST /import`.
 
 use std::time::Duration;
 
@@ -15,9 +15,9 @@ use serde::de::IgnoredAny;
 use super::{
     record::{Invalid, Omission, OnConflict, OnInvalid, Position, Skip},
     report::Report,
-    request::{Request, wait},
+    request::{Request, random_id, wait},
     rules::Encoded,
-    sink::Batch,
+    sink::{Batch, PartLine},
 };
 use crate::{
     connect::TenantConnection,
@@ -29,6 +29,7 @@ pub const CONFLICT: &str = "the key exists in the tenant; use --on-conflict skip
 type Pending = (Position, Encoded);
 
 /// The result for one record.
+#[derive(Clone)]
 enum Outcome {
     Written,
     Rejected(Code, String),
@@ -42,6 +43,10 @@ pub struct Writer<'a> {
     on_invalid: OnInvalid,
     retry_timeout: Duration,
     done: Option<Position>,
+    /// Connects the requests of the current large collection.
+    upload_id: String,
+    /// Set if one of its parts was rejected. The later ones are not sent.
+    upload_outcome: Option<Outcome>,
 }
 
 impl<'a> Writer<'a> {
@@ -52,6 +57,8 @@ impl<'a> Writer<'a> {
             on_invalid,
             retry_timeout,
             done: None,
+            upload_id: String::new(),
+            upload_outcome: None,
         }
     }
 
@@ -95,7 +102,49 @@ impl<'a> Writer<'a> {
             }
         }
         self.done = last.or(self.done);
-        Ok(())
+        match batch.part {
+            Some(part) => self.send_part(part).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn send_part(&mut self, PartLine { position, json, is_first }: PartLine) -> Result<()> {
+        if is_first {
+            self.upload_id = random_id()?;
+            self.upload_outcome = None;
+        }
+        if self.upload_outcome.is_some() {
+            return Ok(());
+        }
+        let sent = self
+            .upload_request(json)
+            .send(self.connection, &mut Backoff::new(self.retry_timeout))
+            .await;
+        let mut error = match sent {
+            Ok(IgnoredAny) => return Ok(()),
+            Err(error) => error,
+        };
+        if let Some(problem) = error.problem.as_ref().filter(|problem| matches!(problem.status, 400 | 409 | 413)) {
+            self.upload_outcome = Some(Outcome::Rejected(problem.code, problem.detail.clone()));
+            return Ok(());
+        }
+        // A part changes no record, whether or not it arrived.
+        if error.kind == ErrorKind::OutcomeUnknown {
+            error.kind = ErrorKind::Unavailable;
+        }
+        Err(error.context(format_args!("stopped at {position}")))
+    }
+
+    fn upload_request(&self, line: String) -> Request {
+        // With `skip`, the response would not say why a record was skipped.
+        let on_conflict = if self.on_conflict == OnConflict::Overwrite {
+            "overwrite"
+        } else {
+            "fail"
+        };
+        Request::repeatable("import", line)
+            .with_parameter("upload", &self.upload_id)
+            .with_parameter("on_conflict", on_conflict)
     }
 
     /// Reports a record that the member rejected. Fails if the import must stop.
@@ -169,13 +218,16 @@ impl<'a> Writer<'a> {
 
     /// Writes a value that is too large for a batch.
     async fn send_alone(&self, record: &Encoded, backoff: &mut Backoff) -> Result<Outcome> {
-        if self.on_conflict != OnConflict::Overwrite {
-            let IgnoredAny = Request::once("keys", record.json.clone())?.send(self.connection, backoff).await?;
-            return Ok(Outcome::Written);
-        }
-        let response: Imported = Request::repeatable("import", record.json.clone())
-            .send(self.connection, backoff)
-            .await?;
+        let request = match &self.upload_outcome {
+            Some(outcome) if record.has_parts => return Ok(outcome.clone()),
+            None if record.has_parts => self.upload_request(record.json.clone()),
+            _ if self.on_conflict == OnConflict::Overwrite => Request::repeatable("import", record.json.clone()),
+            _ => {
+                let IgnoredAny = Request::once("keys", record.json.clone())?.send(self.connection, backoff).await?;
+                return Ok(Outcome::Written);
+            }
+        };
+        let response: Imported = request.send(self.connection, backoff).await?;
         Ok(match response.imported {
             0 => Outcome::Rejected(Code::StaleTimestamp, String::new()),
             _ => Outcome::Written,

@@ -1,6 +1,7 @@
 //! `export`: copies the member's lines to a file or to stdout, and resumes after the last complete one.
 
 mod destination;
+mod spool;
 
 use std::{
     io::{self, IsTerminal},
@@ -12,13 +13,13 @@ use indicatif::ProgressBar;
 use kvfleet_api::export::end_line;
 use kvfleet_client::data::{
     self, ScanOptions,
-    raw::{ExportError, ExportLines},
+    raw::{ExportError, ExportLine, ExportLines},
 };
 use reqwest::Method;
 use serde::Serialize;
 use tokio::time::{Instant, timeout};
 
-use self::destination::Destination;
+use self::{destination::Destination, spool::PartSpool};
 use super::{
     put::revision_of,
     resume::{Outage, ResumeOptions},
@@ -170,6 +171,7 @@ impl Export<'_> {
             self.revision = Some(revision_of(&response).ok_or_else(missing)?);
         }
         let mut records = Vec::new();
+        let mut parts = PartSpool::default();
         while !self.lines.is_complete() {
             let chunk = async {
                 match timeout(CHUNK_TIMEOUT, response.chunk()).await {
@@ -179,27 +181,37 @@ impl Export<'_> {
             };
             let chunk = self.tenant.while_member_serves(chunk).await?;
             // The records before an error are counted, so they must be written.
-            let parsed = self.take_records(&chunk, &mut records);
+            let parsed = self.take_records(&chunk, &mut records, &mut parts);
             if !records.is_empty() {
                 self.destination.write(&records)?;
                 self.bar.set_position(self.count);
                 self.outage.end();
                 records.clear();
             }
-            parsed.map_err(|error| match error {
-                ExportError::Refused(problem) => data::Error::Refused(problem).into(),
-                error => Error::other(error),
-            })?;
+            parsed?;
         }
         Ok(())
     }
 
-    /// Appends the lines that `chunk` completes to `records`.
-    fn take_records(&mut self, chunk: &[u8], records: &mut Vec<u8>) -> std::result::Result<(), ExportError> {
+    /// Appends the lines that `chunk` completes to `records`. The parts of a large collection are written when its last line arrives.
+    fn take_records(&mut self, chunk: &[u8], records: &mut Vec<u8>, parts: &mut PartSpool) -> Result<()> {
+        let convert = |error| match error {
+            ExportError::Refused(problem) => data::Error::Refused(problem).into(),
+            error => Error::other(error),
+        };
         self.lines.push(chunk);
-        while let Some(line) = self.lines.next_line()? {
-            records.extend_from_slice(&line);
-            self.count += 1;
+        while let Some(line) = self.lines.next_line_or_part().map_err(convert)? {
+            match line {
+                ExportLine::Part(line) => parts.push(&line, &self.destination)?,
+                ExportLine::Record(line) => {
+                    parts.drain(|part| {
+                        records.extend_from_slice(part);
+                        self.destination.write(&std::mem::take(records))
+                    })?;
+                    records.extend_from_slice(&line);
+                    self.count += 1;
+                }
+            }
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use bytes::Bytes;
 use clap::builder::NonEmptyStringValueParser;
 
-use super::flags::ReadFlags;
+use super::{flags::ReadFlags, pages::ScanPage};
 use crate::{
     connect::TenantConnection,
     error::{Error, Result},
@@ -22,8 +22,20 @@ pub struct Args {
 }
 
 impl Args {
+    /// Returns the envelope. That of a collection above 8 MiB has no value.
+    pub(super) async fn envelope(&self, tenant: &TenantConnection) -> Result<Bytes> {
+        let error = match self.read(tenant, Some("item")).await {
+            Err(error) if error.is_large_collection() => error,
+            result => return result,
+        };
+        // A read of several keys leaves out such a value.
+        let query = self.flags.query([("key", Some(self.key.clone())), ("key", Some(self.key.clone()))]);
+        let page: ScanPage = tenant.read_json("keys", &query).await?;
+        page.items.first().map(|item| item.get().to_owned().into()).ok_or(error)
+    }
+
     /// Returns the value, or the envelope with the view `item`.
-    pub(super) async fn read(&self, tenant: &TenantConnection, view: Option<&str>) -> Result<Bytes> {
+    async fn read(&self, tenant: &TenantConnection, view: Option<&str>) -> Result<Bytes> {
         let query = self
             .flags
             .query([("key", Some(self.key.clone())), ("view", view.map(str::to_owned))]);

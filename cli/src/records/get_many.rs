@@ -57,10 +57,21 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
         let row = |record: &Record| {
             vec![
                 output::key(&record.key).into_owned(),
-                printable(record.value.as_deref().unwrap_or_default()),
+                match &record.value {
+                    Some(value) => printable(value),
+                    None => format!("({})", output::count(record.count.unwrap_or(0), "element")),
+                },
             ]
         };
         output.table(&["KEY", "VALUE"], &items.iter().map(row).collect::<Vec<_>>())?;
+    }
+    let large = items.iter().filter(|record| record.value.is_none());
+    let large: Vec<_> = large.map(|record| output::quoted(&record.key)).collect();
+    if !large.is_empty() {
+        let keys = output::names(&large);
+        return Err(Error::conflict(format!(
+            "these collections exceed 8 MiB, so their values are left out: {keys}; use the Redis port, or `export`"
+        )));
     }
     let missing = args.key.iter().filter(|key| items.iter().all(|record| record.key != **key));
     let missing: Vec<_> = missing.map(|key| output::quoted(key)).collect();

@@ -45,7 +45,7 @@ FLAGS = {
     "view": "output",
 }
 # The commands encode, page and resume by themselves.
-TRANSPORT = {"key_encoding", "cursor", "limit", "max_bytes", "keys_only", "timeout", "Prefer", "Last-Event-ID", "traceparent"}
+TRANSPORT = {"key_encoding", "cursor", "limit", "max_bytes", "keys_only", "timeout", "Prefer", "Last-Event-ID", "traceparent", "upload"}
 CONSISTENCY = {"consistency", "max_staleness", "min_revision"}
 WITHOUT_FLAG = {
     # The command has no cache to validate.

@@ -100,7 +100,7 @@ INVALID = [
     ({"key": "a\0", "value": ""}, "NUL"),
     ({"key": "big", "value": "x" * 1025}, "limits.maxValueSize"),
     ({"key": "huge", "value": "x" * 400_000}, "limits.maxValueSize"),
-    ({"key": "long", "value": list("abcd")}, "limits.maxListLength"),
+    ({"key": "long", "value": ["a", "x" * 1025]}, "limits.maxValueSize"),
     ({"key": "ttl", "value": "", "ttl": "25h"}, "above 24h"),
     ({"key": "never", "value": "", "expires_at": None}, "pass --ttl"),
     ({"key": "seconds", "value": "", "expires_at": 4_000_000_000}, "not seconds"),

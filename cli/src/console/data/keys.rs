@@ -2,6 +2,7 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
+use kvfleet_api::error::ExtendedCode;
 use kvfleet_client::data::{self, Change, Page, Record, ScanOptions};
 use reqwest::Method;
 use serde::Deserialize;
@@ -15,6 +16,7 @@ use crate::{
         source::Loaded,
     },
     error::{Error, ErrorKind, Result},
+    sized_record::{SizedRecord, SizedRecords},
 };
 
 const PAGE_SIZE: u32 = 100;
@@ -57,7 +59,7 @@ impl Data {
     }
 
     /// The value is `None` if the key does not exist.
-    pub fn record(self: &Arc<Self>, tenant: &TenantRef, key: &str) -> Loaded<Option<Record>> {
+    pub fn record(self: &Arc<Self>, tenant: &TenantRef, key: &str) -> Loaded<Option<SizedRecord>> {
         let (data, tenant, key) = (Arc::clone(self), tenant.clone(), key.to_owned());
         self.sources.read(format!("{tenant:?} {key:?}"), |publisher| async move {
             let mut changes = data.record_changes.subscribe();
@@ -130,18 +132,23 @@ async fn scan(connection: TenantConnection, query: &KeyQuery) -> Result<Page> {
 }
 
 /// Transfers the value only if it differs from `known`.
-async fn read(connection: TenantConnection, key: &str, known: Option<Record>) -> Result<Option<Record>> {
+async fn read(connection: TenantConnection, key: &str, known: Option<SizedRecord>) -> Result<Option<SizedRecord>> {
     let mut request = connection
         .request(Method::GET, "keys")
         .await?
         .query(&[("key", key), ("view", "item")]);
     if let Some(known) = &known {
-        request = request.header("if-none-match", format!("\"{}\"", known.revision));
+        request = request.header("if-none-match", format!("\"{}\"", known.record.revision));
     }
     let mut record: Record = match send(request).await {
         Ok(response) => response.json().await.map_err(data::Error::from)?,
         Err(data::Error::Unexpected { status: 304, .. }) => return Ok(known),
         Err(data::Error::Refused(problem)) if problem.code == kvfleet_api::Code::KeyNotFound => return Ok(None),
+        Err(data::Error::Refused(problem)) if problem.code_text() == ExtendedCode::COLLECTION_TOO_LARGE.text => {
+            // A read of several keys leaves out such a value.
+            let mut found: SizedRecords = connection.read_json("keys", &[("key", Some(key)); 2]).await?;
+            return Ok(found.items.pop());
+        }
         Err(error) => return Err(error.into()),
     };
     // An envelope lacks the white space around a JSON document.
@@ -151,7 +158,7 @@ async fn read(connection: TenantConnection, key: &str, known: Option<Record>) ->
     {
         record.value = Some(item.value);
     }
-    Ok(Some(record))
+    Ok(Some(record.into()))
 }
 
 /// Waits for changes after `since`, or else returns the current revision at once. Also returns the size of the response.

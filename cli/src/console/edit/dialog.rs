@@ -137,7 +137,7 @@ pub fn ttl(key: &str, current: &Stored) -> Markup {
 pub fn delete(key: &str, current: &Stored) -> Markup {
     let body = html! {
         input type="hidden" name="revision" value=(current.revision);
-        p { "This deletes revision " (current.revision) " of the key, with its value of " (bytes(current.value.len() as u64)) "." }
+        p { "This deletes revision " (current.revision) " of the key, with its value of " (bytes(current.size)) "." }
     };
     let buttons = html! { button.button.danger value="delete" { (Icon::Trash) "Delete key" } };
     form("Delete this key?", Some(key), &body, &buttons)

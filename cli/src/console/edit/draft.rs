@@ -38,6 +38,8 @@ pub enum Layout {
 /// The current state of a record.
 pub struct Stored {
     pub value: ::bytes::Bytes,
+    /// The length of the value, also if only the headers were read.
+    pub size: u64,
     pub kind: String,
     pub revision: u64,
     /// In RFC 3339.
@@ -208,6 +210,7 @@ mod tests {
         ] {
             let item = Stored {
                 value: value.to_vec().into(),
+                size: value.len() as u64,
                 kind: "bytes".to_owned(),
                 revision: 1,
                 expires_at: None,

@@ -1,6 +1,8 @@
 //! The selected record of the key browser.
 
+use kvfleet_api::record::Kind;
 use kvfleet_client::data::Record;
+use kvfleet_redis::value::Type;
 use maud::{Markup, html};
 
 use crate::{
@@ -10,31 +12,46 @@ use crate::{
         source::Loaded,
         view::{self, Icon, units, value},
     },
-    output::escape,
+    output::{count, escape},
+    sized_record::SizedRecord,
 };
 
-pub fn render(record: &Loaded<Option<Record>>, mode: Mode, tenant: &TenantRef, query: &KeyQuery) -> Markup {
-    let exists = record.value.as_deref().is_some_and(Option::is_some);
+pub fn render(record: &Loaded<Option<SizedRecord>>, mode: Mode, tenant: &TenantRef, query: &KeyQuery) -> Markup {
+    let found = record.value.as_deref().and_then(Option::as_ref);
+    let has_value = found.is_some_and(|found| found.record.value.is_some());
     html! {
         header {
             h2.mono.exact { (view::marked(query.key.as_deref().unwrap_or_default())) }
-            @if exists { .actions {
-                button.button.square #download aria-label="Download" title="Download" { (Icon::Download) }
+            @if found.is_some() { .actions {
+                @if has_value { button.button.square #download aria-label="Download" title="Download" { (Icon::Download) } }
                 @if mode == Mode::Write {
                     button.button.square #delete data-action="open-delete" aria-label="Delete" title="Delete" { (Icon::Trash) }
-                    button.button #edit data-action="open-edit" { (Icon::Pencil) "Edit" }
+                    @if has_value { button.button #edit data-action="open-edit" { (Icon::Pencil) "Edit" } }
                 }
             } }
         }
         (view::loaded(record, |record| match record {
             // The key resets the scroll position for another record.
-            Some(record) => html! { div data-key=(format!("{:?}", record.key)) { (details(record, mode, tenant, query)) } },
+            Some(found) => html! { div data-key=(format!("{:?}", found.record.key)) { (details(found, mode, tenant, query)) } },
             None => view::empty(Icon::Search, "This key does not exist", "It may have been deleted, or have expired."),
         }))
     }
 }
 
-fn details(record: &Record, mode: Mode, tenant: &TenantRef, query: &KeyQuery) -> Markup {
+fn large_collection(record: &Record) -> Markup {
+    let name = match Kind::parse(&record.kind).map(|kind| Type::of(kind, record.content_type.as_deref())) {
+        Some(Type::SortedSet) => "sorted set",
+        other => other.map_or("collection", Type::name),
+    };
+    let title = format!("A {name} of {}", count(record.count.unwrap_or(0), "element"));
+    view::empty(
+        Icon::Record,
+        &title,
+        "A collection above 8 MiB is not shown. Read it on the Redis port, or export it.",
+    )
+}
+
+fn details(SizedRecord { record, size }: &SizedRecord, mode: Mode, tenant: &TenantRef, query: &KeyQuery) -> Markup {
     let bytes = record.value.as_deref().unwrap_or_default();
     let formats = value::formats(bytes);
     let chosen = query.format.filter(|format| formats.contains(format));
@@ -49,7 +66,7 @@ fn details(record: &Record, mode: Mode, tenant: &TenantRef, query: &KeyQuery) ->
     html! {
         dl.properties {
             div { dt { "Kind" } dd { (record.kind) } }
-            div { dt { "Size" } dd title=(format!("{} bytes", bytes.len())) { (units::size(bytes.len() as u64)) } }
+            div { dt { "Size" } dd title=(format!("{size} bytes")) { (units::size(*size)) } }
             div { dt { "Revision" } dd { (record.revision) } }
             div { dt { "Updated" } dd { (units::time_of(&record.updated_at)) } }
             div { dt { "Expires" } dd {
@@ -57,11 +74,13 @@ fn details(record: &Record, mode: Mode, tenant: &TenantRef, query: &KeyQuery) ->
                 @if mode == Mode::Write { button.link #ttl data-action="open-ttl" { "Edit TTL" } }
             } }
         }
-        .toolbar {
-            (view::segments("Format", ValueFormat::ALL.into_iter().filter(|format| formats.contains(format)).map(choice)))
-            @if let Some(media_type) = &record.content_type { span.muted.mono { (escape(media_type)) } }
+        @if record.value.is_none() { (large_collection(record)) } @else {
+            .toolbar {
+                (view::segments("Format", ValueFormat::ALL.into_iter().filter(|format| formats.contains(format)).map(choice)))
+                @if let Some(media_type) = &record.content_type { span.muted.mono { (escape(media_type)) } }
+            }
+            @if bytes.is_empty() { p.footnote { "The value is empty." } } @else { (value::render(bytes, chosen)) }
         }
-        @if bytes.is_empty() { p.footnote { "The value is empty." } } @else { (value::render(bytes, chosen)) }
         @if !record.meta.is_empty() {
             h3.caption { "Metadata" }
             dl.facts.mono { @for (name, text) in &record.meta { div { dt { (view::marked(name)) } dd { (view::marked(text)) } } } }

@@ -85,7 +85,8 @@ fn of_object(text: &[u8], extension: &str) -> Result<Format> {
         .filter(|line| !line.is_empty());
     let is_one_line = lines.next().is_some_and(|line| line.ends_with(b"}") || line.len() > HEAD_BYTES / 2);
     let has_second = lines.next().is_some_and(|line| line.starts_with(b"{"));
-    if ["ndjson", "jsonl"].contains(&extension) || (is_one_line && has_second) || (is_end && has("revision")) {
+    let is_part = is_one_line && has("part_of") && has("part") && has("kind");
+    if ["ndjson", "jsonl"].contains(&extension) || is_part || (is_one_line && has_second) || (is_end && has("revision")) {
         Ok(Format::Ndjson)
     } else if !is_record {
         Ok(Format::Json)

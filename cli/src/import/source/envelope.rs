@@ -19,7 +19,7 @@ use crate::{
     error::Error,
     import::{
         number,
-        record::{Expiry, Invalid, Position, Record},
+        record::{Expiry, Extent, Invalid, Position, Record},
         rules::parse_ttl,
         sink::{Sink, now_ms},
     },
@@ -62,6 +62,11 @@ impl<'a> Envelope<'a> {
         self.fields.create_revision.is_some()
     }
 
+    /// Whether this is a part of a large collection, which an end line does not count.
+    pub fn is_part(&self) -> bool {
+        self.fields.part_of.is_some()
+    }
+
     pub fn is_end(&self) -> bool {
         self.fields.end.is_some() && self.fields.key.is_none() && self.fields.value.is_none() && self.fields.value_base64.is_none()
     }
@@ -82,10 +87,15 @@ impl<'a> Envelope<'a> {
     }
 
     pub fn into_record(mut self) -> Result<Record, Invalid> {
+        let extent = match self.fields.as_part().map_err(Invalid::without_key)? {
+            Some((_, number)) => Extent::Part(number),
+            None => self.fields.parts.map_or(Extent::Whole, Extent::AfterParts),
+        };
         let key = self
             .fields
             .key
             .take()
+            .or(self.fields.part_of.take())
             .ok_or_else(|| Invalid::without_key("the field `key` is missing"))?;
         let invalid = |detail: String| Invalid::new(&key, detail);
         if self.fields.end_field().is_some() {
@@ -96,6 +106,7 @@ impl<'a> Envelope<'a> {
         let ((kind, value), expiry) = (self.value().map_err(invalid)?, self.expiry().map_err(invalid)?);
         let timestamp = not_null(self.fields.timestamp).map(|raw| timestamp(&time_text(raw)));
         Ok(Record {
+            extent,
             content_type: self.fields.content_type,
             meta: self.fields.meta.unwrap_or_default(),
             timestamp: timestamp.transpose().map_err(invalid)?,
@@ -111,6 +122,7 @@ impl<'a> Envelope<'a> {
             .map(|name| Kind::parse(name).ok_or("kind must be string, json, bytes, counter or list"));
         let kind = kind.transpose()?;
         match (self.fields.value.map(RawValue::get), &self.fields.value_base64) {
+            (None, None) if self.fields.parts.is_some() => Ok((kind.unwrap_or(Kind::List), Vec::new())),
             (None, Some(text)) => {
                 let value = STANDARD.decode(text).map_err(|_| "value_base64 must be base64, with padding")?;
                 Ok((kind.unwrap_or(Kind::Bytes), value))

@@ -25,7 +25,7 @@ pub fn read(text: Text<'_>, sink: &mut Sink) -> Result<()> {
             if let Some(end) = envelope.as_ref().ok().filter(|line| line.is_end()) {
                 return end.check_end(position, std::mem::take(&mut records), sink);
             }
-            records += 1;
+            records += u64::from(!envelope.as_ref().is_ok_and(Envelope::is_part));
             sink.entry(position, envelope.and_then(Envelope::into_record))
         })?;
     } else {

@@ -2,6 +2,8 @@
 
 use std::io::{self, BufRead, BufReader};
 
+use kvfleet_api::export::parts::MAX_WHOLE_BYTES;
+
 use super::{
     envelope::Envelope,
     text::{BOM, Text, read_error},
@@ -17,7 +19,8 @@ use crate::{
 pub fn read(text: Text<'_>, sink: &mut Sink) -> Result<()> {
     let mut lines = Lines {
         text: BufReader::with_capacity(64 << 10, text),
-        max_bytes: sink.rules.max_entry_bytes(),
+        // A collection may exceed the limit of other values, and be in base64.
+        max_bytes: sink.rules.max_entry_bytes().max(MAX_WHOLE_BYTES / 2 * 3),
         after_cr: false,
     };
     // Both describe the records since the last end line.
@@ -42,7 +45,7 @@ pub fn read(text: Text<'_>, sink: &mut Sink) -> Result<()> {
             needs_end = false;
             continue;
         }
-        records += 1;
+        records += u64::from(!envelope.as_ref().is_ok_and(Envelope::is_part));
         needs_end |= envelope.as_ref().is_ok_and(Envelope::is_exported);
         sink.entry(position, envelope.and_then(Envelope::into_record))?;
     }

@@ -1,14 +1,18 @@
 //! Reads one database of a running Redis server with SCAN. Only reading commands are sent.
 
+mod elements;
+mod key;
 mod keys;
+mod large;
 mod server;
+mod stream;
 
 use ::redis::{Value, cmd};
 use indicatif::ProgressBar;
 use kvfleet_redis::escape::record_key;
 
 pub use self::server::{RedisServer, TlsFiles};
-use self::{keys::Key, server::Session};
+use self::{key::Key, server::Session};
 use crate::{
     error::Result,
     import::{

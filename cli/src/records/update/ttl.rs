@@ -57,7 +57,7 @@ fn parse_time(text: &str) -> std::result::Result<String, &'static str> {
 }
 
 pub async fn show(args: &get::Args, tenant: &TenantConnection, output: Output) -> Result<()> {
-    print(&args.read(tenant, Some("item")).await?, output)
+    print(&args.envelope(tenant).await?, output)
 }
 
 pub async fn expire(args: ExpireArgs, tenant: &TenantConnection, output: Output) -> Result<()> {

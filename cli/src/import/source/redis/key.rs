@@ -1,0 +1,83 @@
+//! A key of the source, and the record that stores its value.
+
+use kvfleet_api::tenant::bounds;
+use kvfleet_redis::{collection::Collection, tree::Item, value::Type};
+use redis::{Cmd, Value};
+
+use crate::{
+    error::{Error, Result},
+    import::{
+        record::{Expiry, Invalid, Position, Record, Skip},
+        sink::Sink,
+    },
+};
+
+pub const CHANGED: &str = "the key changed while it was read; stop its writers, and import again";
+pub const FIELD_TTL: &str = "a field of the hash has its own TTL; remove that with HPERSIST";
+
+pub struct Key {
+    pub position: Position,
+    /// The key in Redis.
+    pub bytes: Vec<u8>,
+    /// The key of its record.
+    pub name: String,
+}
+
+impl Key {
+    pub fn command(&self, words: &str) -> Cmd {
+        let mut command = Cmd::new();
+        command.arg(words.split(' ').collect::<Vec<_>>()).arg(&self.bytes);
+        command
+    }
+
+    pub fn refuse(&self, detail: impl std::fmt::Display, sink: &mut Sink) -> Result<()> {
+        sink.refuse(self.position, Invalid::new(&self.name, detail))
+    }
+
+    /// Asks for the TTLs of the fields among `words`, which Redis has since 7.4. An earlier server rejects the command.
+    pub fn field_ttls(&self, words: &[Vec<u8>]) -> Cmd {
+        let fields: Vec<_> = words.iter().step_by(2).collect();
+        self.command("HPTTL").arg("FIELDS").arg(fields.len()).arg(fields).clone()
+    }
+
+    /// Builds the record that the Redis port reads as this collection. Only a stream has `state`.
+    pub fn record(&self, kind: Type, elements: &[Item], state: &[Item], expiry: Expiry) -> Result<Record> {
+        let json = <Collection>::build(kind, elements, state).and_then(|collection| collection.encode());
+        let json = json.map_err(|_| Error::other("a reply has an invalid element"))?;
+        let (kind, content_type) = kind.record_type();
+        Ok(Record {
+            content_type,
+            ..Record::new(self.name.clone(), kind, json.into(), expiry)
+        })
+    }
+}
+
+/// Takes the reply to [`Key::field_ttls`].
+pub fn has_field_ttl(reply: Option<Value>) -> bool {
+    matches!(reply, Some(Value::Array(ttls)) if ttls.iter().any(|ttl| matches!(ttl, Value::Int(0..))))
+}
+
+/// Converts the reply to PTTL.
+pub fn expiry(ttl_ms: i64) -> std::result::Result<Expiry, Skip> {
+    match u64::try_from(ttl_ms) {
+        Err(_) if ttl_ms == -2 => Err(Skip::Vanished),
+        Err(_) => Ok(Expiry::Never),
+        Ok(..bounds::TTL_MIN_MS) => Err(Skip::Expired),
+        // The Redis port shortens a far expiry in the same way.
+        Ok(ms) => Ok(Expiry::For(ms.min(bounds::TTL_MAX_MS))),
+    }
+}
+
+/// Converts a reply with elements of a list, hash, set or sorted set.
+pub fn items(kind: Type, words: &[Vec<u8>]) -> Result<Vec<Item>> {
+    let pairs = words.as_chunks::<2>().0.iter();
+    match kind {
+        Type::Hash => Ok(pairs.map(|[field, value]| Item::field(field, value)).collect()),
+        Type::SortedSet => {
+            let parse = |score: &[u8]| str::from_utf8(score).ok()?.parse::<f64>().ok().filter(|score| !score.is_nan());
+            let members: Option<_> = pairs.map(|[member, score]| Some(Item::scored(member, parse(score)?))).collect();
+            members.ok_or_else(|| Error::other("a reply has a score that is not a number"))
+        }
+        _ => Ok(words.iter().map(|word| Item::element(word)).collect()),
+    }
+}

@@ -1,9 +1,13 @@
 //! `kvbackup export`: writes a tenant's records at a recovery point in the format of `GET /export`.
 
-use std::io::{self, Write};
+mod collections;
+mod pages;
+
+use std::io::{self, BufWriter, Write};
 
 use kvfleet_api::export::end_line;
 
+use self::collections::CollectionJoiner;
 use super::source::SourceArguments;
 use crate::{
     catalog::Scope,
@@ -32,7 +36,14 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
         .source
         .open(Scope::new(std::slice::from_ref(&arguments.tenant), time_ms), Findings::default())
         .await?;
-    let result = write(&backup, arguments.tenant.trim(), time_ms, &temp, &mut io::stdout()).await;
+    let result = write(
+        &backup,
+        arguments.tenant.trim(),
+        time_ms,
+        &temp,
+        &mut BufWriter::with_capacity(256 << 10, io::stdout()),
+    )
+    .await;
     backup.mark_damage(result).await
 }
 
@@ -47,8 +58,11 @@ async fn write(backup: &Backup, tenant: &str, time_ms: Option<u64>, temp: &TempS
     };
     let failed = |error: io::Error| Error::internal(format!("cannot write the export, which is incomplete: {error}"));
     let mut entries = Merger::stream_chain(&backup.source, &chain, temp, options).await?;
+    let mut joiner = CollectionJoiner::new(temp)?;
     while let Some(batch) = entries.next_batch().await {
-        output.write_all(&batch.lines).map_err(failed)?;
+        for line in batch.lines.split_inclusive(|byte| *byte == b'\n') {
+            joiner.convert(line, &mut |bytes| output.write_all(bytes).map_err(failed))?;
+        }
     }
     let merged = entries.finish().await?;
     let (records, expired, revision) = (merged.records, merged.expired, chain.point.id.to.revision);

@@ -48,13 +48,13 @@ impl TempSpace {
         &self.directory
     }
 
-    pub(super) fn create(&self) -> io::Result<File> {
+    pub(crate) fn create(&self) -> io::Result<File> {
         let file = tempfile::tempfile_in(&self.directory)?;
         file.set_permissions(Permissions::from_mode(0o600))?;
         Ok(file)
     }
 
-    fn error(&self, error: &io::Error) -> Error {
+    pub(crate) fn error(&self, error: &io::Error) -> Error {
         let (reason, remedy) = match is_full(error) {
             true => (Reason::InsufficientSpace, "set --temp-dir to a directory with more free space"),
             false => (Reason::Internal, "check its disk"),

@@ -121,7 +121,7 @@ check: [dev/pytest, tests/redis/test_records.py, -k, watch_sees]
 name: a-later-blocked-pop-is-woken-first
 proves: blocked pops are served in order of arrival
 file: node/src/redis/blocked.rs
-find: ".flatten().copied()"
-replace: ".flatten().rev().copied()"
+find: ".tickets).copied()"
+replace: ".tickets).rev().copied()"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis, -k, after_a_slow_push]

@@ -19,13 +19,6 @@ find: " || from_block(character).is_some()"
 replace: ""
 check: [cargo, test, --locked, -p, kvfleet-redis, --lib, --, keys_map_back]
 ---
-name: a-popped-redis-element-is-stored
-proves: the stored edits of a list reproduce it
-file: lib/redis/src/value/list.rs
-find: "near.popped += 1"
-replace: "near.popped = 1"
-check: [cargo, test, --locked, -p, kvfleet-redis, --lib, --, list_edits]
----
 name: a-redis-writer-reads-with-set-get
 proves: SET with GET needs the read scope
 file: lib/redis/src/command/spec.rs

@@ -46,7 +46,7 @@ check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "write_for_anot
 name: a-command-overtakes-a-blocked-pop
 proves: blocked pops are served after each unit
 file: node/src/redis/round.rs
-find: "                self.serve_ready_lists();\n"
+find: "                self.serve_ready_keys();\n"
 replace: ""
 prepare: [[dev/cargo, build, --bin, kvnode]]
 check: [dev/pytest, tests/redis, -x, -k, cannot_take_the_element]
@@ -61,7 +61,7 @@ check: [dev/pytest, tests/redis, -x, -k, cannot_take_the_element]
 ---
 name: a-served-pop-takes-from-another-list
 proves: a blocked pop takes only from the list that is being served
-file: node/src/redis/round.rs
+file: node/src/redis/round/serve.rs
 find: "narrowed.as_ref().unwrap_or(unit)"
 replace: "narrowed.map_or(unit, |_| unit)"
 prepare: [[dev/cargo, build, --bin, kvnode]]
@@ -106,14 +106,6 @@ find: "if let Some(reservation) = reservation"
 replace: "if let Some(reservation) = reservation.filter(|_| sha.is_empty())"
 prepare: [[dev/cargo, build, --bin, kvnode]]
 check: [dev/pytest, tests/redis, -x, -k, no_loaded_script]
----
-name: a-change-respells-other-elements
-proves: an element that REST wrote keeps its text
-file: node/src/redis/overlay.rs
-find: "(Some(cached.value), cached.spelling)"
-replace: "(Some(cached.value), cached.spelling.and(None))"
-prepare: [[dev/cargo, build, --bin, kvnode]]
-check: [dev/pytest, tests/redis, -x, -k, elements_of_rest]
 ---
 name: a-long-key-aliases-its-start
 proves: a key that is too long names no stored key

@@ -85,11 +85,10 @@ def test_lists_are_served_in_the_order_of_their_creation(tenant):
     assert [one.read() for one in waiting] == [[b"queue", b"a"], [b"other", b"b"]]
 
 
-@pytest.mark.parametrize(("target", "error"), [("full", "-OOM"), ("k" * 9000, "-ERR"), ("text", "-WRONGTYPE")], ids=list("012"))
-def test_a_blocked_move_that_fails_leaves_the_element_to_the_next_pop(new_tenant, target, error):
-    tenant = new_tenant(maxListLength=1)
+@pytest.mark.parametrize(("target", "error"), [("k" * 9000, "-ERR"), ("text", "-WRONGTYPE")], ids=list("01"))
+def test_a_blocked_move_that_fails_leaves_the_element_to_the_next_pop(tenant, target, error):
     wire, mover = Wire(tenant), Wire(tenant)
-    wire.pipeline("RPUSH full x", "SET text x")
+    wire("SET text x")
     mover.send("PING", ["BRPOPLPUSH", "queue", target, 0])
     assert mover.read() == "+PONG"
     (waiting,) = blocked_pops(tenant, 1)

@@ -15,8 +15,8 @@ from harness.redis_wire import Wire, kinds
         ({"quotaKeys": 3}, "MSET a 9 x 1 y 1 z 1", "-OOM", "spec.quota.keys"),
         ({"quotaStorage": 2000}, "SET x " + "v" * 2000, "-OOM", "spec.quota.storage"),
         ({"maxValueSize": 1024}, "MSET a 9 x " + "v" * 1025, "-ERR", "maxValueSize"),
-        ({"maxValueSize": 1024}, "HSET x field " + "v" * 1020, "-OOM", "maxValueSize"),
-        ({"maxListLength": 2}, "RPUSH x 1 2 3", "-OOM", "maxListLength"),
+        ({"maxValueSize": 1024}, "HSET x field " + "v" * 1025, "-ERR", "maxValueSize"),
+        ({"quotaStorage": 3000}, ["RPUSH", "x", *["v" * 100] * 30], "-OOM", "spec.quota.storage"),
         ({"maxKeyLength": 8}, "RENAME a 123456789", "-ERR", "maxKeyLength"),
         ({"maxBatchOperations": 2}, "MSET a 9 x 1 y 1", "-ERR", "maxBatchOperations"),
         ({"ttlMaxMs": 3_600_000}, "SET a 9 EX 3601", "-ERR", "ttl.max"),
@@ -86,9 +86,9 @@ def test_records_of_rest_keep_their_attributes(group, tenant):
 
 
 def test_a_refused_change_is_not_cached(new_tenant):
-    wire = Wire(new_tenant(maxValueSize=4096))
-    assert kinds(wire("RPUSH", "list", letter * 3000) for letter in "ab") == [":1", "-OOM"]
-    assert wire("LRANGE list 0 -1") == [b"a" * 3000]
+    wire = Wire(new_tenant(quotaStorage=4096))
+    assert kinds(wire("SADD", "set", letter * 3000) for letter in "ab") == [":1", "-OOM"]
+    assert wire("SMEMBERS set") == [b"a" * 3000]
 
 
 def test_concurrent_increments_through_both_ports_are_all_applied(group, tenant):
@@ -141,7 +141,7 @@ def test_a_long_scan_leaves_the_cursor_of_another_valid(group, tenant):
 
 
 def test_elements_are_charged_with_their_escaping_before_they_are_encoded(tenant):
-    assert "bytes of values and replies" in Wire(tenant)("RPUSH", "k", b"\1" * (9 << 20))
+    assert "bytes of values and replies" in Wire(tenant)("RPUSH", "k", *[b"\1" * (1 << 20)] * 9)
 
 
 # The first two read as the same byte through Redis. With the last, the collection stays decoded between commands.

@@ -198,6 +198,7 @@ fn damaged_pages_fail_without_a_panic() {
         Some(""),
         Some("[0,]"),
         Some("[0,[]]"),
+        Some(r#"[0,["a"]]"#),
         Some("[0,{}]"),
         Some("[1,[]]"),
         Some(r#"[1,[["",2,35]]]"#),

@@ -100,7 +100,7 @@ impl Budget {
 pub(super) fn check_pages(changed: usize) -> Result<(), Failure> {
     if changed > Write::MAX_PAGES {
         return Err(app::batch_too_large(
-            "changed pages of collections (enough for 2,500 elements)",
+            "changed pages of collections (enough for 1,000 elements)",
             Write::MAX_PAGES as u64,
         ));
     }

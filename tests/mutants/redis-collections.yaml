@@ -1,0 +1,59 @@
+name: a-split-miscounts
+proves: each page has the count that its parent records
+file: lib/redis/src/tree/edit.rs
+find: "child.count = node.count();"
+replace: "child.count += usize::from(replaced.is_none());"
+check: [cargo, test, --locked, -p, kvfleet-redis, --lib, --, tiny_pages]
+---
+name: a-merged-page-stays
+proves: every page of a collection is reachable
+file: lib/redis/src/tree/edit.rs
+find: "self.freed.extend(child.page);"
+replace: "self.freed.extend(child.page.filter(|_| child.is_changed));"
+check: [cargo, test, --locked, -p, kvfleet-redis, --lib, --, tiny_pages]
+---
+name: a-damaged-page-is-served
+proves: a page that contradicts its parent fails the command
+file: lib/redis/src/tree/pages.rs
+find: " && node.count() == child.count"
+replace: ""
+check: [cargo, test, --locked, -p, kvfleet-redis, --lib, --, damaged_pages]
+---
+name: a-change-respells-other-elements
+proves: an element that REST wrote keeps its text
+file: lib/redis/src/tree/flat.rs
+find: "item.name_json() != last.name_json()"
+replace: "item.name_json() == last.name_json()"
+check: [cargo, test, --locked, -p, kvfleet-redis, --lib, --, text_from_rest]
+---
+name: rename-loses-its-pages
+proves: a renamed key keeps its pages
+file: node/src/redis/overlay/plan.rs
+find: "(paged, Vec::new())"
+replace: "(Paged { id: 0, ..paged }, Vec::new())"
+prepare: [[dev/cargo, build, --bin, kvnode]]
+check: [dev/pytest, tests/redis/test_collections.py, -x, -k, through_renames]
+---
+name: paging-starts-at-level-7
+proves: a shard that can return to 0.4.0 has no pages
+file: node/src/redis/overlay/plan.rs
+find: "self.level >= Level::PAGES"
+replace: "self.level >= Level::EXACT_EXPIRY"
+prepare: [[dev/cargo, build, --bin, kvnode]]
+check: [dev/pytest, tests/redis/test_collections.py, -x, -k, below_the_feature_level]
+---
+name: a-producer-exceeds-the-quota
+proves: only consumers may use the margin above the quota
+file: node/src/redis/draining.rs
+find: "!self.has_producer && "
+replace: ""
+prepare: [[dev/cargo, build, --bin, kvnode]]
+check: [dev/pytest, tests/redis/test_collections.py, -x, -k, by_a_margin]
+---
+name: a-long-removal-reports-its-last-step
+proves: a removal in several writes reports all of its elements
+file: node/src/redis/job.rs
+find: "Reply::Integer(removed + count)"
+replace: "Reply::Integer(count.min(*removed))"
+prepare: [[dev/cargo, build, --bin, kvnode]]
+check: [dev/pytest, tests/redis/test_collections.py, -x, -k, long_removal]

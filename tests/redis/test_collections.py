@@ -91,6 +91,8 @@ def test_batch_size_counts_only_what_a_transaction_adds(paging):
     assert [wire("HSET", key, "data", "v" * 5000) for key in "ab"] == [":1", ":1"]
     assert wire.pipeline("MULTI", "HSET a delay 0", "HSET b delay 0", "EXEC")[-1] == [":1", ":1"]
     assert "maxBatchSize" in wire.pipeline("MULTI", *(["HSET", key, "more", "v" * 5000] for key in "ab"), "EXEC")[-1]
+    wire("RPUSH", "queue", "a", b"\1" * 8000)
+    assert wire("RPOPLPUSH queue working") == b"\1" * 8000
 
 
 def test_consumers_may_exceed_the_quota_by_a_margin_and_producers_may_not(paging):

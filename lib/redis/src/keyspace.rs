@@ -97,6 +97,12 @@ pub trait Keyspace {
     /// Fails unless a collection may get an element of this size.
     fn check_element(&mut self, bytes: usize) -> Result<(), Error>;
 
+    /// Accounts for data that a command copies from one key to another.
+    fn hold(&mut self, bytes: usize) -> Result<(), Error>;
+
+    /// The unused part of the storage quota, without the changes that are not committed yet.
+    fn free_bytes(&mut self) -> Result<u64, Error>;
+
     /// Asks for another run of the command after its changes are committed. The client gets the sum of the integer replies.
     /// Returns false in a transaction or script, which must be atomic.
     fn continue_later(&mut self) -> bool;

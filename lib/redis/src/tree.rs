@@ -19,7 +19,7 @@ use self::edit::{Editor, Place};
 pub use self::item::{Item, quote, unquote};
 pub use self::layout::id_key;
 pub(crate) use self::layout::{Layout, score_key, score_order, separator};
-use self::node::{Child, Node, child_by_key, child_by_rank, miscounted, search_leaf};
+use self::node::{Child, Node, child_by_key, miscounted, search_leaf};
 use self::pages::Pages;
 pub use self::source::{PageSource, SharedSource, damaged};
 use crate::keyspace::Error;
@@ -114,29 +114,14 @@ impl<S: Deref<Target: PageSource>> Tree<S> {
         (ranks.start..ranks.end.min(self.len())).map(move |rank| {
             let (start, node) = match &current {
                 Some(found @ (start, node)) if (*start..start + node.count()).contains(&rank) => found,
-                _ => current.insert(self.leaf_at(rank)?),
+                _ => current.insert(self.pages.leaf_at(&self.root, rank)?),
             };
-            match &**node {
-                Node::Leaf(leaf) => leaf.get(rank - start).ok_or_else(miscounted),
-                Node::Inner { .. } => Err(miscounted()),
-            }
+            node.item(rank - start)
         })
     }
 
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = Result<Item, Error>> + ExactSizeIterator + '_ {
         self.range(0..self.len())
-    }
-
-    /// Returns the leaf that has a rank, and the rank of its first item.
-    fn leaf_at(&self, rank: usize) -> Result<(usize, Arc<Node>), Error> {
-        let mut node = self.pages.node(&self.root)?;
-        let mut within = rank;
-        while let Node::Inner { children, .. } = &*node {
-            let (index, rest) = child_by_rank(children, within);
-            within = rest;
-            node = self.pages.node(children.get(index).ok_or_else(miscounted)?)?;
-        }
-        Ok((rank - within, node))
     }
 
     /// Appends the items from `rank` on as a JSON array or object, until `out` has reached `max_bytes`. It ends at the end of a leaf, and
@@ -146,7 +131,7 @@ impl<S: Deref<Target: PageSource>> Tree<S> {
         let first = rank;
         out.push(open);
         while rank < self.len() {
-            let (start, node) = self.leaf_at(rank)?;
+            let (start, node) = self.pages.leaf_at(&self.root, rank)?;
             let Node::Leaf(leaf) = &*node else { return Err(miscounted()) };
             if rank > first && out.len() + leaf.weight() >= max_bytes {
                 break;

@@ -295,6 +295,16 @@ impl Keyspace for Context<'_> {
         self.check_size("", bytes)
     }
 
+    fn hold(&mut self, bytes: usize) -> Result<(), Error> {
+        Ok(self.overlay.charge(bytes as u64)?)
+    }
+
+    fn free_bytes(&mut self) -> Result<u64, Error> {
+        let tenant = &self.overlay.tenant;
+        let used = self.overlay.view.used(tenant.id, self.overlay.now_ms).map_err(Failure::from)?;
+        Ok(tenant.config.limits.quota_storage.saturating_sub(used.storage))
+    }
+
     fn continue_later(&mut self) -> bool {
         if self.continuation == Continuation::Allowed {
             self.continuation = Continuation::Requested;

@@ -144,6 +144,29 @@ fn a_change_writes_one_path_of_pages_that_fit_a_row() {
 }
 
 #[test]
+fn push_of_a_large_element_does_not_write_its_neighbour() {
+    let mut list = filled(Type::List, 100, &Arc::default());
+    list.push(End::Head, &Item::element(&[b'a'; 900])).unwrap();
+    list.push(End::Tail, &Item::element(&[b'b'; 900])).unwrap();
+    assert_eq!(list.changes().unwrap().pages.len(), 3);
+}
+
+#[test]
+fn removed_names_do_not_stay_in_separators() {
+    let store = Arc::<Store>::default();
+    let mut set: Collection = Collection::new(Type::Set);
+    for number in 10..50 {
+        let long = ['a', 'b', 'c', 'd'].map(|last| format!("{number}{}{last}", "x".repeat(5_000)));
+        for name in [format!("{number}a"), format!("{number}z")].iter().chain(&long) {
+            set.put(&Item::element(name.as_bytes())).unwrap();
+        }
+        long.iter().for_each(|name| assert!(set.remove(name.as_bytes()).unwrap().is_some()));
+        set = store.reopen(&set);
+    }
+    assert!(store.pages.lock().unwrap().values().all(|page| page.len() <= 1_024));
+}
+
+#[test]
 fn long_removal_reads_only_what_it_keeps() {
     let store = Arc::default();
     let mut set = filled(Type::SortedSet, 1_000, &store);

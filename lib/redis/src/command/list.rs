@@ -103,6 +103,7 @@ pub(super) fn lmove(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply,
     let Some(element) = list.elements.get(list.ranks_at(from, 1).start)? else {
         return Ok(Reply::Nil);
     };
+    db.hold(element.weight())?;
     // The push comes first: it can fail with WRONGTYPE, and a list that is moved onto itself must not become empty and lose its expiry.
     update(db, destination, List, |list| list.push(to, &element))?;
     update(db, source, List, |list| list.pop(from, 1))?;

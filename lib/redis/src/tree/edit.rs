@@ -4,13 +4,17 @@
 
 use std::ops::{Deref, Range};
 
-use super::item::Item;
+use super::item::{Item, quote};
+use super::layout::separator;
 use super::leaf::Leaf;
 use super::node::{Child, NO_SEPARATOR, Node, child_by_key, child_by_rank, miscounted, search_leaf};
 use super::pages::Pages;
 use super::source::PageSource;
 use super::split::{Growth, empty, parent, split};
 use crate::keyspace::Error;
+
+/// A longer separator is shortened when an item next to it is removed. It could otherwise keep megabytes that no quota counts.
+const MAX_STALE_SEPARATOR_BYTES: usize = 64;
 
 #[derive(Clone, Copy)]
 pub(super) enum Place<'k> {
@@ -108,9 +112,19 @@ impl<S: Deref<Target: PageSource>> Editor<'_, S> {
                 (below.replaced, below.growth)
             }
         };
-        let siblings = split(node, growth, self.pages.layout, self.pages.capacity)?;
+        let mut siblings = split(node, growth, self.pages.layout, self.pages.capacity)?;
+        let is_leaf = node.height() == 0;
         child.count = node.count();
-        self.pages.mark_changed(child)?;
+        // If the item has got a new leaf at one end of the tree, the old leaf keeps its page, unless it was the root.
+        let may_keep_page = is_leaf && child.page.is_some_and(|page| page > 1);
+        match (growth, siblings.as_mut_slice()) {
+            (Growth::End, [new]) if may_keep_page && new.count == 1 => {}
+            (Growth::Start, [old]) if may_keep_page => {
+                std::mem::swap(&mut child.page, &mut old.page);
+                std::mem::swap(&mut child.is_changed, &mut old.is_changed);
+            }
+            _ => self.pages.mark_changed(child)?,
+        }
         Ok(Inserted {
             replaced,
             growth,
@@ -154,11 +168,27 @@ impl<S: Deref<Target: PageSource>> Editor<'_, S> {
                     start = 0;
                 }
                 children.iter_mut().take(1).for_each(|first| first.separator = NO_SEPARATOR);
+                self.shorten_separator(children, ranks.start)?;
                 (first..index).rev().try_for_each(|shrunk| self.merge_if_small(children, shrunk))?;
             }
         }
         child.count -= ranks.len();
         self.pages.mark_changed(child)
+    }
+
+    /// Updates a long separator just before the item with this rank, if there is one.
+    fn shorten_separator(&self, children: &mut [Child], rank: usize) -> Result<(), Error> {
+        if let (index @ 1.., 0) = child_by_rank(children, rank)
+            && let Some([left, right]) = children.get_mut(index - 1..=index)
+            && right.separator.len() > MAX_STALE_SEPARATOR_BYTES
+        {
+            let key = |child: &Child, rank: usize| {
+                let (start, node) = self.pages.leaf_at(child, rank)?;
+                self.pages.layout.key(&node.item(rank - start)?).map(|key| key.into_owned())
+            };
+            right.separator = quote(separator(&key(left, left.count - 1)?, &key(right, 0)?)).into();
+        }
+        Ok(())
     }
 
     /// Merges a node that is less than a quarter full with a neighbour that has space for it.

@@ -83,6 +83,14 @@ impl Node {
         }
     }
 
+    /// Returns an item of a leaf.
+    pub(super) fn item(&self, index: usize) -> Result<Item, Error> {
+        match self {
+            Node::Leaf(leaf) => leaf.get(index).ok_or_else(miscounted),
+            Node::Inner { .. } => Err(miscounted()),
+        }
+    }
+
     /// The size by which a node is split and merged.
     pub(super) fn weight(&self) -> usize {
         match self {

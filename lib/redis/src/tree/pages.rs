@@ -5,7 +5,7 @@ use std::ops::Deref;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::layout::Layout;
-use super::node::{Child, Node, miscounted};
+use super::node::{Child, Node, child_by_rank, miscounted};
 use super::source::{PageSource, damaged};
 use crate::keyspace::Error;
 
@@ -66,6 +66,18 @@ impl<S: Deref<Target: PageSource>> Pages<S> {
         self.hold(cache.bytes.saturating_sub(cache.held_bytes))?;
         cache.held_bytes = cache.held_bytes.max(cache.bytes);
         Ok(node)
+    }
+
+    /// Returns the leaf that has a rank, and the rank of its first item.
+    pub(super) fn leaf_at(&self, subtree: &Child, rank: usize) -> Result<(usize, Arc<Node>), Error> {
+        let mut node = self.node(subtree)?;
+        let mut within = rank;
+        while let Node::Inner { children, .. } = &*node {
+            let (index, rest) = child_by_rank(children, within);
+            within = rest;
+            node = self.node(children.get(index).ok_or_else(miscounted)?)?;
+        }
+        Ok((rank - within, node))
     }
 
     /// Moves a node into the tree, where it stays until the tree is dropped.

@@ -58,6 +58,7 @@ impl Overlay {
         };
         let mut changes = Vec::new();
         let mut added_bytes = 0;
+        let mut grown_keys = 0;
         let level = self.view.level();
         let paging = Paging { limits, level, page_above };
         for (key, slot) in &mut self.slots {
@@ -80,7 +81,9 @@ impl Overlay {
                 })),
                 Some(entry) => {
                     let change = entry.plan(key, paging, &mut take_condition).map_err(failure)?;
-                    added_bytes += change.as_ref().map_or(0, |change| entry.added_bytes(change));
+                    let growth = change.as_ref().map_or(0, |change| entry.added_bytes(change));
+                    added_bytes += growth;
+                    grown_keys += usize::from(growth > 0);
                     changes.extend(change);
                 }
             }
@@ -92,7 +95,7 @@ impl Overlay {
                 condition,
             }));
         }
-        if changes.len() > 1 && added_bytes > limits.max_batch_size {
+        if grown_keys > 1 && added_bytes > limits.max_batch_size {
             return Err(app::batch_too_large(
                 "bytes of new values and elements (spec.limits.maxBatchSize)",
                 limits.max_batch_size,

@@ -8,13 +8,8 @@ from dataclasses import replace
 import redis
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from harness.programs import wait_for
-from harness.redis_group import RedisGroup, base64url
+from harness.redis_group import RedisGroup, base64url, issue
 from harness.redis_wire import Wire, kinds
-
-
-def issue(group, tenant, prefix, *scopes):
-    body = {"name": "test", "rules": [{"prefix": prefix, "scopes": scopes}]}
-    return replace(tenant, token=group.request("POST", "tokens", tenant.name, json=body).json()["token"])
 
 
 def test_only_a_token_of_the_tenant_opens_a_connection(tenant, new_tenant):

@@ -38,6 +38,11 @@ class Tenant:
         return redis.Redis.from_url(self.url, **defaults | options)
 
 
+def issue(group, tenant, prefix, *scopes):
+    body = {"name": "test", "rules": [{"prefix": prefix, "scopes": scopes}]}
+    return replace(tenant, token=group.request("POST", "tokens", tenant.name, json=body).json()["token"])
+
+
 def advertised(members, shard):
     """Returns `--members` with the host names of pods, from which a member derives those of other shards."""
     return ",".join(f"{one.name}=test-s{shard}-{ordinal}.localhost:{one.peer}" for ordinal, one in enumerate(members))

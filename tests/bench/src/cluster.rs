@@ -143,8 +143,12 @@ impl Cluster {
 
     /// Waits up to 20 seconds for the system to finish its background work. Returns whether it became idle.
     pub fn wait_idle(&self) -> Result<bool> {
+        self.wait_idle_for(Duration::from_secs(20))
+    }
+
+    pub fn wait_idle_for(&self, timeout: Duration) -> Result<bool> {
         let cpu = || -> Result<f64> { Ok(self.usage()?.iter().map(|usage| usage.cpu).sum()) };
-        let deadline = Instant::now() + Duration::from_secs(20);
+        let deadline = Instant::now() + timeout;
         let window = Duration::from_millis(500);
         while Instant::now() < deadline {
             let before = cpu()?;

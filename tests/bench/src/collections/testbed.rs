@@ -14,6 +14,9 @@ use kvfleet_local_cluster::{
 use super::data::{Collection, Kind, Order};
 use crate::{cluster::Cluster, kvfleet, load, redis_client::RedisClient};
 
+/// Short, because the members of a debug build never count as idle.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
+
 pub(super) struct Testbed {
     pub cluster: Cluster,
     pub group: GroupConfig,
@@ -51,7 +54,7 @@ impl Testbed {
 
     /// Waits until the members are idle, and connects to the current leader.
     pub(super) fn connect(&mut self) -> Result<RedisClient> {
-        if !self.cluster.wait_idle()? {
+        if !self.cluster.wait_idle_for(IDLE_TIMEOUT)? {
             eprintln!("warning: the members are still busy, which affects the next result");
         }
         self.cluster.refresh_leader()?;

@@ -41,16 +41,16 @@ pub(super) fn fill(testbed: &mut Testbed) -> Result<()> {
 
 pub(super) fn rate(testbed: &mut Testbed) -> Result<()> {
     let set = testbed.large(Kind::SortedSet)?;
-    let mut len: u64 = testbed.connect()?.call(&format!("ZCARD {set}"))?.concat().parse()?;
     let per_second = |stats: LoadStats| stats.measured as f64 / DURATION.as_secs_f64();
     let mut rounds = Vec::new();
     for _ in 0..testbed.rounds {
+        let len: u64 = testbed.connect()?.call(&format!("ZCARD {set}"))?.concat().parse()?;
         let zadds = run_clients(testbed, (0..CLIENTS).map(|_| zadd_template(set)).collect())?;
-        len += zadds.total;
         // A repeated member would write nothing, and overstate the rate.
-        testbed.connect()?.expect(&format!("ZCARD {set}"), &len.to_string())?;
+        testbed
+            .connect()?
+            .expect(&format!("ZCARD {set}"), &(len + zadds.total).to_string())?;
         let sets = run_clients(testbed, Vec::new())?;
-        testbed.cluster.wait_idle()?;
         rounds.push((per_second(zadds), per_second(sets)));
     }
     let row = Comparison {

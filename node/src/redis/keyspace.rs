@@ -301,7 +301,8 @@ impl Keyspace for Context<'_> {
 
     fn free_bytes(&mut self) -> Result<u64, Error> {
         let tenant = &self.overlay.tenant;
-        let used = self.overlay.view.used(tenant.id, self.overlay.now_ms).map_err(Failure::from)?;
+        // The time affects only the number of keys, and 0 saves the search for expired ones.
+        let used = self.overlay.view.used(tenant.id, 0).map_err(Failure::from)?;
         Ok(tenant.config.limits.quota_storage.saturating_sub(used.storage))
     }
 

@@ -17,6 +17,9 @@ use crate::value::Type;
 
 /// Keeps the pending entries of one XREADGROUP within one write.
 const MAX_DELIVERIES: usize = 10_000;
+/// The pending entries of this many deliveries fit in the 64 KiB by which a consumer may always exceed the quota.
+const DELIVERIES_AT_QUOTA: usize = 500;
+const PENDING_ENTRY_BYTES: u64 = 128;
 /// A read of an empty history records the consumer's activity at most this often, because that takes a write.
 const SEEN_INTERVAL_MS: u64 = 10_000;
 
@@ -207,7 +210,7 @@ pub fn xreadgroup(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, E
         consumer,
         skips_pending: request.skips_pending,
         now_ms: db.now_ms(),
-        batch: Batch::new(&request, MAX_DELIVERIES),
+        batch: Batch::new(&request, max_deliveries(db, &request)?),
     };
     let mut history_starts = Vec::new();
     for (key, id) in request.keys.iter().zip(request.ids) {
@@ -221,6 +224,14 @@ pub fn xreadgroup(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, E
         }
     }
     Ok(reader.batch.reply())
+}
+
+/// Shortens a long read near the quota. Otherwise a consumer without COUNT would be refused every time, and could not drain the stream.
+fn max_deliveries(db: &mut dyn Keyspace, request: &Request) -> Result<usize, Error> {
+    if unlimited_if_zero(request.count).saturating_mul(request.keys.len()) <= DELIVERIES_AT_QUOTA {
+        return Ok(MAX_DELIVERIES);
+    }
+    Ok(((db.free_bytes()? / PENDING_ENTRY_BYTES) as usize).clamp(DELIVERIES_AT_QUOTA, MAX_DELIVERIES))
 }
 
 /// Returns `None` for new entries. As in Redis, the highest id is the same as `>`.

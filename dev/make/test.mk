@@ -122,7 +122,7 @@ test-redis: programs ## test the Redis port, also against a real Redis
 	@dev/tool redis-7.0 redis-cli redis-benchmark > /dev/null
 	dev/pytest tests/redis
 test-redis-alone: programs
-	dev/pytest tests/redis -m 'not needs_redis'
+	dev/pytest tests/redis -m 'not needs_redis' $(subst --skip,--deselect,$(call skip_slow,redis))
 test-redis-compared: programs ## run only the tests of the Redis port that need a real Redis
 	dev/pytest tests/redis -m needs_redis
 test-redis-libraries: programs ## test the Redis port with libraries from PyPI, npm, Go, Maven and Debian, also during a failover
@@ -149,9 +149,9 @@ test-cli-kind: programs ## test kubectl kv and its documented examples on kind
 
 test-compat-clients: ## test the Rust and Python clients of each release in tests/compat/releases against this kvnode
 	dev/cargo build --bin kvnode
-	dev/pytest tests/compat/clients -k 'not earlier_member'
-test-compat-members: ## build the kvnode of each release and test this Rust client against it (KVNODE_RELEASES=dir: use dir/kvnode-VERSION)
-	dev/pytest tests/compat/clients -k earlier_member
+	dev/pytest tests/compat/clients -k 'not earlier_member and not earlier_kvbackup'
+test-compat-members: programs ## build the kvnode of each release and test this Rust client against it (KVNODE_RELEASES=dir: use dir/kvnode-VERSION)
+	dev/pytest tests/compat/clients -k 'earlier_member or earlier_kvbackup'
 
 test-image: ## test the node image without Kubernetes, started as in docs/getting-started/install.md
 	@. dev/cluster/env; choose_engine; ENGINE=$$engine KVNODE_IMAGE=localhost/kvfleet-node:dev dev/pytest tests/rest/test_image.py

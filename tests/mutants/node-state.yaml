@@ -96,8 +96,8 @@ check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests:
 name: a-page-of-keys-reads-values
 proves: a page of keys reads no large value
 file: node/state/src/state/view/scan.rs
-find: "(header.is_separate() || header.long_list().is_some()) && page.needs_values()"
-replace: "(header.is_separate() || header.long_list().is_some())"
+find: "!header.is_self_contained() && page.needs_values()"
+replace: "!header.is_self_contained()"
 check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests::bounds"]
 ---
 name: a-range-delete-ends-too-early

@@ -1,5 +1,7 @@
 //! Values and assertions that the tests of several layers share.
 
+pub mod pages;
+
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;

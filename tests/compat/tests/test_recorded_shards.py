@@ -27,13 +27,13 @@ def assert_contents(tenant, recorded):
         assert found and found == recorded["contents"][tenant.name][port], f"{tenant.name} on the {port} port"
 
 
-def change_large_collections(tenant):
+def change_large_collections(tenant, new=b"\xff\x00new"):
     """Removes an element from the middle of each, and adds one at an end. Returns the digests that all keys must then have."""
     wire = Wire(tenant)
     keys = redis_data.read(wire)
     fields, items = keys[0, b"large:hash"].words, keys[0, b"large:list"].words
     members, ranking = keys[3, b"large:set"].words, keys[3, b"large:zset"].words
-    middle, new = 2000, b"\xff\x00new"
+    middle = 2000
     steps = [
         (["SELECT", 0], "+OK"),
         (["HDEL", "large:hash", fields[middle]], ":1"),
@@ -59,7 +59,8 @@ def change_large_collections(tenant):
 def test_stored_redis_data_is_unchanged_and_writable(stored):
     tenant = stored.recorded_tenant("redis")
     assert_contents(tenant, stored.recorded)
-    expected = change_large_collections(tenant)
+    # This element takes each collection above 1 MiB, so that it is paged.
+    expected = change_large_collections(tenant, b"\xff\x00new" * 1000)
     stored[0].member().kill()
     stored[0].resume(*stored[0].members)
     assert redis_data.digests(redis_data.read(Wire(tenant))) == expected

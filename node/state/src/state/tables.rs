@@ -259,11 +259,14 @@ impl Tables {
         let (departing, incoming) = (self.tenants.departing(&name.tenant, &name.id), self.transfers.incoming(name));
         let storage_id = departing.map(|(tenant, _)| tenant.id).or(incoming.map(|(id, ..)| id));
         let used = storage_id.map(|id| self.usage.get(id)).unwrap_or_default().used();
+        let page_bytes = incoming
+            .filter(|_| departing.is_none())
+            .map_or(0, |(.., incoming)| incoming.page_bytes);
         MoveState {
             id: name.id.clone(),
             tenant: name.tenant.clone(),
             storage_id: storage_id.map_or(0, |id| id.0),
-            bytes: used.storage,
+            bytes: used.storage.saturating_add(page_bytes),
             keys: used.keys,
             departure: departing.map(|(_, departure)| departure.clone()),
             arrival: incoming.map(|(.., incoming)| incoming.describe()),

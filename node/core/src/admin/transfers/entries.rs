@@ -306,7 +306,23 @@ mod tests {
     #[test]
     fn invalid_line_is_named_with_its_field() {
         let too_large = "v".repeat(bounds::VALUE_SIZE_MAX as usize + 1);
+        let page = |id| crate::state::page_key(id, 0);
+        let paged = |id: u64, bytes: u64| json!({"id": id, "count": 1, "bytes": bytes, "next_page": 2});
         let cases = [
+            (json!({"key": "\0other"}), "/key"),
+            (json!({"key": page(7)}), "/key"),
+            (json!({"key": page(8), "kind": "json"}), "/key"),
+            (
+                json!({"key": page(7), "kind": "json", "expires_at": "2030-01-01T00:00:00Z"}),
+                "/key",
+            ),
+            (json!({"kind": "list", "paged": paged(7, 9)}), "/paged"),
+            (json!({"value": "absent", "paged": paged(7, 9)}), "/paged"),
+            (json!({"kind": "list", "value": "absent", "paged": paged(8, 9)}), "/paged/id"),
+            (
+                json!({"kind": "list", "value": "absent", "paged": paged(7, u64::MAX)}),
+                "/paged/bytes",
+            ),
             (json!({"key": ""}), "/key"),
             (json!({"key": "k".repeat(8_193)}), "/key"),
             (json!({"kind": "set"}), "/kind"),

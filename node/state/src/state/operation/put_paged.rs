@@ -7,16 +7,14 @@ use super::{
     key_slot::{Attrs, KeySlot, PagedEdit, PutResult},
     op_time::OpTime,
 };
-use crate::state::{
-    batch::Batch,
-    codec::numbered::message,
-    entries::refusal::{ApplyError, Refusal},
-    rows::{
-        pages::{PageWrite, Paged, is_draft_key},
-        record::{Kind, charge},
-    },
-    tenants::Tenant,
+use crate::state::batch::Batch;
+use crate::state::codec::numbered::message;
+use crate::state::entries::refusal::{ApplyError, Refusal};
+use crate::state::rows::{
+    pages::{PageWrite, Paged, is_draft_key},
+    record::{Kind, charge},
 };
+use crate::state::tenants::Tenant;
 
 /// Creates or changes a paged collection, or moves one to this key. The first six fields are those of a put.
 #[derive(Clone, Debug, PartialEq, Eq)]

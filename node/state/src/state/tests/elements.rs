@@ -26,7 +26,7 @@ pub(super) fn push(key: &str, end: ListEnd, values: &[impl AsRef<str>]) -> Comma
     Command::single(ACME, Operation::Push(push))
 }
 
-fn pop(key: &str, end: ListEnd, count: u32) -> Command {
+pub(super) fn pop(key: &str, end: ListEnd, count: u32) -> Command {
     let pop = Pop {
         key: key.to_owned(),
         count,
@@ -38,7 +38,7 @@ fn pop(key: &str, end: ListEnd, count: u32) -> Command {
 }
 
 /// Returns the list's length after the operation, and the popped elements.
-fn list_result(response: &Response) -> (u64, String) {
+pub(super) fn list_result(response: &Response) -> (u64, String) {
     match response.single_result() {
         Some(OpResponse::List(list)) => (list.count, String::from_utf8(list.popped.to_vec()).unwrap()),
         _ => panic!("{response:?}"),

@@ -2,6 +2,7 @@
 //! different versions, so changing one requires a new format byte and a decoder for the old format.
 
 mod access;
+mod pages;
 mod tenants;
 mod transfers;
 
@@ -89,7 +90,7 @@ fn commands() -> Vec<(&'static str, Command)> {
         all_or_nothing: true,
         otherwise: None,
         victims: Vec::new(),
-        exemption: crate::state::Exemption::None,
+        exemption: Exemption::None,
     };
     let limit = WorkLimit {
         rows: 1_000,
@@ -242,9 +243,7 @@ fn row_encoding_is_stable() {
         bytes: 300,
         rows: 2,
         expired: 1,
-        request_bytes: 0,
-        tombstones: 0,
-        tombstones_from_ms: 0,
+        ..Usage::default()
     };
     let applied = EntryId { term: 5, index: 9 };
     let value = Bytes::from(vec![b'v'; MAX_INLINE_BYTES + 1]);

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use fastrand::Rng;
 
 use super::*;
+use crate::fixtures::pages::{assert_consistent, new_list, rename};
 
 const TENANTS: [&str; 2] = ["acme", "other"];
 const QUOTA: u64 = 60;
@@ -16,6 +17,8 @@ struct Row {
     value: String,
     revision: u64,
     expires: Option<u64>,
+    /// The id of a paged list.
+    pages: Option<u64>,
 }
 
 impl Row {
@@ -44,6 +47,8 @@ struct Model {
     rows: BTreeMap<(u32, String), Row>,
     /// Unfinished range deletes, oldest first.
     ranges: Vec<PendingRange>,
+    /// The paged lists by tenant and id, each with the value of its only page until that is reaped.
+    lists: BTreeMap<(u32, u64), Option<String>>,
     revision: u64,
     clock: u64,
 }
@@ -158,8 +163,47 @@ impl Model {
                 keys,
                 next,
             } => self.reap_range(tenant.0, *revision, keys, next.is_some()),
+            Command::ReapPages { tenant, sets } => self.reap_pages(tenant.0, sets),
             other => panic!("{other:?} is not part of the model"),
         }
+    }
+
+    fn is_owned(&self, tenant: u32, id: u64) -> bool {
+        self.rows.iter().any(|((owner, _), row)| *owner == tenant && row.pages == Some(id))
+    }
+
+    fn reap_pages(&mut self, tenant: u32, sets: &[UnownedPages]) -> Response {
+        let mut removed = 0;
+        for set in sets {
+            assert!(!self.is_owned(tenant, set.id));
+            removed += u32::from(self.lists.get_mut(&(tenant, set.id)).and_then(Option::take).is_some());
+            if set.is_last {
+                self.lists.remove(&(tenant, set.id));
+            }
+        }
+        self.revision += u64::from(removed);
+        swept(
+            removed,
+            self.lists.keys().any(|(owner, id)| *owner == tenant && !self.is_owned(tenant, *id)),
+        )
+    }
+
+    fn put_paged(&mut self, now: u64, tenant: u32, put: &PutPaged) -> Result<PutResult, Refusal> {
+        let value = match put.pages.first().and_then(|page| page.value.as_ref()) {
+            Some(leaf) => String::from_utf8(leaf["[0,".len()..leaf.len() - 1].to_vec()).unwrap(),
+            None => self.lists[&(tenant, put.paged.id)].clone().unwrap(),
+        };
+        let flat = Put {
+            ttl: put.ttl,
+            condition: put.condition,
+            ..new_put(&put.key, &value)
+        };
+        let result = self.put(now, tenant, &flat)?;
+        let id = if put.paged.id == 0 { result.revision } else { put.paged.id };
+        self.revision += put.pages.len() as u64;
+        self.rows.get_mut(&(tenant, flat.key)).unwrap().pages = Some(id);
+        self.lists.insert((tenant, id), Some(value));
+        Ok(result)
     }
 
     fn write(&mut self, now: u64, write: &Write) -> Response {
@@ -175,6 +219,8 @@ impl Model {
         for (operation, number) in write.operations.iter().zip(0..) {
             let result = if let Operation::Put(put) = operation {
                 self.put(now, write.tenant.0, put).map(OpResponse::Put)
+            } else if let Operation::PutPaged(put) = operation {
+                self.put_paged(now, write.tenant.0, put).map(OpResponse::Put)
             } else if let Operation::Delete(delete) = operation {
                 self.delete(now, write.tenant.0, delete).map(OpResponse::Delete)
             } else {
@@ -230,6 +276,7 @@ impl Model {
             value: String::from_utf8(value.to_vec()).unwrap(),
             revision: self.revision,
             expires,
+            pages: None,
         };
         self.rows.insert(id, row);
         Ok(PutResult {
@@ -292,13 +339,30 @@ fn operation(rng: &mut Rng, revision: u64) -> Operation {
     } else {
         Ttl::Never
     };
+    if rng.u64(..3) == 0 {
+        let list = new_list(&key, &["v".repeat(rng.usize(..16))]);
+        return Operation::PutPaged(Box::new(PutPaged { ttl, condition, ..list }));
+    }
     Operation::Put(Put { ttl, condition, ..put })
 }
 
 /// Generates a command. About half of the writes have one operation; the others have up to six, and some checks.
 fn command(rng: &mut Rng, revision: u64, view: &View) -> Command {
     let tenant = TenantId(1 + rng.u64(..TENANTS.len() as u64) as u32);
-    match rng.u64(..12) {
+    match rng.u64(..14) {
+        12 => Command::ReapPages {
+            tenant,
+            sets: view.unowned_pages(tenant, WorkLimit::rows(rng.u32(1..6))).unwrap(),
+        },
+        13 => {
+            let renamed = (0..9).find_map(|_| rename(view, tenant, &key(rng), &key(rng)));
+            let mut write = renamed.unwrap_or_else(|| Write::new(tenant, Vec::new()));
+            // The model checks the quota of every put.
+            if let Some(Operation::PutPaged(put)) = write.operations.last_mut() {
+                put.growth = 1;
+            }
+            Command::Write(write)
+        }
         0 => Command::Sweep {
             limit: WorkLimit::rows(rng.u64(..4) as u32),
         },
@@ -409,6 +473,7 @@ fn compare(view: &View, model: &Model, now: u64) {
         .map(|earliest| earliest.max(model.clock));
     assert_eq!(due, expected, "time of the next sweep");
     for tenant in 1..=TENANTS.len() as u32 {
+        assert_consistent(view, TenantId(tenant));
         let live = model.live(tenant, now);
         let used = view.used(TenantId(tenant), now).unwrap();
         assert_eq!((used.storage, used.keys), (model.bytes(tenant), model.key_count(tenant, now)));
@@ -446,5 +511,6 @@ fn to_row(record: Record) -> Row {
         value: String::from_utf8(record.value.to_vec()).unwrap(),
         revision: record.revision,
         expires: record.expires_at_ms,
+        pages: record.paged().map(|paged| paged.id),
     }
 }

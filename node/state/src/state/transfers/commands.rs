@@ -13,6 +13,7 @@ use crate::{
         entries::{refusal::ApplyError, response::Response},
         rows::{
             list::{List, ListEnd},
+            pages::parse_page_key,
             record::{Header, ValueLocation},
             tombstone::Tombstone,
         },
@@ -103,6 +104,9 @@ fn load(
         }
         if let LoadedRow::Record { header, .. } | LoadedRow::List { header, .. } = &row {
             staged.newest_revision = staged.newest_revision.max(header.revision);
+            if let Some(incoming) = staged.incoming.as_mut().filter(|_| parse_page_key(&key).is_some()) {
+                incoming.page_bytes += header.value_length();
+            }
         }
         load_row(batch, storage_id, &key, row)?;
     }

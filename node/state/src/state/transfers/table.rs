@@ -41,9 +41,11 @@ pub(crate) struct Incoming {
     pub(crate) loaded: u64,
     /// Bit n is set if the stage has the load `loaded + 1 + n`.
     pub(crate) loaded_ahead: u64,
+    /// Bytes of the loaded pages. They are not in the usage, so without this a long copy would show no progress.
+    pub(crate) page_bytes: u64,
 }
 
-message!(Incoming { 1 = from, 2 = round, 3 = seal, 4 = loaded, 5 = loaded_ahead });
+message!(Incoming { 1 = from, 2 = round, 3 = seal, 4 = loaded, 5 = loaded_ahead, 6 = page_bytes });
 
 impl Incoming {
     pub(crate) fn describe(&self) -> Arrival {

@@ -16,6 +16,7 @@ use super::{
 use crate::{
     admin::copy::increment::IncrementLimits,
     changefeed::HistoryLimits,
+    fixtures::pages,
     protocol::{
         item::{self, Detail},
         time,
@@ -72,12 +73,18 @@ impl PageSink for EntrySink<'_> {
     fn add(&mut self, key: &str, record: &Record) -> bool {
         let mut line = Vec::new();
         item::write(&mut line, key, record, 0, Detail::Export);
-        self.0.insert(key.to_owned(), parse_entry(&line));
+        let mut entry = parse_entry(&line);
+        if let Some(paged) = record.paged() {
+            assert_eq!(record.omission(), None);
+            entry.as_object_mut().unwrap().retain(|field, _| !field.starts_with("value"));
+            entry["paged"] = json!(paged);
+        }
+        self.0.insert(key.to_owned(), entry);
         true
     }
 }
 
-/// Reads a tenant's records as a client's scan does, and its tombstones from the raw rows.
+/// Reads a tenant's records as a client's scan does, and its pages and tombstones from the raw rows.
 fn expected_state(view: &View, tenant: TenantId, now_ms: u64) -> Entries {
     let mut state = Entries::new();
     let limits = ScanLimits {
@@ -89,6 +96,15 @@ fn expected_state(view: &View, tenant: TenantId, now_ms: u64) -> Entries {
         .scan(tenant, &ScanRange::default(), limits, now_ms, &|| true, &mut EntrySink(&mut state))
         .unwrap();
     assert_eq!(end, PageEnd::Complete);
+    for (row, _) in view.rows(Keyspace::Records).map(Result::unwrap) {
+        let (storage_id, key) = keys::parse_record(&row).unwrap();
+        if storage_id == tenant
+            && is_internal_key(key)
+            && let Some(page) = view.get(tenant, key, now_ms).unwrap()
+        {
+            EntrySink(&mut state).add(key, &page);
+        }
+    }
     let prefix = keys::tombstone(tenant, "");
     let rows = view.rows(Keyspace::Tombstones).map(Result::unwrap);
     for (row, value) in rows
@@ -347,6 +363,13 @@ impl<'c> Run<'c> {
         let dropped: Vec<_> = stored.filter(|(key, _)| !merged.contains_key(*key)).collect();
         let cases = [
             ("point", true),
+            ("point with pages", merged.values().any(|entry| entry.get("paged").is_some())),
+            (
+                "removed page",
+                dropped
+                    .iter()
+                    .any(|(key, entry)| is_internal_key(key) && entry.get("deleted").is_some()),
+            ),
             ("point with users", !chain.settings.users.is_empty()),
             ("point with tombstones", section.oldest_tombstone.is_some()),
             ("point with a range delete", !section.ranges.is_empty()),
@@ -366,6 +389,7 @@ impl<'c> Run<'c> {
     fn finish(mut self) -> Shard {
         for tenant in self.shard.views.latest().all_tenants() {
             let id = tenant.id.0;
+            pages::assert_consistent(&self.shard.views.latest(), tenant.id);
             let reaches_point = (0..500).any(|_| match self.chains.get(&id) {
                 Some(Chain { next_page: None, .. }) => self.copy_increment(Some(id)) == [id],
                 _ => {
@@ -404,7 +428,7 @@ fn check_histories(seeds: Range<u64>) {
         }
     }
     println!("{cases:?}");
-    assert_eq!(cases.len(), 10 + ChangeKind::ALL.len(), "a case has not occurred: {cases:?}");
+    assert_eq!(cases.len(), 12 + ChangeKind::ALL.len(), "a case has not occurred: {cases:?}");
 }
 
 #[test]

@@ -5,7 +5,7 @@ use kvfleet_api::tenant::{Eviction, TenantLimits, TenantState};
 
 use super::shard::new_put;
 use crate::{
-    fixtures::config,
+    fixtures::{config, pages},
     state::{
         accounts::{Proof, samples as accounts},
         transfers::samples as transfers,
@@ -46,7 +46,7 @@ pub(super) fn command(rng: &mut Rng, view: &View, now_ms: u64) -> Command {
     let (tenant, name, uid) = (stored.id, name.to_owned(), stored.config.uid.clone());
     let limit = WorkLimit::rows(rng.u32(1..4));
     let account = |change| accounts::command(stored.permanent_id(), Proof::None, change);
-    match rng.u32(..200) {
+    match rng.u32(..220) {
         0 => Command::DeleteTenant { name, uid },
         1 => Command::ReleaseTenant { name, uid },
         2..5 => put_tenant(rng, &name, &uid),
@@ -88,6 +88,14 @@ pub(super) fn command(rng: &mut Rng, view: &View, now_ms: u64) -> Command {
                 exemption: Exemption::None,
             })
         }
+        200..212 => Command::ReapPages {
+            tenant,
+            sets: view.unowned_pages(tenant, limit).unwrap(),
+        },
+        212.. => {
+            let renamed = KEYS.iter().find_map(|from| pages::rename(view, tenant, from, &key(rng)));
+            renamed.map_or(Command::Reap { limit }, Command::Write)
+        }
         _ => Command::Write(Write {
             victims: vec![key(rng), key(rng)],
             ..Write::single(tenant, operation(rng, now_ms))
@@ -102,7 +110,7 @@ fn operation(rng: &mut Rng, now_ms: u64) -> Operation {
     let number = rng.u16(..);
     // The long values need rows of their own.
     let text = number.to_string().repeat(pick(rng, [1, 1, 1, 1, 1, 400]));
-    let operation = match rng.u32(..14) {
+    let operation = match rng.u32(..17) {
         0..4 => {
             let (kind, value) = match rng.u32(..4) {
                 0 => (Kind::Json, format!(" {{\"n\":\n{number}}}").into_bytes()),
@@ -140,6 +148,10 @@ fn operation(rng: &mut Rng, now_ms: u64) -> Operation {
             ttl,
             condition,
         }),
+        13..16 => {
+            let list = pages::new_list(&key, &[text, "\u{2028}".to_owned()]);
+            Operation::PutPaged(Box::new(PutPaged { ttl, ..list }))
+        }
         _ => Operation::Pop(Pop {
             key,
             count: rng.u32(1..5),

@@ -26,7 +26,7 @@ find: "item.name_json() != last.name_json()"
 replace: "item.name_json() == last.name_json()"
 check: [cargo, test, --locked, -p, kvfleet-redis, --lib, --, text_from_rest]
 ---
-name: rename-loses-its-pages
+name: rename-starts-a-new-collection
 proves: a renamed key keeps its pages
 file: node/src/redis/overlay/plan.rs
 find: "(paged, Vec::new())"
@@ -34,7 +34,7 @@ replace: "(Paged { id: 0, ..paged }, Vec::new())"
 prepare: [[dev/cargo, build, --bin, kvnode]]
 check: [dev/pytest, tests/redis/test_collections.py, -x, -k, through_renames]
 ---
-name: paging-starts-at-level-7
+name: the-executor-pages-at-level-7
 proves: a shard that can return to 0.4.0 has no pages
 file: node/src/redis/overlay/plan.rs
 find: "self.level >= Level::PAGES"

@@ -7,9 +7,9 @@ use std::ops::{Deref, Range};
 
 use kvfleet_api::{Code, Problem, tenant::bounds};
 
-use crate::keyspace::Error;
+use crate::error::Error;
 use crate::tree::{Item, Layout, PageChange, PageSource, SharedSource, Tree, damaged};
-use crate::value::Type;
+use crate::value_type::Type;
 
 /// The largest page: a leaf with the largest element that a flat record can have.
 pub const MAX_PAGE_BYTES: usize = bounds::VALUE_SIZE_MAX as usize + 64;

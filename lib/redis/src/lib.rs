@@ -3,6 +3,7 @@
 
 pub mod collection;
 pub mod command;
+mod error;
 pub mod escape;
 pub mod glob;
 pub mod keyspace;
@@ -12,6 +13,7 @@ pub mod request;
 pub mod stream;
 pub mod tree;
 pub mod value;
+mod value_type;
 
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,6 @@
 //! Parses and formats numbers as Redis does.
 
-use crate::keyspace::Error;
+use crate::error::Error;
 
 /// The decimal places of the result of INCRBYFLOAT.
 const PLACES: u32 = 17;

@@ -22,7 +22,7 @@ pub(crate) use self::layout::{Layout, score_key, score_order, separator};
 use self::node::{Child, Node, child_by_key, miscounted, search_leaf};
 use self::pages::Pages;
 pub use self::source::{PageSource, SharedSource, damaged};
-use crate::keyspace::Error;
+use crate::error::Error;
 
 /// A page number with its new content, or `None` to delete it.
 pub type PageChange = (u64, Option<Bytes>);

@@ -7,9 +7,9 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::{Collection, layouts};
-use crate::keyspace::Error;
+use crate::error::Error;
 use crate::tree::{Item, Layout, PageSource, Tree, damaged, flat};
-use crate::value::Type;
+use crate::value_type::Type;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

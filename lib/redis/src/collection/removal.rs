@@ -3,9 +3,9 @@
 use std::ops::{Deref, Range};
 
 use super::Collection;
-use crate::keyspace::Error;
+use crate::error::Error;
 use crate::tree::{Item, PageSource, damaged};
-use crate::value::Type;
+use crate::value_type::Type;
 
 /// A shorter removal is cheaper than a new collection.
 const MIN_REBUILD_REMOVAL: usize = 256;

@@ -7,9 +7,9 @@ use bytes::Bytes;
 use fastrand::Rng;
 
 use super::{Collection, End, Summary};
-use crate::keyspace::Error;
+use crate::error::Error;
 use crate::tree::{Item, PageSource};
-use crate::value::Type;
+use crate::value_type::Type;
 
 #[derive(Default)]
 struct Store {

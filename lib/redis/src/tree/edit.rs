@@ -11,7 +11,7 @@ use super::node::{Child, NO_SEPARATOR, Node, child_by_key, child_by_rank, miscou
 use super::pages::Pages;
 use super::source::PageSource;
 use super::split::{Growth, empty, parent, split};
-use crate::keyspace::Error;
+use crate::error::Error;
 
 /// A longer separator is shortened when an item next to it is removed. It could otherwise keep megabytes that no quota counts.
 const MAX_STALE_SEPARATOR_BYTES: usize = 64;

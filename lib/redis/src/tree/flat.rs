@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::item::Item;
 use super::layout::Layout;
 use super::leaf::members;
-use crate::keyspace::Error;
+use crate::error::Error;
 
 /// Returns the items of an array or an object in their stored order, or `None` if it is malformed.
 pub(crate) fn parse(json: &Bytes, layout: Layout) -> Option<Vec<Item>> {

@@ -9,8 +9,8 @@ use std::borrow::Cow;
 use bytes::Bytes;
 
 use super::source::damaged;
+use crate::error::Error;
 use crate::escape::{BLOCK_LEAD_BYTE, escape, unescape};
-use crate::keyspace::Error;
 use crate::number::parse;
 
 /// Joins the members of one item. Items are joined without the space.

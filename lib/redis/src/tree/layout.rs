@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use super::item::Item;
 use super::source::damaged;
-use crate::keyspace::Error;
+use crate::error::Error;
 use crate::number::parse;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

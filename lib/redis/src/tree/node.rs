@@ -9,7 +9,7 @@ use super::item::{Item, unquote};
 use super::layout::Layout;
 use super::leaf::Leaf;
 use super::source::damaged;
-use crate::keyspace::Error;
+use crate::error::Error;
 
 /// Bounds the recursion over damaged pages.
 const MAX_HEIGHT: u8 = 64;

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use super::layout::Layout;
 use super::node::{Child, Node, child_by_rank, miscounted};
 use super::source::{PageSource, damaged};
-use crate::keyspace::Error;
+use crate::error::Error;
 
 /// The cache is emptied above this size, so a long search holds no more.
 const CACHE_BYTES: usize = 256 << 10;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kvfleet_api::{Code, Problem};
 
-use crate::keyspace::Error;
+use crate::error::Error;
 
 /// The pages of one collection at one revision.
 pub trait PageSource {

@@ -6,7 +6,7 @@ use super::item::{Item, quote};
 use super::layout::{Layout, separator};
 use super::leaf::Leaf;
 use super::node::{Child, NO_SEPARATOR, Node};
-use crate::keyspace::Error;
+use crate::error::Error;
 
 /// The place in the whole tree at which an item was added. A queue or a log grows at one end, so it leaves full pages behind.
 #[derive(Clone, Copy, PartialEq, Eq)]

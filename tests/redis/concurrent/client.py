@@ -20,6 +20,19 @@ for index, command in ipairs(ARGV) do
 end
 return replies
 """
+#: Three short paddings exceed a page and the threshold of lists. Two long ones exceed `PAGE_ABOVE` and the threshold of streams.
+PADDINGS = {"~": "." * 400, "^": "_" * 9000}
+PAGE_ABOVE = 16 << 10
+
+
+def padded(text):
+    return text.translate(str.maketrans(PADDINGS))
+
+
+def abbreviated(text):
+    for mark, padding in PADDINGS.items():
+        text = text.replace(padding, mark)
+    return text
 
 
 class FrameWire(Wire):
@@ -46,9 +59,11 @@ class FrameWire(Wire):
             case list():
                 return frame
             case bytes():
-                return frame.decode()
+                return abbreviated(frame.decode())
         if frame.startswith("%"):
-            return [self.read() for _ in range(2 * int(frame[1:]))]
+            return [[self.read(), self.read()] for _ in range(int(frame[1:]))]
+        if frame.startswith(","):
+            return frame[1:]
         if frame.startswith(":"):
             return int(frame[1:])
         return UNKNOWN if frame.startswith("-ERR outcome unknown") else frame.split()[0]
@@ -81,7 +96,7 @@ class Client:
                 self.record(SENT, request)
         # The reader records a broken connection.
         with contextlib.suppress(OSError):
-            self.wire.send(*(["EVAL", SCRIPT, 0, *one[5:].split(";")] if one.startswith("EVAL ") else one for one in requests))
+            self.wire.send(*(["EVAL", SCRIPT, 0, *one[5:].split(";")] if one.startswith("EVAL ") else one for one in map(padded, requests)))
 
     def is_idle(self, within=0):
         with self.changed:

@@ -1,4 +1,4 @@
-"""The data commands of the model. To add one, write a function here and a template in workloads.py.
+"""The data commands of the model. To add one, write a function here or in keyed_types.py, and a template in workloads.py.
 
 A command gets a `model.Server` and its arguments, and returns its reply. Values are immutable, and their Python type is their Redis type.
 A command with a reply that the server chooses, such as TIME, validates `server.observed` and returns it.
@@ -8,11 +8,10 @@ from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
-TYPES = {type(None): "+none", str: "+string", tuple: "+list"}
+from .history import CommandError
+from .keyed_types import KEYED_COMMANDS, KEYED_TYPES, SortedSet, zpop
 
-
-class CommandError(Exception):
-    """Has the first word of an error reply."""
+TYPES = {type(None): "+none", str: "+string", tuple: "+list"} | KEYED_TYPES
 
 
 def set_string(server, key, value, option=None, milliseconds=None):
@@ -100,6 +99,7 @@ COMMANDS = {
     "LMOVE": lmove,
     "LLEN": lambda server, key: len(server.get(key, tuple) or ()),
     "LRANGE": lrange,
+    **KEYED_COMMANDS,
 }
 
 
@@ -117,4 +117,6 @@ BLOCKING = {
     "BLPOP": Blocking(tuple, slice(-1), lambda server, key, _: [key, pop("LEFT", server, key)]),
     "BRPOP": Blocking(tuple, slice(-1), lambda server, key, _: [key, pop("RIGHT", server, key)]),
     "BLMOVE": Blocking(tuple, slice(1), lambda server, _, arguments: lmove(server, *arguments[:-1])),
+    "BZPOPMIN": Blocking(SortedSet, slice(-1), lambda server, key, _: [key, *zpop(0, server, key)]),
+    "BZPOPMAX": Blocking(SortedSet, slice(-1), lambda server, key, _: [key, *zpop(-1, server, key)]),
 }

@@ -56,6 +56,8 @@ class Episode:
         self.started = time.monotonic()
         self.pool = ThreadPoolExecutor(16)
         self.releaser = None
+        #: The templates of the commands that read a whole collection at the end.
+        self.final_reads = ["LRANGE key 0 -1"]
 
     def record(self, name, kind, value):
         self.events.append(Event((time.monotonic() - self.started) * 1000, name, kind, value))
@@ -73,14 +75,15 @@ class Episode:
         return self.tasks[-1]
 
     def join(self, tasks, clients):
-        """Waits for these programs, and meanwhile pushes to the lists for which these clients would wait forever."""
+        """Waits for these programs, and meanwhile adds to the keys for which these clients would wait forever."""
         interval, previous = RELEASE_INTERVAL, None
         while wait(tasks, interval).not_done:
             requests = [request.split() for client in clients if (request := client.current_request())]
-            for key in sorted({words[1] for words in requests if words[0] in BLOCKING and words[-1] == "0"}):
+            for name, key in sorted({(words[0], words[1]) for words in requests if words[0] in BLOCKING and words[-1] == "0"}):
                 if not self.releaser or self.releaser.is_closed:
                     self.releaser = self.connect()
-                self.releaser.call(f"DEL {key}", f"RPUSH {key} release{len(self.events)}")
+                add = f"RPUSH {key}" if BLOCKING[name].type is tuple else f"ZADD {key} 0"
+                self.releaser.call(f"DEL {key}", f"{add} release{len(self.events)}")
             # The backoff keeps the history short if a server stalls.
             interval, previous = 2 * interval if requests == previous else RELEASE_INTERVAL, requests
         for task in tasks:
@@ -94,7 +97,7 @@ class Episode:
     def finish(self):
         """Reads the final values. A last PING on each connection shows that no message is still on its way."""
         self.settle()
-        self.connect().call(f"MGET {' '.join(self.keys)}", *(f"LRANGE {key} 0 -1" for key in self.keys))
+        self.connect().call(f"MGET {' '.join(self.keys)}", *(read.replace("key", key) for read in self.final_reads for key in self.keys))
         for client in self.clients:
             client.send("PING")
         for client in self.clients:

@@ -7,6 +7,7 @@ As text, an event is a line with the time in milliseconds, the connection, and a
     3.0 a closed
 
 A frame is a reply or a message. An error is its first word, and every kind of null is None. A script is the commands that it calls.
+In a value, `~` stands for 400 bytes of padding, and `^` for 9,000.
 """
 
 import ast
@@ -18,6 +19,10 @@ SENT, RECEIVED, CLOSED = ">", "<", "closed"
 #: Stands for `ERR outcome unknown`.
 UNKNOWN = "-UNKNOWN"
 REFUSED = "-TRYAGAIN"
+
+
+class CommandError(Exception):
+    """Has the first word of an error reply."""
 
 
 class Event(NamedTuple):

@@ -7,7 +7,8 @@ import math
 from fnmatch import fnmatchcase
 from typing import NamedTuple
 
-from .commands import BLOCKING, COMMANDS, CommandError
+from .commands import BLOCKING, COMMANDS
+from .history import CommandError
 
 
 class Expiry(NamedTuple):

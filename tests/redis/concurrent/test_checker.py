@@ -47,6 +47,13 @@ HISTORIES = {
     "command overtakes a pop": "w > BLPOP q 0 / w > SET k v / a GET k = {None|'v'} / a RPUSH q j = 1 / w < ['q', 'j'] / w < '+OK'",
     "early timeout": "w BLPOP q {0.01|0.02} = None",
     "timeout of an endless pop": "w BLPOP q {0.01|0} = None",
+    # Other collections
+    "rename loses a field": "a HSET h f 1 g 2 = 2 / a RENAME h i = '+OK' / b HMGET i f g = ['1', {'2'|None}]",
+    "deleted member returns": "a SADD s m = 1 / a DEL s = 1 / a SADD s n = 1 / b SMISMEMBER s m n = [{0|1}, 1]",
+    "waiter gets the wrong member": "w > BZPOPMIN z 0 / a ZADD z 2 m 1 n = 2 / w < ['z', {'n', '1'|'m', '2'}]",
+    "entry delivered twice": """a EVAL XGROUP CREATE s g 0 MKSTREAM ; XADD s 1-* f v = ['+OK', '1-0']
+        a XREADGROUP GROUP g a COUNT 1 STREAMS s > = [['s', [['1-0', ['f', 'v']]]]]
+        b XREADGROUP GROUP g b COUNT 1 STREAMS s > = {None|[['s', [['1-0', ['f', 'v']]]]]}""",
     # The clock
     "time goes back": "a TIME = ['1', '5'] / b TIME = ['1', {'5'|'4'}]",
     "scripts share a microsecond": "a > EVAL TIME / b EVAL TIME = [['1', '5']] / a < [['1', {'4'|'5'}]]",

@@ -8,8 +8,9 @@ from harness.leader_faults import FaultyGroup
 from harness.redis_server import redis_server
 from harness.redis_wire import Wire
 
+from .client import PAGE_ABOVE
 from .episode import checked_episode, seeds
-from .workloads import MIXES, Program
+from .workloads import MIXES, Program, prepare
 
 FAULTS = [FaultyGroup.cut_off, FaultyGroup.paused, FaultyGroup.transferred, FaultyGroup.killed]
 #: In seconds. It usually ends after the election.
@@ -22,7 +23,7 @@ def fault_of(seed):
 
 @pytest.fixture(scope="module")
 def group(tmp_path_factory):
-    with FaultyGroup(tmp_path_factory.mktemp("leaders"), flags=["--election-timeout=450ms"]) as started:
+    with FaultyGroup(tmp_path_factory.mktemp("leaders"), flags=["--election-timeout=450ms", f"--redis-page-above={PAGE_ABOVE}"]) as started:
         yield started
 
 
@@ -68,6 +69,7 @@ class Probes:
 def run_across(episode, change):
     """`change` is a context manager that replaces the leader, and yields the routes of new connections."""
     mix = episode.rng.choice(list(MIXES.values()))
+    prepare(mix, episode)
     probes = Probes(episode)
     # Few and short pipelines, because each command with an unknown outcome multiplies the orders.
     for program in [Program(episode, mix) for _ in range(3)]:

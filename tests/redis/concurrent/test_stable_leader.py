@@ -5,15 +5,17 @@ import time
 import pytest
 from harness.redis_server import redis_server
 
+from .client import PAGE_ABOVE
 from .episode import checked_episode, seeds
-from .workloads import WORKLOADS
+from .workloads import MIXES, WORKLOADS
 
 
 @pytest.fixture(scope="module", params=["kvnode", pytest.param("reference", marks=pytest.mark.needs_redis)])
 def routes(request, tmp_path_factory):
     if request.param == "kvnode":
         group = request.getfixturevalue("group")
-        tenant = group.new_tenant()
+        # Without --redis-page-above, this limit is the threshold.
+        tenant = group.new_tenant(maxValueSize=PAGE_ABOVE)
         yield {"leader": tenant.through(group.leader()), "follower": tenant}
     else:
         with redis_server(tmp_path_factory.mktemp("reference")) as server:
@@ -22,7 +24,7 @@ def routes(request, tmp_path_factory):
 
 @pytest.mark.parametrize("workload", WORKLOADS)
 def test_one_order_explains_every_reply_and_message(routes, workload, tmp_path):
-    for seed in seeds(quick=2, full=40, long=200):
+    for seed in seeds(quick=1 if workload in MIXES else 2, full=40, long=200):
         with checked_episode(seed, routes, tmp_path) as episode:
             WORKLOADS[workload](episode)
             episode.finish()

@@ -9,8 +9,18 @@ from typing import NamedTuple
 # In a template, `a|b` is a choice, and a word in lower case is a placeholder of `Program.word`.
 STRINGS = ["GET key", "SET key value", "SET key value NX", "MGET key key"]
 TYPE_CHANGES = ["SET key value", "DEL key", "DEL key key", "RENAME key key", "RENAME key key", "TYPE key"]
-LISTS = ["LPUSH|RPUSH key value"] * 2 + ["RPUSH key value value", "LPOP|RPOP|LLEN key", "LMOVE key key side side", "LRANGE key 0 -1"]
+LISTS = ["LPUSH|RPUSH key item"] * 2 + ["RPUSH key item item", "LPOP|RPOP|LLEN key", "LMOVE key key side side", "LRANGE key 0 -1"]
 POPS = ["BLPOP|BRPOP key timeout", "BLPOP|BRPOP key key timeout", "BLMOVE key key side side timeout"]
+MEMBERS = "a b~ c~ d~ e^ f^ g^"
+KEY_CHANGES = ["DEL|TYPE key", "RENAME key key", "RENAME key key"]
+HASHES = ["HSET key member item", "HSET key member item member item", "HDEL key member member", "HLEN key", f"HMGET key {MEMBERS}"]
+SETS = ["SADD key member member member", "SADD|SREM key member", "SMOVE key key member", "SCARD key", f"SMISMEMBER key {MEMBERS}"]
+SORTED_SETS = ["ZADD key score member", "ZADD key score item score member", "ZADD key score e^ score f^", "ZREM|ZRANK key member"]
+SORTED_SETS += ["ZPOPMIN|ZPOPMAX|ZCARD key", "ZRANGE key 0 -1"]
+SORTED_POPS = ["BZPOPMIN key timeout", "BZPOPMIN|BZPOPMAX key key timeout"]
+CREATE_GROUP = "XGROUP CREATE key g 0 MKSTREAM"
+STREAMS = ["XADD key 1-* field item", "XREADGROUP GROUP g ann|bob COUNT 1|2 STREAMS key >"] * 3 + [CREATE_GROUP, "XACK key g id id"]
+STREAMS += ["XPENDING key g", "XDEL key id", "XTRIM key MAXLEN 0|2|4", "XLEN key", "XRANGE key - +"]
 PUBLISH = ["PUBLISH channel value"]
 SUBSCRIBE = ["SUBSCRIBE channel", "SUBSCRIBE channel channel", "PSUBSCRIBE pattern"]
 SUBSCRIPTIONS = [*SUBSCRIBE, "UNSUBSCRIBE channel", "UNSUBSCRIBE channel channel", "PUNSUBSCRIBE pattern", "PING"]
@@ -31,14 +41,39 @@ class Mix(NamedTuple):
     expiries: list
     #: The probability that a client subscribes.
     subscribers: float
+    #: The first of these leaves a new key flat, and the second takes it above its threshold.
+    fills: tuple = ()
+    final_reads: tuple = ("LRANGE key 0 -1",)
+    has_watches: bool = True
 
 
 MIXES = {
-    "queues": Mix(2 * LISTS + TYPE_CHANGES, 5 * POPS, [], 0),
+    "queues": Mix(2 * LISTS + TYPE_CHANGES, 5 * POPS, [], 0, ("RPUSH key a~", "RPUSH key b~ c~")),
     "messages": Mix(STRINGS + 4 * PUBLISH, [], [], 0.6),
     "expiries": Mix(STRINGS + LISTS + 3 * CLOCK, POPS, 3 * EXPIRIES, 0),
     "everything": Mix(STRINGS + TYPE_CHANGES + 2 * LISTS + 6 * PUBLISH + CLOCK, 4 * POPS, EXPIRIES, 0.4),
+    "hashes": Mix(3 * HASHES + KEY_CHANGES, [], EXPIRIES[:1], 0, ("HSET key e^ 1", "HSET key f^ 2"), (f"HMGET key {MEMBERS}",)),
+    "sets": Mix(3 * SETS + KEY_CHANGES, [], EXPIRIES[:1], 0, ("SADD key e^", "SADD key f^"), (f"SMISMEMBER key {MEMBERS}",)),
+    "sorted_sets": Mix(2 * SORTED_SETS + KEY_CHANGES, 6 * SORTED_POPS, [], 0, ("ZADD key 2 e^", "ZADD key 1 f^"), ("ZRANGE key 0 -1",)),
+    # Without watches, because Redis does not count a change of a group as a change of its key.
+    "streams": Mix(
+        2 * STREAMS + KEY_CHANGES,
+        pops=[],
+        expiries=[],
+        subscribers=0,
+        fills=(f"{CREATE_GROUP} ; XADD key 1-* e^ 1", "XADD key 1-* f^ 2"),
+        final_reads=("XRANGE key - +", "XPENDING key g"),
+        has_watches=False,
+    ),
 }
+
+
+def prepare(mix, episode):
+    """Starts with one paged key, one flat key and one missing key, if the mix has `fills`."""
+    episode.final_reads = mix.final_reads
+    if mix.fills:
+        (below, above), (paged, flat, _) = mix.fills, episode.keys
+        episode.connect().call(*(f"EVAL {fill.replace('key', key)}" for fill, key in [(below, paged), (above, paged), (below, flat)]))
 
 
 class Program:
@@ -67,14 +102,14 @@ class Program:
     def operation(self):
         if self.is_subscriber and (self.client.protocol == 2 or self.rng.random() < 0.3):
             return [self.command(SUBSCRIPTIONS)]
-        commands, pops, expiries, _ = self.mix
+        commands, pops, expiries, *_ = self.mix
         match self.rng.choice(["command"] * 6 + ["transaction", "transaction", "script", "script", "watch", "get"]):
             case "transaction":
-                watch = [self.command(["WATCH key"])] if self.rng.random() < 0.3 else []
+                watch = [self.command(["WATCH key"])] if self.mix.has_watches and self.rng.random() < 0.3 else []
                 return [*watch, "MULTI", *self.several(3 * commands + pops), "EXEC"]
             case "script":
                 return ["EVAL " + " ; ".join(self.several(commands))]
-            case "watch":
+            case "watch" if self.mix.has_watches:
                 return [self.command(["WATCH key", "WATCH key", "WATCH key key", "UNWATCH"])]
             case "get":
                 return [self.command(["GET key"])]
@@ -89,12 +124,17 @@ class Program:
     def word(self, word):
         if word == "value":
             return next(self.values)
+        if word == "item":
+            return next(self.values) + ":" + self.rng.choice(["", "~", "~", "^"])
         if word == "deadline":
             return int(time.time() * 1000) + self.word("ttl")
         choices = {
             "key": self.episode.keys,
             "channel": self.episode.channels,
             "pattern": [self.pattern],
+            "member": MEMBERS.split(),
+            "score": [1, 2, 3],
+            "id": ["1-0", "1-1", "1-2", "1-3"],
             "side": ["LEFT", "RIGHT"],
             "timeout": [0, 0, 0.01, 0.05, 0.1],
             "ttl": [1, 3, 10, 30],
@@ -103,6 +143,7 @@ class Program:
 
 
 def random_clients(mix, episode):
+    prepare(mix, episode)
     for program in [Program(episode, mix) for _ in range(5)]:
         episode.start(program.run, pipelines=5, max_length=4)
 
@@ -147,7 +188,7 @@ def chained_moves(episode):
         pop = worker.command(["BLMOVE key key side side 0|0.1"] * 2 + ["BLPOP|BRPOP key key 0|0.1"])
         worker.client.send(pop, worker.command(LISTS))
         time.sleep(0.005)
-    pushes = producer.several(["RPUSH key value", "RPUSH key value value"])
+    pushes = producer.several(["RPUSH key item", "RPUSH key item item"])
     producer.client.send("MULTI", *pushes, producer.command(TYPE_CHANGES), "EXEC", *producer.several(LISTS))
 
 

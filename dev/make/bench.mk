@@ -43,6 +43,9 @@ benchmark-redis: kvbench ## compare the Redis port with Redis and with REST (ARG
 	$(BUILT)/release/kvbench redis $(ARGS)
 benchmark-collections: kvbench ## compare large Redis collections with small ones (ARGS='--only log,latency --elements 100000')
 	$(BUILT)/release/kvbench collections $(ARGS)
+benchmark-queues: ## compare the jobs per second of BullMQ and Celery with those on Redis (ARGS='--only bullmq --rounds 5')
+	$(RELEASE) -p kvfleet-node --bin kvnode
+	KVNODE_BIN=$(BUILT)/release/kvnode dev/pytest --python -m tests.redis.libraries.benchmark $(ARGS)
 benchmark-rollouts: ## measure the time to Ready, and RUNS=20 rolling restarts under load
 	@$(CLUSTER_STEPS) cluster-up images load install probe
 	@dev/cluster/run dev/cargo run rollouts --runs $(or $(RUNS),20)

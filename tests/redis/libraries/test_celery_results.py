@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from .test_libraries import installed
+from .install import installed
 
 TASKS = 1000
 

@@ -3,19 +3,16 @@
 The job `write` sets the keys 0, 1, 2 and so on with the client's default settings. It prints `ok KEY UNIX_MS` or `error MESSAGE` for each.
 """
 
-import filecmp
 import itertools
 import os
-import shutil
-import subprocess
-import sys
 from collections import Counter
-from pathlib import Path
 
 import pytest
 from harness.programs import TIMEOUT, background, wait_for
 from harness.redis_group import RedisGroup
 from kvfleet import Client
+
+from .install import installed
 
 JOBS = {
     "python": ["flask-session", "flask-limiter", "django", "django-redis", "redis-py-lock", "celery"],
@@ -23,16 +20,6 @@ JOBS = {
     "go": ["redsync"],
     "java": ["spring-cache", "spring-template", "spring-session"],
     "ruby": ["sidekiq"],
-}
-INSTALL = {
-    "python": [[sys.executable, "-m", "venv", "."], ["bin/pip", "install", "--quiet", "--no-compile", "-r", "requirements.txt"]],
-    "node": [["npm", "ci", "--no-audit", "--no-fund", "--ignore-scripts"]],
-    "go": [["go", "build", "-buildvcs=false", "-o", "jobs"]],
-    "java": [
-        ["mvn", "--batch-mode", "--quiet", "dependency:copy-dependencies", "-DoutputDirectory=lib"],
-        ["javac", "-encoding", "UTF-8", "-cp", "lib/*", "Jobs.java"],
-    ],
-    "ruby": [],
 }
 RUN = {
     "python": ["bin/python", "jobs.py"],
@@ -42,25 +29,6 @@ RUN = {
     "ruby": ["ruby", "jobs.rb"],
 }
 MAX_GAP_MS = 3000
-
-
-def has_copy(file, directory):
-    return (directory / file.name).exists() and filecmp.cmp(file, directory / file.name)
-
-
-def installed(language):
-    """Returns a copy of this directory in which the language's program is ready to run."""
-    directory = Path(os.environ["CARGO_TARGET_DIR"], "redis-libraries", language)
-    sources = [file for file in Path(__file__).parent.iterdir() if file.is_file() and file != Path(__file__)]
-    if (directory / "installed").exists() and all(has_copy(file, directory) for file in sources):
-        return directory
-    if directory.exists():
-        shutil.rmtree(directory)
-    shutil.copytree(Path(__file__).parent, directory)
-    for command in INSTALL[language]:
-        subprocess.run(command, cwd=directory, check=True)
-    (directory / "installed").touch()
-    return directory
 
 
 def start(language, job, tenant, **options):

@@ -1,4 +1,4 @@
-"""Runs a real Redis 7.0. A test that uses it needs the marker `needs_redis`."""
+"""Runs a real Redis, by default 7.0. A test that uses it needs the marker `needs_redis`."""
 
 import contextlib
 from collections.abc import Iterator
@@ -9,11 +9,12 @@ from harness.redis_group import Tenant
 
 
 @contextlib.contextmanager
-def redis_server(directory: Path) -> Iterator[Tenant]:
+def redis_server(directory: Path, *flags: str, port: int | None = None, program: str = "redis-7.0") -> Iterator[Tenant]:
     """Yields the server as a tenant. The user `default` may log in with any password."""
-    port, log = free_ports(1)[0], directory / "redis.log"
+    port, log = port or free_ports(1)[0], directory / "redis.log"
+    log.unlink(missing_ok=True)
     # A high `hz` ends blocking pops on time.
-    command = [tool("redis-7.0"), "--bind", "127.0.0.1", "--port", str(port), "--save", "", "--hz", "500", "--logfile", log]
+    command = [tool(program), "--bind", "127.0.0.1", "--port", str(port), "--save", "", "--hz", "500", "--logfile", log, *flags]
     with background(command, cwd=directory):
         wait_for("Redis", lambda: log.exists() and "Ready to accept connections" in log.read_text())
         yield Tenant("default", "any", ("127.0.0.1", port))

@@ -8,9 +8,9 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
+use kvfleet_redis::value::Type;
 use tokio::sync::mpsc;
 
-use self::upload::Upload;
 use super::{
     duplicates::{MAX_TRACKED_KEYS, SeenKeys},
     record::{Extent, Invalid, Omission, OnInvalid, Position, Record, Skip},
@@ -52,6 +52,20 @@ pub struct PartLine {
     pub position: Position,
     pub json: String,
     pub is_first: bool,
+}
+
+/// A collection whose last line has not arrived.
+struct Upload {
+    /// The position of the first part.
+    position: Position,
+    key: String,
+    value_type: Type,
+    /// Parts from the source. Each may be sent as several.
+    received: u64,
+    sent: u64,
+    bytes: u64,
+    /// The first error. It is reported with the last line, so that the collection counts as one entry.
+    error: Option<String>,
 }
 
 pub struct Sink {

@@ -7,7 +7,7 @@ use kvfleet_redis::{collection::Collection, value::Type};
 use serde::de::IgnoredAny;
 use serde_json::json;
 
-use super::{PartLine, Sink, now_ms};
+use super::{PartLine, Sink, Upload, now_ms};
 use crate::{
     error::Result,
     import::record::{Extent, Invalid, Position, Record},
@@ -16,20 +16,6 @@ use crate::{
 /// Keeps a request short, because the member writes 1,000 elements at a time.
 const MAX_PART_ELEMENTS: usize = 5_000;
 const INCOMPLETE: &str = "a line of this collection is missing, so none of it is imported; export it again";
-
-/// A collection whose last line has not arrived.
-pub(super) struct Upload {
-    /// The position of the first part.
-    position: Position,
-    key: String,
-    value_type: Type,
-    /// Parts from the source. Each may be sent as several.
-    received: u64,
-    sent: u64,
-    bytes: u64,
-    /// The first error. It is reported with the last line, so that the collection counts as one entry.
-    error: Option<String>,
-}
 
 fn type_of(record: &Record) -> Type {
     Type::of(record.kind, record.content_type.as_deref())
@@ -122,7 +108,9 @@ impl Sink {
             Ok(Some(encoded)) => encoded.charge += self.upload.take().map_or(0, |upload| upload.bytes),
             _ => self.discard_parts()?,
         }
-        self.add(position, record, encoded)
+        self.add(position, record, encoded)?;
+        // The draft could expire while a pipe waits for its next record.
+        self.flush()
     }
 
     /// Refuses the collection in progress, unless `record` is its last line.

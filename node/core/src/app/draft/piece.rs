@@ -11,7 +11,7 @@ use kvfleet_redis::{
 };
 
 use crate::{
-    app::{failure, omission::tree_failure},
+    app::omission::tree_failure,
     limits::scheduler,
     protocol::problem::Failure,
     raft::ReadPoint,
@@ -75,7 +75,9 @@ impl PiecePlan {
         let failed = |error| tree_failure(&self.key, error);
         let elements = <Collection>::decode(self.piece.value_type, &self.piece.json).ok_or_else(malformed_collection)?;
         if elements.has_string_above(self.max_value_size).map_err(failed)? {
-            return Err(failure::value_too_large(self.max_value_size));
+            let limit = self.max_value_size;
+            let detail = format!("an element may have at most {limit} bytes; raise the Tenant's spec.limits.maxValueSize");
+            return Err(Failure::new(Code::ValueTooLarge, detail).limit(limit));
         }
         let (changes, end) = self.changes(&elements, start..elements.positions()).map_err(failed)?;
         let rest = (end < elements.positions()).then_some(end);

@@ -5,15 +5,18 @@
 
 mod collections;
 mod format;
+mod outcome;
 
 use axum::response::Response;
 use bytes::Bytes;
-use kvfleet_api::{Code, error::Outcome, export::parts::MAX_WHOLE_BYTES};
-use serde::Serialize;
+use kvfleet_api::{Code, export::parts::MAX_WHOLE_BYTES};
 
-use self::collections::{CollectionLine, CollectionWriter};
+use self::{
+    collections::{CollectionLine, CollectionWriter},
+    outcome::{ImportSummary, OnConflict, at_line, to_failure},
+};
 use crate::{
-    app::{self, Action, Admission, App, Keys, SlicedOutcome, Slicing, StreamThrottle, Verb, WriteOutcome, value_too_large},
+    app::{Action, Admission, App, Keys, SlicedOutcome, Slicing, StreamThrottle, Verb, WriteOutcome, value_too_large},
     http::{
         request::{
             context::RequestContext,
@@ -36,36 +39,6 @@ const MAX_BLANK_LINES: u64 = 1_000;
 /// JSON may escape one byte of a value as six.
 const MAX_ESCAPE_FACTOR: u64 = 6;
 const LINE_OVERHEAD: u64 = 64 << 10;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum OnConflict {
-    Overwrite,
-    Skip,
-    Fail,
-}
-
-impl OnConflict {
-    fn apply(self, put: Operation) -> Operation {
-        if self == OnConflict::Overwrite { put } else { put.if_absent() }
-    }
-}
-
-/// The progress of an import, which is also its response.
-#[derive(Clone, Debug, Default, Serialize)]
-struct ImportSummary {
-    /// Records that were written.
-    imported: u64,
-    /// Records that were skipped: the key exists, has a later write, or has expired.
-    skipped: u64,
-    /// The last revision written. Absent if nothing was written: released Python clients would replace an earlier one with a null.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    revision: Option<u64>,
-    /// Whether the last line is the end line of an export, with a matching count.
-    end_seen: bool,
-    /// Records read since the last end line.
-    #[serde(skip)]
-    since_end: u64,
-}
 
 /// A record that has been read and not yet written.
 struct PendingRecord {
@@ -332,34 +305,4 @@ impl ImportBatch {
 fn too_many_blank_lines() -> Failure {
     let detail = format!("more than {MAX_BLANK_LINES} blank lines in a row; remove them");
     Failure::new(Code::InvalidBody, detail)
-}
-
-fn to_failure(refusal: Refusal) -> Failure {
-    match refusal {
-        Refusal::PreconditionFailed { current } => app::key_exists(current),
-        refusal if refusal.waits_for_sweep() => app::sweep_incomplete(),
-        refusal => app::refused(refusal),
-    }
-}
-
-/// Adds the line at fault and the import's progress to a failure.
-fn at_line(Failure(mut problem): Failure, line: u64, summary: &ImportSummary) -> Failure {
-    let ImportSummary { imported, skipped, .. } = summary;
-    problem.detail = format!(
-        "line {line}: {}; before that, {imported} records were imported and {skipped} skipped",
-        problem.detail
-    );
-    if *imported > 0 {
-        problem.outcome = problem.outcome.map(|_| Outcome::Unknown);
-    }
-    if matches!(problem.code, Code::InvalidBody | Code::InvalidKey | Code::InvalidTtl) {
-        // A pointer without a leading slash names a header, not a field of the line.
-        let pointer = problem.pointer.unwrap_or_default();
-        let is_header = !pointer.is_empty() && !pointer.starts_with('/');
-        problem.pointer = Some(if is_header { pointer } else { format!("/{line}{pointer}") });
-    }
-    if problem.code == Code::ScopeMissing {
-        problem.pointer = Some(format!("/{line}/key"));
-    }
-    Failure(problem)
 }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use kvfleet_api::{Code, tenant::TenantLimits};
 use kvfleet_redis::value::Type;
 
-use super::{ImportSummary, OnConflict, to_failure};
+use super::outcome::{ImportSummary, OnConflict, to_failure};
 use crate::{
     app::{Action, App, Draft, Piece, Principal, Progress, StreamThrottle, key_exists, malformed_collection, unexpected},
     http::request::operations::{

@@ -48,6 +48,7 @@ def test_too_few_tests_fail_the_run(count, script, status, error):
 
 def test_only_a_quick_run_leaves_out_cases():
     targets = ["test-libraries", "test-processes", "test-fleet", "test-api", "faults", "upgrade", "test-cli-kind", "test-backups"]
+    targets.append("test-redis-alone")
     quick, full = (output("make", "--dry-run", *targets, f"SIZE={size}") for size in ("quick", "full"))
     slow = re.findall(r"^\w+ (\S+)$", (ROOT / "dev/slow-tests.txt").read_text(), re.MULTILINE)
     assert slow

@@ -3,6 +3,7 @@
 
 mod agent;
 mod commands;
+mod copy;
 mod drill;
 mod harness;
 mod histories;

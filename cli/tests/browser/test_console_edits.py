@@ -2,6 +2,7 @@
 
 import pytest
 from harness.cli.console import button, check_layout, get, names, path_of, put
+from harness.parts import MAX_JOINED, elements, in_parts, post
 from playwright.sync_api import expect
 
 DOCUMENT = '{"z":12345678901234567890.10,"é":[1E+2,-0.0,{}],"a":"\\u00e9\\/ , :"}\n'
@@ -34,6 +35,24 @@ def test_ttl_is_set_and_removed_only_on_the_shown_revision(group, kv, open_conso
     button(page, "Set TTL").click()
     expect(page.get_by_role("alert")).to_contain_text("nothing was written")
     assert "kv-expires" not in get(group, "cart").headers
+
+
+def test_large_collection_shows_its_size_and_allows_ttl_and_deletion(group, kv, open_console):
+    assert post(group, in_parts("jobs", "list", elements(MAX_JOINED + 1))).is_success
+    page = open_console(kv, "--write", path=path_of("jobs"))
+    expect(page.get_by_text("A list of 83 elements")).to_be_visible()
+    expect(page.get_by_title(f"{MAX_JOINED + 1} bytes")).to_be_visible()
+    expect(page.locator("#edit, #download")).to_have_count(0)
+    check_layout(page, "large-collection")
+    button(page, "Edit TTL").click()
+    page.get_by_label("New TTL").fill("12.5h")
+    button(page, "Set TTL").click()
+    expect(page.locator("#expiry")).to_have_text("in 12h")
+    page.locator("#delete").click()
+    expect(page.get_by_role("dialog")).to_contain_text("value of 8")
+    button(page, "Delete key").click()
+    expect(page.get_by_text("Deleted jobs")).to_be_visible()
+    assert group.request("HEAD", "keys/jobs").status_code == 404
 
 
 def test_json_is_validated_and_is_formatted_only_on_request(group, kv, open_console, viewport):

@@ -10,6 +10,7 @@ import pexpect
 import pytest
 from harness.cli.imports import counts, ndjson, numbered, run_import, stored, ttl, values
 from harness.group import Group
+from harness.parts import in_parts
 from harness.programs import TIMEOUT, wait_for
 from harness.servers import Handler, Server
 
@@ -135,6 +136,19 @@ def test_record_that_only_the_member_rejects_is_reported(kv, group):
     assert 'stopped at line 1, key "a"' in run_import(kv, content, code=2).stderr
     assert counts(run_import(kv, content, "--skip-invalid", "-ojson")) == (1, 0, 1)
     assert values(group) == {"b": "2"}
+
+
+def test_collection_in_parts_is_imported_whole_or_not_at_all(kv, group):
+    first, second, last = in_parts("jobs", "list", ["a"], ["b"])
+    other = {"key": "other", "value": "1"}
+    for lines in ([other, first, second], [first, last, other], [second, last, other], [first, second, other]):
+        assert "none of it is imported" in run_import(kv, ndjson(lines), "--allow-partial", code=2).stderr
+        assert counts(kv("import", "-", "--skip-invalid", "-ojson", stdin=ndjson(lines))) == (1, 0, 1)
+        assert (values(group), group.request("GET", "usage").json()["keys"]["used"]) == ({"other": "1"}, 1)
+    whole = ndjson([first, first, second, last, {"end": True, "count": 1}])
+    for expected in [(1, 0, 0), (0, 1, 0)]:
+        assert counts(run_import(kv, whole, "--prefix=p/", "--on-conflict=skip", "-ojson")) == expected
+    assert values(group, prefix="p/") == {"jobs": ["a", "b"]}
 
 
 def test_stream_reports_how_far_it_got(kv, group):

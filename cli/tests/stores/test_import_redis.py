@@ -59,6 +59,15 @@ def test_strings_lists_hashes_and_ttls_are_imported(kv, group, start):
     assert values(group, prefix="3/") == {"other": "1", "another": "2"}
 
 
+def stream(client, key):
+    """Returns all of a stream but its idle times."""
+    info, groups = client.xinfo_stream(key), client.xinfo_groups(key)
+    for group in groups:
+        group["consumers"] = [(one["name"], one["pending"]) for one in client.xinfo_consumers(key, group["name"])]
+        group["pending"] = [one | {"time_since_delivered": 0} for one in client.xpending_range(key, group["name"], "-", "+", 9999)]
+    return client.xrange(key), groups, [info[name] for name in ("last-generated-id", "entries-added", "max-deleted-entry-id")]
+
+
 def contents(client):
     """Returns the type and the value of each key, and whether it expires."""
     readers = {
@@ -67,6 +76,7 @@ def contents(client):
         b"hash": client.hgetall,
         b"set": lambda key: set(client.smembers(key)),
         b"zset": lambda key: client.zrange(key, 0, -1, withscores=True),
+        b"stream": lambda key: stream(client, key),
     }
     return {key: (client.type(key), readers[client.type(key)](key), client.ttl(key) > 0) for key in client.scan_iter()}
 
@@ -94,19 +104,37 @@ def test_every_type_reads_back_equal_through_the_redis_port(command, start, tmp_
                 assert contents(target) == contents(source)
 
 
+def test_streams_and_large_collections_are_copied(command, start, tmp_path):
+    # Without MEMORY, a collection of this length is read with many commands.
+    redis, words = start("--rename-command", "MEMORY", ""), [b"%d\xff" % number + b"x" * 1000 for number in range(1200)]
+    with (
+        Group(tmp_path / "group", redis=True) as group,
+        Client("127.0.0.1", redis.port) as source,
+        Client("127.0.0.1", group.members[0].redis, 0, group.token(), socket_timeout=TIMEOUT) as target,
+    ):
+        fill = source.pipeline().rpush("list", *words).rpush("long", *range(10_001)).sadd("set", *words).expire("set", 3600)
+        for number, word in enumerate(words, 1):
+            fill.hset("hash", number, word).zadd("zset", {word: -number / 7}).xadd("events", {"n": word}, id=number)
+        fill.xgroup_create("empty", "idle", "$", mkstream=True).xgroup_createconsumer("empty", "idle", "ann")
+        for name, count in [(b"a\xff", 1001), ("b", 2)]:
+            fill.xgroup_create("events", name, 0).xreadgroup(name, "ann", {"events": ">"}, count)
+        fill.xclaim("events", "b", "bob", 0, [2], idle=3_600_000).xdel("events", 1, 1200).execute()
+        assert counts(command.with_env(**group.env())("import", redis.url, "-ojson")) == (7, 0, 0)
+        assert contents(target) == contents(source)
+        assert [one["consumer"] for one in target.xpending_range("events", "b", "-", "+", 9, idle=3_000_000)] == [b"bob"]
+
+
 def test_unsupported_keys_stop_it_before_the_first_write(kv, group, start):
     redis = start()
     refused = {
-        "stream": (("XGROUP CREATE", "readers", "$", "MKSTREAM"), "type stream"),
-        "large set": (("SADD", "x" * (9 << 20)), "maxValueSize"),
+        "stream": (("XADD", "*", "a", "x" * (2 << 20)), "maxValueSize"),
+        "large set": (("SADD", "x" * (2 << 20)), "maxValueSize"),
         "large zset": (("ZADD", 1, "x" * (2 << 20)), "maxValueSize"),
-        "large when escaped": (("RPUSH", b"\xff" * (400 << 10)), "maxValueSize"),
         "large": (("SET", "x" * (2 << 20)), "maxValueSize"),
         "large hash": (("HSET", "a", "x" * (9 << 20)), "maxValueSize"),
-        "long": (("RPUSH", *range(10_001)), "maxListLength"),
     }
     redis(("SET", "good", 1), *((*name.split(), key, *rest) for key, ((name, *rest), _) in refused.items()))
-    assert counts(kv("import", redis.url, "-ojson", code=2)) == (0, 0, 7)
+    assert counts(kv("import", redis.url, "-ojson", code=2)) == (0, 0, 5)
     assert values(group) == {}
     details = {line["key"]: line["detail"] for line in kv("import", redis.url, "--skip-invalid", "-ojson").json_lines()[:-1]}
     assert {key: refused[key][1] in detail for key, detail in details.items()} == dict.fromkeys(refused, True)

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from harness import member as members
 from harness.group import Group
+from harness.parts import MAX_JOINED, elements, exported, in_parts, post
 from harness.programs import RELEASES, output
 
 HIGHEST_RATE = {"requestsPerSecond": 1_000_000, "burst": 1_000_000, "bytesPerSecond": None}
@@ -49,6 +50,17 @@ def test_python_client_passes_its_own_scenarios_with_todays_member(tmp_path, ver
     imported = subprocess.check_output([sys.executable, "-c", "import kvfleet; print(kvfleet.__file__)"], env=environment, text=True)
     assert imported.startswith(str(source))
     subprocess.run([sys.executable, "-m", "pytest", "--quiet", *plugins, "test_conformance.py"], cwd=tests, env=environment, check=True)
+
+
+@pytest.mark.parametrize("version", [version for version in VERSIONS if version in ("0.2.0", "0.3.0", "0.4.0")])
+def test_python_client_without_parts_fails_at_a_large_collection(tmp_path, version):
+    output("git", "archive", "--format=zip", f"--output={tmp_path}/client.zip", f"{RELEASES[version]}:clients/python/src")
+    copy = "import sys; from kvfleet import Client; Client(*sys.argv[3:]).import_records(Client(*sys.argv[1:3]).export_records())"
+    with Group(tmp_path / "group", [{"name": "acme"}, {"name": "copy"}]) as group:
+        assert post(group, [*in_parts("jobs", "list", elements(MAX_JOINED + 1)), {"key": "later", "value": ""}]).is_success
+        command = [sys.executable, "-c", copy, group.endpoint(), group.token(), group.endpoint("copy"), group.token("copy")]
+        done = subprocess.run(command, env={"PYTHONPATH": f"{tmp_path}/client.zip"}, capture_output=True, text=True, check=False)
+        assert (done.returncode, "part_of" in done.stderr, exported(group, "copy")[0]) == (1, True, {}), done.stderr[-500:]
 
 
 @pytest.mark.parametrize("version", VERSIONS)

@@ -11,7 +11,6 @@ from harness.command import Command
 from harness.group import Group
 from harness.parts import MAX_JOINED, compact, elements, exported, in_parts, joined, load_every_type, post
 from harness.programs import ROOT, TIMEOUT
-
 from kvfleet import Client
 
 

@@ -170,7 +170,7 @@ impl Runner<'_> {
                 self.serve_ready_keys();
                 let overlay = &self.round.overlay;
                 if overlay.rows() >= self.limits.size.rows as usize
-                    || overlay.budget.bytes() >= *max_bytes.get_or_insert(overlay.budget.bytes() + self.limits.size.bytes)
+                    || overlay.budget.work_bytes() >= *max_bytes.get_or_insert(overlay.budget.work_bytes() + self.limits.size.bytes)
                     || started.elapsed() >= MAX_DURATION
                 {
                     return;

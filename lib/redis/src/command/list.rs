@@ -73,7 +73,7 @@ pub(super) fn pop(db: &mut dyn Keyspace, arguments: &[Bytes], end: End, command:
     };
     match optional_count(count)? {
         None => Ok(take(db, key, end, 1)?.pop().unwrap_or(Reply::Nil)),
-        Some(_) if read(db, key, List)?.len() == 0 => Ok(Reply::NilArray),
+        Some(_) if read(db, key, List)?.is_empty() => Ok(Reply::NilArray),
         Some(count) => take(db, key, end, count).map(Reply::Array),
     }
 }

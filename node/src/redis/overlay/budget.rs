@@ -35,6 +35,8 @@ pub(crate) struct Budget {
     pool: Arc<SharePool>,
     memory: Locked<Option<Share>>,
     bytes: AtomicU64,
+    /// The part of `bytes` that decoded pages take.
+    page_bytes: AtomicU64,
     changed_pages: AtomicUsize,
 }
 
@@ -46,11 +48,17 @@ impl Budget {
             pool,
             memory: Locked::default(),
             bytes: AtomicU64::new(0),
+            page_bytes: AtomicU64::new(0),
             changed_pages: AtomicUsize::new(0),
         }
     }
 
-    pub(crate) fn bytes(&self) -> u64 {
+    /// The size at which a round ends. A page counts with about its stored size, which is a quarter of its memory.
+    pub(crate) fn work_bytes(&self) -> u64 {
+        self.bytes() - self.page_bytes.load(Relaxed) / 4 * 3
+    }
+
+    fn bytes(&self) -> u64 {
         self.bytes.load(Relaxed)
     }
 
@@ -80,6 +88,12 @@ impl Budget {
             }
         }
         self.bytes.store(total, Relaxed);
+        Ok(())
+    }
+
+    pub(super) fn charge_pages(&self, bytes: u64) -> Result<(), Failure> {
+        self.charge(bytes)?;
+        self.page_bytes.fetch_add(bytes, Relaxed);
         Ok(())
     }
 

@@ -26,7 +26,7 @@ impl PageSource for RoundPages {
     }
 
     fn hold(&self, bytes: usize) -> Result<(), Error> {
-        Ok(self.budget.charge(bytes as u64)?)
+        Ok(self.budget.charge_pages(bytes as u64)?)
     }
 
     fn count_change(&self) -> Result<(), Error> {

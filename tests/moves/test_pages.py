@@ -67,6 +67,14 @@ def test_pages_are_removed_after_their_key(shards, tenant):
     assert client.lrange("kept", 0, -1) == ELEMENTS
 
 
+def test_tenant_cannot_delete_pages_faster_than_they_are_reaped(shards, tenant):
+    client = tenant.client()
+    for _ in range(6):
+        client.pipeline().delete("queue").rpush("queue", *[b"v" * 600] * 1000).execute()
+    # The last write leaves the list that it has replaced. On an overloaded machine, a part of an earlier one may remain too.
+    assert 1000 < len(entries(shards[0], tenant)) < 3100
+
+
 def test_pages_are_hidden_from_requests_and_feeds(shards, tenant):
     client = tenant.client()
     client.hset("hash", mapping=dict.fromkeys(ELEMENTS, "a"))

@@ -57,3 +57,11 @@ find: "Reply::Integer(removed + count)"
 replace: "Reply::Integer(count.min(*removed))"
 prepare: [[dev/cargo, build, --bin, kvnode]]
 check: [dev/pytest, tests/redis/test_collections.py, -x, -k, long_removal]
+---
+name: deleted-pages-pile-up
+proves: a tenant that adds pages reaps its unowned ones first
+file: node/core/src/app/page_debt.rs
+find: "debt >= MIN_DEBT_BYTES"
+replace: "debt >= MIN_DEBT_BYTES << 20"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_pages.py, -k, faster_than]

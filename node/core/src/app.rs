@@ -16,6 +16,7 @@ mod memory;
 mod moves;
 mod omission;
 mod operations;
+mod page_debt;
 mod parts;
 mod principal;
 mod propose;

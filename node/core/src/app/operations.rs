@@ -10,6 +10,7 @@ use super::{
     blocking::blocking,
     failure,
     omission::require_value,
+    page_debt,
     principal::Principal,
     propose::WriteOutcome,
     read::{CountAs, GetResult, ReadOptions},
@@ -73,6 +74,11 @@ impl App {
         let charge = |operations: &[Operation]| operations.iter().map(Operation::charge).sum::<u64>();
         let else_charge = write.otherwise.as_ref().map_or(0, |otherwise| charge(&otherwise.operations));
         let charge = charge(&write.operations).max(else_charge);
+        if let added_bytes @ 1.. = page_debt::added_bytes(write)
+            && self.views.peek().has_pages_to_reap(tenant.id)
+        {
+            Box::pin(self.pay_page_debt(tenant.id, added_bytes, deadline)).await;
+        }
         let mut eviction = None;
         if tenant.config.limits.evicts() {
             eviction = Box::pin(self.plan_eviction(tenant, write, whole, charge, deadline)).await?;

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use kvfleet_api::Code;
 use tokio::time::Instant;
 
-use super::{blocking::ReadPools, memory, principal::Principal, sweep::Sweeper};
+use super::{blocking::ReadPools, memory, page_debt::PageDebts, principal::Principal, sweep::Sweeper};
 use crate::{
     auth::{Authenticator, PasswordHasher},
     changefeed::Feeds,
@@ -32,6 +32,7 @@ pub struct App {
     pub(super) waiting: Arc<SharePool>,
     pub(super) pools: Arc<ReadPools>,
     pub(super) sweeper: Arc<Sweeper>,
+    pub(super) page_debts: Arc<PageDebts>,
     pub(super) account_limits: Arc<AccountLimits>,
     pub(super) passwords: PasswordHasher,
     /// Provides the number of shards, which is 1 without it.
@@ -51,6 +52,7 @@ impl App {
             memory: memory::memory_pool(),
             waiting: memory::wait_pool(),
             pools,
+            page_debts: Arc::default(),
             account_limits: Arc::default(),
             passwords: PasswordHasher::default(),
             access: None,

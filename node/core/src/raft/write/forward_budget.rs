@@ -78,10 +78,12 @@ impl ForwardBudget {
 pub(super) fn payer(command: &Command) -> Option<TenantId> {
     match command {
         Command::Write(write) => Some(write.tenant),
-        Command::SweepTenant { tenant, .. } | Command::DeleteRange { tenant, .. } | Command::ReapRange { tenant, .. } => Some(*tenant),
+        Command::SweepTenant { tenant, .. }
+        | Command::DeleteRange { tenant, .. }
+        | Command::ReapRange { tenant, .. }
+        | Command::ReapPages { tenant, .. } => Some(*tenant),
         Command::Sweep { .. }
         | Command::Reap { .. }
-        | Command::ReapPages { .. }
         | Command::PutTenant { .. }
         | Command::PutTenantAccess { .. }
         | Command::ReleaseTenant { .. }

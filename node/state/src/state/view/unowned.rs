@@ -27,6 +27,11 @@ impl View {
         due.map(|(tenant, _)| tenant).min_by_key(|tenant| (Some(*tenant) <= last, *tenant))
     }
 
+    /// No I/O.
+    pub fn has_pages_to_reap(&self, tenant: TenantId) -> bool {
+        self.tables.usage.get(tenant).unowned > 0 && self.tables.may_reap_pages(tenant)
+    }
+
     /// Returns up to `limit.rows` of a tenant's unowned pages. A finished collection counts as one more. Reads only headers. Blocks.
     pub fn unowned_pages(&self, tenant: TenantId, limit: WorkLimit) -> Result<Vec<UnownedPages>, StoreError> {
         let usage = self.tables.usage.get(tenant);

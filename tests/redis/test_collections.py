@@ -86,6 +86,18 @@ def test_long_removal_takes_several_writes_unless_it_must_be_atomic(paging):
     assert client.zrange("set", 0, -1) == [members[0], members[-1]]
 
 
+def test_trim_to_a_length_may_be_long(paging):
+    client = paging.new_tenant().client()
+    elements = [b"%03d" % number + b"e" * 60_000 for number in range(150)]
+    for key, start, stop, kept in [("head", 0, 74, elements[:75]), ("tail", -75, -1, elements[75:])]:
+        client.rpush(key, *elements)
+        assert client.ltrim(key, start, stop) is True
+        assert client.lrange(key, 0, -1) == kept
+    client.zadd("set", {b"%04d" % number + b"m" * 200: number for number in range(6000)})
+    assert (client.zremrangebyrank("set", 0, -3001), client.zremrangebyrank("set", 0, 99)) == (3000, 100)
+    assert [score for _, score in client.zrange("set", 0, -1, withscores=True)] == list(range(3100, 6000))
+
+
 def test_batch_size_counts_only_what_a_transaction_adds(paging):
     wire = Wire(paging.new_tenant(maxBatchSize=8192, maxValueSize=8192))
     assert [wire("HSET", key, "data", "v" * 5000) for key in "ab"] == [":1", ":1"]

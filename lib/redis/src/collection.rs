@@ -7,6 +7,7 @@ use std::ops::{Deref, Range};
 
 use kvfleet_api::{Code, Problem, tenant::bounds};
 
+pub use self::removal::STEP_ELEMENTS;
 use crate::error::Error;
 use crate::tree::{Item, Layout, PageChange, PageSource, SharedSource, Tree, damaged};
 use crate::value_type::Type;

@@ -73,7 +73,7 @@ pub trait Keyspace {
     /// The unused part of the storage quota, without the changes that are not committed yet.
     fn free_bytes(&mut self) -> Result<u64, Error>;
 
-    /// Asks for another run of the command after its changes are committed. The client gets the sum of the integer replies.
+    /// Asks for another run of the command after its changes are committed. Integer replies are added up.
     /// Returns false in a transaction or script, which must be atomic.
     fn continue_later(&mut self) -> bool;
 

@@ -130,6 +130,7 @@ impl Unit {
     pub(super) fn total(&self, last: Outcome) -> Outcome {
         match (self, last) {
             (Unit::Rest(_, removed), Ok(Reply::Integer(count))) => Ok(Reply::Integer(removed + count)),
+            (Unit::Rest(call, _), Ok(_)) if call.command.name == "LTRIM" => Ok(Reply::OK),
             // Another client has replaced the key.
             (Unit::Rest(_, removed), Ok(_)) => Ok(Reply::Integer(*removed)),
             (Unit::Rest(..), Err(cause)) => failed(partly_applied("elements", &cause)),

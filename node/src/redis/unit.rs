@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kvfleet_api::Code;
 use kvfleet_redis::{
+    collection::STEP_ELEMENTS,
     command::{self, Access, Handler, Server},
     escape::{DATABASES, record_prefix},
     keyspace::Error,
@@ -68,6 +69,7 @@ impl Context<'_> {
         let reply = self.call(call)?;
         let next = match reply {
             Reply::Integer(count) if self.continuation == Continuation::Requested => Some(Unit::Rest(call.clone(), removed + count)),
+            _ if self.continuation == Continuation::Requested => Some(Unit::Rest(call.clone(), removed + STEP_ELEMENTS as i64)),
             Reply::NilArray if call.command.blocking(call.arguments()).is_some() => {
                 let pinned = call.command.pinned(self, call.arguments())?;
                 pinned.map(|arguments| Unit::Call(call.with_arguments(arguments)))

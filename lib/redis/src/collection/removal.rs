@@ -12,16 +12,24 @@ const MIN_REBUILD_REMOVAL: usize = 256;
 /// Limits on the rest of a collection that is built again.
 const MAX_REBUILT_BYTES: usize = 4 << 20;
 const MAX_REBUILT_ITEMS: usize = 100_000;
+/// The most elements in one step of a long removal.
 /// Each member of a sorted set may have its own leaf in both trees, and its own inner page in one.
-const STEP_ELEMENTS: u64 = 2_500;
+pub const STEP_ELEMENTS: u64 = 2_500;
 const STEP_BYTES: u64 = 4 << 20;
 /// One write can change all pages of a collection of this size.
 const SINGLE_STEP_BYTES: u64 = 1 << 20;
+/// One write can remove half of a list of this size, or build the other half again.
+const SINGLE_STEP_LIST_BYTES: u64 = 2 * MAX_REBUILT_BYTES as u64;
 
 impl<S: Clone + Deref<Target: PageSource>> Collection<S> {
     /// The number of elements that one write can remove.
     pub fn removal_step(&self) -> usize {
-        if !self.is_paged() || self.bytes() <= SINGLE_STEP_BYTES {
+        let single_step_bytes = if self.value_type == Type::List {
+            SINGLE_STEP_LIST_BYTES
+        } else {
+            SINGLE_STEP_BYTES
+        };
+        if !self.is_paged() || self.bytes() <= single_step_bytes {
             return usize::MAX;
         }
         (STEP_BYTES / self.bytes().div_ceil(self.positions().max(1) as u64)).clamp(1, STEP_ELEMENTS) as usize

@@ -109,11 +109,16 @@ pub(super) fn remove_in_steps(db: &mut dyn Keyspace, key: &[u8], value_type: Typ
     let collection = read(db, key, value_type)?;
     let step = collection.removal_step();
     if ranks.len() > step {
+        let is_at_tail = ranks.start > 0 && ranks.end == collection.len();
         let kept = [0..ranks.start, ranks.end..collection.len()];
         if update(db, key, value_type, |collection| collection.rebuild_with(kept))? {
             return Ok(ranks.len());
         } else if db.continue_later() {
-            ranks.end = ranks.start + step;
+            ranks = if is_at_tail {
+                ranks.end - step..ranks.end
+            } else {
+                ranks.start..ranks.start + step
+            };
         }
     }
     remove_ranks(db, key, value_type, ranks)
@@ -186,7 +191,8 @@ pub(super) fn collect_bounded<T>(items: impl Iterator<Item = Result<T, Error>>, 
 pub(super) fn check_reply_bytes(bytes: usize) -> Result<(), Error> {
     if bytes > MAX_REPLY_BYTES {
         return Err(Error::new(format_args!(
-            "the reply exceeds {MAX_REPLY_BYTES} bytes; request fewer values, with a range or a scan"
+            "the reply exceeds {MAX_REPLY_BYTES} bytes, counting {} more for each string or number; request fewer values, with a range or a scan",
+            size_of::<Reply>()
         )));
     }
     Ok(())

@@ -5,7 +5,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::arguments::{exactly, index_range, is, optional_count, parse_timeout, split, wrong_arity};
-use super::collection::{bounded, from_end, name, names, read, remove_ranks, update, update_each};
+use super::collection::{bounded, from_end, name, names, read, remove_in_steps, remove_ranks, update, update_each};
 use crate::collection::{Collection, End};
 use crate::keyspace::{Error, Keyspace};
 use crate::number::parse_integer;
@@ -219,7 +219,10 @@ pub(super) fn ltrim(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply,
     let [key, start, stop] = exactly(arguments)?;
     let (start, stop, length) = (parse_integer(start)?, parse_integer(stop)?, read(db, key, List)?.len());
     let kept = index_range(start, stop, length);
-    if kept.len() < length {
+    // A trim to a length removes the rest of its range when it runs again.
+    if (start == 0 && stop >= 0) || (start < 0 && stop == -1) {
+        remove_in_steps(db, key, List, if start == 0 { kept.end..length } else { 0..kept.start })?;
+    } else if kept.len() < length {
         update(db, key, List, |list| match list.rebuild_with([kept.clone(), 0..0])? {
             true => Ok(()),
             false => [kept.end..length, 0..kept.start]

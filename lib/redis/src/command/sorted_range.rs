@@ -116,17 +116,18 @@ pub(super) fn count(db: &mut dyn Keyspace, arguments: &[Bytes], by: By) -> Resul
 }
 
 pub(super) fn remove(db: &mut dyn Keyspace, arguments: &[Bytes], by: By) -> Result<Reply, Error> {
-    let bounds @ [key, _, _] = exactly(arguments)?;
+    let bounds @ [key, start, stop] = exactly(arguments)?;
     let (_, ranks) = select(db, bounds, by, End::Head)?;
     let set = read(db, key, SortedSet)?;
     let removed = match by {
-        By::Rank => remove_ranks(db, key, SortedSet, ranks),
+        // Unless they count from opposite ends, ranks select other members after a step.
+        By::Rank if start.starts_with(b"-") || !stop.starts_with(b"-") => remove_ranks(db, key, SortedSet, ranks),
         // The ranks by name are those by score only if all scores are equal.
         By::Lex if score(set.index.get(0)?)? != score(set.index.get(set.len().saturating_sub(1))?)? => {
             let members = name_bytes(set.elements.range(ranks))?;
             remove_names(db, key, SortedSet, &members)
         }
-        By::Score | By::Lex => remove_in_steps(db, key, SortedSet, ranks),
+        By::Rank | By::Score | By::Lex => remove_in_steps(db, key, SortedSet, ranks),
     };
     removed.map(Reply::count)
 }

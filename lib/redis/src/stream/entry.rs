@@ -25,9 +25,11 @@ pub(crate) fn entry_id(entry: &Item) -> Result<StreamId, Error> {
 
 pub(crate) fn entry_words(entry: &Item) -> Result<Vec<Bytes>, Error> {
     let words: Vec<&RawValue> = serde_json::from_slice(entry.value_json()).unwrap_or_default();
-    if words.is_empty() || words.len() % 2 == 1 || words.len() > 2 * MAX_ENTRY_FIELDS {
+    let is_text = words.iter().all(|word| word.get().starts_with('"'));
+    if !is_text || words.is_empty() || words.len() % 2 == 1 || words.len() > 2 * MAX_ENTRY_FIELDS {
+        let id = entry_id(entry)?;
         return Err(damaged(format_args!(
-            "an entry is not an array of 1 to {MAX_ENTRY_FIELDS} fields with their values"
+            "entry {id} is not an array of strings with 1 to {MAX_ENTRY_FIELDS} fields and their values"
         )));
     }
     words

@@ -28,6 +28,8 @@ pub(super) struct Trim {
     threshold: Option<Threshold>,
     is_approximate: bool,
     limit: Option<usize>,
+    /// Whether `~` may take several writes.
+    may_continue: bool,
 }
 
 impl Trim {
@@ -82,9 +84,8 @@ impl Trim {
         if !self.is_approximate {
             return Ok(excess);
         }
-        let count = excess
-            .min(self.limit.map_or(DEFAULT_LIMIT, unlimited_if_zero))
-            .min(stream.removal_step());
+        let step = if self.may_continue { usize::MAX } else { stream.removal_step() };
+        let count = excess.min(self.limit.map_or(DEFAULT_LIMIT, unlimited_if_zero)).min(step);
         let item_bytes = stream.bytes() / stream.positions().max(1) as u64;
         let block = (BLOCK_BYTES / item_bytes.max(1)).clamp(1, BLOCK_ENTRIES) as usize;
         Ok(if count == stream.len() { count } else { count - count % block })
@@ -105,6 +106,7 @@ pub fn xtrim(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error>
         return Err(Error::new("syntax error, XTRIM must be called with a trimming strategy"));
     }
     trim.validate()?;
+    trim.may_continue = trim.limit == Some(0);
     let count = trim.count(read(db, key, Type::Stream)?)?;
     if count == 0 {
         return Ok(Reply::Integer(0));

@@ -25,7 +25,7 @@ class Load(NamedTuple):
     concurrency: int
 
 
-LOADS = {"bullmq": Load(5000, 1, 64), "celery": Load(2000, 4, 1)}
+LOADS = {"bullmq": Load(10_000, 1, 64), "celery": Load(2000, 4, 1)}
 MEMBERS = {"Redis": 0, "one member": 1, "three members": 3}
 
 

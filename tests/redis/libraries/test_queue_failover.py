@@ -31,7 +31,7 @@ class Workers(NamedTuple):
 WORKERS = {
     "bullmq": Workers(3, 32, jobs_at_risk=0),
     "celery": Workers(6, 1, jobs_at_risk=1),
-    # A job takes 16 writes in turn, so only many workers fill a commit.
+    # A job takes several writes in turn, so only many workers fill a commit.
     "rq": Workers(12, 1, jobs_at_risk=0),
     # One for each thread, and one for the scheduler.
     "sidekiq8": Workers(3, 4, jobs_at_risk=5),
@@ -89,8 +89,8 @@ def test_backlog_drains_across_two_kills(backend, library, tmp_path, capsys):
     jobs, workers = scheduled + numbered("waiting", waiting), WORKERS[library]
     with contextlib.ExitStack() as stack:
         servers = backend(stack, tmp_path)
-        app = Application(library, servers.routes[0], tmp_path, concurrency=workers.concurrency, worker_options=SHORT_LOCKS)
-        stack.enter_context(app)
+        settings = {"concurrency": workers.concurrency, "worker_options": SHORT_LOCKS, "rare_heartbeats": True}
+        app = stack.enter_context(Application(library, servers.routes[0], tmp_path, **settings))
         started_at = time.monotonic()
         app.enqueue(jobs, batch_size=250)
         enqueued_at = time.monotonic()

@@ -30,8 +30,20 @@ def enqueue(jobs):
         pipeline.execute()
 
 
+class RareHeartbeatWorker(rq.SimpleWorker):
+    """Sends one heartbeat per second. RQ sends five for each job, which are most of its writes."""
+
+    next_heartbeat = 0
+
+    def heartbeat(self, *arguments, **options):
+        if time.monotonic() >= self.next_heartbeat:
+            self.next_heartbeat = time.monotonic() + 1
+            super().heartbeat(*arguments, **options)
+
+
 def work():
-    worker = rq.SimpleWorker([queue.name, *SETTINGS.get("other_queues", [])], connection=connection)
+    worker_class = RareHeartbeatWorker if SETTINGS.get("rare_heartbeats") else rq.SimpleWorker
+    worker = worker_class([queue.name, *SETTINGS.get("other_queues", [])], connection=connection)
     worker.work(with_scheduler=True, logging_level="WARNING")
 
 

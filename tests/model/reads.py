@@ -8,7 +8,7 @@ from datetime import datetime
 
 from model import redis_port, values
 from model.store import compact
-from model.thresholds import NAMED, SMALL_SIZES
+from model.thresholds import NAMED, PAGED_ABOVE, SMALL_SIZES
 from model.writes import path
 
 MAX_ITEMS = NAMED["MAX_PAGE_ITEMS"]
@@ -47,6 +47,8 @@ class Reader:
         self.ways = [self.get, self.scan, self.scan_range, self.batch_get, self.export, self.usage, self.cli, self.python, self.rust]
         self.ways.append(self.redis)
         self.verified_changes = 0
+        #: The Redis types that the feed has shown as paged, and as flat.
+        self.paged, self.flat = set(), set()
 
     def expires_at(self, record):
         expiry = record.expiry
@@ -86,14 +88,25 @@ class Reader:
         self.verified_changes = len(self.store.changes)
 
     def omission(self, key, record, item):
-        """A change may lack a long list, or a large value that it has not changed."""
+        """A change may lack a long list, a paged collection that has changed since, or a large value that it has not changed."""
+        name = redis_port.type_of(record)
         if "value" in item or "value_base64" in item:
+            assert not record.is_paged or record.value == self.store.records.get(key, record).value, f"{key} was not paged"
+            if not record.is_paged:
+                self.flat.add(name)
             return {}
+        if record.is_paged:
+            assert record.kind == "list" or record.revision != self.store.revision_of(key), f"the current value of {key} is missing"
+            self.paged.add(name)
+            return {"value": None, "count": len(record.value if record.kind == "list" else redis_port.decode(record))}
         versions = [old for _, name, revision, old in self.store.changes if name == key and old and revision <= record.revision]
         large = [old for old in versions if old.create_revision == record.create_revision and len(old.body) > NAMED["MAX_INLINE_BYTES"]]
         if record.kind == "list":
             return {"value": None, "count": len(record.value)} if large else {}
         return {"value": None} if [old.value for old in large[-2:]] == [record.value] * 2 else {}
+
+    def require_both_forms(self):
+        assert self.paged & self.flat >= set(PAGED_ABOVE), (self.paged, self.flat)
 
     def get(self):
         for key, record in self.store.sorted():

@@ -9,13 +9,15 @@ from functools import partial
 import pytest
 from model import values
 from model.store import Record, compact
+from model.thresholds import PAGED_ABOVE, REBUILD_FROM
 from redis import ResponseError
 
 BLOCK = 0xF700
 DATABASES = (0, 0, 0, 15)
-TYPES = {f"application/vnd.kv.{name}+json": name for name in ("hash", "set", "zset")}
+TYPES = {f"application/vnd.kv.{name}+json": name for name in ("hash", "set", "zset", "stream")}
 NAMES = [b"a", "😀".encode(), b"\0\xff\xe2\x82", "\uf701".encode()]
 READS = {"string": ["GET"], "list": ["LRANGE", 0, -1], "hash": ["HGETALL"], "set": ["SMEMBERS"], "zset": ["ZRANGE", 0, -1, "WITHSCORES"]}
+READS["stream"] = ["XRANGE", "-", "+"]
 
 
 def escape(data):
@@ -41,11 +43,13 @@ def type_of(record):
 
 
 def decode(record):
-    """Returns bytes, a list, a set, or a dict of texts or scores."""
+    """Returns bytes, a list, a set, or a dict of texts, scores or stream entries."""
     name = type_of(record)
     if name == "string":
         return record.value
     document = json.loads(record.body)
+    if name == "stream":
+        return {entry.encode(): list(map(unescape, fields)) for entry, fields in document["entries"].items()}
     if name in ("list", "set"):
         return (list if name == "list" else set)(map(unescape, document))
     return {unescape(field): unescape(value) if name == "hash" else value for field, value in document.items()}
@@ -58,6 +62,11 @@ def encode(name, value):
         return Record("list", tuple(map(escape, value)))
     if name == "set":
         document = [escape(member) for member in sorted(value)]
+    elif name == "stream":
+        # The model's streams have the ids 1-0, 2-0 and so on, and no groups.
+        entries = {entry.decode(): list(map(escape, fields)) for entry, fields in value.items()}
+        last = next(reversed(entries))
+        document = {"entries": entries, "state": {"stream": [last, int(last.removesuffix("-0")), "0-0", 0]}}
     else:
         document = {escape(field): escape(one) if name == "hash" else one for field, one in sorted(value.items())}
     return Record("json", compact(document), f"application/vnd.kv.{name}+json")
@@ -83,10 +92,11 @@ class RedisWriter:
         database = self.rng.choice(DATABASES)
         return f"{chr(BLOCK + database) if database else ''}{kind}/{escape(self.rng.choice(NAMES))}"
 
-    def existing(self, names=tuple(READS)):
+    def existing(self, names=("string", "list", "hash", "set", "zset")):
         """Chooses the type first, because most records are strings."""
         name = self.rng.choice(names)
-        while not (keys := [key for key, one in self.store.records.items() if type_of(one) == name and not key.startswith("size/")]):
+        reserved = ("size/", "edge/")
+        while not (keys := [key for key, one in self.store.records.items() if type_of(one) == name and not key.startswith(reserved)]):
             self.set_any() if name == "string" else self.add(name)
         key = self.rng.choice(keys)
         return key, self.store.records[key]
@@ -94,9 +104,12 @@ class RedisWriter:
     def expiry(self):
         return int(time.time()) * 1000 + self.rng.randrange(10**7, 10**10)
 
-    def modify(self, key, new):
-        """Keeps the expiry and the metadata."""
+    def modify(self, key, new, removed_range=0):
+        """Keeps the expiry and the metadata. A paged collection stays paged, unless it is rebuilt."""
         old = self.store.records.get(key)
+        if threshold := PAGED_ABOVE.get(type_of(new)):
+            is_rebuilt = removed_range >= REBUILD_FROM and len(decode(new)) < removed_range
+            new = replace(new, is_paged=len(new.body) > threshold or bool(type_of(old) and old.is_paged and not is_rebuilt))
         self.store.put(key, replace(new, expiry=old.expiry, meta=old.meta) if type_of(old) else new)
 
     def refused(self, message, *line):
@@ -148,7 +161,7 @@ class RedisWriter:
         self.modify(key, encode(name, after))
 
     def remove(self):
-        (key, old), count = self.existing(["list", *TYPES.values()]), self.rng.choice([1, 2, 30])
+        (key, old), count = self.existing(["list", "hash", "set", "zset"]), self.rng.choice([1, 2, 30])
         name, value = type_of(old), decode(old)
         if name == "list":
             middle = value[len(value) // 2]
@@ -181,7 +194,7 @@ class RedisWriter:
 
     def rename(self):
         key, old = self.existing()
-        new_key = f"{key[0] if split(key)[0] else ''}renamed/{self.store.shard.revision}"
+        new_key = f"{key[0] if split(key)[0] else ''}renamed/{len(self.store.changes)}"
         assert self.send("RENAME", key, split(new_key)[1]) == b"OK"
         self.store.delete(key)
         self.store.put(new_key, old)
@@ -205,5 +218,5 @@ def read(target, store, expiry_of):
         for (key, record), name, at, value in zip(records.items(), found[::3], found[1::3], contents.execute(), strict=True):
             assert (name.decode(), None if at == -1 else at) == (type_of(record), expiry_of(record)), key
             # Outside the assertion, so that pytest does not diff megabytes.
-            is_equal = (set(value) if name == b"set" else dict(value) if name == b"zset" else value) == decode(record)
+            is_equal = (set(value) if name == b"set" else dict(value) if name in (b"zset", b"stream") else value) == decode(record)
             assert is_equal, key

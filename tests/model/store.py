@@ -1,5 +1,6 @@
 """A tenant in memory, written from docs/api. It shares no code with the product."""
 
+import itertools
 import json
 from dataclasses import dataclass, field, replace
 
@@ -15,8 +16,10 @@ class Rejected(Exception):
 @dataclass
 class Shard:
     revision: int = 0
-    #: The time of each revision in Unix milliseconds. The model learns only these, and the revision after a move, from the members.
+    #: The time of each revision in Unix milliseconds. The model learns these, and the revision after a move, from the members.
     times: dict = field(default_factory=dict)
+    #: Once any tenant has written a page, `revision` is a lower bound, and the model learns the revision of each change.
+    has_pages: bool = False
 
 
 @dataclass(frozen=True)
@@ -30,6 +33,7 @@ class Record:
     expiry: int | tuple | None = None
     revision: int = 0
     create_revision: int = 0
+    is_paged: bool = False
 
     @property
     def body(self):
@@ -37,6 +41,8 @@ class Record:
 
     @property
     def value_bytes(self):
+        if self.is_paged:
+            return len(self.body)
         return sum(max(1, len(element.encode())) for element in self.value) if self.kind == "list" else len(self.value)
 
 
@@ -52,8 +58,12 @@ def compact(document):
 class Store:
     """Each write returns the fields of its result in a batch, or raises Rejected and changes nothing."""
 
-    def __init__(self, shard):
-        self.shard, self.records, self.changes = shard, {}, []
+    def __init__(self, shard, learn_revision):
+        self.shard, self.learn_revision, self.records, self.changes = shard, learn_revision, {}, []
+
+    def take_revision(self, key):
+        self.shard.revision = self.learn_revision(key, self.shard.revision) if self.shard.has_pages else self.shard.revision + 1
+        return self.shard.revision
 
     def sorted(self):
         return sorted(self.records.items(), key=lambda item: item[0].encode())
@@ -78,8 +88,11 @@ class Store:
             raise Rejected(412)
 
     def put(self, key, record, expiry=KEEP):
-        self.shard.revision += 1
-        revision, old = self.shard.revision, self.records.get(key)
+        revision, old = self.take_revision(key), self.records.get(key)
+        self.shard.has_pages |= record.is_paged
+        if record.is_paged and old and old.value != record.value:
+            # At least one page follows its owner.
+            self.shard.revision += 1
         expiry = record.expiry if expiry == KEEP else (revision, expiry.seconds) if isinstance(expiry, Ttl) else expiry
         self.records[key] = replace(record, expiry=expiry, revision=revision, create_revision=old.create_revision if old else revision)
         self.changes.append(("put", key, revision, self.records[key]))
@@ -93,7 +106,7 @@ class Store:
     def update(self, key, new, meta, expiry):
         old = self.existing(key, new and new.kind)
         if new:
-            old = replace(old, value=new.value, content_type=new.content_type or old.content_type)
+            old = replace(old, value=new.value, content_type=new.content_type or old.content_type, is_paged=False)
         return self.put(key, replace(old, meta={name: text for name, text in (old.meta | meta).items() if text}), expiry)
 
     def set_field(self, key, name, value):
@@ -123,8 +136,7 @@ class Store:
     def delete(self, key, event="delete"):
         if self.records.pop(key, None) is None:
             return {"revision": None}
-        self.shard.revision += 1
-        self.changes.append((event, key, self.shard.revision, None))
+        self.changes.append((event, key, self.take_revision(key), None))
         return {"revision": self.shard.revision}
 
     def delete_range(self, prefix):
@@ -135,9 +147,15 @@ class Store:
         return len(keys)
 
     def atomically(self, writes):
-        before = dict(self.records), list(self.changes), self.shard.revision
+        """Tries the writes on a copy first, because a rejected write has no revisions to learn."""
+        before = self.records, self.changes, self.shard, self.learn_revision
+        self.records, self.changes, self.shard, self.learn_revision = dict(self.records), [], Shard(), lambda _, since: since + 1
         try:
-            return [write() for write in writes]
-        except Rejected:
-            self.records, self.changes, self.shard.revision = before
-            raise
+            for write in writes:
+                write()
+        finally:
+            self.records, self.changes, self.shard, self.learn_revision = before
+        first, results = len(self.changes), [write() for write in writes]
+        for (_, key, revision, record), (_, _, following, _) in itertools.pairwise(self.changes[first:]):
+            assert following == revision + 1 or (record and record.is_paged), (key, revision, following)
+        return results

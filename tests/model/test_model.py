@@ -15,19 +15,22 @@ from harness.programs import built
 from harness.shards import Shards
 from model import values
 from model.moves import AllShards, Mover
+from model.paging import Crossings
 from model.reads import Reader
 from model.redis_port import RedisWriter
+from model.revisions import FeedRevisions
 from model.store import Shard, Store
 from model.target import Target
-from model.thresholds import COUNTS, LARGE_SIZES, MAX_VALUE, NAMED, SMALL_SIZES
+from model.thresholds import COUNTS, LARGE_SIZES, MAX_VALUE, NAMED, PAGE_ABOVE, SMALL_SIZES
 from model.writes import Writer
 
 #: Seeds share a group, each with its own tenant, because a snapshot takes longer than a seed.
 SEEDS_PER_GROUP = 25
 MOVES = 3
 LIMITS = {"maxValueSize": MAX_VALUE, "maxBatchSize": NAMED["BATCH_BYTES_MAX"], "maxBatchOperations": max(COUNTS)}
+PAGING = f"--redis-page-above={PAGE_ABOVE}"
 #: The model needs the outcome of every write, so a busy machine must not cause an election.
-FLAGS = ["--self-replace", "--election-timeout=3s"]
+FLAGS = ["--self-replace", "--election-timeout=3s", PAGING]
 
 
 class Run:
@@ -35,9 +38,10 @@ class Run:
 
     def __init__(self, group, shard, seed):
         self.seed, self.name, self.rng = seed, f"seed-{seed}", random.Random(seed)
-        store = Store(shard)
+        store = Store(shard, FeedRevisions(Target(group, self.name, random.Random(seed))))
         self.writer = Writer(Target(group, self.name, self.rng), store)
         self.redis = RedisWriter(self.writer.target, store)
+        self.crossings = Crossings(self.writer, self.redis)
         self.reader = Reader(Target(group, self.name, random.Random(seed)), store)
 
     def draw(self, thresholds, highest):
@@ -63,7 +67,7 @@ class Run:
                 writer.delete_range(f"many/{count}/")
 
     def write_randomly(self, count=None):
-        for step in self.rng.choices(self.writer.steps, k=count or (25 if self.seed else 120)):
+        for step in self.rng.choices(self.writer.steps, k=count or (25 if self.seed else 90)):
             step()
             if self.rng.random() < 0.5:
                 self.redis.step()
@@ -108,11 +112,10 @@ def compact_log_and_tables(group, shard):
         if not segment.exists() and not all(table.exists() for table in tables):
             break
         assert target.request("PUT", "keys/ballast", member=group.leader(), content=bytes(MAX_VALUE)).is_success
-        shard.revision += 1
     else:
         pytest.fail("nothing was compacted")
     assert target.request("DELETE", "keys/ballast").is_success
-    shard.revision += 1
+    shard.revision = target.read("keys").json()["revision"]
 
 
 def check(group, seeds):
@@ -120,6 +123,7 @@ def check(group, seeds):
     runs = [Run(group, shard, seed) for seed in seeds]
     with phase("writes and feed"):
         each(runs, lambda run: run.seed % 2 or run.write_thresholds())
+        each(runs, lambda run: run.crossings.prepare())
         each(runs, Run.write_randomly)
     with phase("full copy"):
         kvbackup(group, "run", "--once")
@@ -130,8 +134,10 @@ def check(group, seeds):
     with phase("writes and feed"):
         each(runs, lambda run: run.seed % 2 and run.write_thresholds())
         runs[0].writer.expire()
+        each(runs, lambda run: run.crossings.cross())
         each(runs, Run.write_randomly)
     with phase("every way out"):
+        each(runs, lambda run: run.reader.require_both_forms())
         each(runs, lambda run: [way() for way in run.reader.ways])
     with phase("increment"):
         kvbackup(group, "run", "--once")
@@ -161,12 +167,14 @@ def check_moves(shards, run):
     def write(number):
         if number == large:
             run.write_thresholds()
-        run.write_randomly(15)
+        run.crossings.cross() if number else run.crossings.prepare()
+        run.write_randomly(12)
 
     for number in range(MOVES):
         write(2 * number)
         mover.move(partial(write, 2 * number + 1))
-    run.write_randomly(15)
+    run.write_randomly(12)
+    run.reader.require_both_forms()
     for way in run.reader.ways:
         way()
 
@@ -192,8 +200,9 @@ def test_every_way_out_returns_what_was_written(tmp_path):
 
 
 def test_moves_change_no_record(tmp_path):
-    with Shards(tmp_path, count=3) as shards:
+    with Shards(tmp_path, count=3, flags=[PAGING]) as shards:
         for (seed,) in seed_batches(1, time_share=0.2):
             tenant = shards.new_tenant(seed % 3, f"seed-{seed}", **LIMITS)
+            # The shards may still be reaping the pages of an earlier seed.
             with phase("moves"):
-                each([Run(AllShards(shards, tenant), Shard(), seed)], partial(check_moves, shards))
+                each([Run(AllShards(shards, tenant), Shard(has_pages=True), seed)], partial(check_moves, shards))

@@ -19,6 +19,12 @@ def read():
 CONSTANTS = list(read())
 NAMED = dict(CONSTANTS)
 MAX_VALUE, MAX_LIST, MAX_POP = NAMED["VALUE_SIZE_MAX"], NAMED["LIST_LENGTH_DEFAULT"], NAMED["MAX_COUNT"]
+#: The value of --redis-page-above.
+PAGE_ABOVE = 4096
+#: The Redis port pages a collection whose JSON is larger.
+PAGED_ABOVE = {"list": 1024, "hash": PAGE_ABOVE, "set": PAGE_ABOVE, "zset": PAGE_ABOVE, "stream": 16 << 10}
+#: Removing a range of this many elements rebuilds a collection, if fewer remain.
+REBUILD_FROM = 256
 
 
 def values(names, lowest, highest):

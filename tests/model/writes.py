@@ -86,7 +86,7 @@ class Writer:
 
     def put_many(self, records):
         operations = [{"op": "put", **values.line(key, record, KEEP)} for key, record in records.items()]
-        expect(self.post("batch", {"ops": operations}), lambda: [self.store.put(*item) for item in records.items()])
+        self.check_atomic(self.post("batch", {"ops": operations}), [partial(self.store.put, *item) for item in records.items()])
 
     def put_by_import(self, key, record):
         self.rng.choice([self.import_many, self.import_with_cli])({key: record})
@@ -124,7 +124,7 @@ class Writer:
         self.store.put(key, replace(record, meta={}))
 
     def patch(self):
-        key = self.rng.choice([*self.store.records, "missing"])
+        key = self.rng.choice([*(key for key in self.store.records if not key.startswith("edge/")), "missing"])
         kind = self.store.records.get(key, Record("json", b"")).kind
         new = self.rng.choice([None, values.record(self.rng, kind, values.size(self.rng))])
         meta, expiry = values.meta(self.rng, ["", "bob"]) or {"owner": "eve"}, values.expiry(self.rng)

@@ -1,8 +1,9 @@
 //! Runs the Lua scripts of the Redis port in sandboxed child processes.
 //!
 //! Lua 5.1 is not memory-safe and cannot be interrupted inside a pattern match, so the member treats each child as untrusted.
-//! `pool`, `sandbox` and `process` run in the member, `frame`, `script` and `shebang` on both sides, and the other modules in the child.
+//! `pool`, `sandbox`, `process` and `affinity` run in the member, `frame`, `script` and `shebang` on both sides, and the rest in the child.
 
+mod affinity;
 mod collector;
 mod confinement;
 mod convert;

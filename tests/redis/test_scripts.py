@@ -336,3 +336,12 @@ def test_tenants_share_no_child_and_no_script(node):
         assert len(children(node)) <= 8
         with pytest.raises(redis.exceptions.NoScriptError):
             clients[1].evalsha(clients[0].script_load("return 'private'"), 0)
+
+
+def test_script_leaves_no_thread_of_the_member_bound_to_one_cpu(node):
+    assert node.new_tenant().client().eval("return redis.call('INCR', 'n')", 0) == 1
+    member = node.members[0].process.pid
+
+    for thread in os.listdir(f"/proc/{member}/task"):
+        with contextlib.suppress(ProcessLookupError):
+            assert os.sched_getaffinity(int(thread)) == os.sched_getaffinity(0)

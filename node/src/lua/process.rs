@@ -40,7 +40,7 @@ fn supervisor() -> io::Result<Sender<Job>> {
 
 /// A running `kvnode lua`. Dropping it kills the process without blocking.
 pub(super) struct ChildProcess {
-    pid: Pid,
+    pub(super) pid: Pid,
     child: Option<Child>,
     supervisor: Sender<Job>,
 }

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use kvfleet_redis::reply::Reply;
 
 use super::{
+    affinity::SharedCpu,
     frame::{self, Kind},
     process::ChildProcess,
     script::{Script, ScriptError},
@@ -77,6 +78,14 @@ impl Sandbox {
     }
 
     pub(super) fn run(&mut self, script: &Script, keys: &[Bytes], arguments: &[Bytes], call: Call) -> Result<Reply, ScriptError> {
+        let channel = self.channel.get_mut();
+        channel.shared_cpu = SharedCpu::pin(channel.process.pid);
+        let result = self.serve(script, keys, arguments, call);
+        self.channel.get_mut().shared_cpu = None;
+        result
+    }
+
+    fn serve(&mut self, script: &Script, keys: &[Bytes], arguments: &[Bytes], call: Call) -> Result<Reply, ScriptError> {
         let list = |items: &[Bytes]| Reply::Array(items.iter().cloned().map(Reply::Bulk).collect());
         let request = Reply::Array(vec![Reply::bulk(script.sha.clone()), list(keys), list(arguments)]);
         let mut response = self.exchange(Kind::Run, &request)?;
@@ -137,6 +146,8 @@ struct Channel {
     /// The commands of this script, up to [`MAX_CREDITED_COMMANDS`].
     commands: u32,
     low_priority: bool,
+    /// Set while a script runs at the normal priority.
+    shared_cpu: Option<SharedCpu>,
 }
 
 impl Channel {
@@ -154,6 +165,7 @@ impl Channel {
             cpu_baseline: None,
             commands: 0,
             low_priority: false,
+            shared_cpu: None,
         })
     }
 
@@ -176,6 +188,10 @@ impl Channel {
         let used = total.saturating_sub(*self.cpu_baseline.get_or_insert(total));
         if used >= SLOW_SCRIPT && !self.low_priority {
             self.low_priority = true;
+            // On a busy CPU, a child with a lower priority would hardly run.
+            if let Some(shared) = self.shared_cpu.take() {
+                shared.release(self.process.pid);
+            }
             self.process.lower_priority();
         }
         if used >= CPU_LIMIT + self.commands * CPU_PER_COMMAND {

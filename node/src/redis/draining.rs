@@ -3,8 +3,12 @@
 
 use std::time::{Duration, Instant};
 
+use super::job::Call;
+
 /// Celery records a task with HSET and ZADD after it has popped it, on another connection. A refusal would lose the task.
 const RECORDING_TIME: Duration = Duration::from_secs(10);
+/// Parts of the keys that a Celery worker writes before its first pop. It exits if that fails.
+const CELERY_WORKER_KEYS: [&[u8]; 2] = [b"_kombu.binding.", b"unacked_mutex"];
 
 /// The purpose of a command's change. That of a unit is the highest among its commands.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,7 +32,8 @@ pub(super) struct Draining {
 
 impl Draining {
     /// Records a command that has written.
-    pub(super) fn add_command(&mut self, name: &str) {
+    pub(super) fn add_command(&mut self, call: &Call) {
+        let name = call.command.name;
         let is_list_pop = matches!(name, "LPOP" | "RPOP" | "BLPOP" | "BRPOP");
         self.has_popped_list |= is_list_pop;
         self.unit = self.unit.max(match name {
@@ -36,6 +41,9 @@ impl Draining {
             "LMOVE" | "BLMOVE" | "RPOPLPUSH" | "BRPOPLPUSH" | "LREM" => Purpose::Consuming,
             "ZPOPMIN" | "ZPOPMAX" | "BZPOPMIN" | "BZPOPMAX" | "ZREM" | "SPOP" | "SMOVE" => Purpose::Consuming,
             "XREADGROUP" | "XACK" | "XCLAIM" | "XAUTOCLAIM" | "XGROUP" => Purpose::Consuming,
+            "SADD" | "SET" if !self.has_producer && call.arguments().first().is_some_and(|key| is_of_celery_worker(key)) => {
+                Purpose::Consuming
+            }
             "HSET" | "ZADD" => Purpose::Recording,
             _ => Purpose::Producing,
         });
@@ -51,4 +59,10 @@ impl Draining {
     pub(super) fn has_only_consumers(&self, last_pop: Option<Instant>) -> bool {
         !self.has_producer && (!self.has_recorder || last_pop.is_some_and(|at| at.elapsed() < RECORDING_TIME))
     }
+}
+
+fn is_of_celery_worker(key: &[u8]) -> bool {
+    CELERY_WORKER_KEYS
+        .iter()
+        .any(|part| key.windows(part.len()).any(|window| window == *part))
 }

@@ -337,9 +337,9 @@ impl Executor {
 
     /// Returns the exemption with which a write is sent again after a refusal for lack of space.
     fn exemption(&self, round: &Round, write: &Write) -> Exemption {
-        if round.overlay.view.level() < Level::PAGES || !round.draining.has_changed_collection {
+        if round.overlay.view.level() < Level::PAGES {
             Exemption::None
-        } else if round.overlay.adds_nothing(write) {
+        } else if round.draining.has_changed_collection && round.overlay.adds_nothing(write) {
             Exemption::Shrinks
         } else if round.draining.has_only_consumers(self.last_pop) {
             Exemption::Drains

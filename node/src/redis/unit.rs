@@ -120,7 +120,7 @@ impl Context<'_> {
             Handler::Server(_) => Ok(Reply::error("ERR Command not allowed inside a transaction")),
         };
         if std::mem::take(&mut self.overlay.has_new_write) {
-            self.draining.add_command(call.command.name);
+            self.draining.add_command(call);
         }
         if std::mem::take(&mut self.has_changed_collection) {
             self.draining.has_changed_collection = true;

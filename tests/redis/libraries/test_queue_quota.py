@@ -1,9 +1,6 @@
-"""Running workers drain a backlog that has filled the tenant's storage quota."""
-
-import signal
+"""Workers start and drain a backlog that has filled the tenant's storage quota."""
 
 import pytest
-from harness.programs import wait_for
 
 from .application import Application, Job, numbered, once_each
 
@@ -20,21 +17,13 @@ def test_workers_drain_a_full_tenant_without_losing_a_job(paging_group, library,
     tenant = paging_group.new_tenant(quotaStorage=QUOTA_BYTES)
     # By default BullMQ keeps completed jobs, so that draining frees nothing.
     with Application(library, tenant, tmp_path, PAYLOAD_BYTES, job_options={"removeOnComplete": True}) as app:
-        app.start_workers(tenant, tenant)
-        wait_for("the workers", lambda: app.log.read_text().count("worker is ready") == 2)
-        for worker in app.workers:
-            worker.send_signal(signal.SIGSTOP)
-        # A task that a paused worker pops would be recorded too late to count as part of that pop.
-        wait_for("the timeouts of their pops", lambda: tenant.client().info("clients")["blocked_clients"] == 0)
-
         accepted, errors = app.try_enqueue(numbered("waiting", 2 * QUOTA_BYTES // PAYLOAD_BYTES), batch_size=1)
         assert "quota" in errors
         assert used_bytes(tenant) > 0.98 * QUOTA_BYTES
         # This removes the gap that was too small for another job.
         paging_group.set_limits(tenant.name, quotaStorage=min(used_bytes(tenant), QUOTA_BYTES))
 
-        for worker in app.workers:
-            worker.send_signal(signal.SIGCONT)
+        app.start_workers(tenant, tenant)
         app.wait_for_jobs(len(accepted))
         app.enqueue([Job("afterwards")])
         assert app.drain(jobs := [*accepted, Job("afterwards")]) == []

@@ -220,15 +220,15 @@ fn damaged_pages_fail_without_a_panic() {
         None,
         Some(""),
         Some("[0,]"),
-        Some("[0,[]]"),
         Some(r#"[0,["a"]]"#),
+        Some("[0,[]]"),
         Some("[0,{}]"),
         Some("[1,[]]"),
         Some(r#"[1,[["",2,35]]]"#),
     ] {
         store.pages.lock().unwrap().remove(&2);
         store.pages.lock().unwrap().extend(page.map(|page| (2, page.into())));
-        assert!(open().encode().is_err() && open().pop(End::Head, 1).is_err(), "{page:?}");
+        assert!(open().pop(End::Head, 1).is_err() && open().encode().is_err(), "{page:?}");
         assert_eq!(open().pop(End::Tail, 1).unwrap().len(), 1);
     }
     for seed in 0..500 {

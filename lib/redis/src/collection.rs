@@ -7,13 +7,15 @@ use std::ops::{Deref, Range};
 
 use kvfleet_api::{Code, Problem, tenant::bounds};
 
-pub use self::removal::STEP_ELEMENTS;
 use crate::error::Error;
 use crate::tree::{Item, Layout, PageChange, PageSource, SharedSource, Tree, damaged};
 use crate::value_type::Type;
 
 /// The largest page: a leaf with the largest element that a flat record can have.
 pub const MAX_PAGE_BYTES: usize = bounds::VALUE_SIZE_MAX as usize + 64;
+/// The most elements in one step of a long removal.
+/// Each member of a sorted set may have its own leaf in both trees, and its own inner page in one.
+pub const STEP_ELEMENTS: u64 = 2_500;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {

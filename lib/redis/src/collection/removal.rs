@@ -2,7 +2,7 @@
 
 use std::ops::{Deref, Range};
 
-use super::Collection;
+use super::{Collection, STEP_ELEMENTS};
 use crate::error::Error;
 use crate::tree::{Item, PageSource, damaged};
 use crate::value_type::Type;
@@ -12,9 +12,6 @@ const MIN_REBUILD_REMOVAL: usize = 256;
 /// Limits on the rest of a collection that is built again.
 const MAX_REBUILT_BYTES: usize = 4 << 20;
 const MAX_REBUILT_ITEMS: usize = 100_000;
-/// The most elements in one step of a long removal.
-/// Each member of a sorted set may have its own leaf in both trees, and its own inner page in one.
-pub const STEP_ELEMENTS: u64 = 2_500;
 const STEP_BYTES: u64 = 4 << 20;
 /// One write can change all pages of a collection of this size.
 const SINGLE_STEP_BYTES: u64 = 1 << 20;

@@ -3,14 +3,11 @@
 //! Deleting a collection frees its quota at once. A tenant that keeps filling and deleting collections would otherwise outrun the
 //! background reaping, and fill the disk.
 
-use std::collections::HashMap;
-
 use tokio::time::Instant;
 
 use super::{blocking::blocking, failure, service::App};
 use crate::{
     limits::slicer::SLICE_LIMIT,
-    locked::Locked,
     protocol::problem::Failure,
     raft::ForwardCost,
     state::{Command, Operation, Response, TenantId, WorkLimit, Write},
@@ -20,9 +17,6 @@ use crate::{
 const BYTES_PER_PAGE: u64 = 256;
 /// A smaller debt is not worth a log entry.
 const MIN_DEBT_BYTES: u64 = WorkLimit::STEP.rows as u64 * BYTES_PER_PAGE;
-
-/// The added bytes for which each tenant has not reaped yet. Has only tenants with unowned pages.
-pub(super) type PageDebts = Locked<HashMap<TenantId, u64>>;
 
 /// Returns the bytes that a write may add to paged collections.
 pub(super) fn added_bytes(write: &Write) -> u64 {

@@ -1,11 +1,11 @@
 //! `App`, the state shared by all requests on the data port: the group, its views, and the resources that tenants share.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use kvfleet_api::Code;
 use tokio::time::Instant;
 
-use super::{blocking::ReadPools, memory, page_debt::PageDebts, principal::Principal, sweep::Sweeper};
+use super::{blocking::ReadPools, memory, principal::Principal, sweep::Sweeper};
 use crate::{
     auth::{Authenticator, PasswordHasher},
     changefeed::Feeds,
@@ -15,6 +15,7 @@ use crate::{
         rate::{RateExceeded, RateScope, RateStatus},
         scheduler::Work,
     },
+    locked::Locked,
     protocol::problem::Failure,
     raft::Group,
     state::{TenantId, View, Views},
@@ -32,7 +33,8 @@ pub struct App {
     pub(super) waiting: Arc<SharePool>,
     pub(super) pools: Arc<ReadPools>,
     pub(super) sweeper: Arc<Sweeper>,
-    pub(super) page_debts: Arc<PageDebts>,
+    /// The added bytes for which each tenant has not reaped pages yet. Has only tenants with unowned pages.
+    pub(super) page_debts: Arc<Locked<HashMap<TenantId, u64>>>,
     pub(super) account_limits: Arc<AccountLimits>,
     pub(super) passwords: PasswordHasher,
     /// Provides the number of shards, which is 1 without it.

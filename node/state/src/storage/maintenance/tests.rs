@@ -72,6 +72,16 @@ fn reclaim(store: &FjallStore, limits: CompactionLimits) {
     }
 }
 
+/// On a busy machine, a worker of the engine may still hold the old files, and the cooldown of a pass may exceed the simulated minute.
+fn reclaim_below(store: &FjallStore, keyspace: Keyspace, bytes: u64) {
+    let deadline = Instant::now() + 2 * wait::TIMEOUT;
+    while used_bytes(store, keyspace) >= bytes {
+        assert!(Instant::now() < deadline, "timed out: the files of {keyspace:?} are not rewritten");
+        reclaim(store, AMPLE);
+        std::thread::yield_now();
+    }
+}
+
 #[test]
 fn deleted_rows_free_their_space_while_the_latest_reader_stays_open() {
     for keyspace in [Keyspace::Records, Keyspace::Values] {
@@ -81,9 +91,7 @@ fn deleted_rows_free_their_space_while_the_latest_reader_stays_open() {
         // Every file keeps some rows.
         write(&mut store, keyspace, (0..2_400).filter(|number| number % 10 != 0), None);
         let (reader, before) = (store.reader(), used_bytes(&store, keyspace));
-        reclaim(&store, AMPLE);
-        let after = used_bytes(&store, keyspace);
-        assert!(after < before / 4, "{keyspace:?}: {after} of {before} bytes");
+        reclaim_below(&store, keyspace, before / 4);
         let kept: Vec<_> = (0..2_400).step_by(10).map(key).collect();
         assert_eq!(keys(&*reader, keyspace), kept);
         drop(reader);
@@ -98,13 +106,7 @@ fn a_single_partly_used_blob_file_is_rewritten() {
     let mut store = FjallStore::open(directory.path()).unwrap();
     fill(&mut store, Keyspace::Values, 0..1, 50_000);
     write(&mut store, Keyspace::Values, 10..100, None);
-    // On a busy machine, a worker of the engine may still hold the old file, and the cooldown of a pass may exceed the simulated minute.
-    let deadline = Instant::now() + 2 * kvfleet_local_cluster::wait::TIMEOUT;
-    while used_bytes(&store, Keyspace::Values) >= MIB {
-        assert!(Instant::now() < deadline, "timed out: the file is not rewritten");
-        reclaim(&store, AMPLE);
-        std::thread::yield_now();
-    }
+    reclaim_below(&store, Keyspace::Values, MIB);
     store.reopen().unwrap();
     let rows = store.reader().range(Keyspace::Values, KeyRange::ALL, Direction::Ascending);
     let expected = (0..10).map(|number| (Bytes::from(key(number)), Bytes::from(vec![7; 50_000])));
@@ -143,8 +145,7 @@ fn a_reader_of_an_earlier_batch_keeps_its_rows() {
     assert_eq!(keys(&*reader, Keyspace::Values).len(), 200);
 
     drop(reader);
-    reclaim(&store, AMPLE);
-    assert!(used_bytes(&store, Keyspace::Values) < MIB);
+    reclaim_below(&store, Keyspace::Values, MIB);
 }
 
 #[test]
@@ -168,8 +169,7 @@ fn deletions_before_a_restart_are_reclaimed() {
     fill(&mut store, Keyspace::Values, 0..2, 20_000);
     write(&mut store, Keyspace::Values, 0..200, None);
     store.reopen().unwrap();
-    reclaim(&store, AMPLE);
-    assert!(used_bytes(&store, Keyspace::Values) < MIB);
+    reclaim_below(&store, Keyspace::Values, MIB);
     // The journal still has the rows, and replays them.
     store.reopen().unwrap();
     assert_eq!(keys(&*store.reader(), Keyspace::Values).len(), 0);

@@ -262,11 +262,7 @@ struct BufferedRecord {
 
 /// A record to import: an [`ExportedRecord`] or an [`Operation::put`]. A plain [`Record`] is written without a timestamp.
 #[derive(Clone, Debug)]
-pub struct NewRecord {
-    line: serde_json::Value,
-    /// The lines that precede it, if it is a large collection.
-    parts: Vec<serde_json::Value>,
-}
+pub struct NewRecord(serde_json::Value);
 
 impl From<Record> for NewRecord {
     fn from(record: Record) -> Self {
@@ -277,7 +273,8 @@ impl From<Record> for NewRecord {
                 "value_base64",
                 serde_json::Value::from(record.value.map(|value| STANDARD.encode(value))),
             ),
-            count => ("parts", count.into()),
+            // `Import::add` replaces the parts with their number.
+            _ => ("parts", parts.into()),
         };
         let line = serde_json::json!({
             "key": record.key,
@@ -287,17 +284,17 @@ impl From<Record> for NewRecord {
             "expires_at": record.expires_at,
             "meta": record.meta,
         });
-        NewRecord { line, parts }
+        NewRecord(line)
     }
 }
 
 impl From<ExportedRecord> for NewRecord {
     fn from(ExportedRecord { record, timestamp }: ExportedRecord) -> Self {
-        let NewRecord { mut line, parts } = record.into();
+        let NewRecord(mut line) = record.into();
         if let (Some(fields), Some(timestamp)) = (line.as_object_mut(), timestamp) {
             fields.insert("timestamp".to_owned(), timestamp.into());
         }
-        NewRecord { line, parts }
+        NewRecord(line)
     }
 }
 
@@ -310,7 +307,7 @@ impl From<Operation> for NewRecord {
         {
             fields.remove("op");
         }
-        NewRecord { line, parts: Vec::new() }
+        NewRecord(line)
     }
 }
 
@@ -322,7 +319,12 @@ impl Import {
     /// [`Error::Refused`] with `key-exists`, `invalid-body` or `storage-quota-exceeded`. The problem identifies the record by its position
     /// in the request.
     pub async fn add(&mut self, record: impl Into<NewRecord>) -> Result<(), Error> {
-        let NewRecord { line, parts } = record.into();
+        let NewRecord(mut line) = record.into();
+        let mut parts = Vec::new();
+        if let Some(field) = line.get_mut("parts") {
+            parts = field.as_array_mut().map(std::mem::take).unwrap_or_default();
+            *field = parts.len().into();
+        }
         let line = format!("{line}\n");
         self.bytes += line.len();
         self.lines.push(BufferedRecord { line, parts });
@@ -423,12 +425,12 @@ mod tests {
     fn import_line_preserves_record() {
         let line = r#"{"key":"a","kind":"string","value":"x","revision":2,"create_revision":1,"created_at":"","updated_at":""}"#;
         let record: Record = serde_json::from_str(line).unwrap();
-        let NewRecord { line: json, .. } = record.into();
+        let NewRecord(json) = record.into();
         assert_eq!(
             (&json["key"], &json["value_base64"], &json["kind"]),
             (&"a".into(), &"eA==".into(), &"string".into())
         );
-        let NewRecord { line: json, .. } = Operation::put("a", "x").into();
+        let NewRecord(json) = Operation::put("a", "x").into();
         assert_eq!(json, serde_json::json!({"key": "a", "value": "x"}));
     }
 }

@@ -55,7 +55,7 @@ pub enum Expiry {
     Until(u64),
 }
 
-/// How much of its value a record has. A large collection arrives as its parts, followed by its other fields.
+/// The portion of its value that a record has. A large collection arrives as its parts, followed by its other fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Extent {
     Whole,

@@ -10,7 +10,7 @@ use super::stream;
 use crate::keyspace::{Error, Keyspace};
 use crate::value::Type;
 
-/// What a blocking pop or a blocking read of streams waits for.
+/// The keys and the timeout of a blocking pop, or of a blocking read of streams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Blocking<'a> {
     pub keys: &'a [Bytes],

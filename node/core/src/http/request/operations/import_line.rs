@@ -43,7 +43,7 @@ pub(in crate::http) struct CollectionValue {
     pub(in crate::http) json: Bytes,
 }
 
-/// How much of its value a line has.
+/// The portion of a value that a line has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::http) enum Extent {
     Whole,

@@ -1,4 +1,4 @@
-//! What becomes of the records of an import, and how its response and its errors report that.
+//! The outcome of an import, as its response and its errors report it.
 
 use kvfleet_api::{Code, error::Outcome};
 use serde::Serialize;

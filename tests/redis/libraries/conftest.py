@@ -1,4 +1,4 @@
-"""The servers of the queue tests. `reference` is Redis 7.0, which validates each test."""
+"""The servers of the application tests. `reference` is Redis 7.0, which validates each test."""
 
 import pytest
 from harness.group import STABLE_LEADER
@@ -14,14 +14,20 @@ def paging_group(tmp_path_factory):
         yield started
 
 
+@pytest.fixture
+def reference(tmp_path):
+    # Without the flag, Redis refuses a client that sends a password and no user name.
+    with redis_server(tmp_path, "--requirepass", "any") as started:
+        yield started
+
+
 @pytest.fixture(params=["reference", "follower", "other-shard"])
-def server(request, tmp_path):
+def server(request):
     """A tenant with the default limits. The group of `follower` pages early, and that of `other-shard` has the default threshold."""
     match request.param:
         case "reference":
-            with redis_server(tmp_path) as reference:
-                yield reference
+            return request.getfixturevalue("reference")
         case "follower":
-            yield request.getfixturevalue("paging_group").new_tenant()
+            return request.getfixturevalue("paging_group").new_tenant()
         case "other-shard":
-            yield request.getfixturevalue("tenant").through(request.getfixturevalue("other_shard"))
+            return request.getfixturevalue("tenant").through(request.getfixturevalue("other_shard"))

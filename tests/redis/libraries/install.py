@@ -7,23 +7,21 @@ import subprocess
 import sys
 from pathlib import Path
 
-SOURCES = {
-    "python": ["requirements.txt", "jobs.py"],
-    "node": ["package.json", "package-lock.json", "jobs.mjs"],
-    "go": ["go.mod", "go.sum", "jobs.go"],
-    "java": ["pom.xml", "Jobs.java"],
-    "ruby": ["jobs.rb"],
-    "sidekiq7": ["install-sidekiq"],
-    "sidekiq8": ["install-sidekiq"],
-}
+HERE = Path(__file__).parent
+#: The scripts that an installation needs in addition to the files of jobs/NAME.
+SCRIPTS = {"php": ["unpack-debian"], "rails": ["unpack-debian"], "sidekiq7": ["install-sidekiq"], "sidekiq8": ["install-sidekiq"]}
+PIP = [[sys.executable, "-m", "venv", "."], ["bin/pip", "install", "--quiet", "--no-compile", "-r", "requirements.txt"]]
 INSTALL = {
-    "python": [[sys.executable, "-m", "venv", "."], ["bin/pip", "install", "--quiet", "--no-compile", "-r", "requirements.txt"]],
+    "python": PIP,
+    "arq": PIP,
     "node": [["npm", "ci", "--no-audit", "--no-fund", "--ignore-scripts"]],
     "go": [["go", "build", "-buildvcs=false", "-o", "jobs"]],
     "java": [
         ["mvn", "--batch-mode", "--quiet", "dependency:copy-dependencies", "-DoutputDirectory=lib"],
-        ["javac", "-encoding", "UTF-8", "-cp", "lib/*", "Jobs.java"],
+        ["javac", "-encoding", "UTF-8", "-cp", ".:lib/*", "Jobs.java"],
     ],
+    "php": [["./install"]],
+    "rails": [["./unpack-debian", "puma", "ruby-actioncable", "ruby-redis"]],
     "ruby": [],
     "sidekiq7": [["./install-sidekiq", "7", "trixie"]],
     "sidekiq8": [["./install-sidekiq", "8", "forky"]],
@@ -35,9 +33,9 @@ def has_copy(file, directory):
 
 
 def installed(name):
-    """Returns a directory with the sources of a language or a Sidekiq version, and the libraries that they need."""
+    """Returns a directory with the sources and the libraries of an entry of INSTALL."""
     directory = Path(os.environ["CARGO_TARGET_DIR"], "redis-libraries", name)
-    sources = [Path(__file__).with_name(file) for file in SOURCES[name]]
+    sources = [file for file in HERE.glob(f"jobs/{name}/*") if file.is_file()] + [HERE / script for script in SCRIPTS.get(name, [])]
     if (directory / "installed").exists() and all(has_copy(file, directory) for file in sources):
         return directory
     if directory.exists():

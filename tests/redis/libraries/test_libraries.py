@@ -1,4 +1,4 @@
-"""Runs unchanged Redis libraries from PyPI, npm, Go, Maven and Debian. Each language has one program here, with a job for each library.
+"""Runs unchanged Redis libraries from PyPI, npm, Go, Maven and Debian. Each folder of jobs/ has one program, with a job for each library.
 
 The job `write` sets the keys 0, 1, 2 and so on with the client's default settings. It prints `ok KEY UNIX_MS` or `error MESSAGE` for each.
 """
@@ -15,17 +15,26 @@ from kvfleet import Client
 from .install import installed
 
 JOBS = {
-    "python": ["flask-session", "flask-limiter", "django", "django-redis", "redis-py-lock", "celery"],
-    "node": ["connect-redis", "keyv", "rate-limiter-flexible", "express-rate-limit", "bull"],
-    "go": ["redsync"],
-    "java": ["spring-cache", "spring-template", "spring-session"],
+    "python": ["flask-session", "flask-limiter", "django", "django-redis", "redis-py-lock", "celery", "huey", "channels"],
+    "arq": ["arq"],
+    "node": ["connect-redis", "keyv", "rate-limiter-flexible", "express-rate-limit", "bull", "typeorm", "socket.io", "socket.io-sharded"],
+    "go": ["redsync", "asynq"],
+    "java": ["spring-cache", "spring-template", "spring-session", "spring-session-indexed", "redisson"],
+    "php": ["sessions-phpredis", "sessions-predis", "laravel-phpredis", "laravel-predis"],
+    "rails": ["cache-store", "action-cable"],
     "ruby": ["sidekiq"],
 }
+ALL_JOBS = [(language, job) for language, jobs in JOBS.items() for job in jobs]
+#: These store nothing. Each runs two servers that only pub/sub connects.
+ONLY_MESSAGES = {"action-cable", "socket.io", "socket.io-sharded"}
 RUN = {
     "python": ["bin/python", "jobs.py"],
+    "arq": ["bin/python", "jobs.py"],
     "node": ["node", "jobs.mjs"],
     "go": ["./jobs"],
     "java": ["java", "-cp", ".:lib/*", "Jobs"],
+    "php": ["./php", "-n", "-c", "php.ini", "jobs.php"],
+    "rails": ["/usr/bin/ruby", "jobs.rb"],
     "ruby": ["ruby", "jobs.rb"],
 }
 MAX_GAP_MS = 3000
@@ -35,14 +44,20 @@ def start(language, job, tenant, **options):
     return background([*RUN[language], job], cwd=installed(language), env=os.environ | {"REDIS_URL": tenant.url}, **options)
 
 
+@pytest.mark.parametrize(("language", "job"), ALL_JOBS)
+def test_job_passes_on_the_reference(reference, language, job):
+    with start(language, job, reference) as process:
+        assert process.wait(3 * TIMEOUT) == 0
+
+
 @pytest.mark.parametrize("route", ["follower", "other-shard"])
-@pytest.mark.parametrize(("language", "job"), [(language, job) for language, jobs in JOBS.items() for job in jobs])
+@pytest.mark.parametrize(("language", "job"), ALL_JOBS)
 def test_library_does_its_job(group, other_shard, tenant, language, job, route):
     since = group.request("GET", "keys", tenant.name).json()["revision"]
     with start(language, job, tenant if route == "follower" else tenant.through(other_shard)) as process:
         assert process.wait(3 * TIMEOUT) == 0
     # Some libraries fall back to memory.
-    assert group.request("GET", "changes", tenant.name, params={"since": since}).json()["changes"]
+    assert job in ONLY_MESSAGES or group.request("GET", "changes", tenant.name, params={"since": since}).json()["changes"]
 
 
 @pytest.mark.parametrize(("language", "client"), [("python", "redis-py"), ("go", "go-redis"), ("node", "ioredis")])

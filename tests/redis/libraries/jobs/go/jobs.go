@@ -64,5 +64,5 @@ func write() {
 }
 
 func main() {
-	map[string]func(){"redsync": lock, "write": write}[os.Args[1]]()
+	map[string]func(){"asynq": asynqTasks, "redsync": lock, "write": write}[os.Args[1]]()
 }

@@ -1,8 +1,10 @@
 // `node jobs.mjs JOB` uses one library as an application would, with the server in REDIS_URL.
 import { deepStrictEqual as equal, ok } from "node:assert";
 import { once } from "node:events";
+import { createServer } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import KeyvRedis from "@keyv/redis";
+import { createAdapter, createShardedAdapter } from "@socket.io/redis-adapter";
 import Queue from "bull";
 import { RedisStore as SessionStore } from "connect-redis";
 import express from "express";
@@ -13,6 +15,9 @@ import Keyv from "keyv";
 import { RedisStore as LimitStore } from "rate-limit-redis";
 import { RateLimiterRedis } from "rate-limiter-flexible";
 import { createClient } from "redis";
+import { Server } from "socket.io";
+import { io as connect } from "socket.io-client";
+import { DataSource, EntitySchema } from "typeorm";
 
 const url = process.env.REDIS_URL;
 const TIMEOUT_MS = 90_000;
@@ -25,6 +30,38 @@ async function serve(app) {
   server.keepAliveTimeout = TIMEOUT_MS;
   await once(server, "listening");
   return (path, headers) => fetch(`http://127.0.0.1:${server.address().port}${path}`, { headers });
+}
+
+/** Starts a Socket.IO server with one browser in the room "tea". */
+async function chatServer(adapter, name) {
+  const [publisher, subscriber] = await Promise.all(times(2, () => createClient(options).connect()));
+  const http = createServer().listen(0, "127.0.0.1");
+  await once(http, "listening");
+  const io = new Server(http, { adapter: adapter(publisher, subscriber, { requestsTimeout: TIMEOUT_MS }) });
+  io.on("connection", (socket) => Object.assign(socket, { data: name }).join("tea")).on("name", (reply) => reply(name));
+  const messages = [];
+  const browser = connect(`http://127.0.0.1:${http.address().port}`);
+  browser.on("message", (message) => messages.push(message)).on("name", (reply) => reply(name));
+  await once(browser, "connect");
+  // The adapter does not wait for its subscriptions.
+  await subscriber.ping();
+  return { io, browser, messages };
+}
+
+async function chat(adapter) {
+  const [ann, bob] = [await chatServer(adapter, "ann"), await chatServer(adapter, "bob")];
+  const members = async () => (await ann.io.in("tea").fetchSockets()).map((socket) => socket.data).sort();
+  const sent = times(100, (number) => ({ number, bytes: Buffer.from([0, 255, number]) }));
+  ann.io.to("coffee").emit("message", "for another room");
+  for (const message of sent) ann.io.to("tea").emit("message", message);
+  while (bob.messages.length < sent.length) await sleep(20);
+  equal(bob.messages, sent);
+  equal(await members(), ["ann", "bob"]);
+  equal(await ann.io.serverSideEmitWithAck("name"), ["bob"]);
+  equal((await ann.io.timeout(TIMEOUT_MS).emitWithAck("name")).sort(), ["ann", "bob"]);
+  ann.io.in(bob.browser.id).disconnectSockets();
+  await once(bob.browser, "disconnect");
+  equal(await members(), ["ann"]);
 }
 
 const jobs = {
@@ -100,6 +137,29 @@ const jobs = {
     await queue.obliterate();
     equal(await queue.getCompletedCount(), 0);
   },
+
+  async typeorm() {
+    const Book = new EntitySchema({ name: "Book", columns: { id: { type: Number, primary: true }, title: { type: String } } });
+    const cache = { type: "redis", options, duration: HOUR_MS };
+    const source = await new DataSource({ type: "sqljs", entities: [Book], synchronize: true, cache }).initialize();
+    const books = source.getRepository(Book);
+    const query = (count) => books.createQueryBuilder().whereInIds(times(count, Number));
+    // The key is the text of the query, unless the query has a name.
+    const queries = [query(300).cache(true), query(900).cache(true), query(2).cache("named", HOUR_MS)];
+    const titles = () => Promise.all(queries.map(async (one) => (await one.getOne()).title));
+    await books.save({ id: 1, title: "old" });
+    equal(await titles(), ["old", "old", "old"]);
+    const lengths = (await new Redis(url).keys("SELECT*")).map((key) => key.length);
+    ok(Math.min(...lengths) > 1500 && Math.max(...lengths) > 4000, `${lengths}`);
+    await books.save({ id: 1, title: "new" });
+    await source.queryResultCache.remove(["named"]);
+    equal(await titles(), ["old", "old", "new"]);
+    await source.queryResultCache.clear();
+    equal(await titles(), ["new", "new", "new"]);
+  },
+
+  "socket.io": () => chat(createAdapter),
+  "socket.io-sharded": () => chat(createShardedAdapter),
 
   async write() {
     const client = new Redis(url);

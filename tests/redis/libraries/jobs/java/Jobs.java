@@ -15,8 +15,14 @@ import org.springframework.session.data.redis.RedisSessionRepository;
 /** {@code java Jobs JOB} uses one library as an application would, with the server in REDIS_URL. */
 public class Jobs {
     static final Duration HOUR = Duration.ofHours(1);
+    static final int TIMEOUT_SECONDS = 90;
 
     public static void main(String[] arguments) throws InterruptedException {
+        // The threads of a client would keep a failed job running.
+        Thread.currentThread().setUncaughtExceptionHandler((thread, error) -> {
+            error.printStackTrace();
+            System.exit(1);
+        });
         var factory = new LettuceConnectionFactory(LettuceConnectionFactory.createRedisConfiguration(System.getenv("REDIS_URL")));
         factory.start();
         var template = new RedisTemplate<String, Object>();
@@ -30,6 +36,8 @@ public class Jobs {
                 template.setHashKeySerializer(RedisSerializer.string());
                 session(new RedisSessionRepository(template));
             }
+            case "spring-session-indexed" -> IndexedSessions.run(factory);
+            case "redisson" -> new RedissonJobs().run();
             default -> throw new IllegalArgumentException(arguments[0]);
         }
         factory.destroy();

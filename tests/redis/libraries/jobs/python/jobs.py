@@ -1,5 +1,6 @@
 """`python jobs.py JOB` uses one library as an application would, with the server in REDIS_URL."""
 
+import asyncio
 import itertools
 import os
 import sys
@@ -9,8 +10,11 @@ from concurrent.futures import ThreadPoolExecutor
 import celery
 import django
 import flask
+import huey
 import redis
+from asgiref.testing import ApplicationCommunicator
 from celery.contrib.testing.worker import start_worker
+from channels.generic.websocket import AsyncWebsocketConsumer
 from django.conf import settings
 from django.contrib.sessions.backends.cache import SessionStore
 from django.core.cache import cache
@@ -142,6 +146,61 @@ def celery_tasks():
         assert len(app.control.ping(timeout=TIMEOUT, limit=1)) == 1
 
 
+def huey_tasks():
+    # The first has its queue in a list, and the second in a sorted set.
+    for app in (huey.RedisHuey("plain", url=url()), huey.PriorityRedisHuey("priority", url=url())):
+
+        @app.task()
+        def double(number):
+            return 2 * number
+
+        results = [double(number) for number in range(200)] + [double.schedule((200,), delay=1)]
+        revoked = double(1)
+        revoked.revoke()
+        double.schedule((1,), delay=HOUR)
+        assert app.pending_count() == 203
+        consumer = app.create_consumer(workers=3)
+        consumer.start()
+        assert [result.get(blocking=True, timeout=TIMEOUT) for result in results] == list(range(0, 402, 2))
+        assert app.enqueue(double.s(1).then(double)).get(blocking=True, timeout=TIMEOUT) == [2, 4]
+        consumer.stop(graceful=True)
+        assert (app.pending_count(), app.scheduled_count(), revoked.get()) == (0, 1, None)
+        with app.lock_task("lock"):
+            assert app.is_locked("lock")
+        assert not app.is_locked("lock")
+
+
+async def join_chat(layer):
+    class Chat(AsyncWebsocketConsumer):
+        channel_layer_alias, groups = layer, ("room",)
+
+        async def receive(self, text_data):
+            await self.channel_layer.group_send("room", {"type": "chat.message", "text": text_data})
+
+        async def chat_message(self, event):
+            await self.send(event["text"])
+
+    browser = ApplicationCommunicator(Chat.as_asgi(), {"type": "websocket"})
+    await browser.send_input({"type": "websocket.connect"})
+    assert (await browser.receive_output(TIMEOUT))["type"] == "websocket.accept"
+    return browser
+
+
+async def channels_chat():
+    # Each alias has its own connections, as each process of an application has.
+    layer = {"BACKEND": "channels_redis.core.RedisChannelLayer", "CONFIG": {"hosts": [url()]}}
+    settings.configure(CHANNEL_LAYERS={"first": layer, "second": layer})
+    ann, bob = await join_chat("first"), await join_chat("second")
+    texts = [f"é{number}" for number in range(50)]
+    for text in texts:
+        await ann.send_input({"type": "websocket.receive", "text": text})
+    for browser, remaining in ((ann, 1), (bob, 0)):
+        assert [(await browser.receive_output(TIMEOUT))["text"] for _ in texts] == texts
+        await browser.send_input({"type": "websocket.disconnect", "code": 1000})
+        await browser.wait(TIMEOUT)
+        assert redis.from_url(url()).zcard("asgi:group:room") == remaining
+
+
 def write():
     client = redis.from_url(os.environ["REDIS_URL"])
     for number in itertools.count():
@@ -160,6 +219,8 @@ JOBS = {
     "django-redis": django_redis,
     "redis-py-lock": redis_py_lock,
     "celery": celery_tasks,
+    "huey": huey_tasks,
+    "channels": lambda: asyncio.run(channels_chat()),
     "write": write,
 }
 JOBS[sys.argv[1]]()

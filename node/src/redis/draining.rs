@@ -34,12 +34,12 @@ impl Draining {
     /// Records a command that has written.
     pub(super) fn add_command(&mut self, call: &Call) {
         let name = call.command.name;
-        let is_list_pop = matches!(name, "LPOP" | "RPOP" | "BLPOP" | "BRPOP");
+        let is_list_pop = matches!(name, "LPOP" | "RPOP" | "BLPOP" | "BRPOP" | "LMPOP" | "BLMPOP");
         self.has_popped_list |= is_list_pop;
         self.unit = self.unit.max(match name {
             _ if is_list_pop => Purpose::Consuming,
             "LMOVE" | "BLMOVE" | "RPOPLPUSH" | "BRPOPLPUSH" | "LREM" => Purpose::Consuming,
-            "ZPOPMIN" | "ZPOPMAX" | "BZPOPMIN" | "BZPOPMAX" | "ZREM" | "SPOP" | "SMOVE" => Purpose::Consuming,
+            "ZPOPMIN" | "ZPOPMAX" | "BZPOPMIN" | "BZPOPMAX" | "ZMPOP" | "BZMPOP" | "ZREM" | "SPOP" | "SMOVE" => Purpose::Consuming,
             "XREADGROUP" | "XACK" | "XCLAIM" | "XAUTOCLAIM" | "XGROUP" => Purpose::Consuming,
             "SADD" | "SET" if !self.has_producer && call.arguments().first().is_some_and(|key| is_of_celery_worker(key)) => {
                 Purpose::Consuming

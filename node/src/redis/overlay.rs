@@ -4,12 +4,13 @@ mod budget;
 mod entry;
 mod pages;
 pub(super) mod plan;
+mod random;
 pub(super) mod scan;
 
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
 use kvfleet_redis::{
-    collection::{Collection, Summary},
+    collection::Collection,
     keyspace::Error,
     value::{Encoded, Type, Value},
 };
@@ -140,6 +141,11 @@ impl Overlay {
         self.slots.len() + self.budget.changed_pages()
     }
 
+    /// Returns whether a key exists, if the round has accessed it.
+    pub(super) fn has_found(&self, key: &str) -> Option<bool> {
+        Some(self.slots.get(key)?.entry.is_some())
+    }
+
     pub(super) fn is_written(&self, key: &str) -> bool {
         self.slots.get(key).is_some_and(|slot| slot.writer.is_some())
     }
@@ -243,19 +249,13 @@ impl Overlay {
     }
 
     fn open(&self, value_type: Type, paged: Paged) -> Result<Value, Error> {
-        let Paged {
-            id,
-            count,
-            bytes,
-            next_page,
-        } = paged;
         let pages = RoundPages {
             view: Arc::clone(&self.view),
             tenant: self.tenant.id,
-            id,
+            id: paged.id,
             budget: Arc::clone(&self.budget),
         };
-        let collection = <Collection>::open(value_type, Summary { count, bytes, next_page }, Arc::new(pages))?;
+        let collection = <Collection>::open(value_type, paged.summary(), Arc::new(pages))?;
         Ok(Value::Collection(Box::new(collection)))
     }
 
@@ -322,6 +322,20 @@ impl Overlay {
             self.track_expiry(expires_at_ms);
         }
         Ok(())
+    }
+
+    /// `value` is that of `from`, without its stored pages.
+    pub(super) fn copy(&mut self, from: &str, to: &str, value: Value) -> Result<(), Failure> {
+        // A JSON record reads as a string, and its copy must be JSON again.
+        let moved = if value.collection().is_none() { self.record(from)? } else { None };
+        let copy = self.entry(from)?.map(|source| Entry {
+            is_modified: moved.is_none(),
+            moved,
+            ..Entry::new(value, source.info.expires_at_ms, source.attributes.clone())
+        });
+        let metadata = copy.iter().flat_map(|copy| &copy.attributes.metadata);
+        self.charge(metadata.map(|(name, value)| (name.len() + value.len()) as u64).sum())?;
+        self.replace(to, copy)
     }
 
     pub(super) fn rename(&mut self, from: &str, to: &str) -> Result<(), Failure> {

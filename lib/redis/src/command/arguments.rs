@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use crate::collection::End;
 use crate::keyspace::Error;
 use crate::number::{parse_float, parse_integer};
 
@@ -57,6 +58,30 @@ pub(super) fn optional_count(arguments: &[Bytes]) -> Result<Option<usize>, Error
     let [count] = exactly(arguments)?;
     let count = parse_integer(count).ok().and_then(|count| count.try_into().ok());
     count.map(Some).ok_or_else(|| Error::new("value is out of range, must be positive"))
+}
+
+pub(super) fn parse_positive(argument: &[u8], name: &str) -> Result<usize, Error> {
+    match parse_integer(argument) {
+        Ok(number @ 1..) => Ok(number as usize),
+        _ => Err(Error::new(format_args!("{name} should be greater than 0"))),
+    }
+}
+
+/// Parses the value of an option for which 0 means no limit.
+pub(super) fn parse_limit(argument: &[u8], option: &str) -> Result<usize, Error> {
+    match parse_integer(argument) {
+        Ok(0) => Ok(usize::MAX),
+        Ok(limit @ 1..) => Ok(limit as usize),
+        _ => Err(Error::new(format_args!("{option} can't be negative"))),
+    }
+}
+
+pub(super) fn parse_end(argument: &[u8], [head, tail]: [&str; 2]) -> Result<End, Error> {
+    match argument {
+        _ if is(argument, head) => Ok(End::Head),
+        _ if is(argument, tail) => Ok(End::Tail),
+        _ => Err(Error::syntax()),
+    }
 }
 
 /// Converts inclusive indexes, which count from the end if negative, to a range within `0..length`.

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::arguments::{is, parse_timeout};
 use super::spec::Command;
-use super::stream;
+use super::{multi_pop, stream};
 use crate::keyspace::{Error, Keyspace};
 use crate::value::Type;
 
@@ -30,6 +30,14 @@ impl Command {
             "BLPOP" | "BRPOP" => (Type::List, (rest, timeout()?)),
             "BLMOVE" | "BRPOPLPUSH" => (Type::List, (rest.get(..1)?, timeout()?)),
             "BZPOPMIN" | "BZPOPMAX" => (Type::SortedSet, (rest, timeout()?)),
+            "BLMPOP" | "BZMPOP" => {
+                let value_type = if self.name == "BLMPOP" { Type::List } else { Type::SortedSet };
+                let (timeout, rest) = arguments.split_first()?;
+                (
+                    value_type,
+                    (multi_pop::parse(rest, value_type).ok()?.0, parse_timeout(timeout).ok()?),
+                )
+            }
             "XREAD" | "XREADGROUP" => (Type::Stream, stream::blocking(arguments)?),
             _ => return None,
         };
@@ -48,6 +56,10 @@ impl Command {
             Blocking {
                 value_type: Type::Stream, ..
             } => stream::narrowed(arguments, index),
+            Blocking { keys, .. } if matches!(self.name, "BLMPOP" | "BZMPOP") => {
+                let start = [arguments.first()?.clone(), "1".into(), keys.get(index)?.clone()];
+                Some([&start, arguments.get(2 + keys.len()..)?].concat())
+            }
             Blocking { keys, .. } => Some([keys.get(index..=index)?, arguments.get(keys.len()..)?].concat()),
         }
     }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use super::arguments::{exactly, split};
 use crate::collection::{Collection, End};
+use crate::event::Class;
 use crate::keyspace::{Error, Expiry, Keyspace};
 use crate::reply::Reply;
 use crate::tree::Item;
@@ -16,9 +17,14 @@ const MAX_REPLY_BYTES: usize = 24 << 20;
 
 /// Fails with `WRONGTYPE` if the key has another type.
 pub(super) fn read<'a>(db: &'a mut dyn Keyspace, key: &[u8], value_type: Type) -> Result<&'a Collection, Error> {
+    read_any(db, key, &[value_type])
+}
+
+/// Like [`read`], for a command that accepts several types.
+pub(super) fn read_any<'a>(db: &'a mut dyn Keyspace, key: &[u8], types: &[Type]) -> Result<&'a Collection, Error> {
     static EMPTY: LazyLock<[Collection; 5]> =
         LazyLock::new(|| [Type::List, Type::Hash, Type::Set, Type::SortedSet, Type::Stream].map(Collection::new));
-    let has_type = |collection: &&Collection| collection.value_type() == value_type;
+    let has_type = |collection: &&Collection| types.contains(&collection.value_type());
     let found = db
         .get(key)?
         .map_or_else(|| EMPTY.iter().find(has_type), |value| value.collection().filter(has_type));
@@ -66,7 +72,24 @@ pub(super) fn skip_until<'a>(
 pub(super) fn remove_members(db: &mut dyn Keyspace, arguments: &[Bytes], value_type: Type) -> Result<Reply, Error> {
     let ([key], names) = split(arguments)?;
     let names = skip_until(read(db, key, value_type)?, names, Option::is_some)?;
-    remove_names(db, key, value_type, names).map(Reply::count)
+    let removed = remove_names(db, key, value_type, names)?;
+    let (class, event) = match value_type {
+        Type::Hash => (Class::Hash, "hdel"),
+        Type::Set => (Class::Set, "srem"),
+        _ => (Class::SortedSet, "zrem"),
+    };
+    notify_removal(db, key, removed, class, event).map(|()| Reply::count(removed))
+}
+
+/// Sends `event` if a command has removed elements, and then `del` if none is left.
+pub(super) fn notify_removal(db: &mut dyn Keyspace, key: &[u8], removed: usize, class: Class, event: &'static str) -> Result<(), Error> {
+    if removed > 0 {
+        db.notify(class, event, key)?;
+        if db.info(key)?.is_none() {
+            db.notify(Class::Generic, "del", key)?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the number of removed elements. The first name must exist.
@@ -130,7 +153,7 @@ pub(super) fn from_end<T>(end: End, mut items: impl DoubleEndedIterator<Item = T
 }
 
 /// Builds the reply for an element, or for its absence.
-type MemberReply = fn(Option<Item>) -> Result<Reply, Error>;
+pub(super) type MemberReply = fn(Option<Item>) -> Result<Reply, Error>;
 
 /// HMGET, SMISMEMBER and ZMSCORE.
 pub(super) fn read_members(db: &mut dyn Keyspace, arguments: &[Bytes], value_type: Type, reply: MemberReply) -> Result<Reply, Error> {

@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use super::arguments::{exactly, pairs, split};
 use super::collection::{bounded_array, named_values, names, read, update_each};
+use crate::event::Class;
 use crate::keyspace::{Error, Keyspace};
 use crate::number::{add_floats, add_integers, parse_float, parse_integer};
 use crate::reply::Reply;
@@ -11,10 +12,10 @@ use crate::tree::Item;
 use crate::value::Type::Hash;
 
 /// Sets fields, and returns the number of new ones.
-fn store(db: &mut dyn Keyspace, key: &[u8], fields: &[[Bytes; 2]]) -> Result<usize, Error> {
+fn store(db: &mut dyn Keyspace, key: &[u8], fields: &[[Bytes; 2]], event: &'static str) -> Result<usize, Error> {
     fields.iter().flatten().try_for_each(|part| db.check_element(part.len()))?;
     // Setting a field to its current value is a write too: in Redis it fails the transactions that watch the key.
-    update_each(db, key, Hash, fields, |hash, [name, value]| {
+    let added = update_each(db, key, Hash, fields, |hash, [name, value]| {
         let new = Item::field(name, value);
         let Some(old) = hash.put(&new)? else { return Ok(true) };
         let spelled = if *old.text()? == **value { old } else { new.named_like(&old) };
@@ -22,7 +23,8 @@ fn store(db: &mut dyn Keyspace, key: &[u8], fields: &[[Bytes; 2]]) -> Result<usi
             hash.put(&spelled)?;
         }
         Ok(false)
-    })
+    })?;
+    db.notify(Class::Hash, event, key).map(|()| added)
 }
 
 /// Returns the value to increment.
@@ -41,12 +43,12 @@ pub(super) fn value_length(field: Option<Item>) -> Result<Reply, Error> {
 
 pub(super) fn hset(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let ([key], fields) = split(arguments)?;
-    store(db, key, pairs(fields, "hset")?).map(Reply::count)
+    store(db, key, pairs(fields, "hset")?, "hset").map(Reply::count)
 }
 
 pub(super) fn hmset(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let ([key], fields) = split(arguments)?;
-    store(db, key, pairs(fields, "hmset")?).map(|_| Reply::OK)
+    store(db, key, pairs(fields, "hmset")?, "hset").map(|_| Reply::OK)
 }
 
 pub(super) fn hsetnx(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
@@ -77,7 +79,7 @@ pub(super) fn hincrby(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Repl
     let amount = parse_integer(amount)?;
     let current = parse_integer(&number(db, key, field)?);
     let sum = add_integers(current.map_err(|_| Error::new("hash value is not an integer"))?, amount)?;
-    store(db, key, &[[field.clone(), sum.to_string().into()]])?;
+    store(db, key, &[[field.clone(), sum.to_string().into()]], "hincrby")?;
     Ok(Reply::Integer(sum))
 }
 
@@ -89,6 +91,6 @@ pub(super) fn hincrbyfloat(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result
     let current = &number(db, key, field)?;
     parse_float(current).map_err(|_| Error::new("hash value is not a float"))?;
     let sum = Bytes::from(add_floats(current, amount)?);
-    store(db, key, &[[field.clone(), sum.clone()]])?;
+    store(db, key, &[[field.clone(), sum.clone()]], "hincrbyfloat")?;
     Ok(Reply::Bulk(sum))
 }

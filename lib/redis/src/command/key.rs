@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::arguments::{MAX_QUOTED_BYTES, TimeFormat, exactly, excerpt, flags, split};
+use crate::event::Class;
 use crate::keyspace::{Error, Keyspace};
 use crate::reply::Reply;
 
@@ -10,7 +11,10 @@ pub(super) fn del(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, E
     let mut count = 0;
     for key in arguments {
         db.spend(1)?;
-        count += i64::from(db.delete(key)?);
+        if db.delete(key)? {
+            count += 1;
+            db.notify(Class::Generic, "del", key)?;
+        }
     }
     Ok(Reply::Integer(count))
 }
@@ -29,11 +33,17 @@ pub(super) fn value_type(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<R
     Ok(Reply::status(db.info(key)?.map_or("none", |info| info.value_type.name())))
 }
 
+pub(super) fn randomkey(db: &mut dyn Keyspace, _arguments: &[Bytes]) -> Result<Reply, Error> {
+    db.random_key().map(Reply::optional)
+}
+
 pub(super) fn rename(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let [from, to] = exactly(arguments)?;
     db.info(from)?.ok_or_else(|| Error::new("no such key"))?;
     if from != to {
-        db.rename(from, to)?;
+        db.rename(from, db.database(), to)?;
+        db.notify(Class::Generic, "rename_from", from)?;
+        db.notify(Class::Generic, "rename_to", to)?;
     }
     Ok(Reply::OK)
 }
@@ -63,6 +73,7 @@ pub(super) fn expire(db: &mut dyn Keyspace, arguments: &[Bytes], format: TimeFor
     });
     if applies {
         db.expire(key, Some(at_ms))?;
+        db.notify(Class::Generic, if at_ms > db.now_ms() { "expire" } else { "del" }, key)?;
     }
     Ok(Reply::flag(applies))
 }
@@ -86,6 +97,7 @@ pub(super) fn remove_expiry(db: &mut dyn Keyspace, key: &[u8]) -> Result<bool, E
     let expires = db.info(key)?.is_some_and(|info| info.expires_at_ms.is_some());
     if expires {
         db.expire(key, None)?;
+        db.notify(Class::Generic, "persist", key)?;
     }
     Ok(expires)
 }

@@ -4,9 +4,10 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::arguments::{exactly, index_range, is, optional_count, parse_timeout, split, wrong_arity};
-use super::collection::{bounded, from_end, name, names, read, remove_in_steps, remove_ranks, update, update_each};
+use super::arguments::{exactly, index_range, optional_count, parse_end, parse_limit, parse_timeout, split, wrong_arity};
+use super::collection::{bounded, from_end, name, names, notify_removal, read, remove_in_steps, remove_ranks, update, update_each};
 use crate::collection::{Collection, End};
+use crate::event::Class;
 use crate::keyspace::{Error, Keyspace};
 use crate::number::parse_integer;
 use crate::reply::Reply;
@@ -16,26 +17,27 @@ use crate::value::Type::List;
 /// Limits the separate ranges that one LREM removes.
 const MAX_REMOVED_RANGES: usize = 500_000;
 
-fn parse_end(argument: &[u8], [head, tail]: [&str; 2]) -> Result<End, Error> {
-    match argument {
-        _ if is(argument, head) => Ok(End::Head),
-        _ if is(argument, tail) => Ok(End::Tail),
-        _ => Err(Error::syntax()),
-    }
-}
-
 /// Returns `None` if the index is outside the list.
 fn parse_index(argument: &[u8], length: usize) -> Result<Option<usize>, Error> {
     parse_integer(argument).map(|index| index_range(index, index, length).next())
 }
 
 /// Pops up to `count` elements.
-fn take(db: &mut dyn Keyspace, key: &[u8], end: End, count: usize) -> Result<Vec<Reply>, Error> {
+pub(super) fn take(db: &mut dyn Keyspace, key: &[u8], end: End, count: usize) -> Result<Vec<Reply>, Error> {
     db.spend(count)?;
     let list = read(db, key, List)?;
     let ranks = list.ranks_at(end, count);
     let elements = names(from_end(end, list.elements.range(ranks.clone())))?;
-    remove_ranks(db, key, List, ranks).map(|_| elements)
+    let removed = remove_ranks(db, key, List, ranks)?;
+    notify_pop(db, key, end, removed).map(|()| elements)
+}
+
+fn notify_push(db: &mut dyn Keyspace, key: &[u8], end: End) -> Result<(), Error> {
+    db.notify(Class::List, if end == End::Head { "lpush" } else { "rpush" }, key)
+}
+
+fn notify_pop(db: &mut dyn Keyspace, key: &[u8], end: End, removed: usize) -> Result<(), Error> {
+    notify_removal(db, key, removed, Class::List, if end == End::Head { "lpop" } else { "rpop" })
 }
 
 /// Returns the ranks of an element among the first `limit` from one end.
@@ -56,6 +58,7 @@ pub(super) fn push(db: &mut dyn Keyspace, arguments: &[Bytes], end: End) -> Resu
     let added = update_each(db, key, List, elements, |list, element| {
         list.push(end, &Item::element(element)).map(|()| true)
     })?;
+    notify_push(db, key, end)?;
     Ok(Reply::count(length + added))
 }
 
@@ -107,6 +110,8 @@ pub(super) fn lmove(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply,
     // The push comes first: it can fail with WRONGTYPE, and a list that is moved onto itself must not become empty and lose its expiry.
     update(db, destination, List, |list| list.push(to, &element))?;
     update(db, source, List, |list| list.pop(from, 1))?;
+    notify_push(db, destination, to)?;
+    notify_pop(db, source, from, 1)?;
     name(&element)
 }
 
@@ -134,6 +139,7 @@ pub(super) fn lset(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, 
     };
     let element = new_element(db, element)?;
     update(db, key, List, |list| list.elements.replace(index, &element))?;
+    db.notify(Class::List, "lset", key)?;
     Ok(Reply::OK)
 }
 
@@ -145,10 +151,11 @@ pub(super) fn linsert(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Repl
         return Ok(Reply::Integer(if list.is_empty() { 0 } else { -1 }));
     };
     let element = new_element(db, element)?;
-    update(db, key, List, |list| {
-        list.elements.insert(index + offset, &element)?;
-        Ok(Reply::count(list.len()))
-    })
+    let length = update(db, key, List, |list| {
+        list.elements.insert(index + offset, &element).map(|()| list.len())
+    })?;
+    db.notify(Class::List, "linsert", key)?;
+    Ok(Reply::count(length))
 }
 
 /// A negative number counts from the tail, and 0 means all.
@@ -162,14 +169,10 @@ pub(super) fn lpos(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, 
     let (mut rank, mut count, mut compared) = (1, None, usize::MAX);
     for option in options.chunks(2) {
         let [option, value] = exactly(option)?;
-        let limit = |name: &str| match parse_integer(value) {
-            Ok(limit @ 0..) => Ok(direction(limit).1),
-            _ => Err(Error::new(format_args!("{name} can't be negative"))),
-        };
         match option.to_ascii_uppercase().as_slice() {
             b"RANK" => rank = parse_integer(value)?,
-            b"COUNT" => count = Some(limit("COUNT")?),
-            b"MAXLEN" => compared = limit("MAXLEN")?,
+            b"COUNT" => count = Some(parse_limit(value, "COUNT")?),
+            b"MAXLEN" => compared = parse_limit(value, "MAXLEN")?,
             _ => return Err(Error::syntax()),
         }
         if rank == 0 {
@@ -212,7 +215,9 @@ pub(super) fn lrem(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, 
     update_each(db, key, List, &ranges, |list, ranks| {
         list.remove_range(ranks.clone()).map(|()| true)
     })?;
-    Ok(Reply::count(ranges.iter().map(Range::len).sum()))
+    let removed = ranges.iter().map(Range::len).sum();
+    notify_removal(db, key, removed, Class::List, "lrem")?;
+    Ok(Reply::count(removed))
 }
 
 pub(super) fn ltrim(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
@@ -230,5 +235,7 @@ pub(super) fn ltrim(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply,
                 .try_for_each(|ranks| list.elements.remove_range(ranks)),
         })?;
     }
+    // Redis sends the event for every existing list, also if it keeps all elements.
+    notify_removal(db, key, length, Class::List, "ltrim")?;
     Ok(Reply::OK)
 }

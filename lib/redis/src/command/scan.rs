@@ -23,17 +23,26 @@ struct Options<'a> {
     pattern: &'a [u8],
     count: usize,
     type_name: Option<&'a Bytes>,
+    has_values: bool,
 }
 
 impl<'a> Options<'a> {
-    fn parse(arguments: &'a [Bytes], allowed: &[&str]) -> Result<Self, Error> {
+    fn parse(mut arguments: &'a [Bytes], allowed: &[&str]) -> Result<Self, Error> {
         let mut options = Options {
             pattern: b"*",
             count: 10,
             type_name: None,
+            has_values: true,
         };
-        for option in arguments.chunks(2) {
-            let [name, value] = exactly(option)?;
+        while let Some(name) = arguments.split_off_first() {
+            if is(name, "NOVALUES") {
+                if !allowed.contains(&"NOVALUES") {
+                    return Err(Error::new("NOVALUES option can only be used in HSCAN"));
+                }
+                options.has_values = false;
+                continue;
+            }
+            let value = arguments.split_off_first().ok_or_else(Error::syntax)?;
             match allowed.iter().copied().find(|known| is(name, known)) {
                 Some("MATCH") => options.pattern = check_pattern(value)?,
                 Some("TYPE") => options.type_name = Some(value),
@@ -91,7 +100,17 @@ pub(super) fn scan_collection(db: &mut dyn Keyspace, arguments: &[Bytes], value_
     if collection.is_empty() {
         return Ok(page(0, replies));
     }
-    let Options { pattern, count, .. } = Options::parse(options, &["MATCH", "COUNT"])?;
+    let allowed: &[&str] = if value_type == Type::Hash {
+        &["MATCH", "COUNT", "NOVALUES"]
+    } else {
+        &["MATCH", "COUNT"]
+    };
+    let Options {
+        pattern,
+        count,
+        has_values,
+        ..
+    } = Options::parse(options, allowed)?;
     let tree = if collection.is_paged() {
         &collection.elements
     } else {
@@ -119,7 +138,7 @@ pub(super) fn scan_collection(db: &mut dyn Keyspace, arguments: &[Bytes], value_
         if glob::matches(pattern, &name) {
             replies.push(Reply::Bulk(name.clone()));
             match value_type {
-                Type::Hash => replies.push(Reply::bulk(item.text()?.into_owned())),
+                Type::Hash if has_values => replies.push(Reply::bulk(item.text()?.into_owned())),
                 Type::SortedSet => replies.push(Reply::bulk(format_double(item.score()?))),
                 _ => {}
             }

@@ -5,10 +5,12 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::arguments::{exactly, index_range, is, optional_count, parse_timeout, split};
-use super::collection::{from_end, name_bytes, named_values, names, read, remove_in_steps, remove_names, remove_ranks};
+use super::collection::{from_end, name_bytes, named_values, names, notify_removal, read, remove_in_steps, remove_names, remove_ranks};
 use super::sorted_set::score;
+use super::store::Stored;
 use crate::collection::End;
-use crate::keyspace::{Error, Keyspace};
+use crate::event::Class;
+use crate::keyspace::{Access, Error, Keyspace};
 use crate::number::{parse, parse_integer};
 use crate::reply::Reply;
 use crate::tree::{Tree, score_key, score_order};
@@ -64,7 +66,7 @@ fn select<'a>(db: &'a mut dyn Keyspace, [key, from, to]: &[Bytes; 3], by: By, or
 }
 
 /// Returns the part of `ranks` whose distance from one end is within `limit`.
-fn window(ranks: Range<usize>, from: End, limit: Range<usize>) -> Range<usize> {
+pub(super) fn window(ranks: Range<usize>, from: End, limit: Range<usize>) -> Range<usize> {
     let [near, far] = [limit.start, limit.end].map(|distance| distance.min(ranks.len()));
     match from {
         End::Head => ranks.start + near..ranks.start + far,
@@ -72,8 +74,16 @@ fn window(ranks: Range<usize>, from: End, limit: Range<usize>) -> Range<usize> {
     }
 }
 
-/// ZRANGE, or one of its older forms, whose name implies `preset`.
-pub(super) fn range(db: &mut dyn Keyspace, arguments: &[Bytes], preset: Option<(By, End)>) -> Result<Reply, Error> {
+/// The members that the arguments of ZRANGE select.
+struct Selection {
+    tree: Tree,
+    ranks: Range<usize>,
+    order: End,
+    has_scores: bool,
+}
+
+/// WITHSCORES is an error unless `access` is [`Access::Read`].
+fn selection(db: &mut dyn Keyspace, arguments: &[Bytes], preset: Option<(By, End)>, access: Access) -> Result<Selection, Error> {
     let (bounds, mut options) = split(arguments)?;
     let (mut by, mut order) = preset.unzip();
     let (mut has_scores, mut offset, mut count) = (false, 0, -1);
@@ -82,7 +92,7 @@ pub(super) fn range(db: &mut dyn Keyspace, arguments: &[Bytes], preset: Option<(
             [first, second, rest @ ..] if is(word, "LIMIT") => {
                 (offset, count, options) = (parse_integer(first)?, parse_integer(second)?, rest)
             }
-            _ if is(word, "WITHSCORES") => has_scores = true,
+            _ if is(word, "WITHSCORES") && access == Access::Read => has_scores = true,
             _ if is(word, "REV") && order.is_none() => order = Some(End::Tail),
             _ if is(word, "BYSCORE") && by.is_none() => by = Some(By::Score),
             _ if is(word, "BYLEX") && by.is_none() => by = Some(By::Lex),
@@ -104,11 +114,32 @@ pub(super) fn range(db: &mut dyn Keyspace, arguments: &[Bytes], preset: Option<(
     if by != By::Rank {
         ranks = window(ranks, order, offset..offset.saturating_add(count));
     }
-    let members = from_end(order, tree.range(ranks));
-    match has_scores {
+    let tree = tree.clone();
+    Ok(Selection {
+        tree,
+        ranks,
+        order,
+        has_scores,
+    })
+}
+
+/// ZRANGE, or one of its older forms, whose name implies `preset`.
+pub(super) fn range(db: &mut dyn Keyspace, arguments: &[Bytes], preset: Option<(By, End)>) -> Result<Reply, Error> {
+    let selected = selection(db, arguments, preset, Access::Read)?;
+    let members = from_end(selected.order, selected.tree.range(selected.ranks));
+    match selected.has_scores {
         true => named_values(members, score).map(Reply::Pairs),
         false => names(members).map(Reply::Array),
     }
+}
+
+pub(super) fn zrangestore(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
+    let ([destination], rest) = split(arguments)?;
+    db.require(Access::Read);
+    let Selection { tree, ranks, .. } = selection(db, rest, None, Access::Write)?;
+    let mut result = Stored::new(SortedSet);
+    tree.range(ranks).try_for_each(|member| result.add(db, member?))?;
+    result.finish(db, destination, Class::SortedSet, "zrangestore")
 }
 
 pub(super) fn count(db: &mut dyn Keyspace, arguments: &[Bytes], by: By) -> Result<Reply, Error> {
@@ -128,17 +159,24 @@ pub(super) fn remove(db: &mut dyn Keyspace, arguments: &[Bytes], by: By) -> Resu
             remove_names(db, key, SortedSet, &members)
         }
         By::Rank | By::Score | By::Lex => remove_in_steps(db, key, SortedSet, ranks),
+    }?;
+    let event = match by {
+        By::Rank => "zremrangebyrank",
+        By::Score => "zremrangebyscore",
+        By::Lex => "zremrangebylex",
     };
-    removed.map(Reply::count)
+    notify_removal(db, key, removed, Class::SortedSet, event).map(|()| Reply::count(removed))
 }
 
 /// Pops up to `count` members, with their scores.
-fn take(db: &mut dyn Keyspace, key: &[u8], end: End, count: usize) -> Result<Vec<(Reply, Reply)>, Error> {
+pub(super) fn take(db: &mut dyn Keyspace, key: &[u8], end: End, count: usize) -> Result<Vec<(Reply, Reply)>, Error> {
     db.spend(count)?;
     let set = read(db, key, SortedSet)?;
     let ranks = set.ranks_at(end, count);
     let members = named_values(from_end(end, set.index.range(ranks.clone())), score)?;
-    remove_ranks(db, key, SortedSet, ranks).map(|_| members)
+    let removed = remove_ranks(db, key, SortedSet, ranks)?;
+    let event = if end == End::Head { "zpopmin" } else { "zpopmax" };
+    notify_removal(db, key, removed, Class::SortedSet, event).map(|()| members)
 }
 
 pub(super) fn pop(db: &mut dyn Keyspace, arguments: &[Bytes], end: End) -> Result<Reply, Error> {

@@ -2,9 +2,10 @@
 
 use bytes::Bytes;
 
-use super::arguments::{exactly, flags, split};
+use super::arguments::{exactly, flags, is, split, wrong_arity};
 use super::collection::{read, update};
 use crate::collection::End;
+use crate::event::Class;
 use crate::keyspace::{Error, Keyspace};
 use crate::number::parse_float;
 use crate::reply::Reply;
@@ -29,7 +30,7 @@ pub(super) fn zadd(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, 
         return Err(Error::new("INCR option supports a single increment-element pair"));
     }
     let scores: Vec<f64> = pairs.iter().map(|[score, _]| parse_float(score)).collect::<Result<_, _>>()?;
-    let (mut count, mut last_score) = (0, Reply::Nil);
+    let (mut count, mut last_score, mut has_changed) = (0, Reply::Nil, false);
     for ([_, member], score) in pairs.iter().zip(scores) {
         db.spend(1)?;
         let stored = read(db, key, SortedSet)?.elements.find(member)?;
@@ -48,8 +49,12 @@ pub(super) fn zadd(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, 
             };
             update(db, key, SortedSet, |set| set.put(&item))?;
             count += i64::from(ch || old.is_none());
+            has_changed = true;
         }
         last_score = Reply::Double(new);
+    }
+    if has_changed {
+        db.notify(Class::SortedSet, if incr { "zincr" } else { "zadd" }, key)?;
     }
     Ok(if incr { last_score } else { Reply::Integer(count) })
 }
@@ -60,15 +65,26 @@ pub(super) fn zincrby(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Repl
 }
 
 pub(super) fn rank(db: &mut dyn Keyspace, arguments: &[Bytes], from: End) -> Result<Reply, Error> {
-    let [key, member] = exactly(arguments)?;
+    let ([key, member], options) = split(arguments)?;
+    let has_score = match options {
+        [] => false,
+        [word] if is(word, "WITHSCORE") => true,
+        [_] => return Err(Error::syntax()),
+        _ => return Err(Error::Reply(wrong_arity(if from == End::Head { "zrank" } else { "zrevrank" }))),
+    };
     let set = read(db, key, SortedSet)?;
     let Some(member) = set.elements.find(member)? else {
-        return Ok(Reply::Nil);
+        return Ok(if has_score { Reply::NilArray } else { Reply::Nil });
     };
     let rank = set.index.rank(&Layout::Scores.key(&member)?)?;
-    Ok(Reply::count(if from == End::Head {
+    let rank = Reply::count(if from == End::Head {
         rank
     } else {
         set.len().saturating_sub(rank + 1)
-    }))
+    });
+    Ok(if has_score {
+        Reply::Array(vec![rank, score(Some(member))?])
+    } else {
+        rank
+    })
 }

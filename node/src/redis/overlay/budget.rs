@@ -73,7 +73,7 @@ impl Budget {
     pub(super) fn charge(&self, bytes: u64) -> Result<(), Failure> {
         let total = self.bytes() + bytes;
         if total > MAX_BYTES {
-            return Err(app::batch_too_large("bytes of values and replies", MAX_BYTES));
+            return Err(app::batch_too_large("bytes of values and replies in memory", MAX_BYTES));
         }
         if total > self.bytes().max(1).next_multiple_of(UNTRACKED_BYTES) {
             let mut memory = self.memory.lock();

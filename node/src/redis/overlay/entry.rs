@@ -69,6 +69,20 @@ impl Entry {
         })
     }
 
+    /// The size of the metadata and the value. A collection counts as its JSON text.
+    pub(crate) fn bytes(&self) -> u64 {
+        let value = match (&self.value, &self.stored, &self.moved) {
+            (_, Some(header), _) if !self.is_modified => header.value_length(),
+            (_, _, Some(moved)) => moved.value.len() as u64,
+            (Some(Value::String(text)), ..) => text.len() as u64,
+            (Some(Value::Counter(number)), ..) => number.to_string().len() as u64,
+            (Some(Value::Collection(collection)), ..) => collection.bytes(),
+            (None, ..) => self.paged.map_or(0, |paged| paged.bytes),
+        };
+        let metadata: usize = self.attributes.metadata.iter().map(|(name, text)| name.len() + text.len()).sum();
+        value + metadata as u64
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.value.as_ref().is_some_and(Value::is_absent)
     }
@@ -76,6 +90,5 @@ impl Entry {
 
 /// Returns the Redis type of a record, or `None` for an empty collection, which reads as absent.
 pub(crate) fn type_of(header: &Header) -> Option<Type> {
-    let found = Type::of(header.kind, header.content_type.as_deref());
-    (found == Type::String || header.value_length() > "[]".len() as u64).then_some(found)
+    header.redis_type()
 }

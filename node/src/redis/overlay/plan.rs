@@ -207,12 +207,7 @@ impl Entry {
             return Ok(None);
         }
         let Changes { summary, is_new, pages } = collection.changes()?;
-        let paged = Paged {
-            id: self.paged.filter(|_| !is_new).map_or(0, |stored| stored.id),
-            count: summary.count,
-            bytes: summary.bytes,
-            next_page: summary.next_page,
-        };
+        let paged = Paged::new(self.paged.filter(|_| !is_new).map_or(0, |stored| stored.id), summary);
         Ok(Some((
             paged,
             pages.into_iter().map(|(number, value)| PageWrite { number, value }).collect(),

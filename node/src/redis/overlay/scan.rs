@@ -26,6 +26,8 @@ pub(crate) struct Page {
     pub(crate) keys: BTreeMap<String, Option<Type>>,
     /// The number of stored keys that have an expiry, by database.
     pub(crate) expiring: [u64; DATABASES as usize],
+    /// The sum of those expiries in Unix milliseconds, by database.
+    pub(crate) expiry_sums: [u64; DATABASES as usize],
     /// The key to continue after, unless this is the last page.
     pub(crate) next: Option<String>,
 }
@@ -37,8 +39,11 @@ impl PageSink for Page {
 
     fn add(&mut self, key: &str, record: &Record) -> bool {
         self.keys.insert(key.to_owned(), type_of(record));
-        if let Some(expiring) = self.expiring.get_mut(usize::from(database_of(key))) {
-            *expiring += u64::from(record.expires_at_ms.is_some() && type_of(record).is_some());
+        if let Some(at_ms) = type_of(record).and(record.expires_at_ms)
+            && let Some((expiring, sum)) = self.expiring.iter_mut().zip(&mut self.expiry_sums).nth(database_of(key).into())
+        {
+            *expiring += 1;
+            *sum += at_ms;
         }
         true
     }
@@ -60,6 +65,10 @@ pub(crate) fn page(view: &View, tenant: TenantId, prefix: &str, after: Option<&s
         start_after: after.map(str::to_owned),
         ..ScanRange::default()
     };
+    read_range(view, tenant, &range, count)
+}
+
+pub(super) fn read_range(view: &View, tenant: TenantId, range: &ScanRange, count: usize) -> Result<Page, StoreError> {
     let (limits, mut page) = (
         ScanLimits {
             items: count.clamp(1, PAGE.items),
@@ -71,7 +80,7 @@ pub(crate) fn page(view: &View, tenant: TenantId, prefix: &str, after: Option<&s
         crate::limits::scheduler::checkpoint();
         true
     };
-    if let PageEnd::After(ScanPosition::Key(last)) = view.scan(tenant, &range, limits, view.clock_ms(), &proceed, &mut page)? {
+    if let PageEnd::After(ScanPosition::Key(last)) = view.scan(tenant, range, limits, view.clock_ms(), &proceed, &mut page)? {
         page.next = Some(last);
     }
     Ok(page)

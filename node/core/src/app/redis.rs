@@ -2,11 +2,17 @@
 
 use tokio::time::Instant;
 
-use super::{blocking::blocking, propose::WriteOutcome, service::App};
+use super::{
+    blocking::blocking,
+    propose::WriteOutcome,
+    service::App,
+    staged_pages::{self, StagedWrite},
+};
 use crate::{
+    limits::scheduler::Work,
     protocol::problem::Failure,
     raft::{ForwardCost, LeaderLocator, ReadPoint},
-    state::{Exemption, KeyWatch, Operation, Tenant, TenantId, Write},
+    state::{Command, Exemption, KeyWatch, Operation, Tenant, TenantId, TenantWatch, Write},
     storage::StoreError,
 };
 
@@ -39,6 +45,30 @@ impl App {
         self.views.watch_key(tenant, key)
     }
 
+    /// Takes a permanent id.
+    pub fn watch_tenant(&self, tenant: TenantId) -> TenantWatch {
+        self.views.watch_tenant(tenant)
+    }
+
+    /// Starts scheduling work for the tenant with this permanent id.
+    pub fn begin_tenant_work(&self, tenant: TenantId) -> Work {
+        let view = self.views.peek();
+        let tenant = view.storage_id(tenant);
+        self.group.scheduler().begin(tenant, view.weight(tenant))
+    }
+
+    /// Removes those of the records that have expired, in one log entry. The caller bounds their number.
+    pub async fn sweep_keys(&self, tenant: TenantId, keys: Vec<String>, deadline: Instant) -> Result<(), Failure> {
+        let cost = ForwardCost::part(keys.iter().map(|key| key.len() as u64).sum());
+        let sweep = Command::SweepTenant {
+            tenant,
+            keys,
+            bytes: u64::MAX,
+        };
+        // The state machine never refuses a sweep.
+        Ok(self.group.propose_with_cost(sweep, cost, deadline).await.map(drop)?)
+    }
+
     /// Executes a write that combines the commands of several principals. Each has been admitted and counted. Fails like [`App::put`].
     /// With a `term`, it also fails unless this member still leads in it.
     pub async fn commit(&self, tenant: &Tenant, write: &Write, term: Option<u64>, deadline: Instant) -> Result<WriteOutcome, Failure> {
@@ -53,6 +83,16 @@ impl App {
             only_in_term: term,
             ..ForwardCost::part(write.operations.iter().map(Operation::charge).sum())
         };
+        if staged_pages::is_needed(write) {
+            let staged = StagedWrite {
+                app: self,
+                tenant,
+                whole: write,
+                cost,
+                deadline,
+            };
+            return Box::pin(staged.commit()).await;
+        }
         self.execute(cost, tenant, write, write, deadline).await
     }
 

@@ -1,0 +1,127 @@
+//! Writes the pages of a large new collection in slices under a draft. The atomic write then only gives the collection its name, so other
+//! tenants do not wait for one long log entry.
+
+use tokio::time::Instant;
+
+use super::{failure, propose::WriteOutcome, service::App};
+use crate::{
+    limits::slicer::{Slicer, count_within},
+    protocol::problem::Failure,
+    raft::ForwardCost,
+    state::{Condition, Delete, Exemption, Operation, PageWrite, Paged, PutPaged, Tenant, Ttl, WorkLimit, Write, draft_key},
+};
+
+/// The largest slice. A collection within it needs no draft.
+const MAX_SLICE: WorkLimit = WorkLimit {
+    rows: 2_000,
+    bytes: 2 << 20,
+};
+/// Frees the draft of a leader that has failed. Each slice renews it.
+const DRAFT_TTL_MS: u64 = 60_000;
+
+fn sizes(pages: &[PageWrite]) -> impl ExactSizeIterator<Item = u64> {
+    pages.iter().map(|page| page.value.as_ref().map_or(0, |value| value.len() as u64))
+}
+
+fn is_large_and_new(put: &PutPaged) -> bool {
+    put.paged.id == 0 && put.growth > 0 && count_within(MAX_SLICE, sizes(&put.pages)) < put.pages.len()
+}
+
+pub(super) fn is_needed(write: &Write) -> bool {
+    let large = write
+        .operations
+        .iter()
+        .filter(|operation| matches!(operation, Operation::PutPaged(put) if is_large_and_new(put)));
+    let free_parts = Write::MAX_PARTS.saturating_sub(write.checks.len() + write.operations.len());
+    write.exemption == Exemption::None && (1..=free_parts).contains(&large.count())
+}
+
+pub(super) struct StagedWrite<'a> {
+    pub(super) app: &'a App,
+    pub(super) tenant: &'a Tenant,
+    pub(super) whole: &'a Write,
+    pub(super) cost: ForwardCost,
+    pub(super) deadline: Instant,
+}
+
+impl StagedWrite<'_> {
+    /// Has the outcome of the write itself, except that the number of a refused operation counts the drafts too.
+    pub(super) async fn commit(self) -> Result<WriteOutcome, Failure> {
+        let mut drafts = Vec::new();
+        let mut outcome = self.stage_and_name(&mut drafts).await;
+        if let Ok(WriteOutcome::Applied { results, .. }) = &mut outcome {
+            results.drain(..drafts.len().min(results.len()));
+        } else if !drafts.is_empty() {
+            let deletes = Write::new(self.tenant.id, drafts.into_iter().map(Operation::Delete).collect());
+            // If this fails, the drafts expire.
+            let _ = self.execute_part(&deletes).await;
+        }
+        outcome
+    }
+
+    /// Adds the deletion of each draft to `drafts`.
+    async fn stage_and_name(&self, drafts: &mut Vec<Delete>) -> Result<WriteOutcome, Failure> {
+        let mut write = self.whole.clone();
+        for operation in &mut write.operations {
+            if let Operation::PutPaged(put) = operation
+                && is_large_and_new(put)
+                && let Some(id) = self.stage(put, drafts).await.map_err(failure::not_applied)?
+            {
+                (put.paged.id, put.pages) = (id, Vec::new());
+            }
+        }
+        write.operations.splice(..0, drafts.iter().cloned().map(Operation::Delete));
+        self.app.execute(self.cost, self.tenant, &write, &write, self.deadline).await
+    }
+
+    /// Returns the id of the pages, or `None` if a slice is refused. At the quota, a write may replace a key although no draft fits.
+    async fn stage(&self, put: &PutPaged, drafts: &mut Vec<Delete>) -> Result<Option<u64>, Failure> {
+        let number = drafts.len();
+        // The next write replaces a draft that this one leaves behind. That bounds the pages that the quota does not count.
+        let key = draft_key(number as u128);
+        let half = self.deadline.saturating_duration_since(Instant::now()) / 2;
+        let mut slicer = Slicer::new(self.app.group.scheduler(), self.deadline - half);
+        let (mut rest, mut id, mut condition) = (put.pages.as_slice(), None, Condition::None);
+        while !rest.is_empty() {
+            let (pages, later) = rest.split_at(slicer.next_len(sizes(rest)).min(count_within(MAX_SLICE, sizes(rest))));
+            let slice = PutPaged {
+                key: key.clone(),
+                kind: put.kind,
+                content_type: put.content_type.clone(),
+                metadata: Vec::new(),
+                ttl: Ttl::At(self.app.now_ms() + DRAFT_TTL_MS),
+                condition,
+                // The last write is charged the size, so the quota need not hold both the old value and the new one.
+                paged: Paged {
+                    id: id.unwrap_or(0),
+                    count: 0,
+                    bytes: "[]".len() as u64,
+                    ..put.paged
+                },
+                pages: pages.to_vec(),
+                growth: sizes(pages).sum(),
+            };
+            let outcome = self
+                .execute_part(&Write::single(self.tenant.id, Operation::PutPaged(Box::new(slice))))
+                .await?;
+            let Some(revision) = outcome.into_single()?.ok().and_then(|result| result.revision()) else {
+                return Ok(None);
+            };
+            (rest, id, condition) = (later, id.or(Some(revision)), Condition::Revision(revision));
+            drafts.truncate(number);
+            drafts.push(Delete {
+                key: key.clone(),
+                condition,
+            });
+        }
+        Ok(id)
+    }
+
+    async fn execute_part(&self, part: &Write) -> Result<WriteOutcome, Failure> {
+        let cost = ForwardCost {
+            only_in_term: self.cost.only_in_term,
+            ..ForwardCost::part(0)
+        };
+        self.app.execute(cost, self.tenant, part, self.whole, self.deadline).await
+    }
+}

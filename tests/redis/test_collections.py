@@ -15,23 +15,18 @@ def paging(tmp_path_factory):
         yield started
 
 
-def used(group, tenant):
-    usage = group.request("GET", "usage", tenant.name).json()
-    return {name: usage[name]["used"] for name in ("keys", "storage")}
-
-
 def test_queue_beyond_the_value_size_is_drained_by_both_ports(group, tenant):
     client, tasks = tenant.client(), [f"{number:04}{'t' * 996}" for number in range(1500)]
     assert client.rpush("queue", *tasks) == 1500
     flat = json.dumps(tasks, separators=(",", ":"))
     assert group.request("GET", "keys/queue", tenant.name).text == flat
-    assert used(group, tenant) == {"keys": 1, "storage": len("queue") + len(flat)}
+    assert group.used(tenant) == {"keys": 1, "storage": len("queue") + len(flat)}
     popped = group.request("POST", "lists/queue", tenant.name, json={"op": "pop", "end": "head", "count": 100})
     assert popped.json()["values"] == tasks[:100]
     with ThreadPoolExecutor(4) as pool:
         batches = sorted(pool.map(lambda _: client.lpop("queue", 50), range(28)))
     assert [task.decode() for batch in batches for task in batch] == tasks[100:]
-    assert (client.keys(), used(group, tenant)) == ([], {"keys": 0, "storage": 0})
+    assert (client.keys(), group.used(tenant)) == ([], {"keys": 0, "storage": 0})
 
 
 @pytest.mark.parametrize(("fixture", "threshold"), [("paging", 16 << 10), ("group", 1 << 20)])
@@ -67,7 +62,7 @@ def test_paged_keys_keep_their_elements_through_renames(paging):
     assert wire.pipeline("MULTI", *swap, "RPUSH a new", "EXEC")[-1] == ["+OK", "+OK", "+OK", ":8"]
     assert wire.pipeline("LRANGE a 0 -1", "LRANGE b 0 -1", "TTL a") == [[*b, b"new"], a, ":-1"]
     assert [wire(command) for command in ("RENAME b a", "PERSIST a", "LRANGE a 0 -1", "DBSIZE")] == ["+OK", ":1", a, ":1"]
-    assert used(paging, tenant)["storage"] == 2 + 5 * 603
+    assert paging.used(tenant)["storage"] == 2 + 5 * 603
 
 
 def test_long_removal_takes_several_writes_unless_it_must_be_atomic(paging):
@@ -111,7 +106,7 @@ def test_consumers_may_exceed_the_quota_by_a_margin_and_producers_may_not(paging
     tenant = paging.new_tenant()
     wire, task = Wire(tenant), b"t" * 100
     wire.pipeline(["RPUSH", "queue", *[task] * 50], "XADD log 1 f v", "XGROUP CREATE log g 0")
-    paging.set_limits(tenant.name, quotaStorage=used(paging, tenant)["storage"], quotaKeys=2)
+    paging.set_limits(tenant.name, quotaStorage=paging.used(tenant)["storage"], quotaKeys=2)
     assert kinds(wire.pipeline("RPUSH queue x", "XADD log 2 f v", "HSET unacked a b")) == ["-OOM"] * 3
     replies = wire.pipeline("LMOVE queue working LEFT LEFT", "RPUSH queue x", "XREADGROUP GROUP g c STREAMS log >", "XACK log g 1")
     assert kinds(replies) == [task, "-OOM", [[b"log", [[b"1-0", [b"f", b"v"]]]]], ":1"]

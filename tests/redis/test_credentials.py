@@ -36,6 +36,9 @@ def test_rules_cover_every_way_to_a_key(group, tenant):
     denied = ["GET out", "MGET in:a out", "MSET in:a 9 out 9", "DEL in:a out", "RENAME in:a out", "RENAME out in:a", "TTL out", "KEYS *"]
     denied += ["SCAN 0 MATCH in?*", "DBSIZE", "FLUSHDB", "FLUSHALL", "RPOPLPUSH in:list to", "BLPOP out 1", "SUNION in:b out"]
     denied += ["PUBLISH out m", "SUBSCRIBE in:c out", "PSUBSCRIBE in*", "SCRIPT FLUSH", "DEL " + "in:a " * 1500 + "out"]
+    denied += ["COPY out in:b", "COPY in:a out", "COPY in:a in:a DB 1", "MOVE in:a 1", "RANDOMKEY", "LMPOP 2 in:b out LEFT"]
+    denied += ["SORT in:list BY o*", "SORT in:list ALPHA GET o*", "SORT in:list ALPHA STORE out", "ZRANGESTORE in:a out 0 -1"]
+    denied += ["SUNIONSTORE in:a out", "SUNIONSTORE out in:b", "ZUNIONSTORE in:a 1 out", "ZINTERCARD 2 in:b out"]
     denied += [["EVAL", "redis.call('set', 'in:a', 9) return redis.pcall('get', 'out')", 0]]
     assert kinds(map(wire, denied)) == kinds(wire.pipeline(*denied)) == ["-NOPERM"] * len(denied)
     for command in ("GET out", "FLUSHDB"):
@@ -56,6 +59,13 @@ def test_scopes_and_access_modes(group, tenant):
         group.set_limits(tenant.name, access=access)
         assert kinds(wire.pipeline(*commands)) == expected
     assert kinds(wire.pipeline("MULTI", "SET a 3")) == ["-NOPERM", ""]
+
+
+def test_storing_a_result_needs_to_read_the_source_and_to_write_the_destination(group, tenant):
+    Wire(tenant).pipeline("SADD set 1", "ZADD scores 1 a")
+    stores = ["COPY set to", "SORT set STORE to", "SDIFFSTORE to set", "ZINTERSTORE to 1 set", "ZRANGESTORE to scores 0 -1"]
+    for scope, sorted_reply in [("read", [b"1"]), ("write", "-NOPERM")]:
+        assert kinds(Wire(issue(group, tenant, "", scope)).pipeline("SORT set", *stores)) == [sorted_reply] + ["-NOPERM"] * 5
 
 
 def test_revocation_reaches_open_connections(group, tenant):

@@ -4,7 +4,6 @@ import os
 import random
 
 import pytest
-from harness.programs import wait_for
 from harness.redis_group import RedisGroup
 from harness.redis_server import redis_server
 
@@ -105,11 +104,8 @@ SHEBANGS = [
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory):
-    """The longest request timeout lets a large script finish on an overloaded machine."""
     with RedisGroup(tmp_path_factory.mktemp("lua"), size=1) as started:
-        settings = wait_for("the settings", lambda: started.admin("GET", "settings").json().get("settings"))
-        settings |= {"requestTimeoutMs": 60000, "maxRequestTimeoutMs": 60000}
-        wait_for("the settings", lambda: started.admin("PUT", "settings", json=settings).is_success)
+        started.use_longest_timeout()
         yield started
 
 

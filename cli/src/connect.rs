@@ -8,6 +8,7 @@ mod kubernetes;
 mod location;
 mod names;
 mod options;
+pub mod redis;
 mod retry;
 mod session;
 mod tenant;

@@ -15,6 +15,7 @@ mod fleet;
 mod import;
 mod interrupt;
 mod metrics;
+mod migrate;
 mod operations;
 mod output;
 mod records;
@@ -57,6 +58,9 @@ enum Command {
     Records(records::Command),
     /// Write the records of a file or of a Redis server to a tenant
     Import(import::Args),
+    /// Migrate from or to a running Redis server, and compare the data
+    #[command(subcommand)]
+    Redis(migrate::Command),
     #[command(flatten)]
     Accounts(accounts::Command),
     #[command(flatten)]
@@ -119,6 +123,7 @@ async fn run(command: Command, context: &Context) -> Result<()> {
     match command {
         Command::Records(command) => Box::pin(records::run(command, context)).await,
         Command::Import(args) => Box::pin(import::run(args, context)).await,
+        Command::Redis(command) => migrate::run(command, context).await,
         Command::Accounts(command) => Box::pin(accounts::run(command, context)).await,
         Command::Fleet(command) => Box::pin(fleet::run(command, context)).await,
         Command::Operations(command) => Box::pin(operations::run(command, context)).await,

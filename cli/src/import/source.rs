@@ -23,13 +23,10 @@ use std::{
 
 use indicatif::ProgressBar;
 
-use self::{
-    dynamodb::ItemMapping,
-    format::Format,
-    redis::{RedisServer, TlsFiles},
-};
+use self::{dynamodb::ItemMapping, format::Format};
 use super::sink::Sink;
 use crate::{
+    connect::redis::{RedisServer, TlsFiles},
     error::{Error, Result},
     output::Output,
 };
@@ -80,7 +77,7 @@ impl Source {
                     "only Redis is read from a URL; pass a file, or `-` for the output of a command",
                 ));
             }
-            let server = RedisServer::new(text.trim(), &options.tls, timeout)?;
+            let server = RedisServer::new(text.trim(), &options.tls, redis::LOGIN, timeout)?;
             (server.name(), Input::Redis(Box::new(server)))
         } else if options.from == Some(Format::Redis) {
             return Err(Error::usage(
@@ -140,7 +137,7 @@ impl Source {
             }
             Input::Pipe(file) => self.read_file(progress.wrap_read(file), sink),
             Input::Stdin => self.read_file(progress.wrap_read(io::stdin()), sink),
-            Input::Redis(server) => server.read(self.options.pattern.as_deref(), sink, progress),
+            Input::Redis(server) => redis::read(server, self.options.pattern.as_deref(), sink, progress),
         };
         result.map_err(|error| error.context(&self.name))
     }

@@ -4,16 +4,15 @@ mod elements;
 mod key;
 mod keys;
 mod large;
-mod server;
 mod stream;
 
 use ::redis::{Value, cmd};
 use indicatif::ProgressBar;
 use kvfleet_redis::escape::record_key;
 
-pub use self::server::{RedisServer, TlsFiles};
-use self::{key::Key, server::Session};
+use self::key::Key;
 use crate::{
+    connect::redis::{Login, RedisServer, Session},
     error::Result,
     import::{
         record::{Position, Skip},
@@ -22,31 +21,35 @@ use crate::{
     output::count,
 };
 
+pub const LOGIN: Login = Login {
+    password_variable: "REDISCLI_AUTH",
+    flag_prefix: "--redis",
+    rights: "the rights `~* +@read +select +info`",
+    url_hint: ". For etcd and Consul, import the output of etcdctl or `consul kv export`",
+};
 const SCAN_COUNT: u64 = 500;
 
-impl RedisServer {
-    pub fn read(&self, pattern: Option<&str>, sink: &mut Sink, progress: &ProgressBar) -> Result<()> {
-        let mut session = self.connect()?;
-        check_scope(&mut session, self.database(), sink, progress)?;
-        let filter = pattern.map(|pattern| ("MATCH", pattern));
-        let (mut cursor, mut number) = (0_u64, 0);
-        loop {
-            let names: Vec<Vec<u8>>;
-            (cursor, names) = session.query(cmd("SCAN").arg(cursor).arg(filter).arg("COUNT").arg(SCAN_COUNT))?;
-            progress.inc(names.len() as u64);
-            let keys = distinct_keys(names, &mut number, sink)?;
-            keys::read(&mut session, keys, sink)?;
-            if cursor == 0 {
-                break;
-            }
+pub fn read(server: &RedisServer, pattern: Option<&str>, sink: &mut Sink, progress: &ProgressBar) -> Result<()> {
+    let mut session = server.connect()?;
+    check_scope(&mut session, server.database(), sink, progress)?;
+    let filter = pattern.map(|pattern| ("MATCH", pattern));
+    let (mut cursor, mut number) = (0_u64, 0);
+    loop {
+        let names: Vec<Vec<u8>>;
+        (cursor, names) = session.query(cmd("SCAN").arg(cursor).arg(filter).arg("COUNT").arg(SCAN_COUNT))?;
+        progress.inc(names.len() as u64);
+        let keys = distinct_keys(names, &mut number, sink)?;
+        keys::read(&mut session, keys, sink)?;
+        if cursor == 0 {
+            break;
         }
-        if let Some(pattern) = pattern.filter(|_| number == 0) {
-            sink.warn(format!(
-                "no key matches {pattern}; --match compares the whole key, so end a prefix with *"
-            ));
-        }
-        Ok(())
     }
+    if let Some(pattern) = pattern.filter(|_| number == 0) {
+        sink.warn(format!(
+            "no key matches {pattern}; --match compares the whole key, so end a prefix with *"
+        ));
+    }
+    Ok(())
 }
 
 /// Reports the names that SCAN has returned before, and returns the others.

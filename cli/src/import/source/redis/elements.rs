@@ -3,11 +3,9 @@
 use kvfleet_redis::{tree::Item, value::Type};
 use redis::{Cmd, FromRedisValue, Value};
 
-use super::{
-    key::{CHANGED, Key},
-    server::Session,
-};
+use super::key::{CHANGED, Key};
 use crate::{
+    connect::redis::Session,
     error::{Error, Result},
     import::{record::Expiry, sink::Sink},
 };

@@ -2,7 +2,7 @@
 
 use kvfleet_api::tenant::bounds;
 use kvfleet_redis::{collection::Collection, tree::Item, value::Type};
-use redis::{Cmd, Value};
+use redis::Cmd;
 
 use crate::{
     error::{Error, Result},
@@ -13,7 +13,6 @@ use crate::{
 };
 
 pub const CHANGED: &str = "the key changed while it was read; stop its writers, and import again";
-pub const FIELD_TTL: &str = "a field of the hash has its own TTL; remove that with HPERSIST";
 
 pub struct Key {
     pub position: Position,
@@ -50,11 +49,6 @@ impl Key {
             ..Record::new(self.name.clone(), kind, json.into(), expiry)
         })
     }
-}
-
-/// Takes the reply to [`Key::field_ttls`].
-pub fn has_field_ttl(reply: Option<Value>) -> bool {
-    matches!(reply, Some(Value::Array(ttls)) if ttls.iter().any(|ttl| matches!(ttl, Value::Int(0..))))
 }
 
 /// Converts the reply to PTTL.

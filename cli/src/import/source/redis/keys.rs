@@ -3,11 +3,11 @@
 use kvfleet_redis::value::Type;
 
 use super::{
-    key::{CHANGED, FIELD_TTL, Key, expiry, has_field_ttl, items},
+    key::{CHANGED, Key, expiry, items},
     large,
-    server::Session,
 };
 use crate::{
+    connect::redis::{FIELD_TTL, Session, has_field_ttl},
     error::Result,
     import::{
         record::{Record, Skip},

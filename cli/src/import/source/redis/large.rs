@@ -4,11 +4,14 @@ use kvfleet_redis::value::Type;
 
 use super::{
     elements::{ElementBuffer, Step, Stop, query},
-    key::{CHANGED, FIELD_TTL, Key, expiry, has_field_ttl, items},
-    server::Session,
+    key::{CHANGED, Key, expiry, items},
     stream,
 };
-use crate::{error::Result, import::sink::Sink};
+use crate::{
+    connect::redis::{FIELD_TTL, Session, has_field_ttl},
+    error::Result,
+    import::sink::Sink,
+};
 
 pub fn read(session: &mut Session<'_>, key: &Key, kind: Type, sink: &mut Sink) -> Result<()> {
     let mut buffer = ElementBuffer::new(key, kind, sink);

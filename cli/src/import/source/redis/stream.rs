@@ -5,34 +5,17 @@
 use std::collections::HashMap;
 
 use kvfleet_redis::stream::{Consumer, Group, MAX_ENTRY_FIELDS, Metadata, Pending, StreamId, entry};
-use redis::{FromRedisValue, Value};
 
 use super::{
     elements::{ElementBuffer, Step, Stop, query},
     key::{CHANGED, Key},
-    server::Session,
 };
 use crate::{
-    error::{Error, Result},
+    connect::redis::{Info, Session, optional, parse_id, required},
     import::sink::now_ms,
 };
 
 const PENDING_COUNT: usize = 1_000;
-
-/// A reply of XINFO. Redis before 7.0 lacks some fields.
-type Info = HashMap<String, Value>;
-
-fn optional<T: FromRedisValue>(info: &Info, name: &str) -> Option<T> {
-    T::from_redis_value(info.get(name)?.clone()).ok()
-}
-
-fn required<T: FromRedisValue>(info: &Info, name: &str) -> Result<T> {
-    optional(info, name).ok_or_else(|| Error::other(format!("a reply of XINFO lacks {name}")))
-}
-
-fn parse_id(text: impl AsRef<str>) -> Result<StreamId> {
-    StreamId::parse(text.as_ref().as_bytes(), 0).ok_or_else(|| Error::other("a reply has an invalid stream id"))
-}
 
 pub fn read(session: &mut Session<'_>, key: &Key, buffer: &mut ElementBuffer<'_>) -> Step {
     let mut metadata = Metadata::default();

@@ -2,32 +2,41 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use redis::{
-    Client, ClientTlsConfig, Cmd, Connection, ConnectionLike, FromRedisValue, IntoConnectionInfo, RedisError, TlsCertificates, Value,
-};
+use redis::{Client, ClientTlsConfig, Cmd, Connection, FromRedisValue, IntoConnectionInfo, RedisError, TlsCertificates, Value};
 use reqwest::Url;
 
 use crate::{
-    connect::read_text,
+    connect::options::read_text,
     error::{Error, ErrorKind, Result},
 };
 
-const PASSWORD_VARIABLE: &str = "REDISCLI_AUTH";
+/// How a command takes the credentials of a server, and what it needs there. Errors name these.
+#[derive(Clone, Copy)]
+pub struct Login {
+    pub password_variable: &'static str,
+    /// The start of the TLS flags, such as `--redis` for `--redis-ca-file`.
+    pub flag_prefix: &'static str,
+    pub rights: &'static str,
+    /// Follows the error for a malformed URL.
+    pub url_hint: &'static str,
+}
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct TlsFiles {
     /// The CA of a rediss:// server. Default: the system's
     #[arg(long, value_name = "FILE")]
-    redis_ca_file: Option<PathBuf>,
+    pub redis_ca_file: Option<PathBuf>,
     /// The client certificate for a rediss:// server
     #[arg(long, value_name = "FILE", requires = "redis_key_file")]
-    redis_cert_file: Option<PathBuf>,
+    pub redis_cert_file: Option<PathBuf>,
     /// The key of that certificate
     #[arg(long, value_name = "FILE", requires = "redis_cert_file")]
-    redis_key_file: Option<PathBuf>,
+    pub redis_key_file: Option<PathBuf>,
 }
 
+#[derive(Clone)]
 pub struct RedisServer {
+    login: Login,
     client: Client,
     password: Option<String>,
     timeout: Duration,
@@ -39,38 +48,45 @@ pub struct Session<'a> {
 }
 
 impl RedisServer {
-    pub fn new(url: &str, tls: &TlsFiles, timeout: Duration) -> Result<Self> {
+    pub fn new(url: &str, tls: &TlsFiles, login: Login, timeout: Duration) -> Result<Self> {
+        let Login {
+            password_variable,
+            flag_prefix,
+            url_hint,
+            ..
+        } = login;
         let malformed = || {
             Error::usage(format!(
-                "a URL must look like redis://[USER@]HOST[:PORT][/DATABASE], or rediss:// for TLS, with the password in {PASSWORD_VARIABLE}. \
-                 For etcd and Consul, import the output of etcdctl or `consul kv export`"
+                "a URL must look like redis://[USER@]HOST[:PORT][/DATABASE], or rediss:// for TLS, with the password in {password_variable}\
+                 {url_hint}"
             ))
         };
         let url = Url::parse(url).map_err(|_| malformed())?;
         if url.password().is_some() {
             return Err(Error::usage(format!(
-                "other users of this machine can see a password in an argument; remove it from the URL, and set {PASSWORD_VARIABLE}"
+                "other users of this machine can see a password in an argument; remove it from the URL, and set {password_variable}"
             )));
         }
         if !["redis", "rediss"].contains(&url.scheme()) || url.query().is_some() || url.fragment().is_some() {
             return Err(malformed());
         }
         let mut info = url.as_str().into_connection_info().map_err(|_| malformed())?;
-        let password = std::env::var(PASSWORD_VARIABLE).ok().filter(|password| !password.is_empty());
+        let password = std::env::var(password_variable).ok().filter(|password| !password.is_empty());
         if let Some(password) = &password {
             let settings = info.redis_settings().clone().set_password(password);
             info = info.set_redis_settings(settings);
         } else if !url.username().is_empty() {
             return Err(Error::usage(format!(
-                "the URL names a user; set {PASSWORD_VARIABLE} to that user's password"
+                "the URL names a user; set {password_variable} to that user's password"
             )));
         }
-        let client = match tls.read()? {
+        let client = match tls.read(flag_prefix)? {
             Some(certificates) => Client::build_with_tls(info, certificates),
             None => Client::open(info),
         };
         Ok(RedisServer {
-            client: client.map_err(|error| Error::usage(format!("cannot use the --redis-*-file options: {error}")))?,
+            login,
+            client: client.map_err(|error| Error::usage(format!("cannot use the {flag_prefix}-*-file options: {error}")))?,
             password,
             timeout,
         })
@@ -80,11 +96,17 @@ impl RedisServer {
         format!("Redis at {}", self.client.get_connection_info().addr())
     }
 
-    pub(super) fn database(&self) -> i64 {
+    /// Whether the address, the user and the password are the same.
+    pub fn has_same_login(&self, other: &Self) -> bool {
+        let user = |server: &Self| server.client.get_connection_info().redis_settings().username().map(str::to_owned);
+        self.name() == other.name() && user(self) == user(other) && self.password == other.password
+    }
+
+    pub fn database(&self) -> i64 {
         self.client.get_connection_info().redis_settings().db()
     }
 
-    pub(super) fn connect(&self) -> Result<Session<'_>> {
+    pub fn connect(&self) -> Result<Session<'_>> {
         let connect = || {
             let connection = self.client.get_connection_with_timeout(self.timeout)?;
             connection.set_read_timeout(Some(self.timeout))?;
@@ -96,6 +118,12 @@ impl RedisServer {
     }
 
     fn describe(&self, error: &RedisError) -> Error {
+        let Login {
+            password_variable,
+            flag_prefix,
+            rights,
+            ..
+        } = self.login;
         // A server may quote the arguments of a command that it rejects, and cut them off.
         let text = error.to_string();
         let text = text.split(", with args").next().unwrap_or_default();
@@ -104,21 +132,18 @@ impl RedisServer {
             .as_ref()
             .map_or_else(|| text.to_owned(), |password| text.replace(password, "<password>"));
         if error.kind() == redis::ErrorKind::AuthenticationFailed || text.contains("NOAUTH") || text.contains("WRONGPASS") {
-            let remedy = format!("set {PASSWORD_VARIABLE} to the password, and name any user in the URL: redis://USER@HOST");
+            let remedy = format!("set {password_variable} to the password, and name any user in the URL: redis://USER@HOST");
             Error::new(ErrorKind::Denied, format!("authentication failed; {remedy}"))
         } else if error.code() == Some("NOPERM") {
-            Error::new(
-                ErrorKind::Denied,
-                format!("{text}; the user needs the rights `~* +@read +select +info`"),
-            )
+            Error::new(ErrorKind::Denied, format!("{text}; the user needs {rights}"))
         } else if text.contains("CertificateRequired") {
             Error::new(
                 ErrorKind::Denied,
-                "it requires a client certificate; pass --redis-cert-file and --redis-key-file",
+                format!("it requires a client certificate; pass {flag_prefix}-cert-file and {flag_prefix}-key-file"),
             )
         } else if text.contains("certificate") {
             Error::other(format!(
-                "{text}; pass its CA with --redis-ca-file, and use a host name that its certificate lists"
+                "{text}; pass its CA with {flag_prefix}-ca-file, and use a host name that its certificate lists"
             ))
         } else if error.is_timeout() {
             Error::unavailable("no response within --request-timeout; check the address, and whether it needs redis:// or rediss://")
@@ -131,10 +156,14 @@ impl RedisServer {
 }
 
 impl TlsFiles {
-    fn read(&self) -> Result<Option<TlsCertificates>> {
-        let read = |flag, file: &Option<PathBuf>| file.as_ref().map(|file| read_text(flag, file).map(String::into_bytes)).transpose();
-        let root_cert = read("--redis-ca-file", &self.redis_ca_file)?;
-        let pair = read("--redis-cert-file", &self.redis_cert_file)?.zip(read("--redis-key-file", &self.redis_key_file)?);
+    fn read(&self, flag_prefix: &str) -> Result<Option<TlsCertificates>> {
+        let read = |name, file: &Option<PathBuf>| {
+            file.as_ref()
+                .map(|file| read_text(&format!("{flag_prefix}-{name}-file"), file).map(String::into_bytes))
+                .transpose()
+        };
+        let root_cert = read("ca", &self.redis_ca_file)?;
+        let pair = read("cert", &self.redis_cert_file)?.zip(read("key", &self.redis_key_file)?);
         let client_tls = pair.map(|(client_cert, client_key)| ClientTlsConfig { client_cert, client_key });
         Ok((root_cert.is_some() || client_tls.is_some()).then_some(TlsCertificates { client_tls, root_cert }))
     }
@@ -151,8 +180,15 @@ impl Session<'_> {
         if commands.is_empty() {
             return Ok(Vec::new());
         }
-        let replies = self.connection.req_packed_commands(&commands.concat(), 0, commands.len());
-        replies.map_err(|error| self.server.describe(&error))
+        let sent = self.connection.send_packed_command(&commands.concat());
+        sent.map_err(|error| self.server.describe(&error))?;
+        // The client's own pipeline would wait for the timeout once for each missing reply.
+        commands.iter().map(|_| self.receive()).collect()
+    }
+
+    /// Waits for the next reply or message.
+    pub fn receive(&mut self) -> Result<Value> {
+        self.connection.recv_response().map_err(|error| self.server.describe(&error))
     }
 
     /// Converts a reply. Returns `None` if the key has changed its type since it was examined.

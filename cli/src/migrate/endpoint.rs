@@ -1,0 +1,246 @@
+//! The source or the target: a connection, and what its server supports.
+
+use std::collections::BTreeMap;
+
+use redis::{Cmd, FromRedisValue, Value, cmd};
+
+use crate::{
+    connect::redis::{RedisServer, Session},
+    error::{Error, ErrorKind, Result},
+};
+
+/// The number of keys that are read together. Each may need one of the 1,024 cursors of a connection to the Redis port.
+pub const BATCH_KEYS: usize = 500;
+const KVFLEET_DATABASES: i64 = 16;
+/// The limit of a command on the Redis port, which closes the connection after a larger one.
+const KVFLEET_COMMAND_BYTES: usize = 16 << 20;
+const PIPELINE_COMMANDS: usize = 2_000;
+
+pub type Bytes = Vec<u8>;
+
+/// Starts a command such as `XINFO GROUPS key`.
+pub fn command(words: &str, key: &[u8], arguments: impl redis::ToRedisArgs) -> Cmd {
+    let mut command = Cmd::new();
+    for word in words.split(' ') {
+        command.arg(word);
+    }
+    command.arg(key).arg(arguments);
+    command
+}
+
+/// The `arguments` of a [`command`] that has none.
+pub const NO_ARGUMENTS: Option<u8> = None;
+
+pub struct Endpoint<'a> {
+    pub server: &'a RedisServer,
+    pub label: String,
+    pub run_id: Option<String>,
+    pub is_kvfleet: bool,
+    /// Redis 6 lacks PEXPIRETIME and the counters of streams.
+    pub is_before_7: bool,
+    pub has_field_expiry: bool,
+    /// Whether the last request failed in a way that a new connection may fix.
+    pub is_broken: bool,
+    session: Session<'a>,
+    database: i64,
+}
+
+impl<'a> Endpoint<'a> {
+    pub fn connect(server: &'a RedisServer, role: &str) -> Result<Self> {
+        let label = format!("the {role} ({})", server.name());
+        let mut endpoint = Endpoint {
+            server,
+            session: server.connect().map_err(|error| error.context(&label))?,
+            label,
+            run_id: None,
+            is_kvfleet: false,
+            is_before_7: false,
+            has_field_expiry: false,
+            is_broken: false,
+            database: server.database(),
+        };
+        let info = endpoint.info("default")?;
+        let field = |name: &str| info.get(name).map(String::as_str);
+        if field("cluster_enabled") == Some("1") {
+            return Err(
+                endpoint.unusable("a node of a Redis Cluster has only a part of the keys; use `kubectl kv import` for each primary")
+            );
+        }
+        if field("role") == Some("slave") {
+            return Err(endpoint.unusable("a replica may lack the last writes; use its primary"));
+        }
+        endpoint.run_id = info.get("run_id").cloned();
+        endpoint.is_kvfleet = field("kvfleet_version").is_some();
+        endpoint.is_before_7 = !endpoint.supports(command("PEXPIRETIME", b"key", NO_ARGUMENTS))?;
+        endpoint.has_field_expiry = endpoint.supports(command("HPTTL", b"key", ("FIELDS", 1, "field")))?;
+        Ok(endpoint)
+    }
+
+    fn supports(&mut self, probe: Cmd) -> Result<bool> {
+        Ok(!matches!(self.pipeline([probe])?.next(), Some(Value::ServerError(error)) if error.code() == "ERR"))
+    }
+
+    pub fn unusable(&self, cause: &str) -> Error {
+        Error::usage(cause).context(&self.label)
+    }
+
+    pub fn check_for_writes(&mut self) -> Result<()> {
+        if self.is_before_7 {
+            return Err(self.unusable("a target needs Redis 7.0 or later"));
+        }
+        if self.setting("maxmemory-policy")?.is_some_and(|policy| policy != "noeviction") {
+            return Err(self.unusable(
+                "it could evict keys that were already checked; until the switch, set `eviction: Reject` in a Tenant, \
+                 or `maxmemory-policy noeviction` in Redis",
+            ));
+        }
+        Ok(())
+    }
+
+    pub fn reconnect(&mut self) -> Result<()> {
+        self.session = self.server.connect().map_err(|error| error.context(&self.label))?;
+        self.database = self.server.database();
+        self.is_broken = false;
+        Ok(())
+    }
+
+    /// Returns a reply for each command. A reply is an error only if that concerns the command itself.
+    pub fn pipeline(&mut self, commands: impl IntoIterator<Item = Cmd>) -> Result<std::vec::IntoIter<Value>> {
+        let mut commands = commands.into_iter().peekable();
+        let mut replies = Vec::new();
+        while commands.peek().is_some() {
+            let received = self.session.pipeline(commands.by_ref().take(PIPELINE_COMMANDS));
+            match received.and_then(|part| part.iter().try_for_each(check_state).map(|()| part)) {
+                Ok(part) => replies.extend(part),
+                Err(error) => {
+                    self.is_broken = error.kind != ErrorKind::Denied;
+                    return Err(error.context(&self.label));
+                }
+            }
+        }
+        Ok(replies.into_iter())
+    }
+
+    /// Converts a reply. Returns `None` if its key or group has been deleted or replaced.
+    pub fn convert<T: FromRedisValue>(&self, reply: Option<Value>) -> Result<Option<T>> {
+        match reply {
+            Some(Value::Nil) => Ok(None),
+            Some(Value::ServerError(error)) if error.code() == "NOGROUP" || error.details() == Some("no such key") => Ok(None),
+            reply => self.session.convert(reply).map_err(|error| error.context(&self.label)),
+        }
+    }
+
+    pub fn require<T: FromRedisValue>(&self, reply: Option<Value>) -> Result<T> {
+        self.convert(reply)?
+            .ok_or_else(|| Error::other("a reply is empty").context(&self.label))
+    }
+
+    fn query<T: FromRedisValue>(&mut self, command: &Cmd) -> Result<T> {
+        let reply = self.pipeline([command.clone()])?.next();
+        self.require(reply)
+    }
+
+    /// Sends a command without arguments for each key.
+    pub fn each<T: FromRedisValue>(&mut self, words: &str, keys: &[impl AsRef<[u8]>]) -> Result<Vec<T>> {
+        let replies = self.pipeline(keys.iter().map(|key| command(words, key.as_ref(), NO_ARGUMENTS)))?;
+        replies.map(|reply| self.require(Some(reply))).collect()
+    }
+
+    /// Returns each reply with the server's time in milliseconds, to which the durations in it refer.
+    pub fn timed(&mut self, commands: impl Iterator<Item = Cmd>) -> Result<Vec<(i64, Option<Value>)>> {
+        let mut results = Vec::new();
+        for reply in self.pipeline(commands.flat_map(|command| [cmd("MULTI"), cmd("TIME"), command, cmd("EXEC")]))? {
+            match reply {
+                Value::Array(mut replies) => {
+                    let reply = replies.pop();
+                    results.push((milliseconds(self.require(replies.pop())?), reply));
+                }
+                status => drop(self.require::<String>(Some(status))?),
+            }
+        }
+        Ok(results)
+    }
+
+    pub fn now_ms(&mut self) -> Result<i64> {
+        self.query(&cmd("TIME")).map(milliseconds)
+    }
+
+    pub fn info(&mut self, section: &str) -> Result<BTreeMap<String, String>> {
+        let text: String = self.query(cmd("INFO").arg(section))?;
+        let fields = text.lines().filter_map(|line| line.split_once(':'));
+        Ok(fields.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
+    }
+
+    /// Returns `None` if the server does not reveal the setting.
+    pub fn setting(&mut self, name: &str) -> Result<Option<String>> {
+        let reply = self.pipeline([command("CONFIG GET", name.as_bytes(), NO_ARGUMENTS)])?.next();
+        Ok(self.require::<Vec<String>>(reply).ok().and_then(|mut words| words.pop()))
+    }
+
+    /// Returns the databases that may hold keys.
+    pub fn databases(&mut self) -> Result<Vec<i64>> {
+        // The INFO of the Redis port may be a few seconds old.
+        if self.is_kvfleet {
+            return Ok((0..KVFLEET_DATABASES).collect());
+        }
+        Ok(self
+            .info("keyspace")?
+            .keys()
+            .filter_map(|name| name.strip_prefix("db")?.parse().ok())
+            .collect())
+    }
+
+    pub fn select(&mut self, database: i64) -> Result<()> {
+        if database != self.database {
+            let selected = self.query::<()>(cmd("SELECT").arg(database));
+            selected.map_err(|error| error.context(format!("database {database}")))?;
+            self.database = database;
+        }
+        Ok(())
+    }
+
+    pub fn scan(&mut self, database: i64, cursor: u64) -> Result<(u64, Vec<Bytes>)> {
+        self.select(database)?;
+        self.query(cmd("SCAN").arg(cursor).arg("COUNT").arg(BATCH_KEYS))
+    }
+
+    /// Sends the commands of several keys, and returns the first error of each key.
+    pub fn write(&mut self, edits: Vec<Vec<Cmd>>) -> Result<Vec<Option<String>>> {
+        let fits = |command: &Cmd| !self.is_kvfleet || command.get_packed_command().len() <= KVFLEET_COMMAND_BYTES;
+        let edits: Vec<_> = edits.into_iter().map(|edit| edit.iter().all(fits).then_some(edit)).collect();
+        let lengths: Vec<_> = edits.iter().map(|edit| edit.as_ref().map(Vec::len)).collect();
+        let mut replies = self.pipeline(edits.into_iter().flatten().flatten())?;
+        let mut errors = Vec::new();
+        for length in lengths {
+            let mut first = length
+                .is_none()
+                .then(|| "a value exceeds the 16 MiB of a command; split it".to_owned());
+            for reply in replies.by_ref().take(length.unwrap_or(0)) {
+                match reply {
+                    Value::ServerError(ref error) if !["ERR", "WRONGTYPE", "NOGROUP", "BUSYGROUP"].contains(&error.code()) => {
+                        self.require::<()>(Some(reply))?;
+                    }
+                    Value::ServerError(error) if first.is_none() => first = Some(error.details().unwrap_or(error.code()).to_owned()),
+                    _ => {}
+                }
+            }
+            errors.push(first);
+        }
+        Ok(errors)
+    }
+}
+
+fn milliseconds((seconds, microseconds): (i64, i64)) -> i64 {
+    seconds.saturating_mul(1_000).saturating_add(microseconds / 1_000)
+}
+
+/// Fails if a reply reports the state of the server instead of the result of its command.
+fn check_state(reply: &Value) -> Result<()> {
+    let Value::ServerError(error) = reply else { return Ok(()) };
+    let details = error.details().unwrap_or_default();
+    match error.code() {
+        "OOM" => Err(Error::new(ErrorKind::Denied, details)),
+        code if code == "TRYAGAIN" || details.starts_with("outcome unknown") => Err(Error::unavailable(details)),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,143 @@
+//! Passes over all keys of both servers.
+
+use std::{collections::BTreeSet, time::Instant};
+
+use super::{
+    endpoint::Bytes,
+    pair::{Databases, Mode, Pair},
+    report::Report,
+    value::Key,
+};
+use crate::{
+    error::{Error, Result},
+    output::count,
+};
+
+/// Repairs every key, and calls `after_batch` regularly. The writes are not checked.
+pub fn copy(pair: &mut Pair<'_>, report: Report, mut after_batch: impl FnMut(&mut Pair<'_>) -> Result<()>) -> Result<()> {
+    visit_all(pair, report, "copied", |pair, keys| {
+        pair.reconcile(keys, Mode::Repair)?;
+        after_batch(pair)
+    })
+}
+
+/// Lists the keys that differ, and fails if there are any.
+pub fn compare(pair: &mut Pair<'_>, report: Report) -> Result<()> {
+    let mut differences = 0;
+    visit_all(pair, report, "compared", |pair, keys| {
+        for (key, difference) in pair.reconcile(keys, Mode::Compare)? {
+            report.difference(&key, difference)?;
+            differences += 1;
+        }
+        Ok(())
+    })?;
+    if differences > 0 {
+        return Err(Error::conflict(format!("the servers differ in {}", count(differences, "key"))));
+    }
+    report.equal()
+}
+
+/// Visits the keys that only the target has, whose deletion frees its quota, and then those of the source.
+pub fn visit_all(
+    pair: &mut Pair<'_>,
+    report: Report,
+    event: &str,
+    mut visit: impl FnMut(&mut Pair<'_>, &BTreeSet<Key>) -> Result<()>,
+) -> Result<()> {
+    let started = Instant::now();
+    let progress = report.output.progress(None, Some(&format!("keys {event}")));
+    for side in [Side::Target, Side::Source] {
+        for mut scan in Scan::all(pair, side)? {
+            while let Some(mut names) = scan.next_page(pair)? {
+                if side == Side::Target {
+                    pair.source.select(scan.database)?;
+                    let mut exists = pair.source.each::<bool>("EXISTS", &names)?.into_iter();
+                    names.retain(|_| exists.next() == Some(false));
+                } else {
+                    progress.inc(names.len() as u64);
+                }
+                visit(pair, &scan.keys(names))?;
+            }
+        }
+    }
+    let keys = progress.position().saturating_sub(pair.refused.len() as u64);
+    progress.finish_and_clear();
+    report.pass(event, keys, started.elapsed())
+}
+
+/// Returns the first keys of each database of both servers.
+pub fn sample(pair: &mut Pair<'_>) -> Result<BTreeSet<Key>> {
+    let mut keys = first_keys(pair, Side::Target)?;
+    keys.extend(first_keys(pair, Side::Source)?);
+    Ok(keys)
+}
+
+pub fn target_has_keys(pair: &mut Pair<'_>) -> Result<bool> {
+    Ok(!first_keys(pair, Side::Target)?.is_empty())
+}
+
+fn first_keys(pair: &mut Pair<'_>, side: Side) -> Result<BTreeSet<Key>> {
+    let mut keys = BTreeSet::new();
+    for mut scan in Scan::all(pair, side)? {
+        let names = scan.next_page(pair)?.unwrap_or_default();
+        keys.extend(scan.keys(names));
+    }
+    Ok(keys)
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Side {
+    Source,
+    Target,
+}
+
+struct Scan {
+    side: Side,
+    /// The number in the source.
+    database: i64,
+    /// `None` after the last page.
+    cursor: Option<u64>,
+    /// [`Pair::outages`] when the cursor was returned. A failover invalidates a cursor, so the scan then starts again.
+    outages: usize,
+}
+
+impl Scan {
+    fn all(pair: &mut Pair<'_>, side: Side) -> Result<Vec<Scan>> {
+        let databases = match (pair.databases, side) {
+            (Databases::One { source, .. }, _) => vec![source],
+            (Databases::All, Side::Source) => pair.source.databases()?,
+            (Databases::All, Side::Target) => pair.target.databases()?,
+        };
+        let scan = |database| Scan {
+            side,
+            database,
+            cursor: Some(0),
+            outages: 0,
+        };
+        Ok(databases.into_iter().map(scan).collect())
+    }
+
+    /// Returns the next page that is not empty.
+    fn next_page(&mut self, pair: &mut Pair<'_>) -> Result<Option<Vec<Bytes>>> {
+        while let Some(cursor) = self.cursor {
+            let (next, names) = match self.side {
+                Side::Source => pair.source.scan(self.database, cursor)?,
+                Side::Target => pair.retrying(|pair| {
+                    let cursor = if pair.outages == self.outages { cursor } else { 0 };
+                    pair.target.scan(pair.databases.in_target(self.database), cursor)
+                })?,
+            };
+            self.outages = pair.outages;
+            self.cursor = (next != 0).then_some(next);
+            if !names.is_empty() {
+                return Ok(Some(names));
+            }
+        }
+        Ok(None)
+    }
+
+    fn keys(&self, names: Vec<Bytes>) -> BTreeSet<Key> {
+        let database = self.database;
+        names.into_iter().map(|name| Key { database, name }).collect()
+    }
+}

@@ -76,7 +76,7 @@ fn fixed_point(text: &[u8]) -> Option<i128> {
     }
 }
 
-fn trim_fraction(text: &str) -> &str {
+pub(crate) fn trim_fraction(text: &str) -> &str {
     if text.contains('.') {
         text.trim_end_matches('0').trim_end_matches('.')
     } else {

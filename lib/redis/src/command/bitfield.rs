@@ -5,8 +5,9 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::arguments::{is, split};
+use super::bitmap::{is_set, parse_offset};
 use super::spec::Access;
-use super::string::read;
+use super::string::{overwrite, padded_copy, read};
 use crate::keyspace::{Error, Expiry, Keyspace};
 use crate::number::parse_integer;
 use crate::reply::Reply;
@@ -44,10 +45,7 @@ impl Field {
             }
         };
         let (offset, unit) = offset.strip_prefix(b"#").map_or((offset, 1), |index| (index, width));
-        let start = parse_integer(offset)
-            .ok()
-            .and_then(|offset| u32::try_from(offset.checked_mul(unit)?).ok());
-        let start = start.ok_or_else(|| Error::new("bit offset is not an integer or out of range"))? as usize;
+        let start = parse_offset(offset, unit)?;
         Ok(Field {
             bits: start..start + width as usize,
             values: minimum..minimum + (1 << width),
@@ -59,8 +57,11 @@ impl Field {
     }
 
     fn get(&self, string: &[u8]) -> i64 {
-        let is_set = |bit: usize| string.get(bit / 8).is_some_and(|byte| byte & (0x80 >> (bit % 8)) != 0);
-        self.wrap(self.bits.clone().fold(0, |number, bit| number << 1 | i128::from(is_set(bit))))
+        self.wrap(
+            self.bits
+                .clone()
+                .fold(0, |number, bit| number << 1 | i128::from(is_set(string, bit))),
+        )
     }
 
     /// Returns the number that was stored.
@@ -131,13 +132,22 @@ pub(super) fn bitfield(db: &mut dyn Keyspace, arguments: &[Bytes], allowed: Acce
         return Err(Error::new("BITFIELD_RO only supports the GET subcommand"));
     }
     let old = read(db, key)?.unwrap_or_default();
-    // An offset can ask for 512 MiB, so the check precedes the allocation.
-    db.check_element(length)?;
-    let mut string = old.to_vec();
-    string.resize(length.max(old.len()), 0);
-    let results = operations.iter().map(|(field, operation)| field.apply(&mut string, *operation));
-    let replies = results.map(|result| result.map_or(Reply::Nil, Reply::Integer)).collect();
-    if string != old {
+    let mut string = padded_copy(db, &old, length)?;
+    let has_grown = string.len() > old.len();
+    let mut is_changed = false;
+    let mut replies = Vec::new();
+    for (field, operation) in operations {
+        db.spend(1)?;
+        let before = field.get(&string);
+        let result = field.apply(&mut string, operation);
+        let has_written = result.is_some() && !matches!(operation, Operation::Get);
+        is_changed |= has_written && (has_grown || field.get(&string) != before);
+        replies.push(result.map_or(Reply::Nil, Reply::Integer));
+    }
+    if is_changed {
+        overwrite(db, key, string, "setbit")?;
+    } else if has_grown {
+        // If every write overflows, Redis extends the string without a notification.
         db.set(key, Value::String(string.into()), Expiry::Keep)?;
     }
     Ok(Reply::Array(replies))

@@ -1,17 +1,22 @@
 //! String commands.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 
 use super::arguments::{TimeFormat, exactly, index_range, is, pairs, split};
 use super::collection::bounded_array;
 use super::key::remove_expiry;
+use crate::event::Class;
 use crate::keyspace::{Error, Expiry, Keyspace};
 use crate::number::{add_floats, add_integers, parse_integer};
 use crate::reply::Reply;
 use crate::value::{Type, Value};
 
 /// Copying this many bytes costs about as much as visiting one element of a collection.
-const BYTES_PER_ELEMENT: usize = 64;
+pub(super) const BYTES_PER_ELEMENT: usize = 64;
+/// The limit of Redis, which has its own error. The tenant's `maxValueSize` is always lower.
+const MAX_REDIS_STRING_BYTES: usize = 512 << 20;
 
 pub(super) fn read(db: &mut dyn Keyspace, key: &[u8]) -> Result<Option<Bytes>, Error> {
     match db.get(key)? {
@@ -20,6 +25,38 @@ pub(super) fn read(db: &mut dyn Keyspace, key: &[u8]) -> Result<Option<Bytes>, E
         Some(Value::Counter(number)) => Ok(Some(number.to_string().into())),
         Some(_) => Err(Error::wrong_type()),
     }
+}
+
+/// Replaces a key of any type, as SET does.
+pub(super) fn replace(db: &mut dyn Keyspace, key: &[u8], value: Bytes, expiry: Expiry) -> Result<(), Error> {
+    db.set(key, Value::String(value), expiry)?;
+    db.notify(Class::String, "set", key)?;
+    if let Expiry::At(_) = expiry {
+        db.notify(Class::Generic, "expire", key)?;
+    }
+    Ok(())
+}
+
+/// Stores a changed string, and keeps its expiry.
+pub(super) fn overwrite(db: &mut dyn Keyspace, key: &[u8], value: impl Into<Bytes>, event: &'static str) -> Result<(), Error> {
+    db.set(key, Value::String(value.into()), Expiry::Keep)?;
+    db.notify(Class::String, event, key)
+}
+
+/// Copies a string, and appends zeros up to `min_length`. A short command can ask for 512 MiB, so the checks precede the allocation.
+pub(super) fn padded_copy(db: &mut dyn Keyspace, old: &[u8], min_length: usize) -> Result<Vec<u8>, Error> {
+    let length = min_length.max(old.len());
+    db.check_element(length)?;
+    db.hold(length - old.len())?;
+    db.spend(length / BYTES_PER_ELEMENT)?;
+    let mut string = vec![0; length];
+    string.split_at_mut(old.len()).0.copy_from_slice(old);
+    Ok(string)
+}
+
+/// Like [`index_range`], but an end before the first position selects that position.
+pub(super) fn clamped_range(start: i64, stop: i64, length: usize) -> Range<usize> {
+    index_range(start, stop.max(-(length as i64)), length)
 }
 
 /// The options of SET and GETEX.
@@ -78,21 +115,21 @@ pub(super) fn set(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, E
     {
         return Ok(old.unwrap_or(Reply::Nil));
     }
-    db.set(key, Value::String(value.clone()), expiry)?;
+    replace(db, key, value.clone(), expiry)?;
     Ok(old.unwrap_or(Reply::OK))
 }
 
 pub(super) fn setex(db: &mut dyn Keyspace, arguments: &[Bytes], format: TimeFormat, command: &str) -> Result<Reply, Error> {
     let [key, time, value] = exactly(arguments)?;
     let at_ms = format.parse(time, 1, db.now_ms(), command)?;
-    db.set(key, Value::String(value.clone()), Expiry::At(at_ms))?;
+    replace(db, key, value.clone(), Expiry::At(at_ms))?;
     Ok(Reply::OK)
 }
 
 pub(super) fn getset(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let [key, value] = exactly(arguments)?;
     let old = read(db, key)?;
-    db.set(key, Value::String(value.clone()), Expiry::Default)?;
+    replace(db, key, value.clone(), Expiry::Default)?;
     Ok(Reply::optional(old))
 }
 
@@ -100,6 +137,7 @@ pub(super) fn getdel(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply
     let [key] = exactly(arguments)?;
     let Some(value) = read(db, key)? else { return Ok(Reply::Nil) };
     db.delete(key)?;
+    db.notify(Class::Generic, "del", key)?;
     Ok(Reply::Bulk(value))
 }
 
@@ -111,7 +149,9 @@ pub(super) fn getex(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply,
     }
     let Some(value) = read(db, key)? else { return Ok(Reply::Nil) };
     if let Some((format, time)) = options.expiry {
-        db.expire(key, Some(format.parse(time, 1, db.now_ms(), "getex")?))?;
+        let at_ms = format.parse(time, 1, db.now_ms(), "getex")?;
+        db.expire(key, Some(at_ms))?;
+        db.notify(Class::Generic, if at_ms > db.now_ms() { "expire" } else { "del" }, key)?;
     } else if options.persist {
         remove_expiry(db, key)?;
     }
@@ -131,7 +171,7 @@ pub(super) fn mget(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, 
 pub(super) fn mset(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     for [key, value] in pairs(arguments, "mset")? {
         db.spend(1)?;
-        db.set(key, Value::String(value.clone()), Expiry::Default)?;
+        replace(db, key, value.clone(), Expiry::Default)?;
     }
     Ok(Reply::OK)
 }
@@ -159,26 +199,43 @@ pub(super) fn increment(db: &mut dyn Keyspace, arguments: &[Bytes], sign: i64) -
     };
     let sum = add_integers(current, amount)?;
     db.set(key, Value::Counter(sum), Expiry::Keep)?;
+    db.notify(Class::String, "incrby", key)?;
     Ok(Reply::Integer(sum))
 }
 
 pub(super) fn incrbyfloat(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let [key, amount] = exactly(arguments)?;
     let sum = Bytes::from(add_floats(read(db, key)?.as_deref().unwrap_or(b"0"), amount)?);
-    db.set(key, Value::String(sum.clone()), Expiry::Keep)?;
+    overwrite(db, key, sum.clone(), "incrbyfloat")?;
     Ok(Reply::Bulk(sum))
 }
 
 pub(super) fn append(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let [key, suffix] = exactly(arguments)?;
     let old = match read(db, key)? {
-        Some(old) if suffix.is_empty() => return Ok(Reply::count(old.len())),
+        Some(old) if suffix.is_empty() => return db.notify(Class::String, "append", key).map(|()| Reply::count(old.len())),
         old => old.unwrap_or_default(),
     };
     let length = old.len() + suffix.len();
     db.spend(length / BYTES_PER_ELEMENT)?;
-    db.set(key, Value::String([old.as_ref(), suffix].concat().into()), Expiry::Keep)?;
+    overwrite(db, key, [old.as_ref(), suffix].concat(), "append")?;
     Ok(Reply::count(length))
+}
+
+pub(super) fn setrange(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
+    let [key, offset, part] = exactly(arguments)?;
+    let start = usize::try_from(parse_integer(offset)?).map_err(|_| Error::new("offset is out of range"))?;
+    let end = start.saturating_add(part.len());
+    let old = read(db, key)?.unwrap_or_default();
+    if part.is_empty() {
+        return Ok(Reply::count(old.len()));
+    } else if end > MAX_REDIS_STRING_BYTES {
+        return Err(Error::new("string exceeds maximum allowed size (proto-max-bulk-len)"));
+    }
+    let mut string = padded_copy(db, &old, end)?;
+    string.splice(start..end, part.iter().copied());
+    overwrite(db, key, string, "setrange")?;
+    Ok(Reply::count(end.max(old.len())))
 }
 
 pub(super) fn strlen(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
@@ -193,8 +250,7 @@ pub(super) fn getrange(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Rep
     if start < 0 && start > stop {
         return Ok(Reply::bulk(""));
     }
-    // Unlike in LRANGE, an end before the first byte selects that byte.
-    let range = index_range(start, stop.max(-(value.len() as i64)), value.len());
+    let range = clamped_range(start, stop, value.len());
     db.spend(range.len() / BYTES_PER_ELEMENT)?;
     // A slice would hold more memory than the reply accounts for.
     Ok(Reply::bulk(value.slice(range).to_vec()))

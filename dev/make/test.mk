@@ -23,7 +23,7 @@ all-suites:
 	@dev/preflight rust python verify interop fuzz faults api browser maven sidekiq cluster disk=25
 	@dev/steps cluster-downloads
 	@dev/steps --keep-going verify test test-redis-compared test-interop test-compat-clients test-compat-members fuzz test-simulation faults upgrade integration \
-	  test-cli-servers test-newest-kubernetes test-redis-libraries test-release test-optimized
+	  test-cli-servers test-newest-kubernetes test-redis-libraries test-redis-migration test-release test-optimized
 test-optimized test-upgrade-cluster test-nodes: export override OPTIMIZE = yes
 test-optimized:
 	@dev/steps images
@@ -119,7 +119,7 @@ test-model: programs ## compare every read of three members with a model (KVFLEE
 test-moves: programs ## test moves of tenants between shards, without Kubernetes
 	dev/pytest tests/moves
 test-redis: programs ## test the Redis port, also against a real Redis
-	@dev/tool redis-7.0 redis-cli redis-benchmark > /dev/null
+	@dev/tool redis-7.0 redis-cli redis-benchmark redis_exporter > /dev/null
 	dev/pytest tests/redis
 test-redis-alone: programs
 	dev/pytest tests/redis -m 'not needs_redis' $(subst --skip,--deselect,$(call skip_slow,redis))
@@ -127,6 +127,8 @@ test-redis-compared: programs ## run only the tests of the Redis port that need 
 	dev/pytest tests/redis -m needs_redis
 test-redis-libraries: programs ## test the Redis port with libraries from PyPI, npm, Go, Maven and Debian, also during a failover
 	dev/pytest tests/redis/libraries
+test-redis-migration: programs ## test the migration guide under load, and with Redis 6.2, Redis 8 and Valkey
+	dev/pytest tests/redis/migration --capture=no
 test-backups: programs ## test ambiguous restores, damaged objects and failing buckets
 	$(call unless_quick,KVFLEET_FLIPS=200 KVFLEET_STALL_SECONDS=60 KVFLEET_INCREMENTS=500000 KVFLEET_TENANTS=1000) dev/pytest tests/backups -k 'not test_clouds' \
 	  $(subst --skip,--deselect,$(call skip_slow,backups))

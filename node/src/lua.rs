@@ -19,4 +19,4 @@ mod shebang;
 
 pub use interpreter::run_child;
 pub use pool::Sandboxes;
-pub use script::{Script, ScriptError, sha1_hex};
+pub use script::{Cancellation, Script, ScriptError, sha1_hex};

@@ -11,13 +11,17 @@
 //! - A round is **spoiled** if its overlay holds the work of a unit that has failed or must run later. There is no undo log, so the round
 //!   runs again without that unit.
 
+mod addresses;
 mod backlog;
 mod blocked;
 mod channels;
 mod clients;
+mod config;
 mod cursors;
 mod decision;
 mod draining;
+mod eval;
+mod event;
 mod executor;
 mod flush;
 mod forward;
@@ -25,16 +29,21 @@ mod info;
 mod job;
 mod keyspace;
 mod login;
+mod notifier;
 mod outcome;
 mod overlay;
 mod port;
+mod replication;
 mod retained;
 mod rewrites;
 mod round;
+mod running_script;
 mod scripts;
 mod server;
 mod session;
 mod shared;
+mod statistics;
+mod topic;
 mod unit;
 mod watches;
 mod wire;

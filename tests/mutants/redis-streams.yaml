@@ -41,7 +41,7 @@ check: [dev/pytest, tests/redis, -k, read_only_credential_waits]
 name: client-list-ignores-rules
 proves: only a reader of all keys sees other connections
 file: node/src/redis/session/client.rs
-find: "Verb::Get, Keys::Prefix(\"\")"
-replace: "Verb::Whoami, Keys::None"
+find: "TO_SEE: &[Verb] = &[Verb::Get]"
+replace: "TO_SEE: &[Verb] = &[]"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis, -k, client_list_shows]

@@ -5,7 +5,6 @@ import urllib.parse
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness.programs import wait_for
 from harness.redis_group import RedisGroup
 from harness.redis_wire import Wire, kinds
 
@@ -123,28 +122,6 @@ def test_abandoned_scans_leave_the_cursor_of_another_client_valid(group, tenant)
     _, (paused, _) = map(wire, [["MSET", "a" * 500, 1, "b", 1], "SCAN 0 COUNT 1"])
     other.pipeline(*["SCAN 0 COUNT 1"] * 3000)
     assert wire("SCAN", paused) == [b"0", [b"b"]]
-
-
-def test_info_counts_keys_clients_and_commands(tenant):
-    client, other, waiting = tenant.client(), tenant.client(db=2), Wire(tenant)
-    assert client.info("keyspace") == {}
-    assert client.mset({"a": 1, "😀": 1}) and client.set("c", 1, ex=3600) and other.set("a", 1)
-    waiting.send("BLPOP queue 0")
-    info = wait_for("the blocked pop", lambda: (info := client.info())["blocked_clients"] and info)
-    assert (info["db0"], info["db2"]) == ({"keys": 3, "expires": 1, "avg_ttl": 0}, {"keys": 1, "expires": 0, "avg_ttl": 0})
-    assert (info["connected_clients"], info["used_memory_human"]) == (3, f"{info['used_memory']}B")
-    assert client.info()["total_commands_processed"] == info["total_commands_processed"] + 1
-    assert client.mset(dict.fromkeys(range(1200), 1)) and other.mset(dict.fromkeys(range(3200), 1))
-    assert {name: counts["keys"] for name, counts in client.info("keyspace").items()} == {"db0": 1203, "db2": 3201}
-
-
-def test_info_of_two_large_databases_has_the_exact_sum(tenant):
-    # Together they exceed the keys that one INFO reads.
-    for database in (0, 1):
-        for start in range(0, 12_000, 3000):
-            assert tenant.client(db=database).mset(dict.fromkeys(range(start, start + 3000), 1))
-    first, second = (counts["keys"] for counts in tenant.client().info("keyspace").values())
-    assert (first + second, second) == (24_000, 11_000)
 
 
 def test_the_number_of_loaded_scripts_is_bounded(group, tenant):

@@ -3,6 +3,8 @@
 use bytes::Bytes;
 
 pub use crate::error::Error;
+use crate::event::Class;
+use crate::pubsub::TopicKind;
 use crate::value::{Type, Value};
 
 /// The attributes of a key that are known without reading its value.
@@ -24,6 +26,17 @@ pub enum Expiry {
     At(u64),
 }
 
+/// The scopes that a command needs for its keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Access {
+    None,
+    Read,
+    /// The reply reveals no content.
+    Write,
+    /// Both read and write.
+    Modify,
+}
+
 /// The selected database, as one command sees it. Every method authorises its keys.
 pub trait Keyspace {
     /// The time for expiries in Unix milliseconds, which stands still during a transaction or script.
@@ -34,7 +47,18 @@ pub trait Keyspace {
 
     fn random(&mut self) -> u64;
 
+    /// Sets the scopes that the command's following accesses need, instead of those in the table.
+    fn require(&mut self, access: Access);
+
+    fn database(&self) -> u8;
+
+    /// Changes the database. The command must select its own again before it ends.
+    fn select(&mut self, database: u8);
+
     fn info(&mut self, key: &[u8]) -> Result<Option<KeyInfo>, Error>;
+
+    /// Returns the type of a key, and the bytes of its name, value and metadata. Does not read the value.
+    fn footprint(&mut self, key: &[u8]) -> Result<Option<(Type, u64)>, Error>;
 
     /// Fails with `WRONGTYPE` if the record is malformed.
     fn get(&mut self, key: &[u8]) -> Result<Option<&Value>, Error>;
@@ -53,7 +77,12 @@ pub trait Keyspace {
     fn delete(&mut self, key: &[u8]) -> Result<bool, Error>;
 
     /// Moves an existing key, with its expiry, to a different one.
-    fn rename(&mut self, from: &[u8], to: &[u8]) -> Result<(), Error>;
+    fn rename(&mut self, from: &[u8], database: u8, to: &[u8]) -> Result<(), Error>;
+
+    /// Copies an existing key, with its expiry and metadata. `value` must equal its value, and depend on no stored page.
+    fn copy(&mut self, from: &[u8], database: u8, to: &[u8], value: Value) -> Result<(), Error>;
+
+    fn random_key(&mut self) -> Result<Option<Bytes>, Error>;
 
     /// Returns the next cursor, or 0 at the end, and about `count` keys that match the glob `pattern`. Without a count it returns all.
     fn scan(&mut self, cursor: u64, pattern: &[u8], count: Option<usize>) -> Result<(u64, Vec<(Bytes, Type)>), Error>;
@@ -67,7 +96,7 @@ pub trait Keyspace {
     /// Fails unless a collection may get an element of this size.
     fn check_element(&mut self, bytes: usize) -> Result<(), Error>;
 
-    /// Accounts for data that a command copies from one key to another.
+    /// Accounts for working memory, or for data that a command copies from one key to another.
     fn hold(&mut self, bytes: usize) -> Result<(), Error>;
 
     /// The unused part of the storage quota, without the changes that are not committed yet.
@@ -81,7 +110,16 @@ pub trait Keyspace {
     fn size(&mut self) -> Result<u64, Error>;
 
     /// Sends a message once the changes are committed, and returns the number of its recipients.
-    fn publish(&mut self, channel: &Bytes, message: &Bytes) -> Result<u64, Error>;
+    fn publish(&mut self, kind: TopicKind, channel: &Bytes, message: &Bytes) -> Result<usize, Error>;
+
+    /// Returns the names that have a subscriber and match the glob `pattern`, without those that the credential may not see.
+    fn topics(&mut self, kind: TopicKind, pattern: &[u8]) -> Result<Vec<Bytes>, Error>;
+
+    /// Counts the subscribers of exactly this name.
+    fn subscribers(&mut self, kind: TopicKind, name: &Bytes) -> Result<usize, Error>;
+
+    /// Sends a keyspace notification once the changes are committed, if the tenant has enabled its class.
+    fn notify(&mut self, class: Class, event: &'static str, key: &[u8]) -> Result<(), Error>;
 
     /// Accounts for a loop over `elements` elements, before it runs. Fails if the command has run for too long.
     fn spend(&mut self, elements: usize) -> Result<(), Error>;

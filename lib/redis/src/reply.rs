@@ -4,8 +4,9 @@ use bytes::Bytes;
 
 use crate::number::format_double;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Protocol {
+    #[default]
     Resp2,
     Resp3,
 }
@@ -21,8 +22,14 @@ pub enum Reply {
     Nil,
     NilArray,
     Double(f64),
+    /// A double that is already formatted.
+    Decimal(Bytes),
     /// Plain text, without the format prefix.
     Verbatim(Bytes),
+    /// A verbatim string that starts with its format, such as `mkd:`.
+    Formatted(Bytes),
+    Boolean(bool),
+    BigNumber(Bytes),
     Array(Vec<Reply>),
     Set(Vec<Reply>),
     Push(Vec<Reply>),
@@ -67,13 +74,20 @@ impl Reply {
             Reply::Status(text) => write_line(b'+', text, out),
             Reply::Error(text) => write_line(b'-', text, out),
             Reply::Integer(number) => write_number(b':', *number, out),
+            Reply::Boolean(value) if is_resp3 => write_line(b'#', if *value { b"t" } else { b"f" }, out),
+            Reply::Boolean(value) => write_number(b':', u8::from(*value), out),
+            Reply::BigNumber(digits) if is_resp3 => write_line(b'(', digits, out),
+            Reply::BigNumber(digits) => write_blob(b'$', digits, out),
+            Reply::Formatted(text) if is_resp3 => write_blob(b'=', text, out),
+            Reply::Formatted(text) => write_blob(b'$', text.get(4..).unwrap_or_default(), out),
             Reply::Nil | Reply::NilArray if is_resp3 => out.extend_from_slice(b"_\r\n"),
             Reply::Nil => out.extend_from_slice(b"$-1\r\n"),
             Reply::NilArray => out.extend_from_slice(b"*-1\r\n"),
             Reply::Double(number) if is_resp3 => write_line(b',', format_double(*number).as_bytes(), out),
             Reply::Double(number) => write_blob(b'$', format_double(*number).as_bytes(), out),
+            Reply::Decimal(text) if is_resp3 => write_line(b',', text, out),
             Reply::Verbatim(text) if is_resp3 => write_blob(b'=', &[b"txt:", text.as_ref()].concat(), out),
-            Reply::Bulk(bytes) | Reply::Verbatim(bytes) => write_blob(b'$', bytes, out),
+            Reply::Bulk(bytes) | Reply::Decimal(bytes) | Reply::Verbatim(bytes) => write_blob(b'$', bytes, out),
             Reply::Array(items) | Reply::Set(items) | Reply::Push(items) => {
                 let marker = match self {
                     Reply::Set(_) if is_resp3 => b'~',
@@ -102,8 +116,14 @@ impl Reply {
     /// An upper bound, in bytes, of both its memory and its encoding.
     pub fn size(&self) -> usize {
         let content = match self {
-            Reply::Status(bytes) | Reply::Error(bytes) | Reply::Bulk(bytes) | Reply::Verbatim(bytes) => bytes.len(),
-            Reply::Integer(_) | Reply::Nil | Reply::NilArray | Reply::Double(_) => 0,
+            Reply::Status(bytes)
+            | Reply::Formatted(bytes)
+            | Reply::BigNumber(bytes)
+            | Reply::Error(bytes)
+            | Reply::Bulk(bytes)
+            | Reply::Decimal(bytes)
+            | Reply::Verbatim(bytes) => bytes.len(),
+            Reply::Integer(_) | Reply::Boolean(_) | Reply::Nil | Reply::NilArray | Reply::Double(_) => 0,
             Reply::Array(items) | Reply::Set(items) | Reply::Push(items) => items.iter().map(Reply::size).sum(),
             Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::PairMap(pairs) => {
                 pairs.iter().map(|(first, second)| first.size() + second.size()).sum()

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use kvfleet_redis::{
-    number::format_double,
+    number::{format_double, parse_float},
     reply::{Protocol, Reply},
 };
 use mlua::{Error, Lua, LuaString, Result, Table, Value};
@@ -39,6 +39,7 @@ fn from_resp3(lua: &Lua, reply: &Reply) -> Result<Value> {
     match reply {
         Reply::Nil | Reply::NilArray => Ok(Value::Nil),
         Reply::Double(number) => field("double", Value::Number(*number)),
+        Reply::Decimal(text) => field("double", parse_float(text).map_or(Value::Nil, Value::Number)),
         Reply::Verbatim(text) => {
             let fields = [("string", lua.create_string(text)?), ("format", lua.create_string("txt")?)];
             field("verbatim_string", Value::Table(lua.create_table_from(fields)?))
@@ -66,7 +67,8 @@ fn from_resp2(lua: &Lua, reply: &Reply) -> Result<Value> {
         Reply::Nil | Reply::NilArray => Ok(Value::Boolean(false)),
         Reply::Integer(number) => Ok(Value::Number(*number as f64)),
         Reply::Double(number) => lua.create_string(format_double(*number)).map(Value::String),
-        Reply::Bulk(text) | Reply::Verbatim(text) => lua.create_string(text).map(Value::String),
+        Reply::Bulk(text) | Reply::Decimal(text) | Reply::Verbatim(text) => lua.create_string(text).map(Value::String),
+        Reply::Boolean(_) | Reply::BigNumber(_) | Reply::Formatted(_) => Err(Error::runtime("only a script can return this type")),
         Reply::Status(text) => field("ok", text),
         Reply::Error(text) => field("err", text),
         Reply::Array(items) | Reply::Set(items) | Reply::Push(items) => list(items.len(), &mut items.iter()),
@@ -107,8 +109,8 @@ pub(super) fn number(value: &Value) -> Option<f64> {
 fn value_reply(value: &Value, protocol: Protocol, depth: usize, budget: &mut Budget) -> Result<Reply> {
     charge(budget, size_of::<Reply>())?;
     Ok(match value {
+        Value::Boolean(value) if protocol == Protocol::Resp3 => Reply::Boolean(*value),
         Value::Boolean(true) => Reply::Integer(1),
-        Value::Boolean(false) if protocol == Protocol::Resp3 => Reply::Integer(0),
         Value::String(text) => Reply::Bulk(copy(text, budget)?),
         Value::Table(_) if depth == MAX_DEPTH => Reply::error("ERR reached lua stack limit"),
         Value::Table(table) => table_reply(table, protocol, depth + 1, budget)?,
@@ -127,12 +129,24 @@ fn table_reply(table: &Table, protocol: Protocol, depth: usize, budget: &mut Bud
         return Ok(Reply::Double(number));
     }
     if let Value::String(text) = table.raw_get("big_number")? {
-        return copy(&text, budget).map(Reply::Bulk);
+        let digits = copy(&text, budget)?.into_iter();
+        return Ok(Reply::BigNumber(
+            digits.map(|byte| if matches!(byte, b'\r' | b'\n') { b' ' } else { byte }).collect(),
+        ));
     }
     if let Value::Table(verbatim) = table.raw_get("verbatim_string")?
         && let Value::String(text) = verbatim.raw_get("string")?
+        && let Value::String(format) = verbatim.raw_get("format")?
     {
-        return copy(&text, budget).map(Reply::Verbatim);
+        let format: Vec<u8> = format
+            .as_bytes()
+            .iter()
+            .copied()
+            .take_while(|byte| *byte != 0)
+            .chain(*b"   ")
+            .take(3)
+            .collect();
+        return Ok(Reply::Formatted([format.as_slice(), b":", &copy(&text, budget)?].concat().into()));
     }
     let mut item = |value: Value| value_reply(&value, protocol, depth, budget);
     if let Value::Table(map) = table.raw_get("map")? {

@@ -92,11 +92,15 @@ fn encode(value: &Reply, out: &mut Vec<u8>) {
         Reply::Nil | Reply::NilArray => (b'_', 0),
         Reply::Integer(number) => (b':', number.cast_unsigned()),
         Reply::Double(number) => (b',', number.to_bits()),
+        Reply::Decimal(text) => (b'.', text.len() as u64),
         Reply::Status(text) => (b'+', text.len() as u64),
         Reply::Error(text) => (b'-', text.len() as u64),
         Reply::Bulk(text) => (b'$', text.len() as u64),
         Reply::Verbatim(text) => (b'=', text.len() as u64),
         Reply::Array(items) | Reply::Push(items) => (b'*', items.len() as u64),
+        Reply::Formatted(text) => (b'F', text.len() as u64),
+        Reply::BigNumber(text) => (b'(', text.len() as u64),
+        Reply::Boolean(value) => (b'#', u64::from(*value)),
         Reply::Set(items) => (b'~', items.len() as u64),
         Reply::Map(pairs) => (b'%', pairs.len() as u64),
         Reply::Pairs(pairs) => (b'&', pairs.len() as u64),
@@ -105,8 +109,14 @@ fn encode(value: &Reply, out: &mut Vec<u8>) {
     out.put_u8(tag);
     out.put_u64(word);
     match value {
-        Reply::Nil | Reply::NilArray | Reply::Integer(_) | Reply::Double(_) => {}
-        Reply::Status(text) | Reply::Error(text) | Reply::Bulk(text) | Reply::Verbatim(text) => out.extend_from_slice(text),
+        Reply::Nil | Reply::NilArray | Reply::Integer(_) | Reply::Boolean(_) | Reply::Double(_) => {}
+        Reply::Status(text)
+        | Reply::Formatted(text)
+        | Reply::BigNumber(text)
+        | Reply::Error(text)
+        | Reply::Bulk(text)
+        | Reply::Decimal(text)
+        | Reply::Verbatim(text) => out.extend_from_slice(text),
         Reply::Array(items) | Reply::Push(items) | Reply::Set(items) => items.iter().for_each(|item| encode(item, out)),
         Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::PairMap(pairs) => pairs
             .iter()
@@ -132,10 +142,14 @@ impl Decoder<'_> {
             b'_' => Reply::Nil,
             b':' => Reply::Integer(word.cast_signed()),
             b',' => Reply::Double(f64::from_bits(word)),
+            b'.' => Reply::Decimal(self.text(word)?),
             b'+' => Reply::Status(self.text(word)?),
             b'-' => Reply::Error(self.text(word)?),
             b'$' => Reply::Bulk(self.text(word)?),
             b'=' => Reply::Verbatim(self.text(word)?),
+            b'F' => Reply::Formatted(self.text(word)?),
+            b'(' => Reply::BigNumber(self.text(word)?),
+            b'#' => Reply::Boolean(word != 0),
             b'*' => Reply::Array(collect(word, item)?),
             b'~' => Reply::Set(collect(word, item)?),
             b'%' => Reply::Map(collect(word, || Some((item()?, item()?)))?),

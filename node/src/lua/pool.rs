@@ -10,7 +10,7 @@ use kvfleet_redis::reply::Reply;
 
 use super::{
     sandbox::Sandbox,
-    script::{Script, ScriptError},
+    script::{Cancellation, Script, ScriptError},
 };
 
 const MAX_CHILDREN: usize = 8;
@@ -51,17 +51,19 @@ impl Sandboxes {
         self.with_sandbox(tenant, deadline, |sandbox| sandbox.compile(script))
     }
 
-    /// Runs the script, and passes each of its commands to `call`. A Lua error is an error reply. Blocks until `deadline` at most.
+    /// Runs the script, and passes each of its commands to `call`. A Lua error is an error reply. Blocks until the deadline at most.
     pub fn run(
         &self,
         tenant: u64,
         script: &Script,
         keys: &[Bytes],
         arguments: &[Bytes],
-        deadline: Instant,
+        cancellation: &Cancellation,
         call: &mut dyn FnMut(Vec<Bytes>) -> Option<Reply>,
     ) -> Result<Reply, ScriptError> {
-        self.with_sandbox(tenant, deadline, |sandbox| sandbox.run(script, keys, arguments, call))
+        self.with_sandbox(tenant, cancellation.deadline, |sandbox| {
+            sandbox.run(script, keys, arguments, &cancellation.is_killed, call)
+        })
     }
 
     /// Ends the tenant's child if it is idle. Does not block.

@@ -3,6 +3,10 @@
 use std::{
     io::{self, BufReader, ErrorKind, Read, Write},
     os::unix::net::UnixStream,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::{Duration, Instant},
 };
 
@@ -57,6 +61,7 @@ impl Sandbox {
         let channel = self.channel.get_mut();
         (channel.deadline, channel.checked, channel.cpu_baseline) = (deadline, Instant::now(), None);
         channel.commands = 0;
+        channel.is_killed = None;
     }
 
     pub(super) fn has_low_priority(&self) -> bool {
@@ -77,8 +82,16 @@ impl Sandbox {
         }
     }
 
-    pub(super) fn run(&mut self, script: &Script, keys: &[Bytes], arguments: &[Bytes], call: Call) -> Result<Reply, ScriptError> {
+    pub(super) fn run(
+        &mut self,
+        script: &Script,
+        keys: &[Bytes],
+        arguments: &[Bytes],
+        is_killed: &Arc<AtomicBool>,
+        call: Call,
+    ) -> Result<Reply, ScriptError> {
         let channel = self.channel.get_mut();
+        channel.is_killed = Some(Arc::clone(is_killed));
         channel.shared_cpu = SharedCpu::pin(channel.process.pid);
         let result = self.serve(script, keys, arguments, call);
         self.channel.get_mut().shared_cpu = None;
@@ -140,6 +153,7 @@ struct Channel {
     requests: UnixStream,
     responses: UnixStream,
     deadline: Instant,
+    is_killed: Option<Arc<AtomicBool>>,
     checked: Instant,
     /// The child's CPU time at the first check of this script.
     cpu_baseline: Option<Duration>,
@@ -160,6 +174,7 @@ impl Channel {
             requests,
             responses,
             deadline,
+            is_killed: None,
             // The CPU time of the start does not count, or a slow processor would replace every new child.
             checked: deadline,
             cpu_baseline: None,
@@ -176,6 +191,9 @@ impl Channel {
                 format!("the script exceeded {limit}: do less work in one script"),
             ))
         };
+        if self.is_killed.as_ref().is_some_and(|is_killed| is_killed.load(Relaxed)) {
+            return Err(io::Error::new(ErrorKind::TimedOut, "the script was killed"));
+        }
         let now = Instant::now();
         if now >= self.deadline {
             return exceeded("the request timeout");

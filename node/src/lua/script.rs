@@ -1,5 +1,10 @@
 //! A script, its digest and the ways in which it can fail.
 
+use std::{
+    sync::{Arc, atomic::AtomicBool},
+    time::Instant,
+};
+
 use bytes::Bytes;
 use kvfleet_redis::reply::Reply;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
@@ -20,6 +25,15 @@ impl Script {
     pub fn is_read_only(&self) -> bool {
         shebang::parse(&self.source).is_ok_and(|parsed| parsed.is_read_only)
     }
+}
+
+/// The conditions that end a script early.
+#[derive(Debug)]
+pub struct Cancellation {
+    /// The end of the request timeout.
+    pub deadline: Instant,
+    /// Another thread may set it. The script then fails within milliseconds.
+    pub is_killed: Arc<AtomicBool>,
 }
 
 /// Why a script has no reply. The caller discards its writes.

@@ -128,6 +128,7 @@ impl BlockedPops {
         let until = blocking.and_then(|pop| Instant::now().checked_add(pop.timeout?));
         let is_reader = blocking.is_some_and(|pop| pop.value_type == Type::Stream);
         let keys = queued.job.awaited_keys();
+        queued.job.client.connection.state.lock().is_blocked = true;
         self.last_ticket += 1;
         for key in &keys {
             let waiters = self.by_key.entry(key.clone()).or_default();
@@ -156,6 +157,7 @@ impl BlockedPops {
             }
         }
         self.by_key.shrink_to(4 * self.by_key.len());
+        queued.job.client.connection.state.lock().is_blocked = false;
         // The wait counts neither as latency nor against the request timeout.
         queued.job.queued_at = Instant::now();
         Some(queued)

@@ -1,47 +1,89 @@
-//! The registry of a tenant's open connections, for INFO and CLIENT LIST.
+//! The registry of a tenant's open connections, for INFO and CLIENT.
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use bytes::Bytes;
-use kvfleet_redis::reply::Protocol;
-use tokio::time::Instant;
+use kvfleet_redis::{
+    command::{Command, Subcommand},
+    reply::{Protocol, Reply},
+};
+use tokio::{
+    sync::{Notify, oneshot},
+    time::Instant,
+};
 
+use super::addresses::Addresses;
 use crate::locked::Locked;
 
 #[derive(Default)]
-pub(super) struct ClientRegistry(Locked<BTreeMap<u64, ClientInfo>>);
+pub(super) struct ClientRegistry(Locked<BTreeMap<u64, Arc<Connection>>>);
 
-#[derive(Clone, PartialEq)]
-pub(super) struct ClientInfo {
+/// The part of a connection that the tenant's other connections can access.
+pub(super) struct Connection {
+    /// Counted per tenant.
     pub(super) id: u64,
-    pub(super) opened_at: Instant,
+    /// `None` if a forwarding member has not passed them on.
+    pub(super) addresses: Option<Addresses>,
+    opened_at: Instant,
+    pub(super) state: Locked<ConnectionState>,
+    killed: Notify,
+}
+
+#[derive(Default)]
+pub(super) struct ConnectionState {
     /// Printable ASCII without spaces, so it cannot forge a field or a line.
     pub(super) name: Bytes,
+    pub(super) user: String,
+    pub(super) token: Bytes,
     pub(super) database: u8,
     pub(super) protocol: Protocol,
-    pub(super) is_subscribed: bool,
+    /// The numbers of channels, patterns and shard channels.
+    pub(super) subscriptions: [usize; 3],
+    /// The number of commands in the open transaction.
+    pub(super) queued: Option<usize>,
+    pub(super) last_command: Option<CommandName>,
+    pub(super) active_at: Option<Instant>,
+    pub(super) is_blocked: bool,
+    unblock: Option<oneshot::Sender<UnblockRequest>>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct CommandName {
+    pub(super) command: &'static Command,
+    pub(super) subcommand: Option<&'static Subcommand>,
+}
+
+/// Dropping it tells its sender that the command has ended in another way.
+pub(super) struct UnblockRequest {
+    error: Option<Reply>,
+    accepted: oneshot::Sender<()>,
+}
+
+/// The connections that a credential may see or end.
+pub(super) enum Reach {
+    Tenant,
+    SameToken(Bytes),
 }
 
 /// Keeps a connection in the registry until it is dropped.
 pub(super) struct Registration {
     registry: Arc<ClientRegistry>,
-    info: ClientInfo,
+    pub(super) connection: Arc<Connection>,
 }
 
 impl ClientRegistry {
-    pub(super) fn register(self: &Arc<Self>, id: u64) -> Registration {
-        let info = ClientInfo {
+    pub(super) fn register(self: &Arc<Self>, id: u64, addresses: Option<Addresses>) -> Registration {
+        let connection = Arc::new(Connection {
             id,
+            addresses,
             opened_at: Instant::now(),
-            name: Bytes::new(),
-            database: 0,
-            protocol: Protocol::Resp2,
-            is_subscribed: false,
-        };
-        self.0.lock().insert(id, info.clone());
+            state: Locked::default(),
+            killed: Notify::new(),
+        });
+        self.0.lock().insert(id, Arc::clone(&connection));
         Registration {
             registry: Arc::clone(self),
-            info,
+            connection,
         }
     }
 
@@ -49,43 +91,101 @@ impl ClientRegistry {
         self.0.lock().len()
     }
 
-    pub(super) fn list(&self) -> Vec<ClientInfo> {
-        self.0.lock().values().cloned().collect()
+    pub(super) fn list(&self, reach: &Reach) -> Vec<Arc<Connection>> {
+        self.0
+            .lock()
+            .values()
+            .filter(|connection| reach.covers(connection))
+            .cloned()
+            .collect()
+    }
+
+    /// Lets a connection reply to the commands that it has read, and then close. Returns false if it has already ended.
+    pub(super) fn kill(&self, id: u64) -> bool {
+        self.0
+            .lock()
+            .remove(&id)
+            .inspect(|connection| connection.killed.notify_one())
+            .is_some()
     }
 }
 
-impl Registration {
-    pub(super) fn info(&self) -> &ClientInfo {
-        &self.info
+impl Reach {
+    pub(super) fn covers(&self, connection: &Connection) -> bool {
+        match self {
+            Reach::Tenant => true,
+            Reach::SameToken(token) => connection.state.lock().token == token,
+        }
+    }
+}
+
+impl Connection {
+    pub(super) async fn killed(self: Arc<Self>) {
+        self.killed.notified().await;
     }
 
-    /// Locks the registry only for a change.
-    pub(super) fn update(&mut self, info: ClientInfo) {
-        if info != self.info {
-            self.registry.0.lock().insert(self.info.id, info.clone());
-            self.info = info;
-        }
+    pub(super) fn is_subscribed(&self) -> bool {
+        self.state.lock().subscriptions != [0; 3]
+    }
+
+    /// Returns the receiver for a CLIENT UNBLOCK of the command that starts now.
+    pub(super) fn allow_unblock(&self) -> oneshot::Receiver<UnblockRequest> {
+        let (sender, receiver) = oneshot::channel();
+        self.state.lock().unblock = Some(sender);
+        receiver
+    }
+
+    /// Ends a blocked command with `error`, or else like its timeout. Returns false if there is none, or if it is served first.
+    pub(super) async fn unblock(&self, error: Option<Reply>) -> bool {
+        let sender = Some(self.state.lock())
+            .filter(|state| state.is_blocked)
+            .and_then(|mut state| state.unblock.take());
+        let (accepted, acceptance) = oneshot::channel();
+        sender.is_some_and(|sender| sender.send(UnblockRequest { error, accepted }).is_ok()) && acceptance.await.is_ok()
+    }
+}
+
+impl UnblockRequest {
+    /// Returns the reply of the blocked command.
+    pub(super) fn accept(self, on_timeout: Reply) -> Reply {
+        // A connection that has closed needs no reply.
+        let _ = self.accepted.send(());
+        self.error.unwrap_or(on_timeout)
     }
 }
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        self.registry.0.lock().remove(&self.info.id);
+        self.registry.0.lock().remove(&self.connection.id);
     }
 }
 
-/// A line of CLIENT LIST. Libraries expect the field `addr`, but the leader does not know the address of a forwarded client.
-impl fmt::Display for ClientInfo {
+/// A line of CLIENT LIST.
+impl fmt::Display for Connection {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.addresses {
+            Some(Addresses { client, local }) => write!(formatter, "id={} addr={client} laddr={local}", self.id)?,
+            None => write!(formatter, "id={} addr=?:0 laddr=?:0", self.id)?,
+        }
+        let is_subscribed = self.is_subscribed();
+        let state = self.state.lock();
+        let flags = [('P', is_subscribed), ('x', state.queued.is_some()), ('b', state.is_blocked)];
+        let flags: String = flags.into_iter().filter_map(|(flag, is_set)| is_set.then_some(flag)).collect();
+        let [channels, patterns, shard_channels] = state.subscriptions;
+        let command = state.last_command.map(|last| last.command.full_name(last.subcommand));
         writeln!(
             formatter,
-            "id={} addr=?:0 name={} age={} flags={} db={} resp={}",
-            self.id,
-            String::from_utf8_lossy(&self.name),
+            " name={} age={} idle={} flags={} db={} sub={channels} psub={patterns} ssub={shard_channels} multi={} cmd={} user={} \
+             redir=-1 resp={}",
+            String::from_utf8_lossy(&state.name),
             self.opened_at.elapsed().as_secs(),
-            if self.is_subscribed { 'P' } else { 'N' },
-            self.database,
-            if self.protocol == Protocol::Resp3 { 3 } else { 2 },
+            state.active_at.unwrap_or(self.opened_at).elapsed().as_secs(),
+            if flags.is_empty() { "N" } else { &flags },
+            state.database,
+            state.queued.map_or(-1, usize::cast_signed),
+            command.as_deref().unwrap_or("NULL"),
+            state.user,
+            if state.protocol == Protocol::Resp3 { 3 } else { 2 },
         )
     }
 }

@@ -20,6 +20,7 @@ use super::{
     flush::flush,
     job::{Call, Job, Queued, Unit},
     keyspace::{Effect, TenantState},
+    notifier::Notifier,
     outcome::{deposed, failed, is_unknown},
     overlay::{self, Overlay, can_be_awaited, type_of},
     rewrites::Rewrites,
@@ -55,6 +56,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 pub(super) struct RoundPools {
     pub(super) threads: Arc<SharePool>,
     pub(super) memory: Arc<SharePool>,
+    /// The memory of unread keyspace notifications. It is separate, so that a slow subscriber cannot fail a write.
+    pub(super) events: Arc<SharePool>,
 }
 
 pub(super) struct Executor {
@@ -65,6 +68,7 @@ pub(super) struct Executor {
     /// Never contended: the task waits while a round holds it on a blocking thread.
     state: Arc<Locked<TenantState>>,
     shared: Arc<TenantShared>,
+    notifier: Notifier,
     backlog: Backlog,
     /// Set while a push is committed but its blocked pops are not served yet, which no GET may see.
     unserved_push: Option<ClosedGate>,
@@ -82,6 +86,7 @@ impl Executor {
         Executor {
             app: state.app.clone(),
             shared: Arc::clone(&state.shared),
+            notifier: Notifier::new(&state, tenant, &pools.threads, &pools.events),
             tenant,
             pools,
             state: Arc::new(Locked::new(state)),
@@ -120,7 +125,9 @@ impl Executor {
                     Some(queued) => self.backlog.queue.push_back(queued),
                     None => break,
                 },
+                () = self.notifier.pending() => {}
             }
+            self.notifier.send_pending().await;
             self.backlog.queue.extend(std::iter::from_fn(|| inbox.try_recv().ok()));
             let timeout = Duration::from_millis(self.app.latest_view().settings().request_timeout_ms);
             self.backlog.drop_late_jobs(timeout);
@@ -218,11 +225,15 @@ impl Executor {
 
     async fn flush(&self, job: &Job, call: &Call) -> Result<Reply, Failure> {
         self.barrier().await?;
+        let tenant = self.app.storage_id(&job.principal());
+        self.state.lock().info.record_usage(&self.app.latest_view(), tenant);
         if self.app.leader().own_term() != Some(job.client.term) {
             return Err(deposed());
         }
         let _closed = self.shared.direct_reads.close();
-        flush(&self.app, &job.principal(), job.database, call).await
+        let principal = job.principal();
+        let flushed = flush(&self.app, &principal, job.database, call);
+        self.notifier.during_flush(call, job.database, flushed).await
     }
 
     async fn barrier(&self) -> Result<ReadPoint, Failure> {
@@ -265,7 +276,7 @@ impl Executor {
             let mut round = Round::run(&mut state, &mut backlog, overlay, limits);
             let write = match round.spoiled {
                 Some(_) => Ok(Write::new(round.overlay.tenant.id, Vec::new())),
-                None => round.overlay.plan(state.page_above),
+                None => round.plan(state.page_above),
             };
             (backlog, round, write)
         }));
@@ -283,11 +294,13 @@ impl Executor {
         Ok(None)
     }
 
-    async fn commit(&mut self, round: Round, mut write: Write) -> Result<(), Failure> {
+    async fn commit(&mut self, mut round: Round, mut write: Write) -> Result<(), Failure> {
         if round.ready.first().is_some() {
             self.unserved_push = Some(self.shared.direct_reads.close());
         }
-        if write.operations.is_empty() {
+        self.notifier.before_commit(&round, &write).await;
+        if !write.has_changes() {
+            self.notifier.after_commit(&mut round, &[]).await;
             self.finish(round, &write, &[]);
             return Ok(());
         }
@@ -305,6 +318,7 @@ impl Executor {
                 if round.overlay.next_expiry_ms <= self.app.latest_view().clock_ms() {
                     sleep(MIN_LIFETIME).await;
                 }
+                self.notifier.after_commit(&mut round, &results).await;
                 self.finish(round, &write, &results);
             }
             Ok(WriteOutcome::Refused {
@@ -326,6 +340,7 @@ impl Executor {
             }
             Err(failure) if is_unknown(&failure.0) => {
                 round.effects.iter().for_each(Effect::disconnect_recipients);
+                self.notifier.after_unknown_outcome(&round);
                 self.fail(round, failure);
             }
             Err(_) if term.is_some() && term != self.app.leader().own_term() => self.refuse(round, deposed()),
@@ -391,6 +406,7 @@ impl Executor {
         self.rewrites.record(&overlay.tenant.name, write);
         let mut state = self.state.lock();
         let Backlog { queue, blocked } = &mut self.backlog;
+        self.shared.statistics.add_round(&state.info.round);
         self.max_units = (2 * self.max_units).min(MAX_UNITS);
         round.effects.into_iter().for_each(|effect| state.apply(effect));
         let memory = overlay.budget.take_memory().map(Arc::new);

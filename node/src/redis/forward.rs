@@ -2,6 +2,7 @@
 //!
 //! A member opens with five bytes: the shard that it expects, and whether it expects the leader. The other accepts with one byte, or
 //! closes. A connection thus makes at most two hops: to any member of the shard, and from there to the leader.
+//! The first command may announce the client's addresses.
 
 use std::{io, net::SocketAddr, pin::pin, sync::Arc, time::Duration};
 
@@ -16,6 +17,7 @@ use tokio::{
 use tokio_rustls::TlsConnector;
 
 use super::{
+    addresses::Addresses,
     login::{Login, RECHECK_INTERVAL},
     port::{Origin, RedisPort},
     wire::{Stream, Wire},
@@ -30,7 +32,7 @@ use crate::{
         tls::{MEMBER_SERVER_NAME, TlsDirectory},
     },
     protocol::problem::Failure,
-    state::TenantId,
+    state::{Level, TenantId},
 };
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -72,9 +74,11 @@ impl Forwarder {
     }
 
     /// Connects to the next hop. Returns `None` if this member serves the caller.
-    pub(super) async fn route(&self, caller: &Caller, origin: Origin) -> Result<Option<Upstream>, Failure> {
+    pub(super) async fn route(&self, caller: &Caller, origin: Origin, client: Option<Addresses>) -> Result<Option<Upstream>, Failure> {
         let data = &self.port.data;
         let deadline = data.app.deadline(None)?;
+        // A member of 0.4.0 refuses the announcement, and delays an address that it often refuses.
+        let client = client.filter(|_| data.app.latest_view().level() >= Level::PAGES);
         loop {
             let share_key = match caller {
                 Caller::Local(_) if origin == Origin::Follower || data.app.leader().own_term().is_some() => return Ok(None),
@@ -85,7 +89,7 @@ impl Forwarder {
                         "the token is for another shard; connect to a member of that shard",
                     ));
                 }
-                Caller::Remote(_) if matches!(origin, Origin::Follower | Origin::OtherShard) => return Err(app::moving()),
+                Caller::Remote(_) if origin.is_member() => return Err(app::moving()),
                 Caller::Remote(destination) => TenantId(destination.share_key.0 | SHARE_KEY_BIT >> 1),
             };
             let overloaded = || {
@@ -104,7 +108,7 @@ impl Forwarder {
             let slot = timeout(CONNECT_TIMEOUT, self.limiter.acquire_slot([0; 4].into()))
                 .await
                 .map_err(|_| overloaded())?;
-            match timeout(CONNECT_TIMEOUT, self.connect(caller, deadline)).await {
+            match timeout(CONNECT_TIMEOUT, self.connect(caller, client, deadline)).await {
                 Ok(Some((stream, lost))) => {
                     return Ok(Some(Upstream {
                         stream,
@@ -122,12 +126,17 @@ impl Forwarder {
         }
     }
 
-    async fn connect(&self, caller: &Caller, deadline: Instant) -> Option<(Box<dyn Stream>, BoxFuture<'static, ()>)> {
+    async fn connect(
+        &self,
+        caller: &Caller,
+        client: Option<Addresses>,
+        deadline: Instant,
+    ) -> Option<(Box<dyn Stream>, BoxFuture<'static, ()>)> {
         let relay = &self.port.data.relay;
         let locator = self.port.data.app.leader();
         if let Caller::Remote(destination) = caller {
             let (host, lost) = relay.member_of(destination.shard).await?;
-            let (stream, _) = self.open((host, self.own_port), destination.shard, false).await.ok()?;
+            let (stream, _) = self.open((host, self.own_port), destination.shard, false, client).await.ok()?;
             return Some((stream, lost.boxed()));
         }
         let leader = locator.id()?;
@@ -137,7 +146,7 @@ impl Forwarder {
                 Some((_, address)) => address.to_string(),
                 None => locator.redis_address(leader, deadline).await?,
             };
-            self.open(address, relay.shard(), true).await.ok()
+            self.open(address, relay.shard(), true, client).await.ok()
         };
         let (stream, address) = tokio::select! {
             opened = open => opened?,
@@ -147,7 +156,13 @@ impl Forwarder {
         Some((stream, lost))
     }
 
-    async fn open(&self, address: impl ToSocketAddrs, shard: u32, expects_leader: bool) -> io::Result<(Box<dyn Stream>, SocketAddr)> {
+    async fn open(
+        &self,
+        address: impl ToSocketAddrs,
+        shard: u32,
+        expects_leader: bool,
+        client: Option<Addresses>,
+    ) -> io::Result<(Box<dyn Stream>, SocketAddr)> {
         let tcp = TcpStream::connect(address).await?;
         tcp.set_nodelay(true)?;
         let (address, name) = (
@@ -156,14 +171,17 @@ impl Forwarder {
         );
         let mut stream = Box::new(Box::pin(TlsConnector::from(self.tls.client()).connect(name, tcp)).await?);
         stream.get_mut().1.set_buffer_limit(Some(16 << 10));
+        let announcement = client.map(Addresses::announcement).unwrap_or_default();
         stream
-            .write_all(&[&shard.to_be_bytes()[..], &[expects_leader.into()]].concat())
+            .write_all(&[&shard.to_be_bytes()[..], &[expects_leader.into()], announcement.as_bytes()].concat())
             .await?;
         stream.flush().await?;
-        match stream.read_u8().await? {
-            ACCEPTED => Ok((stream, address)),
-            _ => Err(io::ErrorKind::InvalidData.into()),
+        if stream.read_u8().await? != ACCEPTED {
+            return Err(io::ErrorKind::InvalidData.into());
         }
+        // The reply to the announcement is one line. It is an error if another shard still runs 0.4.0.
+        while client.is_some() && stream.read_u8().await? != b'\n' {}
+        Ok((stream, address))
     }
 
     /// Resolves when the client should connect again: TLS has become required, or this member stays cut off from its leader.

@@ -1,167 +1,160 @@
-//! INFO, which describes the tenant as a server. Like the tenant's usage, it needs no scope.
+//! INFO, which describes the tenant as a server. No value depends on another tenant.
 
-use std::{
-    sync::atomic::Ordering::Relaxed,
-    time::{Duration, Instant},
-};
+mod key_counts;
+
+use std::{sync::atomic::Ordering::Relaxed, time::Instant};
 
 use bytes::Bytes;
-use kvfleet_redis::{
-    escape::{DATABASES, record_prefix},
-    reply::Reply,
+use kvfleet_redis::{pubsub::TopicKind, reply::Reply};
+
+use self::key_counts::KeyCounts;
+use super::{overlay::Overlay, shared::TenantShared, statistics::RoundCounts};
+use crate::{
+    app::{self, Action, App, Keys, Principal, SELF_ALIAS, Verb},
+    protocol::problem::Failure,
+    state::{Tenant, TenantId, View},
 };
 
-use super::{
-    overlay::{
-        Overlay,
-        scan::{database_of, page},
-    },
-    shared::TenantShared,
-};
-use crate::protocol::problem::Failure;
-
-/// Limit on the pages of keys that one INFO reads, after the first of each database.
-const MAX_PAGES: usize = 20;
-/// Some clients send INFO on every connection, so the counts of a tenant with more keys are reused for [`REUSE_TIME`].
-const MAX_FRESH_KEYS: u64 = 1_000;
-const REUSE_TIME: Duration = Duration::from_secs(5);
+const SECTIONS: [&str; 9] = [
+    "Server",
+    "Clients",
+    "Memory",
+    "Persistence",
+    "Stats",
+    "Replication",
+    "Commandstats",
+    "Cluster",
+    "Keyspace",
+];
 
 pub(super) struct ServerInfo {
     started: Instant,
-    /// The last section `Keyspace` of a large tenant, and its time.
-    keyspace: Option<(String, Instant)>,
-}
-
-/// The keys of a database that have been read so far.
-#[derive(Default)]
-struct KeyCount {
-    database: u8,
-    keys: u64,
-    expiring: u64,
-    /// The key to continue after, unless the count is complete.
-    next: Option<String>,
+    /// The highest usage at the start of a round or a flush.
+    peak_bytes: u64,
+    key_counts: KeyCounts,
+    pub(super) round: RoundCounts,
 }
 
 impl ServerInfo {
     pub(super) fn new() -> Self {
         ServerInfo {
             started: Instant::now(),
-            keyspace: None,
+            peak_bytes: 0,
+            key_counts: KeyCounts::default(),
+            round: RoundCounts::default(),
         }
     }
 
-    pub(super) fn reply(&mut self, overlay: &Overlay, shared: &TenantShared, wanted: &[Bytes]) -> Result<Reply, Failure> {
+    pub(super) fn begin_round(&mut self, overlay: &Overlay) {
+        self.round = RoundCounts::default();
+        self.record_usage(&overlay.view, overlay.tenant.id);
+    }
+
+    pub(super) fn record_usage(&mut self, view: &View, tenant: TenantId) {
+        // At time 0, this reads nothing from the store.
+        if let Ok(used) = view.used(tenant, 0) {
+            self.peak_bytes = self.peak_bytes.max(used.storage);
+        }
+    }
+
+    pub(super) fn reply(
+        &mut self,
+        app: &App,
+        overlay: &Overlay,
+        shared: &TenantShared,
+        principal: &Principal,
+        wanted: &[Bytes],
+    ) -> Result<Reply, Failure> {
         let is_named = |name: &str| wanted.iter().any(|wanted| wanted.eq_ignore_ascii_case(name.as_bytes()));
-        let is_wanted = |title: &str| wanted.is_empty() || [title, "all", "default", "everything"].into_iter().any(is_named);
-        let used = overlay.view.used(overlay.tenant.id, overlay.now_ms)?;
-        let limits = &overlay.tenant.config.limits;
-        let uptime = self.started.elapsed().as_secs();
-        let server = format!(
-            "redis_version:7.0.0 redis_mode:standalone arch_bits:64 uptime_in_seconds:{uptime} uptime_in_days:{} kvfleet_version:{} \
-             kvfleet_tenant:{}",
-            uptime / 86_400,
-            env!("CARGO_PKG_VERSION"),
-            overlay.tenant.name
-        );
-        let clients = format!(
-            "connected_clients:{} blocked_clients:{}",
-            shared.clients.count(),
-            shared.blocked_pops.load(Relaxed)
-        );
-        let memory = format!(
-            "used_memory:{} used_memory_human:{} maxmemory:{} maxmemory_policy:{}",
-            used.storage,
-            human_size(used.storage),
-            limits.quota_storage,
-            if limits.evicts() { "allkeys-lru" } else { "noeviction" }
-        );
-        let stats = format!(
-            "total_connections_received:{} total_commands_processed:{} kvfleet_keys:{} kvfleet_max_keys:{}",
-            shared.total_connections.load(Relaxed),
-            shared.total_commands.load(Relaxed),
-            used.keys,
-            limits.quota_keys
-        );
-        let keyspace = is_wanted("Keyspace").then(|| self.keyspace(overlay, used.keys)).transpose()?;
-        let sections = [
-            ("Server", server.as_str()),
-            ("Clients", &clients),
-            ("Memory", &memory),
-            ("Persistence", "loading:0"),
-            ("Replication", "role:master connected_slaves:0"),
-            ("Cluster", "cluster_enabled:0"),
-            ("Stats", &stats),
-            ("Keyspace", keyspace.as_deref().unwrap_or_default()),
-        ];
-        let section = |(title, fields): (&str, &str)| {
-            let lines: String = fields.split_terminator(' ').flat_map(|field| [field, "\r\n"]).collect();
-            is_wanted(title).then(|| format!("# {title}\r\n{lines}"))
-        };
-        let text: Vec<_> = sections.into_iter().filter_map(section).collect();
-        Ok(Reply::Verbatim(text.join("\r\n").into()))
-    }
-
-    fn keyspace(&mut self, overlay: &Overlay, total: u64) -> Result<String, Failure> {
-        let is_large = total > MAX_FRESH_KEYS;
-        if let Some((fields, _)) = self.keyspace.as_ref().filter(|(_, since)| is_large && since.elapsed() < REUSE_TIME) {
-            return Ok(fields.clone());
+        let wants_default = wanted.is_empty() || is_named("default");
+        let wants_all = is_named("all") || is_named("everything");
+        let reads_all_keys =
+            app::admit_blocking(&overlay.view, principal, &Action::new(SELF_ALIAS, Verb::Get, Keys::Prefix(""), 0)).is_ok();
+        let mut sections = Vec::new();
+        for title in SECTIONS {
+            if wants_all || is_named(title) || (wants_default && title != "Commandstats") {
+                let mut fields = self.general_fields(title, app, overlay)?;
+                if reads_all_keys {
+                    fields = format!("{fields} {}", self.activity_fields(title, overlay, shared)?);
+                }
+                let lines: String = fields.split_whitespace().flat_map(|field| [field, "\r\n"]).collect();
+                sections.push(format!("# {title}\r\n{lines}"));
+            }
         }
-        let counts = count_keys(overlay, total)?.into_iter().filter(|count| count.keys > 0);
-        // Redis too reports an average TTL of 0 if it has no estimate.
-        let field = |count: KeyCount| format!("db{}:keys={},expires={},avg_ttl=0 ", count.database, count.keys, count.expiring);
-        let fields: String = counts.map(field).collect();
-        self.keyspace = is_large.then(|| (fields.clone(), Instant::now()));
-        Ok(fields)
+        Ok(Reply::Verbatim(sections.join("\r\n").into()))
     }
-}
 
-/// Reads the databases in turn, until only one has unread keys or the limit is reached. The first such database gets the rest of `total`.
-fn count_keys(overlay: &Overlay, total: u64) -> Result<Vec<KeyCount>, Failure> {
-    let mut counts: Vec<_> = (0..DATABASES)
-        .map(|database| KeyCount {
-            database,
-            ..KeyCount::default()
+    /// Returns the fields that need no scope, like the tenant's usage in REST. They are separated by spaces.
+    fn general_fields(&self, section: &str, app: &App, overlay: &Overlay) -> Result<String, Failure> {
+        let tenant = &overlay.tenant;
+        let limits = &tenant.config.limits;
+        let uptime = self.started.elapsed().as_secs();
+        let used = || overlay.view.used(tenant.id, overlay.now_ms);
+        Ok(match section {
+            "Server" => format!(
+                "redis_version:7.0.0 redis_mode:standalone arch_bits:64 server_time_usec:{} uptime_in_seconds:{uptime} uptime_in_days:{} \
+                 kvfleet_version:{} kvfleet_tenant:{}",
+                overlay.clock_us(),
+                uptime / 86_400,
+                env!("CARGO_PKG_VERSION"),
+                tenant.name
+            ),
+            "Memory" => format!(
+                "{} {} maxmemory_policy:{}",
+                size_fields("used_memory", used()?.storage),
+                size_fields("maxmemory", limits.quota_storage),
+                eviction_policy(tenant)
+            ),
+            "Persistence" => "loading:0 async_loading:0 rdb_bgsave_in_progress:0 aof_rewrite_in_progress:0".to_owned(),
+            "Stats" => format!("kvfleet_keys:{} kvfleet_max_keys:{}", used()?.keys, limits.quota_keys),
+            "Replication" => format!("role:master connected_slaves:{}", app.leader().followers_with(0)),
+            "Cluster" => "cluster_enabled:0".to_owned(),
+            _ => String::new(),
         })
-        .collect();
-    counts.iter_mut().try_for_each(|count| count.read_page(overlay))?;
-    for _ in 0..MAX_PAGES {
-        let mut incomplete: Vec<_> = counts.iter_mut().filter(|count| count.next.is_some()).collect();
-        incomplete.sort_by_key(|count| count.keys);
-        let [smallest, _, ..] = incomplete.as_mut_slice() else { break };
-        smallest.read_page(overlay)?;
     }
-    let unread = total.saturating_sub(counts.iter().map(|count| count.keys).sum());
-    if let Some(count) = counts.iter_mut().find(|count| count.next.is_some()) {
-        count.expiring += unread * count.expiring / count.keys.max(1);
-        count.keys += unread;
-    }
-    Ok(counts)
-}
 
-impl KeyCount {
-    fn read_page(&mut self, overlay: &Overlay) -> Result<(), Failure> {
-        overlay.checkpoint()?;
-        let prefix = record_prefix(self.database, b"");
-        let page = page(&overlay.view, overlay.tenant.id, &prefix, self.next.as_deref(), usize::MAX)?;
-        let own = page.keys.iter().filter(|(key, _)| database_of(key) == self.database);
-        self.keys += own.filter(|(_, value_type)| value_type.is_some()).count() as u64;
-        self.expiring += page.expiring.get(usize::from(self.database)).unwrap_or(&0);
-        // The other databases lie within the range of database 0.
-        self.next = page.next.map(|last| match database_of(&last) == self.database {
-            true => last,
-            false => format!("{}{}", record_prefix(DATABASES - 1, b""), char::MAX).max(last),
-        });
-        Ok(())
+    /// Returns the fields that show what the tenant's other credentials do.
+    fn activity_fields(&mut self, section: &str, overlay: &Overlay, shared: &TenantShared) -> Result<String, Failure> {
+        Ok(match section {
+            "Clients" => format!(
+                "connected_clients:{} blocked_clients:{}",
+                shared.clients.count(),
+                shared.blocked_clients()
+            ),
+            "Memory" => size_fields("used_memory_peak", self.peak_bytes),
+            "Stats" => format!(
+                "total_connections_received:{} total_commands_processed:{} keyspace_hits:{} keyspace_misses:{} pubsub_channels:{} \
+                 pubsub_patterns:{} pubsubshard_channels:{}",
+                shared.total_connections.load(Relaxed),
+                shared.statistics.total_calls(),
+                shared.statistics.hits.load(Relaxed),
+                shared.statistics.misses.load(Relaxed),
+                shared.channels.count(TopicKind::Channel),
+                shared.channels.count(TopicKind::Pattern),
+                shared.channels.count(TopicKind::Shard),
+            ),
+            "Commandstats" => shared.statistics.by_command(),
+            "Keyspace" => self.key_counts.fields(overlay)?,
+            _ => String::new(),
+        })
     }
 }
 
-/// Formats bytes as Redis does, such as `1.50K`.
-fn human_size(bytes: u64) -> String {
+pub(super) fn eviction_policy(tenant: &Tenant) -> &'static str {
+    if tenant.config.limits.evicts() {
+        "allkeys-lru"
+    } else {
+        "noeviction"
+    }
+}
+
+/// Returns a field in bytes, and its rounded form, such as `1.50K`.
+fn size_fields(name: &str, bytes: u64) -> String {
     let unit = [(40, 'T'), (30, 'G'), (20, 'M'), (10, 'K')]
         .into_iter()
         .find(|(bits, _)| bytes >> bits > 0);
     match unit {
-        Some((bits, unit)) => format!("{:.2}{unit}", bytes as f64 / (1_u64 << bits) as f64),
-        None => format!("{bytes}B"),
+        Some((bits, unit)) => format!("{name}:{bytes} {name}_human:{:.2}{unit}", bytes as f64 / (1_u64 << bits) as f64),
+        None => format!("{name}:{bytes} {name}_human:{bytes}B"),
     }
 }

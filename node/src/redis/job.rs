@@ -13,6 +13,7 @@ use tokio::{sync::oneshot, time::Instant};
 
 use super::{
     channels::Mailbox,
+    clients::Connection,
     outcome::{Outcome, failed, is_unknown, partly_applied},
     watches::Watch,
 };
@@ -42,6 +43,7 @@ pub(super) enum Unit {
 
 /// The state of a connection that outlives its jobs.
 pub(super) struct Client {
+    pub(super) connection: Arc<Connection>,
     /// The term in which this member led when it accepted the connection.
     pub(super) term: u64,
     /// May be renewed while a pop is blocked.
@@ -84,6 +86,12 @@ impl Call {
         self.words.get(1..).unwrap_or_default()
     }
 
+    /// Returns the name of the subcommand in upper case, and its arguments.
+    pub(super) fn subcommand(&self) -> (&'static str, &[Bytes]) {
+        let name = self.command.subcommand(self.arguments()).map_or("", |subcommand| subcommand.name);
+        (name, self.words.get(2..).unwrap_or_default())
+    }
+
     pub(super) fn server(&self) -> Option<Server> {
         match self.command.handler {
             Handler::Server(server) => Some(server),
@@ -105,7 +113,8 @@ impl Call {
 
     fn may_write(&self) -> bool {
         let is_script = matches!(self.server(), Some(Server::Eval | Server::EvalSha));
-        is_script || matches!(self.command.access(self.arguments()), Access::Write | Access::Modify)
+        let is_setting = self.server() == Some(Server::Config) && self.subcommand().0 == "SET";
+        is_script || is_setting || matches!(self.command.access(self.arguments()), Access::Write | Access::Modify)
     }
 }
 

@@ -1,5 +1,8 @@
 //! The keyspace as one unit sees it: maps keys to records, authorises every access, and applies the tenant's limits.
 
+mod notify;
+mod pubsub;
+
 use std::{
     hash::{BuildHasher, RandomState},
     sync::Arc,
@@ -10,26 +13,30 @@ use kvfleet_api::{Code, tenant::bounds};
 use kvfleet_redis::{
     command::Access,
     escape::{escape, record_key, record_prefix, redis_key, unescape},
+    event::Class,
     glob,
     keyspace::{Error, Expiry, KeyInfo, Keyspace},
+    pubsub::TopicKind,
     value::{Type, Value},
 };
 
+pub(super) use self::notify::RoundEvents;
 use super::{
-    channels::{ENTRY_BYTES, MAX_CHANNEL_BYTES, Mailbox, Message, Topic},
+    channels::{Mailbox, Message},
     cursors::Cursors,
     draining::Draining,
+    event::Event,
     info::ServerInfo,
     job::Client,
     outcome::out_of_memory,
     overlay::{Attributes, Collections, Entry, Overlay},
     scripts::{Reservation, Scripts},
     shared::TenantShared,
+    topic::Topic,
     watches::Watches,
 };
 use crate::{
     app::{self, Action, App, Keys, Principal, SELF_ALIAS, Verb},
-    locked::Locked,
     lua::{Sandboxes, Script},
     protocol::problem::Failure,
     state::{Level, Ttl, checks},
@@ -55,6 +62,7 @@ pub(super) struct TenantState {
 /// An action that waits for the commit, because its round may run again.
 pub(super) enum Effect {
     Publish(Arc<Message>, Vec<(Topic, Arc<Mailbox>)>),
+    Notify(Event),
     /// Marks the position of a subscriber's reply among its messages.
     MarkReply(Arc<Mailbox>),
     /// A script of EVAL has no reservation.
@@ -67,6 +75,7 @@ pub(super) struct Context<'a> {
     pub(super) state: &'a mut TenantState,
     pub(super) overlay: &'a mut Overlay,
     pub(super) effects: &'a mut Vec<Effect>,
+    pub(super) events: &'a mut RoundEvents,
     pub(super) client: &'a Arc<Client>,
     pub(super) principal: &'a Principal,
     pub(super) database: u8,
@@ -97,11 +106,9 @@ impl Effect {
 impl TenantState {
     pub(super) fn apply(&mut self, effect: Effect) {
         match effect {
-            Effect::Publish(message, recipients) => {
-                for (topic, mailbox) in recipients {
-                    mailbox.deliver(topic, Arc::clone(&message));
-                }
-            }
+            Effect::Publish(message, recipients) => message.deliver(recipients),
+            // The notifier has taken the events that have a recipient.
+            Effect::Notify(_) => {}
             Effect::MarkReply(mailbox) => mailbox.mark_reply(),
             Effect::LoadScript(script, reservation) => self.scripts.insert(script, reservation),
             Effect::FlushScripts => self.scripts.clear(),
@@ -131,8 +138,13 @@ impl Context<'_> {
 
     /// Authorises a key, and returns that of its record.
     pub(super) fn key(&mut self, key: &[u8]) -> Result<String, Error> {
-        let key = lookup_key(self.database, key);
+        self.key_in(self.database, key)
+    }
+
+    fn key_in(&mut self, database: u8, key: &[u8]) -> Result<String, Error> {
+        let key = lookup_key(database, key);
         self.admit(Keys::One(&key))?;
+        self.find_unswept(&key)?;
         Ok(key)
     }
 
@@ -205,12 +217,34 @@ impl Keyspace for Context<'_> {
         RandomState::new().hash_one(())
     }
 
+    fn require(&mut self, access: Access) {
+        self.access = access;
+    }
+
+    fn database(&self) -> u8 {
+        self.database
+    }
+
+    fn select(&mut self, database: u8) {
+        self.database = database;
+    }
+
     fn info(&mut self, key: &[u8]) -> Result<Option<KeyInfo>, Error> {
+        self.notify_miss(key)?;
         let key = self.key(key)?;
         Ok(self.overlay.entry(&key)?.map(|entry| entry.info))
     }
 
+    fn footprint(&mut self, key: &[u8]) -> Result<Option<(Type, u64)>, Error> {
+        let key = self.key(key)?;
+        Ok(self
+            .overlay
+            .entry(&key)?
+            .map(|entry| (entry.info.value_type, key.len() as u64 + entry.bytes())))
+    }
+
     fn get(&mut self, key: &[u8]) -> Result<Option<&Value>, Error> {
+        self.notify_miss(key)?;
         let key = self.loaded_key(key)?;
         Ok(self.overlay.value(&key))
     }
@@ -227,8 +261,12 @@ impl Keyspace for Context<'_> {
         self.check_level(&value)?;
         self.has_changed_collection |= value.collection().is_some();
         self.check_size(&key, if let Value::String(text) = &value { text.len() } else { 0 })?;
+        self.notify_new(&key)?;
         let (expires_at_ms, attributes) = match expiry {
-            Expiry::At(at_ms) if at_ms <= self.overlay.now_ms => return Ok(self.overlay.replace(&key, None)?),
+            Expiry::At(at_ms) if at_ms <= self.overlay.now_ms => {
+                self.notify_expired_later(&key);
+                return Ok(self.overlay.replace(&key, None)?);
+            }
             Expiry::At(at_ms) => (self.expiry(Ttl::At(at_ms))?, Attributes::default()),
             Expiry::Keep if let Some(old) = self.overlay.entry(&key)? => (old.info.expires_at_ms, old.attributes.clone()),
             Expiry::Keep | Expiry::Default => (self.expiry(Ttl::Default)?, Attributes::default()),
@@ -249,10 +287,27 @@ impl Keyspace for Context<'_> {
         Ok(self.overlay.delete(&key)?)
     }
 
-    fn rename(&mut self, from: &[u8], to: &[u8]) -> Result<(), Error> {
-        let (from, to) = (self.key(from)?, self.key(to)?);
+    fn rename(&mut self, from: &[u8], database: u8, to: &[u8]) -> Result<(), Error> {
+        let (from, to) = (self.key(from)?, self.key_in(database, to)?);
         self.check_size(&to, 0)?;
+        self.notify_record(Class::New, "new", &to)?;
         Ok(self.overlay.rename(&from, &to)?)
+    }
+
+    fn copy(&mut self, from: &[u8], database: u8, to: &[u8], value: Value) -> Result<(), Error> {
+        self.access = Access::Read;
+        let from = self.key(from)?;
+        self.access = Access::Write;
+        let to = self.key_in(database, to)?;
+        self.check_level(&value)?;
+        self.check_size(&to, if let Value::String(text) = &value { text.len() } else { 0 })?;
+        self.notify_record(Class::New, "new", &to)?;
+        Ok(self.overlay.copy(&from, &to, value)?)
+    }
+
+    fn random_key(&mut self) -> Result<Option<Bytes>, Error> {
+        self.admit(Keys::Prefix(&record_prefix(self.database, b"")))?;
+        Ok(self.overlay.random_key(self.database)?)
     }
 
     fn scan(&mut self, cursor: u64, pattern: &[u8], count: Option<usize>) -> Result<(u64, Vec<(Bytes, Type)>), Error> {
@@ -318,30 +373,20 @@ impl Keyspace for Context<'_> {
         Ok(self.overlay.count(self.database)?)
     }
 
-    fn publish(&mut self, channel: &Bytes, payload: &Bytes) -> Result<u64, Error> {
-        // Channels belong to no database.
-        let key = lookup_key(0, channel);
-        self.admit(Keys::One(&key))?;
-        if channel.len() > MAX_CHANNEL_BYTES {
-            return Err(Error::new(format_args!(
-                "a channel name may have at most {MAX_CHANNEL_BYTES} bytes"
-            )));
-        }
-        self.check_size("", payload.len())?;
-        self.overlay.needs_leader = true;
-        let recipients = Arc::clone(&self.state.shared.channels).recipients(channel, |pattern| self.matches(pattern, channel))?;
-        let count = recipients.len();
-        if count > 0 {
-            let memory = self.state.app.tenant_memory(self.overlay.tenant.id);
-            let share = memory.try_acquire((channel.len() + payload.len() + count * ENTRY_BYTES) as u64);
-            let message = Message {
-                channel: channel.clone(),
-                payload: payload.clone(),
-                memory: Locked::new(share.ok_or_else(out_of_memory)?),
-            };
-            self.effects.push(Effect::Publish(Arc::new(message), recipients));
-        }
-        Ok(count as u64)
+    fn publish(&mut self, kind: TopicKind, channel: &Bytes, payload: &Bytes) -> Result<usize, Error> {
+        self.send_message(&Topic::new(kind, channel), payload)
+    }
+
+    fn topics(&mut self, kind: TopicKind, pattern: &[u8]) -> Result<Vec<Bytes>, Error> {
+        self.visible_topics(kind, pattern)
+    }
+
+    fn subscribers(&mut self, kind: TopicKind, name: &Bytes) -> Result<usize, Error> {
+        self.count_subscribers(&Topic::new(kind, name))
+    }
+
+    fn notify(&mut self, class: Class, event: &'static str, key: &[u8]) -> Result<(), Error> {
+        self.add_event(self.database, class, event, key)
     }
 
     fn spend(&mut self, _elements: usize) -> Result<(), Error> {

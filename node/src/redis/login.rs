@@ -13,6 +13,7 @@ use kvfleet_redis::{
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
+    addresses::Addresses,
     job::Call,
     outcome::{excerpt, failed},
     port::{Origin, RedisPort},
@@ -37,6 +38,7 @@ pub(super) const MAX_LOGIN_BYTES: usize = 20 << 10;
 pub(super) const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Time for the last known shard to confirm that it serves a tenant.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const DEFAULT_USER: &str = "default";
 pub(super) const NO_AUTH: &str = "NOAUTH Authentication required.";
 
 #[derive(Clone)]
@@ -112,6 +114,15 @@ pub(super) fn client_name(name: &Bytes) -> Result<Bytes, Reply> {
 }
 
 impl Password {
+    pub(super) fn token(&self) -> &Bytes {
+        &self.token
+    }
+
+    /// Returns the user name for ACL WHOAMI.
+    pub(super) fn user_name<'a>(&self, tenant: &'a str) -> &'a str {
+        if self.user == tenant { tenant } else { DEFAULT_USER }
+    }
+
     /// Whether it is a grant's password, which only its tenant's shard can verify.
     pub(super) fn is_unsigned(&self) -> bool {
         str::from_utf8(&self.token).is_ok_and(kvfleet_identity::password::is_candidate)
@@ -199,6 +210,8 @@ pub(super) async fn delay_refusal(throttle: &RefusalThrottle) {
 /// Serves a connection until it has authenticated. Returns `None` if it must be closed.
 pub(super) async fn login(port: &RedisPort, origin: Origin, wire: &mut Wire, throttle: &RefusalThrottle) -> io::Result<Option<Login>> {
     let deadline = Instant::now() + AUTH_TIMEOUT;
+    // Only the first command is certainly the member's own.
+    let mut may_announce = origin.is_member();
     while Instant::now() < deadline {
         let words = match wire.input.next(MAX_LOGIN_BYTES) {
             Ok(Some(words)) => words,
@@ -211,6 +224,14 @@ pub(super) async fn login(port: &RedisPort, origin: Origin, wire: &mut Wire, thr
                 break;
             }
         };
+        if std::mem::take(&mut may_announce)
+            && let Some(addresses) = Addresses::announced(&words)
+        {
+            wire.addresses = Some(addresses);
+            wire.output.push(&Reply::OK);
+            timeout_at(deadline, wire.output.flush()).await??;
+            continue;
+        }
         let (call, started) = (command::lookup(&words).map(|command| Call { command, words }), Instant::now());
         let name = call.as_ref().map_or("OTHER", |call| call.command.name);
         let outcome = match call {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kvfleet_api::{Code, Problem, error::Outcome as WriteOutcome, tenant::bounds};
-use kvfleet_redis::reply::Reply;
+use kvfleet_redis::{keyspace::Error, reply::Reply};
 
 use crate::protocol::problem::Failure;
 
@@ -41,12 +41,11 @@ pub(super) fn error_reply(problem: &Problem) -> Reply {
     Reply::error(format!("{prefix} {detail}{field}"))
 }
 
-pub(super) fn wrong_arity(name: &str) -> Reply {
-    Reply::error(format!("ERR wrong number of arguments for '{}' command", name.to_ascii_lowercase()))
-}
-
-pub(super) fn unknown_subcommand(name: &[u8], supported: &str) -> Reply {
-    Reply::error(format!("ERR unknown subcommand '{}'. Supported are {supported}.", excerpt(name)))
+pub(super) fn rejected(error: Error) -> Outcome {
+    match error {
+        Error::Reply(text) => Ok(Reply::error(text)),
+        Error::Aborted(problem) => Err(problem.into()),
+    }
 }
 
 /// Returns the start of a client's argument, for an error reply.

@@ -63,6 +63,12 @@ pub(super) enum Origin {
     Follower,
 }
 
+impl Origin {
+    pub(super) fn is_member(self) -> bool {
+        matches!(self, Origin::OtherShard | Origin::Follower)
+    }
+}
+
 impl RedisPort {
     pub(super) fn new(data: Arc<DataPort>, scripts: bool, page_above: Option<u64>) -> Arc<Self> {
         Arc::new(RedisPort {
@@ -71,6 +77,7 @@ impl RedisPort {
             page_above,
             rounds: RoundPools {
                 threads: SharePool::new(MAX_RUNNING_ROUNDS),
+                events: SharePool::budgeted(|budget| budget.requests / 4),
                 memory: SharePool::budgeted(|budget| budget.requests / 2),
             },
             collections: SharePool::budgeted(|budget| budget.requests / 4),

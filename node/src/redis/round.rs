@@ -21,13 +21,14 @@ use super::{
     decision::RunSummary,
     draining::Draining,
     job::{Job, Unit},
-    keyspace::{Context, Continuation, Effect, TenantState},
+    keyspace::{Context, Continuation, Effect, RoundEvents, TenantState},
     outcome::Outcome,
     overlay::Overlay,
     watches::Watch,
 };
 use crate::{
     app::Principal,
+    protocol::problem::Failure,
     state::{WorkLimit, Write},
 };
 
@@ -37,6 +38,7 @@ const MAX_DURATION: Duration = Duration::from_millis(20);
 pub(super) struct Round {
     pub(super) overlay: Overlay,
     pub(super) effects: Vec<Effect>,
+    pub(super) events: RoundEvents,
     /// One for each of the first jobs of the queue.
     pub(super) progress: Vec<Progress>,
     /// The outcomes of the pops that were blocked before this round.
@@ -99,7 +101,9 @@ struct Runner<'a> {
 impl Round {
     /// Changes the backlog only by settling the units that have failed. Blocks.
     pub(super) fn run(state: &mut TenantState, backlog: &mut Backlog, overlay: Overlay, limits: RoundLimits) -> Round {
+        state.info.begin_round(&overlay);
         let round = Round {
+            events: RoundEvents::new(overlay.tenant.notifications),
             overlay,
             effects: Vec::new(),
             progress: Vec::new(),
@@ -126,6 +130,15 @@ impl Round {
         round
     }
 
+    /// Builds the write. Fails if it exceeds a limit.
+    pub(super) fn plan(&mut self, page_above: Option<u64>) -> Result<Write, Failure> {
+        let mut write = self.overlay.plan(page_above)?;
+        write.notifications = Some(self.events.flags).filter(|flags| *flags != self.overlay.tenant.notifications);
+        // Another leader would take the write for one of REST, and send the wrong events.
+        self.overlay.needs_leader |= write.has_changes() && self.events.flags.is_enabled();
+        Ok(write)
+    }
+
     pub(super) fn required_term(&self) -> Option<u64> {
         self.overlay.needs_leader.then_some(self.term)
     }
@@ -133,7 +146,7 @@ impl Round {
     pub(super) fn summary(&self, write: &Write) -> RunSummary {
         RunSummary {
             is_spoiled: self.spoiled.is_some(),
-            has_changes: !write.operations.is_empty(),
+            has_changes: write.has_changes(),
             has_scanned: self.overlay.has_scanned,
             has_unrecorded_expiry: self.overlay.has_unrecorded_expiry,
             required_term: self.required_term(),
@@ -233,6 +246,7 @@ impl Runner<'_> {
     fn execute(&mut self, id: UnitId, job: &Job, principal: &Principal, unit: &Unit) -> Option<Outcome> {
         let round = &mut self.round;
         let effects = round.effects.len();
+        let flags = round.events.flags;
         round.units += 1;
         round.term = round.term.min(job.client.term);
         round.overlay.begin_unit();
@@ -246,6 +260,7 @@ impl Runner<'_> {
             state: self.state,
             overlay: &mut round.overlay,
             effects: &mut round.effects,
+            events: &mut round.events,
             client: &job.client,
             principal,
             database: progress.as_ref().map_or(job.database, |progress| progress.database),
@@ -281,6 +296,7 @@ impl Runner<'_> {
             Err(Error::Reply(text)) => Some(Ok(Reply::error(text))),
             Err(Error::Aborted(problem)) => {
                 round.effects.truncate(effects);
+                round.events.flags = flags;
                 self.abort(id, problem)
             }
         }

@@ -12,6 +12,7 @@ use tokio::{
 };
 
 use super::{
+    addresses::Addresses,
     forward::Forwarder,
     login::{AUTH_TIMEOUT, login},
     outcome::failed,
@@ -93,11 +94,12 @@ async fn serve_connection(
     slot: ConnectionSlot,
     stopping: watch::Receiver<bool>,
 ) -> io::Result<()> {
+    let addresses = Addresses::of(&stream);
     let (stream, origin) = tokio::select! {
         opened = Box::pin(timeout(AUTH_TIMEOUT, open(&forwarder, &tls, stream, &slot))) => opened??,
         () = stopped(stopping.clone()) => return Ok(()),
     };
-    let mut wire = Wire::new(stream);
+    let mut wire = Wire::new(stream, addresses.filter(|_| !origin.is_member()));
     let served = serve_commands(&forwarder, &tls, &mut wire, origin, &slot, &stopping).await;
     slot.activity().refusal_waits();
     served.and(wire.close().await)
@@ -153,7 +155,7 @@ async fn serve_commands(
         let tls = Arc::clone(tls);
         reporter.spawn(async move { tls.report_plain(tenant.as_deref()).await });
     }
-    match Box::pin(forwarder.route(&login.caller, origin)).await {
+    match Box::pin(forwarder.route(&login.caller, origin, wire.addresses)).await {
         Ok(Some(upstream)) => tokio::select! {
             copied = Box::pin(forwarder.copy(upstream, wire, &login, origin, stopped(stopping.clone()))) => copied?,
             () = watchdog(activity) => {}

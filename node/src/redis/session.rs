@@ -6,6 +6,7 @@ mod commands;
 mod submit;
 mod subscribe;
 mod subscriptions;
+mod wait;
 
 use std::{
     collections::VecDeque,
@@ -26,7 +27,7 @@ use tokio::time::Instant;
 
 use self::subscriptions::Subscriptions;
 use super::{
-    clients::Registration,
+    clients::{CommandName, Registration},
     job::{Call, Client, Unit},
     login::{AUTH_TIMEOUT, MAX_LOGIN_BYTES, Password, RECHECK_INTERVAL},
     outcome::{Outcome, error_reply, out_of_memory},
@@ -62,7 +63,7 @@ pub(super) struct Peer<'a> {
     pub(super) throttle: RefusalThrottle,
     /// The term in which this member leads.
     pub(super) term: u64,
-    /// Resolves when the member stops leading or shuts down, or the tenant leaves the shard.
+    /// Resolves when the member stops leading or shuts down, the tenant leaves the shard, or CLIENT KILL selects the connection.
     pub(super) ended: Fuse<BoxFuture<'static, ()>>,
 }
 
@@ -93,6 +94,15 @@ struct Pipeline {
     has_written: bool,
 }
 
+/// The setting of CLIENT REPLY.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ReplyMode {
+    On,
+    Off,
+    /// Off for this many commands, including the current one.
+    Skip(u8),
+}
+
 pub(super) struct Session<'a> {
     port: &'a RedisPort,
     app: &'a App,
@@ -106,6 +116,8 @@ pub(super) struct Session<'a> {
     standing: Standing,
     name: Bytes,
     database: u8,
+    last_command: Option<CommandName>,
+    reply_mode: ReplyMode,
     pending: VecDeque<Unit>,
     pipeline: Pipeline,
     transaction: Option<Transaction>,
@@ -119,20 +131,21 @@ pub(super) struct Session<'a> {
 impl<'a> Session<'a> {
     pub(super) fn new(port: &'a Arc<RedisPort>, wire: &'a mut Wire, mut peer: Peer<'a>, principal: Principal, password: Password) -> Self {
         let executor = port.tenant(principal.claimed_id());
-        peer.ended = futures::future::select(peer.ended, executor.moved().boxed())
-            .map(drop)
-            .boxed()
-            .fuse();
         let id = executor.shared.total_connections.fetch_add(1, Relaxed) + 1;
+        let registration = executor.shared.clients.register(id, wire.addresses);
+        let killed = Arc::clone(&registration.connection).killed().boxed();
+        let removed = futures::future::select(executor.moved().boxed(), killed);
+        peer.ended = futures::future::select(peer.ended, removed).map(drop).boxed().fuse();
         Session {
             port,
             app: &port.data.app,
-            registration: executor.shared.clients.register(id),
             client: Arc::new(Client {
+                connection: Arc::clone(&registration.connection),
                 term: peer.term,
                 principal: Locked::new(principal.clone()),
                 cursors: Locked::default(),
             }),
+            registration,
             wire,
             peer,
             executor,
@@ -141,6 +154,8 @@ impl<'a> Session<'a> {
             standing: Standing::LoggedOut(Instant::now()),
             name: Bytes::new(),
             database: 0,
+            last_command: None,
+            reply_mode: ReplyMode::On,
             pending: VecDeque::new(),
             pipeline: Pipeline::default(),
             transaction: None,
@@ -283,7 +298,11 @@ impl<'a> Session<'a> {
         match password.authenticate(self.port, self.peer.origin).await? {
             Caller::Local(principal) if principal.claimed_id() == self.principal.claimed_id() => {
                 *self.client.principal.lock() = principal.clone();
+                if let Some(subscriptions) = &self.subscriptions {
+                    *subscriptions.mailbox.principal.lock() = principal.clone();
+                }
                 (self.principal, self.password) = (principal, password);
+                self.register_credential();
                 Ok(())
             }
             _ if self.has_moved() => Err(app::moving()),
@@ -314,9 +333,11 @@ impl<'a> Session<'a> {
             match self.wire.input.next(limit) {
                 Ok(Some(words)) => {
                     self.pipeline.commands += 1;
-                    self.executor.shared.total_commands.fetch_add(1, Relaxed);
                     self.wait_for_rate(&words).await?;
                     self.accept(words).await?;
+                    if let ReplyMode::Skip(count) = self.reply_mode {
+                        Box::pin(self.skip_reply(count)).await?;
+                    }
                     if self.pending.len() >= MAX_PENDING_UNITS {
                         self.run_pending().await?;
                     }

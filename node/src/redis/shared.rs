@@ -5,7 +5,7 @@ use std::sync::{
     atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst},
 };
 
-use super::{channels::Channels, clients::ClientRegistry};
+use super::{channels::Channels, clients::ClientRegistry, running_script::RunningScript, statistics::Statistics};
 
 #[derive(Default)]
 pub(super) struct TenantShared {
@@ -13,11 +13,23 @@ pub(super) struct TenantShared {
     pub(super) direct_reads: Arc<ReadGate>,
     pub(super) clients: Arc<ClientRegistry>,
     pub(super) total_connections: AtomicU64,
-    pub(super) total_commands: AtomicU64,
+    pub(super) statistics: Statistics,
+    pub(super) running_script: RunningScript,
     pub(super) blocked_pops: AtomicUsize,
+    /// Each blocked WAIT holds a clone.
+    replica_waits: Arc<()>,
 }
 
 impl TenantShared {
+    /// The connection counts as blocked until it drops the result.
+    pub(super) fn begin_replica_wait(&self) -> Arc<()> {
+        Arc::clone(&self.replica_waits)
+    }
+
+    pub(super) fn blocked_clients(&self) -> usize {
+        self.blocked_pops.load(SeqCst) + Arc::strong_count(&self.replica_waits) - 1
+    }
+
     /// Returns `None` if a GET of this key must go through the executor. A direct read is valid if it gets the same number before and after.
     pub(super) fn opening_for(&self, key: &str) -> Option<u64> {
         self.direct_reads.opening().filter(|_| !self.channels.is_announced(key))

@@ -1,15 +1,13 @@
 //! Runs one unit on the overlay: a command, a transaction or a script.
 
-use std::sync::Arc;
+use std::time::Instant;
 
 use bytes::Bytes;
-use kvfleet_api::Code;
 use kvfleet_redis::{
     collection::STEP_ELEMENTS,
     command::{self, Access, Handler, Server},
     escape::{DATABASES, record_prefix},
     keyspace::Error,
-    number::parse_integer,
     reply::Reply,
     request,
 };
@@ -17,29 +15,19 @@ use kvfleet_redis::{
 use super::{
     flush::check_mode,
     job::{Call, Unit},
-    keyspace::{Context, Continuation, Effect},
-    outcome::{unknown_subcommand, wrong_arity},
+    keyspace::{Context, Continuation, lookup_key},
+    replication::ReplicaWait,
     watches::Watch,
 };
-use crate::{
-    app::Keys,
-    limits::scheduler,
-    lua::{Sandboxes, Script, ScriptError, sha1_hex},
-    protocol::problem::Failure,
-};
+use crate::app::Keys;
 
-const MAX_SCRIPT_BYTES: usize = 256 << 10;
 /// Ends a removal whose range other clients refill as fast as it proceeds.
 const MAX_REMOVED_IN_STEPS: i64 = 1 << 30;
 
-/// Parses the argument of SELECT.
-pub(super) fn database(arguments: &[Bytes]) -> Result<u8, Reply> {
-    let number = arguments.first().and_then(|number| parse_integer(number).ok());
-    let number = number.ok_or_else(|| Reply::error("ERR value is not an integer or out of range"))?;
-    u8::try_from(number)
-        .ok()
-        .filter(|number| *number < DATABASES)
-        .ok_or_else(|| Reply::error("ERR DB index is out of range"))
+/// Runs SELECT.
+pub(super) fn select(database: &mut u8, arguments: &[Bytes]) -> Result<Reply, Error> {
+    *database = command::parse_database(arguments.first().ok_or_else(Error::syntax)?)?;
+    Ok(Reply::OK)
 }
 
 /// Returns an upper bound of the bytes that escaping adds when an element is stored.
@@ -86,6 +74,7 @@ impl Context<'_> {
                 return Ok(Reply::NilArray);
             }
         }
+        calls.iter().for_each(|call| self.state.info.round.add_call(call.command));
         calls.iter().map(|call| self.call(call)).collect::<Result<_, _>>().map(Reply::Array)
     }
 
@@ -101,24 +90,24 @@ impl Context<'_> {
         keys.iter().map(watch).collect()
     }
 
-    fn dispatch(&mut self, call: &Call) -> Result<Reply, Error> {
+    pub(super) fn dispatch(&mut self, call: &Call) -> Result<Reply, Error> {
         let arguments = call.arguments();
         self.access = call.command.access(arguments);
         self.overlay.checkpoint()?;
         if matches!(self.access, Access::Write | Access::Modify) {
             self.overlay.charge(request::size(arguments) as u64)?;
         }
+        self.begin_command(call);
+        let started = Instant::now();
         let result = match call.command.handler {
             Handler::Data(run) => run(self, arguments),
-            Handler::Server(Server::Select) => Ok(database(arguments).map(|number| self.database = number).err().unwrap_or(Reply::OK)),
-            Handler::Server(Server::Unwatch) => Ok(Reply::OK),
-            Handler::Server(Server::Info) => Ok(self.state.info.reply(self.overlay, &self.state.shared, arguments)?),
-            Handler::Server(Server::FlushDb) => self.flush(arguments, self.database..self.database + 1),
-            Handler::Server(Server::FlushAll) => self.flush(arguments, 0..DATABASES),
-            Handler::Server(Server::Script) => self.script(arguments),
-            Handler::Server(server @ (Server::Eval | Server::EvalSha)) => self.eval(server, arguments),
-            Handler::Server(_) => Ok(Reply::error("ERR Command not allowed inside a transaction")),
+            Handler::Server(server) => self.run_server_command(server, call),
         };
+        self.state.shared.statistics.add_time(call.command, started.elapsed());
+        if let Ok(reply) = &result {
+            self.count_lookups(call, reply);
+        }
+        self.end_command()?;
         if std::mem::take(&mut self.overlay.has_new_write) {
             self.draining.add_command(call);
         }
@@ -130,6 +119,49 @@ impl Context<'_> {
         match result {
             Err(Error::Reply(text)) => Ok(Reply::error(text)),
             other => other,
+        }
+    }
+
+    fn run_server_command(&mut self, server: Server, call: &Call) -> Result<Reply, Error> {
+        let arguments = call.arguments();
+        match server {
+            Server::Select => select(&mut self.database, arguments),
+            Server::Unwatch => Ok(Reply::OK),
+            Server::Info => Ok(self
+                .state
+                .info
+                .reply(&self.state.app, self.overlay, &self.state.shared, self.principal, arguments)?),
+            Server::Command => command::describe(self, arguments),
+            Server::Config => self.config(call),
+            Server::Acl if call.subcommand().0 == "WHOAMI" => Ok(Reply::bulk(self.client.connection.state.lock().user.clone())),
+            Server::Acl => Ok(command::help("ACL")),
+            // A transaction does not wait.
+            Server::Wait => Ok(Reply::count(ReplicaWait::parse(&self.state.app, arguments)?.count())),
+            Server::FlushDb => self.flush(arguments, self.database..self.database + 1),
+            Server::FlushAll => self.flush(arguments, 0..DATABASES),
+            Server::Script => self.script(call),
+            Server::Eval | Server::EvalSha | Server::EvalRo | Server::EvalShaRo => self.eval(server, arguments),
+            _ => Ok(Reply::error("ERR Command not allowed inside a transaction")),
+        }
+    }
+
+    /// Counts the keys of a finished read as hits or misses.
+    fn count_lookups(&mut self, call: &Call, reply: &Reply) {
+        match (call.command.name, reply) {
+            ("GET" | "GETEX" | "GETDEL" | "GETSET", Reply::Nil) => self.state.info.round.misses += 1,
+            ("GET" | "GETEX" | "GETDEL" | "GETSET", _) => self.state.info.round.hits += 1,
+            // A blocked XREAD runs many times.
+            ("MEMORY", _) | ("XREAD", Reply::NilArray) => {}
+            _ if call.command.access(call.arguments()) == Access::Read => {
+                for key in call.command.find_keys(&call.words).into_iter().flatten() {
+                    match self.overlay.has_found(&lookup_key(self.database, key)) {
+                        Some(true) => self.state.info.round.hits += 1,
+                        Some(false) => self.state.info.round.misses += 1,
+                        None => {}
+                    }
+                }
+            }
+            _ => {}
         }
     }
 
@@ -149,155 +181,5 @@ impl Context<'_> {
             }
         }
         Ok(Reply::OK)
-    }
-}
-
-/// Scripts.
-impl Context<'_> {
-    fn script(&mut self, arguments: &[Bytes]) -> Result<Reply, Error> {
-        let Some((name, rest)) = arguments.split_first() else {
-            return Ok(wrong_arity("script"));
-        };
-        Ok(match (name.to_ascii_lowercase().as_slice(), rest) {
-            (b"load", [source]) => self.load_script(source)?,
-            (b"exists", [_, ..]) => {
-                let exists = |sha: &Bytes| Ok(Reply::Integer(self.find_script(sha)?.is_some().into()));
-                Reply::Array(rest.iter().map(exists).collect::<Result<_, Error>>()?)
-            }
-            (b"flush", _) if check_mode(rest).is_err() => Reply::error("ERR SCRIPT FLUSH only support SYNC|ASYNC option"),
-            (b"flush", _) => {
-                self.access = Access::Write;
-                self.admit(Keys::None)?;
-                self.effects.push(Effect::FlushScripts);
-                Reply::OK
-            }
-            (b"load", _) => wrong_arity("script|load"),
-            (b"exists", _) => wrong_arity("script|exists"),
-            _ => unknown_subcommand(name, "LOAD, EXISTS and FLUSH"),
-        })
-    }
-
-    fn find_script(&mut self, sha: &[u8]) -> Result<Option<Arc<Script>>, Error> {
-        self.overlay.checkpoint()?;
-        let sha = String::from_utf8_lossy(sha).to_ascii_lowercase();
-        let pending = self.effects.iter().rev().find_map(|effect| match effect {
-            Effect::LoadScript(script, _) if script.sha == sha => Some(Some(Arc::clone(script))),
-            Effect::FlushScripts => Some(None),
-            _ => None,
-        });
-        Ok(pending.unwrap_or_else(|| self.state.scripts.get(&sha)))
-    }
-
-    fn load_script(&mut self, source: &Bytes) -> Result<Reply, Error> {
-        let effects = self.effects.len();
-        let script = self.compile_script(source)?;
-        self.effects.truncate(effects);
-        // Many connections load the same script when they start, and it needs its memory only once.
-        let pending = self.effects.iter().rev().find_map(|effect| match effect {
-            Effect::LoadScript(loaded, Some(_)) if loaded.sha == script.sha => Some(true),
-            Effect::FlushScripts => Some(false),
-            _ => None,
-        });
-        if !pending.unwrap_or_else(|| self.state.scripts.is_loaded(&script.sha)) {
-            // Limits the scripts of one round, which cannot be evicted yet.
-            self.overlay.charge(source.len() as u64)?;
-            let Some(reservation) = self.state.scripts.reserve(&script, self.client) else {
-                return Ok(Reply::error(
-                    "OOM the tenant's share of the memory for scripts is too small for this one; use EVAL",
-                ));
-            };
-            self.effects.push(Effect::LoadScript(Arc::clone(&script), Some(reservation)));
-        }
-        Ok(Reply::bulk(script.sha.clone()))
-    }
-
-    fn compile_script(&mut self, source: &Bytes) -> Result<Arc<Script>, Error> {
-        if source.len() > MAX_SCRIPT_BYTES {
-            return Err(Error::Reply(format!(
-                "ERR the script may have at most {MAX_SCRIPT_BYTES} bytes; pass data as arguments"
-            )));
-        }
-        let sha = sha1_hex(source);
-        if let Some(known) = self.find_script(sha.as_bytes())?.filter(|known| known.source == source) {
-            return Ok(known);
-        }
-        let script = Arc::new(Script {
-            sha,
-            source: source.clone(),
-        });
-        self.in_sandbox(|this, sandboxes, tenant| sandboxes.compile(tenant, &script, this.overlay.budget.deadline))?;
-        self.effects.push(Effect::LoadScript(Arc::clone(&script), None));
-        Ok(script)
-    }
-
-    fn eval(&mut self, command: Server, arguments: &[Bytes]) -> Result<Reply, Error> {
-        let [script, count, rest @ ..] = arguments else {
-            return Ok(wrong_arity("eval"));
-        };
-        let Ok(count) = usize::try_from(parse_integer(count)?) else {
-            return Ok(Reply::error("ERR Number of keys can't be negative"));
-        };
-        let Some((keys, arguments)) = rest.split_at_checked(count) else {
-            return Ok(Reply::error("ERR Number of keys can't be greater than number of args"));
-        };
-        let script = if command == Server::Eval {
-            Some(self.compile_script(script)?)
-        } else {
-            self.find_script(script)?
-        };
-        let Some(script) = script else {
-            return Ok(Reply::error("NOSCRIPT No matching script. Please use EVAL."));
-        };
-        let (database, deadline) = (self.database, self.overlay.budget.deadline);
-        let access = if script.is_read_only() { Access::Read } else { Access::Modify };
-        let mut abort = None;
-        let reply = self.in_sandbox(|this, sandboxes, tenant| {
-            sandboxes.run(tenant, &script, keys, arguments, deadline, &mut |words| {
-                let reply = scheduler::back_in_process(|| this.call_from_script(words, access));
-                reply.map_err(|error| abort = Some(error)).ok()
-            })
-        });
-        self.database = database;
-        abort.map_or(reply, Err)
-    }
-
-    fn call_from_script(&mut self, words: Vec<Bytes>, allowed: Access) -> Result<Reply, Error> {
-        let call = match command::lookup(&words) {
-            Ok(command) => Call { command, words },
-            Err(text) if text.starts_with("ERR unknown") => return Ok(Reply::error("ERR Unknown Redis command called from script")),
-            Err(_) => return Ok(Reply::error("ERR Wrong number of args calling Redis command from script")),
-        };
-        match call.server() {
-            _ if allowed == Access::Read && matches!(call.command.access(call.arguments()), Access::Write | Access::Modify) => {
-                Ok(Reply::error("ERR Write commands are not allowed from read-only scripts."))
-            }
-            None if matches!(call.command.name, "XREAD" | "XREADGROUP") && call.command.blocking(call.arguments()).is_some() => {
-                let name = String::from_utf8_lossy(call.words.first().map_or(&[], Bytes::as_ref));
-                Ok(Reply::error(format!(
-                    "ERR {name} command is not allowed with BLOCK option from scripts"
-                )))
-            }
-            None | Some(Server::Select | Server::Info | Server::FlushDb | Server::FlushAll) => self.dispatch(&call),
-            Some(_) => Ok(Reply::error("ERR This Redis command is not allowed from script")),
-        }
-    }
-
-    fn in_sandbox<T>(&mut self, run: impl FnOnce(&mut Self, &Sandboxes, u64) -> Result<T, ScriptError>) -> Result<T, Error> {
-        let Some(sandboxes) = self.state.sandboxes.clone() else {
-            return Err(Error::Reply(
-                "ERR scripts are disabled; set spec.redis.scripts of the KvCluster, or --redis-scripts".to_owned(),
-            ));
-        };
-        let tenant = self.overlay.tenant.permanent_id().0.into();
-        let failure = match scheduler::in_other_process(|| run(self, &sandboxes, tenant)) {
-            Ok(result) => return Ok(result),
-            Err(ScriptError::Compile(Reply::Error(text))) => return Err(Error::Reply(String::from_utf8_lossy(&text).into_owned())),
-            Err(ScriptError::Compile(_)) => return Err(Error::Reply("ERR Error compiling script".to_owned())),
-            // The caller has the failure of the command.
-            Err(ScriptError::Aborted) => return Err(Error::new("a command of the script has failed")),
-            Err(ScriptError::Busy) => Failure::new(Code::Overloaded, "the member is running too many scripts; try again"),
-            Err(ScriptError::Failed(reason)) => Failure::new(Code::InvalidBody, reason),
-        };
-        Err(failure.into())
     }
 }

@@ -17,6 +17,7 @@ use kvfleet_redis::{
 };
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf};
 
+use super::addresses::Addresses;
 use crate::{
     app::{TenantMemory, UNTRACKED_BYTES},
     limits::fair_share::Share,
@@ -35,6 +36,8 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 pub(super) struct Wire {
     pub(super) input: Input,
     pub(super) output: Output,
+    /// Those of the client, also if a member forwards its connection.
+    pub(super) addresses: Option<Addresses>,
 }
 
 pub(super) struct Input {
@@ -54,9 +57,10 @@ pub(super) struct Output {
 }
 
 impl Wire {
-    pub(super) fn new(stream: Box<dyn Stream>) -> Self {
+    pub(super) fn new(stream: Box<dyn Stream>, addresses: Option<Addresses>) -> Self {
         let (reader, writer) = tokio::io::split(stream);
         Wire {
+            addresses,
             input: Input {
                 reader,
                 buffer: BytesMut::new(),

@@ -10,7 +10,7 @@ use crate::keyspace::{Access, Error, Keyspace};
 use crate::number::parse_integer;
 use crate::reply::Reply;
 
-fn parse_database(argument: &[u8]) -> Result<u8, Error> {
+pub fn parse_database(argument: &[u8]) -> Result<u8, Error> {
     let number = i32::try_from(parse_integer(argument)?).map_err(|_| {
         Error::new(format_args!(
             "value is out of range, value must between {} and {}",

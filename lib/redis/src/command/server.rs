@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::arguments::{exactly, wrong_arity};
+use super::arguments::wrong_arity;
 use crate::keyspace::{Error, Keyspace};
 use crate::reply::Reply;
 
@@ -21,11 +21,15 @@ pub(super) fn time(db: &mut dyn Keyspace, _: &[Bytes]) -> Result<Reply, Error> {
     Ok(Reply::Array(parts.map(|part| Reply::bulk(part.to_string())).into()))
 }
 
-pub(super) fn dbsize(db: &mut dyn Keyspace, _: &[Bytes]) -> Result<Reply, Error> {
-    Ok(Reply::Integer(db.size()?.cast_signed()))
+/// Lists no replicas, because clients would connect to them. The position of the log would reveal the writes of other tenants.
+pub(super) fn role(_: &mut dyn Keyspace, _: &[Bytes]) -> Result<Reply, Error> {
+    Ok(Reply::Array(vec![
+        Reply::bulk("master"),
+        Reply::Integer(0),
+        Reply::Array(Vec::new()),
+    ]))
 }
 
-pub(super) fn publish(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
-    let [channel, message] = exactly(arguments)?;
-    Ok(Reply::Integer(db.publish(channel, message)?.cast_signed()))
+pub(super) fn dbsize(db: &mut dyn Keyspace, _: &[Bytes]) -> Result<Reply, Error> {
+    Ok(Reply::Integer(db.size()?.cast_signed()))
 }

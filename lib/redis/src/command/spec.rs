@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::arguments::is;
+pub use crate::keyspace::Access;
 use crate::keyspace::{Error, Keyspace};
 use crate::reply::Reply;
 
@@ -37,6 +38,10 @@ pub enum Server {
     Reset,
     Info,
     Client,
+    Command,
+    Config,
+    Acl,
+    Wait,
     Multi,
     Exec,
     Discard,
@@ -44,6 +49,8 @@ pub enum Server {
     Unwatch,
     Eval,
     EvalSha,
+    EvalRo,
+    EvalShaRo,
     Script,
     FlushDb,
     FlushAll,
@@ -51,17 +58,8 @@ pub enum Server {
     Unsubscribe,
     PSubscribe,
     PUnsubscribe,
-}
-
-/// The scopes that a command needs for its keys.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Access {
-    None,
-    Read,
-    /// The reply reveals no content.
-    Write,
-    /// Both read and write.
-    Modify,
+    SSubscribe,
+    SUnsubscribe,
 }
 
 impl Command {
@@ -69,19 +67,5 @@ impl Command {
     pub fn access(&self, arguments: &[Bytes]) -> Access {
         let returns_old_value = self.name == "SET" && arguments.iter().skip(2).any(|option| is(option, "GET"));
         if returns_old_value { Access::Modify } else { self.access }
-    }
-
-    /// The entry in the reply of COMMAND, without ACL categories, tips, key specifications or subcommands.
-    pub(super) fn describe(&self) -> Reply {
-        let flags = match self.access {
-            Access::None => vec![],
-            Access::Read => vec![Reply::status("readonly")],
-            Access::Write | Access::Modify => vec![Reply::status("write")],
-        };
-        let name = Reply::bulk(self.name.to_ascii_lowercase());
-        let mut entry = vec![name, Reply::Integer(self.arity.into()), Reply::Set(flags)];
-        entry.extend(self.keys.map(|position| Reply::Integer(position.into())));
-        entry.resize(10, Reply::Set(Vec::new()));
-        Reply::Array(entry)
     }
 }

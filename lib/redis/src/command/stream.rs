@@ -8,7 +8,6 @@ mod info;
 mod pending;
 mod read;
 mod replies;
-mod subcommand;
 mod trim;
 
 pub(super) use self::claim::{xautoclaim, xclaim};
@@ -17,5 +16,4 @@ pub(super) use self::group::xgroup;
 pub(super) use self::info::xinfo;
 pub(super) use self::pending::{xack, xpending};
 pub(super) use self::read::{blocking, narrowed, pinned, xread, xreadgroup};
-pub(super) use self::subcommand::check_subcommand;
 pub(super) use self::trim::xtrim;

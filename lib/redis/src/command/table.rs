@@ -5,38 +5,51 @@ use std::sync::LazyLock;
 use bytes::Bytes;
 
 use super::arguments::TimeFormat::{Millis, Seconds, UnixMillis, UnixSeconds};
-use super::arguments::{MAX_QUOTED_BYTES, excerpt, is, wrong_arity};
-use super::collection::{bounded_array, exists, length, read_member, read_members, remove_members};
+use super::arguments::{is, wrong_arity};
+use super::collection::{exists, length, read_member, read_members, remove_members};
+use super::combination::Operator::{Difference, Intersection, Union};
+use super::geo::Syntax::{Radius, RadiusByMember, Search, SearchStore};
 use super::sorted_range::By;
 use super::spec::Access::{self, Modify, Read, Write};
 use super::spec::{Command, DataHandler, Handler, Server};
-use super::{bitfield, hash, key, list, scan, server, set, sorted_range, sorted_set, stream, string};
+use super::subcommand::subcommands;
+use super::unsupported::{unknown_command, unknown_subcommand};
+use super::{
+    bitfield, bitmap, geo, hash, hyperloglog, key, lcs, list, object, pubsub, scan, server, set, sorted_range, sorted_set, stream, string,
+};
+use super::{copy, multi_pop, sample, sort, sorted_combination};
 use crate::collection::End::{Head, Tail};
-use crate::keyspace::{Error, Keyspace};
-use crate::reply::Reply;
 use crate::value::Type::{Hash, List, Set, SortedSet, Stream};
 
 const NO_KEYS: [i8; 3] = [0, 0, 0];
 const ONE_KEY: [i8; 3] = [1, 1, 1];
 const TWO_KEYS: [i8; 3] = [1, 2, 1];
 const ALL_KEYS: [i8; 3] = [1, -1, 1];
+const OPERATOR_AND_KEYS: [i8; 3] = [2, -1, 1];
 const KEY_VALUE_PAIRS: [i8; 3] = [1, -1, 2];
 const KEYS_AND_TIMEOUT: [i8; 3] = [1, -2, 1];
 
 #[rustfmt::skip]
 pub(super) static GROUPS: &[(&str, &[Command])] = &[
-    ("Connection and server", &[
+    ("Connection", &[
         node("AUTH", -2, Access::None, NO_KEYS, Server::Auth),
         node("HELLO", -1, Access::None, NO_KEYS, Server::Hello),
         node("SELECT", 2, Access::None, NO_KEYS, Server::Select),
         node("QUIT", -1, Access::None, NO_KEYS, Server::Quit),
         node("RESET", 1, Access::None, NO_KEYS, Server::Reset),
-        node("INFO", -1, Access::None, NO_KEYS, Server::Info),
         node("CLIENT", -2, Access::None, NO_KEYS, Server::Client),
         data("PING", -1, Access::None, NO_KEYS, server::ping),
         data("ECHO", 2, Access::None, NO_KEYS, server::ping),
+    ]),
+    ("Server", &[
+        node("INFO", -1, Access::None, NO_KEYS, Server::Info),
         data("TIME", 1, Access::None, NO_KEYS, server::time),
-        data("COMMAND", -1, Access::None, NO_KEYS, describe),
+        node("COMMAND", -1, Access::None, NO_KEYS, Server::Command),
+        node("CONFIG", -2, Access::None, NO_KEYS, Server::Config),
+        node("ACL", -2, Access::None, NO_KEYS, Server::Acl),
+        node("WAIT", 3, Access::None, NO_KEYS, Server::Wait),
+        data("ROLE", 1, Access::None, NO_KEYS, server::role),
+        data("MEMORY", -2, Read, NO_KEYS, object::memory),
     ]),
     ("Keys", &[
         data("DEL", -2, Write, ALL_KEYS, key::del),
@@ -44,8 +57,13 @@ pub(super) static GROUPS: &[(&str, &[Command])] = &[
         data("EXISTS", -2, Read, ALL_KEYS, key::exists),
         data("TOUCH", -2, Read, ALL_KEYS, key::exists),
         data("TYPE", 2, Read, ONE_KEY, key::value_type),
+        data("OBJECT", -2, Read, NO_KEYS, object::object),
         data("RENAME", 3, Modify, TWO_KEYS, key::rename),
         data("RENAMENX", 3, Modify, TWO_KEYS, key::renamenx),
+        data("COPY", -3, Modify, TWO_KEYS, copy::copy),
+        data("MOVE", 3, Modify, ONE_KEY, copy::move_key),
+        data("SORT", -2, Modify, ONE_KEY, |db, args| sort::sort(db, args, Modify)),
+        data("SORT_RO", -2, Read, ONE_KEY, |db, args| sort::sort(db, args, Read)),
         data("EXPIRE", -3, Modify, ONE_KEY, |db, args| key::expire(db, args, Seconds, "expire")),
         data("PEXPIRE", -3, Modify, ONE_KEY, |db, args| key::expire(db, args, Millis, "pexpire")),
         data("EXPIREAT", -3, Modify, ONE_KEY, |db, args| key::expire(db, args, UnixSeconds, "expireat")),
@@ -57,6 +75,7 @@ pub(super) static GROUPS: &[(&str, &[Command])] = &[
         data("PERSIST", 2, Modify, ONE_KEY, key::persist),
         data("KEYS", 2, Read, NO_KEYS, scan::keys),
         data("SCAN", -2, Read, NO_KEYS, scan::scan),
+        data("RANDOMKEY", 1, Read, NO_KEYS, key::randomkey),
         data("DBSIZE", 1, Read, NO_KEYS, server::dbsize),
         node("FLUSHDB", -1, Write, NO_KEYS, Server::FlushDb),
         node("FLUSHALL", -1, Write, NO_KEYS, Server::FlushAll),
@@ -81,8 +100,23 @@ pub(super) static GROUPS: &[(&str, &[Command])] = &[
         data("APPEND", 3, Modify, ONE_KEY, string::append),
         data("STRLEN", 2, Read, ONE_KEY, string::strlen),
         data("GETRANGE", 4, Read, ONE_KEY, string::getrange),
+        data("SUBSTR", 4, Read, ONE_KEY, string::getrange),
+        data("SETRANGE", 4, Modify, ONE_KEY, string::setrange),
+        data("LCS", -3, Read, TWO_KEYS, lcs::lcs),
+    ]),
+    ("Bitmaps", &[
+        data("SETBIT", 4, Modify, ONE_KEY, bitmap::setbit),
+        data("GETBIT", 3, Read, ONE_KEY, bitmap::getbit),
+        data("BITCOUNT", -2, Read, ONE_KEY, bitmap::bitcount),
+        data("BITPOS", -3, Read, ONE_KEY, bitmap::bitpos),
+        data("BITOP", -4, Modify, OPERATOR_AND_KEYS, bitmap::bitop),
         data("BITFIELD", -2, Modify, ONE_KEY, |db, args| bitfield::bitfield(db, args, Modify)),
         data("BITFIELD_RO", -2, Read, ONE_KEY, |db, args| bitfield::bitfield(db, args, Read)),
+    ]),
+    ("HyperLogLog", &[
+        data("PFADD", -2, Modify, ONE_KEY, hyperloglog::pfadd),
+        data("PFCOUNT", -2, Read, ALL_KEYS, hyperloglog::pfcount),
+        data("PFMERGE", -2, Modify, ALL_KEYS, hyperloglog::pfmerge),
     ]),
     ("Hashes", &[
         data("HSET", -4, Modify, ONE_KEY, hash::hset),
@@ -99,6 +133,7 @@ pub(super) static GROUPS: &[(&str, &[Command])] = &[
         data("HVALS", 2, Read, ONE_KEY, hash::hvals),
         data("HINCRBY", 4, Modify, ONE_KEY, hash::hincrby),
         data("HINCRBYFLOAT", 4, Modify, ONE_KEY, hash::hincrbyfloat),
+        data("HRANDFIELD", -2, Read, ONE_KEY, |db, args| sample::random(db, args, Hash, Some(("WITHVALUES", hash::value)))),
         data("HSCAN", -3, Read, ONE_KEY, |db, args| scan::scan_collection(db, args, Hash)),
     ]),
     ("Sets", &[
@@ -109,11 +144,15 @@ pub(super) static GROUPS: &[(&str, &[Command])] = &[
         data("SMISMEMBER", -3, Read, ONE_KEY, |db, args| read_members(db, args, Set, exists)),
         data("SCARD", 2, Read, ONE_KEY, |db, args| length(db, args, Set)),
         data("SPOP", -2, Modify, ONE_KEY, set::spop),
-        data("SRANDMEMBER", -2, Read, ONE_KEY, set::srandmember),
+        data("SRANDMEMBER", -2, Read, ONE_KEY, |db, args| sample::random(db, args, Set, None)),
         data("SMOVE", 4, Modify, TWO_KEYS, set::smove),
-        data("SUNION", -2, Read, ALL_KEYS, set::sunion),
-        data("SINTER", -2, Read, ALL_KEYS, set::sinter),
-        data("SDIFF", -2, Read, ALL_KEYS, set::sdiff),
+        data("SUNION", -2, Read, ALL_KEYS, |db, args| set::combine(db, args, Union)),
+        data("SINTER", -2, Read, ALL_KEYS, |db, args| set::combine(db, args, Intersection)),
+        data("SDIFF", -2, Read, ALL_KEYS, |db, args| set::combine(db, args, Difference)),
+        data("SUNIONSTORE", -3, Modify, ALL_KEYS, |db, args| set::store(db, args, Union, "sunionstore")),
+        data("SINTERSTORE", -3, Modify, ALL_KEYS, |db, args| set::store(db, args, Intersection, "sinterstore")),
+        data("SDIFFSTORE", -3, Modify, ALL_KEYS, |db, args| set::store(db, args, Difference, "sdiffstore")),
+        data("SINTERCARD", -3, Read, NO_KEYS, set::sintercard),
         data("SSCAN", -3, Read, ONE_KEY, |db, args| scan::scan_collection(db, args, Set)),
     ]),
     ("Sorted sets", &[
@@ -125,8 +164,8 @@ pub(super) static GROUPS: &[(&str, &[Command])] = &[
         data("ZCARD", 2, Read, ONE_KEY, |db, args| length(db, args, SortedSet)),
         data("ZCOUNT", 4, Read, ONE_KEY, |db, args| sorted_range::count(db, args, By::Score)),
         data("ZLEXCOUNT", 4, Read, ONE_KEY, |db, args| sorted_range::count(db, args, By::Lex)),
-        data("ZRANK", 3, Read, ONE_KEY, |db, args| sorted_set::rank(db, args, Head)),
-        data("ZREVRANK", 3, Read, ONE_KEY, |db, args| sorted_set::rank(db, args, Tail)),
+        data("ZRANK", -3, Read, ONE_KEY, |db, args| sorted_set::rank(db, args, Head)),
+        data("ZREVRANK", -3, Read, ONE_KEY, |db, args| sorted_set::rank(db, args, Tail)),
         data("ZRANGE", -4, Read, ONE_KEY, |db, args| sorted_range::range(db, args, None)),
         data("ZREVRANGE", -4, Read, ONE_KEY, |db, args| sorted_range::range(db, args, Some((By::Rank, Tail)))),
         data("ZRANGEBYSCORE", -4, Read, ONE_KEY, |db, args| sorted_range::range(db, args, Some((By::Score, Head)))),
@@ -140,7 +179,30 @@ pub(super) static GROUPS: &[(&str, &[Command])] = &[
         data("ZPOPMAX", -2, Modify, ONE_KEY, |db, args| sorted_range::pop(db, args, Tail)),
         data("BZPOPMIN", -3, Modify, KEYS_AND_TIMEOUT, |db, args| sorted_range::blocking_pop(db, args, Head)),
         data("BZPOPMAX", -3, Modify, KEYS_AND_TIMEOUT, |db, args| sorted_range::blocking_pop(db, args, Tail)),
+        data("ZMPOP", -4, Modify, NO_KEYS, |db, args| multi_pop::pop(db, args, SortedSet)),
+        data("BZMPOP", -5, Modify, NO_KEYS, |db, args| multi_pop::blocking_pop(db, args, SortedSet)),
+        data("ZRANDMEMBER", -2, Read, ONE_KEY, |db, args| sample::random(db, args, SortedSet, Some(("WITHSCORES", sorted_set::score)))),
+        data("ZRANGESTORE", -5, Modify, TWO_KEYS, sorted_range::zrangestore),
+        data("ZUNION", -3, Read, NO_KEYS, |db, args| sorted_combination::members(db, args, Union, "zunion")),
+        data("ZINTER", -3, Read, NO_KEYS, |db, args| sorted_combination::members(db, args, Intersection, "zinter")),
+        data("ZDIFF", -3, Read, NO_KEYS, |db, args| sorted_combination::members(db, args, Difference, "zdiff")),
+        data("ZUNIONSTORE", -4, Modify, ONE_KEY, |db, args| sorted_combination::store(db, args, Union, "zunionstore")),
+        data("ZINTERSTORE", -4, Modify, ONE_KEY, |db, args| sorted_combination::store(db, args, Intersection, "zinterstore")),
+        data("ZDIFFSTORE", -4, Modify, ONE_KEY, |db, args| sorted_combination::store(db, args, Difference, "zdiffstore")),
+        data("ZINTERCARD", -3, Read, NO_KEYS, sorted_combination::zintercard),
         data("ZSCAN", -3, Read, ONE_KEY, |db, args| scan::scan_collection(db, args, SortedSet)),
+    ]),
+    ("Geo", &[
+        data("GEOADD", -5, Modify, ONE_KEY, geo::geoadd),
+        data("GEOPOS", -2, Read, ONE_KEY, geo::geopos),
+        data("GEOHASH", -2, Read, ONE_KEY, geo::geohash),
+        data("GEODIST", -4, Read, ONE_KEY, geo::geodist),
+        data("GEOSEARCH", -7, Read, ONE_KEY, |db, args| geo::search(db, args, Search)),
+        data("GEOSEARCHSTORE", -8, Modify, TWO_KEYS, |db, args| geo::search(db, args, SearchStore)),
+        data("GEORADIUS", -6, Modify, ONE_KEY, |db, args| geo::search(db, args, Radius(Modify))),
+        data("GEORADIUS_RO", -6, Read, ONE_KEY, |db, args| geo::search(db, args, Radius(Read))),
+        data("GEORADIUSBYMEMBER", -5, Modify, ONE_KEY, |db, args| geo::search(db, args, RadiusByMember(Modify))),
+        data("GEORADIUSBYMEMBER_RO", -5, Read, ONE_KEY, |db, args| geo::search(db, args, RadiusByMember(Read))),
     ]),
     ("Lists", &[
         data("LPUSH", -3, Write, ONE_KEY, |db, args| list::push(db, args, Head)),
@@ -151,6 +213,8 @@ pub(super) static GROUPS: &[(&str, &[Command])] = &[
         data("RPOP", -2, Modify, ONE_KEY, |db, args| list::pop(db, args, Tail, "rpop")),
         data("BLPOP", -3, Modify, KEYS_AND_TIMEOUT, |db, args| list::blocking_pop(db, args, Head)),
         data("BRPOP", -3, Modify, KEYS_AND_TIMEOUT, |db, args| list::blocking_pop(db, args, Tail)),
+        data("LMPOP", -4, Modify, NO_KEYS, |db, args| multi_pop::pop(db, args, List)),
+        data("BLMPOP", -5, Modify, NO_KEYS, |db, args| multi_pop::blocking_pop(db, args, List)),
         data("LMOVE", 5, Modify, TWO_KEYS, list::lmove),
         data("BLMOVE", 6, Modify, TWO_KEYS, list::lmove),
         data("RPOPLPUSH", 3, Modify, TWO_KEYS, list::lmove),
@@ -191,14 +255,20 @@ pub(super) static GROUPS: &[(&str, &[Command])] = &[
     ("Scripts", &[
         node("EVAL", -3, Access::None, NO_KEYS, Server::Eval),
         node("EVALSHA", -3, Access::None, NO_KEYS, Server::EvalSha),
+        node("EVAL_RO", -3, Access::None, NO_KEYS, Server::EvalRo),
+        node("EVALSHA_RO", -3, Access::None, NO_KEYS, Server::EvalShaRo),
         node("SCRIPT", -2, Access::None, NO_KEYS, Server::Script),
     ]),
     ("Pub/sub", &[
-        data("PUBLISH", 3, Write, NO_KEYS, server::publish),
+        data("PUBLISH", 3, Write, NO_KEYS, pubsub::publish),
+        data("SPUBLISH", 3, Write, [1, 1, 1], pubsub::spublish),
+        data("PUBSUB", -2, Read, NO_KEYS, pubsub::pubsub),
         node("SUBSCRIBE", -2, Access::None, NO_KEYS, Server::Subscribe),
         node("UNSUBSCRIBE", -1, Access::None, NO_KEYS, Server::Unsubscribe),
         node("PSUBSCRIBE", -2, Access::None, NO_KEYS, Server::PSubscribe),
         node("PUNSUBSCRIBE", -1, Access::None, NO_KEYS, Server::PUnsubscribe),
+        node("SSUBSCRIBE", -2, Access::None, [1, -1, 1], Server::SSubscribe),
+        node("SUNSUBSCRIBE", -1, Access::None, [1, -1, 1], Server::SUnsubscribe),
     ]),
 ];
 
@@ -224,19 +294,18 @@ const fn node(name: &'static str, arity: i8, access: Access, keys: [i8; 3], hand
 
 /// The commands, sorted by their packed names.
 static INDEX: LazyLock<Vec<(u128, &Command)>> = LazyLock::new(|| {
-    let commands = GROUPS.iter().flat_map(|(_, commands)| *commands);
-    let mut index: Vec<_> = commands.map(|command| (pack(command.name.as_bytes()), command)).collect();
+    let mut index: Vec<_> = commands().map(|command| (pack(command.name.as_bytes()), command)).collect();
     index.sort_unstable_by_key(|(name, _)| *name);
     index
 });
 
-/// Packs the first 16 bytes of a name, in upper case, so that a lookup compares integers.
+/// Packs six bits of each byte of a name, in upper case, so that a lookup compares integers. Names may have 21 bytes.
 fn pack(name: &[u8]) -> u128 {
-    let bytes = name.iter().take(16).map(u8::to_ascii_uppercase);
-    bytes.fold(0, |packed, byte| packed << 8 | u128::from(byte))
+    let bytes = name.iter().take(21).map(u8::to_ascii_uppercase);
+    bytes.fold(0, |packed, byte| packed << 6 | u128::from(byte & 0x3f))
 }
 
-fn find(name: &[u8]) -> Option<&'static Command> {
+pub(super) fn find(name: &[u8]) -> Option<&'static Command> {
     let (_, command) = INDEX.get(INDEX.binary_search_by_key(&pack(name), |(name, _)| *name).ok()?)?;
     is(name, command.name).then_some(command)
 }
@@ -244,37 +313,34 @@ fn find(name: &[u8]) -> Option<&'static Command> {
 /// Finds a command by its first word. Fails with the error reply for an unknown command or a wrong number of arguments.
 pub fn lookup(command: &[Bytes]) -> Result<&'static Command, String> {
     let (name, arguments) = command.split_first().ok_or("ERR empty command")?;
-    let found = find(name).ok_or_else(|| unknown_command(name, arguments))?;
-    let words = usize::from(found.arity.unsigned_abs());
-    if command.len() < words || (found.arity > 0 && command.len() > words) {
-        return Err(wrong_arity(&found.name.to_ascii_lowercase()));
+    let found = find(name).ok_or_else(|| unknown_command(command))?;
+    let subcommand = found.subcommand(arguments);
+    if subcommand.is_none() && !arguments.is_empty() && !subcommands(found.name).is_empty() {
+        return Err(unknown_subcommand(found.name, command));
     }
-    stream::check_subcommand(found.name, arguments).map(|()| found)
+    let arity = subcommand.map_or(found.arity, |subcommand| subcommand.arity);
+    let words = usize::from(arity.unsigned_abs());
+    if command.len() < words || (arity > 0 && command.len() > words) {
+        return Err(wrong_arity(&found.full_name(subcommand)));
+    }
+    Ok(found)
 }
 
-fn unknown_command(name: &[u8], arguments: &[Bytes]) -> String {
-    let mut quoted = String::new();
-    for argument in arguments {
-        if quoted.len() >= MAX_QUOTED_BYTES {
-            break;
-        }
-        quoted += &format!("'{}' ", excerpt(argument, MAX_QUOTED_BYTES - quoted.len()));
-    }
-    let name = excerpt(name, MAX_QUOTED_BYTES);
-    format!("ERR unknown command '{name}', with args beginning with: {quoted}")
+/// All commands, in the order of the table.
+pub fn commands() -> impl Iterator<Item = &'static Command> {
+    GROUPS.iter().flat_map(|(_, commands)| *commands)
 }
 
-/// COMMAND. There is no DOCS: after the error, redis-cli uses its built-in help.
-fn describe(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
-    db.spend(INDEX.len() + arguments.len())?;
-    match arguments {
-        [word] if is(word, "COUNT") => Ok(Reply::count(INDEX.len())),
-        [word, ..] if is(word, "COUNT") => Err(Error::Reply(wrong_arity("command|count"))),
-        [word, ..] if !is(word, "INFO") => {
-            let word = excerpt(word, MAX_QUOTED_BYTES);
-            Err(Error::new(format_args!("unknown subcommand '{word}'. Use COUNT or INFO.")))
+impl Command {
+    /// Its position in [`commands`].
+    pub fn position(&self) -> usize {
+        let mut start = 0;
+        for (_, commands) in GROUPS {
+            if let Some(offset) = commands.element_offset(self) {
+                return start + offset;
+            }
+            start += commands.len();
         }
-        [] | [_] => Ok(Reply::Array(INDEX.iter().map(|(_, command)| command.describe()).collect())),
-        [_, names @ ..] => bounded_array(names.iter().map(|name| Ok(find(name).map_or(Reply::Nil, Command::describe)))),
+        start
     }
 }

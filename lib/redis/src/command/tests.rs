@@ -3,18 +3,28 @@
 use bytes::Bytes;
 
 use super::table::GROUPS;
+use super::unsupported::OMISSIONS;
 use super::{Access, lookup};
 
 const INTRODUCTION: &str = "# Redis commands
 
-<!-- Generated from lib/redis/src/command/table.rs. -->
+<!-- Generated from lib/redis/src/command/table.rs and unsupported.rs. -->
 
-The [Redis port](../api/redis.md) serves these commands of Redis 7.0. Any other command is an error.
+The [Redis port](../api/redis.md) serves these commands of Redis 7.0. The others are [left out](#left-out).
 
 The scope is the access that a credential needs to the command's keys. `SET` with `GET` needs read and write. Each command in a transaction
 or script needs its own scope. Channels are authorised like keys, and subscribing needs read.
 
 | group | scope | commands |
+|---|---|---|
+";
+
+const LEFT_OUT: &str = "
+## Left out
+
+The error of these commands starts with `ERR unknown command` or `ERR unknown subcommand`, and ends with the advice below.
+
+| feature | commands | advice |
 |---|---|---|
 ";
 
@@ -34,6 +44,11 @@ fn command_reference_is_up_to_date() {
                 page += &format!("| {group} | {scope} | `{}` |\n", names.join("`, `"));
             }
         }
+    }
+    page += LEFT_OUT;
+    for omission in OMISSIONS {
+        let names = omission.commands.replace(' ', "`, `").replace('|', " ");
+        page += &format!("| {} | `{names}` | {} |\n", omission.feature, omission.remedy);
     }
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/redis-commands.md");
     if std::env::var_os("KVNODE_BLESS").is_some() {

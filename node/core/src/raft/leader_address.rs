@@ -6,6 +6,7 @@ use super::{
     core::leader::wait_until,
     engine::encoding::{RedisPortResponse, RpcBody},
     group::Group,
+    membership::progress,
 };
 use crate::peer::{Lane, RpcMethod};
 
@@ -49,6 +50,11 @@ impl LeaderLocator<'_> {
     pub fn replaced(&self, leader: u64) -> impl Future<Output = ()> + Send + use<> {
         let mut leadership = self.0.parts.core.leadership.subscribe();
         async move { wait_until(&mut leadership, |now| now.leader.is_some_and(|id| id != leader)).await }
+    }
+
+    /// Counts the live followers that have stored the log up to `index`. Returns 0 unless this member leads.
+    pub fn followers_with(&self, index: u64) -> usize {
+        progress::followers_with(&self.0.parts.core, index)
     }
 
     /// Whether this member serves the Redis port.

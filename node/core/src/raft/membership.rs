@@ -11,7 +11,7 @@ pub(super) mod finish;
 pub(super) mod form;
 pub(super) mod forward;
 pub(super) mod join;
-mod progress;
+pub(super) mod progress;
 pub(super) mod removal;
 pub(super) mod replacement;
 pub(super) mod report;

@@ -10,18 +10,27 @@ use kvfleet_redis::{
 };
 use tokio::time::Instant;
 
-use super::{MAX_COMMAND_BYTES, Session, Standing, Transaction};
+use super::{MAX_COMMAND_BYTES, ReplyMode, Session, Standing, Transaction};
 use crate::{
     protocol::problem::Failure,
     redis::{
+        clients::CommandName,
         flush::check_mode,
         job::{Call, Unit},
         login::{AUTH_TIMEOUT, Greeting, NO_AUTH, delay_refusal},
-        outcome::{Outcome, error_reply, failed},
-        unit::database,
+        outcome::{Outcome, error_reply, failed, rejected},
+        unit::select,
         watches::Watch,
     },
 };
+
+fn needs_executor(server: Server, call: &Call) -> bool {
+    use Server::{Acl, Command, Config, Eval, EvalRo, EvalSha, EvalShaRo, Info, Script};
+    match server {
+        Script => call.subcommand().0 != "KILL",
+        _ => matches!(server, Eval | EvalSha | EvalRo | EvalShaRo | Info | Command | Config | Acl),
+    }
+}
 
 impl Session<'_> {
     pub(super) async fn accept(&mut self, words: Vec<Bytes>) -> io::Result<()> {
@@ -38,6 +47,7 @@ impl Session<'_> {
         if let Some(refusal) = self.refusal(&call) {
             return Box::pin(self.refuse(name, refusal)).await;
         }
+        self.count_call(&call);
         let reply = match (server, &mut self.transaction) {
             (Some(Server::Multi), Some(_)) => Reply::error("ERR MULTI calls can not be nested"),
             (Some(Server::Watch), Some(_)) => Reply::error("ERR WATCH inside MULTI is not allowed"),
@@ -93,14 +103,25 @@ impl Session<'_> {
                 self.pending.push_back(Unit::Flush(call));
                 return Ok(());
             }
-            (None | Some(Server::Eval | Server::EvalSha | Server::Script | Server::Info), _) => {
+            (Some(server), _) if !needs_executor(server, &call) => return Box::pin(self.control(server, call)).await,
+            _ => {
                 self.pending.push_back(Unit::Call(call));
                 return Ok(());
             }
-            (Some(server), _) => return Box::pin(self.control(server, call)).await,
         };
         self.reply(name, Ok(reply));
         Ok(())
+    }
+
+    /// The executor counts a queued command when it runs.
+    fn count_call(&mut self, call: &Call) {
+        self.last_command = Some(CommandName {
+            command: call.command,
+            subcommand: call.command.subcommand(call.arguments()),
+        });
+        if self.transaction.is_none() || matches!(call.server(), Some(Server::Exec | Server::Discard)) {
+            self.executor.shared.statistics.add_call(call.command);
+        }
     }
 
     /// In RESP2, a client could not tell other replies from messages.
@@ -110,10 +131,15 @@ impl Session<'_> {
 
     /// Returns the reason why the state of the connection does not allow a command.
     fn refusal(&self, call: &Call) -> Option<Outcome> {
-        use Server::{Auth, Client, Discard, Exec, Hello, PSubscribe, PUnsubscribe, Quit, Reset, Subscribe, Unsubscribe};
+        use Server::{
+            Auth, Client, Discard, Exec, Hello, PSubscribe, PUnsubscribe, Quit, Reset, SSubscribe, SUnsubscribe, Subscribe, Unsubscribe,
+        };
         let (name, server) = (call.command.name, call.server());
         let is_login = matches!(server, Some(Auth | Hello));
-        let is_subscription = matches!(server, Some(Subscribe | Unsubscribe | PSubscribe | PUnsubscribe));
+        let is_subscription = matches!(
+            server,
+            Some(Subscribe | Unsubscribe | PSubscribe | PUnsubscribe | SSubscribe | SUnsubscribe)
+        );
         let text = match (&self.standing, &self.transaction) {
             _ if matches!(server, Some(Quit | Reset)) => return None,
             (Standing::Denied(problem, _), _) if !is_login => return Some(Err(problem.clone())),
@@ -128,7 +154,7 @@ impl Session<'_> {
             }
             _ if self.is_only_subscribed() && !is_subscription && name != "PING" => format!(
                 "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
-                name.to_ascii_lowercase()
+                call.command.full_name(call.command.subcommand(call.arguments()))
             ),
             _ => return None,
         };
@@ -172,8 +198,8 @@ impl Session<'_> {
                 self.end_subscriptions().await?;
                 return self.close_with(&Reply::OK);
             }
-            Server::Subscribe | Server::PSubscribe => return self.subscribe(&call).await,
-            Server::Unsubscribe | Server::PUnsubscribe => return self.unsubscribe(&call).await,
+            Server::Subscribe | Server::PSubscribe | Server::SSubscribe => return self.subscribe(&call).await,
+            Server::Unsubscribe | Server::PUnsubscribe | Server::SUnsubscribe => return self.unsubscribe(&call).await,
             Server::Auth | Server::Hello => match self.greet(&call).await {
                 Err(failure) => {
                     delay_refusal(&self.peer.throttle).await;
@@ -181,12 +207,15 @@ impl Session<'_> {
                 }
                 Ok(reply) => Ok(reply),
             },
-            Server::Select => Ok(database(arguments).map(|number| self.database = number).err().unwrap_or(Reply::OK)),
-            Server::Client => self.client(arguments).await.or_else(failed),
+            Server::Select => select(&mut self.database, arguments).or_else(rejected),
+            Server::Client => self.client(&call).await.or_else(rejected),
+            Server::Script => self.kill_script().await.or_else(failed),
+            Server::Wait => self.wait_for_replicas(arguments).await?,
             Server::Reset => {
                 self.end_subscriptions().await?;
                 (self.transaction, self.watches) = (None, Vec::new());
                 (self.database, self.name, self.wire.output.protocol) = (0, Bytes::new(), Protocol::Resp2);
+                self.reply_mode = ReplyMode::On;
                 self.standing = Standing::LoggedOut(match self.standing {
                     Standing::Admitted(_) => Instant::now(),
                     Standing::Denied(_, since) | Standing::LoggedOut(since) => since,
@@ -232,7 +261,7 @@ impl Session<'_> {
             ("server", Reply::bulk("redis")),
             ("version", Reply::bulk("7.0.0")),
             ("proto", Reply::Integer(if protocol == Protocol::Resp3 { 3 } else { 2 })),
-            ("id", Reply::count(self.registration.info().id as usize)),
+            ("id", Reply::Integer(self.client.connection.id.cast_signed())),
             ("mode", Reply::bulk("standalone")),
             ("role", Reply::bulk("master")),
             ("modules", Reply::Array(Vec::new())),

@@ -1,13 +1,16 @@
 //! Passes the pending units of a connection to the executor, and sends their replies.
 
-use std::{io, sync::Arc};
+use std::{
+    io,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
 
-use futures::future::FusedFuture;
+use futures::{FutureExt, future::FusedFuture};
 use kvfleet_api::{Code, Problem};
-use kvfleet_redis::{reply::Reply, value::Type};
+use kvfleet_redis::{event::Class, reply::Reply, value::Type};
 use tokio::{sync::oneshot, time::Instant};
 
-use super::{Session, Standing, subscriptions::Subscriptions};
+use super::{ReplyMode, Session, Standing, subscriptions::Subscriptions};
 use crate::{
     app::{self, Action, App, Keys, Principal, ReadOptions, SELF_ALIAS, Verb},
     limits::fair_share::Share,
@@ -25,7 +28,7 @@ impl Session<'_> {
     /// Runs the pending units and queues their replies.
     pub(super) async fn run_pending(&mut self) -> io::Result<()> {
         while !self.pending.is_empty() {
-            if self.try_direct_get().await? {
+            if self.reply_mode == ReplyMode::On && self.try_direct_get().await? {
                 return Ok(());
             }
             let job = self.submit().await?;
@@ -40,11 +43,11 @@ impl Session<'_> {
             let observe = |(name, outcome)| self.port.observe(tenant, name, outcome, elapsed);
             let replies: Vec<_> = job.finished.into_iter().map(observe).collect();
             if self.subscriptions.is_none() {
-                self.send(&replies).await?;
+                self.send_replies(&replies).await?;
             } else {
                 for reply in replies.chunks(1) {
                     Box::pin(self.send_earlier_messages()).await?;
-                    self.send(reply).await?;
+                    self.send_replies(reply).await?;
                 }
             }
             if job.is_unconfirmed {
@@ -57,12 +60,20 @@ impl Session<'_> {
         self.account_memory().await
     }
 
+    async fn send_replies(&mut self, replies: &[Reply]) -> io::Result<()> {
+        if self.reply_mode == ReplyMode::On {
+            self.send(replies).await?;
+        }
+        Ok(())
+    }
+
     /// Serves a single GET beside the executor, so that it waits for no round. A subscriber's reply must be ordered with its messages.
     async fn try_direct_get(&mut self) -> io::Result<bool> {
         let shared = &self.executor.shared;
         if let (Some(Unit::Call(call)), 1) = (self.pending.front(), self.pending.len())
             && let ("GET", [key]) = (call.command.name, call.arguments())
-            && let (Standing::Admitted(_), None) = (&self.standing, &self.subscriptions)
+            && let (Standing::Admitted(tenant), None) = (&self.standing, &self.subscriptions)
+            && !tenant.notifications.sends(Class::KeyMiss)
             && let key = lookup_key(self.database, key)
             && let Some(opening) = shared.opening_for(&key)
         {
@@ -71,13 +82,23 @@ impl Session<'_> {
             if shared.opening_for(&key) != Some(opening) {
                 return Ok(false);
             }
+            let elapsed = started.elapsed();
+            shared.statistics.add_time(call.command, elapsed);
+            if let Ok((reply, _)) = &found {
+                let counter = if matches!(reply, Reply::Nil) {
+                    &shared.statistics.misses
+                } else {
+                    &shared.statistics.hits
+                };
+                counter.fetch_add(1, Relaxed);
+            }
             self.pending.clear();
             if let Err(Failure(problem)) = &found {
                 self.close_if_misplaced(problem)?;
             }
             let (outcome, share) = found.map_or_else(|failure| (failed(failure), None), |(reply, share)| (Ok(reply), share));
             let tenant = Some(self.principal.claimed_name());
-            let reply = [self.port.observe(tenant, "GET", outcome, started.elapsed())];
+            let reply = [self.port.observe(tenant, "GET", outcome, elapsed)];
             self.charge_sent(&reply);
             self.wire.output.send(&reply, self.tenant_memory(), share).await?;
             return Ok(true);
@@ -140,18 +161,22 @@ impl Session<'_> {
         } else {
             &[Verb::Get]
         };
+        self.update_registration();
+        let mut unblocked = self.client.connection.allow_unblock().fuse();
+        let mut unblock = None;
         let (interest, is_interested) = oneshot::channel();
         let mut returned = self.enqueue(job, Some(interest))?;
         let mut checks = tokio::time::interval_at(Instant::now() + RECHECK_INTERVAL, RECHECK_INTERVAL);
         let mut is_flushed = false;
         let mut must_close = false;
-        while !must_close && !self.peer.ended.is_terminated() {
+        while !must_close && unblock.is_none() && !self.peer.ended.is_terminated() {
             let may_send_more = self.wire.output.is_empty();
             tokio::select! {
                 biased;
                 flushed = self.wire.output.flush(), if !is_flushed => is_flushed = flushed.map(|()| true)?,
                 job = &mut returned => return job.map_err(io::Error::other),
                 () = &mut self.peer.ended => {}
+                Ok(request) = &mut unblocked => unblock = Some(request),
                 _ = self.wire.input.closed() => must_close = true,
                 _ = checks.tick() => {
                     must_close = !self.may_stay().await;
@@ -168,7 +193,13 @@ impl Session<'_> {
         drop(is_interested);
         // A member that shuts down still forwards replies, and the pop may have taken its element already.
         let job = returned.await.ok().filter(|job| !must_close || !job.finished.is_empty());
-        job.ok_or_else(|| io::ErrorKind::ConnectionAborted.into())
+        let mut job = job.ok_or(io::ErrorKind::ConnectionAborted)?;
+        if let Some(request) = unblock.filter(|_| job.finished.is_empty())
+            && let Some(unit @ Unit::Call(_)) = job.units.front_mut()
+        {
+            *unit = Unit::Confirm(unit.name(), request.accept(Reply::NilArray));
+        }
+        Ok(job)
     }
 
     async fn admit_pop(&mut self, keys: &[String], verbs: &[Verb]) -> Result<(), Failure> {

@@ -4,9 +4,10 @@ use bytes::Bytes;
 
 use super::ids::{parse_bound, parse_id};
 use super::replies::{PENDING_STEP, no_group};
-use super::subcommand::{help, wrong_options};
 use crate::command::arguments::is;
 use crate::command::collection::{read, update};
+use crate::command::subcommand::{help, wrong_options};
+use crate::event::Class;
 use crate::keyspace::{Error, Keyspace};
 use crate::number::parse_integer;
 use crate::reply::Reply;
@@ -78,8 +79,9 @@ fn create(db: &mut dyn Keyspace, key: &[u8], name: &Bytes, id: &[u8], options: &
     db.check_element(name.len())?;
     update(db, key, Type::Stream, |stream| {
         metadata.save(stream)?;
-        group.save(stream).map(|()| Reply::OK)
-    })
+        group.save(stream)
+    })?;
+    db.notify(Class::Stream, "xgroup-create", key).map(|()| Reply::OK)
 }
 
 fn set_id(db: &mut dyn Keyspace, key: &[u8], mut group: Group, id: &[u8], options: &Options) -> Result<Reply, Error> {
@@ -88,7 +90,8 @@ fn set_id(db: &mut dyn Keyspace, key: &[u8], mut group: Group, id: &[u8], option
         _ => parse_bound(id, 0)?,
     };
     group.entries_read = options.entries_read;
-    update(db, key, Type::Stream, |stream| group.save(stream)).map(|()| Reply::OK)
+    update(db, key, Type::Stream, |stream| group.save(stream))?;
+    db.notify(Class::Stream, "xgroup-setid", key).map(|()| Reply::OK)
 }
 
 fn destroy(db: &mut dyn Keyspace, key: &[u8], group: &Group) -> Result<Reply, Error> {
@@ -98,6 +101,7 @@ fn destroy(db: &mut dyn Keyspace, key: &[u8], group: &Group) -> Result<Reply, Er
         }
         db.spend(PENDING_STEP)?;
     }
+    db.notify(Class::Stream, "xgroup-destroy", key)?;
     Ok(Reply::Integer(1))
 }
 
@@ -106,8 +110,17 @@ fn create_consumer(db: &mut dyn Keyspace, key: &[u8], group: &Group, name: &Byte
         return Ok(Reply::Integer(0));
     }
     db.check_element(name.len())?;
+    touch_consumer(db, key, group, name).map(|_| Reply::Integer(1))
+}
+
+/// Records the activity of a consumer, which is created if necessary. Returns its number.
+pub(super) fn touch_consumer(db: &mut dyn Keyspace, key: &[u8], group: &Group, name: &Bytes) -> Result<u64, Error> {
     let now_ms = db.now_ms();
-    update(db, key, Type::Stream, |stream| group.touch_consumer(stream, name, now_ms)).map(|_| Reply::Integer(1))
+    let (number, is_new) = update(db, key, Type::Stream, |stream| group.touch_consumer(stream, name, now_ms))?;
+    if is_new {
+        db.notify(Class::Stream, "xgroup-createconsumer", key)?;
+    }
+    Ok(number)
 }
 
 fn delete_consumer(db: &mut dyn Keyspace, key: &[u8], group: &Group, name: &[u8]) -> Result<Reply, Error> {
@@ -121,7 +134,8 @@ fn delete_consumer(db: &mut dyn Keyspace, key: &[u8], group: &Group, name: &[u8]
         })?;
         total += removed;
         if removed < PENDING_STEP {
-            return update(db, key, Type::Stream, |stream| consumer.remove(stream)).map(|()| Reply::count(total));
+            update(db, key, Type::Stream, |stream| consumer.remove(stream))?;
+            return db.notify(Class::Stream, "xgroup-delconsumer", key).map(|()| Reply::count(total));
         }
         if db.continue_later() {
             return Ok(Reply::count(total));

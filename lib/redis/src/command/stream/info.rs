@@ -4,10 +4,10 @@ use bytes::Bytes;
 
 use super::ids::unlimited_if_zero;
 use super::replies::{entry_reply, existing, id_reply, no_group};
-use super::subcommand::{help, wrong_options};
 use crate::collection::Collection;
 use crate::command::arguments::is;
 use crate::command::collection::check_reply_bytes;
+use crate::command::subcommand::{help, wrong_options};
 use crate::keyspace::{Error, Keyspace};
 use crate::number::parse_integer;
 use crate::reply::Reply;

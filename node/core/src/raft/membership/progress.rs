@@ -122,6 +122,13 @@ pub(super) async fn probe_progress(core: &Core) -> Option<GroupProgress> {
     Some(group)
 }
 
+/// Counts the live followers that have stored the log up to `index`. Returns 0 unless this member is the leader.
+pub(in crate::raft) fn followers_with(core: &Core, index: u64) -> usize {
+    let Some(group) = group_progress(core) else { return 0 };
+    let has_index = |id: &u64| group.peers.get(id).is_some_and(|peer| peer.matched >= Some(index));
+    group.voters().filter(has_index).filter(|id| group.is_live(*id)).count()
+}
+
 /// Returns `None` unless this member is the leader.
 pub(super) fn group_progress(core: &Core) -> Option<GroupProgress> {
     let metrics = core.raft.metrics();

@@ -1,0 +1,122 @@
+//! The errors for unknown commands, and for the features of Redis that are left out.
+//!
+//! Clients probe for a feature, and fall back if the error starts with `ERR unknown command` or `ERR unknown subcommand`.
+//! The explanation therefore follows that text.
+
+use bytes::Bytes;
+
+use super::arguments::{MAX_QUOTED_BYTES, excerpt, is};
+
+pub(super) struct Omission {
+    pub(super) feature: &'static str,
+    /// Separated by spaces. A subcommand is written as `COMMAND|SUBCOMMAND`.
+    pub(super) commands: &'static str,
+    pub(super) remedy: &'static str,
+}
+
+pub(super) const OMISSIONS: &[Omission] = &[
+    Omission {
+        feature: "functions",
+        commands: "FUNCTION FCALL FCALL_RO",
+        remedy: "Use EVAL or EVALSHA.",
+    },
+    Omission {
+        feature: "serialized values",
+        commands: "DUMP RESTORE RESTORE-ASKING MIGRATE",
+        remedy: "Use COPY within a tenant, or `kubectl kv export` and `kubectl kv import`.",
+    },
+    Omission {
+        feature: "swapping databases",
+        commands: "SWAPDB",
+        remedy: "Let clients SELECT the other database, or use MOVE or RENAME.",
+    },
+    Omission {
+        feature: "field expiry",
+        commands: "HEXPIRE HEXPIREAT HEXPIRETIME HPEXPIRE HPEXPIREAT HPEXPIRETIME HPERSIST HTTL HPTTL HGETEX HSETEX",
+        remedy: "Store each expiring field as its own key.",
+    },
+    Omission {
+        feature: "client tracking",
+        commands: "CLIENT|TRACKING CLIENT|TRACKINGINFO CLIENT|CACHING CLIENT|GETREDIR",
+        remedy: "Turn off client-side caching, or use keyspace notifications.",
+    },
+    Omission {
+        feature: "cluster mode and Sentinel",
+        commands: "CLUSTER ASKING READONLY READWRITE SENTINEL",
+        // Clients search for the first clause.
+        remedy: "This instance has cluster support disabled, so use a standalone client.",
+    },
+    Omission {
+        feature: "replication commands",
+        commands: "REPLICAOF SLAVEOF FAILOVER SYNC PSYNC REPLCONF",
+        remedy: "Replication and failover are automatic. To follow changes, use `kubectl kv watch`.",
+    },
+    Omission {
+        feature: "persistence commands",
+        commands: "SAVE BGSAVE BGREWRITEAOF LASTSAVE",
+        remedy: "Every acknowledged write is on disk. For a copy, use a backup or `kubectl kv export`.",
+    },
+    Omission {
+        feature: "ACL administration",
+        commands: "ACL|CAT ACL|DELUSER ACL|DRYRUN ACL|GENPASS ACL|GETUSER ACL|LIST ACL|LOAD ACL|LOG ACL|SAVE ACL|SETUSER ACL|USERS",
+        remedy: "Use the grants of the Tenant.",
+    },
+    Omission {
+        feature: "key flags",
+        commands: "COMMAND|GETKEYSANDFLAGS",
+        remedy: "Use COMMAND GETKEYS.",
+    },
+    Omission {
+        feature: "server administration",
+        commands: "SHUTDOWN CONFIG|REWRITE CLIENT|PAUSE CLIENT|UNPAUSE CLIENT|NO-EVICT MEMORY|PURGE",
+        remedy: "Change the Tenant or the KvCluster.",
+    },
+    Omission {
+        feature: "modules",
+        commands: "MODULE",
+        remedy: "Use the built-in types and scripts.",
+    },
+    Omission {
+        feature: "server diagnostics",
+        commands: "MONITOR SLOWLOG LATENCY DEBUG PFDEBUG PFSELFTEST LOLWUT CONFIG|RESETSTAT MEMORY|DOCTOR MEMORY|STATS MEMORY|MALLOC-STATS",
+        remedy: "Use INFO, the cluster's metrics or `kubectl kv watch`.",
+    },
+    Omission {
+        feature: "the script debugger",
+        commands: "SCRIPT|DEBUG",
+        remedy: "Debug the script on a local Redis.",
+    },
+];
+
+/// Returns the sentences that explain why a command is missing, if it is left out.
+pub fn omission(words: &[Bytes]) -> Option<String> {
+    let is_named = |name: &str| {
+        let mut words = words.iter();
+        name.split('|').all(|part| words.next().is_some_and(|word| is(word, part)))
+    };
+    let Omission { feature, remedy, .. } = OMISSIONS.iter().find(|omission| omission.commands.split(' ').any(is_named))?;
+    Some(format!("kvfleet leaves out {feature}. {remedy}"))
+}
+
+pub fn unknown_command(words: &[Bytes]) -> String {
+    let mut quoted = String::new();
+    for argument in words.iter().skip(1) {
+        if quoted.len() >= MAX_QUOTED_BYTES {
+            break;
+        }
+        quoted += &format!("'{}' ", excerpt(argument, MAX_QUOTED_BYTES - quoted.len()));
+    }
+    let name = excerpt(words.first().map_or(&[], Bytes::as_ref), MAX_QUOTED_BYTES);
+    let explanation = omission(words).map(|text| format!("- {text}")).unwrap_or_default();
+    format!("ERR unknown command '{name}', with args beginning with: {quoted}{explanation}")
+}
+
+pub(super) fn unknown_subcommand(command: &str, words: &[Bytes]) -> String {
+    let name = excerpt(words.get(1).map_or(&[], Bytes::as_ref), MAX_QUOTED_BYTES);
+    match omission(words) {
+        // Hosted servers disable these commands as a whole, so clients expect that error.
+        Some(_) if matches!(command, "ACL" | "CONFIG" | "MEMORY") => unknown_command(words),
+        Some(explanation) => format!("ERR unknown subcommand '{name}'. {explanation}"),
+        None => format!("ERR unknown subcommand '{name}'. Try {command} HELP."),
+    }
+}

@@ -14,6 +14,8 @@ pub const BATCH_KEYS: usize = 500;
 const KVFLEET_DATABASES: i64 = 16;
 /// The limit of a command on the Redis port, which closes the connection after a larger one.
 const KVFLEET_COMMAND_BYTES: usize = 16 << 20;
+/// The size of a value if MEMORY is not allowed.
+const ASSUMED_BYTES: u64 = 64 << 10;
 const PIPELINE_COMMANDS: usize = 2_000;
 
 pub type Bytes = Vec<u8>;
@@ -38,7 +40,6 @@ pub struct Endpoint<'a> {
     pub is_kvfleet: bool,
     /// Redis 6 lacks PEXPIRETIME and the counters of streams.
     pub is_before_7: bool,
-    pub has_field_expiry: bool,
     /// Whether the last request failed in a way that a new connection may fix.
     pub is_broken: bool,
     session: Session<'a>,
@@ -55,7 +56,6 @@ impl<'a> Endpoint<'a> {
             run_id: None,
             is_kvfleet: false,
             is_before_7: false,
-            has_field_expiry: false,
             is_broken: false,
             database: server.database(),
         };
@@ -71,13 +71,13 @@ impl<'a> Endpoint<'a> {
         }
         endpoint.run_id = info.get("run_id").cloned();
         endpoint.is_kvfleet = field("kvfleet_version").is_some();
-        endpoint.is_before_7 = !endpoint.supports(command("PEXPIRETIME", b"key", NO_ARGUMENTS))?;
-        endpoint.has_field_expiry = endpoint.supports(command("HPTTL", b"key", ("FIELDS", 1, "field")))?;
+        let probe = endpoint.pipeline([command("PEXPIRETIME", b"key", NO_ARGUMENTS)])?.next();
+        endpoint.is_before_7 = matches!(probe, Some(Value::ServerError(error)) if error.code() == "ERR");
         Ok(endpoint)
     }
 
-    fn supports(&mut self, probe: Cmd) -> Result<bool> {
-        Ok(!matches!(self.pipeline([probe])?.next(), Some(Value::ServerError(error)) if error.code() == "ERR"))
+    pub fn has_field_expiry(&self) -> bool {
+        !self.is_kvfleet && self.session.has_field_expiry
     }
 
     pub fn unusable(&self, cause: &str) -> Error {
@@ -159,6 +159,17 @@ impl<'a> Endpoint<'a> {
             }
         }
         Ok(results)
+    }
+
+    /// Estimates the bytes of each value.
+    pub fn sizes(&mut self, keys: &[Bytes]) -> Result<Vec<u64>> {
+        if !self.session.has_memory_usage {
+            return Ok(vec![ASSUMED_BYTES; keys.len()]);
+        }
+        let replies = self.pipeline(keys.iter().map(|key| command("MEMORY USAGE", key, NO_ARGUMENTS)))?;
+        Ok(replies
+            .map(|reply| self.convert(Some(reply)).map_or(ASSUMED_BYTES, Option::unwrap_or_default))
+            .collect())
     }
 
     pub fn now_ms(&mut self) -> Result<i64> {

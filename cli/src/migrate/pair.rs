@@ -7,7 +7,7 @@ use std::{
 
 use super::{
     edit::edit,
-    endpoint::{BATCH_KEYS, Bytes, Endpoint, NO_ARGUMENTS, command},
+    endpoint::{BATCH_KEYS, Bytes, Endpoint},
     read,
     report::Report,
     stream::read_groups,
@@ -17,8 +17,6 @@ use crate::error::{Error, Result};
 
 /// The size in the source of the values that are read together. A larger value is read alone.
 const GROUP_BYTES: u64 = 4 << 20;
-/// The size of a value if MEMORY is not allowed.
-const ASSUMED_BYTES: u64 = 64 << 10;
 const MAX_CLOCK_SKEW_MS: i64 = 1_000;
 /// Applies to Redis 6, which reports only the remaining time.
 const TTL_TOLERANCE_MS: u64 = 1_000;
@@ -134,13 +132,10 @@ impl<'a> Pair<'a> {
 
     fn group_by_size(&mut self, database: i64, names: Vec<Bytes>) -> Result<Vec<Vec<Bytes>>> {
         self.source.select(database)?;
-        let mut sizes = self
-            .source
-            .pipeline(names.iter().map(|name| command("MEMORY USAGE", name, NO_ARGUMENTS)))?;
+        let sizes = self.source.sizes(&names)?;
         let mut groups: Vec<Vec<Bytes>> = Vec::new();
         let mut group_bytes = 0;
-        for name in names {
-            let bytes = self.source.convert(sizes.next()).map_or(ASSUMED_BYTES, Option::unwrap_or_default);
+        for (name, bytes) in names.into_iter().zip(sizes) {
             group_bytes += bytes;
             match groups.last_mut().filter(|_| group_bytes <= GROUP_BYTES) {
                 Some(group) => group.push(name),

@@ -64,7 +64,7 @@ pub fn entries(server: &mut Endpoint<'_>, keys: &[Bytes], types: &[String]) -> R
             reader.accept(server, reply)?;
         }
     }
-    if server.has_field_expiry {
+    if server.has_field_expiry() {
         refuse_field_expiries(server, &mut readers)?;
     }
     // The expiry is read last, so that a key that expires between two pages is absent.

@@ -2,7 +2,9 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use redis::{Client, ClientTlsConfig, Cmd, Connection, FromRedisValue, IntoConnectionInfo, RedisError, TlsCertificates, Value};
+use redis::{
+    Client, ClientTlsConfig, Cmd, Connection, ConnectionLike, FromRedisValue, IntoConnectionInfo, RedisError, TlsCertificates, Value,
+};
 use reqwest::Url;
 
 use crate::{
@@ -45,6 +47,10 @@ pub struct RedisServer {
 pub struct Session<'a> {
     server: &'a RedisServer,
     connection: Connection,
+    /// Whether the server has HPTTL, as Redis has since 7.4.
+    pub has_field_expiry: bool,
+    /// Some managed services remove MEMORY.
+    pub has_memory_usage: bool,
 }
 
 impl RedisServer {
@@ -108,13 +114,27 @@ impl RedisServer {
 
     pub fn connect(&self) -> Result<Session<'_>> {
         let connect = || {
-            let connection = self.client.get_connection_with_timeout(self.timeout)?;
+            let mut connection = self.client.get_connection_with_timeout(self.timeout)?;
             connection.set_read_timeout(Some(self.timeout))?;
             connection.set_write_timeout(Some(self.timeout))?;
-            Ok(connection)
+            // The error for an unknown command quotes its arguments, and the client cannot parse it if they are binary. So this asks once.
+            let mut supports = |words: &[&str]| {
+                let reply = connection.req_command(Cmd::new().arg(words));
+                reply.map(|reply| !matches!(reply, Value::ServerError(error) if error.code() == "ERR"))
+            };
+            Ok(Session {
+                server: self,
+                has_field_expiry: supports(&["HPTTL", "key", "FIELDS", "1", "field"])?,
+                has_memory_usage: supports(&["MEMORY", "USAGE", "key"])?,
+                connection,
+            })
         };
-        let connection = connect().map_err(|error| self.describe(&error))?;
-        Ok(Session { server: self, connection })
+        connect().map_err(|error| match self.describe(&error) {
+            error if error.kind == ErrorKind::Unavailable => {
+                Error::unavailable(format!("{error}; check the address, and whether it needs redis:// or rediss://"))
+            }
+            error => error,
+        })
     }
 
     fn describe(&self, error: &RedisError) -> Error {
@@ -146,9 +166,9 @@ impl RedisServer {
                 "{text}; pass its CA with {flag_prefix}-ca-file, and use a host name that its certificate lists"
             ))
         } else if error.is_timeout() {
-            Error::unavailable("no response within --request-timeout; check the address, and whether it needs redis:// or rediss://")
+            Error::unavailable("no response within --request-timeout")
         } else if error.is_io_error() {
-            Error::unavailable(format!("{text}; check the address, and whether it needs redis:// or rediss://"))
+            Error::unavailable(format!("the connection failed: {text}"))
         } else {
             Error::other(text)
         }

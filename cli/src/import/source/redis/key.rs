@@ -33,7 +33,7 @@ impl Key {
         sink.refuse(self.position, Invalid::new(&self.name, detail))
     }
 
-    /// Asks for the TTLs of the fields among `words`, which Redis has since 7.4. An earlier server rejects the command.
+    /// Asks for the TTLs of the fields among `words`.
     pub fn field_ttls(&self, words: &[Vec<u8>]) -> Cmd {
         let fields: Vec<_> = words.iter().step_by(2).collect();
         self.command("HPTTL").arg("FIELDS").arg(fields.len()).arg(fields).clone()

@@ -66,17 +66,18 @@ fn with_types(session: &mut Session<'_>, keys: Vec<Key>, sink: &mut Sink) -> Res
 
 /// Refuses the strings that are too large without loading them, and estimates the bytes of the other values.
 fn with_sizes(session: &mut Session<'_>, keys: Vec<(Key, Type)>, sink: &mut Sink) -> Result<Vec<(Key, Type, u64)>> {
+    let has_memory_usage = session.has_memory_usage;
     let commands = keys.iter().flat_map(|(key, kind)| {
-        let mut memory = key.command("MEMORY USAGE");
-        memory.arg("SAMPLES").arg(1_000);
-        match kind {
-            Type::String => vec![key.command("STRLEN")],
-            Type::List => vec![key.command("LLEN"), memory],
-            Type::Hash => vec![key.command("HLEN"), memory],
-            Type::Set => vec![key.command("SCARD"), memory],
-            Type::SortedSet => vec![key.command("ZCARD"), memory],
-            Type::Stream => vec![key.command("XLEN")],
-        }
+        let memory = has_memory_usage.then(|| key.command("MEMORY USAGE").arg("SAMPLES").arg(1_000).clone());
+        let (length, memory) = match kind {
+            Type::String => ("STRLEN", None),
+            Type::List => ("LLEN", memory),
+            Type::Hash => ("HLEN", memory),
+            Type::Set => ("SCARD", memory),
+            Type::SortedSet => ("ZCARD", memory),
+            Type::Stream => ("XLEN", None),
+        };
+        std::iter::once(key.command(length)).chain(memory)
     });
     let mut replies = session.pipeline(commands)?.into_iter();
     let mut sized = Vec::new();
@@ -84,8 +85,8 @@ fn with_sizes(session: &mut Session<'_>, keys: Vec<(Key, Type)>, sink: &mut Sink
         let length: u64 = session.convert(replies.next())?.unwrap_or(0);
         let bytes = match kind {
             Type::String | Type::Stream => length,
-            _ => match session.convert::<u64>(replies.next()) {
-                Ok(Some(memory)) => memory + length * ELEMENT_OVERHEAD,
+            _ => match has_memory_usage.then(|| session.convert::<u64>(replies.next())) {
+                Some(Ok(Some(memory))) => memory + length * ELEMENT_OVERHEAD,
                 _ => length * ASSUMED_ELEMENT_BYTES,
             },
         };
@@ -119,7 +120,11 @@ fn read_values(session: &mut Session<'_>, keys: &[(Key, Type)], sink: &mut Sink)
         };
         values.push((parts, session.convert::<i64>(replies.next())?.unwrap_or(-2)));
     }
-    let hashes = keys.iter().zip(&values).filter(|((_, kind), _)| *kind == Type::Hash);
+    let has_field_expiry = session.has_field_expiry;
+    let hashes = keys
+        .iter()
+        .zip(&values)
+        .filter(|((_, kind), _)| has_field_expiry && *kind == Type::Hash);
     let field_ttls = hashes.map(|((key, _), (words, _))| key.field_ttls(words.as_deref().unwrap_or_default()));
     let mut field_ttls = session.pipeline(field_ttls)?.into_iter();
     for ((key, kind), (words, ttl_ms)) in keys.iter().zip(values) {

@@ -41,7 +41,7 @@ fn scan(session: &mut Session<'_>, key: &Key, kind: Type, command: &str, buffer:
     loop {
         let words: Vec<Vec<u8>>;
         (cursor, words) = query(session, key.command(command).arg(cursor).arg("COUNT").arg(buffer.reply_count()))?;
-        if kind == Type::Hash && has_field_ttl(session.pipeline([key.field_ttls(&words)])?.pop()) {
+        if kind == Type::Hash && session.has_field_expiry && has_field_ttl(session.pipeline([key.field_ttls(&words)])?.pop()) {
             return Err(Stop::Refused(FIELD_TTL));
         }
         buffer.add(items(kind, &words)?)?;

@@ -4,8 +4,8 @@ import pytest
 from harness.group import STABLE_LEADER
 from harness.redis_group import RedisGroup
 
-# These need Node.js, Go and Maven, and run only if their directory is named.
-collect_ignore = ["libraries"]
+# These are slow or need more tools, and run only if their directory is named.
+collect_ignore = ["libraries", "migration"]
 
 
 def pytest_configure(config):

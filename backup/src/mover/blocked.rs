@@ -47,8 +47,8 @@ impl Cause {
 
 pub(super) fn level_too_low() -> Blocked {
     Cause::LevelTooLow.with(format!(
-        "moves need feature level {LEVEL_MOVES} on every shard, and level {LEVEL_PASSWORDS} for a tenant with passwords; upgrade all \
-         members, and stop holding the level"
+        "moves need feature level {LEVEL_MOVES} on every shard, and level {LEVEL_PASSWORDS} for a tenant with passwords or keyspace \
+         notifications; upgrade all members, and stop holding the level"
     ))
 }
 

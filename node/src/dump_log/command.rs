@@ -33,6 +33,8 @@ pub(super) enum ReadableCommand {
         victims: Vec<String>,
         #[serde(skip_serializing_if = "Option::is_none")]
         exemption: Option<&'static str>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        notifications: Option<String>,
     },
     Sweep {
         rows: u32,
@@ -399,6 +401,7 @@ impl ReadableCommand {
                 otherwise,
                 victims,
                 exemption,
+                notifications,
             }) => {
                 let check = |Check { key, condition }| ReadableCheck { key, condition };
                 let operation = |operation| ReadableOperation::new(operation, show_values);
@@ -410,6 +413,7 @@ impl ReadableCommand {
                     all_or_nothing,
                     otherwise: otherwise.map(|other| other.operations.into_iter().map(operation).collect()),
                     victims,
+                    notifications: notifications.map(|flags| flags.to_string()),
                     exemption: match exemption {
                         Exemption::None => None,
                         Exemption::Shrinks => Some("shrinks"),

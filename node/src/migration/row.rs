@@ -126,6 +126,7 @@ fn tenant(id: TenantId, fields: &mut Decoder) -> Decoded<Bytes> {
         restored: None,
         origin: None,
         departure: None,
+        notifications: kvfleet_redis::event::EventFlags::NONE,
         weight: Default::default(),
         config: fields.tenant_config()?,
     };

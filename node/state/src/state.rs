@@ -54,7 +54,7 @@ pub use operation::{
     Update,
     checks::{Condition, Ttl},
 };
-pub use publisher::{KeyWatch, Stopped, Views};
+pub use publisher::{KeyChange, KeyWatch, Stopped, TenantWatch, Views, WrittenKey};
 pub use rows::list::{for_each as each_element, text_limit as list_text_limit};
 pub use rows::usage::encode_usage;
 pub use rows::{

@@ -77,6 +77,7 @@ fn commands() -> Vec<Command> {
             otherwise: None,
             victims: vec!["c".to_owned()],
             exemption: Exemption::None,
+            notifications: None,
         }),
         Command::Sweep { limit: WorkLimit::STEP },
         Command::Reap { limit: WorkLimit::STEP },

@@ -150,6 +150,8 @@ fn check_write(permissions: &Permissions, write: &Write) -> Result<(), Failure> 
         otherwise,
         victims: _,
         exemption: _,
+        // Only the Redis port sets it, after its own admission.
+        notifications: _,
         tenant: _,
         request: _,
         all_or_nothing: _,

@@ -104,9 +104,7 @@ impl App {
 
     /// Starts scheduling work of a principal that outlives a request.
     pub fn begin_work(&self, principal: &Principal) -> Work {
-        let view = self.views.peek();
-        let tenant = view.storage_id(principal.claimed_id());
-        self.group.scheduler().begin(tenant, view.weight(tenant))
+        self.begin_tenant_work(principal.claimed_id())
     }
 
     /// Returns the tenant's remaining rate on this member, or `None` if no rate limit applies.

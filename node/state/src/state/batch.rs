@@ -23,7 +23,7 @@ use overlay::Overlay;
 
 use super::{
     accounts::AuditEntry,
-    change::Change,
+    change::{Change, RangeRemoval},
     entries::exemption::Exemption,
     rows::{
         keys,
@@ -50,6 +50,8 @@ pub(super) struct Batch {
     touched: (usize, u64),
     /// In revision order.
     changes: Vec<Change>,
+    /// In revision order.
+    range_removals: Vec<RangeRemoval>,
     deleted_tenants: Vec<TenantId>,
     access: AccessEvents,
     savepoints: Savepoints,
@@ -92,6 +94,7 @@ pub(super) struct FinishedBatch {
     pub(super) tables: Tables,
     pub(super) writes: Vec<RowWrite>,
     pub(super) changes: Vec<Change>,
+    pub(super) range_removals: Vec<RangeRemoval>,
     pub(super) deleted_tenants: Vec<TenantId>,
     pub(super) access: AccessEvents,
 }
@@ -138,6 +141,7 @@ impl Batch {
             dirty_usage: BTreeSet::new(),
             touched: (0, 0),
             changes: Vec::new(),
+            range_removals: Vec::new(),
             deleted_tenants: Vec::new(),
             access: AccessEvents::default(),
             savepoints: Savepoints::default(),
@@ -209,6 +213,7 @@ impl Batch {
             tables: self.tables,
             writes: self.rows.into_batch(),
             changes: self.changes,
+            range_removals: self.range_removals,
             deleted_tenants: self.deleted_tenants,
             access: self.access,
         }

@@ -106,6 +106,13 @@ impl Change {
     }
 }
 
+/// Links the removal of a record to the range delete that had hidden it.
+#[derive(Clone, Copy)]
+pub(super) struct RangeRemoval {
+    pub(super) revision: u64,
+    pub(super) range_revision: u64,
+}
+
 /// The changes of one atomic batch and the revision range that it covers. Not every revision belongs to a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChangeBatch {

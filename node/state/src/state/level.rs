@@ -52,6 +52,8 @@ impl Level {
     pub const PASSWORDS: Level = Level(kvfleet_api::access::LEVEL_PASSWORDS);
     /// Paged collections, streams and exemptions from the quota.
     pub const PAGES: Level = Level(8);
+    /// The setting for keyspace notifications.
+    pub const NOTIFICATIONS: Level = Level(8);
     /// The highest level that this binary supports.
     pub const NEWEST: Level = Level::NUMBERED_LOADS;
 

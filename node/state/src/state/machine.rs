@@ -170,7 +170,7 @@ impl<S: Store> Machine<S> {
         for row in &finished.writes {
             finished.tables.written_bytes += (size_of_val(row) + row.key.len() + row.value.as_ref().map_or(0, bytes::Bytes::len)) as u64;
         }
-        self.publisher.announce(&finished.changes);
+        self.publisher.announce(&finished);
         // Prepare the changes before writing the rows. A crash in between leaves extra changes, which are truncated, but never loses any.
         if let Some(sink) = &mut self.sink {
             let changes = ChangeBatch {

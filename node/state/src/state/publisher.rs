@@ -1,19 +1,22 @@
 //! Publishes a view after each batch, and lets readers get the latest view or wait for an index or revision.
 
 mod key_watches;
+mod tenant_watches;
 mod waiters;
 
 use std::{ops::Deref, sync::Arc};
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
-use super::{change::Change, tenants::TenantId, view::View};
+use super::{batch::FinishedBatch, tenants::TenantId, view::View};
 use crate::storage::{CommitStatus, Direction, KeyRange, Keyspace, Reader, Rows, StoreError};
 
 pub use key_watches::KeyWatch;
 use key_watches::KeyWatches;
+use tenant_watches::TenantWatches;
+pub use tenant_watches::{KeyChange, TenantWatch, WrittenKey};
 pub use waiters::Stopped;
 use waiters::Waiters;
 
@@ -33,6 +36,8 @@ struct ViewWaiters {
     /// Waiters for a revision.
     revision: Waiters,
     keys: Arc<KeyWatches>,
+    tenants: Arc<TenantWatches>,
+    notifications_enabled: Notify,
 }
 
 impl Views {
@@ -66,6 +71,16 @@ impl Views {
     /// Watches a key under a storage id.
     pub fn watch_key(&self, tenant: TenantId, key: &str) -> KeyWatch {
         self.waiters.keys.add((tenant, key.into()))
+    }
+
+    /// Watches the keys of the tenant with this permanent id. It takes the place of an earlier watch.
+    pub fn watch_tenant(&self, tenant: TenantId) -> TenantWatch {
+        self.waiters.tenants.add(tenant)
+    }
+
+    /// Resolves once each time that [`View::has_notifications`] becomes true. Only one task may wait for it.
+    pub async fn notifications_enabled(&self) {
+        self.waiters.notifications_enabled.notified().await;
     }
 
     /// Watches the applied index of every new view; rapid updates are coalesced. To wait for one particular view, use
@@ -105,19 +120,24 @@ impl Publisher {
     }
 
     /// Call it before the view with these changes is published.
-    pub(super) fn announce(&self, changes: &[Change]) {
-        self.waiters.keys.record(changes);
+    pub(super) fn announce(&self, batch: &FinishedBatch) {
+        self.waiters.keys.record(&batch.changes);
+        self.waiters.tenants.record(batch);
     }
 
     /// Stores the view before notifying, so that a woken reader finds it.
     pub(super) fn publish(&self, view: Arc<View>) {
         let (index, revision) = (view.applied().map(|applied| applied.index), view.revision());
+        let is_newly_enabled = view.has_notifications() && !self.latest.load().has_notifications();
         self.latest.store(view);
         self.applied.send_replace(index);
         if let Some(index) = index {
             self.waiters.index.notify(index);
         }
         self.waiters.revision.notify(revision);
+        if is_newly_enabled {
+            self.waiters.notifications_enabled.notify_one();
+        }
     }
 }
 

@@ -2,7 +2,10 @@
 
 pub(super) mod commands;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use bytes::Bytes;
 use kvfleet_api::{
@@ -10,6 +13,7 @@ use kvfleet_api::{
     tenant::{TenantConfig, TenantState, TenantStatus, Weight},
     usage::Used,
 };
+use kvfleet_redis::event::EventFlags;
 use prost::encoding::WireType;
 
 use super::access::TenantAccess;
@@ -30,6 +34,16 @@ impl Field for TenantId {
 
     fn take(wire: WireType, bytes: &mut Bytes) -> Result<Self, DecodeError> {
         u32::take(wire, bytes).map(TenantId)
+    }
+}
+
+impl Field for EventFlags {
+    fn put(&self, number: u32, output: &mut Output) {
+        self.0.put(number, output);
+    }
+
+    fn take(wire: WireType, bytes: &mut Bytes) -> Result<Self, DecodeError> {
+        u32::take(wire, bytes).map(EventFlags)
     }
 }
 
@@ -55,6 +69,8 @@ pub struct Tenant {
     pub origin: Option<Origin>,
     /// The move to another shard, if any.
     pub departure: Option<Departure>,
+    /// The keyspace notifications that a Redis client has asked for.
+    pub notifications: EventFlags,
 }
 
 /// The effects of a restore on a tenant.
@@ -84,6 +100,7 @@ message!(Tenant {
     9 = weight,
     10 = origin,
     11 = departure,
+    12 = notifications or EventFlags::NONE,
 });
 
 message!(Origin { 1 = shard, 2 = id, 3 = moves });
@@ -177,6 +194,8 @@ pub(super) struct Tenants {
     tenants: BTreeMap<TenantId, Arc<Tenant>>,
     /// The storage id of each restored tenant, by permanent id.
     restored: BTreeMap<TenantId, TenantId>,
+    /// The tenants that have enabled keyspace notifications.
+    notifying: BTreeSet<TenantId>,
     /// The reap cursor of each deleted tenant.
     tombstones: BTreeMap<TenantId, Vec<u8>>,
 }
@@ -205,6 +224,10 @@ impl Tenants {
         Some((tenant, tenant.departure.as_ref().filter(|departure| departure.id == id)?))
     }
 
+    pub(super) fn any_notifies(&self) -> bool {
+        !self.notifying.is_empty()
+    }
+
     /// Iterates in name order.
     pub(super) fn iter(&self) -> impl Iterator<Item = &Arc<Tenant>> {
         self.names.values().filter_map(|id| self.tenants.get(id))
@@ -215,12 +238,18 @@ impl Tenants {
         if let Some(restored) = tenant.restored {
             self.restored.insert(restored.permanent_id, tenant.id);
         }
+        if tenant.notifications.is_enabled() {
+            self.notifying.insert(tenant.id);
+        } else {
+            self.notifying.remove(&tenant.id);
+        }
         self.tenants.insert(tenant.id, Arc::new(tenant));
     }
 
     pub(super) fn delete(&mut self, id: TenantId) {
         if let Some(tenant) = self.tenants.remove(&id) {
             self.names.remove(&tenant.name);
+            self.notifying.remove(&id);
             self.restored.remove(&tenant.permanent_id());
         }
     }

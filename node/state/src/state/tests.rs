@@ -11,6 +11,7 @@ mod idempotency;
 mod level;
 mod model;
 mod multi_op;
+mod notifications;
 mod pages;
 mod put;
 mod quota;

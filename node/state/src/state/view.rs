@@ -186,6 +186,11 @@ impl View {
         self.tables.tenants.iter().map(|tenant| self.status(tenant)).collect()
     }
 
+    /// Whether any tenant has enabled keyspace notifications. No I/O.
+    pub fn has_notifications(&self) -> bool {
+        self.tables.tenants.any_notifies()
+    }
+
     /// Counts the tenants that are served, without copying them. No I/O.
     pub fn active_tenants(&self) -> usize {
         let tenants = self.tables.tenants.iter();

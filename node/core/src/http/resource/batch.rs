@@ -184,6 +184,7 @@ async fn execute(
         otherwise: has_else.then_some(Otherwise { operations: else_ops }),
         victims: Vec::new(),
         exemption: Exemption::None,
+        notifications: None,
         all_or_nothing: parsed.atomic,
     };
     // Restart the deadline: the time of the upload does not count against it.

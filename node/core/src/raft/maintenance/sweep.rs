@@ -20,6 +20,8 @@ use crate::{
 
 /// Minimum interval after a sweep that leaves nothing behind, so that records that expire one by one cost few commands.
 const MIN_INTERVAL: Duration = Duration::from_millis(50);
+/// Maximum interval while a tenant has keyspace notifications, because its `expired` events come from the sweep.
+const NOTIFYING_INTERVAL: Duration = Duration::from_millis(100);
 /// A command that takes longer is retried in a later iteration.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 /// After each command the task sleeps as long as the command took, up to this limit. That leaves the log and the apply threads to client
@@ -242,7 +244,12 @@ pub(crate) async fn sweep(core: Arc<Core>, writes: Arc<WriteRouter>, evictor: Ar
     while leadership.wait_for(|current| current.is_leader).await.is_ok() {
         let view = core.views.latest();
         let now_ms = core.transport.clock().local_now(view.clock_ms());
-        let interval = Duration::from_millis(view.settings().sweep_interval_ms).max(MIN_INTERVAL);
+        let longest = if view.has_notifications() {
+            NOTIFYING_INTERVAL
+        } else {
+            Duration::MAX
+        };
+        let interval = Duration::from_millis(view.settings().sweep_interval_ms).clamp(MIN_INTERVAL, longest);
         let due = expiries.sweep_due(&view, now_ms, interval).await;
         let task = scheduler.next(due.is_some_and(|due| due <= now_ms), scheduler.next_reap(&view, now_ms));
         let limit = match writes.contention() {
@@ -282,6 +289,7 @@ pub(crate) async fn sweep(core: Arc<Core>, writes: Arc<WriteRouter>, evictor: Ar
         tokio::select! {
             () = tokio::time::sleep(next) => {}
             _ = leadership.changed() => scheduler.sweep_at = Instant::now(),
+            () = core.views.notifications_enabled() => scheduler.sweep_at = Instant::now(),
         }
     }
 }

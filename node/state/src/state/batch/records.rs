@@ -6,7 +6,7 @@ use bytes::Bytes;
 use super::Batch;
 use crate::{
     state::{
-        change::{Change, ChangeKind},
+        change::{Change, ChangeKind, RangeRemoval},
         maintenance::WorkLimit,
         operation::op_time::OpTime,
         rows::{
@@ -164,6 +164,10 @@ impl Batch {
                 }
                 Some(range) => {
                     timestamp_ms = OpTime::at(range.at_ms).next_timestamp(old.timestamp_ms);
+                    self.range_removals.push(RangeRemoval {
+                        revision: self.tables.revision,
+                        range_revision: range.revision,
+                    });
                     let deleted = range.deleted + 1;
                     self.put_range(tenant, RangeDelete { deleted, ..range });
                     ChangeKind::Delete

@@ -14,6 +14,7 @@ pub(crate) struct Savepoint {
     rows: usize,
     undo: usize,
     changes: usize,
+    range_removals: usize,
     owner_changes: usize,
     /// Number of eviction candidates consumed.
     victims: usize,
@@ -31,6 +32,7 @@ impl Batch {
             rows: self.rows.savepoint(),
             undo: self.savepoints.undo.len(),
             changes: self.changes.len(),
+            range_removals: self.range_removals.len(),
             owner_changes: self.owner_changes.len(),
             victims: self.victims.next,
             open,
@@ -44,6 +46,7 @@ impl Batch {
         self.changes.truncate(savepoint.changes);
         self.victims.next = savepoint.victims;
         self.owner_changes.truncate(savepoint.owner_changes);
+        self.range_removals.truncate(savepoint.range_removals);
         while self.savepoints.undo.len() > savepoint.undo {
             match self.savepoints.undo.pop() {
                 Some(UndoEntry::Usage(tenant, old)) => self.tables.usage.change(tenant, |usage| *usage = old),

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kvfleet_redis::event::EventFlags;
 
 use super::Batch;
 use crate::{
@@ -25,9 +26,20 @@ impl Batch {
     }
 
     pub(crate) fn put_tenant(&mut self, tenant: Tenant) {
+        self.access_changed(tenant.id);
+        self.store_tenant(tenant);
+    }
+
+    pub(crate) fn set_notifications(&mut self, tenant: &Tenant, notifications: EventFlags) {
+        self.store_tenant(Tenant {
+            notifications,
+            ..tenant.clone()
+        });
+    }
+
+    fn store_tenant(&mut self, tenant: Tenant) {
         let old = self.tables.tenants.by_id(tenant.id).map(|old| old.encode());
         self.replace_tenant_row(keys::tenant_config(tenant.id), old, Some(tenant.encode()));
-        self.access_changed(tenant.id);
         Arc::make_mut(&mut self.tables.tenants).insert(tenant);
     }
 

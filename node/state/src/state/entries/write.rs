@@ -5,6 +5,7 @@
 use std::{collections::HashSet, sync::Arc};
 
 use kvfleet_api::tenant::TenantLimits;
+use kvfleet_redis::event::EventFlags;
 
 use super::{
     exemption::Exemption,
@@ -38,6 +39,8 @@ pub struct Write {
     /// victims shrinks the tenant towards a lowered quota.
     pub victims: Vec<String>,
     pub exemption: Exemption,
+    /// Replaces the tenant's setting, if the checks pass and `operations` are applied.
+    pub notifications: Option<EventFlags>,
 }
 
 /// The else branch of a transaction.
@@ -58,6 +61,7 @@ message!(Write {
     6 = otherwise,
     7 = victims,
     8 = exemption,
+    9 = notifications,
 });
 
 /// A precondition on a record, which the write need not modify.
@@ -91,12 +95,18 @@ impl Write {
             otherwise: None,
             victims: Vec::new(),
             exemption: Exemption::None,
+            notifications: None,
         }
     }
 
     /// Builds a write with a single operation.
     pub fn single(tenant: TenantId, operation: Operation) -> Self {
         Write::new(tenant, vec![operation])
+    }
+
+    /// Whether the main branch changes a record or a setting.
+    pub fn has_changes(&self) -> bool {
+        !self.operations.is_empty() || self.notifications.is_some()
     }
 
     /// Iterates over the operations of both branches.
@@ -144,6 +154,8 @@ impl Write {
         let required = self.operations.iter().map(Operation::level).max().unwrap_or(Level::FIRST);
         if self.exemption != Exemption::None {
             required.max(Level::PAGES)
+        } else if self.notifications.is_some() {
+            required.max(Level::NOTIFICATIONS)
         } else if self.request.is_some() || self.otherwise.is_some() || !self.victims.is_empty() {
             required.max(Level::FULL_API)
         } else {
@@ -205,11 +217,15 @@ impl Write {
                 };
             }
         }
-        if self.all_or_nothing {
+        let response = if self.all_or_nothing {
             apply_atomic(self.operations, batch, now_ms, tenant)
         } else {
             apply_each(self.operations, batch, now_ms, tenant)
+        }?;
+        if let (Some(flags), Response::Written { .. }) = (self.notifications, &response) {
+            batch.set_notifications(tenant, flags);
         }
+        Ok(response)
     }
 }
 

@@ -6,6 +6,7 @@
 use std::ops::Deref;
 
 use bytes::Bytes;
+use kvfleet_redis::value::Type;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::{
@@ -133,6 +134,12 @@ impl ValueLocation {
 }
 
 impl Header {
+    /// Returns the Redis type, or `None` for an empty collection, which reads as absent.
+    pub fn redis_type(&self) -> Option<Type> {
+        let found = Type::of(self.kind, self.content_type.as_deref());
+        (found == Type::String || self.value_length() > "[]".len() as u64).then_some(found)
+    }
+
     pub fn is_expired(&self, now_ms: u64) -> bool {
         self.expires_at_ms.is_some_and(|expires| expires <= now_ms)
     }

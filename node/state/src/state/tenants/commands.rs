@@ -96,6 +96,7 @@ pub(crate) fn put(
         credential_issued_at,
         access,
         weight,
+        notifications: stored.as_ref().map(|stored| stored.notifications).unwrap_or_default(),
         origin: stored.as_ref().and_then(|stored| stored.origin),
         departure: stored.as_ref().and_then(|stored| stored.departure.clone()),
         restored: stored.as_ref().and_then(|stored| stored.restored).map(|restored| Restored {

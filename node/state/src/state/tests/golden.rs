@@ -91,6 +91,7 @@ fn commands() -> Vec<(&'static str, Command)> {
         otherwise: None,
         victims: Vec::new(),
         exemption: Exemption::None,
+        notifications: None,
     };
     let limit = WorkLimit {
         rows: 1_000,
@@ -237,6 +238,7 @@ fn row_encoding_is_stable() {
         restored: None,
         origin: None,
         departure: None,
+        notifications: kvfleet_redis::event::EventFlags::NONE,
         weight: Weight::DEFAULT,
     };
     let usage = Usage {

@@ -389,6 +389,7 @@ fn command(rng: &mut Rng, revision: u64, view: &View) -> Command {
             otherwise: None,
             victims: Vec::new(),
             exemption: Exemption::None,
+            notifications: None,
         }),
         _ => Command::single(tenant, operation(rng, revision)),
     }

@@ -6,6 +6,7 @@ use kvfleet_api::{
     backup::{REVISION_GAP, Transfer},
     tenant::{TenantConfig, TenantState},
 };
+use kvfleet_redis::event::EventFlags;
 
 use super::{
     table::CommittedTransfer,
@@ -85,6 +86,7 @@ pub(super) fn apply(batch: &mut Batch, commit: Commit) -> Result<Transfer, Apply
                 weight,
                 origin: None,
                 departure: None,
+                notifications: EventFlags::NONE,
             };
             (tenant, users, None)
         }

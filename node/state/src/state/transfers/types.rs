@@ -6,6 +6,7 @@ use kvfleet_api::{
     moves::{Arrival, MoveState, MoveStep},
     tenant::{TenantConfig, Weight},
 };
+use kvfleet_redis::event::EventFlags;
 
 use super::carried::CarriedRows;
 pub use super::name::TransferName;
@@ -83,6 +84,11 @@ impl TransferCommand {
             Self::LoadRows { rows, .. } => rows.seal.as_ref().is_some_and(|seal| seal.tenant.access.has_passwords()),
             _ => false,
         }
+    }
+
+    pub fn has_notifications(&self) -> bool {
+        let Self::LoadRows { rows, .. } = self else { return false };
+        rows.seal.as_ref().is_some_and(|seal| seal.tenant.notifications != EventFlags::NONE)
     }
 
     /// Whether it loads a part of a paged collection.

@@ -46,6 +46,11 @@ impl View {
         Ok(false)
     }
 
+    /// Whether the key has a record that has expired by `now_ms`. Blocks if any record may have.
+    pub fn awaits_sweep(&self, tenant: TenantId, key: &str, now_ms: u64) -> Result<bool, StoreError> {
+        Ok(self.next_expiry_ms() <= now_ms && self.raw_header(tenant, key)?.is_some_and(|header| header.is_expired(now_ms)))
+    }
+
     /// Returns a tenant's quota usage at `now_ms`.
     ///
     /// Needs no I/O unless uncounted records may have expired. In that case it blocks while scanning up to 10,000 of them, across all

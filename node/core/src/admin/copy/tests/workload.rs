@@ -86,6 +86,7 @@ pub(super) fn command(rng: &mut Rng, view: &View, now_ms: u64) -> Command {
                 }),
                 victims: vec![key(rng), key(rng)],
                 exemption: Exemption::None,
+                notifications: None,
             })
         }
         200..212 => Command::ReapPages {

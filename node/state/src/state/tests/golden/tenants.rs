@@ -1,5 +1,5 @@
-//! Golden tests for a tenant's weight, and for a grant that requires several claims. The other golden files show that the default weight
-//! adds no bytes.
+//! Golden tests for a tenant's weight and notifications, and for a grant that requires several claims. The other golden files show that
+//! the defaults add no bytes.
 
 use kvfleet_api::access::{Grant, Holder, Permissions, RequiredClaim, TenantAccess};
 
@@ -49,4 +49,22 @@ fn claims_encoding_is_stable() {
     let proposal = Proposal { time_ms: TIME, command };
     assert_eq!(Proposal::decode(&proposal.encode()).unwrap(), proposal);
     assert_golden("claims.txt", [("put tenant", proposal.encode())].into_iter());
+}
+
+#[test]
+fn notification_setting_is_stable_and_needs_level_8() {
+    let mut shard = TestShard::with_tenant(TenantLimits {
+        access: Access::ReadWrite,
+        ..full_config().limits
+    });
+    let commands = ["none", "g", "$", "l", "s", "h", "z", "x", "e", "t", "d", "n", "K", "E", "m"].map(|letter| {
+        let command = Command::Write(notifications::set_flags(letter.trim_start_matches("none")));
+        assert_eq!(command.level(), Level(8));
+        shard.run(command.clone());
+        let proposal = Proposal { time_ms: TIME, command };
+        assert_eq!(Proposal::decode(&proposal.encode()).unwrap(), proposal);
+        (letter, proposal.encode())
+    });
+    let row = shard.view().tenant("acme").unwrap().encode();
+    assert_golden("notifications.txt", commands.into_iter().chain([("tenant", row)]));
 }

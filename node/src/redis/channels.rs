@@ -3,27 +3,34 @@
 //! A round chooses the recipients of a message before its commit. From then until the round ends, changes to subscriptions are deferred.
 
 use std::{
-    collections::{HashMap, HashSet},
-    sync::Arc,
+    collections::{HashMap, HashSet, VecDeque},
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::SeqCst},
+    },
+    time::Instant,
 };
 
 use bytes::Bytes;
-use kvfleet_redis::reply::Reply;
+use kvfleet_api::Code;
+use kvfleet_redis::{pubsub::TopicKind, reply::Reply};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
-use crate::{limits::fair_share::Share, locked::Locked};
+use super::{event::UnreadEvents, topic::Topic};
+use crate::{
+    app::{self, Action, Keys, Principal, SELF_ALIAS, Verb},
+    limits::fair_share::Share,
+    locked::Locked,
+    state::View,
+};
 
 /// A subscriber with more unread messages is disconnected.
 pub(super) const MAX_UNREAD_BYTES: usize = 8 << 20;
 /// Approximate memory of a message or a subscription without its contents.
 pub(super) const ENTRY_BYTES: usize = 256;
 pub(super) const MAX_CHANNEL_BYTES: usize = 8 << 10;
-
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) enum Topic {
-    Channel(Bytes),
-    Pattern(Bytes),
-}
+/// Matching a pattern cannot be interrupted.
+pub(super) const MAX_PATTERN_BYTES: usize = 4 << 10;
 
 pub(super) enum SubscriptionChange {
     None,
@@ -34,6 +41,8 @@ pub(super) enum SubscriptionChange {
 /// An item of a subscriber's queue. The queue has the order in which the commands have run.
 pub(super) enum Mail {
     Message(Delivery),
+    /// The position of the next batch of [`Mailbox::next_event`].
+    Events,
     /// The position of the subscriber's next reply from the executor.
     Reply,
     /// The position of its next [`SubscriptionChange`].
@@ -58,9 +67,12 @@ pub(super) struct Mailbox {
     queue: mpsc::UnboundedSender<Mail>,
     /// Bounds the messages in the queue. Closed once a message has been dropped.
     space: Arc<Semaphore>,
+    /// Outside the queue, so that their memory can be freed while the connection is stuck.
+    events: Locked<VecDeque<UnreadEvents>>,
+    pub(super) principal: Locked<Principal>,
 }
 
-type Subscribers = HashMap<Bytes, Vec<Arc<Mailbox>>>;
+pub(super) type Subscribers = HashMap<Bytes, Vec<Arc<Mailbox>>>;
 
 /// A round that has chosen recipients.
 #[derive(Default)]
@@ -77,20 +89,25 @@ pub(super) struct Channels {
     channels: Locked<Arc<Subscribers>>,
     /// Copied on write, so that patterns are matched without the lock.
     patterns: Locked<Arc<Subscribers>>,
+    shard_channels: Locked<Arc<Subscribers>>,
+    /// The number of topics that may get keyspace notifications.
+    event_topics: AtomicUsize,
 }
 
-impl Topic {
-    pub(super) fn name(&self) -> &Bytes {
-        let (Topic::Channel(name) | Topic::Pattern(name)) = self;
-        name
+impl Message {
+    pub(super) fn deliver(self: Arc<Self>, recipients: Vec<(Topic, Arc<Mailbox>)>) {
+        for (topic, mailbox) in recipients {
+            mailbox.deliver(topic, Arc::clone(&self));
+        }
     }
 }
 
 impl Delivery {
     pub(super) fn into_reply(self) -> Reply {
-        let mut items = match &self.topic {
-            Topic::Channel(_) => vec![Reply::bulk("message")],
-            Topic::Pattern(pattern) => vec![Reply::bulk("pmessage"), Reply::Bulk(pattern.clone())],
+        let mut items = match self.topic.kind {
+            TopicKind::Channel => vec![Reply::bulk("message")],
+            TopicKind::Shard => vec![Reply::bulk("smessage")],
+            TopicKind::Pattern => vec![Reply::bulk("pmessage"), Reply::Bulk(self.topic.name.clone())],
         };
         items.extend([&self.message.channel, &self.message.payload].map(|part| Reply::Bulk(part.clone())));
         Reply::Push(items)
@@ -106,10 +123,16 @@ impl Drop for Delivery {
 }
 
 impl Mailbox {
-    pub(super) fn new() -> (Arc<Self>, mpsc::UnboundedReceiver<Mail>) {
+    pub(super) fn new(principal: Principal) -> (Arc<Self>, mpsc::UnboundedReceiver<Mail>) {
         let (queue, deliveries) = mpsc::unbounded_channel();
         let space = Arc::new(Semaphore::new(MAX_UNREAD_BYTES));
-        (Arc::new(Mailbox { queue, space }), deliveries)
+        let mailbox = Mailbox {
+            queue,
+            space,
+            events: Locked::default(),
+            principal: Locked::new(principal),
+        };
+        (Arc::new(mailbox), deliveries)
     }
 
     pub(super) fn deliver(&self, topic: Topic, message: Arc<Message>) {
@@ -120,10 +143,44 @@ impl Mailbox {
         self.send(Mail::Message(Delivery { topic, message, _unread }));
     }
 
+    pub(super) fn deliver_events(&self, events: UnreadEvents) {
+        if !self.has_missed_message() {
+            self.events.lock().push_back(events);
+            self.send(Mail::Events);
+        }
+    }
+
+    /// Returns `None` at the end of each batch.
+    pub(super) fn next_event(&self) -> Option<Reply> {
+        let mut events = self.events.lock();
+        let message = events.front_mut()?.pop();
+        if message.is_none() {
+            events.pop_front();
+            let capacity = 4 * events.len();
+            events.shrink_to(capacity);
+        }
+        message
+    }
+
+    pub(super) fn oldest_unread_event(&self) -> Option<Instant> {
+        self.events.lock().front().map(|unread| unread.batch.sent_at)
+    }
+
+    /// Whether the subscriber may read the keys. Disconnects it if its credential is no longer accepted. May block.
+    pub(super) fn may_read(&self, view: &View, keys: Keys<'_>) -> bool {
+        let principal = self.principal.lock().clone();
+        let admission = app::admit_blocking(view, &principal, &Action::new(SELF_ALIAS, Verb::Get, keys, 0));
+        if admission.as_ref().is_err_and(|denial| denial.0.code != Code::ScopeMissing) {
+            self.disconnect();
+        }
+        admission.is_ok()
+    }
+
     /// Ends the connection of a subscriber that has missed a message.
     pub(super) fn disconnect(&self) {
         if !self.space.is_closed() {
             self.space.close();
+            self.events.lock().clear();
             // Wakes the connection.
             self.mark_reply();
         }
@@ -191,38 +248,77 @@ impl Channels {
     }
 
     fn edit(&self, topic: &Topic, edit: impl FnOnce(&mut Vec<Arc<Mailbox>>)) {
-        let mut guard = match topic {
-            Topic::Channel(_) => self.channels.lock(),
-            Topic::Pattern(_) => self.patterns.lock(),
-        };
+        let mut guard = self.table(topic.kind).lock();
         let subscribers = Arc::make_mut(&mut guard);
-        let mailboxes = subscribers.entry(topic.name().clone()).or_default();
+        let mailboxes = subscribers.entry(topic.name.clone()).or_default();
+        let was_empty = mailboxes.is_empty();
         edit(mailboxes);
+        if topic.may_get_events() {
+            self.event_topics.fetch_add(usize::from(was_empty), SeqCst);
+            self.event_topics.fetch_sub(usize::from(mailboxes.is_empty()), SeqCst);
+        }
         if mailboxes.is_empty() {
-            subscribers.remove(topic.name());
+            subscribers.remove(&topic.name);
             subscribers.shrink_to(4 * subscribers.len());
+        }
+    }
+
+    fn table(&self, kind: TopicKind) -> &Locked<Arc<Subscribers>> {
+        match kind {
+            TopicKind::Channel => &self.channels,
+            TopicKind::Pattern => &self.patterns,
+            TopicKind::Shard => &self.shard_channels,
+        }
+    }
+
+    /// Counts the names that have a subscriber.
+    pub(super) fn count(&self, kind: TopicKind) -> usize {
+        self.table(kind).lock().len()
+    }
+
+    /// Returns the subscribers by name. They stay until [`Channels::end_round`].
+    pub(super) fn subscribers(&self, kind: TopicKind) -> Arc<Subscribers> {
+        self.publishing.lock().get_or_insert_with(|| Publishing {
+            written_keys: Some(HashSet::new()),
+            deferred: Vec::new(),
+        });
+        Arc::clone(&self.table(kind).lock())
+    }
+
+    pub(super) fn has_event_subscribers(&self) -> bool {
+        self.event_topics.load(SeqCst) > 0
+    }
+
+    /// Disconnects everyone who may have missed a keyspace notification.
+    pub(super) fn disconnect_event_subscribers(&self) {
+        for kind in [TopicKind::Channel, TopicKind::Pattern] {
+            let subscribers = self.subscribers(kind);
+            let affected = subscribers.iter().filter(|(name, _)| Topic::new(kind, name).may_get_events());
+            affected
+                .flat_map(|(_, mailboxes)| mailboxes)
+                .for_each(|mailbox| mailbox.disconnect());
         }
     }
 
     /// Returns the subscribers of a channel, and of the patterns for which `matches` is true. They stay until [`Channels::end_round`].
     pub(super) fn recipients<E>(
         &self,
-        channel: &Bytes,
+        channel: &Topic,
         mut matches: impl FnMut(&[u8]) -> Result<bool, E>,
     ) -> Result<Vec<(Topic, Arc<Mailbox>)>, E> {
         self.publishing.lock().get_or_insert_default().written_keys = None;
-        let direct = self.channels.lock().get(channel).cloned().unwrap_or_default();
-        let mut recipients: Vec<_> = direct
-            .into_iter()
-            .map(|mailbox| (Topic::Channel(channel.clone()), mailbox))
-            .collect();
+        let direct = self.table(channel.kind).lock().get(&channel.name).cloned().unwrap_or_default();
+        let mut recipients: Vec<_> = direct.into_iter().map(|mailbox| (channel.clone(), mailbox)).collect();
+        if channel.kind == TopicKind::Shard {
+            return Ok(recipients);
+        }
         let patterns = Arc::clone(&self.patterns.lock());
         for (pattern, mailboxes) in patterns.iter() {
             if matches(pattern)? {
                 recipients.extend(
                     mailboxes
                         .iter()
-                        .map(|mailbox| (Topic::Pattern(pattern.clone()), Arc::clone(mailbox))),
+                        .map(|mailbox| (Topic::new(TopicKind::Pattern, pattern), Arc::clone(mailbox))),
                 );
             }
         }

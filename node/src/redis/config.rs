@@ -34,7 +34,7 @@ impl Context<'_> {
             ("proto-max-bulk-len", limits.max_value_size.to_string()),
             ("save", String::new()),
             ("timeout", "0".to_owned()),
-            (NOTIFICATIONS, self.notification_flags()?),
+            (NOTIFICATIONS, self.notification_flags()),
         ];
         let mut found = Vec::new();
         for pattern in patterns {

@@ -20,12 +20,11 @@ use kvfleet_redis::{
     value::{Type, Value},
 };
 
-pub(super) use self::notify::RoundEvents;
 use super::{
     channels::{Mailbox, Message},
     cursors::Cursors,
     draining::Draining,
-    event::Event,
+    event::{Event, RoundEvents},
     info::ServerInfo,
     job::Client,
     outcome::out_of_memory,

@@ -77,11 +77,11 @@ impl Group {
         Ok(items.map(|item| Consumer::decode(self.number, &item?)))
     }
 
-    /// Records the activity of a consumer, which is created if necessary. Returns its number.
-    pub(crate) fn touch_consumer(&self, stream: &mut Collection, name: &Bytes, seen_at_ms: u64) -> Result<u64, Error> {
+    /// Records the activity of a consumer, which is created if necessary. Returns its number, and whether it is new.
+    pub(crate) fn touch_consumer(&self, stream: &mut Collection, name: &Bytes, seen_at_ms: u64) -> Result<(u64, bool), Error> {
         if let Some(mut known) = self.consumer(stream, name)? {
             known.seen_at_ms = seen_at_ms;
-            return stream.index.put(&known.item()).map(|_| known.number);
+            return stream.index.put(&known.item()).map(|_| (known.number, false));
         }
         let mut metadata = Metadata::load(stream)?;
         let consumer = Consumer {
@@ -91,7 +91,7 @@ impl Group {
             seen_at_ms,
         };
         consumer.items().iter().try_for_each(|item| stream.index.put(item).map(drop))?;
-        metadata.save(stream).map(|()| consumer.number)
+        metadata.save(stream).map(|()| (consumer.number, true))
     }
 
     /// Removes up to `limit` pending entries and consumers, and then the group if it has no more. Returns whether the group is gone.

@@ -7,25 +7,30 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvfleet_api::Code;
 use kvfleet_redis::command::Server;
+use kvfleet_redis::pubsub::TopicKind;
 use kvfleet_redis::reply::Reply;
 
 use super::Session;
 use super::subscriptions::{Subscriptions, admit};
 use crate::protocol::problem::Failure;
-use crate::redis::channels::{ENTRY_BYTES, MAX_CHANNEL_BYTES, SubscriptionChange, Topic};
+use crate::redis::channels::{MAX_CHANNEL_BYTES, MAX_PATTERN_BYTES, SubscriptionChange};
 use crate::redis::job::Call;
 use crate::redis::outcome::failed;
+use crate::redis::topic::Topic;
 
-/// Matching a pattern cannot be interrupted.
-const MAX_PATTERN_BYTES: usize = 4 << 10;
 /// Above this size of unsent replies, a connection waits for them before it reads on.
 const MAX_UNSENT_BYTES: usize = 1 << 20;
 const MAX_SUBSCRIPTIONS: usize = 50_000;
 
 fn topic(call: &Call, name: &Bytes) -> Topic {
+    Topic::new(kind(call), name)
+}
+
+fn kind(call: &Call) -> TopicKind {
     match call.server() {
-        Some(Server::PSubscribe | Server::PUnsubscribe) => Topic::Pattern(name.clone()),
-        _ => Topic::Channel(name.clone()),
+        Some(Server::PSubscribe | Server::PUnsubscribe) => TopicKind::Pattern,
+        Some(Server::SSubscribe | Server::SUnsubscribe) => TopicKind::Shard,
+        _ => TopicKind::Channel,
     }
 }
 
@@ -39,10 +44,9 @@ impl Session<'_> {
         let mut replies = Vec::new();
         for name in call.arguments() {
             if let Some(this) = &mut self.subscriptions
-                && this.topics.insert(topic(call, name))
+                && this.insert(&topic(call, name))
             {
                 added.push(topic(call, name));
-                this.topic_bytes += name.len() + ENTRY_BYTES;
             }
             replies.push(self.confirmation(call, Reply::Bulk(name.clone())));
             tokio::task::consume_budget().await;
@@ -67,6 +71,7 @@ impl Session<'_> {
             self.subscriptions = Some(Subscriptions::new(
                 self.app.clone(),
                 self.peer.term,
+                self.principal.clone(),
                 Arc::clone(&self.executor.shared.channels),
                 self.wait_slot()?,
             ));
@@ -80,9 +85,8 @@ impl Session<'_> {
             names.extend(
                 this.topics
                     .iter()
-                    .filter(|known| **known == topic(call, known.name()))
-                    .map(Topic::name)
-                    .cloned(),
+                    .filter(|known| known.kind == kind(call))
+                    .map(|known| known.name.clone()),
             );
         }
         let mut removed = Vec::new();
@@ -90,10 +94,9 @@ impl Session<'_> {
         // No await, so that a connection that is dropped knows all topics that it has.
         for name in names {
             if let Some(this) = &mut self.subscriptions
-                && let Some(topic) = this.topics.take(&topic(call, &name))
+                && this.remove(&topic(call, &name))
             {
-                removed.push(topic);
-                this.topic_bytes -= name.len() + ENTRY_BYTES;
+                removed.push(topic(call, &name));
             }
             replies.push(self.confirmation(call, Reply::Bulk(name)));
         }
@@ -155,11 +158,13 @@ impl Session<'_> {
     }
 
     fn confirmation(&self, call: &Call, name: Reply) -> Reply {
-        let reply = Reply::Push(vec![
-            Reply::bulk(call.command.name.to_ascii_lowercase()),
-            name,
-            Reply::count(self.subscribed()),
-        ]);
+        let sharded = self.subscriptions.as_ref().map_or(0, |this| this.count(TopicKind::Shard));
+        let count = if kind(call) == TopicKind::Shard {
+            sharded
+        } else {
+            self.subscribed() - sharded
+        };
+        let reply = Reply::Push(vec![Reply::bulk(call.command.name.to_ascii_lowercase()), name, Reply::count(count)]);
         self.port
             .observe(Some(self.principal.claimed_name()), call.command.name, Ok(reply), Duration::ZERO)
     }

@@ -2,21 +2,21 @@
 //!
 //! A change takes effect when it arrives, and the connection goes on reading. Its replies wait until a quorum has confirmed the leader.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::sync::Arc;
 
 use futures::{FutureExt, future::BoxFuture};
 use kvfleet_api::Code;
-use kvfleet_redis::escape::{record_key, record_prefix};
-use kvfleet_redis::glob;
+use kvfleet_redis::pubsub::TopicKind;
 use kvfleet_redis::reply::Reply;
 use tokio::sync::mpsc;
 
 use crate::app::{Action, App, Keys, Principal, SELF_ALIAS, UNTRACKED_BYTES, Verb};
 use crate::limits::fair_share::Share;
 use crate::protocol::problem::Failure;
-use crate::redis::channels::{Channels, ENTRY_BYTES, MAX_UNREAD_BYTES, Mail, Mailbox, SubscriptionChange, Topic};
+use crate::redis::channels::{Channels, ENTRY_BYTES, MAX_UNREAD_BYTES, Mail, Mailbox, SubscriptionChange};
+use crate::redis::topic::Topic;
 
 pub(super) struct Subscriptions {
     app: App,
@@ -24,7 +24,8 @@ pub(super) struct Subscriptions {
     term: u64,
     channels: Arc<Channels>,
     pub(super) topics: BTreeSet<Topic>,
-    pub(super) topic_bytes: usize,
+    counts: BTreeMap<TopicKind, usize>,
+    topic_bytes: usize,
     pub(super) mailbox: Arc<Mailbox>,
     mail: mpsc::UnboundedReceiver<Mail>,
     /// The next item of `mail`, which could not be handled yet.
@@ -45,13 +46,14 @@ fn size(replies: &[Reply]) -> usize {
 }
 
 impl Subscriptions {
-    pub(super) fn new(app: App, term: u64, channels: Arc<Channels>, slot: Share) -> Self {
-        let (mailbox, mail) = Mailbox::new();
+    pub(super) fn new(app: App, term: u64, principal: Principal, channels: Arc<Channels>, slot: Share) -> Self {
+        let (mailbox, mail) = Mailbox::new(principal);
         Subscriptions {
             app,
             term,
             channels,
             topics: BTreeSet::new(),
+            counts: BTreeMap::new(),
             topic_bytes: 0,
             mailbox,
             mail,
@@ -62,6 +64,30 @@ impl Subscriptions {
             barrier: None,
             _slot: slot,
         }
+    }
+
+    /// Returns whether the topic is new.
+    pub(super) fn insert(&mut self, topic: &Topic) -> bool {
+        let is_new = self.topics.insert(topic.clone());
+        if is_new {
+            self.topic_bytes += topic.name.len() + ENTRY_BYTES;
+            *self.counts.entry(topic.kind).or_default() += 1;
+        }
+        is_new
+    }
+
+    /// Returns whether the connection had the topic.
+    pub(super) fn remove(&mut self, topic: &Topic) -> bool {
+        let existed = self.topics.remove(topic);
+        if existed {
+            self.topic_bytes -= topic.name.len() + ENTRY_BYTES;
+            *self.counts.entry(topic.kind).or_default() -= 1;
+        }
+        existed
+    }
+
+    pub(super) fn count(&self, kind: TopicKind) -> usize {
+        self.counts.get(&kind).copied().unwrap_or(0)
     }
 
     pub(super) fn bytes(&self) -> usize {
@@ -114,6 +140,13 @@ impl Subscriptions {
                     bytes += message.size();
                     frames.push(message);
                 }
+                Some(Mail::Events) => {
+                    if let Some(message) = self.mailbox.next_event() {
+                        bytes += message.size();
+                        frames.push(message);
+                        self.next = Some(Mail::Events);
+                    }
+                }
                 Some(Mail::Changed) if self.confirmed > 0 => {
                     let replies = self.replies.pop_front().unwrap_or_default();
                     self.confirmed -= 1;
@@ -164,16 +197,14 @@ impl Drop for Subscriptions {
 
 pub(super) async fn admit(app: &App, principal: &Principal, topics: &BTreeSet<Topic>) -> Result<(), Failure> {
     for topic in topics {
-        let prefix = match topic {
-            Topic::Channel(channel) => record_key(0, channel),
-            Topic::Pattern(pattern) => record_prefix(0, &glob::literal_prefix(pattern)),
-        };
-        app.admit_part(
-            principal,
-            Action::new(SELF_ALIAS, Verb::Get, Keys::One(&prefix), 0),
-            app.deadline(None)?,
-        )
-        .await?;
+        let prefix = topic.key_prefix();
+        let watched_key = topic.watched_key();
+        let deadline = app.deadline(None)?;
+        let mut action = Action::new(SELF_ALIAS, Verb::Get, Keys::One(&prefix), 0);
+        if topic.is_for_events() && !app.allows(principal, action, deadline).await {
+            action.keys = watched_key.as_deref().map_or(Keys::InBody, Keys::One);
+        }
+        app.admit_part(principal, action, deadline).await?;
         tokio::task::consume_budget().await;
     }
     Ok(())

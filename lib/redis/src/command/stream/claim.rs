@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use super::group::touch_consumer;
 use super::ids::{parse_id, parse_start};
 use super::replies::{BATCH_BYTES, PENDING_STEP, entry_reply, id_reply, no_key_or_group, quoted};
 use crate::collection::Collection;
@@ -107,11 +108,13 @@ impl Claim {
                 group.last_id = self.last_id;
                 group.save(stream)?;
             }
-            self.deleted.values().try_for_each(|pending| pending.remove(stream))?;
-            if self.claimed.is_empty() {
-                return Ok(());
-            }
-            let consumer = group.touch_consumer(stream, consumer, self.now_ms)?;
+            self.deleted.values().try_for_each(|pending| pending.remove(stream))
+        })?;
+        if self.claimed.is_empty() {
+            return Ok(());
+        }
+        let consumer = touch_consumer(db, key, &group, consumer)?;
+        update(db, key, Type::Stream, |stream| {
             self.claimed.iter().try_for_each(|(&id, &deliveries)| {
                 let pending = Pending {
                     group: group.number,

@@ -8,6 +8,7 @@ use super::trim::Trim;
 use crate::collection::End;
 use crate::command::arguments::{exactly, is, split, wrong_arity};
 use crate::command::collection::{bounded_array, from_end, read, update};
+use crate::event::Class;
 use crate::keyspace::{Error, Keyspace};
 use crate::number::parse_integer;
 use crate::reply::Reply;
@@ -79,12 +80,18 @@ pub fn xadd(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> 
     metadata.last_id = id.after(metadata.last_id, db.now_ms())?;
     metadata.entries_added = metadata.entries_added.saturating_add(1);
     db.check_element(words.iter().map(Bytes::len).sum())?;
-    update(db, key, Type::Stream, |stream| {
+    let trimmed = update(db, key, Type::Stream, |stream| {
         stream.put(&entry(metadata.last_id, words))?;
         metadata.save(stream)?;
-        stream.remove_range(0..trim.count(stream)?)?;
-        Ok(id_reply(metadata.last_id))
-    })
+        let count = trim.count(stream)?;
+        stream.remove_range(0..count)?;
+        Ok(count)
+    })?;
+    db.notify(Class::Stream, "xadd", key)?;
+    if trimmed > 0 {
+        db.notify(Class::Stream, "xtrim", key)?;
+    }
+    Ok(id_reply(metadata.last_id))
 }
 
 pub fn xdel(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
@@ -105,9 +112,10 @@ pub fn xdel(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> 
         let mut metadata = Metadata::load(stream)?;
         metadata.max_deleted_id = metadata.max_deleted_id.max(*highest);
         metadata.save(stream)?;
-        found.iter().try_for_each(|id| stream.elements.remove(&id.key()).map(drop))?;
-        Ok(Reply::count(found.len()))
-    })
+        found.iter().try_for_each(|id| stream.elements.remove(&id.key()).map(drop))
+    })?;
+    db.notify(Class::Stream, "xdel", key)?;
+    Ok(Reply::count(found.len()))
 }
 
 /// XRANGE starts at the head, and XREVRANGE at the tail.
@@ -168,5 +176,6 @@ pub fn xsetid(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error
         max_deleted_id: max_deleted_id.unwrap_or(old.max_deleted_id),
         ..old
     };
-    update(db, key, Type::Stream, |stream| new.save(stream)).map(|()| Reply::OK)
+    update(db, key, Type::Stream, |stream| new.save(stream))?;
+    db.notify(Class::Stream, "xsetid", key).map(|()| Reply::OK)
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::group::touch_consumer;
 use super::ids::{parse_count, parse_id, unlimited_if_zero};
 use super::replies::{BATCH_BYTES, entry_reply, id_reply, no_key_or_group};
 use crate::collection::Collection;
@@ -272,8 +273,8 @@ impl GroupReader<'_> {
             return Ok(());
         }
         db.check_element(self.consumer.len())?;
+        let consumer = touch_consumer(db, key, &group, self.consumer)?;
         update(db, key, Type::Stream, |stream| {
-            let consumer = group.touch_consumer(stream, self.consumer, self.now_ms)?;
             let progress = Progress::load(stream)?;
             for id in ids {
                 progress.advance(&mut group, id);
@@ -308,8 +309,8 @@ impl GroupReader<'_> {
             return Ok(());
         }
         db.check_element(self.consumer.len())?;
+        touch_consumer(db, key, &group, self.consumer)?;
         update(db, key, Type::Stream, |stream| {
-            group.touch_consumer(stream, self.consumer, self.now_ms)?;
             delivered.into_iter().try_for_each(|mut pending| {
                 pending.delivered_at_ms = self.now_ms;
                 pending.deliveries = pending.deliveries.saturating_add(1);

@@ -6,6 +6,7 @@ use super::ids::{parse_id, unlimited_if_zero};
 use crate::collection::Collection;
 use crate::command::arguments::{is, split};
 use crate::command::collection::{read, remove_in_steps, update};
+use crate::event::Class;
 use crate::keyspace::{Error, Keyspace};
 use crate::number::parse_integer;
 use crate::reply::Reply;
@@ -113,5 +114,7 @@ pub fn xtrim(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error>
     }
     // If REST has written the entries, they may be the only record of the last id.
     update(db, key, Type::Stream, |stream| Metadata::load(stream)?.save(stream))?;
-    remove_in_steps(db, key, Type::Stream, 0..count).map(Reply::count)
+    let removed = remove_in_steps(db, key, Type::Stream, 0..count)?;
+    db.notify(Class::Stream, "xtrim", key)?;
+    Ok(Reply::count(removed))
 }

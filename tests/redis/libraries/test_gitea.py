@@ -80,6 +80,11 @@ def gitea(server):
         yield prepared
 
 
+def cached_commit_counts(browser, cache):
+    assert "tea.txt" in browser.get(f"/{USER}/menu").text
+    return cache.mget(cache.keys("commits-count-*main"))
+
+
 def test_pull_request_is_merged_and_the_session_survives_a_restart(server, gitea):
     repository = f"repos/{USER}/menu"
     with httpx.Client(base_url=gitea.url, timeout=TIMEOUT) as browser:
@@ -92,9 +97,8 @@ def test_pull_request_is_merged_and_the_session_survives_a_restart(server, gitea
             wait_for("the search index", lambda: gitea.api("GET", f"{repository}/issues?q=oolong"))
             wait_for("the check for conflicts", lambda: gitea.api("GET", f"{repository}/pulls/1")["mergeable"])
             gitea.api("POST", f"{repository}/pulls/1/merge", Do="merge")
-            assert "tea.txt" in browser.get(f"/{USER}/menu").text
-            cache = server.client(db=1)
-            assert cache.mget(cache.keys("commits-count-*main")) == [b"3"]
+            # The queued task of the merge may remove the entry after a page has stored it.
+            wait_for("the cached number of commits", lambda: cached_commit_counts(browser, server.client(db=1)) == [b"3"])
 
         with gitea.serving():
             session = browser.cookies["i_like_gitea"]

@@ -37,6 +37,8 @@ RUN = {
     "rails": ["/usr/bin/ruby", "jobs.rb"],
     "ruby": ["ruby", "jobs.rb"],
 }
+#: Laravel sends thousands of commands, one at a time.
+JOB_TIMEOUT = 6 * TIMEOUT
 MAX_GAP_MS = 3000
 
 
@@ -47,7 +49,7 @@ def start(language, job, tenant, **options):
 @pytest.mark.parametrize(("language", "job"), ALL_JOBS)
 def test_job_passes_on_the_reference(reference, language, job):
     with start(language, job, reference) as process:
-        assert process.wait(3 * TIMEOUT) == 0
+        assert process.wait(JOB_TIMEOUT) == 0
 
 
 @pytest.mark.parametrize("route", ["follower", "other-shard"])
@@ -55,7 +57,7 @@ def test_job_passes_on_the_reference(reference, language, job):
 def test_library_does_its_job(group, other_shard, tenant, language, job, route):
     since = group.request("GET", "keys", tenant.name).json()["revision"]
     with start(language, job, tenant if route == "follower" else tenant.through(other_shard)) as process:
-        assert process.wait(3 * TIMEOUT) == 0
+        assert process.wait(JOB_TIMEOUT) == 0
     # Some libraries fall back to memory.
     assert job in ONLY_MESSAGES or group.request("GET", "changes", tenant.name, params={"since": since}).json()["changes"]
 

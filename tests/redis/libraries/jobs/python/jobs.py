@@ -187,8 +187,10 @@ async def join_chat(layer):
 
 
 async def channels_chat():
+    # With a socket timeout, the client can miss its cancellation, and the consumer then never ends.
+    host = {"address": os.environ["REDIS_URL"], "socket_timeout": None, "socket_connect_timeout": TIMEOUT}
     # Each alias has its own connections, as each process of an application has.
-    layer = {"BACKEND": "channels_redis.core.RedisChannelLayer", "CONFIG": {"hosts": [url()]}}
+    layer = {"BACKEND": "channels_redis.core.RedisChannelLayer", "CONFIG": {"hosts": [host]}}
     settings.configure(CHANNEL_LAYERS={"first": layer, "second": layer})
     ann, bob = await join_chat("first"), await join_chat("second")
     texts = [f"é{number}" for number in range(50)]

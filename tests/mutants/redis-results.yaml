@@ -29,3 +29,11 @@ find: "self.admit(Keys::Prefix(&record_prefix(self.database, b\"\")))?;\n       
 replace: "Ok(self.overlay.random_key"
 prepare: [[dev/cargo, build, --bin, kvnode]]
 check: [dev/pytest, tests/redis/test_credentials.py, -x, -k, rules_cover]
+---
+name: draft-evicts
+proves: a refused result evicts nothing
+file: node/core/src/app/staged_pages.rs
+find: "exemption: Exemption::Stages,"
+replace: "exemption: Exemption::None,"
+prepare: [[dev/cargo, build, --bin, kvnode]]
+check: [dev/pytest, tests/redis/test_large_results.py, -x, -k, evicts_nothing]

@@ -47,9 +47,16 @@ def test_quota_counts_a_large_result_once(node, tenant):
     assert [wire("SORT a ALPHA STORE a"), wire("LRANGE a 0 -1")] == [":60", ELEMENTS]
 
 
+def test_cache_evicts_nothing_for_a_refused_or_replacing_result(node):
+    wire = Wire(node.new_tenant(eviction="LeastRecentlyUsed", quotaKeys=2, quotaStorage=4_000_000))
+    assert [wire("SET old 1"), wire("RPUSH", "a", *ELEMENTS)] == ["+OK", ":60"]
+    assert kinds(map(wire, ["SORT a ALPHA STORE a", "SORT a ALPHA GET # GET # STORE b", "KEYS *"])) == [":60", "-OOM", [b"a", b"old"]]
+
+
 def test_result_above_one_log_entry_appears_at_once_and_a_larger_one_changes_nothing(node, tenant):
     wire = Wire(tenant)
     wire.pipeline(["RPUSH", "ids", *[1] * 30], ["SET", "v1", "v" * 1_000_000], "RPUSH result old")
+    node.set_limits(tenant.name, quotaKeys=3)
     refused = wire("SORT ids GET v* STORE result")
     assert refused.startswith("-ERR") and "in memory" in refused
     assert wire("LRANGE result 0 -1") == [b"old"]

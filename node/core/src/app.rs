@@ -28,6 +28,7 @@ mod redis;
 mod restored;
 mod service;
 mod sliced;
+mod staged_pages;
 mod sweep;
 #[cfg(test)]
 pub(crate) mod tests;

@@ -418,6 +418,7 @@ impl ReadableCommand {
                         Exemption::None => None,
                         Exemption::Shrinks => Some("shrinks"),
                         Exemption::Drains => Some("drains"),
+                        Exemption::Stages => Some("stages"),
                     },
                 }
             }

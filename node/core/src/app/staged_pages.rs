@@ -1,6 +1,7 @@
 //! Writes the pages of a large new collection in slices under a draft. The atomic write then only gives the collection its name, so other
 //! tenants do not wait for one long log entry.
 
+use kvfleet_api::Code;
 use tokio::time::Instant;
 
 use super::{failure, propose::WriteOutcome, service::App};
@@ -8,7 +9,7 @@ use crate::{
     limits::slicer::{Slicer, count_within},
     protocol::problem::Failure,
     raft::ForwardCost,
-    state::{Condition, Delete, Exemption, Operation, PageWrite, Paged, PutPaged, Tenant, Ttl, WorkLimit, Write, draft_key},
+    state::{Condition, Delete, Exemption, Operation, PageWrite, Paged, PutPaged, Refusal, Tenant, Ttl, WorkLimit, Write, draft_key},
 };
 
 /// The largest slice. A collection within it needs no draft.
@@ -16,8 +17,8 @@ const MAX_SLICE: WorkLimit = WorkLimit {
     rows: 2_000,
     bytes: 2 << 20,
 };
-/// Frees the draft of a leader that has failed. Each slice renews it.
-const DRAFT_TTL_MS: u64 = 60_000;
+/// A draft outlives the deadline of its write by this time, if its leader fails.
+const DRAFT_GRACE_MS: u64 = 2_000;
 
 fn sizes(pages: &[PageWrite]) -> impl ExactSizeIterator<Item = u64> {
     pages.iter().map(|page| page.value.as_ref().map_or(0, |value| value.len() as u64))
@@ -65,8 +66,8 @@ impl StagedWrite<'_> {
         for operation in &mut write.operations {
             if let Operation::PutPaged(put) = operation
                 && is_large_and_new(put)
-                && let Some(id) = self.stage(put, drafts).await.map_err(failure::not_applied)?
             {
+                let id = self.stage(put, drafts).await.map_err(failure::not_applied)?;
                 (put.paged.id, put.pages) = (id, Vec::new());
             }
         }
@@ -74,13 +75,14 @@ impl StagedWrite<'_> {
         self.app.execute(self.cost, self.tenant, &write, &write, self.deadline).await
     }
 
-    /// Returns the id of the pages, or `None` if a slice is refused. At the quota, a write may replace a key although no draft fits.
-    async fn stage(&self, put: &PutPaged, drafts: &mut Vec<Delete>) -> Result<Option<u64>, Failure> {
+    /// Returns the id of the pages.
+    async fn stage(&self, put: &PutPaged, drafts: &mut Vec<Delete>) -> Result<u64, Failure> {
         let number = drafts.len();
         // The next write replaces a draft that this one leaves behind. That bounds the pages that the quota does not count.
         let key = draft_key(number as u128);
-        let half = self.deadline.saturating_duration_since(Instant::now()) / 2;
-        let mut slicer = Slicer::new(self.app.group.scheduler(), self.deadline - half);
+        let remaining = self.deadline.saturating_duration_since(Instant::now());
+        let ttl = Ttl::At(self.app.now_ms() + remaining.as_millis() as u64 + DRAFT_GRACE_MS);
+        let mut slicer = Slicer::new(self.app.group.scheduler(), self.deadline - remaining / 2);
         let (mut rest, mut id, mut condition) = (put.pages.as_slice(), None, Condition::None);
         while !rest.is_empty() {
             let (pages, later) = rest.split_at(slicer.next_len(sizes(rest)).min(count_within(MAX_SLICE, sizes(rest))));
@@ -89,7 +91,7 @@ impl StagedWrite<'_> {
                 kind: put.kind,
                 content_type: put.content_type.clone(),
                 metadata: Vec::new(),
-                ttl: Ttl::At(self.app.now_ms() + DRAFT_TTL_MS),
+                ttl,
                 condition,
                 // The last write is charged the size, so the quota need not hold both the old value and the new one.
                 paged: Paged {
@@ -101,12 +103,7 @@ impl StagedWrite<'_> {
                 pages: pages.to_vec(),
                 growth: sizes(pages).sum(),
             };
-            let outcome = self
-                .execute_part(&Write::single(self.tenant.id, Operation::PutPaged(Box::new(slice))))
-                .await?;
-            let Some(revision) = outcome.into_single()?.ok().and_then(|result| result.revision()) else {
-                return Ok(None);
-            };
+            let revision = self.write_slice(slice).await?;
             (rest, id, condition) = (later, id.or(Some(revision)), Condition::Revision(revision));
             drafts.truncate(number);
             drafts.push(Delete {
@@ -114,7 +111,23 @@ impl StagedWrite<'_> {
                 condition,
             });
         }
-        Ok(id)
+        Ok(id.unwrap_or(0))
+    }
+
+    /// Returns the revision of the draft.
+    async fn write_slice(&self, slice: PutPaged) -> Result<u64, Failure> {
+        let write = Write {
+            exemption: Exemption::Stages,
+            ..Write::single(self.tenant.id, Operation::PutPaged(Box::new(slice)))
+        };
+        match self.execute_part(&write).await?.into_single()?.map(|result| result.revision()) {
+            Ok(Some(revision)) => Ok(revision),
+            Ok(None) | Err(Refusal::PreconditionFailed { .. }) => Err(Failure::new(
+                Code::Overloaded,
+                "another request has removed the unfinished result; try again",
+            )),
+            Err(refusal) => Err(failure::refusal(refusal)),
+        }
     }
 
     async fn execute_part(&self, part: &Write) -> Result<WriteOutcome, Failure> {

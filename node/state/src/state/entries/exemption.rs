@@ -1,4 +1,4 @@
-//! Exemptions from the quotas, with which a tenant at its quota can still drain a queue.
+//! Exemptions from the quotas, with which a tenant at its quota can still drain a queue or replace a large collection.
 
 use kvfleet_api::tenant::TenantLimits;
 
@@ -17,16 +17,18 @@ pub enum Exemption {
     Shrinks,
     /// The write takes an element from a queue and records that elsewhere. Both quotas count as one eighth higher.
     Drains,
+    /// The write adds pages to a draft, which is charged when it gets its name. No quota refuses it, but a full disk does.
+    Stages,
 }
 
-choice!("exemption", Exemption or None { 1 = Shrinks, 2 = Drains });
+choice!("exemption", Exemption or None { 1 = Shrinks, 2 = Drains, 3 = Stages });
 
 impl Exemption {
     /// Returns the limits that apply to the write, or `None` if they are the tenant's.
     pub(crate) fn raise(self, limits: &TenantLimits) -> Option<TenantLimits> {
         let raise = |quota: u64, at_least: u64| match self {
             Exemption::None => None,
-            Exemption::Shrinks => Some(u64::MAX),
+            Exemption::Shrinks | Exemption::Stages => Some(u64::MAX),
             Exemption::Drains => Some(quota.saturating_add((quota / HEADROOM_DIVISOR).max(at_least))),
         };
         Some(TenantLimits {

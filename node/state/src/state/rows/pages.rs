@@ -96,7 +96,7 @@ pub fn parse_page_key(key: &str) -> Option<(u64, u64)> {
     parse(id).zip(parse(number))
 }
 
-/// Builds the key of a draft: a hidden owner under which an import builds a collection. It sorts after all pages.
+/// Builds the key of a draft: a hidden owner under which a large collection is built. It sorts after all pages.
 pub fn draft_key(random: u128) -> String {
     format!("{DRAFT_PREFIX}{random:032x}")
 }

@@ -115,3 +115,13 @@ def test_wait_does_not_count_a_stopped_follower(tmp_path):
         wire.send("WAIT 2 0")
         follower.process.send_signal(signal.SIGCONT)
         assert wire.read() == ":2"
+
+
+def test_info_names_the_operating_system_for_redisson(tenant):
+    assert tenant.client().info("server")["os"] == "Linux"
+
+
+def test_long_patterns_are_refused(tenant):
+    wire, pattern = Wire(tenant), "*[" + "1" * 4095
+    for command in ("CONFIG GET", "COMMAND LIST FILTERBY PATTERN"):
+        assert "4096 bytes" in wire(*command.split(), pattern)

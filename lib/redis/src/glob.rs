@@ -1,5 +1,19 @@
 //! The glob patterns of KEYS, SCAN and PSUBSCRIBE: `*`, `?`, `[a-z]`, `[^a]`, and `\` to escape.
 
+use crate::error::Error;
+
+const MAX_PATTERN_BYTES: usize = 4096;
+
+/// Refuses a long pattern, because one match cannot be interrupted.
+pub fn check_pattern(pattern: &[u8]) -> Result<&[u8], Error> {
+    if pattern.len() > MAX_PATTERN_BYTES {
+        return Err(Error::new(format_args!(
+            "the pattern exceeds {MAX_PATTERN_BYTES} bytes; shorten it"
+        )));
+    }
+    Ok(pattern)
+}
+
 /// Takes time proportional to the product of both lengths at worst, so the caller must bound them.
 pub fn matches(mut pattern: &[u8], mut text: &[u8]) -> bool {
     // Only the last star needs backtracking, because it can match anything that an earlier one could.

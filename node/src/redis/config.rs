@@ -39,7 +39,7 @@ impl Context<'_> {
         let mut found = Vec::new();
         for pattern in patterns {
             self.spend(pattern.len())?;
-            let lowercase = pattern.to_ascii_lowercase();
+            let lowercase = glob::check_pattern(pattern)?.to_ascii_lowercase();
             for (name, value) in settings.extract_if(.., |(name, _)| glob::matches(&lowercase, name.as_bytes())) {
                 // A name keeps the client's spelling.
                 let name = if lowercase == name.as_bytes() {

@@ -232,7 +232,7 @@ impl Executor {
         }
         let _closed = self.shared.direct_reads.close();
         let principal = job.principal();
-        let flushed = flush(&self.app, &principal, job.database, call);
+        let flushed = Box::pin(flush(&self.app, &principal, job.database, call));
         self.notifier.during_flush(call, job.database, flushed).await
     }
 

@@ -15,6 +15,8 @@ use crate::{
     state::{Tenant, TenantId, View},
 };
 
+/// Without this field, Redisson assumes the integer sizes of Windows in scripts, and its listeners miss all events.
+const OS: &str = if cfg!(target_os = "linux") { "Linux" } else { std::env::consts::OS };
 const SECTIONS: [&str; 9] = [
     "Server",
     "Clients",
@@ -92,8 +94,8 @@ impl ServerInfo {
         let used = || overlay.view.used(tenant.id, overlay.now_ms);
         Ok(match section {
             "Server" => format!(
-                "redis_version:7.0.0 redis_mode:standalone arch_bits:64 server_time_usec:{} uptime_in_seconds:{uptime} uptime_in_days:{} \
-                 kvfleet_version:{} kvfleet_tenant:{}",
+                "redis_version:7.0.0 redis_mode:standalone os:{OS} arch_bits:64 server_time_usec:{} uptime_in_seconds:{uptime} \
+                 uptime_in_days:{} kvfleet_version:{} kvfleet_tenant:{}",
                 overlay.clock_us(),
                 uptime / 86_400,
                 env!("CARGO_PKG_VERSION"),

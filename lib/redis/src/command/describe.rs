@@ -55,7 +55,7 @@ fn list(db: &mut dyn Keyspace, filter: &[Bytes]) -> Result<Reply, Error> {
     {
         db.spend(wanted.len())?;
         let is_wanted = match kind.as_slice() {
-            b"PATTERN" => glob::matches(&wanted, entry.name().as_bytes()),
+            b"PATTERN" => glob::matches(glob::check_pattern(&wanted)?, entry.name().as_bytes()),
             b"ACLCAT" => entry.categories().any(|category| is(&wanted, category)),
             b"MODULE" => false,
             _ => return Err(Error::syntax()),

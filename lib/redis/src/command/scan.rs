@@ -11,7 +11,6 @@ use crate::reply::Reply;
 use crate::tree::separator;
 use crate::value::Type;
 
-const MAX_PATTERN_BYTES: usize = 4096;
 /// Limits the product of the lengths of a pattern and a member, because one match cannot be interrupted.
 const MAX_MATCH_STEPS: usize = 1 << 26;
 /// This many steps of a match cost about as much as visiting one element.
@@ -44,7 +43,7 @@ impl<'a> Options<'a> {
             }
             let value = arguments.split_off_first().ok_or_else(Error::syntax)?;
             match allowed.iter().copied().find(|known| is(name, known)) {
-                Some("MATCH") => options.pattern = check_pattern(value)?,
+                Some("MATCH") => options.pattern = glob::check_pattern(value)?,
                 Some("TYPE") => options.type_name = Some(value),
                 Some("COUNT") if parse_integer(value)? > 0 => options.count = parse(value).unwrap_or(usize::MAX),
                 _ => return Err(Error::syntax()),
@@ -52,15 +51,6 @@ impl<'a> Options<'a> {
         }
         Ok(options)
     }
-}
-
-fn check_pattern(pattern: &[u8]) -> Result<&[u8], Error> {
-    if pattern.len() > MAX_PATTERN_BYTES {
-        return Err(Error::new(format_args!(
-            "the pattern exceeds {MAX_PATTERN_BYTES} bytes; shorten it"
-        )));
-    }
-    Ok(pattern)
 }
 
 /// Accepts what `strtoul` does: an empty cursor is 0, and a negative one wraps around.
@@ -79,7 +69,7 @@ fn page(cursor: u64, items: Vec<Reply>) -> Reply {
 
 pub(super) fn keys(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let [pattern] = exactly(arguments)?;
-    let (_, keys) = db.scan(0, check_pattern(pattern)?, None)?;
+    let (_, keys) = db.scan(0, glob::check_pattern(pattern)?, None)?;
     Ok(Reply::Array(keys.into_iter().map(|(key, _)| Reply::Bulk(key)).collect()))
 }
 

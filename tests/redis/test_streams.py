@@ -1,4 +1,4 @@
-"""Blocking reads, limits and the stored form of streams. `test_compare.py` covers the replies of each command."""
+"""Blocking reads, limits and the stored form of streams. `compare/` covers the replies of each command."""
 
 import copy
 import json

@@ -1,4 +1,4 @@
-//! Checks the table, and generates its reference page. `tests/redis/test_compare.py` tests the commands.
+//! Checks the table, and generates its reference page. `tests/redis/compare` tests the commands.
 
 use bytes::Bytes;
 

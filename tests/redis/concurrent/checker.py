@@ -64,7 +64,7 @@ def check(events, max_positions=MAX_POSITIONS):
 def waited_ms(operation):
     """Returns the least time that a pop has waited if it timed out, and otherwise None."""
     if operation.name in BLOCKING and operation.replies and operation.replies[0].value is None:
-        return (float(operation.arguments[-1]) * 1000 or math.inf) - TIMEOUT_ROUNDING_MS
+        return (float(operation.arguments[BLOCKING[operation.name].timeout]) * 1000 or math.inf) - TIMEOUT_ROUNDING_MS
     return None
 
 

@@ -36,6 +36,15 @@ def rename(server, source, destination):
     return "+OK"
 
 
+def copy(server, source, destination, option=None):
+    if source == destination:
+        raise CommandError("-ERR")
+    if server.get(source) is None or (server.get(destination) is not None and option != "REPLACE"):
+        return 0
+    server.put(destination, server.get(source))
+    return server.set_expiry(destination, server.expiries.get(source))
+
+
 def pexpire(server, key, milliseconds):
     return server.set_expiry(key, server.expiry_after(int(milliseconds)))
 
@@ -79,6 +88,24 @@ def lrange(server, key, start, stop):
     return list((server.get(key, tuple) or ())[int(start) : int(stop) + 1 or None])
 
 
+def sort(server, source, _alpha, _store, destination):
+    """SORT list ALPHA STORE key"""
+    elements = tuple(sorted(server.get(source, tuple) or ()))
+    # Even without a change this is no read: later it could delete a value, with the same reply.
+    server.has_written = True
+    server.delete(destination)
+    if elements:
+        server.put(destination, elements)
+    return len(elements)
+
+
+def pop_several(server, key, arguments):
+    """Serves BLMPOP and BZMPOP, whose arguments end with a side, COUNT and a number."""
+    *_, side, _, count = arguments
+    pop_one = partial(pop, side) if side in ("LEFT", "RIGHT") else partial(zpop, 0 if side == "MIN" else -1)
+    return [key, [pop_one(server, key) for _ in range(int(count)) if server.get(key)]]
+
+
 COMMANDS = {
     "PING": lambda server: "+PONG",
     "TIME": lambda server: server.read_clock(),
@@ -89,6 +116,8 @@ COMMANDS = {
     "DEL": lambda server, *keys: sum(map(server.delete, keys)),
     "TYPE": lambda server, key: TYPES[type(server.get(key))],
     "RENAME": rename,
+    "COPY": copy,
+    "SORT": sort,
     "PEXPIRE": pexpire,
     "PEXPIREAT": pexpireat,
     "PERSIST": lambda server, key: server.set_expiry(key, None) if key in server.expiries else 0,
@@ -104,13 +133,15 @@ COMMANDS = {
 
 
 class Blocking(NamedTuple):
-    """A command that waits until one of its keys has a type. Its last argument is the timeout in seconds."""
+    """A command that waits until one of its keys has a type."""
 
     type: type
     #: Selects the awaited keys from the arguments.
     keys: slice
     #: Gets the server, the key that is ready and the arguments. Returns the reply.
     serve: Callable
+    #: The index of the argument with the timeout in seconds.
+    timeout: int = -1
 
 
 BLOCKING = {
@@ -119,4 +150,6 @@ BLOCKING = {
     "BLMOVE": Blocking(tuple, slice(1), lambda server, _, arguments: lmove(server, *arguments[:-1])),
     "BZPOPMIN": Blocking(SortedSet, slice(-1), lambda server, key, _: [key, *zpop(0, server, key)]),
     "BZPOPMAX": Blocking(SortedSet, slice(-1), lambda server, key, _: [key, *zpop(-1, server, key)]),
+    "BLMPOP": Blocking(tuple, slice(2, -3), pop_several, timeout=0),
+    "BZMPOP": Blocking(SortedSet, slice(2, -3), pop_several, timeout=0),
 }

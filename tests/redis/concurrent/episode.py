@@ -79,7 +79,8 @@ class Episode:
         interval, previous = RELEASE_INTERVAL, None
         while wait(tasks, interval).not_done:
             requests = [request.split() for client in clients if (request := client.current_request())]
-            for name, key in sorted({(words[0], words[1]) for words in requests if words[0] in BLOCKING and words[-1] == "0"}):
+            endless = [(name, words) for name, *words in requests if name in BLOCKING and words[BLOCKING[name].timeout] == "0"]
+            for name, key in sorted({(name, words[BLOCKING[name].keys][0]) for name, words in endless}):
                 if not self.releaser or self.releaser.is_closed:
                     self.releaser = self.connect()
                 add = f"RPUSH {key}" if BLOCKING[name].type is tuple else f"ZADD {key} 0"

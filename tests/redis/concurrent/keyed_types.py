@@ -92,6 +92,14 @@ def zpop(rank, server, key):
     return reply
 
 
+def zunionstore(server, destination, _count, *sources):
+    sums = Counter()
+    for source in sources:
+        sums.update({member: int(score) for member, score in items(SortedSet, server, source).items()})
+    server.delete(destination)
+    return add(SortedSet, server, destination, {member: str(score) for member, score in sums.items()})
+
+
 def stream_at(server, key):
     return server.get(key, Stream) or Stream()
 
@@ -171,6 +179,7 @@ KEYED_COMMANDS = {
     "ZRANGE": lambda server, key, start, stop: ranked(server, key)[int(start) : int(stop) + 1 or None],
     "ZPOPMIN": partial(zpop, 0),
     "ZPOPMAX": partial(zpop, -1),
+    "ZUNIONSTORE": zunionstore,
     "XADD": xadd,
     "XDEL": partial(remove_ids, "entries"),
     "XTRIM": xtrim,

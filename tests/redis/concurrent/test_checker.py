@@ -40,6 +40,7 @@ HISTORIES = {
     "waiter served inside a script": "w > BLPOP q 0 / a EVAL RPUSH q j ; LLEN q = [1, {1|0}] / w < ['q', 'j']",
     "waiter overtaken": "v > BLPOP q 0.05 / w > BLPOP q 0.04 / a RPUSH q j = 1 / {v|w} < ['q', 'j'] / {w|v} < None",
     "waiter misses a rename": "a RPUSH p j = 1 / w > BLPOP q 0.03 / a RENAME p q = '+OK' / w < {['q', 'j']|None}",
+    "waiter misses a copy": "a RPUSH p j = 1 / w > BLMPOP 0.03 1 q LEFT COUNT 2 / a COPY p q = 1 / w < {['q', ['j']]|None}",
     "broken chain": "v > BLMOVE p q LEFT LEFT 0 / w > BLPOP q 0.04 / a RPUSH p j = 1 / v < 'j' / w < {['q', 'j']|None}",
     "element lost in a failed move": """w > BLMOVE p q LEFT LEFT 0 / a SET q v = '+OK' / a RPUSH p j = 1
         w < '-WRONGTYPE' / a LLEN p = {1|0}""",

@@ -8,16 +8,17 @@ from typing import NamedTuple
 
 # In a template, `a|b` is a choice, and a word in lower case is a placeholder of `Program.word`.
 STRINGS = ["GET key", "SET key value", "SET key value NX", "MGET key key"]
-TYPE_CHANGES = ["SET key value", "DEL key", "DEL key key", "RENAME key key", "RENAME key key", "TYPE key"]
+TYPE_CHANGES = ["SET key value", "DEL key", "DEL key key", "RENAME key key", "RENAME key key", "COPY key key REPLACE", "TYPE key"]
 LISTS = ["LPUSH|RPUSH key item"] * 2 + ["RPUSH key item item", "LPOP|RPOP|LLEN key", "LMOVE key key side side", "LRANGE key 0 -1"]
 POPS = ["BLPOP|BRPOP key timeout", "BLPOP|BRPOP key key timeout", "BLMOVE key key side side timeout"]
+POPS += ["BLMPOP timeout 2 key key side COUNT 1|2"]
 MEMBERS = "a b~ c~ d~ e^ f^ g^"
-KEY_CHANGES = ["DEL|TYPE key", "RENAME key key", "RENAME key key"]
+KEY_CHANGES = ["DEL|TYPE key", "RENAME key key", "RENAME key key", "COPY key key", "COPY key key REPLACE"]
 HASHES = ["HSET key member item", "HSET key member item member item", "HDEL key member member", "HLEN key", f"HMGET key {MEMBERS}"]
 SETS = ["SADD key member member member", "SADD|SREM key member", "SMOVE key key member", "SCARD key", f"SMISMEMBER key {MEMBERS}"]
 SORTED_SETS = ["ZADD key score member", "ZADD key score item score member", "ZADD key score e^ score f^", "ZREM|ZRANK key member"]
-SORTED_SETS += ["ZPOPMIN|ZPOPMAX|ZCARD key", "ZRANGE key 0 -1"]
-SORTED_POPS = ["BZPOPMIN key timeout", "BZPOPMIN|BZPOPMAX key key timeout"]
+SORTED_SETS += ["ZPOPMIN|ZPOPMAX|ZCARD key", "ZRANGE key 0 -1", "ZUNIONSTORE key 2 key key"]
+SORTED_POPS = ["BZPOPMIN key timeout", "BZPOPMIN|BZPOPMAX key key timeout", "BZMPOP timeout 2 key key MIN|MAX COUNT 1|2"]
 CREATE_GROUP = "XGROUP CREATE key g 0 MKSTREAM"
 STREAMS = ["XADD key 1-* field item", "XREADGROUP GROUP g ann|bob COUNT 1|2 STREAMS key >"] * 3 + [CREATE_GROUP, "XACK key g id id"]
 STREAMS += ["XPENDING key g", "XDEL key id", "XTRIM key MAXLEN 0|2|4", "XLEN key", "XRANGE key - +"]
@@ -48,13 +49,15 @@ class Mix(NamedTuple):
 
 
 MIXES = {
-    "queues": Mix(2 * LISTS + TYPE_CHANGES, 5 * POPS, [], 0, ("RPUSH key a~", "RPUSH key b~ c~")),
+    "queues": Mix(2 * LISTS + TYPE_CHANGES, 4 * POPS, [], 0, ("RPUSH key a~", "RPUSH key b~ c~")),
+    # Without strings, because Redis 7.0 wakes no pop when a stored result replaces a value of another type.
+    "stored_lists": Mix(LISTS + KEY_CHANGES + 4 * ["SORT key ALPHA STORE key"], 3 * POPS, [], 0, ("RPUSH key a~", "RPUSH key b~ c~")),
     "messages": Mix(STRINGS + 4 * PUBLISH, [], [], 0.6),
     "expiries": Mix(STRINGS + LISTS + 3 * CLOCK, POPS, 3 * EXPIRIES, 0),
-    "everything": Mix(STRINGS + TYPE_CHANGES + 2 * LISTS + 6 * PUBLISH + CLOCK, 4 * POPS, EXPIRIES, 0.4),
+    "everything": Mix(STRINGS + TYPE_CHANGES + 2 * LISTS + 6 * PUBLISH + CLOCK, 3 * POPS, EXPIRIES, 0.4),
     "hashes": Mix(3 * HASHES + KEY_CHANGES, [], EXPIRIES[:1], 0, ("HSET key e^ 1", "HSET key f^ 2"), (f"HMGET key {MEMBERS}",)),
     "sets": Mix(3 * SETS + KEY_CHANGES, [], EXPIRIES[:1], 0, ("SADD key e^", "SADD key f^"), (f"SMISMEMBER key {MEMBERS}",)),
-    "sorted_sets": Mix(2 * SORTED_SETS + KEY_CHANGES, 6 * SORTED_POPS, [], 0, ("ZADD key 2 e^", "ZADD key 1 f^"), ("ZRANGE key 0 -1",)),
+    "sorted_sets": Mix(2 * SORTED_SETS + KEY_CHANGES, 4 * SORTED_POPS, [], 0, ("ZADD key 2 e^", "ZADD key 1 f^"), ("ZRANGE key 0 -1",)),
     # Without watches, because Redis does not count a change of a group as a change of its key.
     "streams": Mix(
         2 * STREAMS + KEY_CHANGES,

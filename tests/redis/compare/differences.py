@@ -69,9 +69,9 @@ def is_comparable(command):
         # Documented: CONFIG SET has one setting.
         case "CONFIG" if arguments[:1] == ["SET"]:
             return len(arguments) < 3 or arguments[1] == "notify-keyspace-events"
-        # Documented: COMMAND DOCS needs names. Newer: the arity of these two.
+        # Documented: COMMAND DOCS needs names. Unspecified: the keys of a malformed command.
         case "COMMAND":
-            return arguments != ["DOCS"] and not {"ZRANK", "ZREVRANK"} & set(arguments)
+            return arguments != ["DOCS"] and "GETKEYS" not in arguments
         # These keep the keys that avoid a difference.
         case "WATCH":
             return set(arguments) <= set(WORDS["watched"])
@@ -94,6 +94,12 @@ def is_comparable_in_script(command, runner):
         return False
     # Documented: PFCOUNT never writes, so a read-only script may call it.
     return (command[0], runner) != ("PFCOUNT", "EVAL_RO")
+
+
+def has_comparable_keys(template):
+    """Returns whether COMMAND GETKEYS may get the commands of a template."""
+    # Bug: Redis finds no key in SORT_RO, or in PFMERGE without sources. Newer: WITHSCORE. Unspecified: a malformed number of keys.
+    return not re.search(r"SORT_RO|PFMERGE|WITHSCORE\b|script int", template)
 
 
 def known_to_redis(table):
@@ -137,8 +143,6 @@ def for_redis(command):
     # Newer: this command also replies with OK, and is refused in the same states.
     if command[:2] == ["CLIENT", "SETINFO"]:
         return ["CLIENT", "NO-EVICT", "OFF"]
-    if command[:2] == ["COMMAND", "GETKEYS"] and command[2:]:
-        return command[:2] + for_redis(command[2:])
     return command[:-1] if (command[0], command[-1]) in NEWER_OPTIONS else command
 
 
@@ -184,9 +188,6 @@ def agree(command, ours, theirs):
     # Unspecified: which error a script gets if it uses BLOCK and also a wrong argument.
     if theirs.is_error and theirs.content.endswith("BLOCK option from scripts"):
         return ours.is_error
-    # Bug: Redis finds no key in SORT_RO.
-    if command[:3] == ["COMMAND", "GETKEYS", "SORT_RO"] and theirs == ("*", []):
-        return ours.texts() == command[3:4]
     return ours == theirs
 
 

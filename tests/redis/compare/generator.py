@@ -55,7 +55,7 @@ class Generator:
         self.focus = []
         self.words = WORDS | differences.WORDS | dataset.words() | {"token": [token], "command": differences.known_to_redis(table)}
         calls = [template for name in self.names for template in DATA_TEMPLATES[name] if "," not in template]
-        self.phrases = PHRASES | differences.PHRASES | dataset.phrases() | {"call": calls}
+        self.phrases = PHRASES | differences.PHRASES | dataset.phrases() | {"call": list(filter(differences.has_comparable_keys, calls))}
         #: The value of `{n}`.
         self.count = 1
 

@@ -11,6 +11,7 @@ mod pair;
 mod pass;
 mod read;
 mod report;
+mod statistics;
 mod stream;
 mod value;
 
@@ -20,6 +21,7 @@ use self::{
     changes::Notifications,
     endpoint::Endpoint,
     pair::{Databases, Pair},
+    pass::Side,
     report::Report,
 };
 use crate::{
@@ -27,7 +29,7 @@ use crate::{
     context::Context,
     error::{Error, ErrorKind, Result},
     flags::duration_between,
-    output::Confirmation,
+    output::{Confirmation, count},
 };
 
 const SOURCE_LOGIN: Login = Login {
@@ -112,8 +114,19 @@ fn sync(pair: &mut Pair<'_>, args: &SyncArgs, report: Report) -> Result<()> {
     if args.follow {
         notifications.check(&mut pair.source)?;
     }
-    if pass::target_has_keys(pair)? {
-        let action = format!("replace or delete the existing keys of {}", pair.target.label);
+    if pass::has_keys(pair, Side::Target)? {
+        let existing = format!(
+            "the {} of {}",
+            count(pass::count_keys(pair, Side::Target)?, "key"),
+            pair.target.label
+        );
+        if !pass::has_keys(pair, Side::Source)? {
+            return Err(pair.source.unusable(&format!(
+                "it is empty, so the sync would only delete {existing}; check the order of the URLs, or flush the target yourself"
+            )));
+        }
+        let keys = count(pass::count_keys(pair, Side::Source)?, "key");
+        let action = format!("replace {existing} with the {keys} of {}", pair.source.label);
         args.confirmation.ask(&action)?;
     }
     let result = if args.follow {
@@ -122,6 +135,10 @@ fn sync(pair: &mut Pair<'_>, args: &SyncArgs, report: Report) -> Result<()> {
         pass::copy(pair, report, |_| Ok(())).and_then(|()| pass::compare(pair, report))
     };
     result.map_err(|error| {
+        // Another run would delete the writes to the target.
+        if pair.has_other_writer {
+            return error;
+        }
         // The exit code of an unavailable server would say that nothing was done.
         let kind = if error.kind == ErrorKind::Unavailable {
             ErrorKind::OutcomeUnknown
@@ -134,6 +151,17 @@ fn sync(pair: &mut Pair<'_>, args: &SyncArgs, report: Report) -> Result<()> {
             format!("{cause}. The target is incomplete. To continue, run the command again."),
         )
     })
+}
+
+fn refuse_other_databases(source: &mut Endpoint<'_>) -> Result<()> {
+    for database in source.databases()? {
+        if database != 0 && source.count_keys(database)? > 0 {
+            return Err(source.unusable(&format!(
+                "its database {database} would be omitted, because the target's URL names a database; name one in both URLs, or in neither"
+            )));
+        }
+    }
+    Ok(())
 }
 
 impl Servers {
@@ -154,7 +182,10 @@ impl Servers {
         } else {
             Databases::All
         };
-        let source = Endpoint::connect(&source, "source")?;
+        let mut source = Endpoint::connect(&source, "source")?;
+        if names_database(&self.target) && !names_database(&self.source) {
+            refuse_other_databases(&mut source)?;
+        }
         let target = Endpoint::connect(&target, "target")?;
         action(&mut Pair::new(source, target, databases, self.retry_timeout, report)?)
     }

@@ -17,8 +17,8 @@ check: [dev/pytest, tests/redis/test_sync.py, -k, each_difference]
 name: a-redis-comparison-ignores-extra-keys
 proves: a key that only the target has is a difference
 file: cli/src/migrate/pass.rs
-find: '[Side::Target, Side::Source]'
-replace: '[Side::Source]'
+find: 'visit_extra(pair, usize::MAX,'
+replace: 'visit_extra(pair, 0,'
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis/test_sync.py, -k, each_difference]
 ---
@@ -57,7 +57,55 @@ check: [dev/pytest, tests/redis/migration/test_conditions.py, -k, running_writer
 name: a-redis-sync-misses-a-flushed-target
 proves: a sync does not succeed after the target was flushed
 file: cli/src/migrate/follow.rs
-find: 'if has_same_sample {'
-replace: 'if has_same_sample || streams.is_empty() {'
+find: 'if has_same_sample &&'
+replace: 'if (has_same_sample || streams.is_empty()) &&'
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis/migration/test_conditions.py, -k, flush_is_noticed]
+---
+name: a-redis-sync-trusts-assumed-notifications
+proves: a hidden setting needs a full pass in the pause
+file: cli/src/migrate/changes.rs
+find: '=> Ok(self)'
+replace: '=> Ok(Notifications::Checked)'
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis/migration/test_mistakes.py, -k, one_event]
+---
+name: a-redis-sync-misses-a-reconfiguration
+proves: a setting that is lowered and restored is noticed
+file: cli/src/migrate/statistics.rs
+find: '"config|set"'
+replace: '"config|help"'
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis/migration/test_mistakes.py, -k, briefly_lowered]
+---
+name: a-redis-sync-undoes-an-early-switch
+proves: a key that another client wrote to the target stops the sync
+file: cli/src/migrate/follow.rs
+find: '== Difference::Extra'
+replace: '== Difference::Missing'
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis/migration/test_mistakes.py, -k, early_switch]
+---
+name: a-redis-sync-omits-databases
+proves: only the URL of the source can exclude its databases
+file: cli/src/migrate.rs
+find: 'database != 0 &&'
+replace: 'database < 0 &&'
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis/migration/test_mistakes.py, -k, not_omitted]
+---
+name: a-redis-sync-accepts-an-empty-source
+proves: an empty source does not erase the target
+file: cli/src/migrate.rs
+find: '!pass::has_keys(pair, Side::Source)'
+replace: '!pass::has_keys(pair, Side::Target)'
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis/migration/test_mistakes.py, -k, empty_source]
+---
+name: a-redis-sync-accepts-the-same-tenant
+proves: two tokens of one tenant are the same server
+file: cli/src/migrate/endpoint.rs
+find: 'clients.contains(&name)'
+replace: 'clients == name'
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis/migration/test_mistakes.py, -k, same_tenant]

@@ -37,14 +37,15 @@ pub enum Notifications {
 }
 
 impl Notifications {
-    pub fn check(self, source: &mut Endpoint<'_>) -> Result<()> {
+    /// Returns `Checked` if the source has revealed the setting.
+    pub fn check(self, source: &mut Endpoint<'_>) -> Result<Self> {
         let has_all = |flags: &str, letters: &str| letters.chars().all(|letter| flags.contains(letter));
         match source.setting("notify-keyspace-events")? {
-            Some(flags) if has_all(&flags, "EA") || has_all(&flags, "Eg$lshzxet") => Ok(()),
+            Some(flags) if has_all(&flags, "EA") || has_all(&flags, "Eg$lshzxet") => Ok(Notifications::Checked),
             Some(flags) => Err(source.unusable(&format!(
                 "it does not report all changes; run `CONFIG SET notify-keyspace-events '{flags}EA'` there"
             ))),
-            None if self == Notifications::Assumed => Ok(()),
+            None if self == Notifications::Assumed => Ok(self),
             None => Err(source.unusable(
                 "it does not allow CONFIG GET; add EA to notify-keyspace-events in its settings, and pass --assume-notifications",
             )),

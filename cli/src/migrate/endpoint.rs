@@ -42,6 +42,8 @@ pub struct Endpoint<'a> {
     pub is_before_7: bool,
     /// Whether the last request failed in a way that a new connection may fix.
     pub is_broken: bool,
+    /// The number of CONFIG commands that the server has accepted from this endpoint.
+    pub config_calls: u64,
     session: Session<'a>,
     database: i64,
 }
@@ -57,6 +59,7 @@ impl<'a> Endpoint<'a> {
             is_kvfleet: false,
             is_before_7: false,
             is_broken: false,
+            config_calls: 0,
             database: server.database(),
         };
         let info = endpoint.info("default")?;
@@ -82,6 +85,18 @@ impl<'a> Endpoint<'a> {
 
     pub fn unusable(&self, cause: &str) -> Error {
         Error::usage(cause).context(&self.label)
+    }
+
+    /// Whether both connections reach the same Redis or the same tenant, also through different addresses or credentials.
+    pub fn is_same_server(&mut self, other: &mut Self) -> Result<bool> {
+        if !self.is_kvfleet || !other.is_kvfleet {
+            return Ok(self.run_id.is_some() && self.run_id == other.run_id);
+        }
+        let name = format!("kubectl-kv-{}-{}", std::process::id(), self.now_ms()?);
+        self.query::<()>(cmd("CLIENT").arg("SETNAME").arg(&name))?;
+        let reply = other.pipeline([command("CLIENT", b"LIST", NO_ARGUMENTS)])?.next();
+        // An older release may refuse the command.
+        Ok(other.require::<String>(reply).is_ok_and(|clients| clients.contains(&name)))
     }
 
     pub fn check_for_writes(&mut self) -> Result<()> {
@@ -185,7 +200,9 @@ impl<'a> Endpoint<'a> {
     /// Returns `None` if the server does not reveal the setting.
     pub fn setting(&mut self, name: &str) -> Result<Option<String>> {
         let reply = self.pipeline([command("CONFIG GET", name.as_bytes(), NO_ARGUMENTS)])?.next();
-        Ok(self.require::<Vec<String>>(reply).ok().and_then(|mut words| words.pop()))
+        let words = self.require::<Vec<String>>(reply).ok();
+        self.config_calls += u64::from(words.is_some());
+        Ok(words.and_then(|mut words| words.pop()))
     }
 
     /// Returns the databases that may hold keys.
@@ -208,6 +225,12 @@ impl<'a> Endpoint<'a> {
             self.database = database;
         }
         Ok(())
+    }
+
+    /// In Redis, the result includes expired keys that it has not yet removed.
+    pub fn count_keys(&mut self, database: i64) -> Result<u64> {
+        self.select(database)?;
+        self.query(&cmd("DBSIZE"))
     }
 
     pub fn scan(&mut self, database: i64, cursor: u64) -> Result<(u64, Vec<Bytes>)> {

@@ -1,7 +1,7 @@
 //! `sync --follow`: copies and compares all keys, and then the changed ones in rounds, until the writers have paused.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     sync::mpsc::{self, Receiver, RecvTimeoutError, TryRecvError},
     time::{Duration, Instant},
 };
@@ -9,9 +9,10 @@ use std::{
 use super::{
     changes::{Notifications, Subscription},
     pair::{Mode, Pair},
-    pass,
+    pass::{self, Side},
     report::Report,
-    value::Key,
+    statistics::Statistics,
+    value::{Difference, Key},
 };
 use crate::{
     error::{Error, Result},
@@ -31,25 +32,29 @@ pub fn run(pair: &mut Pair<'_>, notifications: Notifications, report: Report) ->
     let requests = read_requests(report);
     let mut follower = Follower {
         subscription: Subscription::start(&pair.source, pair.databases)?,
-        flushes: flushes(pair)?,
+        statistics: Statistics::read(&mut pair.source)?,
+        needs_final_pass: false,
         unchecked: BTreeSet::new(),
         last_write: None,
         notifications,
         report,
     };
     pass::copy(pair, report, |pair| follower.limit_backlog(pair))?;
+    let copied_at = Instant::now();
     follower.compare_all(pair)?;
+    let pass_time = copied_at.elapsed();
     report.output.note("To finish, pause the writers, type `done`, and press Enter.");
     loop {
         let started = Instant::now();
         let keys = follower.round(pair)?;
+        let final_pass = if follower.needs_final_pass { pass_time } else { Duration::ZERO };
         match refusal(pair) {
             Some(cause) => report.incomplete(&cause)?,
-            None => report.following(keys, started.elapsed() * ROUNDS_PER_PAUSE + QUIET_PERIOD)?,
+            None => report.following(keys, started.elapsed() * ROUNDS_PER_PAUSE + QUIET_PERIOD + final_pass)?,
         }
         match requests.recv_timeout(ROUND_INTERVAL.saturating_sub(started.elapsed())) {
             Ok(()) => match follower.finish(pair)? {
-                None => return report.equal(),
+                None => return report.equal(pair.databases),
                 Some(cause) if requests.try_recv() == Err(TryRecvError::Disconnected) => return Err(Error::conflict(cause)),
                 Some(cause) => report.incomplete(&format!("{cause}. Fix that, and type `done` again"))?,
             },
@@ -82,13 +87,6 @@ fn refusal(pair: &Pair<'_>) -> Option<String> {
     ))
 }
 
-/// Returns the source's statistics of the commands that replace whole databases without a notification.
-fn flushes(pair: &mut Pair<'_>) -> Result<BTreeMap<String, String>> {
-    let mut statistics = pair.source.info("commandstats")?;
-    statistics.retain(|name, _| ["cmdstat_flushdb", "cmdstat_flushall", "cmdstat_swapdb"].contains(&name.as_str()));
-    Ok(statistics)
-}
-
 struct Write {
     key: Key,
     noticed_at: Instant,
@@ -96,7 +94,9 @@ struct Write {
 
 struct Follower {
     subscription: Subscription,
-    flushes: BTreeMap<String, String>,
+    statistics: Statistics,
+    /// Whether some notifications may have been off, so that only a pass in the pause proves equality.
+    needs_final_pass: bool,
     /// The keys that have changed, or that differed in their last comparison.
     unchecked: BTreeSet<Key>,
     last_write: Option<Write>,
@@ -145,14 +145,54 @@ impl Follower {
     }
 
     fn round(&mut self, pair: &mut Pair<'_>) -> Result<usize> {
-        self.notifications.check(&mut pair.source)?;
-        let flushes = flushes(pair)?;
-        if flushes != self.flushes {
-            self.flushes = flushes;
+        // The statistics come first, so that they cover every change of the setting after its check.
+        let statistics = Statistics::read(&mut pair.source)?;
+        self.needs_final_pass |= self.notifications.check(&mut pair.source)? == Notifications::Assumed;
+        let previous = std::mem::replace(&mut self.statistics, statistics);
+        self.needs_final_pass |= self.statistics.config_calls != previous.config_calls;
+        if self.statistics.flushes > previous.flushes {
             self.start_over(pair, "a database of the source was flushed or swapped")?;
+        } else if self.statistics.reconfigurations != previous.reconfigurations {
+            self.refuse_other_writer(pair, usize::MAX)?;
+            self.start_over(pair, "the source was reconfigured, so its notifications may have been off")?;
         }
+        self.refuse_other_writer(pair, 1)?;
         self.unchecked.extend(pair.changed_groups()?);
         self.repair_changes(pair)
+    }
+
+    /// Fails if the first `pages` of a database of the target have a key that no deletion or flush in the source explains.
+    fn refuse_other_writer(&mut self, pair: &mut Pair<'_>, pages: usize) -> Result<()> {
+        pass::visit_extra(pair, pages, |pair, keys| {
+            let mut extra = pair.reconcile(keys, Mode::Compare)?;
+            extra.retain(|(key, difference)| *difference == Difference::Extra && !pair.in_doubt.contains(key));
+            if extra.is_empty() || Statistics::read(&mut pair.source)?.flushes > self.statistics.flushes {
+                return Ok(());
+            }
+            self.collect_changes()?;
+            let Some((key, _)) = extra.iter().find(|(key, _)| !self.unchecked.contains(key)) else {
+                return Ok(());
+            };
+            pair.has_other_writer = true;
+            self.report
+                .incomplete(&format!("only the target has {key}, and the source has reported no deletion"))?;
+            Err(Error::conflict(
+                "the application may already write to the target, and another sync would undo its writes; \
+                 list the differences with `kubectl kv redis compare`",
+            ))
+        })
+    }
+
+    /// Compares all keys without a repair, and returns one that differs.
+    fn find_difference(&self, pair: &mut Pair<'_>) -> Result<Option<Key>> {
+        let mut found = None;
+        pass::visit_all(pair, self.report, "compared", |pair, keys| {
+            if let Some((key, _)) = pair.reconcile(keys, Mode::Compare)?.pop() {
+                found = Some(key);
+            }
+            Ok(())
+        })?;
+        Ok(found)
     }
 
     fn start_over(&mut self, pair: &mut Pair<'_>, cause: &str) -> Result<()> {
@@ -164,12 +204,6 @@ impl Follower {
     fn finish(&mut self, pair: &mut Pair<'_>) -> Result<Option<String>> {
         let requested_at = Instant::now();
         self.collect_changes()?;
-        if self.notifications == Notifications::Assumed && self.last_write.is_none() {
-            self.start_over(pair, "the source has reported no write, so its notifications may be off")?;
-            if let Some(key) = self.unchecked.first().filter(|_| pair.refused.is_empty()) {
-                return Ok(Some(format!("{key} changed without a notification; check notify-keyspace-events")));
-            }
-        }
         self.unchecked.extend(pair.in_doubt.iter().cloned());
         let mut cause = String::new();
         for _ in 0..MAX_FINAL_ROUNDS {
@@ -186,20 +220,37 @@ impl Follower {
                 continue;
             }
             std::thread::sleep(QUIET_PERIOD.saturating_sub(quiet_since.elapsed()));
-            // This notices a flush of the target, or of a source without statistics.
+            if pass::count_keys(pair, Side::Target)? > pass::count_keys(pair, Side::Source)? {
+                self.refuse_other_writer(pair, usize::MAX)?;
+            }
+            let unreported = if self.needs_final_pass { self.find_difference(pair)? } else { None };
+            // This notices a flush of the target.
             let sample = pass::sample(pair)?;
-            let has_same_sample = pair.has_same_keys(&sample)? && flushes(pair)? == self.flushes;
+            let has_same_sample = pair.has_same_keys(&sample)?;
             let streams = pair.changed_groups()?;
             self.collect_changes()?;
             let write = self.last_write.as_ref().filter(|write| write.noticed_at > quiet_since);
             if let Some(key) = write.map(|write| &write.key).or(streams.first()) {
                 return Ok(Some(format!("{key} is still being written")));
             }
-            if has_same_sample {
+            let mut statistics = Statistics::read(&mut pair.source)?;
+            if self.needs_final_pass {
+                // A monitor may call CONFIG GET during every pass.
+                statistics.config_calls = self.statistics.config_calls;
+            }
+            if statistics != self.statistics {
+                "the source is still being flushed or reconfigured".clone_into(&mut cause);
+                continue;
+            }
+            if has_same_sample && unreported.is_none() {
                 return Ok(None);
             }
-            cause = "keys were added or removed without a notification".to_owned();
+            self.refuse_other_writer(pair, usize::MAX)?;
+            cause = "keys changed without a notification".to_owned();
             self.start_over(pair, &cause)?;
+            if let Some(key) = unreported {
+                return Ok(Some(format!("{key} changed without a notification; check notify-keyspace-events")));
+            }
         }
         Ok(Some(cause))
     }

@@ -59,6 +59,10 @@ pub struct Pair<'a> {
     pub in_doubt: BTreeSet<Key>,
     /// The number of times that the target has been unavailable.
     pub outages: usize,
+    /// The number of keys that were deleted because only the target had them.
+    pub deleted: u64,
+    /// Whether the target has a key that did not come from the source.
+    pub has_other_writer: bool,
     streams_with_groups: BTreeSet<Key>,
     retry_timeout: Duration,
     report: Report,
@@ -73,8 +77,7 @@ impl<'a> Pair<'a> {
         report: Report,
     ) -> Result<Self> {
         let is_same_database = source.server.database() == target.server.database();
-        let is_same_redis = !source.is_kvfleet && source.run_id.is_some() && source.run_id == target.run_id;
-        if is_same_database && (is_same_redis || source.server.has_same_login(target.server)) {
+        if is_same_database && (source.server.has_same_login(target.server) || source.is_same_server(&mut target)?) {
             return Err(target.unusable("it is the same server as the source; check both URLs"));
         }
         let earliest_ms = source.now_ms()? - MAX_CLOCK_SKEW_MS;
@@ -89,6 +92,8 @@ impl<'a> Pair<'a> {
             refused: BTreeMap::new(),
             in_doubt: BTreeSet::new(),
             outages: 0,
+            deleted: 0,
+            has_other_writer: false,
             streams_with_groups: BTreeSet::new(),
             retry_timeout,
             report,
@@ -190,7 +195,12 @@ impl<'a> Pair<'a> {
             }
             differences.push((key, difference));
         }
-        self.write(edits).map(|()| differences)
+        self.write(edits)?;
+        if mode == Mode::Repair {
+            let extra = differences.iter().filter(|(_, difference)| *difference == Difference::Extra);
+            self.deleted += extra.filter(|(key, _)| !self.refused.contains_key(key)).count() as u64;
+        }
+        Ok(differences)
     }
 
     fn write(&mut self, edits: Vec<(Key, Vec<redis::Cmd>)>) -> Result<()> {

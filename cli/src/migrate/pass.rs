@@ -34,7 +34,7 @@ pub fn compare(pair: &mut Pair<'_>, report: Report) -> Result<()> {
     if differences > 0 {
         return Err(Error::conflict(format!("the servers differ in {}", count(differences, "key"))));
     }
-    report.equal()
+    report.equal(pair.databases)
 }
 
 /// Visits the keys that only the target has, whose deletion frees its quota, and then those of the source.
@@ -46,23 +46,31 @@ pub fn visit_all(
 ) -> Result<()> {
     let started = Instant::now();
     let progress = report.output.progress(None, Some(&format!("keys {event}")));
-    for side in [Side::Target, Side::Source] {
-        for mut scan in Scan::all(pair, side)? {
-            while let Some(mut names) = scan.next_page(pair)? {
-                if side == Side::Target {
-                    pair.source.select(scan.database)?;
-                    let mut exists = pair.source.each::<bool>("EXISTS", &names)?.into_iter();
-                    names.retain(|_| exists.next() == Some(false));
-                } else {
-                    progress.inc(names.len() as u64);
-                }
-                visit(pair, &scan.keys(names))?;
-            }
+    let deleted_before = pair.deleted;
+    visit_extra(pair, usize::MAX, &mut visit)?;
+    for mut scan in Scan::all(pair, Side::Source)? {
+        while let Some(names) = scan.next_page(pair)? {
+            progress.inc(names.len() as u64);
+            visit(pair, &scan.keys(names))?;
         }
     }
     let keys = progress.position().saturating_sub(pair.refused.len() as u64);
     progress.finish_and_clear();
-    report.pass(event, keys, started.elapsed())
+    report.pass(event, keys, pair.deleted - deleted_before, started.elapsed())
+}
+
+/// Visits the keys that only the target has, within the first `pages` of each database.
+pub fn visit_extra(pair: &mut Pair<'_>, pages: usize, mut visit: impl FnMut(&mut Pair<'_>, &BTreeSet<Key>) -> Result<()>) -> Result<()> {
+    for mut scan in Scan::all(pair, Side::Target)? {
+        for _ in 0..pages {
+            let Some(mut names) = scan.next_page(pair)? else { break };
+            pair.source.select(scan.database)?;
+            let mut exists = pair.source.each::<bool>("EXISTS", &names)?.into_iter();
+            names.retain(|_| exists.next() == Some(false));
+            visit(pair, &scan.keys(names))?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the first keys of each database of both servers.
@@ -72,8 +80,19 @@ pub fn sample(pair: &mut Pair<'_>) -> Result<BTreeSet<Key>> {
     Ok(keys)
 }
 
-pub fn target_has_keys(pair: &mut Pair<'_>) -> Result<bool> {
-    Ok(!first_keys(pair, Side::Target)?.is_empty())
+pub fn has_keys(pair: &mut Pair<'_>, side: Side) -> Result<bool> {
+    Ok(!first_keys(pair, side)?.is_empty())
+}
+
+pub fn count_keys(pair: &mut Pair<'_>, side: Side) -> Result<u64> {
+    let mut keys = 0;
+    for scan in Scan::all(pair, side)? {
+        keys += match side {
+            Side::Source => pair.source.count_keys(scan.database)?,
+            Side::Target => pair.retrying(|pair| pair.target.count_keys(pair.databases.in_target(scan.database)))?,
+        };
+    }
+    Ok(keys)
 }
 
 fn first_keys(pair: &mut Pair<'_>, side: Side) -> Result<BTreeSet<Key>> {
@@ -86,7 +105,7 @@ fn first_keys(pair: &mut Pair<'_>, side: Side) -> Result<BTreeSet<Key>> {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Side {
+pub enum Side {
     Source,
     Target,
 }

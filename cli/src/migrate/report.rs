@@ -4,7 +4,10 @@ use std::{fmt, time::Duration};
 
 use serde_json::{Value, json};
 
-use super::value::{Difference, Key};
+use super::{
+    pair::Databases,
+    value::{Difference, Key},
+};
 use crate::{
     error::{Error, Result},
     output::{Output, count, key},
@@ -46,10 +49,13 @@ impl Report {
         self.line(&document, format_args!("{}: {key}", difference.name()))
     }
 
-    pub fn pass(self, event: &str, keys: u64, elapsed: Duration) -> Result<()> {
+    pub fn pass(self, event: &str, keys: u64, deleted: u64, elapsed: Duration) -> Result<()> {
         let seconds = elapsed.as_secs_f64();
-        let document = json!({"event": event, "keys": keys, "seconds": seconds});
-        self.line(&document, format_args!("{event}: {} in {seconds:.1} s", count(keys, "key")))
+        let document = json!({"event": event, "keys": keys, "deleted": deleted, "seconds": seconds});
+        self.line(
+            &document,
+            format_args!("{event}: {} in {seconds:.1} s; {deleted} deleted", count(keys, "key")),
+        )
     }
 
     pub fn following(self, keys: usize, pause: Duration) -> Result<()> {
@@ -66,7 +72,13 @@ impl Report {
         self.line(&json!({"event": "incomplete", "cause": cause}), format_args!("incomplete: {cause}"))
     }
 
-    pub fn equal(self) -> Result<()> {
-        self.line(&json!({"event": "equal"}), "equal: both servers hold the same data")
+    pub fn equal(self, databases: Databases) -> Result<()> {
+        match databases {
+            Databases::All => self.line(&json!({"event": "equal"}), "equal: both servers hold the same data"),
+            Databases::One { source, target } => self.line(
+                &json!({"event": "equal", "sourceDatabase": source, "targetDatabase": target}),
+                format_args!("equal: database {source} of the source and database {target} of the target hold the same data"),
+            ),
+        }
     }
 }

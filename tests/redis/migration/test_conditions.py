@@ -87,7 +87,7 @@ def test_source_without_administration_commands(start, group, events):
 
 def test_documented_rights_are_enough_for_one_database(start):
     migration, source = start()
-    rights = re.search(r"ACL user needs `(.*?)`", (ROOT / "docs/guides/migrate-from-redis.md").read_text())[1]
+    rights = re.search(r"user needs\s`(.*?)`", (ROOT / "docs/guides/migrate-from-redis.md").read_text())[1]
     send(source, f"ACL SETUSER reader on >any {rights}", "MOVE s 3")
     send(connect(migration.target, 3), "SET kept 1")
     migration.urls[0] = migration.urls[0].replace("//", "//reader@") + "/3"

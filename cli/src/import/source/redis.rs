@@ -74,7 +74,10 @@ fn check_scope(session: &mut Session<'_>, database: i64, sink: &mut Sink, progre
         sink.warn("INFO is not allowed, so it is unknown whether other databases or cluster nodes hold keys".to_owned());
         return Ok(());
     };
-    for (name, value) in String::from_utf8_lossy(&info).lines().filter_map(|line| line.split_once(':')) {
+    let info = String::from_utf8_lossy(&info);
+    // Keyspace is empty in kvfleet 0.4.0, and for a credential that cannot read all keys.
+    let knows_databases = info.lines().any(|line| line.starts_with("db") || line == "kvfleet_keys:0");
+    for (name, value) in info.lines().filter_map(|line| line.split_once(':')) {
         if (name, value) == ("cluster_enabled", "1") {
             sink.partial("this node of a Redis Cluster has only a part of the keys; import each primary with --allow-partial")?;
         }
@@ -83,14 +86,17 @@ fn check_scope(session: &mut Session<'_>, database: i64, sink: &mut Sink, progre
                 sink.partial("this replica has not synchronized with its primary; import the primary")?
             }
             ("master_link_down_since_seconds", _) => sink.warn(format!("this replica lost its primary {value:.20} seconds ago")),
-            ("kvfleet_version", _) => sink.warn("kvfleet does not report other databases; `kubectl kv export` copies all".to_owned()),
+            ("kvfleet_version", _) if !knows_databases => {
+                sink.warn("kvfleet does not report other databases; `kubectl kv export` copies all".to_owned())
+            }
             _ => {}
         }
         let keys = || value.strip_prefix("keys=")?.split(',').next()?.parse::<u64>().ok();
         match name.strip_prefix("db").and_then(|number| number.parse::<i64>().ok()).zip(keys()) {
             Some((number, keys)) if number == database => progress.set_length(keys),
             Some((number, keys)) => sink.warn(format!(
-                "database {number} has {}, which this import does not read; import it with a URL that ends in /{number}",
+                "database {number} has {}, which this import does not read; import it with a URL that ends in /{number} and with a --prefix, \
+                 or copy all databases with `kubectl kv redis sync`",
                 count(keys, "key")
             )),
             None => {}

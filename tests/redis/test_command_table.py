@@ -48,7 +48,7 @@ def test_each_command_of_redis_is_served_or_says_that_it_is_left_out(wires):
     ours, theirs = map(table, wires)
     assert ours.keys() - theirs.keys() == {"client|setinfo"}
     assert wires[0]("COMMAND COUNT") == f":{len(wires[0]('COMMAND'))}"
-    for name in [*theirs.keys() - ours.keys(), "hexpire", "httl"]:
+    for name in [*theirs.keys() - ours.keys(), "hexpire", "httl", "json.get"]:
         reply = wires[0](name.split("|"))
         assert reply.startswith(("-ERR unknown command '", "-ERR unknown subcommand '")) and "kvfleet leaves out" in reply, name
     assert "cluster support disabled" in wires[0]("CLUSTER SLOTS")

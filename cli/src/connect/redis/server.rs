@@ -152,7 +152,13 @@ impl RedisServer {
             .as_ref()
             .map_or_else(|| text.to_owned(), |password| text.replace(password, "<password>"));
         if error.kind() == redis::ErrorKind::AuthenticationFailed || text.contains("NOAUTH") || text.contains("WRONGPASS") {
-            let remedy = format!("set {password_variable} to the password, and name any user in the URL: redis://USER@HOST");
+            let remedy = match self.password {
+                None => format!("set {password_variable} to the password"),
+                Some(_) => format!(
+                    "set {password_variable} to the right password, or unset it if the server has none; \
+                     a user other than `default` goes in the URL: redis://USER@HOST"
+                ),
+            };
             Error::new(ErrorKind::Denied, format!("authentication failed; {remedy}"))
         } else if error.code() == Some("NOPERM") {
             Error::new(ErrorKind::Denied, format!("{text}; the user needs {rights}"))
@@ -165,6 +171,8 @@ impl RedisServer {
             Error::other(format!(
                 "{text}; pass its CA with {flag_prefix}-ca-file, and use a host name that its certificate lists"
             ))
+        } else if error.kind() == redis::ErrorKind::Parse {
+            Error::other("the response is not in the Redis protocol; check the port, and use rediss:// for TLS")
         } else if error.is_timeout() {
             Error::unavailable("no response within --request-timeout")
         } else if error.is_io_error() {

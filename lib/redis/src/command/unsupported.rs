@@ -49,7 +49,7 @@ pub(super) const OMISSIONS: &[Omission] = &[
     Omission {
         feature: "replication commands",
         commands: "REPLICAOF SLAVEOF FAILOVER SYNC PSYNC REPLCONF",
-        remedy: "Replication and failover are automatic. To follow changes, use `kubectl kv watch`.",
+        remedy: "Replication and failover are automatic. For a copy, use a backup or `kubectl kv redis sync`.",
     },
     Omission {
         feature: "persistence commands",
@@ -69,7 +69,7 @@ pub(super) const OMISSIONS: &[Omission] = &[
     Omission {
         feature: "server administration",
         commands: "SHUTDOWN CONFIG|REWRITE CLIENT|PAUSE CLIENT|UNPAUSE CLIENT|NO-EVICT MEMORY|PURGE",
-        remedy: "Change the Tenant or the KvCluster.",
+        remedy: "The operator runs the servers. To stop a tenant's writes, set its spec.access to ReadOnly.",
     },
     Omission {
         feature: "modules",
@@ -94,7 +94,10 @@ pub fn omission(words: &[Bytes]) -> Option<String> {
         let mut words = words.iter();
         name.split('|').all(|part| words.next().is_some_and(|word| is(word, part)))
     };
-    let Omission { feature, remedy, .. } = OMISSIONS.iter().find(|omission| omission.commands.split(' ').any(is_named))?;
+    // Only the commands of modules have a dot, as in JSON.GET.
+    let is_of_module = words.first()?.contains(&b'.');
+    let applies = |omission: &&Omission| omission.commands.split(' ').any(is_named) || (is_of_module && omission.commands == "MODULE");
+    let Omission { feature, remedy, .. } = OMISSIONS.iter().find(applies)?;
     Some(format!("kvfleet leaves out {feature}. {remedy}"))
 }
 

@@ -229,6 +229,13 @@ impl<'a> Endpoint<'a> {
 
     /// In Redis, the result includes expired keys that it has not yet removed.
     pub fn count_keys(&mut self, database: i64) -> Result<u64> {
+        // DBSIZE reads all keys of a tenant that has several databases. The counts of INFO may be estimates, but their sum is exact.
+        if self.is_kvfleet
+            && let Some(line) = self.info("keyspace")?.get(&format!("db{database}"))
+            && let Some(keys) = line.split(',').find_map(|field| field.strip_prefix("keys=")?.parse().ok())
+        {
+            return Ok(keys);
+        }
         self.select(database)?;
         self.query(&cmd("DBSIZE"))
     }

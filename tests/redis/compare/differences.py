@@ -1,6 +1,6 @@
 """Everything that the comparison avoids or tolerates. Each entry gives one of these reasons:
 
-- Documented: a line of "Differences from Redis" or "Limits", in docs/api/redis.md or redis-streams.md.
+- Documented: a line of "Differences from Redis", "Scripts" or "Limits" in docs/api/redis.md, or of redis-streams.md or redis-tools.md.
 - Unspecified: Redis does not define the result, or it depends on chance, the clock, the processor or how Redis stores a value.
 - Server: the value describes the server itself.
 - Newer: the option is from a later version of Redis.
@@ -89,7 +89,7 @@ def is_comparable(command):
 
 
 def is_comparable_in_script(command, runner):
-    # Newer: a script may call these pops, which then do not wait.
+    # Documented: a script may call these pops, which then do not wait.
     if command[0] in ("BLPOP", "BRPOP", "BLMOVE", "BRPOPLPUSH", "BZPOPMIN", "BZPOPMAX"):
         return False
     # Documented: PFCOUNT never writes, so a read-only script may call it.

@@ -12,7 +12,7 @@ use crate::{
     error::{Error, ErrorKind, Result},
 };
 
-/// How a command takes the credentials of a server, and what it needs there. Errors name these.
+/// The variable, the flags and the rights that a command uses for one server. Errors name them.
 #[derive(Clone, Copy)]
 pub struct Login {
     pub password_variable: &'static str,

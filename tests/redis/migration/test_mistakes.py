@@ -92,3 +92,8 @@ def test_reconfigured_tenant_is_compared_again(migration, tmp_path):
         sync.expect("following:")
         send(source, f"{setting} EA")
         assert sync.finish().count("compared:") == 2
+
+
+def test_rest_port_is_named_as_the_cause(migration, group):
+    migration.urls[1] = group.members[0].url.replace("http", "redis")
+    assert "not in the Redis protocol" in migration("compare", code=1).stderr

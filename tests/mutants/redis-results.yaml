@@ -37,3 +37,11 @@ find: "exemption: Exemption::Stages,"
 replace: "exemption: Exemption::None,"
 prepare: [[dev/cargo, build, --bin, kvnode]]
 check: [dev/pytest, tests/redis/test_large_results.py, -x, -k, evicts_nothing]
+---
+name: cache-shrinks-for-a-draft
+proves: a draft does not make a full cache evict in the background
+file: node/core/src/raft/lru/pool.rs
+find: "&draft_key(0)"
+replace: "&draft_key(1)"
+prepare: [[dev/cargo, build, --bin, kvnode]]
+check: [dev/pytest, tests/redis/test_large_results.py, -x, -k, evicts_nothing]

@@ -50,7 +50,10 @@ def test_quota_counts_a_large_result_once(node, tenant):
 def test_cache_evicts_nothing_for_a_refused_or_replacing_result(node):
     wire = Wire(node.new_tenant(eviction="LeastRecentlyUsed", quotaKeys=2, quotaStorage=4_000_000))
     assert [wire("SET old 1"), wire("RPUSH", "a", *ELEMENTS)] == ["+OK", ":60"]
-    assert kinds(map(wire, ["SORT a ALPHA STORE a", "SORT a ALPHA GET # GET # STORE b", "KEYS *"])) == [":60", "-OOM", [b"a", b"old"]]
+    # With notifications, the leader looks for caches above their quota every 100 ms.
+    assert wire("CONFIG SET notify-keyspace-events Ex") == "+OK"
+    assert [wire("SORT a ALPHA STORE a") for _ in range(4)] == [":60"] * 4
+    assert kinds(map(wire, ["SORT a ALPHA GET # GET # STORE b", "KEYS *"])) == ["-OOM", [b"a", b"old"]]
 
 
 def test_result_above_one_log_entry_appears_at_once_and_a_larger_one_changes_nothing(node, tenant):

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::reads::{AccessTime, ReadRecency};
 use crate::{
-    state::{Capacity, RecordStat, TenantId, View, WorkLimit, Write},
+    state::{Capacity, RecordStat, TenantId, View, WorkLimit, Write, draft_key},
     storage::StoreError,
 };
 
@@ -103,6 +103,10 @@ impl EvictionPool {
     ) -> Result<Vec<String>, StoreError> {
         self.recent_choices.retain(|time| is_recent(*time, now));
         let shrinks = query.space == Capacity::default();
+        // The drafts of a Redis write are numbered from 0. They exceed the quota only until that write ends.
+        if shrinks && view.record_revision(query.tenant, &draft_key(0))?.is_some() {
+            return Ok(Vec::new());
+        }
         let mut criteria = Criteria {
             shortfall: view.shortfall(query.tenant, query.space),
             max_records: if shrinks {

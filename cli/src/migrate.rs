@@ -4,6 +4,7 @@
 //! and `follow` for those in the source's `changes`. A key is done only when a later comparison finds it equal.
 
 mod changes;
+mod databases;
 mod edit;
 mod endpoint;
 mod follow;
@@ -17,13 +18,7 @@ mod value;
 
 use std::{path::PathBuf, time::Duration};
 
-use self::{
-    changes::Notifications,
-    endpoint::Endpoint,
-    pair::{Databases, Pair},
-    pass::Side,
-    report::Report,
-};
+use self::{changes::Notifications, databases::Databases, endpoint::Endpoint, pair::Pair, pass::Side, report::Report};
 use crate::{
     connect::redis::{Login, RedisServer, TlsFiles},
     context::Context,

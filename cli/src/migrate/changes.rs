@@ -15,8 +15,8 @@ use std::{
 use redis::{Value, cmd};
 
 use super::{
+    databases::Databases,
     endpoint::{Bytes, Endpoint},
-    pair::Databases,
     value::Key,
 };
 use crate::{

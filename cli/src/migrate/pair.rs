@@ -6,6 +6,7 @@ use std::{
 };
 
 use super::{
+    databases::Databases,
     edit::edit,
     endpoint::{BATCH_KEYS, Bytes, Endpoint},
     read,
@@ -23,25 +24,6 @@ const TTL_TOLERANCE_MS: u64 = 1_000;
 const MAX_REFUSED_KEYS: usize = 100;
 const MAX_OUTAGES: usize = 100;
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
-
-#[derive(Clone, Copy)]
-pub enum Databases {
-    All,
-    One { source: i64, target: i64 },
-}
-
-impl Databases {
-    pub fn includes(self, database: i64) -> bool {
-        !matches!(self, Databases::One { source, .. } if source != database)
-    }
-
-    pub fn in_target(self, database: i64) -> i64 {
-        match self {
-            Databases::All => database,
-            Databases::One { target, .. } => target,
-        }
-    }
-}
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Mode {

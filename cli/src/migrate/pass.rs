@@ -3,8 +3,9 @@
 use std::{collections::BTreeSet, time::Instant};
 
 use super::{
+    databases::Databases,
     endpoint::Bytes,
-    pair::{Databases, Mode, Pair},
+    pair::{Mode, Pair},
     report::Report,
     value::Key,
 };

@@ -5,7 +5,7 @@ use std::{fmt, time::Duration};
 use serde_json::{Value, json};
 
 use super::{
-    pair::Databases,
+    databases::Databases,
     value::{Difference, Key},
 };
 use crate::{

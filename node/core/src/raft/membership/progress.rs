@@ -123,7 +123,7 @@ pub(super) async fn probe_progress(core: &Core) -> Option<GroupProgress> {
 }
 
 /// Counts the live followers that have stored the log up to `index`. Returns 0 unless this member is the leader.
-pub(in crate::raft) fn followers_with(core: &Core, index: u64) -> usize {
+pub(crate) fn followers_with(core: &Core, index: u64) -> usize {
     let Some(group) = group_progress(core) else { return 0 };
     let has_index = |id: &u64| group.peers.get(id).is_some_and(|peer| peer.matched >= Some(index));
     group.voters().filter(has_index).filter(|id| group.is_live(*id)).count()

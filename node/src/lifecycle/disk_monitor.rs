@@ -21,13 +21,14 @@ use crate::{
     logging,
     peer::Transport,
     raft::{Group, Stall},
-    storage::{self, FsSpace, Maintenance, VolumeBudget},
+    storage::{self, FileReleaser, FsSpace, Maintenance, VolumeBudget},
     telemetry::metrics::{MetricSample, components},
 };
 
 const SPACE_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Poll interval while less than [`LOW_SPACE_BYTES`] is available and the free space is changing.
 const FAST_SPACE_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// With less available space, the leader slows down writes, so deleted files are freed at once.
 const LOW_SPACE_BYTES: u64 = 1 << 30;
 const STALL_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -40,12 +41,20 @@ pub(super) struct DiskSpace {
     last_poll_ok: Arc<AtomicBool>,
     feeds: Feeds,
     maintenance: Maintenance,
+    releaser: FileReleaser,
     transport: Transport,
 }
 
 impl DiskSpace {
     /// Takes a first measurement, so that the free space is known before the first request.
-    pub(super) fn new(directory: &Path, reserve: Option<u64>, feeds: Feeds, maintenance: Maintenance, transport: Transport) -> DiskSpace {
+    pub(super) fn new(
+        directory: &Path,
+        reserve: Option<u64>,
+        feeds: Feeds,
+        maintenance: Maintenance,
+        releaser: FileReleaser,
+        transport: Transport,
+    ) -> DiskSpace {
         let space = DiskSpace {
             directory: directory.into(),
             reserve,
@@ -53,6 +62,7 @@ impl DiskSpace {
             last_poll_ok: Arc::new(AtomicBool::new(true)),
             feeds,
             maintenance,
+            releaser,
             transport,
         };
         space.poll();
@@ -95,12 +105,16 @@ impl DiskSpace {
     /// Returns the file system's space and the available bytes. Drops history before it reports 0, because the records take priority: this
     /// member has no other copy of them.
     fn measure(&self) -> std::io::Result<(FsSpace, u64)> {
-        let mut space = storage::fs_space(&self.directory)?;
-        let mut available = self.available_bytes(space);
+        let read = || storage::fs_space(&self.directory).map(|space| (space, self.available_bytes(space)));
+        let (mut space, mut available) = read()?;
+        if available >= LOW_SPACE_BYTES {
+            self.releaser.resume();
+        } else if self.releaser.suspend() {
+            (space, available) = read()?;
+        }
         if available == 0 {
             self.feeds.free_disk();
-            space = storage::fs_space(&self.directory)?;
-            available = self.available_bytes(space);
+            (space, available) = read()?;
         }
         Ok((space, available))
     }

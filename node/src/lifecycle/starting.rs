@@ -29,7 +29,7 @@ use crate::{
     migration::{self, MigrationStep},
     net::tls::TlsDirectory,
     raft::{Group, GroupSettings},
-    storage::{self, Maintenance},
+    storage::{self, FileReleaser, Maintenance},
     telemetry::health::Health,
 };
 
@@ -152,11 +152,13 @@ async fn open_locked(
         registry: Arc::clone(&process.registry),
     };
     let maintenance = Maintenance::new(flushes.clone());
+    let releaser = FileReleaser::start(vec![data_dir.log_dir(), data_dir.state_dir(), data_dir.history_dir()]);
     let disk = DiskSpace::new(
         data_dir.path(),
         config.disk_reserve,
         feeds.clone(),
         maintenance.clone(),
+        releaser.map_err(LifecycleError::spawn_failed("the disk"))?,
         transport.clone(),
     );
     let usage = DiskUsage::start(data_dir.path().to_owned()).map_err(LifecycleError::spawn_failed("the disk"))?;

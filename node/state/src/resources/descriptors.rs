@@ -20,6 +20,8 @@ const MAX_FILES: u64 = 1_024;
 const MAX_DATA: u64 = 8_192;
 /// Connections to members of other shards.
 const MAX_RELAY: u64 = 1_280;
+/// Files that are kept open to free their space in steps.
+const MAX_HELD_FILES: u64 = 8_192;
 /// Connections of each other port.
 const MAX_OTHER: u64 = 256;
 /// Health, metrics, admin, and the peer port twice: before and after authentication.
@@ -47,6 +49,8 @@ pub struct FdBudget {
     pub other: usize,
     /// Connections to members of other shards: the remainder after the ports, but at least a quarter of the reserve for files and peers.
     pub relay: usize,
+    /// Files that are kept open to free their space in steps: the remainder after `relay`, but at least an eighth of the same reserve.
+    pub held_files: usize,
 }
 
 impl FdBudget {
@@ -57,13 +61,15 @@ impl FdBudget {
         let connections = limit.saturating_sub(2 * store + files + HEADROOM + OTHER_PORTS + 1);
         let other = (connections / 12).clamp(1, MAX_OTHER);
         let data = connections.saturating_sub(OTHER_PORTS * other).clamp(1, MAX_DATA);
+        let remainder = connections.saturating_sub(OTHER_PORTS * other + data);
         let count = |share: u64| usize::try_from(share).unwrap_or(usize::MAX);
         FdBudget {
             limit,
             store: count(store),
             data: count(data),
             other: count(other),
-            relay: count(connections.saturating_sub(OTHER_PORTS * other + data).clamp(files / 4, MAX_RELAY)),
+            relay: count(remainder.clamp(files / 4, MAX_RELAY)),
+            held_files: count(remainder.saturating_sub(MAX_RELAY).clamp(files / 8, MAX_HELD_FILES)),
         }
     }
 
@@ -101,8 +107,9 @@ pub fn raise_limit() -> Result<FdBudget, TooFewDescriptors> {
         data,
         other,
         relay,
+        held_files,
     } = budget;
-    tracing::info!(limit, store, data, other, relay, "file descriptors are shared out");
+    tracing::info!(limit, store, data, other, relay, held_files, "file descriptors are shared out");
     Ok(budget)
 }
 

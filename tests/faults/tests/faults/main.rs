@@ -12,6 +12,7 @@ mod clocks;
 mod connection_flood;
 mod corruption;
 mod counters;
+mod deleted_files;
 mod deletions;
 mod feed;
 mod full_disks;

@@ -19,13 +19,6 @@ find: AccountChange::CreateToken(_) | AccountChange::CreateUser(_)
 replace: AccountChange::CreateToken(_) | AccountChange::CreateUser(_) | AccountChange::DeleteAllTokens
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "raft::tests::accounts::full_disks"]
 ---
-name: a-late-response-confirms-a-later-notice
-proves: a follower's response confirms the leadership only as of the append that it answers
-file: node/core/src/raft/network/pipeline.rs
-find: if !is_ambiguous {
-replace: if !is_ambiguous || self.is_established {
-check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "raft::network::pipeline"]
----
 name: a-leader-reads-without-a-quorum-check
 proves: the tests detect a stale read from a stopped and replaced leader that skips the quorum check
 file: node/core/src/raft/read/linearizable.rs
@@ -49,13 +42,6 @@ file: node/core/src/raft/snapshot/receive.rs
 find: let active = current
 replace: core.record_leader_contact(); let active = current
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, snapshot_frame_does_not_count_as_a_heartbeat]
----
-name: formation-responds-before-its-flush
-proves: a group is reported as formed only once its member list is on disk
-file: node/core/src/raft/membership/form.rs
-find: "*end != DurableEnd::Below(0)"
-replace: "*end != DurableEnd::Below(u64::MAX)"
-check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, formation_succeeds_only_after_its_flush]
 ---
 name: a-learner-is-promoted-by-entry-count-alone
 proves: a learner that lags by few entries but many bytes is not promoted
@@ -338,17 +324,3 @@ file: node/core/src/raft/read/freshness.rs
 find: "coverage.complete_at(applied);"
 replace: "coverage.complete_at(applied.min(1));"
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "raft::read::freshness"]
----
-name: ticks-fill-the-queue-during-a-stall
-proves: a member recovers without a restart after its state machine has stalled for more than an hour
-file: node/core/src/raft/maintenance/pause_ticks.rs
-find: "tick(false)"
-replace: "tick(true)"
-check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "raft::tests::disk_faults::member_recovers_from_a_stall"]
----
-name: ticks-stay-paused-after-a-stall
-proves: a member takes part in elections again after a stall
-file: node/core/src/raft/maintenance/pause_ticks.rs
-find: "tick(true)"
-replace: "tick(false)"
-check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "raft::tests::disk_faults::member_recovers_from_a_stall"]

@@ -1,6 +1,6 @@
 //! One member of a shard's Raft group. Takes commands and reads from `app`, and returns responses, readable views and a status.
 //!
-//! Only this module depends on openraft, which is an alpha: its types appear in no public signature and in no stored or transmitted format
+//! Only this module depends on openraft. Its types appear in no public signature and in no stored or transmitted format
 //! (docs/internals/adr/0001).
 //!
 //! Every member accepts every request. A follower forwards commands to the leader, which timestamps them, and gets read indexes from it. An

@@ -24,11 +24,7 @@ use tokio::{
 
 use self::{commit_gate::CommitGate, data_faults::DataFaults, follower_lease::FollowerLease, leader::Leadership, silence::SilenceCounter};
 use super::{
-    engine::{
-        log_store::{DurableEnd, LogStore},
-        state_machine::StateMachine,
-        types::Types,
-    },
+    engine::{state_machine::StateMachine, types::Types},
     settings::GroupSettings,
 };
 use crate::{
@@ -46,7 +42,6 @@ pub(crate) struct Core {
     pub(super) settings: GroupSettings,
     pub(super) raft: Raft,
     pub(super) wal: Wal,
-    pub(super) durable_end: watch::Receiver<DurableEnd>,
     pub(super) transport: Transport,
     pub(super) views: Views,
     pub(super) commits: CommitGate,
@@ -59,7 +54,6 @@ pub(crate) struct Core {
     pub(super) removed: watch::Sender<bool>,
     pub(super) silence: SilenceCounter,
     pub(super) follower_lease: FollowerLease,
-    started: Instant,
     draining: AtomicBool,
     recovered: AtomicBool,
     leader_contact: Locked<Option<Instant>>,
@@ -67,12 +61,10 @@ pub(crate) struct Core {
 }
 
 impl Core {
-    /// `started` is the time at which openraft was started.
     pub(super) fn new(
         settings: GroupSettings,
         raft: Raft,
-        started: Instant,
-        log: &LogStore,
+        wal: Wal,
         transport: Transport,
         commits: CommitGate,
         faults: Arc<DataFaults>,
@@ -82,8 +74,7 @@ impl Core {
             follower_lease: FollowerLease::default(),
             settings,
             raft,
-            wal: log.wal().clone(),
-            durable_end: log.durable_end(),
+            wal,
             transport,
             views: commits.views().clone(),
             commits,
@@ -94,7 +85,6 @@ impl Core {
             leadership: watch::Sender::new(Leadership::NONE),
             failure: watch::Sender::new(None),
             removed: watch::Sender::new(false),
-            started,
             draining: AtomicBool::new(false),
             recovered: AtomicBool::new(false),
             leader_contact: Locked::new(None),
@@ -130,13 +120,6 @@ impl Core {
         for task in self.tasks.lock().drain(..) {
             task.abort();
         }
-    }
-
-    /// Whether a lease that this member granted before its restart may still be valid. openraft keeps leases in memory only, and a leader
-    /// serves reads from its lease without contacting a quorum, so this member must not vote until the lease has expired.
-    pub(super) fn may_have_granted_lease(&self) -> bool {
-        let blank = self.raft.metrics().borrow_watched().last_log_index.is_none();
-        !blank && self.started.elapsed() < self.settings.lease()
     }
 
     pub(super) fn leader_contact(&self) -> Option<Instant> {

@@ -16,7 +16,7 @@ use super::{
     },
     error::{InitializeError, MembershipError, NotFullyApplied, ProposeError, ReadError, StartError, TransferError},
     leadership::{disk_stall::Stall, early_election, heartbeats, status::GroupStatus, transfer::transfer},
-    maintenance::{pause_ticks::pause_ticks, purge_log::LogRetention, sweep::sweep},
+    maintenance::{purge_log::LogRetention, sweep::sweep},
     membership::{finish::finish_changes, form::initialize, join::JoinTokenVerifier, removal::detect_removal, report},
     network::RaftNetwork,
     parts::GroupParts,
@@ -92,9 +92,9 @@ impl Group {
             StagingArea::of(&machine),
             Arc::clone(&faults),
         ));
-        let log = LogStore::new(wal);
+        let log = LogStore::new(wal.clone());
         let progress = Arc::new(ApplyProgress::new(machine.calls()));
-        let applying = state_machine::start(machine, log.durable_end(), Arc::clone(&progress), {
+        let applying = state_machine::start(machine, log.clone(), log.durable_end(), Arc::clone(&progress), {
             let faults = Arc::clone(&faults);
             move |error: &StoreError| faults.record_apply_error(error)
         });
@@ -109,8 +109,7 @@ impl Group {
             Arc::clone(&retention),
             Arc::clone(&transfers),
         );
-        let started = Instant::now();
-        let raft = runtime::run_on_raft(Raft::new(settings.id, config, network, log.clone(), machine)).await;
+        let raft = runtime::run_on_raft(Raft::new(settings.id, config, network, log, machine)).await;
         let raft = raft.map_err(|error| StartError::Recover { reason: error.to_string() })?;
         let raft = raft.map_err(|fatal| match faults.level_error() {
             Some(error) => StartError::NewerLevel(error),
@@ -121,13 +120,12 @@ impl Group {
         let _ = raft.with_raft_state(|_| ()).await;
         freshness.set_metrics(raft.metrics());
 
-        let core = Core::new(settings, raft, started, &log, transport, commits, faults);
+        let core = Core::new(settings, raft, wal, transport, commits, faults);
         let parts = Arc::new(GroupParts::new(core, progress, exit, freshness, retention, transfers));
         let core = &parts.core;
         core.track_tasks([
             runtime::spawn(Arc::clone(&parts.status).watch_metrics()),
             runtime::spawn(heartbeats::run(Arc::clone(core))),
-            runtime::spawn(pause_ticks(Arc::clone(core))),
             runtime::spawn(early_election::run(Arc::clone(core))),
             runtime::spawn(Arc::clone(core).watch_recovery()),
             runtime::spawn(parts.writes.proposer()),

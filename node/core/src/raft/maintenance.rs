@@ -1,7 +1,6 @@
 //! Background tasks of a member: sweeping and reaping, pausing ticks, purging the log, comparing digests and raising the feature level.
 
 pub(super) mod compare_digests;
-pub(super) mod pause_ticks;
 pub(super) mod purge_log;
 pub(super) mod raise_level;
 pub(super) mod sweep;

@@ -26,8 +26,7 @@ use openraft::{
     errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable},
     network::{RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential},
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse,
-        VoteRequest, VoteResponse,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
 use tokio::time::Instant;
@@ -141,7 +140,7 @@ impl Client {
         append.encode()
     }
 
-    fn record_response(&self, AppendResponse { tick, result }: AppendResponse) -> StreamAppendResult<Types> {
+    fn record_response(&self, AppendResponse { tick, result }: AppendResponse) -> AppendResult<Types> {
         self.last_tick.store(tick, Ordering::Release);
         result
     }
@@ -180,21 +179,17 @@ fn decode_error(error: WireError) -> Error {
 impl RaftNetworkV2<Types> for Client {
     type SnapshotData = SnapshotContents;
 
-    async fn append_entries(
-        &mut self,
-        request: AppendEntriesRequest<Types>,
-        option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, Error> {
+    async fn append_entries(&mut self, request: AppendEntriesRequest<Types>, option: RPCOption) -> Result<AppendResult<Types>, Error> {
         let body = self.encode_append(None, request);
         let response = self.call(RpcMethod::Append, body, &option, RPCTypes::AppendEntries).await?;
-        Ok(AppendEntriesResponse::from(self.record_response(response)))
+        Ok(self.record_response(response))
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<Types>, Error>>, Error>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<Types>, Error>>, Error>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
@@ -224,7 +219,7 @@ impl RaftNetworkV2<Types> for Client {
     /// Unlike openraft's default, an unreachable member does not count as granting the vote. Otherwise a partitioned member would reach a
     /// quorum by itself and raise its term.
     async fn pre_vote(&mut self, request: VoteRequest<Types>, option: RPCOption) -> Result<VoteResponse<Types>, Error> {
-        self.call(RpcMethod::PreVote, request.encode(), &option, RPCTypes::Vote).await
+        self.call(RpcMethod::PreVote, request.encode(), &option, RPCTypes::PreVote).await
     }
 
     async fn full_snapshot(

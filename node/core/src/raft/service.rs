@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};
-use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderRequest, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest};
 use tokio::{sync::mpsc, time::Instant};
 
 use super::{
@@ -68,7 +68,7 @@ impl PeerService for RaftService {
         runtime::spawn(async move {
             match dispatch(&parts, request, &reply).await {
                 Ok(Some(body)) => reply.send(body),
-                // The outcome is unknown: openraft is shutting down, or the vote request is ignored.
+                // The outcome is unknown: openraft is shutting down, or the request is ignored.
                 Ok(None) => drop(reply),
                 Err(error) => {
                     tracing::warn!(%error, "cannot decode a request from a member");
@@ -101,11 +101,6 @@ async fn dispatch(
         }
         RpcMethod::Vote | RpcMethod::PreVote => {
             let request = VoteRequest::<Types>::decode(body)?;
-            // A transfer's vote is for the term after that of the leader that requested it. A delayed one cannot depose a later leader,
-            // because a term has only one.
-            if !request.leadership_transfer && core.may_have_granted_lease() {
-                return Ok(None);
-            }
             let result = match method {
                 RpcMethod::Vote => handle_vote(core, request).await,
                 _ => handle_pre_vote(core, request).await,
@@ -180,11 +175,15 @@ fn deadline_after(timeout_ms: u32) -> Instant {
 async fn append_one(parts: &GroupParts, request: AppendEntriesRequest<Types>) -> Option<AppendResponse> {
     let mut results = Box::pin(parts.core.raft.stream_append(stream::iter([request])));
     let result = results.next().await?.ok()?;
+    // The leader takes an acknowledgement as a sign that this member can store entries, for example before it removes another voter.
+    if result.is_ok() && parts.health.disk.is_log_blocked() {
+        return None;
+    }
     record_contact(parts, &result);
     Some(append_response(parts, result))
 }
 
-fn append_response(parts: &GroupParts, result: StreamAppendResult<Types>) -> AppendResponse {
+fn append_response(parts: &GroupParts, result: AppendResult<Types>) -> AppendResponse {
     AppendResponse {
         tick: parts.freshness.tick(),
         result,
@@ -203,8 +202,8 @@ async fn record_append(parts: &GroupParts, rpc: &AppendRequest, reply: &Responde
 }
 
 /// An append that was not rejected for its vote came from the current leader.
-fn record_contact(parts: &GroupParts, result: &StreamAppendResult<Types>) {
-    if !matches!(result, Err(StreamAppendError::HigherVote(_))) {
+fn record_contact(parts: &GroupParts, result: &AppendResult<Types>) {
+    if !matches!(result, Err(AppendError::HigherVote(_))) {
         parts.core.record_leader_contact();
     }
 }

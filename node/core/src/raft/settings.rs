@@ -85,21 +85,20 @@ impl GroupSettings {
             quorum_loss_probe_interval: None,
             max_payload_entries: self.max_batch.min(MAX_APPEND_ENTRIES),
             max_append_entries: Some(self.max_batch),
-            api_batch_capacity: self.max_batch,
-            api_batch_linger_ms: 0,
+            api_batch_capacity: Some(self.max_batch),
+            api_batch_linger_ms: Some(0),
             // `maintenance::purge_log` decides when and how far to purge, by bytes, which openraft does not track.
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: u64::MAX,
             purge_batch_size: 1,
             // A follower that restarts is found within a few heartbeats.
-            backoff: "20ms 40ms ...160ms".to_owned(),
+            backoff: Some("20ms 40ms ...160ms".to_owned()),
             ..Config::default()
         };
         let config = config
             .validate()
             .map_err(|error| StartError::Settings { reason: error.to_string() })?;
-        // Validated as the real interval above. With its own heartbeats off, openraft uses the setting as the timeout of a heartbeat,
-        // and a fifth of it as the resolution of the election timer.
+        // Validated as the real interval above. With its own heartbeats off, openraft uses the setting as the timeout of a heartbeat.
         Ok(Arc::new(Config {
             heartbeat_interval: config.election_timeout_min - 1,
             ..config

@@ -19,11 +19,7 @@ use tokio::runtime::{Builder, Handle, Runtime};
 
 /// The openraft core is a single task that all other Raft work waits for. A second thread would add a cross-thread wakeup per
 /// message. It would help only if compression or TLS saturated the first, and compression is offloaded.
-///
-/// Safety also depends on a single thread. openraft 0.10.0-alpha.37 checks for a leader change and then reads the commit index, with no
-/// await in between. On a second thread its core could run between the two, and a follower could commit the wrong entry (docs/internals/adr/0001).
 const RAFT_WORKERS: usize = 1;
-const _: () = assert!(RAFT_WORKERS == 1, "upgrade openraft before Raft gets a second thread");
 
 /// Health, metrics and admin get few requests, and none from tenants.
 const MEMBER_WORKERS: usize = 1;

@@ -8,6 +8,7 @@ use std::{
     ops::{Bound, Range, RangeBounds},
 };
 
+use bytes::Bytes;
 use futures::{Stream, TryStreamExt, stream};
 use openraft::{
     OptionalSend,
@@ -17,7 +18,7 @@ use tokio::sync::{oneshot, watch};
 
 use super::{
     encoding,
-    types::{self, Entry, LogId, Types, Vote},
+    types::{self, Entry, EntryData, LogId, Payload, Types, Vote},
 };
 use crate::{
     log::{self, Wal},
@@ -51,10 +52,6 @@ impl LogStore {
             wal,
             durable: watch::Sender::new(DurableEnd::Below(end)),
         }
-    }
-
-    pub(crate) fn wal(&self) -> &Wal {
-        &self.wal
     }
 
     pub(crate) fn durable_end(&self) -> watch::Receiver<DurableEnd> {
@@ -99,6 +96,40 @@ impl LogStore {
     }
 }
 
+/// Restores the proposals of consecutive entries from `entries_stream`. Holds at most [`MAX_READ_BYTES`], or one larger entry.
+#[derive(Default)]
+pub(super) struct ProposalLoader {
+    read_ahead: std::vec::IntoIter<Entry>,
+}
+
+impl ProposalLoader {
+    /// Returns the complete entry. Reads ahead by at most `following` entries.
+    pub(super) async fn load(&mut self, log: &LogStore, entry: Entry, following: usize) -> io::Result<Entry> {
+        let mut loaded = self.read_ahead.next();
+        if !matches!(&entry.payload, Payload::Normal(EntryData(bytes)) if bytes.is_empty()) {
+            return Ok(entry);
+        }
+        let index = entry.log_id.index;
+        if loaded.is_none() {
+            self.read_ahead = log.read(index..index + 1 + following as u64, MAX_READ_BYTES).await?.into_iter();
+            loaded = self.read_ahead.next();
+        }
+        loaded.filter(|loaded| loaded.log_id == entry.log_id).ok_or_else(|| missing(index))
+    }
+}
+
+/// Empties a proposal. No stored proposal is empty, because it starts with its format.
+fn without_proposal(mut entry: Entry) -> Entry {
+    if let Payload::Normal(EntryData(bytes)) = &mut entry.payload {
+        *bytes = Bytes::new();
+    }
+    entry
+}
+
+fn missing(index: u64) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("entry {index} is missing from the log"))
+}
+
 pub(crate) fn from_stored(entry: log::Entry) -> io::Result<Entry> {
     let log_id = from_id(entry.id);
     let payload = encoding::decode_payload(entry.payload)
@@ -130,7 +161,8 @@ impl RaftLogReader<Types> for LogStore {
         self.read(start..end, MAX_READ_BYTES).await
     }
 
-    /// Reads in chunks: after a restart the whole log may have to be applied, and it may be larger than memory.
+    /// Returns entries without their proposals, which the state machine loads with a [`ProposalLoader`]. openraft collects this stream
+    /// before it applies anything, and a backlog may be larger than memory.
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = Result<Entry, io::Error>> + OptionalSend
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
@@ -141,13 +173,13 @@ impl RaftLogReader<Types> for LogStore {
             }
             let entries = log.read(remaining.clone(), MAX_READ_BYTES).await?;
             let Some(last) = entries.last() else {
-                return Err(io::Error::new(
-                    io::ErrorKind::InvalidData,
-                    format!("entry {} is missing from the log", remaining.start),
-                ));
+                return Err(missing(remaining.start));
             };
             let remaining = last.log_id.index.saturating_add(1)..remaining.end;
-            Ok(Some((stream::iter(entries.into_iter().map(Ok)), (log, remaining))))
+            Ok(Some((
+                stream::iter(entries.into_iter().map(without_proposal).map(Ok)),
+                (log, remaining),
+            )))
         });
         // openraft requires an `Unpin` stream.
         Box::pin(chunks.try_flatten())

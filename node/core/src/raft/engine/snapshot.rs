@@ -6,12 +6,12 @@ use bytes::Bytes;
 
 use super::{
     encoding,
-    types::{self, CommittedLeaderId, Member, StoredMembership},
+    types::{self, CommittedLeaderId, Membership, StoredMembership},
 };
 use crate::state::{EntryId, View, snapshot::ReceivedSnapshot};
 
-pub(crate) type SnapshotMeta = openraft::storage::SnapshotMeta<CommittedLeaderId, u64, Member>;
-pub(crate) type Snapshot = openraft::storage::Snapshot<CommittedLeaderId, u64, Member, SnapshotContents>;
+pub(crate) type SnapshotMeta = openraft::storage::SnapshotMeta<CommittedLeaderId, Membership>;
+pub(crate) type Snapshot = openraft::storage::Snapshot<CommittedLeaderId, Membership, SnapshotContents>;
 
 pub(crate) enum SnapshotContents {
     /// This member's state, to be sent.

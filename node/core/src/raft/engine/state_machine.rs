@@ -24,7 +24,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use self::{full_disk::ReopenBackoff, progress::ApplyProgress};
 use super::{
-    log_store::DurableEnd,
+    log_store::{DurableEnd, LogStore, ProposalLoader},
     snapshot::{self, Snapshot, SnapshotContents, SnapshotMeta},
     types::{self, Entry, LogId, Payload, Responses, StoredMembership, Types},
 };
@@ -46,6 +46,7 @@ pub(crate) type PersistedEnd = watch::Receiver<u64>;
 pub(crate) struct StateMachine {
     applied: Option<LogId>,
     membership: StoredMembership,
+    log: LogStore,
     durable: watch::Receiver<DurableEnd>,
     persisted: watch::Sender<u64>,
     views: Views,
@@ -97,6 +98,7 @@ pub(crate) type ApplyExit = oneshot::Receiver<Result<(), StoreError>>;
 /// Fails if the stored membership cannot be decoded or the thread cannot be spawned.
 pub(crate) fn start<S: Store>(
     machine: Machine<S>,
+    log: LogStore,
     durable: watch::Receiver<DurableEnd>,
     progress: Arc<ApplyProgress>,
     on_error: impl Fn(&StoreError) + Send + Sync + 'static,
@@ -114,6 +116,7 @@ pub(crate) fn start<S: Store>(
         StateMachine {
             applied,
             membership,
+            log,
             durable,
             persisted: watch::Sender::new(0),
             views,
@@ -239,7 +242,10 @@ impl RaftStateMachine<Types> for StateMachine {
         let mut batch = Vec::new();
         let mut waiters = Vec::new();
         let (mut writes, mut bytes) = (0, 0);
+        let mut proposals = ProposalLoader::default();
         while let Some((entry, responder)) = entries.try_next().await? {
+            let (following, _) = entries.size_hint();
+            let entry = proposals.load(&self.log, entry, following).await?;
             self.applied = Some(entry.log_id);
             let mut responses = 1;
             match &entry.payload {

@@ -32,10 +32,10 @@ type Runtime = super::simulated::Runtime;
 pub(crate) type CommittedLeaderId = leader_id_std::CommittedLeaderId<u64>;
 pub(crate) type LogId = openraft::LogId<CommittedLeaderId>;
 pub(crate) type Vote = RaftVote<leader_id_std::LeaderId<u64, u64>>;
-pub(crate) type Payload = EntryPayload<EntryData, u64, Member>;
+pub(crate) type Payload = EntryPayload<EntryData, Membership>;
 pub(crate) type Entry = RaftEntry<CommittedLeaderId, Payload>;
 pub(crate) type Membership = openraft::Membership<u64, Member>;
-pub(crate) type StoredMembership = openraft::StoredMembership<CommittedLeaderId, u64, Member>;
+pub(crate) type StoredMembership = openraft::StoredMembership<CommittedLeaderId, Membership>;
 
 /// A proposal or a list of writes, encoded by `state::codec::entry`. The bytes are shared, never copied, from the request to the disk.
 #[derive(Clone, PartialEq, Eq)]

@@ -90,6 +90,12 @@ impl StallMonitor {
         longest.map(|(_, caller)| Stall { caller, duration })
     }
 
+    /// Whether the log waits for free space, or has waited [`SLOW_STALL`] for the disk.
+    pub(crate) fn is_log_blocked(&self) -> bool {
+        let log = self.core.wal.metrics();
+        log.waiting_for_space || log.pending_io.is_some_and(|waited| waited >= SLOW_STALL)
+    }
+
     /// Samples the stall and reports it to the peers, until the task is aborted.
     pub(crate) async fn run(&self) {
         let mut samples = tokio::time::interval(SAMPLE_INTERVAL);

@@ -75,8 +75,14 @@ pub(crate) async fn handle_pre_vote(core: &Core, request: VoteRequest<Types>) ->
 /// Responds to a vote request. Returns `None` if openraft has stopped.
 pub(crate) async fn handle_vote(core: &Core, mut request: VoteRequest<Types>) -> Option<VoteResponse<Types>> {
     let early = EarlyVote::acquire_for(core, &request).await;
-    // The flag makes openraft skip its check of the full lease, and no other check.
-    request.leadership_transfer |= early.is_some();
+    // openraft skips its check of the full lease, and no other check, for a transfer from the leader that this member follows.
+    if let Some(early) = &early {
+        request.leadership_transfer_from = Some(early.leader.vote);
+    } else if let Some(leader) = &mut request.leadership_transfer_from {
+        // A transfer's vote is for the term after that of the leader that requested it. A delayed one cannot depose a later leader,
+        // because a term has only one.
+        *leader = core.raft.with_raft_state(|state| *state.vote_ref()).await.ok()?;
+    }
     let response = core.raft.vote(request).await;
     drop(early);
     response.ok()

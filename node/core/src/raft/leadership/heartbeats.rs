@@ -1,7 +1,7 @@
 //! The heartbeat timer.
 //!
-//! openraft uses one setting as both the interval and the timeout of a heartbeat, and discards a later response. That setting is therefore
-//! given the timeout, and this task triggers the heartbeats at the configured interval (docs/internals/adr/0001).
+//! This task triggers the heartbeats, so that it can suspend them without a quorum. openraft's `heartbeat_interval` is only their timeout
+//! (docs/internals/adr/0001).
 
 use std::{collections::BTreeSet, sync::Arc};
 

@@ -96,8 +96,8 @@ impl StatusWatch {
 
     /// Tracks the leader, the voters whose clocks count, and fatal errors until openraft stops.
     ///
-    /// Wakes on server metrics, which change rarely, and otherwise once per heartbeat interval. The full metrics change with every batch of
-    /// entries, and following each change would cost a loaded leader a tenth of its time.
+    /// Runs when the role, the vote or the membership changes, and otherwise once per heartbeat interval. The metrics change with every batch
+    /// of entries, and following each change would cost a loaded member a tenth of its time.
     pub(crate) async fn watch_metrics(self: Arc<Self>) {
         let metrics = self.core.raft.metrics();
         let mut server = self.core.raft.server_metrics();
@@ -106,7 +106,7 @@ impl StatusWatch {
         let mut last_published = None;
         let mut stopped = false;
         loop {
-            server.borrow_and_update();
+            let mut seen = server.borrow_and_update().clone();
             {
                 let current = metrics.borrow_watched();
                 if let Err(fatal) = &current.running_state {
@@ -143,11 +143,22 @@ impl StatusWatch {
                 last_published = Some(coarse);
                 self.published.send_replace(status);
             }
+            let changed = async {
+                while server.changed().await.is_ok() {
+                    let latest = server.borrow_watched();
+                    // On a follower, this field changes with every append.
+                    seen.last_leader_contact = latest.last_leader_contact;
+                    if seen != *latest {
+                        return Ok(());
+                    }
+                }
+                Err(())
+            };
             // The timeout is what detects the loss of a quorum.
-            match tokio::time::timeout(self.core.settings.heartbeat_interval, server.changed()).await {
+            match tokio::time::timeout(self.core.settings.heartbeat_interval, changed).await {
                 Ok(Ok(())) | Err(_) => {}
                 // The final metrics contain the reason.
-                Ok(Err(_)) => stopped = true,
+                Ok(Err(())) => stopped = true,
             }
         }
     }

@@ -11,7 +11,7 @@ use crate::raft::error::TransferError;
 /// known. On a follower it only waits until a leader is known.
 ///
 /// openraft stops proposals and heartbeats when a transfer starts, and cannot abort it. A target that is partitioned at that moment costs
-/// an election.
+/// an election, in which this member takes part.
 pub(crate) async fn transfer(core: &Core, deadline: Instant, eligible: impl Fn(u64) -> bool) -> Result<(), TransferError> {
     let mut metrics = core.raft.metrics();
     let mut pending: Option<(u64, Instant)> = None;

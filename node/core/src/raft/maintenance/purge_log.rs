@@ -10,7 +10,7 @@
 //! - Only the leader knows each member's progress. Every append carries the first index that is still needed, so all members purge alike,
 //!   and the next leader still has the entries that an absent member lacks.
 //!
-//! openraft (0.10.0-alpha.37) defers a leader's whole purge while any replication stream is behind it, so a slow but responsive follower
+//! openraft defers a leader's whole purge while any replication stream is behind it, so a slow but responsive follower
 //! would make the log grow without bound. `network` therefore ends such a stream at its next append. openraft then purges and sends a
 //! snapshot.
 

@@ -1,11 +1,11 @@
 //! Finishes a joint consensus change that a previous leader left halfway. The learner of an unfinished replacement stays, harmlessly, until
 //! the replacement is requested again.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
-use openraft::{ChangeMembers, async_runtime::watch::WatchReceiver as _, type_config::alias::WatchReceiverOf};
+use openraft::{async_runtime::watch::WatchReceiver as _, type_config::alias::WatchReceiverOf};
 
-use super::runner::ChangeRunner;
+use super::runner::{ChangeRunner, leave_joint};
 use crate::raft::engine::types::Types;
 
 /// Delay between attempts, for example while the leader's lease has lapsed.
@@ -14,7 +14,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Leaves a committed joint configuration whenever this member leads and runs no change of its own. Runs until the group stops.
 pub(crate) async fn finish_changes(changes: Arc<ChangeRunner>) {
     let core = &changes.core;
-    // Unlike the full metrics, these do not change with each entry.
+    // Unlike the full metrics, these do not change with each entry on the leader.
     attempt_on_change(core.raft.server_metrics(), |current| {
         let half_done = current.membership_config.get_joint_config().len() > 1
             && current.membership_config.log_id() == current.committed_membership_config.log_id();
@@ -22,9 +22,7 @@ pub(crate) async fn finish_changes(changes: Arc<ChangeRunner>) {
         half_done.then_some(async move {
             if core.leadership.borrow().is_leader && changes.is_idle() {
                 tracing::info!("finishing a membership change that another leader started");
-                // An empty change makes openraft leave the joint configuration.
-                let no_op = ChangeMembers::AddVoterIds(BTreeSet::new());
-                if let Err(error) = core.raft.change_membership(no_op, false).await {
+                if let Err(error) = core.raft.change_membership(leave_joint(), false).await {
                     tracing::info!(%error, "the membership change could not be finished; retrying");
                 }
             }

@@ -14,7 +14,7 @@ use crate::{
         core::Core,
         engine::{
             encoding::encode_payload,
-            log_store::{DurableEnd, LogStore},
+            log_store::LogStore,
             types::{Member, Membership, Payload},
         },
         error::InitializeError,
@@ -36,7 +36,7 @@ pub(crate) async fn initialize(core: &Core, members: Vec<MemberAddress>) -> Resu
         );
     }
     match core.raft.initialize(listed.clone()).await {
-        Ok(()) => wait_for_first_flush(core).await,
+        Ok(()) => Ok(()),
         Err(RaftError::APIError(RaftInitializeError::NotAllowed(_))) => {
             let formed = GroupStatus::of(core).members;
             let voters = formed.iter().filter(|member| member.voter);
@@ -47,19 +47,10 @@ pub(crate) async fn initialize(core: &Core, members: Vec<MemberAddress>) -> Resu
                 members: formed.iter().map(|member| member.id.to_string()).collect(),
             })
         }
-        Err(RaftError::APIError(RaftInitializeError::NotInMembers(_))) => Err(InitializeError::InvalidMembers { id }),
+        Err(RaftError::APIError(RaftInitializeError::NotInMembers(_) | RaftInitializeError::InvalidMembership(_))) => {
+            Err(InitializeError::InvalidMembers { id })
+        }
         Err(RaftError::Fatal(fatal)) => Err(InitializeError::Failed(fatal.to_string())),
-    }
-}
-
-/// openraft responds as soon as it has queued the first entry.
-async fn wait_for_first_flush(core: &Core) -> Result<(), InitializeError> {
-    let mut durable = core.durable_end.clone();
-    match durable.wait_for(|end| *end != DurableEnd::Below(0)).await.as_deref() {
-        Ok(DurableEnd::Below(_)) => Ok(()),
-        Ok(DurableEnd::Failed) | Err(_) => Err(InitializeError::Failed(
-            "the member list could not be flushed; check the member's disk and restart it".to_owned(),
-        )),
     }
 }
 

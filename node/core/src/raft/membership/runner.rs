@@ -10,6 +10,7 @@ use std::{
 use kvfleet_api::admin::MemberAddress;
 use openraft::{
     ChangeMembers,
+    async_runtime::watch::WatchReceiver as _,
     errors::{ChangeMembershipError, ClientWriteError, RaftError},
 };
 use tokio::{sync::watch, time::Instant};
@@ -302,16 +303,21 @@ impl ChangeRunner {
         }
     }
 
-    /// Commits the change through openraft: for voters a joint configuration, then the new one. A member in neither is dropped.
+    /// Commits the change through openraft: in one step if all majorities of the old and the new voters overlap, otherwise through a joint
+    /// configuration. A removed voter does not stay as a learner.
     async fn commit(&self, changes: ChangeMembers<u64, Member>) -> Result<ChangeResponse, MembershipError> {
         let until = Instant::now() + self.core.settings.election_timeout;
         loop {
-            match self.core.raft.change_membership(changes.clone(), false).await {
+            // Leave an unfinished joint configuration first. openraft would otherwise keep it, or add a third set of voters.
+            let is_joint = self.core.raft.metrics().borrow_watched().membership_config.get_joint_config().len() > 1;
+            let step = if is_joint { leave_joint() } else { changes.clone() };
+            match self.core.raft.change_membership(step, false).await {
+                Ok(_) if is_joint => {}
                 Ok(_) => return Ok(ChangeResponse::Done(Ok(()))),
-                // The previous leader's membership is not committed yet. This leader's first entry will commit it.
-                Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_))))
-                    if Instant::now() < until =>
-                {
+                // This leader's first entry, or the previous membership, is not committed yet.
+                Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
+                    ChangeMembershipError::InProgress(_) | ChangeMembershipError::UncommittedLeaderLog(_),
+                ))) if Instant::now() < until => {
                     tokio::time::sleep(POLL_INTERVAL).await;
                 }
                 Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_) | ClientWriteError::LogEntryDiscarded(_))) => {
@@ -328,6 +334,11 @@ impl ChangeRunner {
             }
         }
     }
+}
+
+/// An empty change of the voters, which makes openraft leave a joint configuration.
+pub(super) fn leave_joint() -> ChangeMembers<u64, Member> {
+    ChangeMembers::AddVoterIds(BTreeSet::new())
 }
 
 /// Removing the new member of a running replacement cancels the replacement.

@@ -1,6 +1,6 @@
 //! Decides when each append of a replication stream is sent, and reports the responses to openraft in order.
 //!
-//! After each commit, openraft produces a commit notice, for which the next entry would wait. An idle stream drops it, and sends its own
+//! After each commit, openraft produces a commit notice, for which the next entry would wait. The stream drops it, and sends its own
 //! when the `commit_pacer` allows.
 
 use std::collections::VecDeque;
@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use futures::{Stream, StreamExt, future::BoxFuture};
 use openraft::{
     errors::RPCError,
-    raft::{AppendEntriesRequest, StreamAppendResult},
+    raft::{AppendEntriesRequest, AppendResult},
 };
 
 use super::commit_pacer::CommitPacer;
@@ -22,7 +22,7 @@ const MAX_IN_FLIGHT_BYTES: usize = 16 << 20;
 const MIN_PIPELINE_BYTES: usize = 64 << 10;
 
 type Request = AppendEntriesRequest<Types>;
-pub(super) type AppendOutcome = Result<StreamAppendResult<Types>, RPCError<Types>>;
+pub(super) type AppendOutcome = Result<AppendResult<Types>, RPCError<Types>>;
 
 /// The connection to a follower.
 pub(super) trait Follower<'s> {
@@ -46,8 +46,7 @@ pub(super) struct Pipeline<'s, F, S> {
     follower: F,
     /// `None` once openraft's stream has ended.
     input: Option<S>,
-    /// Each append, and whether it has entries.
-    in_flight: VecDeque<(SentAppend<'s>, bool)>,
+    in_flight: VecDeque<SentAppend<'s>>,
     /// Until the follower has accepted an append, one without entries is a probe.
     is_established: bool,
     pacer: CommitPacer,
@@ -70,7 +69,7 @@ impl<'s, F: Follower<'s>, S: Stream<Item = Request> + Unpin> Pipeline<'s, F, S> 
     /// Returns the next response, or `None` once the input has ended and every append has completed.
     pub(super) async fn next(&mut self) -> Option<AppendOutcome> {
         loop {
-            let bytes = self.in_flight.iter().map(|(append, _)| append.bytes).sum();
+            let bytes = self.in_flight.iter().map(|append| append.bytes).sum();
             let has_capacity = self.in_flight.len() < MAX_IN_FLIGHT && (MIN_PIPELINE_BYTES..MAX_IN_FLIGHT_BYTES).contains(&bytes);
             let event = match (&mut self.input, self.in_flight.front_mut()) {
                 (Some(input), None) => tokio::select! {
@@ -78,24 +77,23 @@ impl<'s, F: Follower<'s>, S: Stream<Item = Request> + Unpin> Pipeline<'s, F, S> 
                     request = input.next() => Event::Request(request),
                     notice = wait_for_notice(self.notice.as_ref(), &mut self.pacer, &self.follower) => Event::Notice(notice),
                 },
-                (Some(input), Some((front, _))) if has_capacity => tokio::select! {
+                (Some(input), Some(front)) if has_capacity => tokio::select! {
                     biased;
                     outcome = &mut front.outcome => Event::Response(outcome),
                     request = input.next() => Event::Request(request),
                 },
-                (_, Some((front, _))) => Event::Response((&mut front.outcome).await),
+                (_, Some(front)) => Event::Response((&mut front.outcome).await),
                 (None, None) => return None,
             };
             match event {
                 Event::Request(None) => self.input = None,
                 Event::Request(Some(request)) => {
                     self.notice = Some(Request {
-                        prev_log_id: request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id),
+                        prev_log_id: request.last_log_id(),
                         entries: Vec::new(),
                         ..request
                     });
-                    // A notice behind another append must be sent: see below.
-                    let is_redundant = request.entries.is_empty() && self.is_established && self.in_flight.is_empty();
+                    let is_redundant = request.entries.is_empty() && self.is_established;
                     if !is_redundant && let Err(error) = self.send(request).await {
                         return Some(Err(error));
                     }
@@ -108,12 +106,7 @@ impl<'s, F: Follower<'s>, S: Stream<Item = Request> + Unpin> Pipeline<'s, F, S> 
                 Event::Response(outcome) => {
                     self.in_flight.pop_front();
                     self.is_established = matches!(outcome, Ok(Ok(_)));
-                    // openraft matches responses by log id, and would take this one for that of a notice behind it. It would then count
-                    // the leadership as confirmed at the notice's time, although the follower may have voted for another member since.
-                    let is_ambiguous = self.is_established && matches!(self.in_flight.front(), Some((_, false)));
-                    if !is_ambiguous {
-                        return Some(outcome);
-                    }
+                    return Some(outcome);
                 }
             }
         }
@@ -122,9 +115,8 @@ impl<'s, F: Follower<'s>, S: Stream<Item = Request> + Unpin> Pipeline<'s, F, S> 
     /// Sends an append with the paced commit index.
     async fn send(&mut self, mut request: Request) -> Result<(), RPCError<Types>> {
         request.leader_commit = self.pacer.next(self.follower.limit(request.leader_commit));
-        let has_entries = !request.entries.is_empty();
         let sent = self.follower.send(request).await?;
-        self.in_flight.push_back((sent, has_entries));
+        self.in_flight.push_back(sent);
         Ok(())
     }
 }

@@ -7,6 +7,7 @@ use tokio::time::Instant;
 
 use super::{
     commands::{put, put_with_ttl},
+    early_elections::settle,
     test_cluster::{TestCluster, deadline, get, is_put, read},
     workload::Workload,
 };
@@ -165,18 +166,20 @@ async fn deposed_leader_serves_no_fresh_reads() {
 
 /// A restarted member has forgotten which leader holds a lease from it, so it waits one full lease before it votes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn restarted_member_grants_no_vote_for_one_lease() {
+async fn restarted_follower_grants_no_vote_for_one_lease() {
     let mut cluster = TestCluster::formed(3).await;
+    let (_, followers) = settle(&cluster).await;
+    let [voter, candidate] = followers.try_into().unwrap();
     for idx in 0..3 {
-        cluster.stop(idx).await;
+        cluster.stop((voter + idx) % 3).await;
     }
     let before_start = Instant::now();
-    cluster.start(0).await;
+    cluster.start(voter).await;
     // Send the request with the identity of another, stopped member.
-    let transport = cluster.standalone_transport(1).await;
-    let (id, address) = (cluster.members[0].id, cluster.members[0].address.clone());
+    let transport = cluster.standalone_transport(candidate).await;
+    let (id, address) = (cluster.members[voter].id, cluster.members[voter].address.clone());
     let peer = PeerAddress { id, address };
-    let candidate_vote = vote(1_000, cluster.members[1].id, false);
+    let candidate_vote = vote(1_000, cluster.members[candidate].id, false);
     let request = VoteRequest::<Types>::new(candidate_vote, Some(log_id(1_000, 1_000_000))).encode();
     let request_pre_vote = async || {
         let result = transport

@@ -188,6 +188,24 @@ async fn members_stay_ready_when_all_disks_hang() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_that_cannot_write_is_not_reported_as_responding() {
+    let check = async |mode| {
+        let (cluster, leader, [follower, _]) = TestCluster::with_stable_leader().await;
+        let is_silent = |group: &Group| {
+            let mut members = group.member_statuses().into_iter();
+            members.any(|member| member.id == cluster.members[follower].id && member.heard_ms > Some(1_000))
+        };
+        cluster.wait_ready(follower).await;
+        cluster.faults(follower).set(mode);
+        cluster.put(leader, "k", "v").await;
+        cluster.wait_for(leader, "aware of the blocked log", is_silent).await;
+        cluster.faults(follower).set(DiskMode::Healthy);
+        cluster.wait_for(leader, "in contact again", |group| !is_silent(group)).await;
+    };
+    futures::future::join_all([check(DiskMode::Hung), check(DiskMode::Full)]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failed_flush_stops_the_member() {
     let (mut cluster, leader, _) = TestCluster::with_leader().await;
     cluster.put(leader, "before", "v").await;
@@ -257,19 +275,6 @@ async fn member_recovers_from_a_stall_of_more_than_an_hour() {
     let responds = tokio::time::timeout(TIMEOUT, raft.with_raft_state(|_| ())).await.is_ok();
     assert!(responds, "openraft and the state machine wait for each other");
     cluster.propose_until(0, put("after", "v"), Result::is_ok).await;
-
-    // Only the timer makes a deposed member campaign again.
-    let term = group.status().term + 1;
-    let depose = openraft::raft::AppendEntriesRequest {
-        vote: openraft::Vote::new_committed(term, 7),
-        prev_log_id: None,
-        entries: Vec::new(),
-        leader_commit: None,
-    };
-    raft.append_entries(depose).await.unwrap();
-    let wait = raft.wait(Some(TIMEOUT));
-    let campaigns = wait.metrics(|metrics| metrics.current_term > term, "a new term").await.is_ok();
-    assert!(campaigns, "the timer stays paused");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -108,7 +108,7 @@ async fn forward(mut client: TcpStream, target: String, mut mode: watch::Receive
 }
 
 /// Turns off the election timers once every member follows the leader. Returns the leader and the followers.
-async fn settle(cluster: &TestCluster) -> (usize, Vec<usize>) {
+pub(super) async fn settle(cluster: &TestCluster) -> (usize, Vec<usize>) {
     let mut members = cluster.running();
     for idx in &members {
         cluster.wait_ready(*idx).await;
@@ -152,11 +152,9 @@ async fn is_replaced_in_one_term(size: usize) -> bool {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn candidate_whose_votes_are_refused_does_not_lead() {
     let proxied = ProxiedCluster::formed().await;
-    let (cluster, [behind, voter]) = (&proxied.cluster, proxied.followers);
+    let (cluster, [behind, _]) = (&proxied.cluster, proxied.followers);
     proxied.set(behind, ProxyMode::Hold);
     cluster.put(proxied.leader, "k", "new").await;
-    let may_vote = |group: &Group| !group.parts.core.may_have_granted_lease();
-    cluster.wait_for(voter, "past its start", may_vote).await;
     // Skip the pre-vote, which would stop this candidate first.
     let raft = &cluster.group(behind).parts.core.raft;
     raft.trigger().elect(false).await.unwrap();
@@ -253,8 +251,6 @@ async fn follower_votes_only_after_its_own_loss_and_the_short_lease() {
         call.await
             .is_ok_and(|body| VoteResponse::<Types>::decode(body).unwrap().vote_granted)
     };
-    let core = &cluster.group(voter).parts.core;
-    cluster.wait_for(voter, "past its start", |_| !core.may_have_granted_lease()).await;
     assert!(!is_granted().await, "it voted while it was connected to the leader");
     let cut = Instant::now();
     proxied.set(voter, ProxyMode::Reset);

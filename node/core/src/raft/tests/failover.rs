@@ -166,6 +166,25 @@ async fn transfer_needs_no_election_timeout_and_fails_no_write() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_campaigns_again_if_its_transfer_has_no_effect() {
+    let (mut cluster, leader, [target, other]) = TestCluster::with_leader().await;
+    cluster.disable_election_timers(&[other]);
+    cluster.stop(target).await;
+    let group = cluster.group(leader);
+    let term = group.status().term;
+    group
+        .parts
+        .core
+        .raft
+        .trigger()
+        .transfer_leader(cluster.members[target].id)
+        .await
+        .unwrap();
+    cluster.wait_for(leader, "in a new term", |group| group.status().term > term).await;
+    cluster.put(other, "k", "v").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn transfer_is_noop_on_follower_and_fails_on_single_member() {
     let (cluster, _, [follower, _]) = TestCluster::with_stable_leader().await;
     let term = cluster.group(follower).status().term;

@@ -14,7 +14,13 @@ use super::{
     workload::acknowledged,
 };
 use crate::{
-    raft::{Group, MemberChange, MembershipError, MembershipRefusal as Refusal},
+    raft::{
+        Group, MemberChange, MembershipError, MembershipRefusal as Refusal,
+        engine::{
+            encoding::decode_membership,
+            types::{Member, Membership},
+        },
+    },
     time_limit,
 };
 
@@ -263,7 +269,6 @@ async fn concurrent_change_is_refused_and_names_the_running_one() {
 /// Simulates a leader that fails between the two steps of a membership change.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_completes_an_abandoned_joint_configuration() {
-    use crate::raft::engine::types::{Member, Membership};
     let (cluster, leader, [_, third]) = TestCluster::with_stable_leader().await;
     let remaining = [leader, third];
     let nodes: BTreeMap<u64, Member> = cluster.addresses().iter().map(|member| (member.id, member.into())).collect();
@@ -276,4 +281,34 @@ async fn leader_completes_an_abandoned_joint_configuration() {
         assert_eq!(members.len(), 2, "a member in neither configuration is removed");
     }
     cluster.put(leader, "k", "v").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn change_leaves_an_unfinished_joint_configuration_first() {
+    let (mut cluster, leader, [_, third]) = TestCluster::with_stable_leader().await;
+    let nodes: BTreeMap<u64, Member> = cluster.addresses().iter().map(|member| (member.id, member.into())).collect();
+    let joint = Membership::new(vec![ids(&cluster, &[0, 1, 2]), ids(&cluster, &[leader, third])], nodes).unwrap();
+    let new = cluster.add_blank().await;
+    let parts = &cluster.group(leader).parts;
+    // The lock holds the change back. While it runs, nothing else leaves the joint configuration.
+    let lock = parts.changes.level_lock.lock().await;
+    let abandon = async {
+        cluster.wait_for(leader, "changing", |group| group.running_change().is_some()).await;
+        parts
+            .core
+            .raft
+            .append_membership(joint, openraft::EntryPayload::Blank, [])
+            .await
+            .unwrap();
+        drop(lock);
+    };
+    tokio::join!(cluster.change(leader, MemberChange::AddLearner(cluster.learner(new))), abandon);
+    let entries = parts
+        .core
+        .wal
+        .read(0..parts.core.wal.last().unwrap().index + 1, usize::MAX)
+        .unwrap();
+    let mut memberships = entries.into_iter().filter_map(|entry| decode_membership(entry.payload).ok());
+    let added = memberships.find(|membership| membership.get_node(&cluster.members[new].id).is_some());
+    assert_eq!(*added.unwrap().get_joint_config(), [ids(&cluster, &[leader, third])]);
 }

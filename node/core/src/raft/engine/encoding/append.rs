@@ -8,7 +8,7 @@
 //! Bytes after the count in the header, or after the entries in the body, come from a later release and are skipped.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 
 use super::{
     fields::{RpcBody, WireError, WireResult, required, take_header, take_slice},
@@ -165,15 +165,16 @@ fn get_flag(bytes: &mut Bytes, field: &'static str) -> WireResult<bool> {
 pub(crate) struct AppendResponse {
     /// The follower's clock (`read::freshness`).
     pub(crate) tick: u64,
-    pub(crate) result: StreamAppendResult<Types>,
+    pub(crate) result: AppendResult<Types>,
 }
 
 impl ReplyCodec for AppendResponse {
     fn to_reply(&self) -> RpcReply {
         let reply = match &self.result {
             Ok(last) => RpcReply::new(1).log_id(*last),
-            Err(StreamAppendError::Conflict(id)) => RpcReply::new(2).log_id(Some(*id)),
-            Err(StreamAppendError::HigherVote(vote)) => RpcReply::new(3).vote(*vote),
+            // Without the hint, the leader finds the last common entry by binary search.
+            Err(AppendError::Conflict { log_id, hint: _ }) => RpcReply::new(2).log_id(Some(*log_id)),
+            Err(AppendError::HigherVote(vote)) => RpcReply::new(3).vote(*vote),
         };
         reply.number(self.tick)
     }
@@ -181,8 +182,11 @@ impl ReplyCodec for AppendResponse {
     fn from_reply(reply: RpcReply) -> WireResult<Self> {
         let result = match reply.kind {
             1 => Ok(reply.log_id.map(Into::into)),
-            2 => Err(StreamAppendError::Conflict(required("conflict", reply.log_id)?)),
-            3 => Err(StreamAppendError::HigherVote(required("vote", reply.vote)?)),
+            2 => Err(AppendError::Conflict {
+                log_id: required("conflict", reply.log_id)?,
+                hint: None,
+            }),
+            3 => Err(AppendError::HigherVote(required("vote", reply.vote)?)),
             _ => return reply.unknown("append response"),
         };
         Ok(AppendResponse {

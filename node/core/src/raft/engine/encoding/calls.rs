@@ -49,15 +49,16 @@ impl VoteMessage {
 
 impl RpcBody for VoteRequest<Types> {
     fn encode(&self) -> Bytes {
-        VoteMessage::pack(self.vote, self.last_log_id, self.leadership_transfer, 0)
+        VoteMessage::pack(self.vote, self.last_log_id, self.leadership_transfer_from.is_some(), 0)
     }
 
     fn decode(bytes: Bytes) -> WireResult<Self> {
-        let (vote, last_log_id, leadership_transfer, _) = VoteMessage::unpack(bytes)?;
+        let (vote, last_log_id, is_transfer, _) = VoteMessage::unpack(bytes)?;
         Ok(VoteRequest {
             vote,
             last_log_id,
-            leadership_transfer,
+            // The message does not name the transferring leader. `early_election::handle_vote` fills it in.
+            leadership_transfer_from: is_transfer.then_some(vote),
         })
     }
 }

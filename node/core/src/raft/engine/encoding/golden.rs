@@ -8,7 +8,7 @@ use std::{
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kvfleet_api::{admin::MemberAddress, error::Outcome};
-use openraft::raft::{AppendEntriesRequest, StreamAppendError, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse};
 
 use super::*;
 use crate::{
@@ -94,8 +94,14 @@ fn appends() -> Vec<Sample> {
     ];
     let results = [
         ("stored", Ok(Some(log_id(4, 6)))),
-        ("conflict", Err(StreamAppendError::Conflict(log_id(4, 6)))),
-        ("higher vote", Err(StreamAppendError::HigherVote(vote(9, 1, false)))),
+        (
+            "conflict",
+            Err(AppendError::Conflict {
+                log_id: log_id(4, 6),
+                hint: None,
+            }),
+        ),
+        ("higher vote", Err(AppendError::HigherVote(vote(9, 1, false)))),
     ];
     let responses = results.map(|(name, result)| (name, AppendResponse { tick: 7, result }));
     [samples("append", requests), samples("appended", responses)].concat()
@@ -103,7 +109,7 @@ fn appends() -> Vec<Sample> {
 
 fn votes() -> Vec<Sample> {
     let mut request = VoteRequest::<Types>::new(vote(3, 9, false), Some(log_id(2, 8)));
-    request.leadership_transfer = true;
+    request.leadership_transfer_from = Some(vote(2, 5, true));
     let response = VoteResponse::<Types>::new(vote(3, 9, false), None, true);
     let transfer = TransferLeaderRequest::<Types>::new(vote(3, 9, true), 5, Some(log_id(3, 8)));
     let changed = TransferLeaderError::VoteChanged {

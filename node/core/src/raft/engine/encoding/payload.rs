@@ -95,9 +95,12 @@ pub(crate) fn decode_membership(mut bytes: Bytes) -> WireResult<Membership> {
         return Err(WireError::unknown("membership format", format));
     }
     let MembershipMessage { configurations, members } = decode_message(bytes)?;
+    // No release writes a configuration without voters, or a voter without an address.
+    if configurations.iter().any(|voters| voters.ids.is_empty()) {
+        return Err(WireError::unknown("voters", 0_u64));
+    }
     let configurations = configurations.into_iter().map(|Voters { ids }| ids.into_iter().collect()).collect();
     let member = |MemberField { id, name, peer }| (id, Member { name, peer });
     let members: BTreeMap<_, _> = members.into_iter().map(member).collect();
-    // No release writes a voter without an address, or a membership without voters.
     Membership::new(configurations, members).map_err(|_| WireError::unknown("voters", 0_u64))
 }

@@ -19,6 +19,7 @@ use super::{
 };
 use crate::{
     changefeed,
+    log::{Wal, WalOptions},
     raft::{
         engine::types::{Entry, EntryData, Payload, log_id},
         tests::commands::{self, put_tenant},
@@ -205,7 +206,9 @@ async fn persisted_end_advances_only_after_a_successful_flush() {
         machine.store_mut().control(),
         tokio::sync::watch::Sender::new(super::DurableEnd::Below(9)),
     );
-    let (mut machine, exit) = super::start(machine, durable.subscribe(), Arc::default(), |_| {}).unwrap();
+    let log_directory = tempfile::tempdir().unwrap();
+    let log = super::LogStore::new(Wal::open(log_directory.path(), WalOptions::default()).unwrap());
+    let (mut machine, exit) = super::start(machine, log, durable.subscribe(), Arc::default(), |_| {}).unwrap();
     let entries = |index| futures::stream::iter([Ok((entry(index, put("k", 1)), None))]);
     machine.apply(entries(0)).await.unwrap();
 

@@ -170,15 +170,18 @@ async fn notice_waits_until_the_leader_has_applied_the_entry() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn late_response_is_not_taken_for_that_of_a_later_notice() {
+async fn notice_behind_a_large_append_is_sent_after_its_response() {
     let mut replication = Replication::start(MIN_PIPELINE_BYTES);
+    replication.produce(0);
+    assert_eq!(replication.accept().await, 0, "a probe");
     replication.produce(1);
     replication.produce(0);
     tokio::time::sleep(Duration::from_secs(1)).await;
+    assert_eq!(replication.received.len(), 1);
     assert_eq!(replication.accept().await, 1);
-    tokio::time::sleep(Duration::from_secs(1)).await;
-    assert!(replication.outcomes.is_empty(), "the follower has not seen the notice yet");
-    assert_eq!(replication.accept().await, 0);
-    let matching = replication.outcomes.recv().await.unwrap().unwrap().unwrap();
-    assert_eq!(matching, Some(types::log_id(1, 1)));
+    assert_eq!((replication.accept().await, replication.committed), (0, 1));
+    for index in [0, 1, 1] {
+        let matching = replication.outcomes.recv().await.unwrap().unwrap().unwrap();
+        assert_eq!(matching, Some(types::log_id(1, index)));
+    }
 }

@@ -28,6 +28,11 @@ benchmark-backup: kvbench ## measure a full copy and a restore of RECORDS=100000
 benchmark-moves: kvbench ## measure the duration of moves, their pause of writes, and the latency afterwards (ARGS='--parts pause --moves 20')
 	$(RELEASE) -p kvfleet-backup --bin kvbackup
 	$(BUILT)/release/kvbench moves $(ARGS)
+benchmark-large: kvbench ## measure a member whose data exceeds its memory (needs root; ARGS='--only new-keys --keep target/large')
+	$(BUILT)/release/kvbench large $(ARGS)
+benchmark-bulk: kvbench ## measure restores, moves and imports, optionally beside those of BEFORE=commit (ARGS='--only move')
+	$(RELEASE) -p kvfleet-backup --bin kvbackup
+	$(BUILT)/release/kvbench bulk $(if $(BEFORE),--baseline "$$(dev/before $(BEFORE) release kvbackup)") $(ARGS)
 benchmark-commits: kvbench ## compare the puts and gets of this checkout with those of BEFORE=commit
 	@before=$$(dev/before $(or $(BEFORE),HEAD~1) release); for load in puts gets any; do echo "== $$load"; $(BUILT)/release/kvbench commits $$load $$before $(BUILT)/release/kvnode; done
 benchmark-migration: ## measure the time and peak memory of migrating data of release 0.1.0 (RECORDS=1000000)

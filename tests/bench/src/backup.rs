@@ -6,7 +6,7 @@ mod loss;
 mod options;
 mod program;
 
-use std::{thread, time::Instant};
+use std::{path::Path, thread, time::Instant};
 
 use anyhow::{Result, anyhow};
 
@@ -46,6 +46,20 @@ pub fn run(launcher: &Launcher, options: &BackupOptions) -> Result<()> {
         loss::run(launcher, options)?;
     }
     Ok(())
+}
+
+/// Backs up this many records of a new cluster, and returns the seconds that their restore takes.
+pub(crate) fn time_restore(launcher: &Launcher, kvbackup: &Path, records: usize) -> Result<f64> {
+    let options = BackupOptions {
+        kvbackup: Some(kvbackup.to_owned()),
+        ..BackupOptions::default()
+    };
+    let (cluster, group) = launcher.start_kvfleet(3, TenantKind::Store, "")?;
+    fill(&cluster, records)?;
+    let kvbackup = Kvbackup::new(&options, &cluster, &group)?;
+    kvbackup.agent(&["--once"])?.wait()?;
+    cluster.wait_idle()?;
+    Ok(kvbackup.restore()?.wait()?.seconds)
 }
 
 /// Writes the records of `acme`, and returns the seconds that it took.

@@ -147,18 +147,23 @@ impl Cluster {
     }
 
     pub fn wait_idle_for(&self, timeout: Duration) -> Result<bool> {
-        let cpu = || -> Result<f64> { Ok(self.usage()?.iter().map(|usage| usage.cpu).sum()) };
-        let deadline = Instant::now() + timeout;
-        let window = Duration::from_millis(500);
-        while Instant::now() < deadline {
-            let before = cpu()?;
-            thread::sleep(window);
-            if cpu()? - before < IDLE_CPU_SHARE * window.as_secs_f64() {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+        wait_idle(&self.members.iter().collect::<Vec<_>>(), timeout)
     }
+}
+
+/// Waits for `members` to finish their background work. Returns whether they became idle.
+pub fn wait_idle(members: &[&Process], timeout: Duration) -> Result<bool> {
+    let cpu = || -> Result<f64> { members.iter().map(|member| Ok(member.usage()?.cpu)).sum() };
+    let deadline = Instant::now() + timeout;
+    let window = Duration::from_millis(500);
+    while Instant::now() < deadline {
+        let before = cpu()?;
+        thread::sleep(window);
+        if cpu()? - before < IDLE_CPU_SHARE * window.as_secs_f64() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Creates an empty directory under `parent`, which is removed on drop.

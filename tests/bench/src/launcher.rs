@@ -40,10 +40,16 @@ impl Launcher {
         let directory = self.directory()?;
         match system {
             System::Kvfleet => Ok(self.start_kvfleet(members, TenantKind::Store, "")?.0),
-            System::Etcd => etcd::start(&binary(&self.etcd, etcd::default_binary(&tool_cache())), &directory, members),
+            System::Etcd => self.start_etcd(members, &[]),
             System::Redis => redis::start(&binary(&self.redis, redis::default_binary(&tool_cache())), &directory, members),
             System::Bare => bare::start(&directory),
         }
+    }
+
+    /// Starts etcd with `flags`, which override the usual ones.
+    pub fn start_etcd(&self, members: usize, flags: &[&str]) -> Result<Cluster> {
+        let binary = self.etcd.clone().unwrap_or_else(|| etcd::default_binary(&tool_cache()));
+        etcd::start(&binary, &self.directory()?, members, flags)
     }
 
     /// Starts kvfleet with the tenants `acme`, [`OTHER`] and those in the YAML items `more`.
@@ -68,7 +74,7 @@ impl Launcher {
         Ok(settings.fold(builder, |builder, (name, value)| builder.env(&name, &value)))
     }
 
-    fn directory(&self) -> Result<PathBuf> {
+    pub(crate) fn directory(&self) -> Result<PathBuf> {
         self.directory.clone().map_or_else(exe_dir, Ok)
     }
 }

@@ -10,6 +10,7 @@
 pub mod access;
 pub mod backup;
 pub mod bare;
+pub mod bulk;
 pub mod cluster;
 pub mod collections;
 pub mod compare;
@@ -18,6 +19,7 @@ pub mod etcd;
 pub mod feeds;
 pub mod histogram;
 pub mod kvfleet;
+pub mod large;
 pub mod launcher;
 pub mod load;
 pub mod migration;

@@ -4,13 +4,21 @@ mod latency;
 mod pause;
 mod testbed;
 
-use std::{path::PathBuf, time::Instant};
+use std::{
+    path::{Path, PathBuf},
+    time::{Duration, Instant},
+};
 
 use anyhow::Result;
 use kvfleet_local_cluster::{mover::STEPS, shards::MoveStep};
 
 use self::testbed::{TENANT, Testbed};
-use crate::{launcher::Launcher, request::Operation};
+use crate::{
+    cluster::wait_idle,
+    launcher::Launcher,
+    load::LoadMode,
+    request::{KeyPattern, Operation, Template, TenantAuth},
+};
 
 /// Number of records of a small tenant.
 const SMALL_RECORDS: usize = 100;
@@ -86,6 +94,33 @@ fn move_large(testbed: &Testbed, records: usize) -> Result<()> {
     testbed.each_key(TENANT, 1, Operation::Gets, records)?;
     println!("move of {records} records: {seconds:.1} s (target: 1,000,000 in 90 s); seconds after each step: {steps}");
     Ok(())
+}
+
+/// Writes this many records to a new shard, and returns the seconds that their move takes. Then reads a sample at the destination.
+pub(crate) fn time_move(launcher: &Launcher, kvbackup: &Path, records: usize) -> Result<f64> {
+    let testbed = Testbed::start(launcher, kvbackup, &[vec![TENANT.to_owned()], Vec::new()])?;
+    let cluster = &testbed.shards.cluster;
+    let token = &cluster.group.token(TENANT)?;
+    let batches = Template::large_batches(&TenantAuth { name: TENANT, token });
+    testbed.load(0, batches.with_keys(KeyPattern::Sorted, records), 4, LoadMode::EachKey)?;
+    let members: Vec<_> = cluster.members.iter().filter_map(|member| member.process.as_ref()).collect();
+    wait_idle(&members, Duration::from_secs(20))?;
+
+    let started = Instant::now();
+    let mut mover = testbed.mover(1)?;
+    STEPS.into_iter().try_for_each(|step| mover.wait_for(step))?;
+    mover.finish()?;
+    let seconds = started.elapsed().as_secs_f64();
+
+    let gets = testbed
+        .template(TENANT, Operation::Gets, 1)?
+        .with_keys(KeyPattern::Existing, records);
+    let mode = LoadMode::Timed {
+        warm_up: Duration::ZERO,
+        duration: Duration::from_millis(500),
+    };
+    testbed.load(1, gets, 16, mode)?;
+    Ok(seconds)
 }
 
 fn move_many(testbed: &Testbed, names: &[String]) -> Result<()> {

@@ -6,7 +6,7 @@
 mod expiry;
 mod hot;
 pub mod isolation;
-mod transfer;
+pub(crate) mod transfer;
 
 use std::time::Duration;
 

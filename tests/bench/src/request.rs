@@ -1,13 +1,15 @@
 //! The requests that a benchmark sends to kvfleet, etcd and Redis.
 
 mod etcd;
+mod keys;
 mod kvfleet;
 mod operation;
 mod redis;
 mod template;
 
+pub use keys::{KeyPattern, parse_records};
 pub use kvfleet::{PUSH_BATCH, TenantAuth};
-pub use operation::{BATCH_SIZE, Operation, VALUE_BYTES};
+pub use operation::{BATCH_SIZE, KEY_BYTES, LARGE_BATCH_SIZE, Operation, VALUE_BYTES};
 pub use redis::command as redis_command;
 pub use template::{KEY_PLACEHOLDER, Protocol, Template, VALUE_PLACEHOLDER};
 

@@ -20,6 +20,15 @@ pub struct Comparison<'a> {
 }
 
 impl Comparison<'_> {
+    /// Like [`Comparison::render`], with the ratio of the medians.
+    pub fn render_medians(&self, rounds: &[(f64, f64)]) -> String {
+        let (values, baselines): (Vec<_>, Vec<_>) = rounds.iter().copied().unzip();
+        match values.iter().chain(&baselines).all(|value| value.is_normal()) {
+            true => self.render(&[(median(values), median(baselines))]),
+            false => self.render(rounds),
+        }
+    }
+
     /// Renders the row from each round's value and baseline.
     pub fn render(&self, rounds: &[(f64, f64)]) -> String {
         let (values, baselines): (Vec<_>, Vec<_>) = rounds.iter().copied().unzip();

@@ -227,11 +227,18 @@ impl Drop for FaultCluster {
     }
 }
 
+/// Creates an empty cgroup with a limit of `bytes`. Requires root.
+pub fn memory_cgroup(bytes: u64) -> Result<MemoryCgroup> {
+    static CREATED: AtomicU32 = AtomicU32::new(0);
+    cleanup::remove_orphan_cgroups();
+    let number = CREATED.fetch_add(1, Ordering::Relaxed);
+    MemoryCgroup::new(&format!("{}{:x}-{number}", cleanup::PREFIX, std::process::id()), bytes)
+}
+
 /// Limits a member of a plain cluster to `bytes` of memory and optionally one CPU, as a container does. Drop the cgroup after the
 /// process. Requires root.
 pub fn confine(member: &mut Member, bytes: u64, cpu: Option<usize>) -> Result<MemoryCgroup> {
-    cleanup::remove_orphan_cgroups();
-    let cgroup = MemoryCgroup::new(&format!("{}{:x}-{}", cleanup::PREFIX, std::process::id(), member.name), bytes)?;
+    let cgroup = memory_cgroup(bytes)?;
     member.wrapper = [&tool::kill_with_parent()[..], &cgroup.wrapper()].concat();
     if let Some(cpu) = cpu {
         member

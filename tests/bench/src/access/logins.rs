@@ -43,8 +43,9 @@ pub(super) fn run(cluster: &Cluster, tenants: &[AdminTenant], rounds: usize) -> 
             .iter()
             .map(|(flooded, quiet)| (flooded.latencies.quantile_ms(0.99), quiet.latencies.quantile_ms(0.99)));
         let quiet = median(p99.clone().map(|(_, quiet)| quiet).collect());
+        let of_medians = median(p99.clone().map(|(flooded, _)| flooded).collect()) / quiet;
         println!(
-            "p99 during {RATE} logins/s, {operation:?}: {} of {quiet:.2} ms",
+            "p99 during {RATE} logins/s, {operation:?}: {} of {quiet:.2} ms; ratio of the medians {of_medians:.2}",
             Ratio::from_pairs(p99)
         );
     }

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-#[derive(Clone, Debug, clap::Args)]
+#[derive(Clone, Debug, Default, clap::Args)]
 pub struct BackupOptions {
     /// Parts to run.
     #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Part::Copy, Part::Latency, Part::Loss])]

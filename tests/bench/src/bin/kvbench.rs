@@ -12,10 +12,11 @@ use std::{
 use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand};
 use kvfleet_bench::{
-    access, backup, bare,
+    access, backup, bare, bulk,
     cluster::System,
     collections, compare, feeds,
     kvfleet::TenantKind,
+    large,
     launcher::Launcher,
     migration, moves, neighbours,
     peers::{self, PeerOptions},
@@ -85,6 +86,10 @@ enum Command {
     Redis(WithLauncher<redis_port::RedisOptions>),
     /// Compare large Redis collections with small ones and with strings, and the ratios with their targets.
     Collections(WithLauncher<collections::CollectionOptions>),
+    /// Compare a member whose data exceeds its memory with one whose data is cached (needs root).
+    Large(WithLauncher<large::LargeOptions>),
+    /// Speed of restores, moves and imports, relative to another build or a smaller import.
+    Bulk(WithLauncher<bulk::BulkOptions>),
     /// The whole suite, as run by `make bench`.
     All(All),
     /// Run the baseline HTTP server.
@@ -216,6 +221,8 @@ fn run_command(command: Command) -> Result<()> {
         }
         Command::Redis(WithLauncher { launcher, options }) => redis_port::run(&launcher, &options),
         Command::Collections(WithLauncher { launcher, options }) => collections::run(&launcher, &options),
+        Command::Large(WithLauncher { launcher, options }) => large::run(&launcher, &options),
+        Command::Bulk(WithLauncher { launcher, options }) => bulk::run(&launcher, &options),
         Command::All(all) => run_suite(&all),
         Command::ServeBare { port } => bare::serve(port),
     }

@@ -17,8 +17,8 @@ use tokio_rustls::TlsConnector;
 use super::{grpc::Channel, outcome::Outcome};
 use crate::request::{Protocol, Template, redis_command};
 
-/// Larger than any response with a 256-byte value, so that one read is enough.
-const BUFFER_BYTES: usize = 16 << 10;
+/// Larger than the response to a large batch.
+const BUFFER_BYTES: usize = 64 << 10;
 /// Prevents a busy loop when connections are refused.
 pub const RECONNECT_DELAY: Duration = Duration::from_millis(5);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);

@@ -96,7 +96,7 @@ fn export(mut stream: TcpStream, token: &str, file: &Path) -> Result<u64> {
     Ok(bytes)
 }
 
-fn import(mut stream: TcpStream, token: &str, file: &Path, records: usize) -> Result<u64> {
+pub(crate) fn import(mut stream: TcpStream, token: &str, file: &Path, records: usize) -> Result<u64> {
     let mut lines = File::open(file)?;
     let bytes = lines.metadata()?.len();
     write!(

@@ -3,8 +3,8 @@
 use base64::{Engine, engine::general_purpose::STANDARD};
 
 use super::{
-    operation::{BATCH_SIZE, KEY_BYTES, Operation, VALUE_BYTES},
-    template::{Request, Slot, StringTable, Template, batch_body, random_values},
+    operation::{BATCH_SIZE, KEY_BYTES, LARGE_BATCH_SIZE, Operation, VALUE_BYTES},
+    template::{Request, Slot, StringTable, Template, batch_body, many_random_values, random_values},
 };
 
 /// Number of elements per push while a list is being created.
@@ -45,9 +45,9 @@ impl TenantAuth<'_> {
         self.request(("POST", collection, ""), "application/json", body, false)
     }
 
-    fn batch(&self, width: usize) -> Request {
+    fn batch(&self, width: usize, puts: usize) -> Request {
         let (before_key, before_value) = (r#"{"op":"put","key":""#, r#"","value_base64":""#);
-        let (body, slots) = batch_body(r#"{"ops":["#, before_key, before_value, r#""}"#, "]}", (KEY_BYTES, width));
+        let (body, slots) = batch_body(r#"{"ops":["#, before_key, before_value, r#""}"#, "]}", (KEY_BYTES, width), puts);
         let TenantAuth { name, token } = self;
         let head = format!(
             "POST /api/v1/tenants/{name}/batch HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer {token}\r\n\
@@ -87,7 +87,7 @@ impl Template {
             }
             Operation::Batches => {
                 values = StringTable::new(random_values().map(|value| STANDARD.encode(value).into_bytes()));
-                vec![tenant.batch(values.width)]
+                vec![tenant.batch(values.width, BATCH_SIZE)]
             }
         };
         let min_body_len = match operation {
@@ -96,6 +96,13 @@ impl Template {
             _ => VALUE_BYTES,
         };
         Template::new(requests, operation.key_prefix(), keys, values, min_body_len)
+    }
+
+    /// Builds atomic batches of [`LARGE_BATCH_SIZE`] puts.
+    pub fn large_batches(tenant: &TenantAuth<'_>) -> Template {
+        let values = StringTable::new(many_random_values().map(|value| STANDARD.encode(value).into_bytes()));
+        let requests = vec![tenant.batch(values.width, LARGE_BATCH_SIZE)];
+        Template::new(requests, 'k', LARGE_BATCH_SIZE, values, LARGE_BATCH_SIZE)
     }
 
     /// Builds gets or local reads that cycle through the tokens of `tenants`. Returns `None` if there are none.

@@ -5,6 +5,8 @@ pub const VALUE_BYTES: usize = 256;
 pub const KEY_BYTES: usize = 8;
 /// Number of puts per batch.
 pub const BATCH_SIZE: usize = 100;
+/// Number of puts per batch of a load that fills a store.
+pub const LARGE_BATCH_SIZE: usize = 500;
 /// Maximum total number of elements in all lists of one length.
 const TOTAL_ELEMENTS: usize = 1_000_000;
 

@@ -4,7 +4,10 @@ use std::{ops::Range, sync::Arc};
 
 use fastrand::Rng;
 
-use super::operation::{BATCH_SIZE, KEY_BYTES, VALUE_BYTES};
+use super::{
+    keys::KeyPattern,
+    operation::{KEY_BYTES, VALUE_BYTES},
+};
 
 /// Enough distinct values that a system cannot gain from duplicates, and few enough to generate in advance.
 const DISTINCT_VALUES: usize = 512;
@@ -69,7 +72,7 @@ impl Slot {
     }
 }
 
-/// Builds a JSON body with [`BATCH_SIZE`] puts. `widths` are the encoded lengths of a key and of a value.
+/// Builds a JSON body with `puts` puts. `widths` are the encoded lengths of a key and of a value.
 pub(super) fn batch_body(
     begin: &str,
     before_key: &str,
@@ -77,10 +80,11 @@ pub(super) fn batch_body(
     after: &str,
     end: &str,
     widths: (usize, usize),
+    puts: usize,
 ) -> (String, Vec<Slot>) {
     let mut body = begin.to_owned();
     let mut slots = Vec::new();
-    for number in 0..BATCH_SIZE {
+    for number in 0..puts {
         body.push_str(if number == 0 { "" } else { "," });
         body.push_str(before_key);
         let key = body.len()..body.len() + widths.0;
@@ -95,12 +99,18 @@ pub(super) fn batch_body(
     (body, slots)
 }
 
+#[derive(Clone)]
+enum Keys {
+    Table(Arc<StringTable>),
+    Computed { pattern: KeyPattern, records: usize },
+}
+
 /// Requests that are sent round-robin, with slots for keys and values.
 #[derive(Clone)]
 pub struct Template {
     requests: Vec<Request>,
     next: usize,
-    keys: Arc<StringTable>,
+    keys: Keys,
     values: Arc<StringTable>,
     /// Minimum body length of a successful response.
     pub min_body_len: usize,
@@ -146,7 +156,7 @@ impl Template {
         Template {
             requests,
             next: 0,
-            keys: Arc::new(StringTable::new(key_names(letter, keys))),
+            keys: Keys::Table(Arc::new(StringTable::new(key_names(letter, keys)))),
             values: Arc::new(values),
             min_body_len,
             protocol: Protocol::Http,
@@ -156,6 +166,12 @@ impl Template {
 
     pub(super) fn with_protocol(self, protocol: Protocol) -> Template {
         Template { protocol, ..self }
+    }
+
+    /// Replaces the keys with those of `pattern`, in a store of this many records.
+    pub fn with_keys(self, pattern: KeyPattern, records: usize) -> Template {
+        let keys = Keys::Computed { pattern, records };
+        Template { keys, ..self }
     }
 
     pub fn with_password(mut self, password: &str) -> Template {
@@ -169,7 +185,10 @@ impl Template {
     }
 
     pub fn keys(&self) -> usize {
-        self.keys.len()
+        match &self.keys {
+            Keys::Table(table) => table.len(),
+            Keys::Computed { pattern, records } => pattern.requests(*records),
+        }
     }
 
     /// Returns the next request, filled with `key` and a random value. A batch also uses the keys that follow `key`.
@@ -181,7 +200,10 @@ impl Template {
         };
         for (number, slot) in slots.iter().enumerate() {
             if let Some(slot) = bytes.get_mut(slot.key.clone()) {
-                self.keys.copy((key + number) % self.keys.len().max(1), slot);
+                match &self.keys {
+                    Keys::Table(table) => table.copy((key + number) % table.len().max(1), slot),
+                    Keys::Computed { pattern, records } => slot.copy_from_slice(&pattern.key(*records, key, number, rng)),
+                }
             }
             if let Some(slot) = slot.value.clone().and_then(|range| bytes.get_mut(range)) {
                 self.values.copy(rng.usize(..self.values.len()), slot);
@@ -194,6 +216,11 @@ impl Template {
 /// Generates `k0000000`, `k0000001` and so on. Each kind of record has its own `letter`.
 fn key_names(letter: char, count: usize) -> impl Iterator<Item = Vec<u8>> {
     (0..count).map(move |number| format!("{letter}{number:07}").into_bytes())
+}
+
+/// Generates so many values that even a large batch has few duplicates.
+pub(super) fn many_random_values() -> impl Iterator<Item = Vec<u8>> {
+    std::iter::repeat_with(random_values).take(64).flatten()
 }
 
 /// Generates incompressible values.

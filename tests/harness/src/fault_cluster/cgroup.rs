@@ -54,6 +54,20 @@ impl MemoryCgroup {
         Ok(fs::read_to_string(file)?.trim().parse()?)
     }
 
+    /// Returns the bytes of the page cache that count against the limit.
+    pub fn page_cache(&self) -> Result<u64> {
+        let stat = fs::read_to_string(self.directory.join("memory.stat"))?;
+        let bytes = stat
+            .lines()
+            .find_map(|line| line.strip_prefix("cache ").or(line.strip_prefix("file ")));
+        Ok(bytes.context("the cgroup does not report its page cache")?.parse()?)
+    }
+
+    /// Moves a running process into the cgroup. The memory that it already uses does not count against the limit.
+    pub fn add(&self, pid: u32) -> Result<()> {
+        fs::write(self.directory.join("cgroup.procs"), pid.to_string()).context("cannot move a process into the cgroup")
+    }
+
     /// Returns whichever of the v1 and v2 file names exists.
     fn find_file(&self, names: [&str; 2]) -> Option<PathBuf> {
         names.map(|name| self.directory.join(name)).into_iter().find(|file| file.is_file())
@@ -73,7 +87,17 @@ impl Drop for MemoryCgroup {
     }
 }
 
-/// Returns the directory in which cgroups are created.
-pub(super) fn root() -> &'static Path {
-    Path::new(if Path::new(V1_ROOT).is_dir() { V1_ROOT } else { V2_ROOT })
+/// Returns the directory in which cgroups are created: the cgroup of this process, so that its limit also covers the members. In v2, a
+/// cgroup with processes cannot limit its children, so this is the nearest ancestor that can.
+pub(super) fn root() -> PathBuf {
+    let is_v1 = Path::new(V1_ROOT).is_dir();
+    let (mount, marker) = if is_v1 { (V1_ROOT, ":memory:/") } else { (V2_ROOT, "0::/") };
+    let cgroups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    let (_, own) = cgroups.lines().find_map(|line| line.split_once(marker)).unwrap_or_default();
+    let limits_children = |directory: &PathBuf| match is_v1 {
+        true => directory.is_dir(),
+        false => fs::read_to_string(directory.join("cgroup.subtree_control")).is_ok_and(|enabled| enabled.contains("memory")),
+    };
+    let mut directories = Path::new(own).ancestors().map(|cgroup| Path::new(mount).join(cgroup));
+    directories.find(limits_children).unwrap_or_else(|| mount.into())
 }

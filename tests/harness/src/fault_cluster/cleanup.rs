@@ -19,7 +19,7 @@ pub(super) fn remove_orphans(directory: &Path) {
 }
 
 pub(super) fn remove_orphan_cgroups() {
-    for cgroup in orphans(cgroup::root()) {
+    for cgroup in orphans(&cgroup::root()) {
         // This fails while a process in the cgroup is still exiting. The next test run retries.
         let _ = std::fs::remove_dir(cgroup.path());
     }

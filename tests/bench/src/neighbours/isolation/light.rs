@@ -48,6 +48,8 @@ pub(crate) struct LightStats {
     pub puts: Latencies,
     /// Time from the scheduled to the actual start of each request.
     pub send_delays: Latencies,
+    /// Time from the start of the phase to the slowest put.
+    pub slowest_put_offset: Duration,
     pub errors: ErrorCounts,
     requests: u64,
 }
@@ -82,6 +84,12 @@ impl LightTenant {
         written.map(drop).context("cannot write the records of the light tenant")
     }
 
+    /// Reads each of those records once.
+    pub(crate) fn read_all(client: &TenantClient) -> Result<()> {
+        let mut connection = Connection::new(client.address);
+        (0..RECORDS).try_for_each(|record| connection.send(&client.get(&format!("keys/{}", key("k", record)))).map(drop))
+    }
+
     pub(crate) fn connect(client: &TenantClient, duration: Duration, rng: &mut Rng) -> Result<Self> {
         let request = |kind, record| match kind {
             Kind::Get => client.get(&format!("keys/{}", key("k", record))),
@@ -113,13 +121,20 @@ impl LightTenant {
                 let senders = self.connections.iter_mut();
                 let senders = senders.map(|connection| scope.spawn(move || send_on_schedule(connection, start, std::iter::from_fn(take))));
                 let mut stats = LightStats::default();
+                let mut slowest_put = Duration::ZERO;
                 for sender in senders.collect::<Vec<_>>() {
-                    for (kind, delay, outcome) in sender.join().map_err(|_| anyhow!("a thread of the light tenant panicked"))? {
+                    for (arrival, delay, outcome) in sender.join().map_err(|_| anyhow!("a thread of the light tenant panicked"))? {
                         stats.requests += 1;
                         stats.send_delays.record(delay);
-                        match (outcome, kind) {
+                        match (outcome, arrival.kind) {
                             (Ok(latency), Kind::Get) => stats.gets.record(latency),
-                            (Ok(latency), Kind::Put) => stats.puts.record(latency),
+                            (Ok(latency), Kind::Put) => {
+                                stats.puts.record(latency);
+                                if latency > slowest_put {
+                                    slowest_put = latency;
+                                    stats.slowest_put_offset = arrival.offset;
+                                }
+                            }
                             (Err(error), _) => *stats.errors.entry(error).or_default() += 1,
                         }
                     }
@@ -130,12 +145,12 @@ impl LightTenant {
     }
 }
 
-/// Returns the kind, the send delay, and the latency or error of each request that it sent.
+/// Returns the arrival, the send delay, and the latency or error of each request that it sent.
 fn send_on_schedule<'a>(
     connection: &mut Connection,
     start: Instant,
     requests: impl Iterator<Item = &'a (Arrival, Vec<u8>)>,
-) -> Vec<(Kind, Duration, Result<Duration, String>)> {
+) -> Vec<(&'a Arrival, Duration, Result<Duration, String>)> {
     let samples = requests.map(|(arrival, request)| {
         let due = start + arrival.offset;
         thread::sleep(due.saturating_duration_since(Instant::now()));
@@ -145,7 +160,7 @@ fn send_on_schedule<'a>(
             Ok(_) => Ok(due.elapsed()),
             Err(error) => Err(error.to_string()),
         };
-        (arrival.kind, delay, outcome)
+        (arrival, delay, outcome)
     });
     samples.collect()
 }

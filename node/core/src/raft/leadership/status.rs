@@ -96,8 +96,8 @@ impl StatusWatch {
 
     /// Tracks the leader, the voters whose clocks count, and fatal errors until openraft stops.
     ///
-    /// Runs when the role, the vote or the membership changes, and otherwise once per heartbeat interval. The metrics change with every batch
-    /// of entries, and following each change would cost a loaded member a tenth of its time.
+    /// Runs when the role, the vote or the membership changes, and otherwise once per heartbeat interval. The metrics change with every
+    /// batch of entries, and following each change would cost a loaded member a tenth of its time.
     pub(crate) async fn watch_metrics(self: Arc<Self>) {
         let metrics = self.core.raft.metrics();
         let mut server = self.core.raft.server_metrics();

@@ -7,6 +7,7 @@
 pub(super) mod carried;
 pub(super) mod commands;
 mod commit;
+mod loaded_keys;
 mod moves;
 mod name;
 #[cfg(any(test, feature = "testing"))]

@@ -1,6 +1,6 @@
 //! Reads and writes the pages of collections. A page has no expiry and no usage, and its change event has only its key.
 
-use std::cell::Cell;
+use std::{cell::Cell, collections::BTreeSet};
 
 use bytes::Bytes;
 use kvfleet_redis::{keyspace::Error, value::Type};
@@ -39,27 +39,51 @@ impl Batch {
         result
     }
 
+    /// Writes or deletes pages. The collection has no page from the number `unused_from` on, if that is known.
+    pub(crate) fn write_pages(
+        &mut self,
+        tenant: TenantId,
+        id: u64,
+        pages: Vec<PageWrite>,
+        unused_from: Option<u64>,
+    ) -> Result<(), StoreError> {
+        let mut created = BTreeSet::new();
+        for page in pages {
+            if unused_from.is_some_and(|first| page.number >= first) && created.insert(page.number) {
+                self.touch(1, 0);
+                self.replace_page(tenant, id, &page_key(id, page.number), None, page.value);
+            } else {
+                self.write_page(tenant, id, page)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Writes or deletes a page, with a revision of its own. Returns `false` if there was nothing to delete.
     pub(crate) fn write_page(&mut self, tenant: TenantId, id: u64, PageWrite { number, value }: PageWrite) -> Result<bool, StoreError> {
         let key = page_key(id, number);
         let old = self.raw_record(tenant, &key)?;
+        Ok(self.replace_page(tenant, id, &key, old, value))
+    }
+
+    fn replace_page(&mut self, tenant: TenantId, id: u64, key: &str, old: Option<StoredHeader>, value: Option<Bytes>) -> bool {
         let kind = match (value, old) {
-            (None, None) => return Ok(false),
+            (None, None) => return false,
             (None, Some(old)) => {
                 self.next_revision();
-                self.remove_rows(tenant, &key, &old);
+                self.remove_rows(tenant, key, &old);
                 ChangeKind::Delete
             }
             (Some(value), old) => {
                 let header = self.page_header(id, &value);
                 self.charge_written(value.len() as u64);
-                self.store_page(tenant, &key, old.as_ref(), &header, value);
+                self.store_page(tenant, key, old.as_ref(), &header, value);
                 ChangeKind::Put
             }
         };
         // Increments find the changed pages in the history.
-        self.changes.push(self.new_change(tenant, &key, kind));
-        Ok(true)
+        self.changes.push(self.new_change(tenant, key, kind));
+        true
     }
 
     fn page_header(&mut self, id: u64, value: &Bytes) -> Header {

@@ -108,7 +108,10 @@ impl Batch {
         let (row, staged) = (new.as_ref().map(fields::encode), Arc::make_mut(&mut self.tables.transfers.staged));
         let old = match new {
             Some(new) => staged.insert(storage_id, new),
-            None => staged.remove(&storage_id),
+            None => {
+                Arc::make_mut(&mut self.tables.transfers.loaded_keys).remove(&storage_id);
+                staged.remove(&storage_id)
+            }
         };
         self.replace_tenant_row(keys::staged_transfer(storage_id), old.as_ref().map(fields::encode), row);
     }

@@ -224,16 +224,18 @@ impl<'t> KeySlot<'t> {
             charge(&self.key, paged.bytes, &attrs.metadata)
         };
         self.check_quota(batch, charge)?;
-        if paged.id == 0 {
+        let unused_from = if paged.id == 0 {
             paged.id = batch.tables.revision + 1;
-        }
+            Some(0)
+        } else {
+            let old = self.live().and_then(|live| live.paged());
+            old.filter(|old| old.id == paged.id).map(|old| old.next_page)
+        };
         let record = self
             .header(batch, expires_at_ms, ValueLocation::Paged(paged), attrs)
             .into_record(None);
         batch.put_record(self.tenant.id, &self.key, self.stored.as_ref(), &record);
-        for page in pages {
-            batch.write_page(self.tenant.id, paged.id, page)?;
-        }
+        batch.write_pages(self.tenant.id, paged.id, pages, unused_from)?;
         Ok(record.header)
     }
 

@@ -123,9 +123,8 @@ impl Reader for RecordingReader {
     }
 }
 
-/// A write always reads the record that it replaces. The tenant's usage is in memory.
-#[test]
-fn quota_check_does_not_read_the_store() {
+/// Also returns a function that takes the keyspaces of the reads so far.
+pub(super) fn recording_shard() -> (TestShard<impl Store>, impl Fn() -> Vec<Keyspace>) {
     let log = ReadLog::default();
     let shared_log = Arc::clone(&log);
     let directory = tempfile::tempdir().unwrap();
@@ -137,9 +136,16 @@ fn quota_check_does_not_read_the_store() {
             Arc::new(RecordingReader { reader, log })
         },
     };
-    let mut shard = TestShard::from_store(store, directory);
+    (TestShard::from_store(store, directory), move || {
+        std::mem::take(&mut *log.lock().unwrap())
+    })
+}
+
+/// A write always reads the record that it replaces. The tenant's usage is in memory.
+#[test]
+fn quota_check_does_not_read_the_store() {
+    let (mut shard, reads) = recording_shard();
     shard.run(put_tenant("acme", storage_quota(10)));
-    let reads = || std::mem::take(&mut *log.lock().unwrap());
     reads();
     accepted(&shard.put("abc", "1234567"));
     assert_eq!(reads(), [Keyspace::Records], "a new key that fits");

@@ -1,6 +1,7 @@
 //! Tests of staging, loading, committing and dropping transfers, also across a restart, a crash or a snapshot.
 
 mod commit;
+mod lookups;
 mod moves;
 
 use kvfleet_api::backup::Transfer;
@@ -260,7 +261,9 @@ fn sample_log() -> Vec<CommittedEntry> {
         load(STAGED, mixed_entries()),
         stage("dropped", "acme"),
         load(TenantId(3), mixed_entries()),
-        load(STAGED, [record("late", "v", 5_000)]),
+        load(STAGED, [record("very-late", "v", 5_000)]),
+        // A retry.
+        load(STAGED, [record("small", "restored", 7)]),
         drop_transfers("dropped", None),
         commit(name("t", "acme"), STAGED, 100, existing("uid-1", true)),
         put("too-late", "v"),
@@ -287,7 +290,7 @@ fn restart_and_snapshot_give_the_same_state() {
     let tenants = reference.view().tenants();
     let expected = reference.dump();
     // After the first load, before and after the commit, and with a transfer that stays staged.
-    for cut in [4, 8, 9, 13].map(|steps| raise_levels().count() + steps) {
+    for cut in [4, 9, 10, 14].map(|steps| raise_levels().count() + steps) {
         let mut source = TestShard::new();
         for entry in &log[..cut] {
             source.machine.apply(vec![entry.clone()]).unwrap();

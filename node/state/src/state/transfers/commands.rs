@@ -96,8 +96,13 @@ fn load(
 ) -> Result<(), ApplyError> {
     let mut staged = stages::for_load(batch, storage_id, round)?;
     stages::count_load(&mut staged, number, LOAD_WINDOW)?;
+    let keys = entries.iter().map(|entry| entry.key.as_str());
+    let are_new = batch.tables.transfers.are_new(storage_id, keys.clone());
+    batch.tables.transfers.add_loaded(storage_id, keys);
     for LoadEntry { key, row } in entries {
-        if round.is_some() {
+        if are_new {
+            batch.touch(1, 0);
+        } else if round.is_some() {
             batch.unload(storage_id, &key)?;
         } else if batch.raw_record(storage_id, &key)?.is_some() || batch.tombstone(storage_id, &key)?.is_some() {
             continue;

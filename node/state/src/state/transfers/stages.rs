@@ -1,8 +1,11 @@
 //! Creates and drops the stages of restores and moves, and admits their loads.
 
+use std::sync::Arc;
+
 use kvfleet_api::backup::Transfer;
 
 use super::{
+    loaded_keys::LoadedKeys,
     table::{Incoming, MAX_STAGED, StagedTransfer},
     types::{MoveRefusal, TransferName, TransferRefusal},
 };
@@ -25,6 +28,7 @@ pub(super) fn create(batch: &mut Batch, name: TransferName, incoming: Option<Inc
     let storage_id = batch.next_tenant_id();
     let transfer = staged.describe(storage_id);
     batch.set_staged(storage_id, Some(staged));
+    Arc::make_mut(&mut batch.tables.transfers.loaded_keys).insert(storage_id, LoadedKeys::default());
     Ok(transfer)
 }
 

@@ -4,8 +4,9 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use kvfleet_api::{backup::Transfer, moves::Arrival};
 
-use super::{carried::Seal, name::TransferName};
+use super::{carried::Seal, loaded_keys::LoadedKeys, name::TransferName};
 use crate::state::codec::numbered::message;
+use crate::state::rows::keys;
 use crate::state::tenants::TenantId;
 
 /// Maximum number of staged transfers.
@@ -74,16 +75,29 @@ pub(crate) struct CommittedTransfer {
 
 message!(CommittedTransfer { 1 = transfer, 2 = replaced });
 
-/// Cheap to clone. Lookups scan, because both maps are bounded and ordinary requests use neither.
+/// Cheap to clone. Lookups scan, because the maps are bounded and ordinary requests do not use them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Transfers {
     /// By storage id.
     pub(crate) staged: Arc<BTreeMap<TenantId, StagedTransfer>>,
     /// By the revision of the commit.
     pub(crate) committed: Arc<BTreeMap<u64, Arc<CommittedTransfer>>>,
+    /// By storage id. Not stored, so a stage may be missing.
+    pub(crate) loaded_keys: Arc<BTreeMap<TenantId, LoadedKeys>>,
 }
 
 impl Transfers {
+    /// Whether no key repeats, and the stage is known to have none of them.
+    pub(crate) fn are_new<'k>(&self, storage_id: TenantId, keys: impl DoubleEndedIterator<Item = &'k str> + Clone) -> bool {
+        self.loaded_keys.get(&storage_id).is_some_and(|loaded| loaded.are_new(keys))
+    }
+
+    pub(super) fn add_loaded<'k>(&mut self, storage_id: TenantId, keys: impl Iterator<Item = &'k str> + Clone) {
+        if let Some(loaded) = Arc::make_mut(&mut self.loaded_keys).get_mut(&storage_id) {
+            loaded.add(keys);
+        }
+    }
+
     /// Returns the committed and then the staged transfers with this id, or only the one to `tenant`. Omits the stages of moves.
     pub(crate) fn select(&self, id: &str, tenant: Option<&str>) -> Vec<Transfer> {
         let matches = |transfer: &Transfer| transfer.id == id && tenant.is_none_or(|tenant| transfer.tenant == tenant);
@@ -120,6 +134,11 @@ impl Transfers {
             .iter()
             .filter(|(_, commit)| commit.transfer.id.is_empty() && commit.transfer.tenant == tenant);
         found.map(|(revision, _)| *revision).collect()
+    }
+
+    /// Whether a row key of the keyspaces `records` and `values` belongs to a stage.
+    pub(crate) fn is_staged_record(&self, row: &[u8]) -> bool {
+        !self.staged.is_empty() && keys::parse_record(row).is_ok_and(|(storage_id, _)| self.staged.contains_key(&storage_id))
     }
 
     pub(crate) fn is_move(&self, storage_id: TenantId) -> bool {

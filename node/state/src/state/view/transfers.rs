@@ -8,12 +8,22 @@ use kvfleet_api::{
 };
 
 use super::View;
-use crate::state::transfers::TransferName;
+use crate::state::{
+    tenants::TenantId,
+    transfers::{LoadEntry, TransferName},
+};
 
 impl View {
     /// Returns the committed and then the staged transfers with this id, or only the one to `tenant`.
     pub fn transfers(&self, id: &str, tenant: Option<&str>) -> Vec<Transfer> {
         self.tables.transfers.select(id, tenant)
+    }
+
+    /// Whether a load of `entries` would read no previous rows.
+    pub fn is_new_in_stage(&self, storage_id: TenantId, entries: &[LoadEntry]) -> bool {
+        self.tables
+            .transfers
+            .are_new(storage_id, entries.iter().map(|entry| entry.key.as_str()))
     }
 
     /// Returns the time of the recovery point of each remembered commit, by storage id. A move has none.

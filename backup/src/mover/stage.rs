@@ -1,5 +1,5 @@
-//! Copies records and rows from the source of a move into a stage. Each read is loaded completely before the next one starts, so the stage
-//! always has the newest state that was read of a key.
+//! Copies records and rows from the source of a move into a stage. A round has each key at most once, and is loaded completely before the
+//! next one starts. So the stage always has the newest state that was read of a key.
 
 use std::time::{Duration, Instant};
 
@@ -19,7 +19,7 @@ use super::{
     steps::Move,
 };
 use crate::{
-    members::{CopyStream, RequestResult},
+    members::{CopyStream, RequestResult, Shard},
     transfer::{CONCURRENT_LOADS, OUTLIVE_POINTER},
 };
 
@@ -81,26 +81,27 @@ impl<'a> Stage<'a> {
     }
 
     pub(super) async fn copy_full(&mut self) -> MoveResult<()> {
-        let (tenant, mut updated) = (self.source_id, Instant::now());
-        let mut request = FullRequest { tenant, after: None };
+        let tenant = self.source_id;
+        let mut pages = PageCursor {
+            source: self.moving.source.clone(),
+            request: FullRequest { tenant, after: None },
+            increment_at: Instant::now() + INCREMENT_INTERVAL,
+        };
         loop {
-            let stream = match self.moving.source.full(&request).await {
-                Err(failed) if failed.is_not_found() => return Err(blocked::restored()),
-                stream => stream?,
-            };
+            let stream = pages.open().await?;
             // A page that breaks counts too, because some of its keys may be loaded and then deleted.
             self.reach.get_or_insert_with(|| stream.begin().clone());
-            let Some(page) = self.load(stream).await? else { continue };
-            request.after = page.next;
-            if request.after.is_none() {
+            let Some(page) = self.load(stream, Some(&mut pages)).await? else {
+                continue;
+            };
+            pages.request.after = page.next;
+            if pages.request.after.is_none() {
                 return Ok(());
             }
-            if updated.elapsed() >= INCREMENT_INTERVAL {
-                self.copy_increment(None).await?;
-                // This fails if the move has been cancelled.
-                self.copy_rows(None).await?;
-                updated = Instant::now();
-            }
+            self.copy_increment(None).await?;
+            // This fails if the move has been cancelled.
+            self.copy_rows(None).await?;
+            pages.increment_at = Instant::now() + INCREMENT_INTERVAL;
         }
     }
 
@@ -125,7 +126,7 @@ impl<'a> Stage<'a> {
         };
         loop {
             let stream = self.open_increment(&request, margin_ms).await?;
-            if let Some(increment) = self.load(stream).await? {
+            if let Some(increment) = self.load(stream, None).await? {
                 self.reach = Some(increment.begin.clone());
                 return Ok(increment);
             }
@@ -216,17 +217,22 @@ impl<'a> Stage<'a> {
         Ok(())
     }
 
-    /// Loads a stream in a new round. Returns `None` if it broke, and should be requested again.
-    async fn load(&mut self, stream: CopyStream) -> MoveResult<Option<Copied>> {
+    /// Loads a stream in a new round, and the following `pages` until an increment is due. Returns the last stream's summary, or `None` if
+    /// it broke and should be requested again.
+    async fn load(&mut self, stream: CopyStream, pages: Option<&mut PageCursor>) -> MoveResult<Option<Copied>> {
         self.round += 1;
         let (Move { target, tenant, .. }, storage_id, round) = (self.moving, self.target_id, self.round);
         let mut reader = BatchReader::new(stream);
         let (mut loads, mut is_reading, mut result) = (FuturesOrdered::new(), true, Ok(()));
-        // No key repeats within a stream, so the order of its loads does not matter. All of them are completed even if the stream breaks,
+        // No key repeats within a round, so the order of its loads does not matter. All of them are completed even if a stream breaks,
         // because their numbers must have no gap.
         {
-            let mut batches = Box::pin(stream::try_unfold(&mut reader, |reader| async {
-                MoveResult::Ok(reader.next().await?.map(|batch| (batch, reader)))
+            let mut batches = Box::pin(stream::try_unfold((&mut reader, pages), |(reader, mut pages)| async move {
+                let batch = match &mut pages {
+                    Some(pages) => pages.next_batch(reader).await?,
+                    None => reader.next().await?,
+                };
+                MoveResult::Ok(batch.map(|batch| (batch, (reader, pages))))
             }));
             while is_reading || !loads.is_empty() {
                 tokio::select! {
@@ -238,12 +244,45 @@ impl<'a> Stage<'a> {
                 }
             }
         }
+        if reader.follows_a_page {
+            self.broken_streams = 0;
+        }
         if reader.stream.is_broken() && self.broken_streams < MAX_BROKEN_STREAMS {
             self.broken_streams += 1;
             return Ok(None);
         }
         self.broken_streams = 0;
         result.map(|()| Some(reader.copied))
+    }
+}
+
+/// The position of a full copy.
+struct PageCursor {
+    source: Shard,
+    /// The current page. All batches of the earlier ones have been returned.
+    request: FullRequest,
+    increment_at: Instant,
+}
+
+impl PageCursor {
+    async fn open(&self) -> MoveResult<CopyStream> {
+        match self.source.full(&self.request).await {
+            Err(failed) if failed.is_not_found() => Err(blocked::restored()),
+            stream => Ok(stream?),
+        }
+    }
+
+    /// Moves `reader` on to the next page when it ends. Returns `None` after the last page, or between two pages if an increment is due.
+    async fn next_batch(&mut self, reader: &mut BatchReader) -> MoveResult<Option<Vec<u8>>> {
+        loop {
+            let batch = reader.next().await?;
+            if batch.is_some() || reader.copied.next.is_none() || Instant::now() >= self.increment_at {
+                return Ok(batch);
+            }
+            self.request.after.clone_from(&reader.copied.next);
+            *reader = BatchReader::new(self.open().await?);
+            reader.follows_a_page = true;
+        }
     }
 }
 
@@ -255,6 +294,8 @@ struct BatchReader {
     buffer: Vec<u8>,
     line_start: usize,
     has_ended: bool,
+    /// Whether the round has read a complete page before this one.
+    follows_a_page: bool,
     copied: Copied,
 }
 
@@ -273,6 +314,7 @@ impl BatchReader {
             buffer: Vec::new(),
             line_start: 0,
             has_ended: false,
+            follows_a_page: false,
         }
     }
 

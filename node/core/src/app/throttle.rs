@@ -23,6 +23,7 @@ use crate::{
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Throttles a stream that has already been admitted and counted as one request.
+#[derive(Clone)]
 pub struct StreamThrottle<'a> {
     app: &'a App,
     principal: &'a Principal,

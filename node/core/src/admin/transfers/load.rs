@@ -1,7 +1,7 @@
-//! `POST /admin/transfers/load`: reads a body within a memory budget, parses it on a blocking thread, and proposes it in short log entries.
+//! `POST /admin/transfers/load`: reads a body within a memory budget, parses it on a blocking thread, and proposes it.
 //!
-//! The whole body is parsed first, so one with a bad line loads nothing. A member has one load entry in flight at a time, so that other
-//! tenants' writes never queue behind several.
+//! The whole body is parsed first, so one with a bad line loads nothing. While tenants use the shard, a member has one short load entry in
+//! flight, so that their writes never queue behind several. Otherwise the entries are longer, and those of concurrent loads overlap.
 
 use std::{sync::Arc, time::Duration};
 
@@ -17,7 +17,7 @@ use kvfleet_api::{
     error::Outcome,
 };
 use tokio::{
-    sync::{Mutex, Semaphore},
+    sync::Semaphore,
     time::{Instant, timeout, timeout_at},
 };
 
@@ -25,7 +25,11 @@ use super::{entries, propose::propose, requests::split_number};
 use crate::{
     admin::{context::AdminContext, failure, pacer::Pacer},
     config::is_dns_label,
-    limits::slicer::{Slicer, count_within},
+    limits::{
+        scheduler::Scheduler,
+        slicer::{Slicer, count_within},
+    },
+    locked::Locked,
     protocol::{json, problem::Failure},
     runtime,
     state::{
@@ -40,30 +44,78 @@ const MAX_BODY_BYTES: usize = MAX_LINE_BYTES + LOAD_BYTES;
 const MAX_BODIES: usize = 8;
 /// Timeout for receiving a body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(60);
-/// Limit on one log entry. A larger record gets its own.
-const ENTRY_LIMIT: WorkLimit = WorkLimit {
-    bytes: 256 << 10,
-    ..WorkLimit::STEP
-};
+/// Maximum number of load entries in flight.
+const MAX_IN_FLIGHT: u32 = 4;
+/// The shard counts as in use for this long after a tenant was active, which protects tenants with few requests.
+const IN_USE_PERIOD: Duration = Duration::from_secs(10);
+
+/// The size and the concurrency of log entries.
+#[derive(Clone, Copy)]
+struct Pace {
+    /// A larger record gets an entry of its own.
+    entry_limit: WorkLimit,
+    /// The share of [`MAX_IN_FLIGHT`] that an entry takes.
+    permits: u32,
+}
+
+impl Pace {
+    const IN_USE: Pace = Pace {
+        entry_limit: WorkLimit {
+            bytes: 256 << 10,
+            ..WorkLimit::STEP
+        },
+        permits: MAX_IN_FLIGHT,
+    };
+    const IDLE: Pace = Pace {
+        entry_limit: WorkLimit {
+            rows: 2_048,
+            bytes: LOAD_BYTES as u64,
+        },
+        permits: 1,
+    };
+
+    /// Returns the number of `entries` that go into the next log entry.
+    fn next_len(self, slicer: &mut Slicer<'_>, entries: &[LoadEntry]) -> usize {
+        let sizes = entries.iter().map(LoadEntry::cost);
+        slicer.next_len(sizes.clone()).min(count_within(self.entry_limit, sizes))
+    }
+}
 
 /// Limits the loads of one member.
 pub(super) struct Loader {
     /// One permit per byte of a body.
     memory: Arc<Semaphore>,
-    /// Held while a log entry is in flight.
-    proposing: Mutex<()>,
+    /// Held by the log entries in flight. Never closed.
+    in_flight: Semaphore,
+    /// The last time at which a load competed with a tenant.
+    contended_at: Locked<Option<Instant>>,
 }
 
 impl Default for Loader {
     fn default() -> Self {
         Loader {
             memory: Arc::new(Semaphore::new(MAX_BODY_BYTES)),
-            proposing: Mutex::new(()),
+            in_flight: Semaphore::new(MAX_IN_FLIGHT as usize),
+            contended_at: Locked::default(),
         }
     }
 }
 
 impl Loader {
+    /// Counts the load as activity, and returns the pace of its next entry.
+    fn pace(&self, scheduler: &Scheduler) -> Pace {
+        scheduler.mark_other_activity();
+        let mut contended_at = self.contended_at.lock();
+        if scheduler.is_contended() {
+            *contended_at = Some(Instant::now());
+        }
+        if contended_at.is_some_and(|at| at.elapsed() < IN_USE_PERIOD) {
+            Pace::IN_USE
+        } else {
+            Pace::IDLE
+        }
+    }
+
     pub(super) async fn load(&self, member: &AdminContext, request: Request) -> Result<Loaded, Failure> {
         let (query, number) = split_number(request.uri().query().unwrap_or_default())?;
         let (storage_id, round) = parse_query(query)?;
@@ -97,9 +149,9 @@ impl Loader {
         let mut slicer = Slicer::new(scheduler, member.deadline());
         // An empty load is proposed too, because it keeps its transfer from timing out.
         loop {
-            scheduler.mark_other_activity();
+            let pace = self.pace(scheduler);
             let is_first = remaining.len() as u64 == count;
-            let length = next_len(&mut slicer, remaining.as_slice());
+            let length = pace.next_len(&mut slicer, remaining.as_slice());
             let entries = remaining.by_ref().take(length).collect();
             let command = match round.clone() {
                 None => TransferCommand::Load { storage_id, entries },
@@ -112,7 +164,7 @@ impl Loader {
                     number: number.filter(|_| remaining.as_slice().is_empty()),
                 },
             };
-            let _proposing = self.proposing.lock().await;
+            let _in_flight = self.in_flight.acquire_many(pace.permits).await;
             match propose(member, command).await {
                 Err(failure) if !is_first && failure.0.outcome.is_some() => return Err(failure.outcome(Outcome::Unknown)),
                 Err(failure) => return Err(failure),
@@ -162,28 +214,33 @@ fn incomplete() -> Failure {
     Failure::new(Code::DeadlineExceeded, detail).outcome(Outcome::NotApplied)
 }
 
-/// Returns the number of `entries` that go into the next log entry.
-fn next_len(slicer: &mut Slicer<'_>, entries: &[LoadEntry]) -> usize {
-    let sizes = entries.iter().map(LoadEntry::cost);
-    slicer.next_len(sizes.clone()).min(count_within(ENTRY_LIMIT, sizes))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{limits::scheduler::Scheduler, state::transfers::samples::record};
+    use crate::state::transfers::samples::record;
 
     #[tokio::test(start_paused = true)]
     async fn log_entries_are_bounded_by_records_and_bytes() {
-        let scheduler = Scheduler::for_this_process();
-        let length = |sizes: &[usize]| {
+        let loader = Loader::default();
+        let (idle, busy) = (Scheduler::for_this_process(), Scheduler::for_this_process());
+        busy.mark_active(TenantId(1));
+        let length = |scheduler: &Scheduler, sizes: &[usize]| {
             let entries: Vec<_> = sizes.iter().map(|size| record("k", &"v".repeat(*size), 1)).collect();
-            next_len(&mut Slicer::new(&scheduler, Instant::now() + BODY_TIMEOUT), &entries)
+            loader
+                .pace(scheduler)
+                .next_len(&mut Slicer::new(scheduler, Instant::now() + BODY_TIMEOUT), &entries)
         };
-        let loads: [&[usize]; 5] = [&[], &[1; 501], &[1, 1 << 20], &[1 << 20, 1], &[100 << 10; 3]];
-        scheduler.mark_other_activity();
-        assert_eq!(loads.map(length), [0, 500, 1, 1, 2]);
-        scheduler.mark_active(TenantId(1));
-        assert_eq!(loads.map(length), [0, 64, 1, 1, 1]);
+        let loads: [&[usize]; 5] = [&[], &[1; 2_049], &[1, 1 << 20], &[1 << 20, 1], &[100 << 10; 6]];
+        let limits = |scheduler: &Scheduler| {
+            (
+                loads.map(|sizes| length(scheduler, sizes)),
+                MAX_IN_FLIGHT / loader.pace(scheduler).permits,
+            )
+        };
+        assert_eq!(limits(&busy), ([0, 64, 1, 1, 1], 1));
+        tokio::time::advance(IN_USE_PERIOD / 2).await;
+        assert_eq!(limits(&idle), ([0, 500, 1, 1, 2], 1));
+        tokio::time::advance(IN_USE_PERIOD / 2).await;
+        assert_eq!(limits(&idle), ([0, 2_048, 1, 1, 5], 4));
     }
 }

@@ -9,6 +9,7 @@ mod outcome;
 
 use axum::response::Response;
 use bytes::Bytes;
+use futures::{FutureExt, future::try_join};
 use kvfleet_api::{Code, export::parts::MAX_WHOLE_BYTES};
 
 use self::{
@@ -101,6 +102,7 @@ pub(in crate::http) async fn import(ctx: &mut RequestContext, tenant: String) ->
         batch: ImportBatch::default(),
         summary: ImportSummary::default(),
         line_no: 0,
+        blank_lines: 0,
     };
     if let Err(failure) = import.run(&mut lines).await {
         Box::pin(import.collections.abandon(&failure)).await;
@@ -120,23 +122,77 @@ struct Import<'a> {
     batch: ImportBatch,
     summary: ImportSummary,
     line_no: u64,
+    /// Consecutive blank lines up to `line_no`.
+    blank_lines: u64,
+}
+
+/// The reason why a batch gets no more lines.
+enum BatchEnd {
+    Full,
+    /// The next line needs a draft.
+    Collection(Box<CollectionLine>),
+    EndOfBody,
 }
 
 impl Import<'_> {
     async fn run(&mut self, lines: &mut LineReader<'_>) -> Result<(), Failure> {
-        let limit = self.admission.tenant().config.limits.max_value_size;
-        let mut blank = 0;
+        let mut read = self.read_batch(lines).await;
         loop {
+            match read.map_err(|failure| self.at_line(failure))? {
+                // A batch with a long line is written first, so that the import does not hold two of them.
+                BatchEnd::Full if self.batch.bytes >= 2 * MAX_BATCH_BYTES => self.write_batch().await?,
+                BatchEnd::Full => {
+                    read = Box::pin(self.write_and_read(lines)).await?;
+                    continue;
+                }
+                BatchEnd::Collection(collection) => {
+                    self.write_records().await?;
+                    let written = Box::pin(self.collections.write(*collection, &mut self.pacer, &mut self.summary)).await;
+                    written.map_err(|failure| self.at_line(failure))?;
+                }
+                BatchEnd::EndOfBody => break,
+            }
+            read = self.read_batch(lines).await;
+        }
+        self.collections.check_end().map_err(|failure| self.at_line(failure))?;
+        self.write_records().await
+    }
+
+    /// Writes the batch while it reads the next one. A failed write ends the read. A failed read waits for the write, and is the inner error.
+    async fn write_and_read(&mut self, lines: &mut LineReader<'_>) -> Result<Result<BatchEnd, Failure>, Failure> {
+        let batch = self.take_batch().await?;
+        let mut pacer = self.pacer.clone();
+        // The error of a write must not count the later lines.
+        let mut written = self.summary.clone();
+        self.summary.skipped = 0;
+        let write = batch.write(self.app, &mut pacer, self.admission.tenant().id, self.conflict, &mut written);
+        let ((), read) = try_join(write, self.read_batch(lines).map(Ok)).await?;
+        self.summary.imported = written.imported;
+        self.summary.skipped += written.skipped;
+        self.summary.revision = written.revision;
+        Ok(read)
+    }
+
+    /// Adds lines to the batch. After an error, `line_no` is the line at fault.
+    async fn read_batch(&mut self, lines: &mut LineReader<'_>) -> Result<BatchEnd, Failure> {
+        let limit = self.admission.tenant().config.limits.max_value_size;
+        while !self.batch.is_full() {
             let next = lines
                 .next(|start| format::explain_start(start).unwrap_or_else(|| value_too_large(limit)))
                 .await;
             self.pacer.charge_bytes(lines.take_uncharged());
-            let next = next.map_err(|failure| at_line(failure, self.line_no + 1, &self.summary))?;
-            // Each of several concatenated files may start with a byte order mark.
-            let Some(line) = next.map(json::strip_bom) else { break };
+            let Some(line) = next.transpose() else {
+                return Ok(BatchEnd::EndOfBody);
+            };
             self.line_no += 1;
-            blank = if line.iter().all(u8::is_ascii_whitespace) { blank + 1 } else { 0 };
-            let read = match blank {
+            // Each of several concatenated files may start with a byte order mark.
+            let line = json::strip_bom(line?);
+            self.blank_lines = if line.iter().all(u8::is_ascii_whitespace) {
+                self.blank_lines + 1
+            } else {
+                0
+            };
+            let read = match self.blank_lines {
                 0 => match json::parse(&line) {
                     Ok(parsed) => self.add_line(&line, parsed).await,
                     Err(failure) => Err(Box::pin(format::explain(&line, lines)).await.unwrap_or(failure)),
@@ -144,20 +200,13 @@ impl Import<'_> {
                 1..=MAX_BLANK_LINES => Ok(None),
                 _ => Err(too_many_blank_lines()),
             };
-            if let Some(collection) = read.map_err(|failure| self.at_line(failure))? {
-                self.write_records().await?;
-                let written = Box::pin(self.collections.write(collection, &mut self.pacer, &mut self.summary)).await;
-                written.map_err(|failure| self.at_line(failure))?;
-                continue;
+            if let Some(collection) = read? {
+                return Ok(BatchEnd::Collection(Box::new(collection)));
             }
             self.batch.line_count += 1;
             self.batch.bytes += line.len() as u64;
-            if self.batch.is_full() {
-                self.write_batch().await?;
-            }
         }
-        self.collections.check_end().map_err(|failure| self.at_line(failure))?;
-        self.write_records().await
+        Ok(BatchEnd::Full)
     }
 
     /// Adds a line to the batch, or returns it if it needs a draft.
@@ -202,9 +251,14 @@ impl Import<'_> {
         }
     }
 
-    async fn write_batch(&mut self) -> Result<(), Failure> {
+    /// Waits until the rate limit allows the batch.
+    async fn take_batch(&mut self) -> Result<ImportBatch, Failure> {
         self.pacer.acquire().await.map_err(|failure| self.at_line(failure))?;
-        let batch = std::mem::take(&mut self.batch);
+        Ok(std::mem::take(&mut self.batch))
+    }
+
+    async fn write_batch(&mut self) -> Result<(), Failure> {
+        let batch = self.take_batch().await?;
         batch
             .write(
                 self.app,

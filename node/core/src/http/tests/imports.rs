@@ -204,3 +204,34 @@ async fn other_formats_are_named_with_a_documented_conversion() {
     assert!(detail.contains("Content-Encoding: gzip"), "{detail}");
     assert_eq!(client.usage().await.1, 0);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn reading_ahead_changes_no_count_and_writes_nothing_after_an_error() {
+    let client = Client::upgraded().await;
+    let expired = "{\"key\":\"old\",\"value\":\"v\",\"expires_at\":\"2020-01-01T00:00:00Z\"}\n";
+    let batch = |number: usize| records(number * 499..(number + 1) * 499) + expired;
+    for (query, body, line, counts, keys) in [
+        ("", batch(0) + expired + "{\n", 502, "499 records were imported and 2 skipped", 499),
+        (
+            "?on_conflict=fail",
+            batch(1) + &batch(0) + &batch(2) + "{\n",
+            501,
+            "499 records were imported and 2 skipped",
+            998,
+        ),
+        (
+            "?on_conflict=skip",
+            batch(1) + &batch(2) + "{\n",
+            1_001,
+            "499 records were imported and 501 skipped",
+            1_497,
+        ),
+    ] {
+        let detail = client.call("POST", &format!("import{query}"), LINES, body).await.problem().detail;
+        assert!(
+            detail.starts_with(&format!("line {line}: ")) && detail.ends_with(counts),
+            "{detail}"
+        );
+        assert_eq!(client.usage().await.1, keys);
+    }
+}

@@ -19,7 +19,7 @@ use kvfleet_proof::{
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The files below `directory` that a process has open only for writing. The log and the history also read theirs.
-fn held_files(pid: u32, directory: &Path) -> Result<Vec<PathBuf>> {
+pub fn held_files(pid: u32, directory: &Path) -> Result<Vec<PathBuf>> {
     let directory = directory.canonicalize()?;
     let descriptors = fs::read_dir(format!("/proc/{pid}/fd"))?.flatten();
     let write_only = descriptors.filter(|entry| entry.metadata().is_ok_and(|link| link.mode() & 0o600 == 0o200));

@@ -14,13 +14,18 @@ use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use kvfleet_api::tenant::DeleteMode;
 use kvfleet_client::data::PutOptions;
-use kvfleet_local_cluster::{cases, wait::Progress};
+use kvfleet_local_cluster::{
+    cases,
+    wait::{self, Progress},
+};
 use kvfleet_proof::{
     fault_cluster::{Consistency, Disks, FaultCluster, FaultSpec},
     harness,
     rng::{self, SeededRng},
     time_limit,
 };
+
+use crate::{deleted_files::held_files, volumes::allocated};
 
 const MIB: u64 = 1 << 20;
 /// Timeout for steps that take seconds on an idle machine.
@@ -88,6 +93,9 @@ fn run_deletion(scenario: Scenario) {
         admin.delete_tenant(port, "doomed", "standalone", DeleteMode::Delete).await?;
         // The members reap the rows during these writes, 500 per step. The leader's log stops growing when they are done.
         writers.progress.wait_for(1_000).await?;
+        if is_full_size() {
+            wait_for_freed_space(cluster, scenario).await?;
+        }
         cluster.ensure_all_running()?;
         let (slowest, acked) = writers.stop().await?;
         wait_for_idle_log(cluster, leader).await?;
@@ -111,6 +119,28 @@ fn run_deletion(scenario: Scenario) {
         time_limit::check("slowest write of the other tenant", slowest, WRITE_LIMIT);
         Ok(())
     });
+}
+
+/// Waits until every member has deleted 80% of the tenant's bytes, and has freed all deleted files.
+async fn wait_for_freed_space(cluster: &mut FaultCluster, scenario: Scenario) -> Result<()> {
+    for member in &mut cluster.members {
+        let pid = member.process()?.id();
+        wait::until(TIMEOUT, async || {
+            // Frequent listings would delay the writers, which share the CPUs.
+            tokio::time::sleep(Duration::from_millis(250)).await;
+            let used = allocated(&member.data.join("sm"));
+            ensure!(
+                used <= scenario.rows * scenario.bytes / 5,
+                "member {} uses {used} bytes",
+                member.name
+            );
+            let is_freed = held_files(pid, &member.data)?.iter().all(|path| path.exists());
+            ensure!(is_freed, "member {} holds deleted files", member.name);
+            Ok(())
+        })
+        .await?;
+    }
+    Ok(())
 }
 
 /// Waits until the log has not grown for a second, which means that the deletion is complete.

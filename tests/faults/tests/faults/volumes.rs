@@ -84,7 +84,7 @@ async fn delete_tenant(cluster: &FaultCluster) -> Result<()> {
 }
 
 /// Allocated bytes below `directory`, without the storage engine's journals, whose size does not depend on the data.
-fn allocated(directory: &Path) -> u64 {
+pub fn allocated(directory: &Path) -> u64 {
     let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
     let size = |entry: std::fs::DirEntry| match entry.metadata() {
         Ok(metadata) if metadata.is_dir() => allocated(&entry.path()),

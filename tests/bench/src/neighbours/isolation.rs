@@ -19,7 +19,7 @@ use busy::BusyTenant;
 use clap::builder::PossibleValuesParser;
 use light::{LightStats, LightTenant};
 use loads::{LOADS, Load, WEIGHTED_LOADS};
-use table::{Incidents, NeighbourRow, Report, WeightRow};
+use table::{AfterRow, Incidents, NeighbourRow, Report, WeightRow};
 use testbed::{LIGHT, Testbed, WEIGHTED};
 
 /// Name of the scenario with two weighted tenants.
@@ -41,6 +41,12 @@ pub struct IsolationOptions {
     /// Duration of each measurement in seconds.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600))]
     pub seconds: u64,
+    /// Duration of each of the four phases without a neighbour. Default: `--seconds`.
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=3_600))]
+    pub alone: Option<u64>,
+    /// Also measure the light tenant for this many seconds after each load has ended, and report its slowest requests.
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=3_600))]
+    pub after: Option<u64>,
     /// Seed of the light tenant's schedule.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
@@ -112,15 +118,31 @@ impl Run<'_> {
         for _ in 0..BASELINE_PHASES {
             self.measure_alone()?;
         }
+        // The machine's own stalls, for comparison.
+        self.measure_after("nothing")?;
         for load in loads {
             self.measure_beside(load).with_context(|| load.name)?;
+            self.measure_after(load.title).with_context(|| format!("after {}", load.name))?;
         }
         Ok(())
     }
 
+    /// Runs the light tenant beside the background work that a load has left behind, if `--after` is given.
+    fn measure_after(&mut self, title: &'static str) -> Result<()> {
+        let Some(seconds) = self.options.after else { return Ok(()) };
+        let light = self.light_tenant(Duration::from_secs(seconds))?.run()?;
+        eprintln!("after {title}: {light}");
+        let mut incidents = Incidents::default();
+        incidents.add_errors("light tenant", &light.errors);
+        let observed = observe(&mut self.testbed, &mut incidents);
+        self.report.after.push(AfterRow { title, light, incidents });
+        observed
+    }
+
     fn measure_alone(&mut self) -> Result<()> {
         self.testbed.settle();
-        let stats = self.light_tenant(self.duration())?.run()?;
+        let duration = self.options.alone.map_or(self.duration(), Duration::from_secs);
+        let stats = self.light_tenant(duration)?.run()?;
         eprintln!("alone: {stats}");
         self.report.alone_incidents.add_errors("light tenant", &stats.errors);
         let tail_ms = |stats: &LightStats| stats.gets.quantile_ms(0.99) + stats.puts.quantile_ms(0.99);

@@ -11,6 +11,9 @@ use super::{
 };
 use crate::histogram::Latencies;
 
+/// The highest acceptable ratio of the slowest put after a load to the p99 of puts alone.
+const SLOWEST_PUT_TARGET: f64 = 10.0;
+
 /// The events that make a run fail.
 #[derive(Default)]
 pub(super) struct Incidents {
@@ -56,6 +59,13 @@ pub(super) struct NeighbourRow {
     pub incidents: Incidents,
 }
 
+/// The light tenant's requests after a load has ended.
+pub(super) struct AfterRow {
+    pub title: &'static str,
+    pub light: LightStats,
+    pub incidents: Incidents,
+}
+
 pub(super) struct WeightRow {
     pub title: &'static str,
     /// Successful requests per second, in the order of [`WEIGHTED`].
@@ -69,6 +79,7 @@ pub(super) struct Report {
     pub alone: LightStats,
     pub alone_incidents: Incidents,
     pub neighbours: Vec<NeighbourRow>,
+    pub after: Vec<AfterRow>,
     pub weights: Vec<WeightRow>,
 }
 
@@ -77,11 +88,37 @@ impl Report {
         let mut failures = self.alone_incidents.failures("alone");
         failures.extend(self.neighbours.iter().flat_map(|row| row.incidents.failures(row.title)));
         failures.extend(
+            self.after
+                .iter()
+                .flat_map(|row| row.incidents.failures(&format!("after {}", row.title))),
+        );
+        failures.extend(
             self.weights
                 .iter()
                 .flat_map(|row| row.incidents.failures(&format!("weights, {}", row.title))),
         );
         failures
+    }
+
+    fn write_after_table(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.after.is_empty() {
+            writeln!(
+                formatter,
+                "\n| after the neighbour has sent | slowest put, over the p99 alone | its start, s | slowest get, ms \
+                 | longest send delay, ms | errors / elections / exits |\n|---|---|---|---|---|---|"
+            )?;
+        }
+        for AfterRow { title, light, incidents } in &self.after {
+            writeln!(
+                formatter,
+                "| {title} | {} | {:.1} | {:.2} | {:.2} | {incidents} |",
+                ratio_cell(light.puts.quantile_ms(1.0), &self.alone.puts, SLOWEST_PUT_TARGET),
+                light.slowest_put_offset.as_secs_f64(),
+                light.gets.quantile_ms(1.0),
+                light.send_delays.quantile_ms(1.0)
+            )?;
+        }
+        Ok(())
     }
 
     fn latency_cells(&self, light: &LightStats, targets: Targets) -> String {
@@ -125,6 +162,7 @@ impl fmt::Display for Report {
                 row.incidents
             )?;
         }
+        self.write_after_table(formatter)?;
         if !self.weights.is_empty() {
             let [(_, low), (_, high)] = WEIGHTED;
             writeln!(
@@ -147,12 +185,15 @@ impl fmt::Display for Report {
     }
 }
 
-/// A ratio above `target` is bold.
 fn p99_cell(latencies: &Latencies, alone: &Latencies, target: f64) -> String {
-    let p99 = latencies.quantile_ms(0.99);
-    let ratio = p99 / alone.quantile_ms(0.99);
+    ratio_cell(latencies.quantile_ms(0.99), alone, target)
+}
+
+/// Formats a latency relative to the p99 of `alone`. A ratio above `target` is bold.
+fn ratio_cell(latency_ms: f64, alone: &Latencies, target: f64) -> String {
+    let ratio = latency_ms / alone.quantile_ms(0.99);
     let mark = if ratio > target { "**" } else { "" };
-    format!("{mark}{ratio:.1}×{mark} ({p99:.2} ms)")
+    format!("{mark}{ratio:.1}×{mark} ({latency_ms:.2} ms)")
 }
 
 /// Formats a rate with a thousands separator, or with one decimal if it is low.

@@ -29,8 +29,9 @@ MIB = 1 << 20
 IDLE = 10_000
 #: What they may cost: the port has 8,192 places. They took 132 MiB, 16 KiB each.
 IDLE_MEMORY = 192 * MIB
-#: What hostile bodies may cost: one tenant has half of the 128 MiB that a member keeps for bodies, and memory that was freed may stay for a while.
-BODY_MEMORY = 96 * MIB
+#: What hostile bodies may cost: each is buffered up to its limit, so 2 * (1 + 9 + 16 + 1) = 54 MiB even if no freed memory is reused. The
+#: rest is for decoders, connections and code that is loaded on first use.
+BODY_MEMORY = 80 * MIB
 
 
 class Target(NamedTuple):

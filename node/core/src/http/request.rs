@@ -1,6 +1,7 @@
 //! Strict parsing of requests into the types of `app` and `state`. Anything unsupported is rejected by name, never ignored.
 //! [`context::RequestContext`] holds a request while it is handled.
 
+mod blocks;
 pub(super) mod body;
 pub(super) mod boolean;
 mod canonical;

@@ -15,7 +15,7 @@ use hyper::body::{Body as _, SizeHint};
 use kvfleet_api::Code;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::{coding::Coding, decoder::Decoder};
+use super::{blocks::BlockBuffer, coding::Coding, decoder::Decoder};
 use crate::{
     app::{TenantMemory, UNTRACKED_BYTES},
     limits::{fair_share::Share, scheduler},
@@ -195,7 +195,6 @@ impl RequestBody {
                 }
                 buffer.decoder_bytes = coding.decoder_bytes(length);
                 buffer.push(decoded, memory).await?;
-                buffer.reserve(buffer.all.capacity() as u64, memory).await?;
                 // Yield between decoded chunks, however much one input chunk expands.
                 tokio::task::yield_now().await;
             }
@@ -295,8 +294,7 @@ impl RequestBody {
 struct BodyBuffer {
     /// Most bodies arrive in one chunk, which is returned without a copy.
     first: Bytes,
-    all: Vec<u8>,
-    max_len: u64,
+    all: BlockBuffer,
     /// Additional memory of the decoder.
     decoder_bytes: u64,
     share: Option<Share>,
@@ -306,8 +304,7 @@ impl BodyBuffer {
     fn new(expected: &SizeHint, limit: u64) -> Self {
         BodyBuffer {
             first: Bytes::new(),
-            all: Vec::new(),
-            max_len: expected.upper().unwrap_or(limit).min(limit),
+            all: BlockBuffer::new(expected.upper().unwrap_or(limit).min(limit)),
             decoder_bytes: 0,
             share: None,
         }
@@ -318,32 +315,16 @@ impl BodyBuffer {
     }
 
     async fn push(&mut self, data: Bytes, memory: Option<TenantMemory<'_>>) -> Result<(), Failure> {
-        let length = self.len() + data.len() as u64;
         if self.len() == 0 {
-            self.reserve(length, memory).await?;
+            self.reserve(data.len() as u64, memory).await?;
             self.first = data;
             return Ok(());
         }
-        if length > self.all.capacity() as u64 {
-            let capacity = self.next_capacity(length);
-            self.reserve(capacity, memory).await?;
-            let capacity = usize::try_from(capacity).unwrap_or(usize::MAX);
-            self.all.reserve_exact(capacity.saturating_sub(self.all.len()));
-        }
-        self.all.extend_from_slice(&std::mem::take(&mut self.first));
-        self.all.extend_from_slice(&data);
+        let capacity = self.all.capacity_at(self.first.len() + self.all.len() + data.len());
+        self.reserve(capacity as u64, memory).await?;
+        self.all.push(&std::mem::take(&mut self.first));
+        self.all.push(&data);
         Ok(())
-    }
-
-    /// Doubles the length to limit copying, but never beyond the expected size.
-    fn next_capacity(&self, length: u64) -> u64 {
-        let doubled = (2 * length).min(self.max_len).max(length);
-        // Spare capacity must not make a small body count as large.
-        if length <= UNTRACKED_BYTES {
-            doubled.min(UNTRACKED_BYTES)
-        } else {
-            doubled
-        }
     }
 
     /// Charges the memory before it is allocated.
@@ -356,22 +337,13 @@ impl BodyBuffer {
         }
     }
 
-    fn finish(self) -> BufferedBody {
-        let BodyBuffer {
-            first,
-            all,
-            decoder_bytes,
-            mut share,
-            ..
-        } = self;
-        if decoder_bytes > 0 {
-            let kept = first.len().max(all.capacity()) as u64;
-            share = share.filter(|_| kept > UNTRACKED_BYTES);
-            if let Some(share) = &mut share {
-                share.shrink(kept);
-            }
+    /// Joins the chunks. Nothing waits during the copy, so each thread has at most one that is not charged.
+    fn finish(mut self) -> BufferedBody {
+        let value = self.all.take_with(self.first);
+        let mut share = self.share.filter(|_| value.len() as u64 > UNTRACKED_BYTES);
+        if let Some(share) = &mut share {
+            share.shrink(value.len() as u64);
         }
-        let value = if all.is_empty() { first } else { Bytes::from(all) };
         scheduler::before_processing(value.len());
         BufferedBody { value, share }
     }

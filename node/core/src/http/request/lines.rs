@@ -4,6 +4,7 @@ use bytes::{Bytes, BytesMut};
 use tokio::time::{Duration, Instant};
 
 use super::{
+    blocks::BlockBuffer,
     body::{BodyTimeouts, RequestBody},
     coding::Coding,
     decoder::Decoder,
@@ -20,6 +21,9 @@ const TIMEOUTS: BodyTimeouts = BodyTimeouts {
     total: Duration::from_secs(6 * 3_600),
 };
 
+/// An incomplete line of this length moves to blocks, so that the contiguous buffer stays small.
+const LONG_LINE_BYTES: usize = 64 << 10;
+
 pub(in crate::http) struct LineReader<'u> {
     body: &'u mut RequestBody,
     memory: TenantMemory<'u>,
@@ -29,6 +33,8 @@ pub(in crate::http) struct LineReader<'u> {
     deadline: Instant,
     /// Input that is not decompressed yet.
     encoded: Bytes,
+    /// The start of a long line, which continues in `buffer`.
+    line_start: BlockBuffer,
     /// Text that has not been returned yet.
     buffer: BytesMut,
     /// The buffer has no line break before this offset.
@@ -57,6 +63,7 @@ impl<'u> LineReader<'u> {
             transcoder: Transcoder::default(),
             deadline: Instant::now() + TIMEOUTS.total,
             encoded: Bytes::new(),
+            line_start: BlockBuffer::new(max_line_bytes),
             buffer: BytesMut::new(),
             searched: 0,
             is_eof: false,
@@ -89,16 +96,21 @@ impl<'u> LineReader<'u> {
                 let mut line = self.buffer.split_to(self.searched + offset + 1);
                 line.truncate(line.len() - 1);
                 self.searched = 0;
-                return Ok(Some(line.freeze()));
+                return Ok(Some(self.line_start.take_with(line.freeze())));
             }
             self.searched = self.buffer.len();
-            if self.searched > self.max_line_bytes {
-                return Err(too_long(&self.buffer));
+            if self.line_start.len() + self.searched > self.max_line_bytes {
+                return Err(too_long(self.line_start.first_block().unwrap_or(&self.buffer)));
             }
             if self.is_eof {
-                let last = self.buffer.split().freeze();
+                let last = self.line_start.take_with(self.buffer.split().freeze());
                 self.searched = 0;
                 return Ok(Some(last).filter(|last| !last.is_empty()));
+            }
+            if self.searched >= LONG_LINE_BYTES {
+                self.line_start.push(&self.buffer);
+                self.buffer.clear();
+                self.searched = 0;
             }
             self.fill().await?;
         }
@@ -139,8 +151,8 @@ impl<'u> LineReader<'u> {
         self.decoded += chunk.len() as u64;
         let window = self.decoder.as_ref().map_or(0, |decoder| decoder.window_bytes(self.decoded));
         let chunk = self.transcoder.push(chunk)?;
-        // Returned lines keep their allocation alive until they are dropped, so charge twice the size.
-        let needed = 2 * (self.buffer.len() + chunk.len()) as u64 + Coding::Zstd.decoder_bytes(0) + window;
+        // Returned lines keep their allocation alive until they are dropped, and a long line is copied, so charge twice the size.
+        let needed = 2 * (self.line_start.len() + self.buffer.len() + chunk.len()) as u64 + Coding::Zstd.decoder_bytes(0) + window;
         self.memory.reserve(&mut self.share, needed).await?;
         self.buffer.extend_from_slice(&chunk);
         Ok(())
@@ -149,11 +161,35 @@ impl<'u> LineReader<'u> {
 
 #[cfg(test)]
 mod tests {
-    use axum::http::{HeaderValue, header};
+    use axum::http::{HeaderMap, HeaderValue, header};
     use zstd_safe::{CCtx, CParameter};
 
     use super::*;
     use crate::{limits::fair_share::SharePool, state::TenantId};
+
+    #[tokio::test]
+    async fn long_lines_are_complete_and_do_not_grow_the_buffer() {
+        let lengths = [
+            LONG_LINE_BYTES - 1,
+            LONG_LINE_BYTES,
+            3,
+            5 * LONG_LINE_BYTES + 1,
+            0,
+            6 * LONG_LINE_BYTES,
+        ];
+        let expected = lengths.map(|length| (b'a'..=b'z').cycle().take(length).collect::<Vec<_>>());
+        let text = expected.join(&b'\n');
+        let chunks: Vec<std::io::Result<_>> = text.chunks(4_096).map(|chunk| Ok(chunk.to_vec())).collect();
+        let mut body = RequestBody::new(axum::body::Body::from_stream(futures::stream::iter(chunks)), &HeaderMap::new());
+        let (memory, waiting) = (SharePool::new(64 << 20), SharePool::new(2));
+        let mut lines = LineReader::new(&mut body, TenantMemory::new(&memory, &waiting, TenantId(1)), 1 << 20).unwrap();
+        for line in expected {
+            assert!(lines.next(|_| panic!("too long")).await.unwrap().unwrap() == line);
+            assert!(memory.held() >= 2 * line.len() as u64);
+        }
+        assert!(lines.next(|_| panic!("too long")).await.unwrap().is_none());
+        assert!(!lines.buffer.try_reclaim(5 * LONG_LINE_BYTES), "the buffer has grown");
+    }
 
     #[tokio::test]
     async fn zstd_window_is_charged_to_the_tenant() {

@@ -3,7 +3,11 @@
 //! One thread bounds the memory and CPU that logins can take from the data path. It runs only while hashes are queued. The queue is served
 //! round-robin by lane, and when it is full the longest lane loses its newest job, so a flood of logins delays no other tenant for long.
 
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::{
+    collections::VecDeque,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use argon2::{Algorithm, Argon2, Params, PasswordHasher as _, PasswordVerifier as _, Version};
 use base64::{Engine, engine::general_purpose::STANDARD_NO_PAD};
@@ -26,6 +30,12 @@ const HASH_BYTES: usize = 32;
 const MAX_QUEUED: usize = 32;
 /// Pause after a wrong password, about four times as long as a hash. Even at a low priority, continuous hashing delays other threads.
 const FAILURE_PAUSE: Duration = Duration::from_millis(100);
+/// During a flood, a wrong password is followed by up to this many pauses.
+const MAX_PAUSES: usize = 8;
+/// A flood has at least this many rejected jobs per pause. That is more than the login rate of two tenants.
+const FLOOD_REJECTIONS: u32 = 5;
+/// Pauses are not repeated for this long after a valid password, because the queue may hold more of them.
+const SUCCESS_GRACE: Duration = Duration::from_secs(5);
 
 /// The share of the queue that a job belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,7 +50,13 @@ pub enum Lane {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HasherBusy;
 
-type Job = Box<dyn FnOnce() + Send>;
+type Job = Box<dyn FnOnce() -> JobOutcome + Send>;
+
+enum JobOutcome {
+    Succeeded,
+    Failed,
+    Cancelled,
+}
 
 /// Cheap to clone.
 #[derive(Clone, Default)]
@@ -49,39 +65,64 @@ pub struct PasswordHasher(Arc<Locked<Queue>>);
 #[derive(Default)]
 struct Queue {
     /// In the order of service. No lane is empty.
-    lanes: VecDeque<(Lane, VecDeque<Job>)>,
+    lanes: VecDeque<LaneQueue>,
+    /// Jobs rejected since the current pause began.
+    rejections: u32,
     is_running: bool,
+}
+
+struct LaneQueue {
+    lane: Lane,
+    jobs: VecDeque<Job>,
+    /// Whether a job has been rejected since the lane was last empty.
+    has_overflowed: bool,
 }
 
 impl Queue {
     fn push(&mut self, lane: Lane, job: Job) -> Result<(), HasherBusy> {
-        if self.lanes.iter().map(|(_, jobs)| jobs.len()).sum::<usize>() >= MAX_QUEUED {
-            let own = self
-                .lanes
-                .iter()
-                .find(|(other, _)| *other == lane)
-                .map_or(0, |(_, jobs)| jobs.len());
-            let longest = self.lanes.iter_mut().map(|(_, jobs)| jobs).max_by_key(|jobs| jobs.len());
-            longest.filter(|jobs| jobs.len() > own + 1).ok_or(HasherBusy)?.pop_back();
+        if self.lanes.iter().map(|queue| queue.jobs.len()).sum::<usize>() >= MAX_QUEUED {
+            let own = self.find(lane).map_or(0, |queue| queue.jobs.len());
+            let longest = self.lanes.iter_mut().map(|queue| &mut queue.jobs).max_by_key(|jobs| jobs.len());
+            let Some(longest) = longest.filter(|jobs| jobs.len() > own + 1) else {
+                self.rejections = self.rejections.saturating_add(1);
+                if let Some(queue) = self.find(lane) {
+                    queue.has_overflowed = true;
+                }
+                return Err(HasherBusy);
+            };
+            longest.pop_back();
         }
-        match self.lanes.iter_mut().find(|(other, _)| *other == lane) {
-            Some((_, jobs)) => jobs.push_back(job),
-            None => self.lanes.push_back((lane, VecDeque::from([job]))),
+        match self.find(lane) {
+            Some(queue) => queue.jobs.push_back(job),
+            None => self.lanes.push_back(LaneQueue {
+                lane,
+                jobs: VecDeque::from([job]),
+                has_overflowed: false,
+            }),
         }
         Ok(())
     }
 
+    fn find(&mut self, lane: Lane) -> Option<&mut LaneQueue> {
+        self.lanes.iter_mut().find(|queue| queue.lane == lane)
+    }
+
     /// Takes the next job. Without one, the thread must exit.
     fn pop(&mut self) -> Option<Job> {
-        let Some((lane, mut jobs)) = self.lanes.pop_front() else {
+        let Some(mut queue) = self.lanes.pop_front() else {
             self.is_running = false;
             return None;
         };
-        let job = jobs.pop_front();
-        if !jobs.is_empty() {
-            self.lanes.push_back((lane, jobs));
+        let job = queue.jobs.pop_front();
+        if !queue.jobs.is_empty() {
+            self.lanes.push_back(queue);
         }
         job
+    }
+
+    /// Whether jobs are being rejected at a high rate, and every waiting lane contributes to that.
+    fn holds_only_a_flood(&self) -> bool {
+        self.rejections >= FLOOD_REJECTIONS && self.lanes.iter().all(|queue| queue.has_overflowed)
     }
 }
 
@@ -107,13 +148,17 @@ impl PasswordHasher {
         let (sender, receiver) = oneshot::channel();
         let job = move || {
             if sender.is_closed() {
-                return;
+                return JobOutcome::Cancelled;
             }
             let result = work();
-            let pause = if result.is_some() { Duration::ZERO } else { FAILURE_PAUSE };
+            let outcome = if result.is_some() {
+                JobOutcome::Succeeded
+            } else {
+                JobOutcome::Failed
+            };
             // The request may have been cancelled.
             let _ = sender.send(result);
-            std::thread::sleep(pause);
+            outcome
         };
         self.submit(lane, Box::new(job))?;
         receiver.await.map_err(|_| HasherBusy)
@@ -134,8 +179,25 @@ impl PasswordHasher {
         crate::runtime::lower_priority();
         // The lock must be released before the job runs.
         let next = || self.0.lock().pop();
+        let mut grace_until = Instant::now();
         while let Some(job) = next() {
-            job();
+            match job() {
+                JobOutcome::Succeeded => grace_until = Instant::now() + SUCCESS_GRACE,
+                JobOutcome::Failed if Instant::now() < grace_until => std::thread::sleep(FAILURE_PAUSE),
+                JobOutcome::Failed => self.pause(|| std::thread::sleep(FAILURE_PAUSE)),
+                JobOutcome::Cancelled => {}
+            }
+        }
+    }
+
+    /// Calls `sleep` once, and again while only a flood is waiting.
+    fn pause(&self, mut sleep: impl FnMut()) {
+        for _ in 0..MAX_PAUSES {
+            self.0.lock().rejections = 0;
+            sleep();
+            if !self.0.lock().holds_only_a_flood() {
+                return;
+            }
         }
     }
 }
@@ -194,7 +256,10 @@ mod tests {
         let (sender, served) = mpsc::channel();
         let job = |name: &'static str| -> Job {
             let sender = sender.clone();
-            Box::new(move || sender.send(name).unwrap())
+            Box::new(move || {
+                sender.send(name).unwrap();
+                JobOutcome::Failed
+            })
         };
         let mut queue = Queue::default();
         let accepted = (0..100).filter(|_| queue.push(LANE, job("flood")).is_ok()).count();
@@ -212,10 +277,32 @@ mod tests {
         let mut queue = Queue::default();
         let mut flood = |tenant| {
             (0..100)
-                .filter(|_| queue.push(Lane::Login(Some(TenantId(tenant))), Box::new(|| ())).is_ok())
+                .filter(|_| {
+                    queue
+                        .push(Lane::Login(Some(TenantId(tenant))), Box::new(|| JobOutcome::Failed))
+                        .is_ok()
+                })
                 .count()
         };
         assert_eq!([flood(1), flood(2), flood(3)], [MAX_QUEUED, MAX_QUEUED / 2, MAX_QUEUED / 3]);
+    }
+
+    #[test]
+    fn pause_repeats_only_while_nothing_but_a_flood_waits() {
+        let hasher = PasswordHasher::default();
+        let push = |lane| hasher.0.lock().push(lane, Box::new(|| JobOutcome::Failed));
+        while push(LANE).is_ok() {}
+        let pauses = |rejections| {
+            let mut count = 0;
+            hasher.pause(|| {
+                count += 1;
+                assert!((0..rejections).all(|_| push(LANE).is_err()));
+            });
+            count
+        };
+        assert_eq!([FLOOD_REJECTIONS, FLOOD_REJECTIONS - 1].map(pauses), [MAX_PAUSES, 1]);
+        push(Lane::Login(Some(TenantId(1)))).unwrap();
+        assert_eq!(pauses(FLOOD_REJECTIONS), 1, "another tenant's login is waiting");
     }
 
     #[test]

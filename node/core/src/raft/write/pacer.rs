@@ -12,6 +12,8 @@ const LATENCY_DIVISOR: u32 = 12;
 const MAX_SLICE: Duration = Duration::from_millis(10);
 /// An entry counts for at most this multiple of its estimated cost. Beyond that it was waiting, not working.
 const MAX_COST_FACTOR: u32 = 8;
+/// An entry that costs more than this many slices is one write that could not be divided.
+const OVERSIZED_SLICES: u32 = 3;
 /// The resolution of timers. Shorter pauses add up until they reach it.
 const MIN_PAUSE: Duration = Duration::from_millis(1);
 const MAX_PAUSE: Duration = Duration::from_millis(200);
@@ -36,6 +38,11 @@ impl Pacer {
     /// The estimated cost that an entry may have.
     pub(super) fn slice(&self) -> Duration {
         (self.latency / LATENCY_DIVISOR).clamp(SLICE_COST, MAX_SLICE)
+    }
+
+    /// Whether the entry was much larger than a slice.
+    pub(super) fn is_oversized(&self, entry: EntryTiming) -> bool {
+        entry.cost > OVERSIZED_SLICES * self.slice()
     }
 
     pub(super) fn record(&mut self, entry: EntryTiming) {

@@ -1,7 +1,7 @@
 //! The task that batches queued commands into log entries and proposes them to openraft.
 //!
 //! With nothing in flight, a command is proposed immediately. Otherwise commands accumulate, so the busier the shard, the more writes share
-//! an entry, a flush, an append and a response. While tenants compete, one entry of each priority is in flight, and bulk entries are paced.
+//! an entry, a flush, an append and a response. While tenants compete, each priority has its own entries, and bulk entries are paced.
 
 use std::{sync::Arc, time::Duration};
 
@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::{
     in_flight::InFlight,
-    pacer::Pacer,
+    pacer::{EntryTiming, Pacer},
     prepared,
     queue::{EntryLimit, ProposalQueue, QueuedCommand, respond_all, timed_out},
     writers::{Contention, Priority, Writers},
@@ -63,9 +63,10 @@ impl Proposer {
             let (limit, paused_until) = (self.entry_limit(&pacer), pacer.paused_until());
             // A bulk entry lets the light one in flight finish, but not the next, which could starve it.
             let may_start_bulk = paused_until.is_none() && light.has_capacity(limit);
-            self.fill(Priority::Light, limit, &mut light).await;
+            self.fill(Priority::Light, limit, &mut light, |light| light.has_capacity_behind(&bulk, limit))
+                .await;
             if may_start_bulk {
-                self.fill(Priority::Bulk, limit, &mut bulk).await;
+                self.fill(Priority::Bulk, limit, &mut bulk, |bulk| bulk.has_capacity(limit)).await;
             }
             let next = self.queue.next_check().unwrap_or_else(|| Instant::now() + IDLE_SLEEP);
             // Never postpone the timer: that would cost a registration per entry.
@@ -78,7 +79,7 @@ impl Proposer {
                 entry = bulk.complete_next(), if !bulk.is_empty() => {
                     if let Some(entry) = entry {
                         pacer.record(entry);
-                        pacer.pause_after(entry, self.pause_factor());
+                        pacer.pause_after(entry, self.pause_factor(&pacer, entry));
                     }
                 }
                 () = sleep_until(paused_until.unwrap_or(next)), if paused_until.is_some() => {}
@@ -108,8 +109,8 @@ impl Proposer {
     }
 
     /// Proposes as many entries of one priority as may be in flight.
-    async fn fill(&self, priority: Priority, limit: EntryLimit, in_flight: &mut InFlight) {
-        while in_flight.has_capacity(limit) {
+    async fn fill(&self, priority: Priority, limit: EntryLimit, in_flight: &mut InFlight, has_capacity: impl Fn(&InFlight) -> bool) {
+        while has_capacity(in_flight) {
             let batch = self.queue.take(priority, Instant::now(), limit);
             if batch.is_empty() {
                 return;
@@ -128,10 +129,10 @@ impl Proposer {
     }
 
     /// The length of the pause after a bulk entry, relative to the time that the entry took.
-    fn pause_factor(&self) -> u32 {
+    fn pause_factor(&self, pacer: &Pacer, entry: EntryTiming) -> u32 {
         match self.writers.contention(&self.core.scheduler) {
             Contention::None | Contention::HeavyOnly => 0,
-            Contention::WithLight if self.core.views.is_commit_behind() => 2 * PAUSE_FACTOR,
+            Contention::WithLight if pacer.is_oversized(entry) || self.core.views.is_commit_behind() => 2 * PAUSE_FACTOR,
             Contention::WithLight => PAUSE_FACTOR,
         }
     }
@@ -197,6 +198,12 @@ impl InFlight {
             (_, EntryLimit::Cost(_)) => false,
             (active, EntryLimit::Full) => active < MAX_IN_FLIGHT && self.active_bytes >= active * MIN_PIPELINE_BYTES,
         }
+    }
+
+    /// Whether another light entry may be proposed. Light entries that wait for a `bulk` entry are replicated during that wait. Without
+    /// one they drain, so that the next bulk entry can start.
+    pub(super) fn has_capacity_behind(&self, bulk: &InFlight, limit: EntryLimit) -> bool {
+        self.has_capacity(limit) || (bulk.active > 0 && self.active < MAX_IN_FLIGHT)
     }
 }
 

@@ -276,6 +276,20 @@ async fn dropped_responder_reports_an_unknown_outcome_once_proposed() {
     );
 }
 
+#[tokio::test(start_paused = true)]
+async fn light_entries_are_pipelined_only_behind_a_bulk_entry() {
+    let add = |in_flight: &mut InFlight| in_flight.add(Vec::new(), 100, 1, oneshot::channel().1);
+    let mut bulk = InFlight::default();
+    for expected in [1, 4] {
+        let mut light = InFlight::default();
+        while light.active < 10 && light.has_capacity_behind(&bulk, EntryLimit::Cost(Duration::MAX)) {
+            add(&mut light);
+        }
+        assert_eq!(light.active, expected);
+        add(&mut bulk);
+    }
+}
+
 /// Small entries go one at a time, so that batches form, and large ones are pipelined. Without batching, many entries may be in flight.
 #[tokio::test(start_paused = true)]
 async fn only_large_or_unbatched_entries_are_pipelined() {

@@ -83,8 +83,7 @@ impl PreparedCommand {
 
     /// Encodes an entry with only this command. Never fails in practice: the bytes were encoded or validated on this member.
     pub(super) fn encode_single(&self, time_ms: u64) -> Result<Bytes, DecodeError> {
-        let Proposal { command, .. } = Proposal::decode(&self.bytes)?;
-        Ok(Proposal { time_ms, command }.encode())
+        entry::encode_single(time_ms, &self.bytes)
     }
 }
 

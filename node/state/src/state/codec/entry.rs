@@ -6,7 +6,7 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use super::DecodeError;
+use super::{DecodeError, fields, numbered::message};
 use crate::state::entries::command::Proposal;
 
 /// The first byte of a list. A single proposal starts with its own format byte.
@@ -23,6 +23,21 @@ pub enum Proposals {
     One(Box<Proposal>),
     /// At least one write, in apply order.
     Many(Vec<Proposal>),
+}
+
+/// A [`Proposal`] whose command stays encoded.
+#[derive(PartialEq)]
+struct RawProposal {
+    time_ms: u64,
+    command: Bytes,
+}
+
+message!(RawProposal { 1 = time_ms, 2 = command });
+
+/// Encodes an entry with one encoded proposal, whose time it replaces. The command is copied, and not validated.
+pub fn encode_single(time_ms: u64, proposal: &Bytes) -> Result<Bytes, DecodeError> {
+    let RawProposal { command, .. } = fields::decode("a command", proposal)?;
+    Ok(fields::encode(&RawProposal { time_ms, command }))
 }
 
 /// Encodes a multi-write entry from pairs of time and encoded proposal.
@@ -115,6 +130,13 @@ mod tests {
         let time_ms = 1_700_000_000_123;
         assert_eq!(encode([(time_ms, &first), (time_ms + 1, &second)].into_iter()), golden);
         assert_eq!(response_count(&golden), 2);
+    }
+
+    #[test]
+    fn single_proposal_gets_the_new_time() {
+        let command = delete("a");
+        let stamped = encode_single(5, &encoded("a")).unwrap();
+        assert_eq!(encode_single(6, &stamped).unwrap(), Proposal { time_ms: 6, command }.encode());
     }
 
     #[test]

@@ -1,8 +1,8 @@
 name: a-cached-row-keeps-its-block
 proves: a row in the row cache does not keep the block that it was read from
 file: node/state/src/storage/row_cache.rs
-find: "row: Some(key.split_off(lookup.key.len())),"
-replace: "row: Some(key.split_off(lookup.key.len())).map(|_| row.clone()),"
+find: "exists: row.is_some(),"
+replace: "exists: row.cloned().map(std::mem::forget).is_some(),"
 check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "storage::row_cache"]
 ---
 name: a-full-journal-is-never-deleted
@@ -101,8 +101,8 @@ check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests:
 name: stale-rows-are-cached
 proves: a slow reader does not put an old row over a newer one in the row cache
 file: node/state/src/storage/row_cache.rs
-find: "if batch >= shard.last_write {"
-replace: "if batch >= shard.last_write.min(batch) {"
+find: "&& batch >= last_write"
+replace: "&& batch >= last_write.min(batch)"
 check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "storage::row_cache"]
 ---
 name: stalled-flushes-are-not-reported

@@ -7,6 +7,7 @@
 mod budget;
 mod bulk_load;
 mod commit_status;
+mod disk_reads;
 mod durable;
 mod engine;
 mod error;
@@ -18,6 +19,8 @@ mod keyspace;
 mod maintenance;
 mod merge;
 mod open_keyspaces;
+mod options;
+mod pacing;
 mod reclaim;
 mod row_cache;
 mod store;
@@ -35,7 +38,8 @@ pub use keyspace::{Keyspace, PerKeyspace};
 pub use maintenance::{Maintenance, MaintenanceGuard};
 pub(crate) use merge::merge_rows;
 pub use open_keyspaces::{FORMAT, FORMAT_KEY, check_format};
+pub use pacing::FileReleaser;
 pub(crate) use store::TrackedReader;
-pub use store::{BulkLoader, Direction, FlushRequest, KeyRange, Reader, ReopeningReader, Row, RowWrite, Rows, Store, StoreManager};
+pub use store::{BulkLoader, Direction, FlushRequest, KeyRange, Reader, ReopeningReader, Row, RowWrite, Rows, Store, StoreManager, Warmth};
 #[cfg(any(test, feature = "testing"))]
 pub use write_back::CommitStage;

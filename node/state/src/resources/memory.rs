@@ -16,6 +16,14 @@ pub const DEFAULT_LIMIT: u64 = 512 * MIB;
 static LIMIT: AtomicU64 = AtomicU64::new(0);
 /// The limit that has sized the block cache, in bytes.
 static INITIAL_LIMIT: AtomicU64 = AtomicU64::new(DEFAULT_LIMIT);
+/// The estimated size of the indexes and filters of the largest store that was opened, in bytes.
+static INDEX_BYTES: AtomicU64 = AtomicU64::new(0);
+
+/// Sizes the block cache for a store that is about to open.
+pub(crate) fn expect_table_bytes(bytes: u64) {
+    // Indexes and filters take about 2% of a table, and a fifth of the cache is for blocks that were read once.
+    INDEX_BYTES.fetch_max(bytes / 40, Ordering::Relaxed);
+}
 
 /// Sets the limit before any store is open.
 pub fn set_limit(bytes: Option<u64>) {
@@ -101,16 +109,26 @@ impl MemoryBudget {
 
     /// Returns the sizes for the limit of this process.
     pub fn current() -> Self {
-        MemoryBudget::resized(INITIAL_LIMIT.load(Ordering::Relaxed), limit().unwrap_or(DEFAULT_LIMIT))
+        let (initial, index_bytes) = (INITIAL_LIMIT.load(Ordering::Relaxed), INDEX_BYTES.load(Ordering::Relaxed));
+        MemoryBudget::resized(initial, limit().unwrap_or(DEFAULT_LIMIT), index_bytes)
     }
 
     /// Returns the sizes after the limit has changed from `initial`. The block cache keeps its size, at the expense of the others.
-    fn resized(initial: u64, limit: u64) -> Self {
-        let before = MemoryBudget::for_limit(initial);
-        let reserved = if limit < initial { before.extra_block_cache() } else { 0 };
+    fn resized(initial: u64, limit: u64, index_bytes: u64) -> Self {
+        let mut before = MemoryBudget::for_limit(initial);
+        // A missing index block slows down the lookups of thousands of records, so indexes may take half of the row cache.
+        let moved = index_bytes.saturating_sub(before.block_cache).min(before.row_cache / 2);
+        before.block_cache += moved;
+        let (reserved, moved) = if limit < initial {
+            (before.extra_block_cache(), 0)
+        } else {
+            (0, moved)
+        };
+        let others = MemoryBudget::for_limit(limit.saturating_sub(reserved));
         MemoryBudget {
             block_cache: before.block_cache,
-            ..MemoryBudget::for_limit(limit.saturating_sub(reserved))
+            row_cache: others.row_cache - moved,
+            ..others
         }
     }
 
@@ -165,7 +183,7 @@ mod tests {
     fn resized_member_fits_its_limit_or_needs_a_restart() {
         let limits = || (64..20_000).step_by(64).map(|mib| mib * MIB);
         for (initial, limit) in limits().flat_map(|initial| limits().map(move |limit| (initial, limit))) {
-            let budget = MemoryBudget::resized(initial, limit);
+            let budget = MemoryBudget::resized(initial, limit, 0);
             assert_eq!(budget.block_cache, MemoryBudget::for_limit(initial).block_cache);
             if budget.has_space_for_block_cache(limit) {
                 // The default block cache is 8 MiB above the smallest.
@@ -175,6 +193,25 @@ mod tests {
                 // The threshold in docs/operations/memory.md. A new process never needs a restart.
                 assert!(limit < initial.min(initial / 8 + 256 * MIB), "{initial} to {limit}");
             }
+        }
+    }
+
+    #[test]
+    fn indexes_of_a_large_store_take_up_to_half_of_the_row_cache() {
+        for (index, expected) in [(50, (240, 80)), (100, (220, 100)), (5_000, (120, 200))] {
+            let budget = MemoryBudget::resized(1_024 * MIB, 1_024 * MIB, index * MIB);
+            assert_eq!((budget.row_cache / MIB, budget.block_cache / MIB), expected);
+        }
+        let limits = || (320..5_000).step_by(16).map(|mib| mib * MIB);
+        for (initial, limit) in limits().flat_map(|initial| limits().map(move |limit| (initial, limit))) {
+            let budget = MemoryBudget::resized(initial, limit, u64::MAX);
+            let total = parts(budget).iter().sum::<u64>() + OVERHEAD - 8 * MIB;
+            let is_valid = if budget.has_space_for_block_cache(limit) {
+                total <= limit
+            } else {
+                limit < initial
+            };
+            assert!(is_valid, "{initial} to {limit}: {budget:?}");
         }
     }
 

@@ -11,6 +11,8 @@ const MAX_SEGMENT_BYTES: u64 = 64 * MIB;
 const MAX_HISTORY_BYTES: u64 = 1 << 30;
 /// Upper bound of the reserve, unless 5% of the file system is larger.
 const MAX_SCALED_RESERVE_BYTES: u64 = 256 * MIB;
+/// Bytes of a large file that are flushed or freed in one step.
+pub(super) const STEP_BYTES: u64 = 2 * MIB;
 
 /// Default sizes, in bytes, for a file system of a given size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -16,12 +16,17 @@ use super::{
     error::StoreError,
     keyspace::{Keyspace, PerKeyspace},
     open_keyspaces::{JOURNAL_BYTES, OpenKeyspaces},
+    options,
+    pacing::CompactionPacer,
     row_cache::RowCache,
     tree_usage::TreeUsage,
 };
 use crate::{
     locked::Locked,
-    resources::{descriptors::FdBudget, memory::MemoryBudget},
+    resources::{
+        descriptors::FdBudget,
+        memory::{self, MemoryBudget},
+    },
 };
 
 /// Independent of the CPU count, because a single worker deadlocks when it waits for space in the queue that only it drains. With several
@@ -53,7 +58,25 @@ pub(crate) struct Engine {
 
 impl Engine {
     pub(super) fn open(directory: &Path) -> Result<Self, StoreError> {
+        memory::expect_table_bytes(table_bytes(directory));
+        let engine = Engine::open_unchanged(directory)?;
+        let handles = Keyspace::ALL.into_iter().map(|keyspace| (keyspace, engine.keyspaces.get(keyspace)));
+        let outdated = handles.filter(|(keyspace, handle)| options::is_outdated(*keyspace, handle));
+        let ids: Vec<_> = outdated.map(|(_, handle)| handle.id()).collect();
+        if ids.is_empty() {
+            return Ok(engine);
+        }
+        drop(engine);
+        if let Err(error) = options::upgrade(directory, ids) {
+            tracing::warn!(%error, "cannot enable the store's filters; new keys are written more slowly, and the next start tries again");
+        }
+        Engine::open_unchanged(directory)
+    }
+
+    fn open_unchanged(directory: &Path) -> Result<Self, StoreError> {
+        let pacer = CompactionPacer::default();
         let database = Database::builder(directory)
+            .with_compaction_filter_factories(Arc::new(pacer.assigner()))
             .cache_size(MemoryBudget::current().block_cache)
             .max_journaling_size(JOURNAL_BYTES)
             .worker_threads(WORKER_THREADS)
@@ -61,6 +84,7 @@ impl Engine {
             .open()
             .map_err(StoreError::open(directory))?;
         let keyspaces = Arc::new(OpenKeyspaces::open(&database, directory)?);
+        pacer.attach(&keyspaces);
         Ok(Engine {
             latest: Locked::new(Arc::new(ArcSwap::from_pointee(database.snapshot()))),
             database,
@@ -100,18 +124,19 @@ impl Engine {
         Ok(())
     }
 
-    /// Writes the current value of `key` again, if it has one, and counts the old copy as deleted.
-    pub(super) fn rewrite(&self, keyspace: Keyspace, key: &[u8]) -> fjall::Result<()> {
+    /// Writes the current value of `key` again, if it has one, and counts the old copy as deleted. Returns the value's length.
+    pub(super) fn rewrite(&self, keyspace: Keyspace, key: &[u8]) -> fjall::Result<u64> {
         let tree = self.keyspaces.get(keyspace);
         // Brings the value into the page cache, so that batches do not wait for this read.
         tree.get(key)?;
         // No batch may change the row between the read and the write.
         let _between_batches = self.latest.lock();
-        let Some(value) = tree.get(key)? else { return Ok(()) };
-        self.deleted_bytes.get(keyspace).fetch_add(value.len() as u64, Ordering::Relaxed);
+        let Some(value) = tree.get(key)? else { return Ok(0) };
+        let length = value.len() as u64;
+        self.deleted_bytes.get(keyspace).fetch_add(length, Ordering::Relaxed);
         let mut batch = self.database.batch();
         batch.insert(tree, key, value);
-        batch.commit()
+        batch.commit().map(|()| length)
     }
 
     /// Deletes the files that compactions have replaced, unless a reader of an earlier batch needs them. fjall does so only when it
@@ -159,6 +184,12 @@ impl Engine {
         });
         JOURNAL_FILE_BYTES.saturating_sub(journals) + self.database.write_buffer_size() + rewrite
     }
+}
+
+/// Size of the tables of all keyspaces. The database need not be open.
+fn table_bytes(directory: &Path) -> u64 {
+    let keyspaces = std::fs::read_dir(directory.join("keyspaces")).into_iter().flatten().flatten();
+    keyspaces.map(|keyspace| allocated_bytes(&keyspace.path().join("tables"))).sum()
 }
 
 /// Allocated bytes of the files directly in `directory`. Journals are sparse, so their length is misleading.

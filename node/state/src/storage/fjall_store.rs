@@ -106,11 +106,15 @@ impl Store for FjallStore {
     }
 
     fn write(&mut self, batch: Vec<RowWrite>) {
+        self.write_with_hint(batch, &|_| false);
+    }
+
+    fn write_with_hint(&mut self, batch: Vec<RowWrite>, is_cold: &dyn Fn(&[u8]) -> bool) {
         let cache = self.opened.as_ref().map(|opened| &*opened.engine.row_cache);
         let number = self.queue.push(&batch, cache);
         let Some(cache) = cache else { return };
         for RowWrite { keyspace, key, value } in batch.iter().filter(|write| write.keyspace.options().cached) {
-            cache.on_write(*keyspace, key, value.as_ref(), number);
+            cache.on_write(*keyspace, key, value.as_ref().filter(|_| !is_cold(key)), number);
         }
     }
 

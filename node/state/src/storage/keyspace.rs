@@ -10,6 +10,8 @@ pub(super) struct KeyspaceOptions {
     pub(super) blob_threshold: Option<u32>,
     /// Whether recently read or written rows are kept in the row cache.
     pub(super) cached: bool,
+    /// Whether writes look up absent keys, so that the last level needs filters too.
+    pub(super) filtered: bool,
 }
 
 impl KeyspaceOptions {
@@ -24,6 +26,7 @@ const DEFAULTS: KeyspaceOptions = KeyspaceOptions {
     memtable_bytes: 8 << 20,
     blob_threshold: None,
     cached: false,
+    filtered: false,
 };
 
 macro_rules! keyspaces {
@@ -72,7 +75,7 @@ keyspaces! {
     /// Counters per tenant.
     Usage, 2, "usage", KeyspaceOptions { memtable_bytes: 6 << 20, ..DEFAULTS };
     /// Records, except for their large values. Receives most of the writes.
-    Records, 3, "records", KeyspaceOptions { memtable_bytes: 16 << 20, cached: true, ..DEFAULTS };
+    Records, 3, "records", KeyspaceOptions { memtable_bytes: 16 << 20, cached: true, filtered: true, ..DEFAULTS };
     /// Index of expiring records, ordered by expiry time.
     Ttl, 4, "ttl", DEFAULTS;
     /// Large values, keyed like their records. All are stored as blobs.
@@ -80,9 +83,9 @@ keyspaces! {
     /// Elements of long lists, about 1 KiB per row, and markers of deleted lists whose elements still exist.
     Elements, 6, "elements", KeyspaceOptions { blob_threshold: Some(2 << 10), ..DEFAULTS };
     /// Idempotent requests with their responses and expiry times.
-    Requests, 7, "requests", KeyspaceOptions { memtable_bytes: 4 << 20, blob_threshold: Some(4 << 10), ..DEFAULTS };
+    Requests, 7, "requests", KeyspaceOptions { memtable_bytes: 4 << 20, blob_threshold: Some(4 << 10), filtered: true, ..DEFAULTS };
     /// Tombstones of records that had a client timestamp. Empty in most stores.
-    Tombstones, 8, "tombstones", KeyspaceOptions { memtable_bytes: 2 << 20, ..DEFAULTS };
+    Tombstones, 8, "tombstones", KeyspaceOptions { memtable_bytes: 2 << 20, filtered: true, ..DEFAULTS };
     /// Tokens, users with their sessions, and audit trails. Empty below feature level 5.
     Accounts, 9, "accounts", KeyspaceOptions { memtable_bytes: 1 << 20, ..DEFAULTS };
 }

@@ -1,6 +1,7 @@
 //! Background threads that keep the storage engine's files small: [`flusher`] bounds memtables, journals and obsolete files, and
 //! [`reclaimer`] frees the space of deleted rows. They are separate because a compaction takes seconds. Neither changes a row.
 
+mod filter_upgrade;
 mod flusher;
 mod reclaimer;
 #[cfg(test)]
@@ -121,11 +122,13 @@ impl Maintenance {
         Some(if available < space.total / 20 {
             CompactionLimits {
                 spare_bytes: space.free,
+                uses_reserve: true,
                 amplification: AMPLIFICATION_WHEN_FULL,
             }
         } else {
             CompactionLimits {
                 spare_bytes: available,
+                uses_reserve: false,
                 amplification: AMPLIFICATION,
             }
         })

@@ -6,11 +6,12 @@ use std::{
     sync::atomic::{AtomicBool, Ordering},
 };
 
-use fjall::{AbstractTree as _, Database, KeyspaceCreateOptions, KvSeparationOptions, config::PartitioningPolicy};
+use fjall::{AbstractTree as _, Database};
 
 use super::{
     error::StoreError,
     keyspace::{Keyspace, PerKeyspace},
+    options::options,
 };
 
 /// Limit of all journals together. Above it, the memtables that keep a journal alive are flushed. This bounds crash recovery to about a
@@ -97,22 +98,6 @@ impl OpenKeyspaces {
     }
 }
 
-/// Creation options of a keyspace. fjall persists them, so a change here affects only new databases.
-fn options(keyspace: Keyspace) -> KeyspaceCreateOptions {
-    let options = keyspace.options();
-    // Below level 0, a table's index and filter have up to 1 MiB each. A read that misses the block cache would load all of that, and the
-    // cache rejects a block that is larger than one of its shards. Partitions have 4 KiB.
-    let partitioned = || PartitioningPolicy::new([false, true]);
-    // Most reads find their key, so the last level needs no filter.
-    let base = KeyspaceCreateOptions::default()
-        .max_memtable_size(options.memtable_bytes)
-        .index_block_partitioning_policy(partitioned())
-        .filter_block_partitioning_policy(partitioned())
-        .expect_point_read_hits(true);
-    let separated = |from| KvSeparationOptions::default().separation_threshold(from);
-    base.with_kv_separation(options.blob_threshold.map(separated))
-}
-
 /// The format that this release reads and writes. Raise it for layout changes that older releases cannot read, but not for a new field or
 /// keyspace.
 pub const FORMAT: u64 = 2;
@@ -134,34 +119,5 @@ pub fn check_format(row: Option<&[u8]>) -> Result<bool, StoreError> {
         FORMAT => Ok(true),
         found if found < FORMAT => Err(StoreError::OlderFormat { found }),
         found => Err(StoreError::NewerFormat { found, supported: FORMAT }),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// An ingestion writes its tables like a compaction into level 1, but omits the filters if reads are expected to find their key.
-    #[test]
-    fn rows_are_found_through_partitioned_indexes_and_filters() {
-        let directory = tempfile::tempdir().unwrap();
-        let database = Database::builder(directory.path()).worker_threads(2).open().unwrap();
-        let with_filters = || options(Keyspace::Records).expect_point_read_hits(false);
-        let records = database.keyspace("records", with_filters).unwrap();
-        let mut ingestion = records.start_ingestion().unwrap();
-        for number in (0..20_000_u32).step_by(2) {
-            ingestion.write(number.to_be_bytes(), [7_u8; 200]).unwrap();
-        }
-        ingestion.finish().unwrap();
-
-        let version = records.tree.current_version();
-        let is_partitioned = version
-            .iter_tables()
-            .map(|table| table.regions.index.is_some() && table.regions.filter_tli.is_some());
-        assert_eq!(is_partitioned.collect::<Vec<_>>(), [true]);
-        for number in 0..20_000_u32 {
-            let row = records.get(number.to_be_bytes()).unwrap();
-            assert_eq!(row.is_some(), number.is_multiple_of(2), "{number}");
-        }
     }
 }

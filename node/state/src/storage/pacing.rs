@@ -7,6 +7,3 @@ mod releaser;
 
 pub(super) use compaction::CompactionPacer;
 pub use releaser::FileReleaser;
-
-/// Bytes that are flushed or freed in one step.
-pub(super) const STEP_BYTES: u64 = 2 << 20;

@@ -8,6 +8,7 @@ use std::{
 use fjall::{AbstractTree as _, compaction::Leveled};
 
 use super::{
+    budget::STEP_BYTES,
     engine::Engine,
     keyspace::Keyspace,
     tree_usage::{BlobUsage, StaleBlobFile, TreeUsage, blob_file_of},
@@ -28,6 +29,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub(super) struct CompactionLimits {
     /// Disk space that a compaction may use before it frees any.
     pub(super) spare_bytes: u64,
+    /// Whether that includes the reserve.
+    pub(super) uses_reserve: bool,
     /// Table bytes that may be rewritten for each byte that is freed.
     pub(super) amplification: u64,
 }
@@ -53,7 +56,7 @@ pub(super) struct Compactor<'a> {
 }
 
 impl Compactor<'_> {
-    fn tree(&self) -> &fjall::Keyspace {
+    pub(super) fn tree(&self) -> &fjall::Keyspace {
         self.engine.keyspaces.get(self.keyspace)
     }
 
@@ -136,44 +139,65 @@ impl Compactor<'_> {
     /// Writes the live values of `files` again, so that the next compaction finds these files unused.
     fn evacuate(&self, files: &[StaleBlobFile]) -> fjall::Result<()> {
         let version = self.tree().tree.current_version();
+        let mut unflushed_bytes = 0;
         for table in version.iter_tables() {
             for row in table.scan()? {
                 let row = row?;
                 if !blob_file_of(&row.value).is_some_and(|id| files.iter().any(|file| file.id == id)) {
                     continue;
                 }
-                if (self.limits)().is_none() {
+                if !self.rewrite(&row.key.user_key, &mut unflushed_bytes)? {
                     return Ok(());
                 }
-                // The copies must not fill the flush queue, which would hold up commits.
-                if self.engine.is_flushing(self.keyspace) {
-                    self.flush()?;
-                }
-                self.engine.rewrite(self.keyspace, &row.key.user_key)?;
             }
         }
         Ok(())
     }
 
+    /// Writes the current value of `key` again. Returns false instead if the work must stop.
+    pub(super) fn rewrite(&self, key: &[u8], unflushed_bytes: &mut u64) -> fjall::Result<bool> {
+        if (self.limits)().is_none() {
+            return Ok(false);
+        }
+        // The copies must not fill the flush queue, which would hold up commits.
+        if self.engine.is_flushing(self.keyspace) {
+            self.flush()?;
+        }
+        *unflushed_bytes += self.engine.rewrite(self.keyspace, key)?;
+        // The copies bypass the log, whose growth otherwise triggers the journal's small flushes.
+        if *unflushed_bytes >= STEP_BYTES {
+            self.engine.database.persist(fjall::PersistMode::SyncData)?;
+            std::thread::sleep(POLL_INTERVAL);
+            *unflushed_bytes = 0;
+        }
+        Ok(true)
+    }
+
+    /// Rewrites all tables. Returns false instead if they are too large for that.
+    pub(super) fn compact_fully(&self) -> fjall::Result<bool> {
+        let (bytes, blobs) = (TreeUsage::of(self.tree()).table_bytes, BlobUsage::of(self.tree())?);
+        let is_allowed = (self.limits)().is_some_and(|limits| limits.allows_full_compaction(bytes, &blobs));
+        Ok(is_allowed && self.step(|| self.tree().major_compact())?)
+    }
+
     /// Merges the upper levels into the last one, a few tables at a time. Returns whether any step changed the keyspace.
     fn merge_in_steps(&self, tables: usize) -> fjall::Result<bool> {
-        let mut merged = false;
+        let mut steps = 0;
         // A table passes at most six levels. Concurrent writes add tables, and must not prolong the loop.
-        for _ in 0..6 * tables {
-            let Some(limits) = (self.limits)() else { break };
-            let copied = BlobUsage::of(self.tree())?.copied_bytes;
-            let table_size = (limits.spare_bytes.saturating_sub(copied) / TABLES_PER_STEP).min(64 * MIB);
-            if table_size < MIB / 4 || TreeUsage::of(self.tree()).upper_tombstones == 0 {
-                break;
-            }
-            // With this threshold the target size of every level is 0, so each level above the last is due for a compaction.
-            let strategy = Arc::new(Leveled::default().with_l0_threshold(0).with_table_target_size(table_size));
-            if !self.step(|| Ok(self.tree().tree.compact(strategy, self.watermark())?))? {
-                break;
-            }
-            merged = true;
+        while steps < 6 * tables && TreeUsage::of(self.tree()).upper_tombstones > 0 && self.merge_step()? {
+            steps += 1;
         }
-        Ok(merged)
+        Ok(steps > 0)
+    }
+
+    /// Merges a few tables into the next level. Returns whether the keyspace changed.
+    pub(super) fn merge_step(&self) -> fjall::Result<bool> {
+        let Some(limits) = (self.limits)() else { return Ok(false) };
+        let copied = BlobUsage::of(self.tree())?.copied_bytes;
+        let table_size = (limits.spare_bytes.saturating_sub(copied) / TABLES_PER_STEP).min(64 * MIB);
+        // With this threshold the target size of every level is 0, so each level above the last is due for a compaction.
+        let strategy = Arc::new(Leveled::default().with_l0_threshold(0).with_table_target_size(table_size));
+        Ok(table_size >= MIB / 4 && self.step(|| Ok(self.tree().tree.compact(strategy, self.watermark())?))?)
     }
 
     /// Runs one compaction and deletes the files that it replaced, then sleeps equally long to leave disk bandwidth for other work. Returns

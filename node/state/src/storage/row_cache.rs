@@ -1,11 +1,11 @@
 //! Cache of recently read or written rows, so that reading a hot record needs neither the engine nor another thread.
 //!
 //! Each cached row carries the batch from which it is valid, and readers of an older snapshot do not get it. A row that a reader has loaded
-//! is cached only if its cache shard has had no newer write, so a slow reader never replaces a row with a stale one. Rows are copied,
+//! is cached only if no key of its slot has had a newer write, so a slow reader never replaces a row with a stale one. Rows are copied,
 //! because they are slices of an engine block or a batch buffer that would otherwise stay in memory. Large rows are not cached.
 
 use std::{
-    hash::{BuildHasher, RandomState},
+    hash::{BuildHasher, BuildHasherDefault, Hasher, RandomState},
     sync::{
         MutexGuard,
         atomic::{AtomicU64, Ordering},
@@ -13,10 +13,13 @@ use std::{
 };
 
 use bytes::Bytes;
-use quick_cache::{Equivalent, Weighter, unsync::Cache};
+use quick_cache::{
+    OptionsBuilder, Weighter,
+    unsync::{Cache, DefaultLifecycle},
+};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::keyspace::Keyspace;
+use super::{disk_reads::DiskReads, keyspace::Keyspace};
 use crate::locked::Locked;
 
 /// Larger rows are not cached: they would evict many small ones, and reading them costs more than the thread switch that a hit saves.
@@ -29,48 +32,67 @@ const MIN_SHARDS: u64 = 16;
 const MAX_SHARD_BYTES: u64 = 4 << 20;
 /// Estimate that is used only for the initial allocation.
 const TYPICAL_ROW_BYTES: u64 = 512;
+/// Keys are hashed to this many slots per shard. With few, a busy writer would keep all readers from caching their rows.
+const SLOTS: usize = 2_048;
+/// The part of the cache for rows that were used again. The rest keeps a prefetched row until its command is applied.
+const HOT_SHARE: f64 = 0.8;
 
-#[derive(Clone)]
 struct CachedRow {
-    /// `None` means that the row does not exist.
-    row: Option<Bytes>,
+    /// The key, followed by the row.
+    bytes: Bytes,
+    key_len: u32,
+    keyspace: Keyspace,
+    exists: bool,
     /// First batch for which the row is valid.
     since: u64,
 }
 
-#[derive(PartialEq, Eq, Hash)]
-struct CacheKey {
-    keyspace: Keyspace,
-    /// Shares one buffer with the row, which saves a read of a cold cache line per lookup.
-    key: Bytes,
-}
-
-/// Borrowed form of [`CacheKey`]. Both must hash identically.
-#[derive(Clone, Copy, Hash)]
-struct KeyRef<'a> {
+/// A key with its hash, by which the cache finds the row. Keys with the same hash replace each other.
+#[derive(Clone, Copy)]
+struct Lookup<'a> {
     keyspace: Keyspace,
     key: &'a [u8],
+    hash: u64,
 }
 
-impl Equivalent<CacheKey> for KeyRef<'_> {
-    fn equivalent(&self, cache_key: &CacheKey) -> bool {
-        self.keyspace == cache_key.keyspace && self.key == cache_key.key.as_ref()
+impl Lookup<'_> {
+    fn matches(self, cached: &CachedRow) -> bool {
+        cached.keyspace == self.keyspace && cached.bytes.get(..cached.key_len as usize) == Some(self.key)
+    }
+
+    fn slot(self) -> usize {
+        self.hash as usize % SLOTS
     }
 }
 
-#[derive(Clone)]
+/// Passes a hash through.
+#[derive(Default)]
+struct IdentityHasher(u64);
+
+impl Hasher for IdentityHasher {
+    fn write(&mut self, bytes: &[u8]) {
+        self.0 = bytes.try_into().map_or(0, u64::from_ne_bytes);
+    }
+
+    fn finish(&self) -> u64 {
+        self.0
+    }
+}
+
 struct RowWeighter;
 
-impl Weighter<CacheKey, CachedRow> for RowWeighter {
-    fn weight(&self, cache_key: &CacheKey, cached: &CachedRow) -> u64 {
-        (cache_key.key.len() + cached.row.as_ref().map_or(0, Bytes::len)) as u64 + ROW_OVERHEAD_BYTES
+impl Weighter<u64, CachedRow> for RowWeighter {
+    fn weight(&self, _: &u64, cached: &CachedRow) -> u64 {
+        cached.bytes.len() as u64 + ROW_OVERHEAD_BYTES
     }
 }
 
+type ShardRows = Cache<u64, CachedRow, RowWeighter, BuildHasherDefault<IdentityHasher>>;
+
 struct Shard {
-    rows: Cache<CacheKey, CachedRow, RowWeighter>,
-    /// The last batch that wrote a key of this shard.
-    last_write: u64,
+    rows: ShardRows,
+    /// The last batch that wrote a key of each slot. Empty once the cache is closed.
+    last_writes: Vec<u64>,
 }
 
 /// Row cache shared by all keyspaces that enable caching.
@@ -79,6 +101,7 @@ pub(crate) struct RowCache {
     capacity_bytes: AtomicU64,
     /// Random, so that clients cannot predict the shard of a key.
     seed: u64,
+    pub(super) misses: DiskReads,
 }
 
 impl RowCache {
@@ -88,12 +111,13 @@ impl RowCache {
         let share = capacity_bytes / shards;
         let shard = || Shard {
             rows: empty_rows(share),
-            last_write: 0,
+            last_writes: vec![0; SLOTS],
         };
         RowCache {
             shards: (0..shards).map(|_| Locked::new(shard())).collect(),
             capacity_bytes: AtomicU64::new(capacity_bytes),
             seed: RandomState::new().hash_one(0_u8),
+            misses: DiskReads::default(),
         }
     }
 
@@ -117,72 +141,87 @@ impl RowCache {
     /// Returns the row as of `batch`, or `None` on a cache miss.
     #[allow(clippy::option_option)] // Cache miss, absent row, or row.
     pub(super) fn get(&self, keyspace: Keyspace, key: &[u8], batch: u64) -> Option<Option<Bytes>> {
-        let lookup = KeyRef { keyspace, key };
-        let shard = self.shard(lookup);
-        shard
+        let (shard, lookup) = self.shard(keyspace, key);
+        let cached = shard
             .rows
-            .get(&lookup)
-            .filter(|cached| cached.since <= batch)
-            .map(|cached| cached.row.clone())
+            .get(&lookup.hash)
+            .filter(|cached| lookup.matches(cached) && cached.since <= batch)?;
+        Some(cached.exists.then(|| cached.bytes.slice(key.len()..)))
     }
 
-    /// Caches a row that was read from the snapshot after `batch`.
+    /// Whether the latest row is cached. This does not count as a use.
+    pub(super) fn contains(&self, keyspace: Keyspace, key: &[u8]) -> bool {
+        let (shard, lookup) = self.shard(keyspace, key);
+        shard.rows.contains_key(&lookup.hash)
+    }
+
+    /// Caches a row, or its absence, that was read from the snapshot after `batch`.
     pub(super) fn on_read(&self, keyspace: Keyspace, key: &[u8], row: Option<&Bytes>, batch: u64) {
-        let lookup = KeyRef { keyspace, key };
-        let mut shard = self.shard(lookup);
-        if batch >= shard.last_write {
-            update(&mut shard, lookup, row, batch);
+        let (mut shard, lookup) = self.shard(keyspace, key);
+        if let Some(&last_write) = shard.last_writes.get(lookup.slot())
+            && batch >= last_write
+        {
+            update(&mut shard, lookup, row, last_write);
         }
     }
 
     /// Caches a row that `batch` wrote. Must be called before any reader sees the batch.
     pub(super) fn on_write(&self, keyspace: Keyspace, key: &[u8], row: Option<&Bytes>, batch: u64) {
-        let lookup = KeyRef { keyspace, key };
-        let mut shard = self.shard(lookup);
-        shard.last_write = batch;
-        update(&mut shard, lookup, row, batch);
+        let (mut shard, lookup) = self.shard(keyspace, key);
+        if let Some(last_write) = shard.last_writes.get_mut(lookup.slot()) {
+            *last_write = batch;
+        }
+        match row {
+            Some(_) => update(&mut shard, lookup, row, batch),
+            // A deleted row is rarely read.
+            None => drop(shard.rows.remove(&lookup.hash)),
+        }
     }
 
     /// Frees all rows, and stops caching the rows that readers load.
     pub(super) fn close(&self) {
         for shard in &self.shards {
             *shard.lock() = Shard {
-                rows: Cache::with_weighter(1, 0, RowWeighter),
-                last_write: u64::MAX,
+                rows: empty_rows(0),
+                last_writes: Vec::new(),
             };
         }
     }
 
-    fn shard(&self, lookup: KeyRef<'_>) -> MutexGuard<'_, Shard> {
-        let index = xxh3_64_with_seed(lookup.key, self.seed) as usize % self.shards.len();
-        let shard = self.shards.get(index).expect("the remainder is below the number of shards");
-        shard.lock()
+    fn shard<'k>(&self, keyspace: Keyspace, key: &'k [u8]) -> (MutexGuard<'_, Shard>, Lookup<'k>) {
+        let hash = xxh3_64_with_seed(key, self.seed) ^ u64::from(keyspace.code());
+        // The shard's table uses the low bits.
+        let shard = self.shards.get((hash >> 32) as usize % self.shards.len());
+        let shard = shard.expect("the remainder is below the number of shards");
+        (shard.lock(), Lookup { keyspace, key, hash })
     }
 }
 
-fn empty_rows(bytes: u64) -> Cache<CacheKey, CachedRow, RowWeighter> {
-    Cache::with_weighter(usize::try_from(bytes / TYPICAL_ROW_BYTES).unwrap_or(1), bytes, RowWeighter)
+fn empty_rows(bytes: u64) -> ShardRows {
+    let options = OptionsBuilder::new()
+        .estimated_items_capacity(usize::try_from(bytes / TYPICAL_ROW_BYTES).unwrap_or(1))
+        .weight_capacity(bytes)
+        .hot_allocation(HOT_SHARE)
+        .build();
+    let options = options.expect("both capacities are set");
+    Cache::with_options(options, RowWeighter, BuildHasherDefault::default(), DefaultLifecycle::default())
 }
 
-fn update(shard: &mut Shard, lookup: KeyRef<'_>, row: Option<&Bytes>, since: u64) {
-    match row {
-        Some(row) if lookup.key.len() + row.len() <= MAX_ROW_BYTES => {
-            let mut key = Bytes::from([lookup.key, row].concat());
-            let cached = CachedRow {
-                row: Some(key.split_off(lookup.key.len())),
-                since,
-            };
-            let cache_key = CacheKey {
-                keyspace: lookup.keyspace,
-                key,
-            };
-            shard.rows.insert(cache_key, cached);
-        }
-        // The row is absent or too large, so any cached copy is stale. Absent keys are not worth caching.
-        _ => {
-            shard.rows.remove(&lookup);
-        }
+fn update(shard: &mut Shard, lookup: Lookup<'_>, row: Option<&Bytes>, since: u64) {
+    let value = row.map_or(&[][..], Bytes::as_ref);
+    if lookup.key.len() + value.len() > MAX_ROW_BYTES {
+        // Any cached copy is stale.
+        shard.rows.remove(&lookup.hash);
+        return;
     }
+    let cached = CachedRow {
+        bytes: Bytes::from([lookup.key, value].concat()),
+        key_len: lookup.key.len() as u32,
+        keyspace: lookup.keyspace,
+        exists: row.is_some(),
+        since,
+    };
+    shard.rows.insert(lookup.hash, cached);
 }
 
 #[cfg(test)]
@@ -227,6 +266,37 @@ mod tests {
             Some(Some(row("other"))),
             "a read as of the last write is cached"
         );
+    }
+
+    #[test]
+    fn absence_is_cached_until_the_next_write() {
+        let cache = RowCache::new(CAPACITY_BYTES);
+        cache.on_write(ROWS, KEY, None, 3);
+        cache.on_read(ROWS, KEY, None, 5);
+        assert_eq!([2, 3, 9].map(|batch| cache.get(ROWS, KEY, batch)), [None, Some(None), Some(None)]);
+        cache.on_write(ROWS, KEY, Some(&row("")), 10);
+        cache.on_read(ROWS, KEY, None, 9);
+        assert_eq!(cache.get(ROWS, KEY, 10), Some(Some(row(""))));
+    }
+
+    #[test]
+    fn writes_of_other_keys_do_not_keep_a_reader_from_caching() {
+        let cache = RowCache::new(CAPACITY_BYTES);
+        (0..500_u32).for_each(|number| cache.on_write(ROWS, &number.to_be_bytes(), Some(&row("written")), 2));
+        (500..1_000_u32).for_each(|number| cache.on_read(ROWS, &number.to_be_bytes(), Some(&row("read")), 1));
+        let cached = (500..1_000_u32).filter(|number| cache.get(ROWS, &number.to_be_bytes(), 2).is_some());
+        assert!(cached.count() > 400);
+    }
+
+    #[test]
+    fn key_never_gets_the_row_of_another_with_its_hash() {
+        let cache = RowCache::new(CAPACITY_BYTES);
+        for (keyspace, key) in [(ROWS, &b"kez"[..]), (ROWS, b"keyy"), (ROWS, b"ke"), (Keyspace::Values, KEY)] {
+            let (mut shard, lookup) = cache.shard(ROWS, KEY);
+            update(&mut shard, Lookup { keyspace, key, ..lookup }, Some(&row("y")), 1);
+            drop(shard);
+            assert_eq!(cache.get(ROWS, KEY, 1), None);
+        }
     }
 
     #[test]

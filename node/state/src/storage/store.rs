@@ -57,6 +57,15 @@ pub struct RowWrite {
     pub value: Option<Bytes>,
 }
 
+/// Whether lookups of records have lately waited for the disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Warmth {
+    /// The store has no disk.
+    InMemory,
+    Warm,
+    Cold,
+}
+
 /// A consistent snapshot of all keyspaces. Its methods block, so call them off the async threads.
 pub trait Reader: Send + Sync + 'static {
     /// Reads one row.
@@ -67,6 +76,18 @@ pub trait Reader: Send + Sync + 'static {
     fn get_cached(&self, _keyspace: Keyspace, _key: &[u8]) -> Option<Option<Bytes>> {
         None
     }
+
+    fn warmth(&self) -> Warmth {
+        Warmth::InMemory
+    }
+
+    /// Whether [`Reader::prefetch`] would read. Does not block.
+    fn needs_prefetch(&self, _key: &[u8]) -> bool {
+        false
+    }
+
+    /// Caches a row of `records`, or its absence, for this reader and later ones.
+    fn prefetch(&self, _key: &[u8]) {}
 
     fn range(&self, keyspace: Keyspace, range: KeyRange, direction: Direction) -> Rows;
 
@@ -111,6 +132,11 @@ pub trait Store: Send + 'static {
     /// Writes a batch atomically. New readers see it at once. It survives a process crash once it is committed (see [`CommitStatus`]), and
     /// a power loss after [`Store::persist`].
     fn write(&mut self, batch: Vec<RowWrite>);
+
+    /// Like [`Store::write`]. The records and values for whose key `is_cold` holds will not be read soon, and should not be cached.
+    fn write_with_hint(&mut self, batch: Vec<RowWrite>, _is_cold: &dyn Fn(&[u8]) -> bool) {
+        self.write(batch);
+    }
 
     /// Returns a snapshot of the current rows. Only the writing thread may call this, between batches.
     fn reader(&self) -> Arc<dyn Reader>;

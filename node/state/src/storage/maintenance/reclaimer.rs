@@ -5,6 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use super::filter_upgrade::FilterUpgrade;
 use crate::storage::engine::Engine;
 use crate::storage::keyspace::{Keyspace, PerKeyspace};
 use crate::storage::reclaim::{CompactionLimits, Compactor};
@@ -42,6 +43,7 @@ pub(super) struct Reclaimer {
     schedules: PerKeyspace<Schedule>,
     /// Whether the deletions of earlier processes have been counted.
     has_estimated: bool,
+    filters: FilterUpgrade,
 }
 
 impl Reclaimer {
@@ -58,6 +60,7 @@ impl Reclaimer {
                 is_collected: true,
             }),
             has_estimated: false,
+            filters: FilterUpgrade::default(),
         }
     }
 
@@ -71,7 +74,8 @@ impl Reclaimer {
             self.schedules.get_mut(keyspace).run(&reclaim, now)?;
         }
         self.has_estimated = true;
-        Ok(())
+        let keyspace = Keyspace::Records;
+        self.filters.run(&Compactor { engine, keyspace, limits })
     }
 }
 

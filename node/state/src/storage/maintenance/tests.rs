@@ -6,12 +6,16 @@ use bytes::Bytes;
 use fjall::AbstractTree as _;
 use kvfleet_local_cluster::wait;
 
-use super::*;
+use super::{
+    filter_upgrade::{FilterUpgrade, unfiltered_tables},
+    *,
+};
 use crate::storage::{Direction, FjallStore, KeyRange, Keyspace, Reader, RowWrite, Store as _, reclaim::Compactor};
 
 const MIB: u64 = 1 << 20;
 const AMPLE: CompactionLimits = CompactionLimits {
     spare_bytes: u64::MAX / 2,
+    uses_reserve: false,
     amplification: AMPLIFICATION,
 };
 
@@ -257,4 +261,75 @@ fn memtables_are_flushed_early_on_a_small_volume_only() {
         let memtable = engine.keyspaces.get(Keyspace::Values).tree.active_memtable();
         assert_eq!(memtable.is_empty(), is_flushed, "{volume} bytes");
     }
+}
+
+/// Opens a store with the options of release 0.1.0, and with 20,000 records in several tables without filters.
+fn store_without_filters(directory: &Path) -> FjallStore {
+    let database = fjall::Database::builder(directory).worker_threads(2).open().unwrap();
+    let options = || fjall::KeyspaceCreateOptions::default().expect_point_read_hits(true);
+    let records = database.keyspace("records", options).unwrap();
+    (0..20_000).for_each(|number| records.insert(key(number), [7; 100]).unwrap());
+    records.rotate_memtable_and_wait().unwrap();
+    records.tree.major_compact(MIB / 4, u64::MAX).unwrap();
+    assert!(unfiltered_tables(&records).len() > 4);
+    drop((records, database));
+    FjallStore::open(directory).unwrap()
+}
+
+#[test]
+fn store_of_an_earlier_release_gains_filters_and_keeps_concurrent_writes() {
+    for is_large in [false, true] {
+        let (directory, keyspace) = (tempfile::tempdir().unwrap(), Keyspace::Records);
+        let mut store = store_without_filters(directory.path());
+        let unfiltered = |store: &FjallStore| unfiltered_tables(store.tree(keyspace).unwrap());
+        reclaim(&store, CompactionLimits { spare_bytes: MIB, ..AMPLE });
+        reclaim(
+            &store,
+            CompactionLimits {
+                uses_reserve: true,
+                ..AMPLE
+            },
+        );
+        assert!(unfiltered(&store).len() > 4, "a full volume postpones the work");
+        write(&mut store, keyspace, 0..100, None);
+        write(&mut store, keyspace, 100..200, Some(1));
+        if is_large {
+            let mut upgrade = FilterUpgrade::Sampling(unfiltered(&store).into_iter().map(|(id, _)| id).collect());
+            let (engine, limits) = (&*engine(&store), &|| Some(AMPLE));
+            while !matches!(upgrade, FilterUpgrade::Finished) {
+                upgrade.run(&Compactor { engine, keyspace, limits }).unwrap();
+            }
+        } else {
+            reclaim(&store, AMPLE);
+        }
+        store.reopen().unwrap();
+        assert_eq!(unfiltered(&store), [], "large: {is_large}");
+        let reader = store.reader();
+        for (numbers, length) in [
+            (0..100, None),
+            (100..200, Some(1)),
+            (200..20_000, Some(100)),
+            (20_000..20_100, None),
+        ] {
+            let expected = length.map(|length| Bytes::from(vec![7; length]));
+            numbers.for_each(|number| assert_eq!(reader.get(keyspace, &key(number)).unwrap(), expected, "{number}"));
+        }
+    }
+}
+
+#[test]
+fn upgraded_options_equal_those_of_a_new_store_after_later_keyspaces_are_added() {
+    let directory = tempfile::tempdir().unwrap();
+    drop(store_without_filters(directory.path()));
+    let open = || fjall::Database::builder(directory.path()).worker_threads(2).open().unwrap();
+    // fjall compacts its options whenever it creates a keyspace.
+    for name in ["a", "b", "c"] {
+        open().keyspace(name, Default::default).unwrap();
+    }
+    let filters = |options: fjall::KeyspaceCreateOptions| {
+        let partitioning = (options.index_block_partitioning_policy, options.filter_block_partitioning_policy);
+        (options.expect_point_read_hits, options.filter_policy, partitioning)
+    };
+    let upgraded = open().keyspace("records", Default::default).unwrap().config.clone();
+    assert_eq!(filters(upgraded), filters(crate::storage::options::options(Keyspace::Records)));
 }

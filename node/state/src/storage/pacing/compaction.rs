@@ -12,8 +12,8 @@ use std::{
 
 use lsm_tree::compaction::filter::{CompactionFilter, Context, Factory, ItemAccessor, Verdict};
 
-use super::STEP_BYTES;
 use crate::storage::{
+    budget::STEP_BYTES,
     keyspace::{Keyspace, PerKeyspace},
     open_keyspaces::OpenKeyspaces,
 };

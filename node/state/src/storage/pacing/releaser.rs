@@ -22,8 +22,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::STEP_BYTES;
-use crate::{locked::Locked, resources::descriptors::FdBudget, storage::budget::tmpfs_bytes};
+use crate::{
+    locked::Locked,
+    resources::descriptors::FdBudget,
+    storage::budget::{STEP_BYTES, tmpfs_bytes},
+};
 
 const SCAN_INTERVAL: Duration = Duration::from_millis(500);
 /// With thousands of files or connections, the interval grows to this multiple of a scan's duration, up to [`MAX_SCAN_INTERVAL`].

@@ -1,6 +1,6 @@
 //! Reads the rows as of one batch: from the row cache, then from at most two layers, then from a snapshot of the engine.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Instant};
 
 use bytes::Bytes;
 use fjall::{AbstractTree as _, Readable as _, Snapshot};
@@ -16,7 +16,7 @@ use crate::{
         merge::merge_rows,
         open_keyspaces::OpenKeyspaces,
         row_cache::RowCache,
-        store::{Direction, KeyRange, Reader, Rows},
+        store::{Direction, KeyRange, Reader, Rows, Warmth},
     },
 };
 
@@ -82,7 +82,11 @@ impl LayeredReader {
             return Ok(row);
         }
         let snapshot = stack.snapshot.as_ref().ok_or(StoreError::Reopening)?;
+        let started = Instant::now();
         let found = snapshot.load().get(self.keyspaces.get(keyspace), key);
+        if keyspace == Keyspace::Records {
+            self.cache.misses.record(self.rows.batch, started.elapsed());
+        }
         Ok(found.map_err(StoreError::read(keyspace))?.map(Bytes::from_owner))
     }
 }
@@ -104,6 +108,23 @@ impl Reader for LayeredReader {
             self.cache.get(keyspace, key, self.rows.batch)
         } else {
             None
+        }
+    }
+
+    fn warmth(&self) -> Warmth {
+        self.cache.misses.warmth(self.rows.batch)
+    }
+
+    fn needs_prefetch(&self, key: &[u8]) -> bool {
+        !self.cache.contains(Keyspace::Records, key)
+    }
+
+    fn prefetch(&self, key: &[u8]) {
+        // The read that needs the row reports an error.
+        if self.needs_prefetch(key)
+            && let Ok(row) = self.get_uncached(Keyspace::Records, key)
+        {
+            self.cache.on_read(Keyspace::Records, key, row.as_ref(), self.rows.batch);
         }
     }
 

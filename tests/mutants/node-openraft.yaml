@@ -19,3 +19,17 @@ file: node/core/src/raft/membership/runner.rs
 find: ".get_joint_config().len() > 1;"
 replace: ".get_joint_config().len() > 2;"
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, change_leaves_an_unfinished_joint]
+---
+name: an-uncommitted-removal-succeeds
+proves: a retried change succeeds only once it is committed
+file: node/core/src/raft/membership/runner.rs
+find: "if is_committed =>"
+replace: "if is_committed || true =>"
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, uncommitted_removal]
+---
+name: an-uncommitted-removal-hides-its-member
+proves: the operator keeps the pod of a member whose removal may be undone
+file: node/core/src/raft/membership/report.rs
+find: "filter(|_| group.is_some())"
+replace: "filter(|_| false)"
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, uncommitted_removal]

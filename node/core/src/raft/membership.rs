@@ -2,7 +2,7 @@
 //! requests the changes.
 //!
 //! Changes run on the leader, one at a time, and are idempotent: a change that is already in effect succeeds, and a repeated request joins
-//! the running one. A caller that lost its response can therefore retry on any leader. Voters change only by joint consensus, and a new
+//! the running one. A caller that lost its response can therefore retry on any leader. A replacement uses joint consensus, and a new
 //! leader finishes a change that its predecessor left halfway.
 
 mod check;

@@ -109,7 +109,7 @@ fn release_blocker(core: &Core, current: &RaftMetrics<Types>, old: u64, committe
 }
 
 /// Whether the last membership change is complete and committed.
-fn is_settled(current: &RaftMetrics<Types>) -> bool {
+pub(super) fn is_settled(current: &RaftMetrics<Types>) -> bool {
     let membership = &current.membership_config;
     membership.membership().get_joint_config().len() == 1 && membership.log_id().as_ref() <= current.cluster_committed.as_ref()
 }

@@ -7,15 +7,23 @@ use kvfleet_api::admin::{ChangeKind, ChangeStage, MemberAddress, MemberInfo, Mem
 use super::{
     check,
     progress::group_progress,
+    removal::committed_membership,
     runner::{ChangeRunner, Stage},
 };
 use crate::raft::core::Core;
-use crate::raft::engine::encoding::MemberChange;
+use crate::raft::engine::{encoding::MemberChange, types::members};
 use crate::raft::leadership::status::GroupStatus;
 
 pub(crate) fn member_statuses(core: &Core) -> Vec<MemberInfo> {
-    let status = GroupStatus::of(core);
+    let committed = members(&committed_membership(core).membership);
+    let mut status = GroupStatus::of(core);
     let group = group_progress(core);
+    // The operator deletes a member that the leader does not list. Until its removal is committed, another leader could undo that.
+    for member in committed.into_iter().filter(|_| group.is_some()) {
+        if let Err(position) = status.members.binary_search_by_key(&member.id, |listed| listed.id) {
+            status.members.insert(position, member);
+        }
+    }
     let leader = status.leader.map(|leader| leader.id);
     let last_ack = |id| group.as_ref()?.peers.get(&id)?.last_ack;
     let skew = |id| match leader == Some(id) {

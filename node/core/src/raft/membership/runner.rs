@@ -18,6 +18,7 @@ use tokio::{sync::watch, time::Instant};
 use super::{
     check::{self, Verdict, refuse},
     progress::{Backlog, group_progress, probe_progress},
+    replacement::is_settled,
 };
 use crate::{
     locked::Locked,
@@ -144,8 +145,12 @@ impl ChangeRunner {
             let Some(group) = probe_progress(&self.core).await else {
                 return ChangeResponse::Retry;
             };
+            let is_committed = is_settled(&self.core.raft.metrics().borrow_watched());
             match check::check(&group, change) {
-                Ok(Verdict::AlreadyDone) => return ChangeResponse::Done(Ok(())),
+                Ok(Verdict::AlreadyDone) if is_committed => return ChangeResponse::Done(Ok(())),
+                // The change is only in the log, so another leader could undo it.
+                Ok(Verdict::AlreadyDone) if Instant::now() < deadline => tokio::time::sleep(POLL_INTERVAL).await,
+                Ok(Verdict::AlreadyDone) => return ChangeResponse::Retry,
                 Ok(Verdict::TransferFirst) => match transfer(&self.core, deadline.min(Instant::now() + TRANSFER_TIMEOUT), |_| true).await {
                     Ok(()) => return ChangeResponse::Retry,
                     Err(TransferError::Failed(reason)) => return ChangeResponse::Done(Err(MembershipError::Failed(reason))),

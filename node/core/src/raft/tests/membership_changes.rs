@@ -312,3 +312,20 @@ async fn change_leaves_an_unfinished_joint_configuration_first() {
     let added = memberships.find(|membership| membership.get_node(&cluster.members[new].id).is_some());
     assert_eq!(*added.unwrap().get_joint_config(), [ids(&cluster, &[leader, third])]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn uncommitted_removal_is_not_reported_as_done() {
+    let (mut cluster, leader, [removed, stopped]) = TestCluster::with_stable_leader().await;
+    cluster.put(leader, "k", "v").await;
+    cluster.stop(stopped).await;
+    let (group, id) = (cluster.group(leader), cluster.members[removed].id);
+    // As if an earlier leader had logged it. The remaining voters have no quorum.
+    let removal = openraft::ChangeMembers::RemoveVoters(BTreeSet::from([id]));
+    tokio::select! {
+        result = group.parts.core.raft.change_membership(removal, false) => panic!("{result:?}"),
+        _ = cluster.wait_for(leader, "logging the removal", |group| group.status().members.len() == 2) => {}
+    }
+    assert_eq!(group.member_statuses().len(), 3);
+    let retried = group.change_members(MemberChange::Remove { id }, Instant::now() + Duration::from_secs(1));
+    assert!(retried.await.is_err());
+}

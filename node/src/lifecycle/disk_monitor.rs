@@ -109,8 +109,14 @@ impl DiskSpace {
         let (mut space, mut available) = read()?;
         if available >= LOW_SPACE_BYTES {
             self.releaser.resume();
-        } else if self.releaser.suspend() {
-            (space, available) = read()?;
+        } else {
+            // Freeing the held files can take long, and writes must slow down meanwhile.
+            if available > 0 {
+                self.transport.disk_space().set_local_free(available);
+            }
+            if self.releaser.suspend() {
+                (space, available) = read()?;
+            }
         }
         if available == 0 {
             self.feeds.free_disk();

@@ -31,4 +31,4 @@ mod time_limit;
 
 #[cfg(test)]
 use kvfleet_node_state::fixtures;
-use kvfleet_node_state::{locked, state, storage};
+use kvfleet_node_state::{locked, prefetch, state, storage};

@@ -3,6 +3,7 @@
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use kvfleet_api::{Code, Problem};
+use kvfleet_redis::escape::record_key;
 
 use super::{
     blocked::{BlockedPops, Ticket},
@@ -10,6 +11,11 @@ use super::{
     outcome::Outcome,
 };
 use crate::protocol::problem::Failure;
+
+/// Limits of [`Backlog::next_keys`].
+const NEXT_CALLS: usize = 256;
+const NEXT_KEYS: usize = 1_024;
+const MAX_NEXT_KEY_BYTES: usize = 1_024;
 
 #[derive(Default)]
 pub(super) struct Backlog {
@@ -37,6 +43,18 @@ impl Backlog {
     pub(super) fn may_write(&self, max_units: usize) -> bool {
         let units = self.queue.iter().flat_map(|queued| &queued.job.units);
         self.has_ready_pops() || units.take(max_units).any(Unit::may_write)
+    }
+
+    /// Iterates over the record keys that the next commands name. They are a hint: a SELECT among the commands is ignored.
+    pub(super) fn next_keys(&self) -> impl Iterator<Item = String> {
+        let jobs = self.queue.iter().map(|queued| &queued.job);
+        let calls = jobs.flat_map(|job| job.units.iter().flat_map(Unit::calls).map(|call| (job.database, call)));
+        let keys = calls.take(NEXT_CALLS).flat_map(|(database, call)| {
+            let keys = call.command.find_keys(&call.words).into_iter().flatten();
+            let keys = keys.filter(|key| key.len() <= MAX_NEXT_KEY_BYTES);
+            keys.map(move |key| record_key(database, key))
+        });
+        keys.take(NEXT_KEYS)
     }
 
     pub(super) fn get(&self, id: UnitId) -> Option<(&Queued, &Unit)> {

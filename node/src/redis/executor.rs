@@ -168,6 +168,11 @@ impl Executor {
             }
             return Ok(());
         }
+        let tenant = self.app.latest_view().storage_id(self.tenant);
+        let prefetch = self.app.prefetch(tenant, self.backlog.next_keys());
+        if let Some(prefetch) = prefetch {
+            prefetch.wait(self.app.deadline(None)?).await;
+        }
         if std::mem::take(&mut self.had_conflict) || !may_write {
             let point = self.barrier().await?;
             return self.round(point, Basis::Barrier).await;

@@ -119,6 +119,15 @@ impl Call {
 }
 
 impl Unit {
+    /// The commands that the unit runs in a round.
+    pub(super) fn calls(&self) -> &[Call] {
+        match self {
+            Unit::Call(call) | Unit::Rest(call, _) => std::slice::from_ref(call),
+            Unit::Exec(calls, _) => calls,
+            Unit::Flush(_) | Unit::Done(..) | Unit::Confirm(..) => &[],
+        }
+    }
+
     pub(super) fn name(&self) -> &'static str {
         match self {
             Unit::Call(call) | Unit::Flush(call) | Unit::Rest(call, _) => call.command.name,

@@ -6,6 +6,7 @@
 #[allow(clippy::unwrap_used)]
 pub mod fixtures;
 pub mod locked;
+pub mod prefetch;
 pub mod resources;
 pub mod state;
 pub mod storage;

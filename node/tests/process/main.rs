@@ -22,6 +22,7 @@ mod member;
 mod membership;
 mod memory_limit;
 mod migration;
+mod prefetch;
 mod quarantine;
 mod reads;
 mod replacement;

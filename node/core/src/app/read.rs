@@ -28,6 +28,7 @@ use super::{
 };
 use crate::{
     limits::{fair_share::Share, rate::RateScope},
+    prefetch::Prefetch,
     protocol::problem::Failure,
     raft::{Barrier, ReadError, ReadPoint},
     state::{PageEnd, PageSink, Record, ScanLimits, ScanPosition, ScanRange, TenantId},
@@ -214,6 +215,13 @@ impl App {
 
     /// Reads a record from the store, as of the view's clock.
     async fn read_record(&self, point: &ReadPoint, tenant: TenantId, key: &str, deadline: Instant) -> Result<Option<Record>, Failure> {
+        // The prefetcher allows more reads at a time, because it reads no large values.
+        if let Some(prefetch) = self.prefetch(tenant, std::iter::once(key)) {
+            prefetch.wait(deadline).await;
+            if let Ok(Some(record)) = point.view.get_cached(tenant, key, point.view.clock_ms()) {
+                return Ok(record);
+            }
+        }
         let (view, key) = (Arc::clone(&point.view), key.to_owned());
         blocking(&self.pools.points, tenant, deadline, move || {
             view.get(tenant, &key, view.clock_ms())
@@ -288,6 +296,9 @@ impl App {
         let KeysRequest { keys, memory, held } = request;
         let action = Action::new(tenant, Verb::List, Keys::Many(&keys), memory);
         let (admission, point) = self.multi_read_point(principal, &action, options, deadline).await?;
+        if let Some(prefetch) = self.prefetch(admission.tenant().id, keys.iter()) {
+            prefetch.wait(deadline).await;
+        }
         let lru_group = admission.tenant().config.limits.evicts().then(|| self.group.clone());
         self.fill_page(
             &admission,
@@ -310,6 +321,11 @@ impl App {
             },
         )
         .await
+    }
+
+    /// Reads records from a cold store in parallel, so that the caller finds them in the cache.
+    pub fn prefetch(&self, tenant: TenantId, keys: impl Iterator<Item = impl AsRef<str>>) -> Option<Prefetch> {
+        self.group.prefetcher().records(tenant, keys)
     }
 
     /// Fills a page by running `read` in a scan slot.

@@ -32,6 +32,7 @@ use crate::{
     locked::Locked,
     log::Wal,
     peer::{PeerAddress, Transport},
+    prefetch::Prefetcher,
     raft::lru::ReadRecency,
     state::Views,
 };
@@ -44,6 +45,7 @@ pub(crate) struct Core {
     pub(super) wal: Wal,
     pub(super) transport: Transport,
     pub(super) views: Views,
+    pub(super) prefetcher: Arc<Prefetcher>,
     pub(super) commits: CommitGate,
     pub(super) rates: RateLimiter,
     pub(super) scheduler: Scheduler,
@@ -68,6 +70,7 @@ impl Core {
         transport: Transport,
         commits: CommitGate,
         faults: Arc<DataFaults>,
+        prefetcher: Arc<Prefetcher>,
     ) -> Self {
         Core {
             silence: SilenceCounter::new(&settings),
@@ -77,6 +80,7 @@ impl Core {
             wal,
             transport,
             views: commits.views().clone(),
+            prefetcher,
             commits,
             rates: RateLimiter::new(),
             scheduler: Scheduler::for_this_process(),

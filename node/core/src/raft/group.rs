@@ -40,6 +40,7 @@ use crate::{
     },
     log::Wal,
     peer::Transport,
+    prefetch::Prefetcher,
     raft::lru::VictimQuery,
     runtime,
     state::{Capacity, ChangeBatch, Command, Level, Machine, Response, TenantId, Views, snapshot::Origin},
@@ -92,7 +93,8 @@ impl Group {
             StagingArea::of(&machine),
             Arc::clone(&faults),
         ));
-        let log = LogStore::new(wal.clone());
+        let prefetcher = Arc::new(Prefetcher::new(views.clone()));
+        let log = LogStore::new(wal.clone()).with_prefetcher(&prefetcher);
         let progress = Arc::new(ApplyProgress::new(machine.calls()));
         let applying = state_machine::start(machine, log.clone(), log.durable_end(), Arc::clone(&progress), {
             let faults = Arc::clone(&faults);
@@ -120,7 +122,7 @@ impl Group {
         let _ = raft.with_raft_state(|_| ()).await;
         freshness.set_metrics(raft.metrics());
 
-        let core = Core::new(settings, raft, wal, transport, commits, faults);
+        let core = Core::new(settings, raft, wal, transport, commits, faults, prefetcher);
         let parts = Arc::new(GroupParts::new(core, progress, exit, freshness, retention, transfers));
         let core = &parts.core;
         core.track_tasks([
@@ -321,6 +323,10 @@ impl Group {
     /// The scheduler of the tenants' work on this member.
     pub fn scheduler(&self) -> &Scheduler {
         &self.parts.core.scheduler
+    }
+
+    pub fn prefetcher(&self) -> &Prefetcher {
+        &self.parts.core.prefetcher
     }
 
     /// Charges the bytes of a completed request, if the tenant has a byte rate limit. Received bytes reached the leader with the command;

@@ -182,7 +182,9 @@ impl<S: Store> Machine<S> {
             };
             self.calls.track(|| sink.prepare(changes));
         }
-        self.store.write(finished.writes);
+        // The rows of a restore or a move would evict those that tenants read.
+        let is_staged = |key: &[u8]| finished.tables.transfers.is_staged_record(key);
+        self.store.write_with_hint(finished.writes, &is_staged);
         // A restarted member uses these before it has caught up. For example, it would accept a revoked token again.
         if !finished.access.changed.is_empty() || membership.is_some() || finished.tables.level != self.view.level() {
             self.store.commit();

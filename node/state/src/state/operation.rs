@@ -36,6 +36,7 @@ use super::{
     level::Level,
     rows::{
         list::ListEnd,
+        pages::page_key,
         record::{Header, Kind, Record},
     },
     tenants::Tenant,
@@ -235,6 +236,15 @@ impl Operation {
             Operation::PutPaged(put) => 1 + put.pages.len(),
             _ => 1,
         }
+    }
+
+    /// Iterates over the keys of the pages that the operation writes in an existing collection.
+    pub(crate) fn replaced_pages(&self) -> impl Iterator<Item = String> {
+        let (id, pages) = match self.inner() {
+            Operation::PutPaged(put) if put.paged.id != 0 => (put.paged.id, put.pages.as_slice()),
+            _ => Default::default(),
+        };
+        pages.iter().map(move |page| page_key(id, page.number))
     }
 
     /// Returns the size of the value in the operation, or the growth of a paged collection.

@@ -13,6 +13,7 @@ mod model;
 mod multi_op;
 mod notifications;
 mod pages;
+mod prefetch;
 mod put;
 mod quota;
 mod ranges;

@@ -10,6 +10,7 @@ pub(super) mod copy;
 pub(super) mod eviction;
 pub(super) mod expired;
 mod pages;
+mod prefetch;
 pub(super) mod ranges;
 mod requests;
 pub(super) mod scan;

@@ -6,6 +6,7 @@ use std::{
     fmt::Debug,
     io,
     ops::{Bound, Range, RangeBounds},
+    sync::Arc,
 };
 
 use bytes::Bytes;
@@ -22,6 +23,7 @@ use super::{
 };
 use crate::{
     log::{self, Wal},
+    prefetch::{ApplyPrefetch, Prefetcher},
     runtime,
 };
 
@@ -33,6 +35,7 @@ const MAX_READ_BYTES: usize = 4 << 20;
 pub(crate) struct LogStore {
     wal: Wal,
     durable: watch::Sender<DurableEnd>,
+    prefetcher: Option<Arc<Prefetcher>>,
 }
 
 /// The extent of the log on this member's own disk.
@@ -51,7 +54,17 @@ impl LogStore {
         LogStore {
             wal,
             durable: watch::Sender::new(DurableEnd::Below(end)),
+            prefetcher: None,
         }
+    }
+
+    pub(crate) fn with_prefetcher(mut self, prefetcher: &Arc<Prefetcher>) -> Self {
+        self.prefetcher = Some(Arc::clone(prefetcher));
+        self
+    }
+
+    pub(super) fn prefetch_for_apply(&self, entries: &[Entry]) -> Option<ApplyPrefetch> {
+        self.prefetcher.as_ref()?.during_apply(entries.iter().filter_map(indexed_proposal))
     }
 
     pub(crate) fn durable_end(&self) -> watch::Receiver<DurableEnd> {
@@ -128,6 +141,13 @@ fn without_proposal(mut entry: Entry) -> Entry {
 
 fn missing(index: u64) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("entry {index} is missing from the log"))
+}
+
+fn indexed_proposal(entry: &Entry) -> Option<(u64, &Bytes)> {
+    match &entry.payload {
+        Payload::Normal(EntryData(bytes)) => Some((entry.log_id.index, bytes)),
+        Payload::Blank | Payload::Membership(_) => None,
+    }
 }
 
 pub(crate) fn from_stored(entry: log::Entry) -> io::Result<Entry> {
@@ -233,6 +253,11 @@ impl RaftLogStorage<Types> for LogStore {
     {
         let stored: Vec<_> = entries
             .into_iter()
+            .inspect(|entry| {
+                if let (Some(prefetcher), Some((index, proposal))) = (&self.prefetcher, indexed_proposal(entry)) {
+                    prefetcher.on_append(index, proposal);
+                }
+            })
             .map(|entry| log::Entry {
                 id: to_id(&entry.log_id),
                 payload: encoding::encode_payload(&entry.payload),

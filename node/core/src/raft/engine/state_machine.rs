@@ -15,7 +15,7 @@ mod tests;
 
 use std::{io, sync::Arc};
 
-use futures::{Stream, TryStreamExt};
+use futures::{Stream, TryStreamExt, future::OptionFuture};
 use openraft::{
     OptionalSend,
     storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine},
@@ -213,7 +213,12 @@ impl StateMachine {
                 Ok(DurableEnd::Failed) | Err(_) => return Err(io::Error::other("the log has failed, so nothing more is applied")),
             }
         }
-        let responses = submit(&self.work, |done| Work::Apply(entries, done)).await?;
+        let prefetch = self.log.prefetch_for_apply(&entries);
+        let responses = tokio::select! {
+            biased;
+            responses = submit(&self.work, |done| Work::Apply(entries, done)) => responses?,
+            Some(never) = OptionFuture::from(prefetch) => match never {},
+        };
         // Respond here: on the apply thread, waking each waiter would cost a system call.
         let mut remaining = responses.into_iter();
         for Waiter { responder, responses } in waiters {

@@ -14,6 +14,7 @@ use super::{
 };
 use crate::{
     peer::{CallError, Lane, RpcMethod},
+    prefetch::Prefetch,
     raft::{
         core::{
             Core,
@@ -69,6 +70,9 @@ impl WriteRouter {
         let mut leadership = self.core.leadership.subscribe();
         require_level(command.level(), self.core.views.peek().level())?;
         let (prepared, command) = PreparedCommand::new(command);
+        if let Some(prefetch) = self.prefetch(&command) {
+            Box::pin(prefetch.wait(deadline)).await;
+        }
         loop {
             if self.core.is_draining() {
                 return Err(ProposeError::Draining);
@@ -132,7 +136,17 @@ impl WriteRouter {
         let Some(_permit) = self.budget.try_acquire(&command, cost) else {
             return ProposeAttempt::Done(Err(ProposeError::Overloaded));
         };
+        if let Some(prefetch) = self.prefetch(&command) {
+            Box::pin(prefetch.wait(deadline)).await;
+        }
         self.propose_as_leader(&prepared, &command, deadline).await
+    }
+
+    /// The leader reads a command's rows before it is in the log, where all later commands would wait for it.
+    fn prefetch(&self, command: &Command) -> Option<Prefetch> {
+        let core = Some(&self.core).filter(|core| core.leadership.borrow().is_leader)?;
+        let now_ms = || core.transport.clock().timestamp();
+        core.prefetcher.before_proposal(command, || core.scheduler.is_contended(), now_ms)
     }
 
     async fn propose_as_leader(&self, prepared: &PreparedCommand, command: &Command, deadline: Instant) -> ProposeAttempt {

@@ -6,7 +6,9 @@
 use fjall::AbstractTree as _;
 use lsm_tree::{Table, TableId};
 
-use crate::storage::{options::is_outdated, reclaim::Compactor, tree_usage::TreeUsage};
+use crate::storage::options::is_outdated;
+use crate::storage::reclaim::Compactor;
+use crate::storage::tree_usage::TreeUsage;
 
 /// The sample is this part of a table's bytes. lsm-tree never merges a table that spans more than 50 others, so it must be dense.
 const SAMPLE_DIVISOR: usize = 8;

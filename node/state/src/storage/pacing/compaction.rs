@@ -12,11 +12,9 @@ use std::{
 
 use lsm_tree::compaction::filter::{CompactionFilter, Context, Factory, ItemAccessor, Verdict};
 
-use crate::storage::{
-    budget::STEP_BYTES,
-    keyspace::{Keyspace, PerKeyspace},
-    open_keyspaces::OpenKeyspaces,
-};
+use crate::storage::budget::STEP_BYTES;
+use crate::storage::keyspace::{Keyspace, PerKeyspace};
+use crate::storage::open_keyspaces::OpenKeyspaces;
 
 /// A filter cannot see the size of a blob, so it checks the files by time. The fastest compaction writes about one step in this interval.
 const CHECK_INTERVAL: Duration = Duration::from_millis(2);

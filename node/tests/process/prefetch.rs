@@ -14,7 +14,9 @@ use crate::{
 const RECORDS: usize = 8_000;
 
 fn reads(cluster: &Cluster, thread: &str) -> u64 {
-    let tasks = fs::read_dir(format!("/proc/{}/task", cluster.members[0].id())).unwrap().flatten();
+    let tasks = fs::read_dir(format!("/proc/{}/task", cluster.members[0].process.as_ref().unwrap().id()))
+        .unwrap()
+        .flatten();
     let named = tasks.filter(|task| fs::read_to_string(task.path().join("comm")).is_ok_and(|name| name.trim_end() == thread));
     let counters = named.filter_map(|task| fs::read_to_string(task.path().join("io")).ok());
     counters

@@ -92,6 +92,9 @@ async fn light_writer_goes_ahead_of_a_heavy_one() {
     group.propose(put_tenant("light", 1), deadline()).await.unwrap();
     let mut writes = vec![put("k", &"v".repeat(300_000)); 3];
     writes.push(Command::single(TenantId(2), Operation::Put(new_put("k", "v"))));
+    // Caches both keys, so that no write waits for a prefetch.
+    cluster.put(0, "k", "v").await;
+    group.propose(writes[3].clone(), deadline()).await.unwrap();
     let responses = tokio::spawn(async move {
         (1..=2).for_each(|tenant| group.scheduler().mark_active(TenantId(tenant)));
         join_all(writes.into_iter().map(|write| group.propose(write, deadline()))).await

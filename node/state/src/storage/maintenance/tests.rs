@@ -200,9 +200,12 @@ fn a_keyspace_that_is_larger_than_the_free_space_is_compacted_in_steps() {
         spare_bytes: 20 * MIB,
         ..AMPLE
     };
-    reclaim(&store, limits);
-    let after = used_bytes(&store, Keyspace::Records);
-    assert!(after < before / 5 * 4, "{after} of {before} bytes");
+    // The simulated minute may pass while another thread still holds an old snapshot or the old files.
+    crate::fixtures::wait_until("the deletion of the old tables", || {
+        reclaim(&store, limits);
+        engine(&store).delete_obsolete_files().unwrap();
+        used_bytes(&store, Keyspace::Records) < before / 5 * 4
+    });
     assert_eq!(keys(&*store.reader(), Keyspace::Records), (600..2_400).map(key).collect::<Vec<_>>());
 }
 

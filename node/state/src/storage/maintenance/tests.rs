@@ -270,6 +270,8 @@ fn memtables_are_flushed_early_on_a_small_volume_only() {
 fn store_without_filters(directory: &Path) -> FjallStore {
     let database = fjall::Database::builder(directory).worker_threads(2).open().unwrap();
     let options = || fjall::KeyspaceCreateOptions::default().expect_point_read_hits(true);
+    // As in a real store, the options of `records` do not have the lowest sequence number.
+    database.keyspace("meta", options).unwrap();
     let records = database.keyspace("records", options).unwrap();
     (0..20_000).for_each(|number| records.insert(key(number), [7; 100]).unwrap());
     records.rotate_memtable_and_wait().unwrap();

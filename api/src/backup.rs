@@ -6,11 +6,13 @@
 
 mod copy;
 mod fingerprint;
+mod standby;
 mod status;
 mod transfer;
 
 pub use copy::*;
 pub use fingerprint::*;
+pub use standby::*;
 pub use status::*;
 pub use transfer::*;
 

@@ -103,6 +103,8 @@ pub mod admin {
     pub const TRANSFERS_COMMIT: &str = "/admin/transfers/commit";
     /// Drops staged transfers.
     pub const TRANSFERS_DROP: &str = "/admin/transfers/drop";
+    /// Lists, seals, verifies, commits or drops the stages of a standby.
+    pub const STANDBY: &str = "/admin/transfers/standby";
     /// Runs a step of a move.
     pub const MOVE: &str = "/admin/transfers/move";
     /// Lists the shard's moves.

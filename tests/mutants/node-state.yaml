@@ -1,7 +1,7 @@
 name: a-commit-takes-the-rows-of-another-tenant
 proves: a commit gives a tenant only the rows that were staged for it
 file: node/state/src/state/transfers/commit.rs
-find: .filter(|staged| staged.name == name);
+find: .filter(|staged| staged.name == *name);
 replace: .filter(|staged| staged.name.id == name.id);
 check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests::transfers"]
 ---

@@ -270,6 +270,15 @@ pub struct Section {
     pub oldest_tombstone: Option<TombstoneAge>,
 }
 
+/// The fields of a [`Section`]'s JSON object that release 0.4.0 omits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct SectionExtras {
+    /// The bits of `notify-keyspace-events` in the view, if any is set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notifications: Option<u32>,
+}
+
 /// Everything that recreates a tenant, except its records. It has no token and no session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -143,12 +143,16 @@ pub struct RestoreStatus {
     /// The first warnings.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// Set in every response of `kvbackup restore --standby`. The report file omits it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<StandbyReport>,
 }
 
 impl RestoreStatus {
     /// Adds warnings to a report.
     pub fn new(report: RestoreReport, warnings: Vec<String>) -> Self {
-        RestoreStatus { report, warnings }
+        let standby = None;
+        RestoreStatus { report, warnings, standby }
     }
 }
 
@@ -158,6 +162,46 @@ impl Deref for RestoreStatus {
     fn deref(&self) -> &RestoreReport {
         &self.report
     }
+}
+
+/// A standby is not current if the recovery point of a tenant is older than this.
+pub const MAX_STANDBY_LAG_MS: u64 = 120_000;
+
+/// The state of a standby at the time of the response.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+#[non_exhaustive]
+pub struct StandbyReport {
+    /// Whether `listed` is true, there is no problem, and each tenant is promoted or within [`MAX_STANDBY_LAG_MS`].
+    pub current: bool,
+    /// Whether `tenants` is known to have every tenant of the backup and of the standby. It is false at startup, and while the primary
+    /// has a tenant whose name is not in the backup yet.
+    pub listed: bool,
+    /// The first [`MAX_LISTED`] problems, starting with those that affect all tenants. The process keeps retrying.
+    pub problems: Vec<Failure>,
+    /// The number of tenants that are being loaded from a full copy. A restart begins their loads again.
+    pub loading: u64,
+    /// The reason why a promotion waits, and the remedy.
+    pub waiting: Option<String>,
+    /// All tenants. Those without a recovery point come first, and then those with the oldest.
+    pub tenants: Vec<StandbyTenant>,
+}
+
+/// A tenant of a standby. Times are Unix milliseconds.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+#[non_exhaustive]
+pub struct StandbyTenant {
+    /// The name in URLs.
+    pub name: String,
+    /// The recovery point that the standby has. Its age is the tenant's lag. Absent until the tenant is loaded.
+    pub point_ms: Option<u64>,
+    /// The time at which the loaded records last matched the backup.
+    pub verified_ms: Option<u64>,
+    /// Whether the primary refused the tenant's writes at the recovery point.
+    pub read_only: bool,
+    /// Whether the tenant is committed.
+    pub promoted: bool,
 }
 
 /// An error of `kvbackup`.

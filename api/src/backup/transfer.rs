@@ -15,6 +15,9 @@ pub const LOAD_BYTES: usize = 512 << 10;
 /// backup does not have, and none may be used twice.
 pub const REVISION_GAP: u64 = 1 << 32;
 
+/// A query parameter of a commit: the [`notifications`](super::SectionExtras::notifications) of a tenant that it creates.
+pub const NOTIFICATIONS_PARAMETER: &str = "notifications";
+
 /// The `pointer` of each 409 `conflict` of a transfer request.
 pub mod conflict {
     /// The storage id is not staged: the transfer was dropped, staged again or abandoned for an hour.

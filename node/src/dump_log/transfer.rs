@@ -59,6 +59,22 @@ pub(super) enum ReadableTransfer {
         accounts: usize,
         sealed: Option<u64>,
     },
+    Seal {
+        id: String,
+        /// Each tenant with its storage id and round.
+        stages: Vec<(String, u32, u64)>,
+    },
+    CommitSealed {
+        id: String,
+        tenant: String,
+        storage_id: u32,
+        round: u64,
+        warning: String,
+    },
+    DropSealed {
+        tenant: String,
+        storage_id: u32,
+    },
 }
 
 #[derive(Serialize)]
@@ -139,6 +155,29 @@ impl From<TransferCommand> for ReadableTransfer {
                 requests: rows.requests.len(),
                 accounts: rows.accounts.len(),
                 sealed: rows.seal.map(|seal| seal.freeze),
+            },
+            TransferCommand::Seal { id, seals } => {
+                let stages = seals
+                    .into_iter()
+                    .map(|stage| (stage.tenant, stage.storage_id.0, stage.seal.round))
+                    .collect();
+                ReadableTransfer::Seal { id, stages }
+            }
+            TransferCommand::CommitSealed {
+                name,
+                storage_id,
+                round,
+                warning,
+            } => ReadableTransfer::CommitSealed {
+                id: name.id,
+                tenant: name.tenant,
+                storage_id: storage_id.0,
+                round,
+                warning,
+            },
+            TransferCommand::DropSealed { tenant, storage_id } => ReadableTransfer::DropSealed {
+                tenant,
+                storage_id: storage_id.0,
             },
         }
     }

@@ -39,7 +39,9 @@ pub(super) fn convert(keyspace: Keyspace, key: &[u8], row: &Bytes, digest: Diges
         Keyspace::Tenants => match keys::parse_tenant(key)? {
             TenantRow::Config(id) => Decoder::read(FORMAT, row, |fields| tenant(id, fields)),
             TenantRow::Tombstone(_) => Ok(row.clone()),
-            TenantRow::Range(_) | TenantRow::Staged(_) | TenantRow::Committed(_) => return Err(unknown_key()),
+            TenantRow::Range(_) | TenantRow::Staged(_) | TenantRow::StagedSettings(_) | TenantRow::Committed(_) => {
+                return Err(unknown_key());
+            }
         },
         Keyspace::Usage => Decoder::read(FORMAT, row, |fields| {
             Ok(encode_usage(fields.varint("bytes")?, fields.varint("rows")?))

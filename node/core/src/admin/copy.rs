@@ -23,8 +23,8 @@ use axum::{
 use kvfleet_api::{
     Code,
     backup::{
-        Fingerprint, FingerprintRequest, FullRequest, IncrementRequest, MARGIN_PARAMETER, ShardListing, ShardTenants, TenantDetails,
-        TenantSummary,
+        Fingerprint, FingerprintRequest, FullRequest, IncrementRequest, MARGIN_PARAMETER, SealedFingerprint, ShardListing, ShardTenants,
+        TenantDetails, TenantSummary,
     },
     moves::Origin,
 };
@@ -36,7 +36,11 @@ use self::{
     increment::{Increment, IncrementLimits},
     lines::LineWriter,
 };
-use super::{context::AdminContext, copier::CopyClass, pacer::Pacer};
+use super::{
+    context::AdminContext,
+    copier::{CopyClass, CopySlot},
+    pacer::Pacer,
+};
 use crate::{
     protocol::{json, problem::Failure},
     raft::{ProposeError, ReadPoint},
@@ -142,9 +146,24 @@ pub(super) async fn increment(State(member): State<AdminContext>, RawQuery(query
 }
 
 pub(super) async fn fingerprint(State(member): State<AdminContext>, body: Bytes) -> Result<Json<Fingerprint>, Failure> {
-    let FingerprintRequest { tenant, outlive_ms } = parse(body)?;
+    let request = parse(body)?;
     let slot = member.copier.acquire(CopyClass::Scan).await?;
-    let view = read_point(&member).await?.view;
+    scan(&member, slot, read_point(&member).await?, request).await.map(Json)
+}
+
+/// Returns `None` unless the stage is sealed and complete.
+pub(super) async fn sealed_fingerprint(member: &AdminContext, request: FingerprintRequest) -> Result<Option<SealedFingerprint>, Failure> {
+    let slot = member.copier.acquire(CopyClass::Scan).await?;
+    let point = read_point(member).await?;
+    let Some(seal) = point.view.complete_seal(TenantId(request.tenant)).cloned() else {
+        return Ok(None);
+    };
+    let value = scan(member, slot, point, request).await?;
+    Ok(Some(SealedFingerprint { value, seal }))
+}
+
+async fn scan(member: &AdminContext, slot: CopySlot, point: ReadPoint, request: FingerprintRequest) -> Result<Fingerprint, Failure> {
+    let (view, FingerprintRequest { tenant, outlive_ms }) = (point.view, request);
     let id = TenantId(tenant);
     if view.tenant_by_id(id).is_none() && !view.is_staged(id) {
         return Err(CopyError::UnknownTenant(tenant).into());
@@ -154,7 +173,7 @@ pub(super) async fn fingerprint(State(member): State<AdminContext>, body: Bytes)
     }
     let (sender, result) = oneshot::channel();
     let deadline = Instant::now() + FINGERPRINT_TIMEOUT;
-    let pacer = pacer(&member, FINGERPRINT_TIMEOUT);
+    let pacer = pacer(member, FINGERPRINT_TIMEOUT);
     slot.spawn(move || {
         let found = view.fingerprint(id, outlive_ms, &|| {
             pacer.checkpoint();
@@ -164,7 +183,7 @@ pub(super) async fn fingerprint(State(member): State<AdminContext>, body: Bytes)
         let _ = sender.send(found);
     })?;
     let found = result.await.unwrap_or(Ok(None)).map_err(CopyError::Store)?;
-    Ok(Json(found.ok_or(CopyError::Interrupted)?))
+    Ok(found.ok_or(CopyError::Interrupted)?)
 }
 
 /// Paces a scan while this member serves requests or replicates writes.

@@ -8,13 +8,14 @@ mod load;
 mod moves;
 mod propose;
 mod requests;
+mod standby;
 
 use std::sync::Arc;
 
 use axum::{
     Json, Router,
     body::Bytes,
-    extract::{DefaultBodyLimit, Request, State},
+    extract::{DefaultBodyLimit, RawQuery, Request, State},
     routing::post,
 };
 use kvfleet_api::{backup::Transfer, path::admin as path};
@@ -44,6 +45,7 @@ pub(super) fn routes() -> Router<AdminContext> {
         .route(path::TRANSFERS_LOAD, post(load))
         .route(path::TRANSFERS_COMMIT, post(commit).layer(DefaultBodyLimit::max(MAX_COMMIT_BYTES)))
         .route(path::TRANSFERS_DROP, post(drop_staged))
+        .route(path::STANDBY, post(standby::step).layer(DefaultBodyLimit::max(MAX_COMMIT_BYTES)))
         .route(path::MOVE, post(moves::step))
         .route(path::MOVES, post(moves::list))
         .route(path::ROWS_READ, post(moves::read_rows))
@@ -63,10 +65,13 @@ async fn stage(State(member): State<AdminContext>, body: Bytes) -> Result<Json<T
     single(propose(&member, command).await?)
 }
 
-async fn commit(State(member): State<AdminContext>, body: Bytes) -> Result<Json<Transfer>, Failure> {
+async fn commit(State(member): State<AdminContext>, RawQuery(query): RawQuery, body: Bytes) -> Result<Json<Transfer>, Failure> {
     require_level(&member, Level::BACKUP).await?;
     let parsed = runtime::blocking(move || requests::commit(&json::to_utf8(body)?)).await;
-    let command = parsed.map_err(|_| failure::internal("the request could not be parsed; try again"))??;
+    let mut command = parsed.map_err(|_| failure::internal("the request could not be parsed; try again"))??;
+    if let (TransferCommand::Commit(commit), Some(query)) = (&mut command, query) {
+        commit.notifications.0 = requests::notifications(&query)?;
+    }
     single(propose(&member, command).await?)
 }
 

@@ -100,7 +100,7 @@ pub fn refusal(refusal: Refusal) -> Failure {
         ),
         Refusal::TenantReadOnly => Failure::new(
             Code::TenantReadOnly,
-            "the tenant is read-only; its owner can set spec.access of the Tenant to ReadWrite",
+            "the tenant is read-only; set spec.access of the Tenant to ReadWrite, or end maintenance.readOnly of its cluster",
         ),
         Refusal::KeyTooLong { limit } => {
             let bytes = kvfleet_api::tenant::bounds::key_bytes(limit);

@@ -54,6 +54,8 @@ impl Level {
     pub const PAGES: Level = Level(8);
     /// The setting for keyspace notifications.
     pub const NOTIFICATIONS: Level = Level(8);
+    /// The sealed stages of a standby.
+    pub const STANDBY: Level = Level(kvfleet_api::backup::LEVEL_STANDBY);
     /// The highest level that this binary supports.
     pub const NEWEST: Level = Level::NUMBERED_LOADS;
 

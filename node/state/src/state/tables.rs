@@ -175,8 +175,9 @@ impl Tables {
                 TenantRow::Staged(id) => {
                     let staged =
                         fields::decode("a staged transfer", &value).map_err(|error| StoreError::damaged(Keyspace::Tenants, error))?;
-                    Arc::make_mut(&mut self.transfers.staged).insert(id, staged);
+                    Arc::make_mut(&mut self.transfers.staged).insert(id, Arc::new(staged));
                 }
+                TenantRow::StagedSettings(_) => {}
                 TenantRow::Committed(revision) => {
                     let committed = fields::decode("a committed transfer", &value);
                     let committed = committed.map_err(|error| StoreError::damaged(Keyspace::Tenants, error))?;
@@ -311,8 +312,13 @@ impl Tables {
 
     /// Determines which of a tenant's tombstones to reap.
     pub(super) fn tombstone_cutoff(&self, tenant: TenantId) -> TombstoneCutoff {
+        if let Some(standby) = self.transfers.standby(tenant) {
+            // A load backdates a tombstone if the source's clock is ahead.
+            let time_ms = standby.seal.tombstones_from_ms.saturating_sub(TOMBSTONE_REAP_DELAY_MS);
+            return TombstoneCutoff { time_ms, bytes: 0 };
+        }
         let Some(owner) = self.tenants.by_id(tenant) else {
-            // A staged transfer keeps all, and a deleted tenant none.
+            // Any other staged transfer keeps all, and a deleted tenant none.
             let limit = if self.is_in_use(tenant) { 0 } else { u64::MAX };
             return TombstoneCutoff {
                 time_ms: limit,

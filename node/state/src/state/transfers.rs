@@ -2,7 +2,7 @@
 //!
 //! A stage allocates a storage id that no tenant has. Loads write rows under it, without change events. The commit switches the tenant to
 //! that id in one entry, and leaves its previous rows to `Reap`, like those of a deleted tenant. A move to another shard uses a stage
-//! too (docs/internals/adr/0064).
+//! too (docs/internals/adr/0064), and so does a standby (docs/internals/adr/0070).
 
 pub(super) mod carried;
 pub(super) mod commands;
@@ -13,10 +13,13 @@ mod name;
 #[cfg(any(test, feature = "testing"))]
 pub mod samples;
 mod stages;
+mod standby;
 pub(super) mod table;
 mod types;
 
+pub use super::rows::ranges::MAX_PENDING as MAX_SEALED_RANGES;
 pub use carried::CarriedRows;
 pub use types::{
-    Commit, LoadEntry, LoadedRow, MAX_SOURCE_REVISION, MoveRefusal, NewTenant, Target, TransferCommand, TransferName, TransferRefusal,
+    Commit, LoadEntry, LoadedRow, MAX_SOURCE_REVISION, MoveRefusal, NewTenant, StageSeal, Target, TransferCommand, TransferName,
+    TransferRefusal,
 };

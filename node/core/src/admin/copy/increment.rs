@@ -195,10 +195,12 @@ impl<'p> Increment<'p> {
             if view.settings_changed_after(tenant, self.from.revision)? {
                 section.settings = Some(Box::new(view.tenant_settings(tenant)?));
             }
-            if keys.is_empty() && section.settings.is_none() && section.ranges.is_empty() && section.oldest_tombstone.is_none() {
+            // A change of the notifications takes no revision, so every increment has them.
+            let is_empty = keys.is_empty() && tenant.notifications.0 == 0;
+            if is_empty && section.settings.is_none() && section.ranges.is_empty() && section.oldest_tombstone.is_none() {
                 continue;
             }
-            lines.control(&ControlLine::Tenant(section))?;
+            lines.section(&section, tenant)?;
             for key in keys.keys() {
                 lines.entry(key, &view.key_state(tenant.id, key)?, now_ms)?;
             }

@@ -3,7 +3,7 @@
 use std::io::Write;
 
 use bytes::Bytes;
-use kvfleet_api::backup::{ControlLine, ENTRY_PREFIX, End, Section};
+use kvfleet_api::backup::{ControlLine, ENTRY_PREFIX, End, Section, SectionExtras};
 use serde::Serialize;
 
 use super::error::CopyError;
@@ -46,6 +46,23 @@ impl<'o, W: Write> LineWriter<'o, W> {
 
     pub(super) fn control(&mut self, line: &ControlLine) -> Result<(), CopyError> {
         self.json(line);
+        self.end_line()
+    }
+
+    /// Writes a [`ControlLine::Tenant`] with its extra fields.
+    pub(super) fn section(&mut self, section: &Section, tenant: &Tenant) -> Result<(), CopyError> {
+        #[derive(Serialize)]
+        struct Extended<'a> {
+            #[serde(flatten)]
+            section: &'a Section,
+            #[serde(flatten)]
+            extras: SectionExtras,
+        }
+        let mut extras = SectionExtras::default();
+        extras.notifications = Some(tenant.notifications.0).filter(|bits| *bits != 0);
+        self.put(b"{\"tenant\":");
+        self.json(&Extended { section, extras });
+        self.put(b"}");
         self.end_line()
     }
 

@@ -99,11 +99,11 @@ fn refused_move(refusal: MoveRefusal) -> Failure {
         MoveRefusal::Thawed => (moves::conflict::THAWED, "the freeze has ended; freeze the tenant again"),
         MoveRefusal::NotSealed => (
             moves::conflict::NOT_SEALED,
-            "the stage lacks the state in which the tenant left; copy it again",
+            "the stage is not sealed with the expected state of the tenant; copy it again",
         ),
         MoveRefusal::TooEarly => (
             moves::conflict::TOO_EARLY,
-            "the shard's time is before the time at which the tenant left; try again",
+            "the shard's time is before the time of the stage's source; try again",
         ),
         MoveRefusal::MissingLoad => (
             moves::conflict::MISSING_LOAD,

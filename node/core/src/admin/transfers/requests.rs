@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use kvfleet_api::{
     Code,
     access::{InvalidField, bounds, check_name},
-    backup::{CommitRequest, CommitTarget, CopiedUser, StageRequest, TRANSFER_ID_BYTES, TenantSettings, TransferSelector},
+    backup::{
+        CommitRequest, CommitTarget, CopiedUser, NOTIFICATIONS_PARAMETER, StageRequest, TRANSFER_ID_BYTES, TenantSettings, TransferSelector,
+    },
 };
 
 use crate::{
@@ -42,7 +44,7 @@ pub(super) fn commit(body: &[u8]) -> Result<TransferCommand, Failure> {
     check_names(&id, Some(&tenant))?;
     let target = match request.target {
         CommitTarget::Existing { uid, replace } => Target::Existing { uid, replace },
-        CommitTarget::Missing(settings) => Target::Missing(Box::new(new_tenant(&tenant, *settings)?)),
+        CommitTarget::Missing(settings) => Target::Missing(Box::new(new_tenant(MISSING, &tenant, *settings)?)),
     };
     Ok(TransferCommand::Commit(Box::new(Commit {
         name: TransferName { id, tenant },
@@ -50,7 +52,17 @@ pub(super) fn commit(body: &[u8]) -> Result<TransferCommand, Failure> {
         newest_revision: request.newest_revision,
         target,
         summary: request.summary,
+        notifications: Default::default(),
     })))
+}
+
+/// Parses the query of a commit.
+pub(super) fn notifications(query: &str) -> Result<u32, Failure> {
+    let value = query.strip_prefix(NOTIFICATIONS_PARAMETER).and_then(|rest| rest.strip_prefix('='));
+    value.map_or(Ok(0), str::parse).map_err(|_| {
+        let detail = format!("{NOTIFICATIONS_PARAMETER}: must be a whole number; send it as the backup has it");
+        Failure::new(Code::InvalidParameter, detail).pointer(NOTIFICATIONS_PARAMETER)
+    })
 }
 
 /// Splits `number=N` from the end of the query of a load.
@@ -79,7 +91,9 @@ pub(super) fn check_names(id: &str, tenant: Option<&str>) -> Result<(), Failure>
     Ok(())
 }
 
-fn new_tenant(name: &str, settings: TenantSettings) -> Result<NewTenant, Failure> {
+/// `at` is the JSON pointer of the settings.
+pub(super) fn new_tenant(at: &str, name: &str, settings: TenantSettings) -> Result<NewTenant, Failure> {
+    let invalid = |error: InvalidField| json::invalid(&format!("{at}{}", error.pointer), &error.detail);
     let TenantSettings {
         config,
         access,
@@ -88,7 +102,7 @@ fn new_tenant(name: &str, settings: TenantSettings) -> Result<NewTenant, Failure
         ..
     } = settings;
     tenants::validate(name, &config).map_err(|Failure(problem)| {
-        let pointer = format!("{MISSING}/config{}", problem.pointer.as_deref().unwrap_or_default());
+        let pointer = format!("{at}/config{}", problem.pointer.as_deref().unwrap_or_default());
         Failure(problem).pointer(pointer)
     })?;
     access.validate().map_err(|error| invalid(error.within("/access")))?;
@@ -132,10 +146,4 @@ fn check_user(user: &CopiedUser, names: &mut BTreeSet<String>) -> Result<(), Inv
         ));
     }
     user.permissions.validate().map_err(|error| error.within("/permissions"))
-}
-
-/// Converts an error whose pointer is relative to the settings.
-fn invalid(error: InvalidField) -> Failure {
-    let error = error.within(MISSING);
-    json::invalid(&error.pointer, &error.detail)
 }

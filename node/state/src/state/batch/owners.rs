@@ -3,6 +3,8 @@
 //! The rows are updated at the end of a command. So a collection keeps its pages if one write moves it to another key, in whichever order.
 //! After that write, no operation can adopt it: the leader may already have removed some of its pages.
 
+use std::ops::Bound;
+
 use super::{Batch, OwnerChange};
 use crate::{
     state::{
@@ -14,7 +16,7 @@ use crate::{
         },
         tenants::TenantId,
     },
-    storage::{Keyspace, StoreError},
+    storage::{KeyRange, Keyspace, StoreError},
 };
 
 impl Batch {
@@ -27,7 +29,7 @@ impl Batch {
         }
     }
 
-    /// Records that a page was loaded. Its owner may never follow.
+    /// Records that a page was loaded or unloaded. Its owner may never follow.
     pub(super) fn page_loaded(&mut self, tenant: TenantId, id: u64) {
         self.owner_changes.push(OwnerChange { tenant, id, added: 0 });
     }
@@ -53,9 +55,11 @@ impl Batch {
             if after != before {
                 self.rows.change(Keyspace::Elements, row, (after > 0).then(|| encode_number(after)));
             }
-            match (after, self.reap_cursor(tenant, id)?) {
-                (0, None) => self.add_unowned(tenant, id),
-                (1.., Some(_)) => self.remove_unowned(tenant, id),
+            // A standby's stage is not reaped, so it would keep a row for every collection that its source has deleted.
+            let is_unowned = after == 0 && (self.tables.transfers.standby(tenant).is_none() || self.has_pages(tenant, id)?);
+            match (is_unowned, self.reap_cursor(tenant, id)?) {
+                (true, None) => self.add_unowned(tenant, id),
+                (false, Some(_)) => self.remove_unowned(tenant, id),
                 _ => {}
             }
         }
@@ -69,6 +73,17 @@ impl Batch {
 
     pub(crate) fn set_reap_cursor(&mut self, tenant: TenantId, id: u64, page: u64) {
         self.rows.put(Keyspace::Elements, keys::unowned(tenant, id), encode_number(page));
+    }
+
+    fn has_pages(&mut self, tenant: TenantId, id: u64) -> Result<bool, StoreError> {
+        let [start, end] = [0, u64::MAX].map(|page| Bound::Included(keys::record(tenant, &page_key(id, page))));
+        self.touch(1, 0);
+        Ok(self
+            .rows
+            .range(Keyspace::Records, KeyRange { start, end })
+            .next()
+            .transpose()?
+            .is_some())
     }
 
     fn add_unowned(&mut self, tenant: TenantId, id: u64) {

@@ -89,7 +89,12 @@ impl Batch {
     pub(crate) fn unload(&mut self, tenant: TenantId, key: &str) -> Result<(), StoreError> {
         if let Some(old) = self.raw_record(tenant, key)? {
             match parse_page_key(key) {
-                Some(_) => self.remove_rows(tenant, key, &old),
+                Some((id, _)) => {
+                    self.remove_rows(tenant, key, &old);
+                    if self.tables.transfers.standby(tenant).is_some() {
+                        self.page_loaded(tenant, id);
+                    }
+                }
                 None => self.remove(tenant, key, &old, None),
             }
         } else if let Some(old) = self.tombstone(tenant, key)? {

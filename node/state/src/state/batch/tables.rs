@@ -13,7 +13,7 @@ use crate::{
         tenants::{Tenant, TenantId},
         transfers::table::{CommittedTransfer, MAX_COMMITTED, StagedTransfer},
     },
-    storage::Keyspace,
+    storage::{Keyspace, StoreError},
 };
 
 impl Batch {
@@ -107,13 +107,24 @@ impl Batch {
     pub(crate) fn set_staged(&mut self, storage_id: TenantId, new: Option<StagedTransfer>) {
         let (row, staged) = (new.as_ref().map(fields::encode), Arc::make_mut(&mut self.tables.transfers.staged));
         let old = match new {
-            Some(new) => staged.insert(storage_id, new),
+            Some(new) => staged.insert(storage_id, Arc::new(new)),
             None => {
                 Arc::make_mut(&mut self.tables.transfers.loaded_keys).remove(&storage_id);
                 staged.remove(&storage_id)
             }
         };
-        self.replace_tenant_row(keys::staged_transfer(storage_id), old.as_ref().map(fields::encode), row);
+        self.replace_tenant_row(keys::staged_transfer(storage_id), old.as_deref().map(fields::encode), row);
+    }
+
+    /// Reads the settings of a standby's stage. They can be large, so they are not in the tables.
+    pub(crate) fn staged_settings(&mut self, storage_id: TenantId) -> Result<Option<Bytes>, StoreError> {
+        self.rows.get(Keyspace::Tenants, &keys::staged_settings(storage_id))
+    }
+
+    pub(crate) fn set_staged_settings(&mut self, storage_id: TenantId, new: Option<Bytes>) -> Result<(), StoreError> {
+        let old = self.staged_settings(storage_id)?;
+        self.replace_tenant_row(keys::staged_settings(storage_id), old, new);
+        Ok(())
     }
 
     /// Allows creating a standalone tenant again that has moved away.

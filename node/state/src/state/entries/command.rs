@@ -136,6 +136,7 @@ impl Command {
         match self {
             Command::Write(write) => write.level(),
             Command::ReapPages { .. } => Level::PAGES,
+            Command::Transfer(command) if command.is_standby() => Level::STANDBY,
             Command::Transfer(command) if command.has_notifications() => Level::NOTIFICATIONS,
             Command::Transfer(command) if command.has_pages() => Level::PAGES,
             Command::Transfer(command) if command.has_passwords() => Level::PASSWORDS,

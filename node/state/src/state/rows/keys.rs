@@ -19,6 +19,7 @@
 //! tenants   'c' tenant:u32                             name, state, configuration
 //!           'g' tenant:u32                             raw: reap cursor of a deleted tenant. A key of keyspace records that no row
 //!                                                      precedes, or tenant, 0xff and a request id once only requests remain
+//!           'n' tenant:u32                             settings of a standby's stage
 //!           'r' tenant:u32 revision:u64                pending range delete
 //!           's' tenant:u32                             staged transfer
 //!           't' revision:u64                           committed transfer
@@ -72,6 +73,7 @@ pub const DIGEST: &[u8] = b"digest";
 
 const TENANT_CONFIG: u8 = b'c';
 const TENANT_TOMBSTONE: u8 = b'g';
+const STAGED_SETTINGS: u8 = b'n';
 const RANGE_DELETE: u8 = b'r';
 const STAGED_TRANSFER: u8 = b's';
 const COMMITTED_TRANSFER: u8 = b't';
@@ -96,6 +98,11 @@ pub fn staged_transfer(storage_id: TenantId) -> Vec<u8> {
     tagged(STAGED_TRANSFER, storage_id)
 }
 
+/// `tenants`: the settings of a standby's stage.
+pub fn staged_settings(storage_id: TenantId) -> Vec<u8> {
+    tagged(STAGED_SETTINGS, storage_id)
+}
+
 /// `tenants`: a committed transfer, ordered by the revision of its commit.
 pub fn committed_transfer(revision: u64) -> Vec<u8> {
     [[COMMITTED_TRANSFER].as_slice(), &revision.to_be_bytes()].concat()
@@ -114,6 +121,7 @@ pub enum TenantRow {
     Range(TenantId),
     /// A staged transfer, with its storage id.
     Staged(TenantId),
+    StagedSettings(TenantId),
     /// A committed transfer, with the revision of its commit.
     Committed(u64),
 }
@@ -133,6 +141,7 @@ pub fn parse_tenant(key: &[u8]) -> Result<TenantRow, StoreError> {
         Some((&TENANT_CONFIG, id)) => tenant_id(id).map(TenantRow::Config),
         Some((&TENANT_TOMBSTONE, id)) => tenant_id(id).map(TenantRow::Tombstone),
         Some((&STAGED_TRANSFER, id)) => tenant_id(id).map(TenantRow::Staged),
+        Some((&STAGED_SETTINGS, id)) => tenant_id(id).map(TenantRow::StagedSettings),
         Some((&COMMITTED_TRANSFER, revision)) => revision.try_into().ok().map(u64::from_be_bytes).map(TenantRow::Committed),
         Some((&RANGE_DELETE, rest)) => {
             let (id, _revision) = rest.split_at_checked(4).filter(|(_, revision)| revision.len() == 8).unzip();

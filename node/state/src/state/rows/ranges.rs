@@ -11,7 +11,7 @@ use crate::state::codec::{DecodeError, fields, numbered::message};
 use crate::state::tenants::TenantId;
 
 /// Maximum pending range deletes per tenant. Every read and write of the tenant checks all of them.
-pub(crate) const MAX_PENDING: usize = 16;
+pub const MAX_PENDING: usize = 16;
 
 /// A range delete whose records have not all been removed.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,6 +3,7 @@
 mod commit;
 mod lookups;
 mod moves;
+mod standby;
 
 use kvfleet_api::backup::Transfer;
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use kvfleet_api::{backup::Transfer, moves::LOAD_WINDOW};
 
 use super::{
-    commit, moves, stages,
+    commit, moves, stages, standby,
     types::{LoadEntry, LoadedRow, TransferCommand, TransferName, TransferRefusal},
 };
 use crate::{
@@ -59,6 +59,14 @@ pub(crate) fn apply(batch: &mut Batch, command: TransferCommand) -> Result<Respo
         }
         TransferCommand::Commit(command) => vec![commit::apply(batch, *command)?],
         TransferCommand::Drop { id, tenant } => drop_selected(batch, &id, tenant.as_deref())?,
+        TransferCommand::Seal { id, seals } => standby::seal_all(batch, &id, seals)?,
+        TransferCommand::CommitSealed {
+            name,
+            storage_id,
+            round,
+            warning,
+        } => vec![standby::commit(batch, name, storage_id, round, warning)?],
+        TransferCommand::DropSealed { tenant, storage_id } => Vec::from_iter(standby::drop_stage(batch, &tenant, storage_id)?),
         TransferCommand::DropIdle => {
             let idle: Vec<_> = batch.tables.transfers.idle(batch.tables.clock_ms).collect();
             idle.into_iter().try_for_each(|storage_id| stages::discard(batch, storage_id))?;
@@ -96,6 +104,9 @@ fn load(
 ) -> Result<(), ApplyError> {
     let mut staged = stages::for_load(batch, storage_id, round)?;
     stages::count_load(&mut staged, number, LOAD_WINDOW)?;
+    if let Some(standby) = &mut staged.standby {
+        standby.entries += entries.len() as u64;
+    }
     let keys = entries.iter().map(|entry| entry.key.as_str());
     let are_new = batch.tables.transfers.are_new(storage_id, keys.clone());
     batch.tables.transfers.add_loaded(storage_id, keys);

@@ -9,7 +9,7 @@ use kvfleet_api::{
 use kvfleet_redis::event::EventFlags;
 
 use super::{
-    table::CommittedTransfer,
+    table::{CommittedTransfer, StagedTransfer},
     types::{Commit, MAX_SOURCE_REVISION, NewTenant, Target, TransferRefusal},
 };
 use crate::state::access::TenantAccess;
@@ -25,20 +25,33 @@ enum Destination {
 }
 
 pub(super) fn apply(batch: &mut Batch, commit: Commit) -> Result<Transfer, ApplyError> {
-    let Commit { name, storage_id, .. } = commit;
-    if let Some(committed) = batch.tables.transfers.find_committed(&name) {
+    let (name, storage_id) = (&commit.name, commit.storage_id);
+    if let Some(committed) = batch.tables.transfers.find_committed(name) {
         return Ok(committed.clone());
     }
-    let staged = batch.tables.transfers.staged.get(&storage_id).filter(|staged| staged.name == name);
+    let staged = batch.tables.transfers.staged.get(&storage_id).filter(|staged| staged.name == *name);
     let staged = staged
-        .filter(|staged| staged.incoming.is_none())
+        .filter(|staged| staged.incoming.is_none() && staged.standby.is_none())
+        .cloned()
         .ok_or(TransferRefusal::NotStaged)?;
+    switch(batch, &staged, commit, String::new())
+}
+
+/// Commits a stage that the caller has checked. A refusal changes nothing.
+pub(super) fn switch(batch: &mut Batch, staged: &StagedTransfer, commit: Commit, warning: String) -> Result<Transfer, ApplyError> {
+    let Commit {
+        name,
+        storage_id,
+        notifications,
+        ..
+    } = commit;
     // Range deletes and eviction rely on every record being older than the shard's revision, whatever the caller states.
     let newest_revision = commit.newest_revision.max(staged.newest_revision);
     if newest_revision > MAX_SOURCE_REVISION {
         return Err(TransferRefusal::RevisionTooHigh.into());
     }
     let transfer = Transfer {
+        id: name.id.clone(),
         committed: Some(commit.summary),
         ..staged.describe(storage_id)
     };
@@ -57,6 +70,11 @@ pub(super) fn apply(batch: &mut Batch, commit: Commit) -> Result<Transfer, Apply
             let tenant = Tenant {
                 id: storage_id,
                 restored: Some(restored(old.permanent_id(), old.awaits_owner())),
+                notifications: if old.notifications == EventFlags::NONE {
+                    notifications
+                } else {
+                    old.notifications
+                },
                 ..Tenant::clone(&old)
             };
             batch.delete_tenant(old.id);
@@ -86,7 +104,7 @@ pub(super) fn apply(batch: &mut Batch, commit: Commit) -> Result<Transfer, Apply
                 weight,
                 origin: None,
                 departure: None,
-                notifications: EventFlags::NONE,
+                notifications,
             };
             (tenant, users, None)
         }
@@ -98,6 +116,8 @@ pub(super) fn apply(batch: &mut Batch, commit: Commit) -> Result<Transfer, Apply
     let committed = CommittedTransfer {
         transfer: transfer.clone(),
         replaced,
+        warning,
+        note: staged.standby.as_ref().map(|standby| standby.seal.note.clone()),
     };
     batch.remember_commit(revision, committed);
     Ok(transfer)

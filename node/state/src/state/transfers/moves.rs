@@ -90,7 +90,7 @@ fn finish(batch: &mut Batch, tenant: &Tenant) -> Result<(), ApplyError> {
             storage_id: tenant.id.0,
             committed: None,
         };
-        batch.remember_commit(batch.tables.revision, CommittedTransfer { transfer, replaced: None });
+        batch.remember_commit(batch.tables.revision, CommittedTransfer::new(transfer, None));
     }
     Ok(())
 }
@@ -140,7 +140,7 @@ pub(super) fn load_rows(
     rows: CarriedRows,
 ) -> Result<(), ApplyError> {
     let mut staged = stages::for_load(batch, storage_id, Some(round))?;
-    if staged.name != rows.name {
+    if staged.name != rows.name || staged.incoming.is_none() {
         return Err(TransferRefusal::NotStaged.into());
     }
     // The rows may seal the stage, so they overtake no load.
@@ -216,6 +216,6 @@ fn commit(batch: &mut Batch, name: &TransferName, left: Left) -> Result<(), Appl
     });
     accounts::moved::activate(batch, storage_id, accounts)?;
     let replaced = replaced.map(|replaced| replaced.id);
-    batch.remember_commit(revision, CommittedTransfer { transfer, replaced });
+    batch.remember_commit(revision, CommittedTransfer::new(transfer, replaced));
     Ok(())
 }

@@ -1,9 +1,9 @@
 //! Builders of transfer commands for tests.
 
 use bytes::Bytes;
-use kvfleet_api::backup::TransferSummary;
+use kvfleet_api::backup::{Seal, TransferSummary};
 
-use super::types::{Commit, LoadEntry, LoadedRow, Target, TransferCommand, TransferName};
+use super::types::{Commit, LoadEntry, LoadedRow, NewTenant, StageSeal, Target, TransferCommand, TransferName};
 use crate::state::{
     entries::command::Command,
     rows::record::{Header, Kind, ValueLocation},
@@ -38,7 +38,56 @@ pub fn commit(name: TransferName, storage_id: TenantId, newest_revision: u64, ta
         newest_revision,
         target,
         summary: SUMMARY,
+        notifications: Default::default(),
     })))
+}
+
+/// Builds a seal of `acme`, from a source whose newest revision is 100.
+pub fn stage_seal(storage_id: TenantId, continues: Option<u64>, round: u64, settings: Option<NewTenant>) -> StageSeal {
+    StageSeal {
+        tenant: "acme".to_owned(),
+        storage_id,
+        continues,
+        entries: 0,
+        seal: Seal {
+            round,
+            point_ms: round,
+            newest_revision: 100,
+            ..Seal::default()
+        },
+        settings: settings.map(Box::new),
+    }
+}
+
+pub fn seal_stage(seal: StageSeal) -> Command {
+    let (id, seals) = ("t".to_owned(), vec![seal]);
+    Command::Transfer(TransferCommand::Seal { id, seals })
+}
+
+pub fn load_changes(storage_id: TenantId, round: u64, entries: impl IntoIterator<Item = LoadEntry>) -> Command {
+    let (tenant, entries, number) = ("acme".to_owned(), entries.into_iter().collect(), None);
+    Command::Transfer(TransferCommand::Replace {
+        storage_id,
+        round,
+        entries,
+        tenant,
+        number,
+    })
+}
+
+pub fn commit_sealed(storage_id: TenantId, round: u64, warning: &str) -> Command {
+    let (name, warning) = (name("t", "acme"), warning.to_owned());
+    Command::Transfer(TransferCommand::CommitSealed {
+        name,
+        storage_id,
+        round,
+        warning,
+    })
+}
+
+pub fn drop_sealed(tenant: &str, storage_id: TenantId) -> Command {
+    let tenant = tenant.to_owned();
+    Command::Transfer(TransferCommand::DropSealed { tenant, storage_id })
 }
 
 pub fn drop_transfers(id: &str, tenant: Option<&str>) -> Command {

@@ -15,7 +15,7 @@ use crate::{
 };
 
 pub(super) fn create(batch: &mut Batch, name: TransferName, incoming: Option<Incoming>) -> Result<Transfer, TransferRefusal> {
-    if batch.tables.transfers.staged.len() >= MAX_STAGED {
+    if batch.tables.transfers.staged.len() - batch.tables.transfers.all_standby().count() >= MAX_STAGED {
         let limit = MAX_STAGED as u64;
         return Err(TransferRefusal::TooManyStaged { limit });
     }
@@ -24,6 +24,7 @@ pub(super) fn create(batch: &mut Batch, name: TransferName, incoming: Option<Inc
         active_at_ms: batch.tables.clock_ms,
         newest_revision: 0,
         incoming,
+        standby: None,
     };
     let storage_id = batch.next_tenant_id();
     let transfer = staged.describe(storage_id);
@@ -32,17 +33,24 @@ pub(super) fn create(batch: &mut Batch, name: TransferName, incoming: Option<Inc
     Ok(transfer)
 }
 
-/// Returns the stage as the caller must store it after a load. Exactly the loads of a move have a round.
+/// Returns the stage as the caller must store it after a load. Exactly the loads of a move and of a sealed stage have a round.
 pub(super) fn for_load(batch: &Batch, storage_id: TenantId, round: Option<u64>) -> Result<StagedTransfer, TransferRefusal> {
     let mut staged = batch
         .tables
         .transfers
         .staged
         .get(&storage_id)
-        .cloned()
+        .map(|staged| StagedTransfer::clone(staged))
         .ok_or(TransferRefusal::NotStaged)?;
     match (&mut staged.incoming, round) {
-        (None, None) => {}
+        (None, None) if staged.standby.is_none() => {}
+        (None, Some(round)) => {
+            let standby = staged.standby.as_mut().ok_or(TransferRefusal::NotStaged)?;
+            if round < standby.round {
+                return Err(TransferRefusal::Move(MoveRefusal::StaleRound));
+            }
+            (standby.round, standby.entries) = (round, standby.entries_in(round));
+        }
         (Some(incoming), Some(round)) if round < incoming.round => return Err(TransferRefusal::Move(MoveRefusal::StaleRound)),
         (Some(incoming), Some(round)) => (incoming.round, incoming.seal) = (round, None),
         _ => return Err(TransferRefusal::NotStaged),
@@ -73,6 +81,9 @@ pub(super) fn count_load(staged: &mut StagedTransfer, number: Option<u64>, windo
 pub(super) fn discard(batch: &mut Batch, storage_id: TenantId) -> Result<(), StoreError> {
     if batch.tables.transfers.is_move(storage_id) {
         accounts::moved::clear(batch, storage_id)?;
+    }
+    if batch.tables.transfers.standby(storage_id).is_some() {
+        batch.set_staged_settings(storage_id, None)?;
     }
     batch.set_staged(storage_id, None);
     batch.discard_rows(storage_id);

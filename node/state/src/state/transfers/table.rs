@@ -2,14 +2,17 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use kvfleet_api::{backup::Transfer, moves::Arrival};
+use kvfleet_api::{
+    backup::{RangeDelete as SealedRange, Seal as StandbySeal, Transfer},
+    moves::Arrival,
+};
 
 use super::{carried::Seal, loaded_keys::LoadedKeys, name::TransferName};
 use crate::state::codec::numbered::message;
 use crate::state::rows::keys;
 use crate::state::tenants::TenantId;
 
-/// Maximum number of staged transfers.
+/// Maximum number of staged transfers, without those that a standby has sealed.
 pub(crate) const MAX_STAGED: usize = 8;
 /// Number of committed transfers that a shard remembers.
 pub(crate) const MAX_COMMITTED: usize = 16_384;
@@ -26,9 +29,37 @@ pub(crate) struct StagedTransfer {
     pub(crate) newest_revision: u64,
     /// Set if the transfer is a move.
     pub(crate) incoming: Option<Incoming>,
+    /// Set once a standby has sealed the stage.
+    pub(crate) standby: Option<Standby>,
 }
 
-message!(StagedTransfer { 1 = name, 2 = active_at_ms, 3 = newest_revision, 4 = incoming });
+message!(StagedTransfer { 1 = name, 2 = active_at_ms, 3 = newest_revision, 4 = incoming, 5 = standby });
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Standby {
+    /// The highest round of a load or a seal.
+    pub(crate) round: u64,
+    /// The number of entries that were loaded in that round, including repeated ones.
+    pub(crate) entries: u64,
+    pub(crate) seal: StandbySeal,
+}
+
+message!(Standby { 1 = round, 2 = entries, 3 = seal });
+
+message!(StandbySeal { 1 = round, 2 = point_ms, 3 = newest_revision, 4 = ranges, 5 = tombstones_from_ms, 6 = notifications, 7 = note });
+
+message!(SealedRange { 1 = revision, 2 = prefix, 3 = at_ms });
+
+impl Standby {
+    /// Whether the stage has no change that follows its seal.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.round == self.seal.round
+    }
+
+    pub(super) fn entries_in(&self, round: u64) -> u64 {
+        if round == self.round { self.entries } else { 0 }
+    }
+}
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Incoming {
@@ -71,15 +102,30 @@ pub(crate) struct CommittedTransfer {
     pub(crate) transfer: Transfer,
     /// The tenant's previous storage id, if it existed.
     pub(crate) replaced: Option<TenantId>,
+    /// The caller's text, if the stage was a standby's.
+    pub(crate) warning: String,
+    /// The note of its seal.
+    pub(crate) note: Option<String>,
 }
 
-message!(CommittedTransfer { 1 = transfer, 2 = replaced });
+message!(CommittedTransfer { 1 = transfer, 2 = replaced, 3 = warning, 4 = note });
+
+impl CommittedTransfer {
+    pub(super) fn new(transfer: Transfer, replaced: Option<TenantId>) -> Self {
+        CommittedTransfer {
+            transfer,
+            replaced,
+            warning: String::new(),
+            note: None,
+        }
+    }
+}
 
 /// Cheap to clone. Lookups scan, because the maps are bounded and ordinary requests do not use them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Transfers {
     /// By storage id.
-    pub(crate) staged: Arc<BTreeMap<TenantId, StagedTransfer>>,
+    pub(crate) staged: Arc<BTreeMap<TenantId, Arc<StagedTransfer>>>,
     /// By the revision of the commit.
     pub(crate) committed: Arc<BTreeMap<u64, Arc<CommittedTransfer>>>,
     /// By storage id. Not stored, so a stage may be missing.
@@ -98,21 +144,35 @@ impl Transfers {
         }
     }
 
-    /// Returns the committed and then the staged transfers with this id, or only the one to `tenant`. Omits the stages of moves.
+    /// Returns the committed and then the staged transfers with this id, or only the one to `tenant`. Omits moves and sealed stages.
     pub(crate) fn select(&self, id: &str, tenant: Option<&str>) -> Vec<Transfer> {
         let matches = |transfer: &Transfer| transfer.id == id && tenant.is_none_or(|tenant| transfer.tenant == tenant);
         let committed = self.all_committed();
-        let staged = self.staged.iter().filter(|(_, staged)| staged.incoming.is_none());
+        let staged = self
+            .staged
+            .iter()
+            .filter(|(_, staged)| staged.incoming.is_none() && staged.standby.is_none());
         let staged = staged.map(|(storage_id, staged)| staged.describe(*storage_id));
         let committed = committed.filter(|transfer| matches(transfer)).cloned();
         committed.chain(staged.filter(matches)).collect()
+    }
+
+    /// Iterates over the stages that a standby has sealed.
+    pub(crate) fn all_standby(&self) -> impl Iterator<Item = (TenantId, &StagedTransfer, &Standby)> {
+        self.staged
+            .iter()
+            .filter_map(|(id, staged)| Some((*id, &**staged, staged.standby.as_ref()?)))
+    }
+
+    pub(crate) fn standby(&self, storage_id: TenantId) -> Option<&Standby> {
+        self.staged.get(&storage_id)?.standby.as_ref()
     }
 
     /// Iterates over the stages of moves.
     pub(crate) fn all_incoming(&self) -> impl Iterator<Item = (TenantId, &StagedTransfer, &Incoming)> {
         self.staged
             .iter()
-            .filter_map(|(id, staged)| Some((*id, staged, staged.incoming.as_ref()?)))
+            .filter_map(|(id, staged)| Some((*id, &**staged, staged.incoming.as_ref()?)))
     }
 
     pub(crate) fn incoming(&self, name: &TransferName) -> Option<(TenantId, &StagedTransfer, &Incoming)> {
@@ -170,6 +230,7 @@ impl Transfers {
         let is_idle = move |staged: &StagedTransfer| staged.active_at_ms.saturating_add(IDLE_TIMEOUT_MS) <= now_ms;
         self.staged
             .iter()
+            .filter(|(_, staged)| staged.standby.is_none())
             .filter(move |(_, staged)| is_idle(staged) && !is_sealed(staged))
             .map(|(id, _)| *id)
     }

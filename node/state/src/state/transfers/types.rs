@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use kvfleet_api::{
-    backup::{REVISION_GAP, Transfer, TransferSummary},
+    backup::{REVISION_GAP, Seal, Transfer, TransferSummary},
     moves::{Arrival, MoveState, MoveStep},
     tenant::{TenantConfig, Weight},
 };
@@ -50,7 +50,7 @@ pub enum TransferCommand {
         name: TransferName,
         step: MoveStep,
     },
-    /// Like `Load`, for a move: it replaces what the keys have.
+    /// Like `Load`, for a move or a sealed stage: it replaces what the keys have.
     Replace {
         storage_id: TenantId,
         round: u64,
@@ -66,9 +66,29 @@ pub enum TransferCommand {
         rows: Box<CarriedRows>,
         number: Option<u64>,
     },
+    /// Seals stages of a standby, and returns those whose seals were accepted.
+    Seal {
+        id: String,
+        seals: Vec<StageSeal>,
+    },
+    /// See [`kvfleet_api::backup::StandbyStep::Commit`].
+    CommitSealed {
+        name: TransferName,
+        storage_id: TenantId,
+        round: u64,
+        warning: String,
+    },
+    DropSealed {
+        tenant: String,
+        storage_id: TenantId,
+    },
 }
 
 impl TransferCommand {
+    pub fn is_standby(&self) -> bool {
+        matches!(self, Self::Seal { .. } | Self::CommitSealed { .. } | Self::DropSealed { .. })
+    }
+
     pub fn is_move(&self) -> bool {
         matches!(self, Self::Move { .. } | Self::Replace { .. } | Self::LoadRows { .. })
     }
@@ -87,8 +107,11 @@ impl TransferCommand {
     }
 
     pub fn has_notifications(&self) -> bool {
-        let Self::LoadRows { rows, .. } = self else { return false };
-        rows.seal.as_ref().is_some_and(|seal| seal.tenant.notifications != EventFlags::NONE)
+        match self {
+            Self::Commit(commit) => commit.notifications != EventFlags::NONE,
+            Self::LoadRows { rows, .. } => rows.seal.as_ref().is_some_and(|seal| seal.tenant.notifications != EventFlags::NONE),
+            _ => false,
+        }
     }
 
     /// Whether it loads a part of a paged collection.
@@ -126,7 +149,23 @@ choice!("transfer command", TransferCommand {
     6 = Move { 1 = name, 2 = step },
     7 = Replace { 1 = storage_id, 2 = round, 3 = entries, 4 = tenant, 5 = number },
     8 = LoadRows { 1 = storage_id, 2 = round, 3 = rows, 4 = number },
+    9 = Seal { 1 = id, 2 = seals },
+    10 = CommitSealed { 1 = name, 2 = storage_id, 3 = round, 4 = warning },
+    11 = DropSealed { 1 = tenant, 2 = storage_id },
 });
+
+/// See [`kvfleet_api::backup::SealRequest`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StageSeal {
+    pub tenant: String,
+    pub storage_id: TenantId,
+    pub continues: Option<u64>,
+    pub entries: u64,
+    pub seal: Seal,
+    pub settings: Option<Box<NewTenant>>,
+}
+
+message!(StageSeal { 1 = tenant, 2 = storage_id, 3 = continues, 4 = entries, 5 = seal, 6 = settings });
 
 choice!("step of a move", MoveStep {
     1 = Read,
@@ -206,9 +245,11 @@ pub struct Commit {
     pub newest_revision: u64,
     pub target: Target,
     pub summary: TransferSummary,
+    /// For a tenant that has none of its own.
+    pub notifications: EventFlags,
 }
 
-message!(Commit { 1 = name, 2 = storage_id, 3 = newest_revision, 4 = target, 5 = summary });
+message!(Commit { 1 = name, 2 = storage_id, 3 = newest_revision, 4 = target, 5 = summary, 6 = notifications or EventFlags::NONE });
 
 impl Commit {
     /// Whether it creates a grant that requires several claims.

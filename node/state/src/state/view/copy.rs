@@ -168,6 +168,7 @@ impl View {
     /// Returns `None` once `is_needed` returns `false`.
     pub fn fingerprint(&self, tenant: TenantId, outlive_ms: u64, is_needed: &dyn Fn() -> bool) -> Result<Option<Fingerprint>, StoreError> {
         let mut fingerprint = Fingerprint::default();
+        let sealed_ranges = self.complete_seal(tenant).map_or(&[][..], |seal| &seal.ranges);
         let range = keys::records_of(tenant, keys::record(tenant, ""));
         for row in self.reader.range(Keyspace::Records, range, Direction::Ascending) {
             if !is_needed() {
@@ -175,6 +176,9 @@ impl View {
             }
             let (row, header) = row?;
             let (key, header) = (keys::parse_record(&row)?.1, decode_header(&header)?);
+            if sealed_ranges.iter().any(|range| range.hides(key, header.revision)) {
+                continue;
+            }
             if !header.is_expired(outlive_ms) && !self.is_hidden(tenant, key, &header) {
                 fingerprint += Fingerprint::of(key, header.revision);
             }

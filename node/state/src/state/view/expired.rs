@@ -167,6 +167,10 @@ impl View {
             until_ms = since_ms;
             record_keys.push(key.to_owned());
         }
+        if self.is_staged(tenant) {
+            // A load that precedes the removal may add any tombstone that the source still has.
+            next_ms = next_ms.min(cutoff.time_ms.saturating_add(1));
+        }
         Ok(OldTombstones {
             keys: record_keys,
             until_ms,

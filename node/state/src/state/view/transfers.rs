@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kvfleet_api::{
-    backup::{MovedTenants, Transfer},
+    backup::{MovedTenants, Promotion, Seal, SealedStage, StandbyListing, Transfer},
     moves::{Arrival, MoveState},
 };
 
@@ -17,6 +17,42 @@ impl View {
     /// Returns the committed and then the staged transfers with this id, or only the one to `tenant`.
     pub fn transfers(&self, id: &str, tenant: Option<&str>) -> Vec<Transfer> {
         self.tables.transfers.select(id, tenant)
+    }
+
+    /// Returns all sealed stages, and the committed ones that concern the transfer `id`.
+    pub fn standby(&self, id: &str) -> StandbyListing {
+        let mut listing = StandbyListing::default();
+        for (storage_id, staged, standby) in self.tables.transfers.all_standby() {
+            let (bytes, keys) = self.stored_size(storage_id);
+            listing.stages.push(SealedStage {
+                id: staged.name.id.clone(),
+                tenant: staged.name.tenant.clone(),
+                storage_id: storage_id.0,
+                round: standby.round,
+                seal: standby.seal.clone(),
+                bytes,
+                keys,
+            });
+        }
+        for commit in self.tables.transfers.committed.values() {
+            let is_listed = commit.transfer.id == id || self.tables.tenants.by_name(&commit.transfer.tenant).is_some();
+            let Some(note) = commit.note.clone().filter(|_| is_listed) else {
+                continue;
+            };
+            listing.promoted.push(Promotion {
+                tenant: commit.transfer.tenant.clone(),
+                summary: commit.transfer.committed.unwrap_or_default(),
+                warning: commit.warning.clone(),
+                note,
+            });
+        }
+        listing
+    }
+
+    /// Returns the seal of a standby's stage, unless the stage is incomplete.
+    pub fn complete_seal(&self, storage_id: TenantId) -> Option<&Seal> {
+        let standby = self.tables.transfers.standby(storage_id)?;
+        standby.is_complete().then_some(&standby.seal)
     }
 
     /// Whether a load of `entries` would read no previous rows.

@@ -47,6 +47,10 @@ impl Findings {
         self.state().damage.clone()
     }
 
+    pub fn clear_damage(&self) {
+        self.state().damage.clear();
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -23,9 +23,10 @@ use self::{
     full::FullReader,
     increments::Split,
     state::Destination,
-    stream::{blocking, joined},
+    stream::{blocking, cancelled, joined},
 };
 pub use self::{
+    increments::PointState,
     plan::{ChainId, Keep, MergePlan},
     runs::TempSpace,
     state::{Batch, Fingerprints, MergeOptions, MergeSummary, Tombstones},
@@ -73,6 +74,35 @@ impl Merger {
     /// Returns the first error among the increments of a chain.
     pub fn check(&self, id: ChainId) -> Result<()> {
         self.split.chain(id).map(drop)
+    }
+
+    pub fn point(&self, id: ChainId) -> Result<&PointState> {
+        Ok(self.split.chain(id)?.1)
+    }
+
+    /// Streams the last entry of each key that a chain's increments have. Finishes with the tenant's settings, if they have changed.
+    pub fn changes(&self, id: ChainId) -> Result<StateStream<Option<TenantSettings>>> {
+        self.check(id)?;
+        let (split, (sender, batches)) = (Arc::clone(&self.split), mpsc::channel(1));
+        let task = tokio::task::spawn_blocking(move || {
+            let (mut cursor, mut batch) = (split.runs.cursor(id.entries_slot())?, Batch::default());
+            while cursor.advance()? {
+                if !batch.has_room(cursor.line()) {
+                    sender.blocking_send(std::mem::take(&mut batch)).map_err(|_| cancelled())?;
+                }
+                batch.push(cursor.line());
+            }
+            if batch.entries > 0 {
+                sender.blocking_send(batch).map_err(|_| cancelled())?;
+            }
+            changed_settings(&split, id)
+        });
+        Ok(StateStream { batches, task })
+    }
+
+    /// Estimates the size of the entries and the settings in a chain's increments.
+    pub fn changed_bytes(&self, id: ChainId) -> u64 {
+        self.split.runs.largest_segment(id.entries_slot()) + self.split.runs.largest_segment(id.settings_slot())
     }
 
     /// Estimates a lower bound of the tenant's size.
@@ -197,19 +227,24 @@ fn changed_settings(split: &Split, id: ChainId) -> Result<Option<TenantSettings>
 }
 
 /// The entries of a tenant at its recovery point. They are verified only once [`Self::finish`] has succeeded.
-pub struct StateStream {
+pub struct StateStream<T = MergeSummary> {
     batches: mpsc::Receiver<Batch>,
-    task: JoinHandle<Result<MergeSummary>>,
+    task: JoinHandle<Result<T>>,
 }
 
-impl StateStream {
+impl<T> StateStream<T> {
     /// Returns `None` after the last batch, and after an error.
     pub async fn next_batch(&mut self) -> Option<Batch> {
         self.batches.recv().await
     }
 
+    /// Like [`Self::next_batch`], as a stream.
+    pub fn batches(&mut self) -> impl futures::Stream<Item = Batch> {
+        futures::stream::poll_fn(|context| self.batches.poll_recv(context))
+    }
+
     /// Discards the remaining batches, and returns the result of the merge.
-    pub async fn finish(mut self) -> Result<MergeSummary> {
+    pub async fn finish(mut self) -> Result<T> {
         while self.batches.recv().await.is_some() {}
         joined(self.task.await)
     }

@@ -6,9 +6,12 @@ use std::{
     time::Instant,
 };
 
-use kvfleet_api::backup::{Failure, MAX_LISTED, MAX_REPORT_BYTES, RestoreReport, RestoreStatus, TransferSummary};
+use kvfleet_api::backup::{
+    Failure, MAX_LISTED, MAX_REPORT_BYTES, MAX_STANDBY_LAG_MS, RestoreReport, RestoreStatus, StandbyReport, TransferSummary,
+};
 
 use crate::{
+    clock,
     error::{Error, Result},
     findings::Findings,
 };
@@ -33,6 +36,8 @@ struct State {
     failure_count: u64,
     /// The first failure that another attempt may fix.
     transient: Option<Error>,
+    /// The last report of a standby, and the number of records in its sealed stages.
+    standby: Option<(StandbyReport, u64)>,
 }
 
 impl Default for Progress {
@@ -49,6 +54,15 @@ impl Progress {
 
     pub fn add_records(&self, tenant: &str, records: u64) {
         *self.state().loading.entry(tenant.to_owned()).or_default() += records;
+    }
+
+    /// Stops counting the records of [`Self::add_records`].
+    pub fn end_load(&self, tenant: &str) {
+        self.state().loading.remove(tenant);
+    }
+
+    pub fn set_standby(&self, report: StandbyReport, records: u64) {
+        self.state().standby = Some((report, records));
     }
 
     /// Counts a tenant once, however often it is reported.
@@ -80,6 +94,7 @@ impl Progress {
         let mut state = self.state();
         state.is_finished = true;
         state.loading.clear();
+        state.standby = None;
         let first = state.failures.first().map(|first| Error::new(first.reason, &first.message));
         match (state.transient.clone().or(first), state.failure_count) {
             (None, _) => Ok(()),
@@ -104,7 +119,18 @@ impl Progress {
             seconds: self.started.elapsed().as_secs(),
             failures: state.failures.clone(),
         };
-        RestoreStatus::new(report, self.findings.warnings())
+        let mut status = RestoreStatus::new(report, self.findings.warnings());
+        if let Some((mut standby, records)) = state.standby.clone() {
+            // The lag is judged here, so that a follower that hangs does not stay current.
+            let oldest_ms = Some(clock::now_ms().saturating_sub(MAX_STANDBY_LAG_MS));
+            let is_recent = standby.tenants.iter().all(|tenant| tenant.promoted || tenant.point_ms >= oldest_ms);
+            standby.current = standby.listed && standby.problems.is_empty() && is_recent;
+            standby.loading = state.loading.len() as u64;
+            status.report.records += records;
+            status.report.oldest_point_ms = standby.tenants.iter().map(|tenant| tenant.point_ms).min().flatten();
+            status.standby = Some(standby);
+        }
+        status
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

@@ -3,17 +3,19 @@
 
 mod cluster;
 mod plan;
+mod slots;
+pub mod standby;
 
 use std::{cell::RefCell, collections::BTreeSet, time::Duration};
 
 use futures::{StreamExt, future::join_all, stream};
 use kvfleet_api::backup::{CommitTarget, Transfer, TransferSummary};
-use tokio::sync::Semaphore;
 
 pub use self::plan::{RestoreOptions, TenantMapping};
 use self::{
     cluster::{DISCOVERY_TIMEOUT, TargetCluster},
     plan::{Plan, PlannedTenant},
+    slots::Slots,
 };
 use crate::{
     clock,
@@ -24,11 +26,6 @@ use crate::{
     recovery::Backup,
     transfer::{self, TenantTransfer},
 };
-
-/// Half of the transfers that a shard stages at once.
-const CONCURRENT_TENANTS: u32 = 4;
-/// A larger tenant is restored alone, because its downloads take most of the memory.
-const SMALL_TENANT_BYTES: u64 = 4 << 20;
 
 /// Restores until `stop` completes. The failures of single tenants go to `progress`, and are not returned.
 pub async fn run(
@@ -48,10 +45,10 @@ pub async fn run(
             options,
             progress,
             merger,
-            slots: Semaphore::new(CONCURRENT_TENANTS as usize),
+            slots: Slots::default(),
             unavailable: RefCell::default(),
         };
-        let restores = stream::iter(&tenants).for_each_concurrent(CONCURRENT_TENANTS as usize, |tenant| restorer.restore(tenant));
+        let restores = stream::iter(&tenants).for_each_concurrent(None, |tenant| restorer.restore(tenant));
         restores.await;
         if !options.dry_run
             && let Err(error) = check_quotas(members, &options.transfer, progress).await
@@ -88,9 +85,14 @@ async fn check_quotas(members: &Members, transfer: &str, progress: &Progress) ->
     Ok(())
 }
 
-/// Drops the staged records of a transfer in all shards. Returns its tenants as they were before.
+/// Drops the staged records of a transfer in all shards, also those of a standby. Returns its tenants as they were before.
 pub async fn abort(members: &Members, id: &str) -> Result<Vec<Transfer>> {
-    drop_everywhere(&members.all_shards(DISCOVERY_TIMEOUT).await?, id).await
+    let shards = members.all_shards(DISCOVERY_TIMEOUT).await?;
+    let mut transfers = drop_everywhere(&shards, id).await?;
+    for shard in &shards {
+        transfers.extend(standby::drop_sealed(shard, id).await?);
+    }
+    Ok(transfers)
 }
 
 async fn drop_everywhere(shards: &[Shard], id: &str) -> Result<Vec<Transfer>> {
@@ -122,15 +124,17 @@ struct Restorer<'a> {
     options: &'a RestoreOptions,
     progress: &'a Progress,
     merger: Merger,
-    slots: Semaphore,
+    slots: Slots,
     /// The shards whose last request timed out. Their other tenants do not each wait as long again.
     unavailable: RefCell<BTreeSet<u32>>,
 }
 
 impl Restorer<'_> {
     async fn restore(&self, tenant: &PlannedTenant) {
-        let is_small = self.merger.estimated_bytes(tenant.point.chain) <= SMALL_TENANT_BYTES;
-        let _slots = self.slots.acquire_many(if is_small { 1 } else { CONCURRENT_TENANTS }).await;
+        let _slot = self
+            .slots
+            .acquire(tenant.shard, self.merger.estimated_bytes(tenant.point.chain))
+            .await;
         let (result, outcome) = match self.options.dry_run {
             true => (self.verify(tenant).await, "verified"),
             false => (Box::pin(self.transfer_or_drop(tenant)).await, "restored"),

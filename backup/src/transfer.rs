@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, TryStreamExt};
 use kvfleet_api::backup::{
-    CommitRequest, CommitTarget, FingerprintRequest, StageRequest, TRANSFER_ID_BYTES, Transfer, TransferSelector, TransferSummary, conflict,
+    CommitRequest, CommitTarget, FingerprintRequest, LEVEL_STANDBY, StageRequest, TRANSFER_ID_BYTES, Transfer, TransferSelector,
+    TransferSummary, conflict,
 };
 use ring::rand::{SecureRandom, SystemRandom};
 
@@ -91,7 +92,8 @@ pub struct TenantTransfer<'a> {
 
 /// The records of a transfer, all of which are loaded.
 pub struct Staged {
-    storage_id: u32,
+    pub storage_id: u32,
+    notifications: Option<u32>,
     pub merged: MergeSummary,
 }
 
@@ -110,11 +112,15 @@ impl TenantTransfer<'_> {
                 "another process has committed this transfer; run the command again",
             ));
         }
-        let batches = stream::unfold(&mut entries, |entries| async { Some((entries.next_batch().await?, entries)) });
-        let loads = batches.map(|batch| self.load_batch(storage_id, batch, progress));
+        let loads = entries.batches().map(|batch| self.load_batch(storage_id, batch, progress));
         Box::pin(loads.buffer_unordered(CONCURRENT_LOADS).try_collect::<()>()).await?;
         let merged = entries.finish().await?;
-        Ok(Staged { storage_id, merged })
+        let notifications = merger.point(self.point.chain)?.notifications;
+        Ok(Staged {
+            storage_id,
+            notifications,
+            merged,
+        })
     }
 
     async fn load_batch(&self, storage_id: u32, batch: Batch, progress: &Progress) -> Result<()> {
@@ -154,7 +160,16 @@ impl TenantTransfer<'_> {
             target,
             summary: self.point.summary(&staged.merged),
         };
-        let transfer = self.shard.commit(&request).await.map_err(|failed| self.explain(failed))?;
+        let notifications = match staged.notifications {
+            // An existing tenant keeps its settings.
+            Some(bits) if matches!(request.target, CommitTarget::Missing(_)) && self.shard.has_level(LEVEL_STANDBY).await => Some(bits),
+            _ => None,
+        };
+        let transfer = self
+            .shard
+            .commit(&request, notifications)
+            .await
+            .map_err(|failed| self.explain(failed))?;
         let committed = transfer.committed;
         committed.ok_or_else(|| Error::internal("the member did not commit the transfer; check its log"))
     }

@@ -127,6 +127,12 @@ fn completes(increment: &Increment, completed: Moment) -> bool {
     increment.is_point() && increment.id.to >= completed.position && increment.id.read_at_ms >= completed.time_ms
 }
 
+/// The records of a recovery point are equivalent to a full copy of one page.
+fn copy_at(point: Moment) -> FullId {
+    let (from, nonce) = (point.position, 0);
+    FullId { from, nonce }
+}
+
 /// Compares revision and time separately. An increment that was cut among tombstones may end at a late time with an early revision.
 fn is_within(position: Position, reach: Position) -> bool {
     position.revision <= reach.revision && position.time_ms <= reach.time_ms
@@ -217,6 +223,23 @@ impl<'a> TenantHistory<'a> {
         let Some((full, completed)) = self.fulls().rfind(|(_, completed)| completes(point, *completed)) else {
             return Ok(None);
         };
+        self.link(full, completed, point)
+    }
+
+    /// Returns the newest recovery point that follows the point `from` without a gap. `is_allowed` must be an upper limit.
+    pub fn point_after(&self, from: Moment, is_allowed: impl Fn(&Increment) -> bool) -> Option<&'a Increment> {
+        let reach = self.coverage(copy_at(from), from).reach;
+        let ends = self.runs.iter().filter_map(|run| split(run, &is_allowed).0.last());
+        ends.filter(|point| point.id.from <= reach && completes(point, from) && point.moment() != from)
+            .max_by_key(|point| point.moment())
+    }
+
+    /// Like [`Self::chain`], for a reader that has the records of the point `from`. The chain's full copy does not exist.
+    pub fn changes(&self, from: Moment, point: &'a Increment) -> Result<Option<Chain<'a>>> {
+        self.link(copy_at(from), from, point)
+    }
+
+    fn link(&self, full: FullId, completed: Moment, point: &'a Increment) -> Result<Option<Chain<'a>>> {
         let runs = self.runs.iter().map(|run| split(run, |increment| increment.id.to <= full.from).1);
         let mut usable: Vec<_> = runs
             .flat_map(|run| split(run, |increment| increment.view() <= point.id.to).0)

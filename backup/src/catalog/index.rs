@@ -230,6 +230,12 @@ impl TimelineIndex {
         self.find_runs();
     }
 
+    /// Adds increments of the shard that follow the last one.
+    pub fn append(&mut self, increments: Vec<Increment>) {
+        self.increments.extend(increments);
+        self.find_runs();
+    }
+
     fn find_runs(&mut self) {
         self.runs.clear();
         for run in self.increments.chunk_by(Increment::is_continued_by) {

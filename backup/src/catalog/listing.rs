@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use futures::TryStreamExt;
 use kvfleet_api::backup::Position;
 
-use super::index::{IndexBuilder, MAX_POINT_AGE_MS, TimelineIndex};
+use super::index::{Increment, IndexBuilder, MAX_POINT_AGE_MS, TimelineIndex};
 use crate::{
     clock,
     error::Result,
     repository::{
         Repository,
-        names::{EndCause, FullId, Moment, Object, TenantKey, Timeline},
+        names::{EndCause, FullId, IncrementFile, IncrementId, Moment, Object, TenantKey, Timeline},
     },
 };
 
@@ -30,6 +30,8 @@ pub struct Scope {
     pub tenants: Vec<String>,
     /// Includes all points, because a drill may need an older one for its fingerprint.
     pub is_unlimited: bool,
+    /// The increments from these positions on are needed too.
+    pub positions: BTreeMap<Timeline, Position>,
 }
 
 type Copy<'a> = (Moment, FullId, &'a TenantKey);
@@ -39,7 +41,7 @@ impl Scope {
         Scope {
             time_ms,
             tenants: tenants.iter().map(|name| name.trim().to_owned()).collect(),
-            is_unlimited: false,
+            ..Scope::default()
         }
     }
 
@@ -72,7 +74,8 @@ impl Scope {
                 && (full.from < index.floor || points().is_some_and(|(first, _)| self.is_within(first.time_ms)))
         };
         let needed = |copies: Vec<Copy>| copies.iter().rfind(may_serve).or(copies.first()).map(|(_, full, _)| full.from);
-        self.copies(index).into_values().filter_map(needed).min().unwrap_or_default()
+        let floor = self.copies(index).into_values().filter_map(needed).min().unwrap_or_default();
+        self.positions.get(&index.timeline).map_or(floor, |position| floor.min(*position))
     }
 
     /// Includes the first point of a tenant that had none yet, so that an error can name it.
@@ -126,6 +129,18 @@ impl TimelineIndex {
     /// Like [`Self::load`], but without any of the shard's increments.
     pub async fn load_tenants(repository: &Repository, timeline: &Timeline) -> Result<Self> {
         Ok(list_tenants(repository, timeline).await?.finish(Position::default()))
+    }
+
+    /// Lists the shard's increments that follow `last`.
+    pub async fn list_later(repository: &Repository, timeline: &Timeline, last: Option<IncrementId>) -> Result<Vec<Increment>> {
+        // This name follows those of the increment's parts.
+        let after = last.map(|last| timeline.name(&Object::Increment(None, last, IncrementFile::Without(0))));
+        let mut objects = repository.list_after(&format!("{timeline}/changes"), &after.unwrap_or_default());
+        let mut builder = IndexBuilder::new(timeline);
+        while let Some(object) = objects.try_next().await? {
+            builder.add(&object);
+        }
+        Ok(builder.finish(Position::default()).increments)
     }
 
     fn has_gap(&self) -> bool {

@@ -1,10 +1,13 @@
 //! `kvbackup restore`.
 
+use std::time::Duration;
+
 use kvfleet_identity::Role;
 
 use super::{
     report::{self, ReportArguments},
     source::SourceArguments,
+    values,
 };
 use crate::{
     catalog::Scope,
@@ -12,7 +15,10 @@ use crate::{
     members::{MemberOptions, Members},
     progress::Progress,
     recovery,
-    restore::{self, RestoreOptions, TenantMapping},
+    restore::{
+        self, RestoreOptions, TenantMapping,
+        standby::{self, Mode, StandbyOptions},
+    },
     transfer,
 };
 
@@ -27,12 +33,20 @@ pub(super) struct Arguments {
     /// Replace the records of tenants that are not empty. The value is the id of the target cluster
     #[arg(long, value_name = "CLUSTER_ID")]
     overwrite: Option<String>,
-    /// The id of this restore. A later run with the same id skips the tenants that are committed. Default: a random one
+    /// The id of this restore. A later run with the same id skips the tenants that are committed. Default: a random one, or
+    /// `standby` with --standby
     #[arg(long, value_name = "ID")]
     transfer: Option<String>,
     /// Check the targets and verify the backup, but change nothing
     #[arg(long)]
     dry_run: bool,
+    /// Keep the cluster as a standby of the cluster --cluster-id, or promote it
+    #[arg(long, value_name = "MODE", ignore_case = true, requires = "cluster_id")]
+    #[arg(conflicts_with_all = ["tenant", "time", "overwrite", "dry_run"])]
+    standby: Option<Mode>,
+    /// The interval at which a standby compares its records with the backup
+    #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = values::period, requires = "standby")]
+    verify_interval: Duration,
     #[command(flatten)]
     source: SourceArguments,
     #[command(flatten)]
@@ -42,6 +56,9 @@ pub(super) struct Arguments {
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<()> {
+    if let Some(mode) = arguments.standby {
+        return Box::pin(run_standby(&arguments, mode)).await;
+    }
     let verb = if arguments.dry_run { "Would restore" } else { "Restored" };
     let restore = async |progress: &Progress, stop| {
         let options = RestoreOptions {
@@ -73,4 +90,19 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
         }
     };
     arguments.report.run(verb, restore).await
+}
+
+async fn run_standby(arguments: &Arguments, mode: Mode) -> Result<()> {
+    let follow = async |progress: &Progress, stop| {
+        let options = StandbyOptions {
+            mode,
+            transfer: transfer::parse_id(arguments.transfer.as_deref().unwrap_or("standby"))?,
+            verify_interval: arguments.verify_interval,
+            temp: arguments.source.temp_space()?,
+            selection: &arguments.source.selection,
+            connect: &|findings| arguments.source.connect(findings),
+        };
+        standby::run(&Members::new(&arguments.members, Role::Transfer)?, &options, progress, stop).await
+    };
+    arguments.report.run("Promoted", follow).await
 }

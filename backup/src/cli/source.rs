@@ -21,7 +21,7 @@ const STARTUP_RETRY_DELAY: Duration = Duration::from_secs(1);
 #[command(next_help_heading = "Source")]
 pub(super) struct SourceArguments {
     #[command(flatten)]
-    selection: Selection,
+    pub(super) selection: Selection,
     /// A file with age identities that decrypt the backup. Repeatable
     #[arg(long, value_name = "FILE")]
     identity: Vec<PathBuf>,
@@ -55,17 +55,14 @@ impl SourceArguments {
     }
 
     async fn open_once(&self, scope: &Scope, findings: Findings) -> Result<Backup> {
-        let identities = Identities::read(&self.identity)?;
-        let repository = Repository::open(&self.repository, Access::Existing)?;
-        Box::pin(Backup::open(
-            Source {
-                repository,
-                identities,
-                findings,
-            },
-            &self.selection,
-            scope,
-        ))
-        .await
+        Box::pin(Backup::open(self.connect(findings)?, &self.selection, scope)).await
+    }
+
+    pub(super) fn connect(&self, findings: Findings) -> Result<Source> {
+        Ok(Source {
+            identities: Identities::read(&self.identity)?,
+            repository: Repository::open(&self.repository, Access::Existing)?,
+            findings,
+        })
     }
 }

@@ -12,7 +12,7 @@ use kvfleet_api::{
     admin::Role,
     backup::{
         CommitRequest, Fingerprint, FingerprintRequest, FullRequest, IncrementRequest, LEVEL_BACKUP, Loaded, MARGIN_PARAMETER,
-        ShardListing, ShardTenants, StageRequest, Transfer, TransferSelector,
+        NOTIFICATIONS_PARAMETER, ShardListing, ShardTenants, StageRequest, StandbyRequest, StandbyStep, Transfer, TransferSelector,
     },
     moves::{LoadRowsRequest, MoveRequest, MoveState, RowsPage, RowsRequest, ShardMoves},
     path::admin as path,
@@ -192,8 +192,20 @@ impl Shard {
         self.json(Role::Primary, &path, NDJSON, entries).await
     }
 
-    pub async fn commit(&self, request: &CommitRequest) -> RequestResult<Transfer> {
-        self.json(Role::Primary, path::TRANSFERS_COMMIT, JSON, encode(request)?).await
+    pub async fn commit(&self, request: &CommitRequest, notifications: Option<u32>) -> RequestResult<Transfer> {
+        let query = notifications.map(|bits| format!("?{NOTIFICATIONS_PARAMETER}={bits}"));
+        let path = format!("{}{}", path::TRANSFERS_COMMIT, query.unwrap_or_default());
+        self.json(Role::Primary, &path, JSON, encode(request)?).await
+    }
+
+    /// `T` is the response that [`StandbyStep`] names.
+    pub async fn standby<T: DeserializeOwned>(&self, id: &str, step: StandbyStep) -> RequestResult<T> {
+        let (shard, role) = match step {
+            StandbyStep::Fingerprint(_) => (self.for_fingerprints(), Role::Follower),
+            _ => (self.clone(), Role::Primary),
+        };
+        let id = id.to_owned();
+        shard.json(role, path::STANDBY, JSON, encode(&StandbyRequest { id, step })?).await
     }
 
     pub async fn drop_transfers(&self, selector: &TransferSelector) -> RequestResult<Vec<Transfer>> {
@@ -208,7 +220,7 @@ impl Shard {
         self.json(Role::Primary, path::MOVE, JSON, encode(request)?).await
     }
 
-    /// Like [`Self::load`], for the stage of a move.
+    /// Like [`Self::load`], for the stage of a move or a standby.
     pub async fn load_round(
         &self,
         storage_id: u32,

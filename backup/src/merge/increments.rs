@@ -1,8 +1,8 @@
 //! Reads each increment of a plan once, and splits its entries by chain.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
-use kvfleet_api::backup::{Begin, Fingerprint, RangeDelete, TombstoneAge};
+use kvfleet_api::backup::{Begin, Fingerprint, RangeDelete, SectionExtras, TombstoneAge};
 
 use super::{
     plan::{ChainId, Keep, MergePlan, PlannedChain, PlannedIncrement},
@@ -13,10 +13,19 @@ use crate::error::{Error, Reason, Result};
 
 /// The facts about a tenant that only its recovery point has. All are absent if the point has no section for it.
 #[derive(Default)]
-pub(super) struct PointState {
-    pub(super) ranges: Vec<RangeDelete>,
-    pub(super) oldest_tombstone: Option<TombstoneAge>,
+pub struct PointState {
+    pub ranges: Vec<RangeDelete>,
+    pub oldest_tombstone: Option<TombstoneAge>,
+    pub notifications: Option<u32>,
+    /// [`Begin::tenants`], also if there is no section.
+    pub listed: Arc<[u32]>,
     pub(super) fingerprint: Option<Fingerprint>,
+}
+
+/// The first line of a section.
+#[derive(serde::Deserialize)]
+struct SectionLine {
+    tenant: SectionExtras,
 }
 
 struct ChainState {
@@ -108,9 +117,16 @@ impl Splitter<'_> {
 
     fn read(&mut self, reader: &mut StreamReader, planned: &PlannedIncrement) -> Result<()> {
         let begin = reader.begin_increment(&planned.increment)?;
+        let listed: Arc<[u32]> = begin.tenants.as_slice().into();
         for id in planned.chains() {
+            if let Some(point) = self.point(id, planned) {
+                point.listed = Arc::clone(&listed);
+            }
             if let Some(chain) = self.chains.get(id.0).filter(|chain| !covers(&begin, &chain.planned)) {
-                let error = reader.damaged(format_args!("does not cover the tenant {:?}", chain.planned.tenant.name));
+                let mut error = reader.damaged(format_args!("does not cover the tenant {:?}", chain.planned.tenant.name));
+                if chain.planned.keep == Keep::Changes {
+                    error.reason = Reason::NoBackup;
+                }
                 self.fail(id, &error);
             }
         }
@@ -126,6 +142,8 @@ impl Splitter<'_> {
                             self.sorter.push(id.settings_slot(), b"", reader.line())?;
                         }
                         if let Some(point) = self.point(*id, planned) {
+                            let line = serde_json::from_slice::<SectionLine>(reader.line());
+                            point.notifications = line.map_err(|_| reader.damaged("has an invalid line"))?.tenant.notifications;
                             point.ranges.clone_from(&section.ranges);
                             point.oldest_tombstone.clone_from(&section.oldest_tombstone);
                         }
@@ -135,7 +153,7 @@ impl Splitter<'_> {
                 Item::Entry => {
                     let entry = reader.entry()?;
                     for id in &section_chains {
-                        if self.chains.get(id.0).is_some_and(|chain| chain.planned.keep == Keep::Entries) {
+                        if self.chains.get(id.0).is_some_and(|chain| chain.planned.keep != Keep::Settings) {
                             self.sorter.push(id.entries_slot(), entry.key.as_bytes(), reader.line())?;
                         }
                     }

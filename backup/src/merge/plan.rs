@@ -32,6 +32,8 @@ pub enum Keep {
     Settings,
     /// The settings and the entries.
     Entries,
+    /// The same, for a chain without a full copy. Its tenant may have ended since the tenants were listed.
+    Changes,
 }
 
 #[derive(Clone, Debug)]

@@ -39,6 +39,19 @@ pub struct Batch {
     pub records: u64,
 }
 
+impl Batch {
+    pub(super) fn has_room(&self, line: &[u8]) -> bool {
+        self.entries == 0 || self.lines.len() + line.len() < LOAD_BYTES
+    }
+
+    pub(super) fn push(&mut self, line: &[u8]) {
+        self.lines.reserve(line.len() + 1);
+        self.lines.extend_from_slice(line);
+        self.lines.push(b'\n');
+        self.entries += 1;
+    }
+}
+
 #[derive(Clone, Debug)]
 pub struct MergeSummary {
     pub settings: TenantSettings,
@@ -46,7 +59,9 @@ pub struct MergeSummary {
     pub records: u64,
     /// The number of records that were left out because they had expired.
     pub expired: u64,
-    /// The fingerprints of the records in the stream.
+    /// The fingerprint of the records in the stream.
+    pub fingerprint: Fingerprint,
+    /// Their fingerprints for later times.
     pub fingerprints: Fingerprints,
     /// Whether the point has a fingerprint of the tenant. If so, the records match it.
     pub is_fingerprinted: bool,
@@ -85,6 +100,7 @@ impl<'a> Output<'a> {
             settings,
             records: 0,
             expired: 0,
+            fingerprint: Fingerprint::default(),
             fingerprints: Fingerprints::new(options.expiry_ms),
             is_fingerprinted: point.fingerprint.is_some(),
         };
@@ -171,6 +187,7 @@ impl<'a> Output<'a> {
             return self.leave_tombstone(key, record.timestamp_ms, record.expires_at_ms.unwrap_or_default().max(point_ms));
         }
         self.summary.records += records;
+        self.summary.fingerprint += fingerprint;
         self.summary.fingerprints.add(fingerprint, record.expires_at_ms);
         self.write(line, records)
     }
@@ -193,13 +210,10 @@ impl<'a> Output<'a> {
         if self.key <= self.destination.sent {
             return Ok(());
         }
-        if self.batch.lines.len() + line.len() >= LOAD_BYTES {
+        if !self.batch.has_room(line) {
             self.flush()?;
         }
-        self.batch.lines.reserve(line.len() + 1);
-        self.batch.lines.extend_from_slice(line);
-        self.batch.lines.push(b'\n');
-        self.batch.entries += 1;
+        self.batch.push(line);
         self.batch.records += records;
         self.batch_end.clone_from(&self.key);
         Ok(())

@@ -97,8 +97,9 @@ impl Backup {
             if let Some(lag) = self.describe_lag(chain) {
                 findings.warn(format!("{lag}; the tenant's later writes are missing"));
             }
-            self.check_lost_arrival(chain)?;
-            return self.check_loss(chain);
+            let warn = |message| findings.warn(message);
+            self.check_lost_arrival(chain, warn)?;
+            return self.check_loss(chain, warn);
         };
         let (offset_ms, shard) = (chain.index.clock_offset_ms(chain.point_ms()), chain.timeline().shard);
         if offset_ms != 0 {
@@ -112,6 +113,14 @@ impl Backup {
             ));
         }
         Ok(())
+    }
+
+    /// Whether the chain follows a loss of data, and the backup does not prove that this tenant was restored since.
+    pub fn may_be_lost(&self, chain: &Chain<'_>) -> bool {
+        let mut has_warning = false;
+        self.check_lost_arrival(chain, |_| has_warning = true).is_err()
+            || self.check_loss(chain, |_| has_warning = true).is_err()
+            || has_warning
     }
 
     /// Fails if a shard has lost whole tenants, which a restore of all tenants would omit, and none has been restored since.
@@ -143,7 +152,7 @@ impl Backup {
     }
 
     /// Fails if the chain is that of a new tenant, which took the name of one that was lost between a move and its next full copy.
-    fn check_lost_arrival(&self, chain: &Chain<'_>) -> Result<()> {
+    fn check_lost_arrival(&self, chain: &Chain<'_>, warn: impl FnOnce(String)) -> Result<()> {
         let name = &chain.tenant.name;
         let copies = self.catalog.copies(name);
         let Some(own) = copies.get(chain.timeline(), chain.tenant) else {
@@ -168,13 +177,13 @@ impl Backup {
         }
         // Only a restore in place leaves this marker. Any other may have been that of another tenant.
         if own.tenant.origin.is_none() {
-            self.source.findings.warn(error.message);
+            warn(error.message);
         }
         Ok(())
     }
 
     /// Fails while the backup has records of the tenant from before a loss, unless the tenant has been restored since.
-    fn check_loss(&self, chain: &Chain<'_>) -> Result<()> {
+    fn check_loss(&self, chain: &Chain<'_>, warn: impl FnOnce(String)) -> Result<()> {
         let name = &chain.tenant.name;
         let had_tenant = |index: &TimelineIndex| {
             let directories = index.tenants.iter().filter(|(key, _)| key.name == *name).map(|(_, tenant)| tenant);
@@ -204,7 +213,7 @@ impl Backup {
         }
         // Without an earlier storage id in this timeline, the restore may have been that of another tenant.
         if chain.index.tenants.keys().all(|key| key.name != *name || key == chain.tenant) {
-            self.source.findings.warn(lost(name, &times, chain.point_ms()).message);
+            warn(lost(name, &times, chain.point_ms()).message);
         }
         Ok(())
     }

@@ -16,7 +16,8 @@ const EXTENSION: &str = ".ndjson.zst";
 const ENCRYPTED_EXTENSION: &str = ".ndjson.zst.age";
 
 /// The history of one shard as one writer copied it. Within a timeline, a revision identifies one change.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Timeline {
     pub cluster: String,
     pub shard: u32,

@@ -13,6 +13,8 @@ use crate::error::{Error, Result};
 
 /// A day's chain has thousands of small objects, so the latency of each request must overlap with others.
 const CONCURRENT_DOWNLOADS: usize = 8;
+/// The parts of a full copy are large, and a restore reads a copy for each shard.
+const CONCURRENT_FULL_DOWNLOADS: usize = 2;
 
 /// A blocking reader. A task downloads the parts ahead of it, and ends when the reader is dropped.
 ///
@@ -32,13 +34,19 @@ impl LineReader {
     pub fn new(repository: &Repository, parts: Vec<PartRef>, identities: &Identities) -> Self {
         let (sender, downloads) = mpsc::channel(1);
         let (repository, remaining) = (repository.clone(), parts.len());
+        let is_full_copy = parts.first().is_some_and(|part| part.checksum.is_some());
+        let concurrency = if is_full_copy {
+            CONCURRENT_FULL_DOWNLOADS
+        } else {
+            CONCURRENT_DOWNLOADS
+        };
         tokio::spawn(async move {
             // Each download is a task, so that it completes while the reader is busy, instead of timing out.
             let download = |part: PartRef| {
                 let repository = repository.clone();
                 tokio::spawn(async move { repository.get(&part.name).await.map(|content| (part, content)) })
             };
-            let mut results = stream::iter(parts).map(download).buffered(CONCURRENT_DOWNLOADS);
+            let mut results = stream::iter(parts).map(download).buffered(concurrency);
             while let Some(Ok(result)) = results.next().await {
                 if sender.send(result).await.is_err() {
                     break;

@@ -1,4 +1,4 @@
-//! Commands that preview or change a cluster, and that show and restore its backups.
+//! Commands that preview or change a cluster, that show and restore its backups, and that promote a standby.
 
 mod backups;
 mod cluster;
@@ -6,8 +6,10 @@ mod failover;
 mod ownership;
 mod placement;
 mod plan;
+mod promote;
 mod restart;
 mod restore;
+mod standby;
 mod wait;
 
 pub use self::restore::TypedTime;
@@ -23,10 +25,12 @@ pub enum Command {
     Move(placement::Args),
     /// Restart the members one at a time, and follow the rollout
     Restart(restart::Args),
-    /// Show the state, recovery points and drills of backups
+    /// Show the state, recovery points and drills of backups, and the lag of standbys
     Backups(backups::Args),
     /// Replace the records of tenants with those of a backup
     Restore(restore::Args),
+    /// Make a standby serve its tenants
+    Promote(promote::Args),
 }
 
 pub async fn run(command: Command, context: &Context) -> Result<()> {
@@ -37,5 +41,6 @@ pub async fn run(command: Command, context: &Context) -> Result<()> {
         Command::Restart(args) => Box::pin(restart::run(args, context)).await,
         Command::Backups(args) => Box::pin(backups::run(args, context)).await,
         Command::Restore(args) => Box::pin(restore::run(args, context)).await,
+        Command::Promote(args) => Box::pin(promote::run(args, context)).await,
     }
 }

@@ -1,4 +1,4 @@
-//! Completes the names of clusters, tenants, shards, pods and keys by asking the servers.
+//! Completes the names of clusters, standbys, tenants, shards, pods and keys by asking the servers.
 
 use std::{
     ffi::{OsStr, OsString},
@@ -9,7 +9,7 @@ use clap::{Args, FromArgMatches};
 use clap_complete::{ArgValueCompleter, CompletionCandidate};
 use kube::{ResourceExt, api::ListParams};
 use kvfleet_client::data::ScanOptions;
-use kvfleet_crds::{KvCluster, Tenant};
+use kvfleet_crds::{KvCluster, KvRestore, Tenant};
 
 use crate::{
     connect::{ConnectOptions, Kind, Scope},
@@ -25,6 +25,7 @@ const MAX_KEYS: u32 = 200;
 #[derive(Clone, Copy)]
 enum Source {
     Clusters,
+    Standbys,
     Tenants,
     /// The names in URLs.
     TenantNames,
@@ -38,6 +39,7 @@ pub(super) fn attach(command: clap::Command, words: &[OsString]) -> clap::Comman
     let command = command.mut_args(|argument| {
         let source = match argument.get_id().as_str() {
             "cluster" => Source::Clusters,
+            "standby" => Source::Standbys,
             "tenant" => Source::Tenants,
             "tenant_name" => Source::TenantNames,
             "shard" => Source::Shards,
@@ -111,6 +113,14 @@ fn connect_options(words: &[OsString]) -> Option<ConnectOptions> {
 async fn fetch(source: Source, context: &Context, typed: &str) -> Result<Vec<String>> {
     Ok(match source {
         Source::Clusters => list::<KvCluster>(context).await?.iter().map(ResourceExt::name_any).collect(),
+        Source::Standbys => {
+            let restores = list::<KvRestore>(context).await?;
+            restores
+                .iter()
+                .filter(|restore| restore.spec.standby.is_some())
+                .map(ResourceExt::name_any)
+                .collect()
+        }
         Source::Tenants => list::<Tenant>(context).await?.iter().map(ResourceExt::name_any).collect(),
         Source::TenantNames => {
             let tenants = list::<Tenant>(context).await?;

@@ -2,8 +2,15 @@
 
 use std::{fmt::Debug, sync::Arc, time::Duration};
 
-use k8s_openapi::NamespaceResourceScope;
-use kube::{Api, Client, Resource, ResourceExt, api::ListParams, client::UpgradeConnectionError};
+use k8s_openapi::{
+    NamespaceResourceScope,
+    jiff::{Timestamp, fmt::rfc2822::DateTimeParser},
+};
+use kube::{
+    Api, Client, Resource, ResourceExt,
+    api::ListParams,
+    client::{Body, UpgradeConnectionError},
+};
 use serde::de::DeserializeOwned;
 
 use super::{kubeconfig::Selection, options::ConnectOptions, transport::Transport};
@@ -190,6 +197,23 @@ impl Kubernetes {
         let scope = Scope::Namespace(namespace);
         self.call(&ApiCall::new::<K>("get", scope).named(name), self.api(scope).get(name))
             .await
+    }
+
+    /// Returns the API server's time, rounded down to a second. The local clock may be minutes away from it.
+    pub async fn server_time(&self) -> Result<Timestamp> {
+        let call = ApiCall {
+            verb: "get",
+            resource: "the time".to_owned(),
+            scope: "of the API server".to_owned(),
+            name: None,
+            is_write: false,
+        };
+        // Every response has the header, so this needs no permission.
+        let request = axum::http::Request::get("/version").body(Body::empty()).map_err(Error::other)?;
+        let response = self.call(&call, self.client.send(request)).await?;
+        let date = response.headers().get("date");
+        let date = date.and_then(|date| DateTimeParser::new().parse_timestamp(date.as_bytes()).ok());
+        date.map_or_else(|| Timestamp::from_second(Timestamp::now().as_second()).map_err(Error::other), Ok)
     }
 
     /// Lists all pages.

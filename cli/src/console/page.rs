@@ -14,6 +14,7 @@ mod member;
 mod moves;
 mod record;
 mod restore;
+mod standby;
 mod tenant;
 mod tenants;
 

@@ -7,7 +7,7 @@ mod report;
 
 pub use self::report::StatusReport;
 use super::{
-    summary::{self, BackupSummary},
+    summary::{self, BackupSummary, StandbySummary},
     target::{self, Access, Target, TargetOptions},
 };
 use crate::{
@@ -36,8 +36,12 @@ pub async fn run(args: &Args, context: &Context) -> Result<()> {
         let kubernetes = target::kubernetes(context).await?;
         if args.all_namespaces {
             let scope = Scope::AllNamespaces;
-            let (clusters, backups) = tokio::join!(summary::list(kubernetes, scope), BackupSummary::list(kubernetes, scope));
-            return list::print(clusters?, backups, context.output);
+            let (clusters, backups, standbys) = tokio::join!(
+                summary::list(kubernetes, scope),
+                BackupSummary::list(kubernetes, scope),
+                StandbySummary::list(kubernetes, scope)
+            );
+            return list::print(clusters?, backups, &standbys, context.output);
         }
         let namespace = &kubernetes.namespace;
         let listed = summary::list(kubernetes, Scope::Namespace(namespace)).await;
@@ -46,8 +50,9 @@ pub async fn run(args: &Args, context: &Context) -> Result<()> {
             _ => error,
         })?;
         if clusters.len() > 1 {
-            let backups = BackupSummary::list(kubernetes, Scope::Namespace(namespace)).await;
-            return list::print(clusters, backups, context.output);
+            let scope = Scope::Namespace(namespace);
+            let (backups, standbys) = tokio::join!(BackupSummary::list(kubernetes, scope), StandbySummary::list(kubernetes, scope));
+            return list::print(clusters, backups, &standbys, context.output);
         }
         let missing = || {
             Error::not_found(format!(

@@ -5,9 +5,10 @@ mod health;
 mod model;
 mod reports;
 mod resource;
+mod standby;
 
 pub use self::{
     health::Health,
-    model::{BackupSummary, CertificateSummary, ClusterSummary, MemberSummary, ShardSummary},
+    model::{BackupSummary, CertificateSummary, ClusterSummary, MemberSummary, ShardSummary, StandbySummary, StandbyTenantSummary},
     resource::list,
 };

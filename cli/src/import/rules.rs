@@ -93,7 +93,7 @@ impl Rules {
         if limits.access != Access::ReadWrite {
             return Err(Error::new(
                 ErrorKind::Denied,
-                "it accepts no writes; set its spec.access to ReadWrite",
+                "it accepts no writes; set its spec.access to ReadWrite, and its KvCluster's spec.maintenance.readOnly to false",
             ));
         }
         if writable_prefixes.is_empty() && !permissions.rules.is_empty() && !permissions.admin {

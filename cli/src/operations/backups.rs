@@ -1,4 +1,4 @@
-//! `backups`: the state, recovery points and drills of KvBackups, from their status.
+//! `backups`: the state, recovery points and drills of KvBackups, and the lag of standbys, from their status.
 
 use std::{fmt::Write, time::Duration};
 
@@ -14,11 +14,15 @@ use kvfleet_crds::{
 use serde::Serialize;
 use serde_json::json;
 
-use super::cluster::{self, true_condition};
+use super::{
+    cluster::{self, true_condition},
+    standby,
+};
 use crate::{
     connect::{Kubernetes, Scope},
     context::Context,
     error::{Error, Result},
+    fleet::summary::{ClusterSummary, StandbySummary},
     output::{age, count, escape, table},
 };
 
@@ -36,9 +40,9 @@ const HEADER: [&str; 9] = [
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Show only the backups of this KvCluster
+    /// Show only the backups and the standby of this KvCluster
     cluster: Option<String>,
-    /// Show the backups of all namespaces
+    /// Show the backups and the standbys of all namespaces
     #[arg(short = 'A', long, conflicts_with = "cluster")]
     all_namespaces: bool,
 }
@@ -61,29 +65,57 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
         return Err(Error::usage("-t selects one cluster, and -A all; remove one of them"));
     }
     let tenant = cluster::selected_tenant(context).await?;
-    let (backups, scope) = if args.all_namespaces {
-        let backups = kubernetes.list(Scope::AllNamespaces, ListParams::default()).await?;
-        (backups, "in any namespace".to_owned())
-    } else if args.cluster.is_some() || tenant.is_some() {
-        let cluster = cluster::select(kubernetes, args.cluster.as_deref(), tenant.as_ref()).await?;
-        (of_cluster(kubernetes, &cluster).await?, format!("of {}", cluster::label(&cluster)))
-    } else {
-        let backups = kubernetes.list(Scope::Namespace(&kubernetes.namespace), ListParams::default());
-        (backups.await?, format!("in namespace {:?}", kubernetes.namespace))
+    let cluster = match args.cluster.is_some() || tenant.is_some() {
+        true => Some(cluster::select(kubernetes, args.cluster.as_deref(), tenant.as_ref()).await?),
+        false => None,
     };
-    let summaries: Vec<_> = backups.into_iter().map(BackupSummary::new).collect();
+    let namespace = cluster
+        .as_ref()
+        .and_then(ResourceExt::namespace)
+        .unwrap_or_else(|| kubernetes.namespace.clone());
+    let (scope, place) = match &cluster {
+        Some(cluster) => (Scope::Namespace(&namespace), format!("of {}", cluster::label(cluster))),
+        None if args.all_namespaces => (Scope::AllNamespaces, "in any namespace".to_owned()),
+        None => (Scope::Namespace(&namespace), format!("in namespace {namespace:?}")),
+    };
+    let (backups, mut standbys) = tokio::join!(
+        kubernetes.list(scope, ListParams::default()),
+        StandbySummary::list(kubernetes, scope)
+    );
+    let mut summaries: Vec<_> = backups?.into_iter().map(BackupSummary::new).collect();
+    if let Some(cluster) = cluster.as_ref().map(ClusterSummary::of) {
+        summaries.retain(|backup| backup.cluster == cluster.name);
+        if let Ok(standbys) = &mut standbys {
+            standbys.retain(|standby| standby.is_of(&cluster));
+        }
+    }
+    let warning = standbys.as_ref().err().map(|error| format!("standbys are not listed: {error}"));
     if output.is_json() {
-        return output.json(&json!({"items": summaries}));
+        return output.json(&json!({"items": summaries, "standbys": standbys.ok(), "warnings": warning.as_slice()}));
     }
-    if summaries.is_empty() {
-        output.note(format_args!("there is no KvBackup {scope}"));
-        return Ok(());
+    if let Some(warning) = warning {
+        output.note(format_args!("warning: {}", escape(&warning)));
     }
+    let mut blocks = Vec::new();
+    match summaries.is_empty() {
+        true => output.note(format_args!("there is no KvBackup {place}")),
+        false => blocks.push(describe(&summaries, &args)),
+    }
+    let max_tenants = if args.all_namespaces { 0 } else { usize::MAX };
+    blocks.extend(standbys.iter().flatten().map(|one| standby::describe(one, max_tenants)));
+    if blocks.is_empty() {
+        Ok(())
+    } else {
+        output.text(blocks.join("\n\n"))
+    }
+}
+
+fn describe(summaries: &[BackupSummary], args: &Args) -> String {
     let (now, hidden) = (Timestamp::now(), usize::from(!args.all_namespaces));
     let row = |summary: &BackupSummary| summary.row(now).into_iter().skip(hidden).collect();
     let rows: Vec<_> = summaries.iter().map(row).collect();
     let mut text = table(HEADER.get(hidden..).unwrap_or_default(), &rows);
-    for summary in &summaries {
+    for summary in summaries {
         let name = match args.all_namespaces {
             true => format!("{}/{}", summary.namespace, summary.name),
             false => summary.name.clone(),
@@ -92,7 +124,7 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
             let _ = write!(text, "\n{name}: {}", escape(&problem));
         }
     }
-    output.text(text.trim_end())
+    text.trim_end().to_owned()
 }
 
 /// Lists the KvBackups of a cluster.

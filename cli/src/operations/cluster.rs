@@ -1,13 +1,9 @@
 //! Selects a KvCluster, interprets its state, and edits its spec.
 
-use k8s_openapi::{
-    apimachinery::pkg::apis::meta::v1::{Condition, ManagedFieldsEntry},
-    jiff::{Timestamp, fmt::rfc2822::DateTimeParser},
-};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ManagedFieldsEntry};
 use kube::{
     Resource, ResourceExt,
     api::{GetParams, Patch, PatchParams},
-    client::Body,
     core::Request,
 };
 use kvfleet_crds::{
@@ -122,15 +118,6 @@ impl<'a> ClusterApi<'a> {
             return Err(Error::not_found(format!("{} was deleted and created again", label(&cluster))));
         }
         Ok((cluster, object))
-    }
-
-    /// Returns the API server's time, rounded down to a second. The local clock may be minutes away from it.
-    pub async fn server_time(&self) -> Result<Timestamp> {
-        let request = self.kubernetes.client.send(self.get_request()?.map(Body::from));
-        let response = self.kubernetes.call(&self.call("get"), request).await?;
-        let date = response.headers().get("date");
-        let date = date.and_then(|date| DateTimeParser::new().parse_timestamp(date.as_bytes()).ok());
-        date.map_or_else(|| Timestamp::from_second(Timestamp::now().as_second()).map_err(Error::other), Ok)
     }
 
     /// Like [`ClusterApi::patch_spec`], for fields of `spec.maintenance`.

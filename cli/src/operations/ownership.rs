@@ -1,11 +1,10 @@
-//! Field ownership on a KvCluster that another tool applies. A patch makes the plugin the owner of the fields that it changes, and a
+//! Field ownership on an object that another tool applies. A patch makes the plugin the owner of the fields that it changes, and a
 //! server-side apply of another value then fails with a conflict.
 
 use std::collections::BTreeSet;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use kube::ResourceExt;
-use kvfleet_crds::KvCluster;
 use serde_json::Value;
 
 use super::cluster::{ClusterApi, FIELD_MANAGER};
@@ -17,9 +16,9 @@ const WRITE_ATTEMPTS: usize = 20;
 const CLIENT_SIDE_APPLIERS: [&str; 4] = ["argocd-controller", "helm", "helm-controller", "kubectl-client-side-apply"];
 
 /// Returns the names of the field managers that apply the spec from a manifest.
-pub fn appliers(cluster: &KvCluster) -> BTreeSet<&str> {
+pub fn appliers(object: &impl ResourceExt) -> BTreeSet<&str> {
     let has_spec = |entry: &&ManagedFieldsEntry| entry.fields_v1.as_ref().is_some_and(|fields| fields.0.get("f:spec").is_some());
-    let entries = cluster.managed_fields().iter().filter(has_spec);
+    let entries = object.managed_fields().iter().filter(has_spec);
     let names = entries.filter_map(|entry| {
         let name = entry.manager.as_deref()?;
         (entry.operation.as_deref() == Some("Apply") || CLIENT_SIDE_APPLIERS.contains(&name)).then_some(name)

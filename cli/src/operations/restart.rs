@@ -47,7 +47,7 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
     let cluster = cluster::select(kubernetes, args.cluster.as_deref(), tenant.as_ref()).await?;
     let api = ClusterApi::new(kubernetes, &cluster);
     check_restartable(&cluster)?;
-    let now = api.server_time().await?;
+    let now = api.kubernetes.server_time().await?;
     api.check_spec(&json!({"maintenance": {"restartedAt": now}})).await?;
     if !args.no_wait {
         pods(&api).await?;
@@ -109,13 +109,13 @@ fn describe(cluster: &KvCluster, now: Timestamp) -> String {
 /// Sets `restartedAt` to the API server's next second, once that has begun. The operator restarts only pods of an earlier second, and
 /// ignores a time in the future.
 async fn request(api: &ClusterApi<'_>) -> Result<(KvCluster, Timestamp)> {
-    let earliest = api.server_time().await?.checked_add(SECOND).map_err(Error::other)?;
+    let earliest = api.kubernetes.server_time().await?.checked_add(SECOND).map_err(Error::other)?;
     tokio::time::sleep(SECOND).await;
     for _ in 0..WRITE_ATTEMPTS {
         let cluster = api.get().await?;
         check_restartable(&cluster)?;
         // Taken after the read, so that the write never lowers the time of a concurrent restart.
-        let time = api.server_time().await?.max(earliest);
+        let time = api.kubernetes.server_time().await?.max(earliest);
         if let Some(patched) = api.patch_maintenance(&cluster, &json!({"restartedAt": time})).await? {
             return Ok((patched, time));
         }

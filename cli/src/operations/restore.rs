@@ -1,6 +1,6 @@
 //! `restore`: shows what a restore replaces, creates a KvRestore, and follows it.
 
-mod follow;
+pub(super) mod follow;
 mod source;
 mod targets;
 mod time;
@@ -8,7 +8,11 @@ mod time;
 use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
-use kube::{Resource, ResourceExt, api::PostParams, core::Request};
+use kube::{
+    Resource, ResourceExt,
+    api::{ListParams, PostParams},
+    core::{DeserializeGuard, Request},
+};
 use kvfleet_crds::{
     KvCluster, KvRestore, Tenant,
     conditions::ConditionType,
@@ -27,7 +31,7 @@ use crate::{
     connect::ApiCall,
     context::Context,
     error::{Error, ErrorKind, Result},
-    output::{Confirmation, count, escape},
+    output::Confirmation,
 };
 
 #[derive(Debug, clap::Args)]
@@ -81,7 +85,7 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
     let selection = args.selection(tenant.as_ref())?;
     let cluster = cluster::select(kubernetes, args.cluster.as_deref(), tenant.as_ref()).await?;
     let api = ClusterApi::new(kubernetes, &cluster);
-    let now = api.server_time().await?;
+    let now = kubernetes.server_time().await?;
     let time = args.time.map(|time| time.resolve(now)).transpose()?;
     let backup = source::select(kubernetes, &cluster, args.backup.as_deref()).await?;
     let from = RestoreSource {
@@ -94,6 +98,7 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
     source::check_time(&backup, &from, time)?;
     if !args.dry_run {
         check_serving(&cluster)?;
+        check_no_standby(&api, &cluster).await?;
     }
     let targets = Box::pin(Targets::find(context, &cluster, selection.as_deref(), tenant)).await?;
     let manifest = manifest(&cluster, &from, time, selection.as_deref(), &targets)?;
@@ -124,10 +129,7 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
     }
     output.note(format_args!("{announcement}; it continues if you stop this command"));
     let completed = follow::follow(kubernetes, &created, args.timeout, output).await?;
-    for warning in completed.status.iter().flat_map(|status| &status.warnings) {
-        output.note(format_args!("warning: {}", escape(warning)));
-    }
-    output.result(&completed, describe_result(&completed))
+    follow::print_result(&completed, &format!("KvRestore {} has completed", completed.name_any()), output)
 }
 
 impl Args {
@@ -164,6 +166,31 @@ fn check_serving(cluster: &KvCluster) -> Result<()> {
     let available = status.and_then(|status| true_condition(&status.conditions, ConditionType::AVAILABLE));
     let unavailable = || Error::unavailable(format!("{} is not available: see `kubectl kv status`", label(cluster)));
     available.map(drop).ok_or_else(unavailable)
+}
+
+/// Fails if the restore would wait for a promotion, and then replace the promoted records.
+async fn check_no_standby(api: &ClusterApi<'_>, cluster: &KvCluster) -> Result<()> {
+    let listed = match api
+        .kubernetes
+        .list::<DeserializeGuard<KvRestore>>(api.scope(), ListParams::default())
+        .await
+    {
+        // A restore into a serving cluster does not need this permission.
+        Err(error) if error.kind == ErrorKind::Denied && cluster.awaited_restore().is_none() => return Ok(()),
+        listed => listed?,
+    };
+    let mut own = listed
+        .into_iter()
+        .filter_map(|object| object.0.ok())
+        .filter(|restore| restore.spec.cluster_ref.name == api.name);
+    match own.find(|restore| restore.is_standby_of(cluster) && !restore.is_completed()) {
+        Some(standby) => Err(Error::conflict(format!(
+            "{} is a standby: restore on its primary, or run `kubectl kv promote {}` first",
+            label(cluster),
+            standby.name_any()
+        ))),
+        None => Ok(()),
+    }
 }
 
 /// Builds the KvRestore as JSON, because the typed `time` would lose its milliseconds.
@@ -211,22 +238,4 @@ async fn create(api: &ClusterApi<'_>, manifest: &Value, params: &PostParams) -> 
         }
         created => created,
     }
-}
-
-fn describe_result(restore: &KvRestore) -> String {
-    let status = restore.status.clone().unwrap_or_default();
-    let details = [
-        status.restored.map(|tenants| count(tenants, "tenant")),
-        status.records.map(|records| count(records, "record")),
-        status
-            .expired
-            .filter(|expired| *expired > 0)
-            .map(|expired| format!("{} not loaded", count(expired, "expired record"))),
-        status.oldest_point.map(|point| format!("oldest recovery point {}", point.0)),
-    ];
-    let parts: Vec<_> = [format!("KvRestore {} has completed", restore.name_any())]
-        .into_iter()
-        .chain(details.into_iter().flatten())
-        .collect();
-    parts.join("; ")
 }

@@ -5,7 +5,7 @@ import shlex
 import yaml
 from harness.cli.console import button, check_layout
 from harness.cli.operated import CLUSTER_ID
-from harness.cli.statuses import ago, cluster, conditions, kv_backup, tenant
+from harness.cli.statuses import ago, cluster, conditions, kv_backup, standby, standby_cluster, tenant
 from harness.kubernetes import VIEW
 from playwright.sync_api import expect
 
@@ -44,6 +44,22 @@ def test_failing_backup_needs_attention(kv_as, api, namespace, open_console, vie
     expect(page.locator(".callout")).to_contain_text('"backups" not found')
     expect(page.locator("#points")).to_contain_text("No recovery point")
     expect(page.locator("#command")).to_have_count(0)
+
+
+def test_standby_shows_its_lag_and_needs_attention_once_its_status_is_old(kv_as, api, namespace, open_console, viewport):
+    api.apply(namespace, standby_cluster("prod"), standby("dr", "prod", {"shop": 5, "blog": 1}))
+    page = open_console(kv_as(VIEW), viewport=viewport)
+    expect(page.locator("#clusters")).to_contain_text("standby dr is current")
+    api.apply(namespace, standby("dr", "prod", {"shop": 5 * 3600, "blog": 3 * 3600}, report_age=3 * 3600, total=9))
+    expect(page.locator(".tile", has_text="Need attention").locator(".value")).to_have_text("1")
+    page.goto("/backups")
+    expect(page.locator("#standbys td[data-label]")).to_have_text(["StaleStatus", "prod", "Follow", "5h", "2 of 9"])
+    check_layout(page, "standbys")
+    page.get_by_role("link", name="dr", exact=True).click()
+    expect(page.locator("#heading .badge")).to_have_text("Unknown")
+    expect(page.locator("#standby td[data-label=Lag]")).to_have_text(["5h", "3h"])
+    expect(page.locator("#standby")).to_contain_text("7 more tenants, at most 3h behind")
+    check_layout(page, "standby")
 
 
 def test_fleet_says_that_backups_cannot_be_listed(kv_as, api, namespace, open_console):

@@ -3,14 +3,17 @@
 use std::{collections::BTreeMap, pin::pin, sync::Arc, time::Duration};
 
 use futures::StreamExt;
-use k8s_openapi::api::core::v1::Event;
+use k8s_openapi::{
+    api::core::v1::Event,
+    jiff::{SignedDuration, Timestamp},
+};
 use kube::{
     ResourceExt,
     api::ListParams,
     core::DeserializeGuard,
     runtime::watcher::{self, watcher},
 };
-use kvfleet_crds::{KvBackup, KvCluster, Tenant};
+use kvfleet_crds::{KvBackup, KvCluster, KvRestore, Tenant};
 
 use super::cache::Data;
 use crate::{
@@ -24,6 +27,7 @@ use crate::{
 
 /// A watch is silent both when nothing changes and when the API server hangs. A small request tells the two apart.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+const CLOCK_INTERVAL: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Objects in the order of their namespaces and names.
@@ -64,6 +68,32 @@ impl Data {
     pub fn backups_in(&self, kubernetes: &Kubernetes, namespace: &str) -> Loaded<Objects<DeserializeGuard<KvBackup>>> {
         let (namespace, fields) = (namespace.to_owned(), String::new());
         self.watch(kubernetes, Selection::Matching { namespace, fields })
+    }
+
+    pub fn restores(&self, kubernetes: &Kubernetes) -> Loaded<Objects<DeserializeGuard<KvRestore>>> {
+        let fallback = kubernetes.namespace.clone();
+        self.watch(kubernetes, Selection::Everywhere { fallback })
+    }
+
+    pub fn restores_in(&self, kubernetes: &Kubernetes, namespace: &str) -> Loaded<Objects<DeserializeGuard<KvRestore>>> {
+        let (namespace, fields) = (namespace.to_owned(), String::new());
+        self.watch(kubernetes, Selection::Matching { namespace, fields })
+    }
+
+    /// Returns how far the API server's clock is ahead of the local one.
+    pub fn clock_offset(&self, kubernetes: &Kubernetes) -> Loaded<SignedDuration> {
+        let kubernetes = kubernetes.clone();
+        self.sources.read("clock".to_owned(), |publisher| async move {
+            loop {
+                match kubernetes.server_time().await {
+                    Ok(time) => {
+                        publisher.publish(time.duration_since(Timestamp::now()));
+                        tokio::time::sleep(CLOCK_INTERVAL).await;
+                    }
+                    Err(error) => publisher.fail(error).await,
+                }
+            }
+        })
     }
 
     /// Has no items if the cluster does not exist.

@@ -7,7 +7,7 @@ use kvfleet_crds::{
 };
 use maud::{Markup, html};
 
-use super::health;
+use super::{health, standby};
 use crate::{
     connect::Kubernetes,
     console::{
@@ -73,6 +73,7 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
     let subtitle = html! { "Failing backups come first. Open one to see its recovery points." };
     html! {
         (view::heading("Backups", &html! {}, &subtitle, &view::search("q", filter, "Filter backups")))
+        (standby::list(data, kubernetes, filter))
         (view::panel("backups", "All backups", "", &list))
     }
 }

@@ -3,7 +3,7 @@
 use k8s_openapi::jiff::Timestamp;
 use maud::{Markup, html};
 
-use super::{backups, health, load, moves, tenants};
+use super::{backups, health, load, moves, standby, tenants};
 use crate::{
     connect::Kubernetes,
     console::{
@@ -33,11 +33,13 @@ pub fn with_summary(data: &Data, kubernetes: &Kubernetes, id: &ClusterId, render
 
 pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId) -> Markup {
     let backups = data.backups_in(kubernetes, &id.namespace);
+    let standbys = standby::summaries(data, kubernetes, &data.restores_in(kubernetes, &id.namespace));
     with_summary(data, kubernetes, id, |cluster| {
-        if backups.is_loading() {
+        let Some(standbys) = standbys.filter(|_| !backups.is_loading()) else {
             return view::placeholder();
-        }
+        };
         let mut cluster = cluster.clone();
+        cluster.add_standbys(&standbys);
         cluster.add_backups(&backups::summaries(&backups));
         let (cluster, has_backups) = (&cluster, cluster.backups.as_ref().is_some_and(|own| !own.is_empty()));
         let (history, verdict) = (data.history(kubernetes, id), &cluster.verdict);
@@ -63,6 +65,7 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId) -> Markup {
                 (load::tiles(sample.and_then(|sample| sample.total)))
                 (view::tile("Fullest volume", &units::or_none(used, units::size), &health::disk(used, free)))
             }
+            @if let Some(own) = cluster.standby() { (standby::panel(own)) }
             @if !cluster.moves.is_empty() { (moves::panel(&cluster.moves)) }
             (view::panel("topology", "Topology", "", &html! {
                 @if cluster.shards.is_empty() { (view::empty(view::Icon::Member, "No members yet", "The status lists no shard.")) }

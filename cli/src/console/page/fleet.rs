@@ -3,7 +3,7 @@
 use kvfleet_crds::cluster::MemberRole;
 use maud::{Markup, html};
 
-use super::{backups, health};
+use super::{backups, health, standby};
 use crate::{
     connect::Kubernetes,
     console::{
@@ -19,12 +19,21 @@ const MAX_PIPS: usize = 9;
 
 pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
     let (mut objects, backups) = (data.clusters(kubernetes), data.backups(kubernetes));
-    // Without its backups, a cluster could appear healthy for a moment.
-    objects.value.take_if(|_| backups.is_loading());
+    let restores = data.restores(kubernetes);
+    let standbys = standby::summaries(data, kubernetes, &restores);
+    // Without its backups and standbys, a cluster could appear healthy for a moment.
+    objects.value.take_if(|_| backups.is_loading() || standbys.is_none());
     let items = objects.value.iter().flat_map(|objects| &objects.items);
     let mut clusters: Vec<_> = items.map(|object| ClusterSummary::of_guarded(object)).collect();
     let summaries = backups::summaries(&backups);
-    clusters.iter_mut().for_each(|cluster| cluster.add_backups(&summaries));
+    let standbys = standbys.unwrap_or(Ok(Vec::new()));
+    for cluster in &mut clusters {
+        match restores.value.as_ref().and_then(|restores| restores.limited_to.as_ref()) {
+            Some((namespace, denial)) if cluster.namespace.as_ref() != Some(namespace) => cluster.add_standbys(&Err(denial.clone())),
+            _ => cluster.add_standbys(&standbys),
+        }
+        cluster.add_backups(&summaries);
+    }
     ClusterSummary::sort(&mut clusters);
     let is_match = |cluster: &&ClusterSummary| {
         let name = format!("{}/{}", cluster.namespace.as_deref().unwrap_or_default(), cluster.name);
@@ -112,7 +121,10 @@ fn row(cluster: &ClusterSummary) -> Markup {
         td { (cluster.version.as_deref().unwrap_or(units::NONE)) }
         td.wide { @match cluster.warnings.first() {
             Some(warning) if verdict.health == Health::Healthy => (view::status(Tone::Warning, warning)),
-            _ => span.muted { (verdict.message) },
+            _ => span.muted {
+                @if let Some(own) = cluster.standby().filter(|own| own.current) { (own.headline()) "; " }
+                (verdict.message)
+            },
         } }
     } }
 }

@@ -6,7 +6,7 @@ use crate::{
     error::Result,
     fleet::{
         page::{Page, Row, Tone, age, or_unknown},
-        summary::{BackupSummary, ClusterSummary, Health},
+        summary::{BackupSummary, ClusterSummary, Health, StandbySummary},
     },
     output::{self, Output},
 };
@@ -24,8 +24,16 @@ const HEADER: [&str; 9] = [
 ];
 const DETAIL_WIDTH: usize = 100;
 
-pub fn print(mut clusters: Vec<ClusterSummary>, backups: Result<Vec<BackupSummary>>, output: Output) -> Result<()> {
-    let warnings = match backups {
+pub fn print(
+    mut clusters: Vec<ClusterSummary>,
+    backups: Result<Vec<BackupSummary>>,
+    standbys: &Result<Vec<StandbySummary>>,
+    output: Output,
+) -> Result<()> {
+    for cluster in &mut clusters {
+        cluster.add_standbys(standbys);
+    }
+    let mut warnings = match backups {
         Ok(backups) => {
             for cluster in &mut clusters {
                 cluster.add_backups(&backups);
@@ -34,6 +42,12 @@ pub fn print(mut clusters: Vec<ClusterSummary>, backups: Result<Vec<BackupSummar
         }
         Err(error) => vec![format!("the health does not include backups: {error}")],
     };
+    warnings.extend(
+        standbys
+            .iter()
+            .flatten()
+            .filter_map(|standby| orphan_standby_warning(standby, &clusters)),
+    );
     ClusterSummary::sort(&mut clusters);
     if output.is_json() {
         return output.json(&json!({"items": clusters, "warnings": warnings}));
@@ -57,10 +71,16 @@ fn orphan_warning(backup: &BackupSummary, clusters: &[ClusterSummary]) -> Option
     is_orphan.then(|| format!("backup {namespace}/{name} is failing: its KvCluster {cluster} does not exist"))
 }
 
+fn orphan_standby_warning(standby: &StandbySummary, clusters: &[ClusterSummary]) -> Option<String> {
+    let (namespace, name, cluster) = (&standby.namespace, &standby.name, standby.cluster.as_ref()?);
+    let is_orphan = !clusters.iter().any(|cluster| standby.is_of(cluster));
+    is_orphan.then(|| format!("standby {namespace}/{name} is not current: its KvCluster {cluster} does not exist"))
+}
+
 fn row(cluster: &ClusterSummary) -> Row {
     let verdict = &cluster.verdict;
     let (tone, detail) = match (verdict.health, cluster.warnings.first()) {
-        (Health::Healthy, None) => (Tone::Plain, String::new()),
+        (Health::Healthy, None) => (Tone::Plain, cluster.standby().map(StandbySummary::headline).unwrap_or_default()),
         (Health::Healthy, Some(warning)) => (Tone::Warning, warning.clone()),
         (health, _) => (Tone::of(health), format!("{}: {}", verdict.reason, verdict.message)),
     };

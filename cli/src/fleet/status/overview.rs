@@ -31,6 +31,13 @@ pub fn rows(report: &StatusReport) -> Vec<Row> {
             .map(|warning| ("Warning", Some((Tone::Warning, warning.clone())))),
     );
     facts.extend([
+        ("Standby", standby(cluster)),
+        (
+            "Promotion",
+            cluster
+                .standby()
+                .and_then(|standby| Some((Tone::Warning, standby.promotion.clone()?))),
+        ),
         ("Members", members(cluster)),
         ("Primary", primary(cluster)),
         ("Version", version(cluster)),
@@ -58,6 +65,12 @@ fn health(cluster: &ClusterSummary) -> Fact {
     let verdict = &cluster.verdict;
     let since = verdict.since.map(|since| format!(" for {}", age(since))).unwrap_or_default();
     Some((Tone::of(verdict.health), format!("{}{since}: {}", verdict.health, verdict.message)))
+}
+
+fn standby(cluster: &ClusterSummary) -> Fact {
+    let standby = cluster.standby()?;
+    let text = format!("{} is {}; Tenants wait for its promotion", standby.name, standby.state());
+    Some((Tone::of(standby.verdict.health), text))
 }
 
 fn members(cluster: &ClusterSummary) -> Fact {

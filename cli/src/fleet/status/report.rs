@@ -9,7 +9,7 @@ use crate::{
     error::Result,
     fleet::{
         related::{self, EventSummary, TenantSummary},
-        summary::{BackupSummary, ClusterSummary},
+        summary::{BackupSummary, ClusterSummary, StandbySummary},
         target::{Access, Target},
     },
 };
@@ -26,7 +26,7 @@ pub struct StatusReport {
     pub tenants: Vec<TenantSummary>,
     /// Newest first. `None` without Kubernetes, or if they cannot be listed.
     pub events: Option<Vec<EventSummary>>,
-    /// The reason why `tenants`, `backups` or `events` is absent or incomplete.
+    /// The reason why `tenants`, `backups`, `standbys` or `events` is absent or incomplete.
     pub missing: BTreeMap<&'static str, String>,
 }
 
@@ -38,21 +38,35 @@ impl StatusReport {
                 return None;
             };
             let namespace = target.namespace();
-            Some(tokio::join!(
+            let (backups, events, standbys) = tokio::join!(
                 BackupSummary::list(kubernetes, Scope::Namespace(namespace)),
-                related::events(kubernetes, namespace, name)
-            ))
+                related::events(kubernetes, namespace, name),
+                StandbySummary::list(kubernetes, Scope::Namespace(namespace))
+            );
+            Some(((backups, events), standbys))
         };
         let (tenants, lists) = tokio::join!(target.tenants(), of_kubernetes);
+        let (lists, standbys) = lists.unzip();
         let (backups, events) = lists.unzip();
+        let may_be_standby = target.summary.initial_restore.is_some();
         let reasons = [
             ("tenants", tenants.incomplete),
             ("backups", backups.as_ref().and_then(|list| Some(list.as_ref().err()?.to_string()))),
+            (
+                "standbys",
+                standbys
+                    .as_ref()
+                    .filter(|_| may_be_standby)
+                    .and_then(|list| Some(list.as_ref().err()?.to_string())),
+            ),
             ("events", events.as_ref().and_then(|list| Some(list.as_ref().err()?.to_string()))),
         ];
         let mut cluster = target.summary.clone();
         cluster.moves.extend(tenants.moves);
         cluster.moves.retain(|entry| target.includes(&entry.tenant));
+        if let Some(standbys) = &standbys {
+            cluster.add_standbys(standbys);
+        }
         if let Some(Ok(backups)) = &backups {
             cluster.add_backups(backups);
         }

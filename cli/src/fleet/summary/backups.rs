@@ -85,7 +85,10 @@ impl ClusterSummary {
     /// A failing backup makes the cluster `Degraded`, unless it needs attention already. Any other backup that is not ready adds a warning.
     pub fn add_backups(&mut self, backups: &[BackupSummary]) {
         let own: Vec<_> = backups.iter().filter(|backup| backup.is_of(self)).cloned().collect();
-        for backup in own.iter().filter(|backup| !backup.readiness.ready) {
+        // A standby's own backup starts after the promotion.
+        let is_standby = self.standby().is_some();
+        let is_deferred = |backup: &BackupSummary| is_standby && backup.readiness.reason == Reason::SUSPENDED.as_str();
+        for backup in own.iter().filter(|backup| !backup.readiness.ready && !is_deferred(backup)) {
             let name = &backup.name;
             let Some(BackupFailure { reason, message, since }) = &backup.failure else {
                 let Readiness { reason, message, .. } = &backup.readiness;

@@ -14,7 +14,7 @@ use serde::Serialize;
 pub enum Health {
     /// A shard does not serve.
     Unavailable,
-    /// Something is missing or stuck, or a backup is failing.
+    /// Something is missing or stuck, a backup is failing, or a standby is not current.
     Degraded,
     /// The status is absent, stale or unreadable, or the members cannot be observed.
     #[default]
@@ -53,7 +53,7 @@ impl Verdict {
         }
     }
 
-    fn of_condition(health: Health, condition: &Condition) -> Self {
+    pub(super) fn of_condition(health: Health, condition: &Condition) -> Self {
         Verdict {
             since: Some(condition.last_transition_time.0),
             ..Verdict::new(health, &condition.reason, &condition.message)

@@ -1,7 +1,10 @@
 //! The summary of a cluster, as `status -o json` prints it. A value that is not known is null.
 
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Condition, jiff::Timestamp};
-use kvfleet_crds::cluster::{MemberRole, Pin, RestartStatus, StuckStatus, WindowStatus};
+use kvfleet_crds::{
+    cluster::{InitialRestoreStatus, MemberRole, Pin, RestartStatus, StuckStatus, WindowStatus},
+    restore::{RestoreFailure, StandbyMode},
+};
 use serde::Serialize;
 
 use super::health::Verdict;
@@ -44,6 +47,12 @@ pub struct ClusterSummary {
     pub moves: Vec<MoveSummary>,
     /// Set by `add_backups`. `None` without Kubernetes, or if they cannot be listed.
     pub backups: Option<Vec<BackupSummary>>,
+    /// Set by `add_standbys`. `None` without Kubernetes, or if they cannot be listed.
+    pub standbys: Option<Vec<StandbySummary>>,
+    /// The KvRestore for which Tenants and backups wait.
+    pub initial_restore: Option<InitialRestoreStatus>,
+    /// `spec.maintenance.readOnly`.
+    pub read_only: Option<bool>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -127,6 +136,47 @@ pub struct BackupFailure {
     pub reason: String,
     pub message: String,
     pub since: Timestamp,
+}
+
+/// A KvRestore with `spec.standby` that has not completed.
+#[derive(Clone, Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct StandbySummary {
+    pub namespace: String,
+    pub name: String,
+    /// `None` if the KvRestore cannot be parsed.
+    pub cluster: Option<String>,
+    pub source_cluster_id: Option<String>,
+    pub mode: Option<StandbyMode>,
+    pub current: bool,
+    #[serde(flatten)]
+    pub verdict: Verdict,
+    /// The state of a requested promotion.
+    pub promotion: Option<String>,
+    pub reported_at: Option<Timestamp>,
+    /// `None` until every tenant is loaded, as is `lag_seconds`.
+    pub oldest_point: Option<Timestamp>,
+    pub lag_seconds: Option<u64>,
+    /// The number of tenants. The next three fields count some of them.
+    pub total: Option<u64>,
+    pub loaded: u64,
+    pub read_only: u64,
+    pub promoted: u64,
+    pub problems: Vec<RestoreFailure>,
+    /// Those that the status lists, the furthest behind first.
+    pub tenants: Vec<StandbyTenantSummary>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct StandbyTenantSummary {
+    pub name: String,
+    /// `None` until the tenant is loaded, as is `lag_seconds`.
+    pub point: Option<Timestamp>,
+    pub lag_seconds: Option<u64>,
+    pub verified_at: Option<Timestamp>,
+    /// Whether the primary refused its writes at `point`.
+    pub read_only: bool,
 }
 
 impl ClusterSummary {

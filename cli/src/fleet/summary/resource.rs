@@ -51,6 +51,10 @@ impl ClusterSummary {
         if spec.maintenance.paused && verdict.health != Health::Paused {
             warnings.push("maintenance.paused is set: the operator changes and repairs nothing".to_owned());
         }
+        if spec.maintenance.read_only {
+            // The operator applies it to each Tenant, so the spec does not prove that writes have stopped.
+            warnings.push("maintenance.readOnly is set: a tenant refuses writes once the operator has applied it".to_owned());
+        }
         warnings.extend(certificates.iter().filter_map(expiry_warning));
         let members = status.shards.iter().flat_map(|shard| &shard.members);
         let volume = status.volume_size.as_ref().filter(|_| !spec.storage.is_in_memory());
@@ -77,6 +81,8 @@ impl ClusterSummary {
             shards,
             placement: spec.tenancy.placement.clone(),
             moves,
+            initial_restore: status.initial_restore.clone(),
+            read_only: Some(spec.maintenance.read_only),
             ..ClusterSummary::of_metadata(&cluster.metadata, verdict)
         }
     }

@@ -51,6 +51,25 @@ def kv_backup(name, cluster_name, status, **spec):
     return resource("KvBackup", name, {"clusterRef": {"name": cluster_name}, "repository": repository, **spec}, status)
 
 
+def standby_cluster(name: str, restore: str = "dr", **status: object) -> dict:
+    awaited = {"name": restore, "message": f"Tenants and backups wait for the KvRestore {restore}"}
+    return cluster(name, spec={"initialRestore": restore}, initialRestore=awaited, **status)
+
+
+def standby(
+    name: str, cluster_name: str, lags: dict[str, int | None], current: str = "True UpToDate", report_age: int = 0, **status: object
+) -> dict:
+    """`lags` has the seconds of each tenant, the furthest behind first, or None if the tenant is not loaded."""
+    tenants = [{"name": one} if lag is None else {"name": one, "point": ago(seconds=lag)} for one, lag in lags.items()]
+    report = {"reportedAt": ago(seconds=report_age), "loaded": sum("point" in one for one in tenants), "tenants": tenants}
+    common = {"observedGeneration": 1, "conditions": conditions(f"Current {current}", "Ready False Following"), "standby": report}
+    if oldest := tenants[0].get("point"):
+        common["oldestPoint"] = oldest
+    source = {"backupRef": cluster_name, "clusterId": "00000000-0000-4000-8000-00000000000a"}
+    spec = {"clusterRef": {"name": cluster_name}, "from": source, "standby": "Follow"}
+    return resource("KvRestore", name, spec, {**common, "total": len(lags), "restored": 0, **status})
+
+
 def ready_pod(name, cluster_name, **spec):
     labels = {"name": "kvnode", "instance": cluster_name, "managed-by": "kvfleet-operator"}
     metadata = {"name": name, "labels": {f"app.kubernetes.io/{label}": value for label, value in labels.items()}}

@@ -94,7 +94,6 @@ impl Progress {
         let mut state = self.state();
         state.is_finished = true;
         state.loading.clear();
-        state.standby = None;
         let first = state.failures.first().map(|first| Error::new(first.reason, &first.message));
         match (state.transient.clone().or(first), state.failure_count) {
             (None, _) => Ok(()),
@@ -124,10 +123,12 @@ impl Progress {
             // The lag is judged here, so that a follower that hangs does not stay current.
             let oldest_ms = Some(clock::now_ms().saturating_sub(MAX_STANDBY_LAG_MS));
             let is_recent = standby.tenants.iter().all(|tenant| tenant.promoted || tenant.point_ms >= oldest_ms);
-            standby.current = standby.listed && standby.problems.is_empty() && is_recent;
+            standby.current = !state.is_finished && standby.listed && standby.problems.is_empty() && is_recent;
             standby.loading = state.loading.len() as u64;
-            status.report.records += records;
-            status.report.oldest_point_ms = standby.tenants.iter().map(|tenant| tenant.point_ms).min().flatten();
+            if !state.is_finished {
+                status.report.records += records;
+                status.report.oldest_point_ms = standby.tenants.iter().map(|tenant| tenant.point_ms).min().flatten();
+            }
             status.standby = Some(standby);
         }
         status
@@ -145,6 +146,7 @@ pub fn interrupted(remedy: &str) -> Error {
 
 /// Encodes a report in at most [`MAX_REPORT_BYTES`]. Drops the last warnings and failures, and then shortens the first one.
 pub fn encode_report(mut status: RestoreStatus) -> Vec<u8> {
+    status.standby = None;
     loop {
         let json = serde_json::to_vec(&status).unwrap_or_default();
         let RestoreStatus { report, warnings, .. } = &mut status;

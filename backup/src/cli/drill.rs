@@ -54,5 +54,5 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
         let backup = report::open(arguments.source.open(scope, progress.findings.clone()), &stop).await?;
         backup.mark_damage(drill::run(&backup, &options, progress, stop).await).await
     };
-    arguments.report.run("Drilled", drill).await
+    arguments.report.run("Drilled", Progress::default(), drill).await
 }

@@ -31,11 +31,10 @@ pub(super) struct ReportArguments {
 
 impl ReportArguments {
     /// Runs a command, and reports its result whatever it is. `verb` starts the summary, such as "Restored".
-    pub(super) async fn run(&self, verb: &str, command: impl AsyncFnOnce(&Progress, Stop) -> Result<()>) -> Result<()> {
+    pub(super) async fn run(&self, verb: &str, progress: Progress, command: impl AsyncFnOnce(&Progress, Stop) -> Result<()>) -> Result<()> {
         let unwritable = |error| Error::invalid(format!("cannot write --report-file: {error}; choose another path"));
         // The file is not replaced by a rename, because a container's termination log is a mount point.
         let file = self.report_file.as_ref().map(File::create).transpose().map_err(unwritable)?;
-        let progress = Progress::default();
         let work = async {
             let (stop, served) = (terminal::termination()?.boxed().shared(), progress.clone());
             status_server::start(&self.status, move || served.report()).await?;

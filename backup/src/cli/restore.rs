@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use kvfleet_api::backup::StandbyReport;
 use kvfleet_identity::Role;
 
 use super::{
@@ -89,7 +90,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
             backup.mark_damage(result).await
         }
     };
-    arguments.report.run(verb, restore).await
+    arguments.report.run(verb, Progress::default(), restore).await
 }
 
 async fn run_standby(arguments: &Arguments, mode: Mode) -> Result<()> {
@@ -104,5 +105,7 @@ async fn run_standby(arguments: &Arguments, mode: Mode) -> Result<()> {
         };
         standby::run(&Members::new(&arguments.members, Role::Transfer)?, &options, progress, stop).await
     };
-    arguments.report.run("Promoted", follow).await
+    let progress = Progress::default();
+    progress.set_standby(StandbyReport::default(), 0);
+    arguments.report.run("Promoted", progress, follow).await
 }

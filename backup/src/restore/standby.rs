@@ -23,7 +23,6 @@ mod warnings;
 use std::time::{Duration, Instant};
 
 use futures::{StreamExt, future::join_all};
-use kvfleet_api::backup::StandbyReport;
 
 pub(super) use self::commit::drop_sealed;
 use self::{context::Context, schedule::Jobs};
@@ -42,7 +41,6 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Returns once the standby is promoted, or after `stop` has completed.
 pub async fn run(members: &Members, options: &StandbyOptions<'_>, progress: &Progress, stop: impl Future<Output = ()>) -> Result<()> {
-    progress.set_standby(StandbyReport::default(), 0);
     let (source, target) = (options.source_cluster(), members.cluster());
     if source == target {
         return Err(Error::invalid(

@@ -142,7 +142,8 @@ fn data_loss(backup: &Backup, lost: &str) -> Error {
         .collect();
     let accept = (!names.is_empty()).then(|| format!(", or accept the loss with --writer {} (from.writer)", names.join(",")));
     let message = format!(
-        "the primary has lost {lost}, and the standby keeps what it had loaded; restore the primary, or force a promotion{}",
+        "the primary has lost {lost}, and the standby keeps what it had loaded; restore each lost tenant into an existing one on the \
+         primary, or force a promotion{}",
         accept.unwrap_or_default()
     );
     Error::new(Reason::PointNotCovered, message)

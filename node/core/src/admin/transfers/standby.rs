@@ -26,7 +26,7 @@ pub(super) async fn step(State(member): State<AdminContext>, body: Bytes) -> Res
     let StandbyRequest { id, step } = json::parse(&json::to_utf8(body)?)?;
     check_names(&id, None)?;
     let command = match step {
-        StandbyStep::List => return Ok(Json(member.group.read_barrier(member.deadline()).await?.view.standby(&id)).into_response()),
+        StandbyStep::List => return Ok(Json(member.group.read_barrier(member.deadline()).await?.view.standby()).into_response()),
         StandbyStep::Fingerprint(request) => return Ok(Json(copy::sealed_fingerprint(&member, request).await?).into_response()),
         StandbyStep::Seal(seals) => {
             check_length("/step/seal", seals.len(), MAX_SEALS)?;

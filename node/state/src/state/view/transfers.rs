@@ -19,8 +19,8 @@ impl View {
         self.tables.transfers.select(id, tenant)
     }
 
-    /// Returns all sealed stages, and the committed ones that concern the transfer `id`.
-    pub fn standby(&self, id: &str) -> StandbyListing {
+    /// Returns all sealed stages, and the committed ones that are still a tenant's records.
+    pub fn standby(&self) -> StandbyListing {
         let mut listing = StandbyListing::default();
         for (storage_id, staged, standby) in self.tables.transfers.all_standby() {
             let (bytes, keys) = self.stored_size(storage_id);
@@ -35,7 +35,7 @@ impl View {
             });
         }
         for commit in self.tables.transfers.committed.values() {
-            let is_listed = commit.transfer.id == id || self.tables.tenants.by_name(&commit.transfer.tenant).is_some();
+            let is_listed = self.tables.tenants.by_id(TenantId(commit.transfer.storage_id)).is_some();
             let Some(note) = commit.note.clone().filter(|_| is_listed) else {
                 continue;
             };

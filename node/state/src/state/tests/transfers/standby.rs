@@ -59,9 +59,9 @@ fn sealed_stage_outlasts_the_cleanup_of_restores() {
     for command in [load(STAGED, []), commit(name("t", "acme"), STAGED, 1, existing("uid-1", true))] {
         assert_eq!(shard.run(command), denied(TransferRefusal::NotStaged));
     }
-    let listing = shard.view().standby("t");
+    let listing = shard.view().standby();
     let mut shard = shard.reopen();
-    assert_eq!(shard.view().standby("t"), listing);
+    assert_eq!(shard.view().standby(), listing);
     shard.view().scrub().unwrap();
 
     shard.run(drop_sealed("acme", STAGED));
@@ -117,7 +117,7 @@ fn incomplete_stage_commits_only_with_a_warning_that_is_remembered() {
     }
     let committed = returned(shard.run(commit_sealed(STAGED, 20, "incomplete")));
     assert_eq!(returned(shard.run(commit_sealed(STAGED, 20, ""))), committed);
-    assert_eq!(shard.reopen().view().standby("t").promoted[0].warning, "incomplete");
+    assert_eq!(shard.reopen().view().standby().promoted[0].warning, "incomplete");
 }
 
 #[test]

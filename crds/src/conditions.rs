@@ -23,7 +23,7 @@ impl ConditionType {
     pub const ACCEPTED: Self = Self("Accepted");
     /// Tenant: its own Secret is up to date.
     pub const CREDENTIALS_READY: Self = Self("CredentialsReady");
-    /// KvBackup: every tenant has a recovery point within `maxLag`.
+    /// KvBackup: every tenant has a recovery point within `maxLag`. KvRestore: every tenant of a standby has one within two minutes.
     pub const CURRENT: Self = Self("Current");
     /// KvBackup: the last drill passed, and the next is not overdue.
     pub const VERIFIED: Self = Self("Verified");
@@ -175,6 +175,8 @@ impl Reason {
     pub const CLUSTER_PAUSED: Self = Self("ClusterPaused");
     /// Accepted is unknown: the tenant is placed once a KvRestore has completed.
     pub const RESTORING: Self = Self("Restoring");
+    /// Accepted is unknown: the KvCluster is a standby, and the tenant is not promoted yet.
+    pub const STANDBY: Self = Self("Standby");
     /// Not Ready: `maintenance.hibernated` of the KvCluster has stopped its members.
     pub const CLUSTER_HIBERNATED: Self = Self("ClusterHibernated");
     /// CredentialsReady: the Secret is written.
@@ -237,6 +239,12 @@ impl Reason {
     pub const WAITING: Self = Self("Waiting");
     /// Not Ready: the Job is running.
     pub const LOADING: Self = Self("Loading");
+    /// Not Ready: the Job of a standby is running, and no promotion is requested. Current shows its health.
+    pub const FOLLOWING: Self = Self("Following");
+    /// Not Ready: the Job is promoting a standby.
+    pub const PROMOTING: Self = Self("Promoting");
+    /// Not Current: the Job of a standby does not run, or does not respond to the operator.
+    pub const FOLLOWER_SILENT: Self = Self("FollowerSilent");
     /// Not Ready: the Job failed for another reason, and is retried.
     pub const INTERNAL: Self = Self("Internal");
     /// Stalled: `acknowledgeDataLoss` is not the id of the cluster.
@@ -319,6 +327,8 @@ const SUSPENDED: &[Reason] = &[
     Reason::CLUSTER_HIBERNATED,
     Reason::CLUSTER_PAUSED,
     Reason::SUSPENDED,
+    Reason::FOLLOWING,
+    Reason::STANDBY,
 ];
 /// Reasons of Ready that may resolve by themselves, for example through an autoscaler, a registry or a node that recovers. They count as
 /// stalled after the progress deadline.

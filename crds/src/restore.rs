@@ -5,6 +5,7 @@
     reason = "the lint mistakes the arguments of two printer columns for a duplicated attribute"
 )]
 
+mod standby;
 mod status;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -12,16 +13,18 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use standby::{StandbyMode, StandbyStatus, StandbyTenantStatus};
 pub use status::{FailedAttempts, KvRestoreStatus, RestoreFailure};
 
 use crate::{
     backup::{LocalClusterRef, PodSettings, Repository},
+    cluster::KvCluster,
     conditions::{ConditionStatus, ConditionType, RESTORE_REFUSALS, Reason, find},
     rules::{self, Rules},
     tenant::DNS_LABEL,
 };
 
-/// The restore to perform. It cannot change.
+/// The restore to perform. Only `standby` can change.
 #[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "kvfleet.dev",
@@ -72,13 +75,24 @@ use crate::{
         description = "The oldest recovery point that was used",
         json_path = ".status.oldestPoint",
         priority = 1
+    ),
+    printcolumn(
+        name = "Standby",
+        type_ = "string",
+        description = "The mode of a standby",
+        json_path = ".spec.standby",
+        priority = 1
+    ),
+    printcolumn(
+        name = "Current",
+        type_ = "string",
+        description = "Whether every tenant of a standby is at most two minutes behind",
+        json_path = ".status.conditions[?(@.type==\"Current\")].status",
+        priority = 1
     )
 )]
 #[serde(rename_all = "camelCase")]
-#[schemars(extend("x-kubernetes-validations" = rules::transition(
-    "self == oldSelf",
-    "the spec of a KvRestore may not change: delete it, and create another one",
-)))]
+#[schemars(extend("x-kubernetes-validations" = spec_rules()))]
 pub struct KvRestoreSpec {
     /// The KvCluster to restore into, in the same namespace.
     pub cluster_ref: LocalClusterRef,
@@ -99,6 +113,14 @@ pub struct KvRestoreSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64), extend("x-kubernetes-validations" = id_rules("acknowledgeDataLoss", "the KvCluster to restore into")))]
     pub acknowledge_data_loss: Option<String>,
+
+    /// Makes the cluster a standby of the cluster `from.clusterId`. The KvCluster's `initialRestore` must name this restore. Default: none.
+    ///
+    /// `Follow` keeps loading the backup, and serves nothing. `Promote` completes the restore once the primary is read-only, so that no
+    /// write is lost. `Force` completes it without the primary. The value may change only in this order.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "StandbyMode")]
+    pub standby: Option<StandbyMode>,
 
     /// Settings of the pod that runs the restore. With `from.backupRef`, each unset field except `resources` is that of the KvBackup.
     #[serde(default, skip_serializing_if = "crate::is_default")]
@@ -172,6 +194,29 @@ impl KvRestore {
         !self.is_completed() && !is_refused && self.metadata.deletion_timestamp.is_none()
     }
 
+    /// Whether this restore makes `cluster`, which it references, a standby. Only an initial restore can start as one. It then stays one
+    /// if `initialRestore` is removed, so that this edit cannot start the Tenants without their data.
+    pub fn is_standby_of(&self, cluster: &KvCluster) -> bool {
+        let is_own = |name: &str| Some(name) == self.metadata.name.as_deref();
+        let has_started = self.has_started_in(cluster);
+        let applies = match cluster.awaited_restore() {
+            Some(awaited) => is_own(awaited) && (has_started || !self.is_completed()),
+            None => has_started && !self.is_completed() && cluster.spec.initial_restore.as_deref().is_none_or(is_own),
+        };
+        self.spec.standby.is_some() && applies
+    }
+
+    /// Whether a Job was created for `cluster`, and not for an earlier one of the same name.
+    pub fn has_started_in(&self, cluster: &KvCluster) -> bool {
+        let own_id = self.status.as_ref().and_then(|status| status.cluster_id.as_ref());
+        own_id.is_some() && own_id == cluster.status.as_ref().and_then(|status| status.cluster_id.as_ref())
+    }
+
+    /// Whether at least one tenant is committed in `cluster`.
+    pub fn has_restored_into(&self, cluster: &KvCluster) -> bool {
+        self.has_started_in(cluster) && self.status.as_ref().is_some_and(|status| status.restored > Some(0))
+    }
+
     fn ready(&self) -> Option<&Condition> {
         find(&self.status.as_ref()?.conditions, ConditionType::READY)
     }
@@ -183,6 +228,17 @@ impl KvRestoreSpec {
         let keeps_name = |tenant: &RestoredTenant| tenant.name == name && tenant.into.is_none();
         self.tenants.as_ref().is_none_or(|tenants| tenants.iter().any(keeps_name))
     }
+}
+
+/// The fields of the spec other than `standby`. CEL cannot compare two objects except for one field.
+const IMMUTABLE_FIELDS: [&str; 6] = ["acknowledgeDataLoss", "clusterRef", "from", "pod", "tenants", "time"];
+
+fn spec_rules() -> Rules {
+    let unchanged = rules::transition(
+        &IMMUTABLE_FIELDS.map(rules::is_unchanged).join(" && "),
+        "the spec of a KvRestore may not change: delete it, and create another one",
+    );
+    [unchanged, standby::rules()].concat()
 }
 
 fn tenants_rules() -> Rules {
@@ -220,4 +276,17 @@ pub(crate) fn object_rules() -> Rules {
         "self.metadata.name.size() <= 55 && !self.metadata.name.contains('.')",
         "metadata.name must be at most 55 lower-case letters, digits and `-`: the name of the restore's Job derives from it",
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_field_except_standby_is_immutable() {
+        let schema = schemars::schema_for!(KvRestoreSpec);
+        let fields = schema.get("properties").unwrap().as_object().unwrap().keys();
+        let mutable: Vec<_> = fields.filter(|field| !IMMUTABLE_FIELDS.contains(&field.as_str())).collect();
+        assert_eq!(mutable, ["standby"]);
+    }
 }

@@ -53,8 +53,12 @@ fn unless_unchanged(rule: &str, unchanged: &str, message: &str) -> Rules {
 
 /// The optional `field` of an object may not change, appear or disappear.
 pub(crate) fn immutable(field: &str, message: &str) -> Rules {
-    let rule = format!("has(self.{field}) == has(oldSelf.{field}) && (!has(self.{field}) || self.{field} == oldSelf.{field})");
-    at_field(field, transition(&rule, message))
+    at_field(field, transition(&is_unchanged(field), message))
+}
+
+/// Returns the CEL test of [`immutable`].
+pub(crate) fn is_unchanged(field: &str) -> String {
+    format!("has(self.{field}) == has(oldSelf.{field}) && (!has(self.{field}) || self.{field} == oldSelf.{field})")
 }
 
 /// Returns a CEL test for a well-formed quantity. Cross-field rules use it to leave malformed values to the field's own rule.

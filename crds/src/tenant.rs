@@ -16,7 +16,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use grant::{Grant, GrantRule, GrantState, GrantStatus, OidcHolder, PasswordSource, RequiredClaim, Scope};
-pub use policy::{TenantLimits, TenantPolicy, TenantQuota, TenantRateLimit, TenantTtl};
+pub use policy::{Access, TenantLimits, TenantPolicy, TenantQuota, TenantRateLimit, TenantTtl};
 pub use secret_template::SecretTemplate;
 pub use status::{CredentialsStatus, ResolvedClusterRef, ResolvedQuota, TenantStatus, TenantUsage};
 
@@ -188,18 +188,6 @@ pub struct ClusterRef {
         "clusterRef.namespace must be the name of a namespace: lower-case letters, digits and `-`; leave it out for the Tenant's own",
     )))]
     pub namespace: Option<String>,
-}
-
-/// The requests that a tenant accepts.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub enum Access {
-    /// Reads and writes.
-    #[default]
-    ReadWrite,
-    /// Reads only. Records still expire.
-    ReadOnly,
-    /// No requests.
-    Suspended,
 }
 
 /// The policy for a write that exceeds the tenant's quota.

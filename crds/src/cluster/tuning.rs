@@ -190,6 +190,12 @@ pub struct Maintenance {
     /// Each member flushes its data before it exits. Set it to false to restart the same group. Not allowed with `storage.engine: memory`.
     pub hibernated: bool,
 
+    /// While true, every Tenant whose `access` is `ReadWrite` is read-only. No member restarts. Default false.
+    ///
+    /// Set it on the primary before you promote its standby. A Tenant's `status.access` shows the value that applies.
+    #[serde(skip_serializing_if = "crate::is_default")]
+    pub read_only: bool,
+
     /// A certificate authority created before this time is replaced, without a restart.
     ///
     /// A future time has no effect until it is reached.

@@ -4,6 +4,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::standby::StandbyStatus;
+
 /// The progress or result of the restore.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
@@ -12,7 +14,7 @@ pub struct KvRestoreStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
 
-    /// Ready, which is true once the restore has completed; Reconciling or Stalled until then.
+    /// Ready, which is true once the restore has completed; Reconciling or Stalled until then. A standby also has Current until then.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
@@ -37,11 +39,16 @@ pub struct KvRestoreStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expired: Option<u64>,
 
-    /// The oldest recovery point that was used.
+    /// The oldest recovery point that was used. For a standby, its age is the lag, and it is absent until every tenant is loaded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub oldest_point: Option<Time>,
 
-    /// Up to 20 failures of the last attempt. Absent once the next attempt is due.
+    /// The last report of a standby. Absent before the first one, and after the promotion.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "StandbyStatus")]
+    pub standby: Option<StandbyStatus>,
+
+    /// Up to 20 failures of the last attempt, or problems of a running standby. Absent once the next attempt is due.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub failures: Vec<RestoreFailure>,
 
@@ -77,6 +84,8 @@ pub struct FailedAttempts {
     pub count: u32,
 
     /// The number of those whose pod was evicted or killed, or failed with `Internal`. The restore stalls at 5.
+    ///
+    /// For a standby, it counts all failures since the last progress, and has no limit.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub interrupted: u32,
 

@@ -1,9 +1,21 @@
-//! Quota, limits, expiry, rate limits and weight. A Tenant requests them, and a KvCluster sets their defaults and ceilings.
+//! Access, quota, limits, expiry, rate limits and weight. A Tenant requests them, and a KvCluster sets their defaults and ceilings.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{duration::Duration, quantity::Quantity, rules};
+
+/// The requests that a tenant accepts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum Access {
+    /// Reads and writes.
+    #[default]
+    ReadWrite,
+    /// Reads only. Records still expire.
+    ReadOnly,
+    /// No requests.
+    Suspended,
+}
 
 /// Tenant settings. All fields are optional.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

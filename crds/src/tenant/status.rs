@@ -4,7 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::grant::GrantStatus;
+use super::{grant::GrantStatus, policy::Access};
 use crate::quantity::Quantity;
 
 /// The observed state of the tenant. It holds no values that change with traffic.
@@ -40,6 +40,11 @@ pub struct TenantStatus {
     /// The revision from which every member enforces this generation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub applied_revision: Option<u64>,
+
+    /// The access stored in the cluster. It is ReadOnly instead of ReadWrite while the KvCluster has `maintenance.readOnly`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Access")]
+    pub access: Option<Access>,
 
     /// The quota stored in the cluster, with defaults resolved.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -1016,6 +1016,12 @@ spec:
 
                       The members keep serving. `Ready` is false while a change waits for the pause to end. The cluster's Tenants wait too (`Accepted=Unknown, reason=ClusterPaused`): none is placed, changed, released or destroyed. One exception: the KvCluster still releases volumes that must be kept (`whenDeleted: Retain`).
                     type: boolean
+                  readOnly:
+                    description: |-
+                      While true, every Tenant whose `access` is `ReadWrite` is read-only. No member restarts. Default false.
+
+                      Set it on the primary before you promote its standby. A Tenant's `status.access` shows the value that applies.
+                    type: boolean
                   restartedAt:
                     description: |-
                       Members started before this time are restarted, one at a time and the primary last, like `kubectl rollout restart` for a Deployment.

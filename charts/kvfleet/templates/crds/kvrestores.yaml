@@ -50,13 +50,23 @@ spec:
       name: Oldest point
       priority: 1
       type: string
+    - description: The mode of a standby
+      jsonPath: .spec.standby
+      name: Standby
+      priority: 1
+      type: string
+    - description: Whether every tenant of a standby is at most two minutes behind
+      jsonPath: .status.conditions[?(@.type=="Current")].status
+      name: Current
+      priority: 1
+      type: string
     name: v1alpha1
     schema:
       openAPIV3Schema:
         description: A restore of tenants from a backup into a running KvCluster. It runs once, and each tenant is replaced atomically.
         properties:
           spec:
-            description: The restore to perform. It cannot change.
+            description: The restore to perform. Only `standby` can change.
             properties:
               acknowledgeDataLoss:
                 description: 'The KvCluster''s `status.clusterId`. It permits replacing the records of tenants that are not empty. Default: none.'
@@ -644,6 +654,16 @@ spec:
                       type: object
                     type: array
                 type: object
+              standby:
+                description: |-
+                  Makes the cluster a standby of the cluster `from.clusterId`. The KvCluster's `initialRestore` must name this restore. Default: none.
+
+                  `Follow` keeps loading the backup, and serves nothing. `Promote` completes the restore once the primary is read-only, so that no write is lost. `Force` completes it without the primary. The value may change only in this order.
+                enum:
+                - Follow
+                - Promote
+                - Force
+                type: string
               tenants:
                 description: 'From 1 to 100 tenants to restore. Default: all tenants of the backup, under their own names.'
                 items:
@@ -684,7 +704,27 @@ spec:
             x-kubernetes-validations:
             - message: 'the spec of a KvRestore may not change: delete it, and create another one'
               reason: FieldValueForbidden
-              rule: self == oldSelf
+              rule: has(self.acknowledgeDataLoss) == has(oldSelf.acknowledgeDataLoss) && (!has(self.acknowledgeDataLoss) || self.acknowledgeDataLoss == oldSelf.acknowledgeDataLoss) && has(self.clusterRef) == has(oldSelf.clusterRef) && (!has(self.clusterRef) || self.clusterRef == oldSelf.clusterRef) && has(self.from) == has(oldSelf.from) && (!has(self.from) || self.from == oldSelf.from) && has(self.pod) == has(oldSelf.pod) && (!has(self.pod) || self.pod == oldSelf.pod) && has(self.tenants) == has(oldSelf.tenants) && (!has(self.tenants) || self.tenants == oldSelf.tenants) && has(self.time) == has(oldSelf.time) && (!has(self.time) || self.time == oldSelf.time)
+            - fieldPath: .time
+              message: 'standby and time may not both be set, because a standby follows the newest recovery point: remove time'
+              rule: '!has(self.standby) || !has(self.time)'
+            - fieldPath: .tenants
+              message: 'standby and tenants may not both be set, because a standby follows all tenants: remove tenants'
+              rule: '!has(self.standby) || !has(self.tenants)'
+            - fieldPath: .acknowledgeDataLoss
+              message: 'standby and acknowledgeDataLoss may not both be set, because a standby never replaces records: remove acknowledgeDataLoss'
+              rule: '!has(self.standby) || !has(self.acknowledgeDataLoss)'
+            - fieldPath: .from.clusterId
+              message: 'standby needs from.clusterId: copy status.clusterId of the primary KvCluster'
+              rule: '!has(self.standby) || has(self.from.clusterId)'
+            - fieldPath: .standby
+              message: 'standby may not be added or removed: to promote a standby, set it to Promote or Force'
+              reason: FieldValueForbidden
+              rule: has(self.standby) == has(oldSelf.standby)
+            - fieldPath: .standby
+              message: 'standby may change only from Follow to Promote or Force, and from Promote to Force: update your manifest. To cancel a promotion that is still waiting, delete the KvRestore and create it again'
+              reason: FieldValueForbidden
+              rule: '!has(self.standby) || !has(oldSelf.standby) || self.standby == oldSelf.standby || oldSelf.standby == ''Follow'' || self.standby == ''Force'''
           status:
             default:
               observedGeneration: -1
@@ -694,7 +734,7 @@ spec:
                 description: The id of the cluster that is restored into. Absent until the Job is created.
                 type: string
               conditions:
-                description: Ready, which is true once the restore has completed; Reconciling or Stalled until then.
+                description: Ready, which is true once the restore has completed; Reconciling or Stalled until then. A standby also has Current until then.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -746,7 +786,10 @@ spec:
                     description: A hash of the repository, the identity Secret's version and the target tenants that the last attempt used.
                     type: string
                   interrupted:
-                    description: The number of those whose pod was evicted or killed, or failed with `Internal`. The restore stalls at 5.
+                    description: |-
+                      The number of those whose pod was evicted or killed, or failed with `Internal`. The restore stalls at 5.
+
+                      For a standby, it counts all failures since the last progress, and has no limit.
                     format: int64
                     minimum: 0
                     type: integer
@@ -760,7 +803,7 @@ spec:
                 - lastTime
                 type: object
               failures:
-                description: Up to 20 failures of the last attempt. Absent once the next attempt is due.
+                description: Up to 20 failures of the last attempt, or problems of a running standby. Absent once the next attempt is due.
                 items:
                   description: A failure of a restore.
                   properties:
@@ -783,7 +826,7 @@ spec:
                 format: int64
                 type: integer
               oldestPoint:
-                description: The oldest recovery point that was used.
+                description: The oldest recovery point that was used. For a standby, its age is the lag, and it is absent until every tenant is loaded.
                 format: date-time
                 type: string
               records:
@@ -796,6 +839,53 @@ spec:
                 format: int64
                 minimum: 0
                 type: integer
+              standby:
+                description: The last report of a standby. Absent before the first one, and after the promotion.
+                properties:
+                  loaded:
+                    default: 0
+                    description: The number of tenants that have a recovery point.
+                    format: int64
+                    minimum: 0
+                    type: integer
+                  loading:
+                    default: false
+                    description: Whether the Job is loading a full copy. A new image or Secret then waits, because a restart would repeat that load.
+                    type: boolean
+                  readOnly:
+                    default: 0
+                    description: The number of tenants whose writes the primary refused at their recovery point. `Promote` waits until that is all of them.
+                    format: int64
+                    minimum: 0
+                    type: integer
+                  reportedAt:
+                    description: The time of the report. It is renewed every 15 s. If it is older than a minute, the Job or the operator is not working.
+                    format: date-time
+                    type: string
+                  tenants:
+                    description: The 100 tenants that are furthest behind, starting with those that are not loaded. Promoted tenants are omitted.
+                    items:
+                      description: A tenant of a standby.
+                      properties:
+                        name:
+                          description: The tenant's name, as in its URLs.
+                          type: string
+                        point:
+                          description: The recovery point that the standby has. Its age is the tenant's lag. Absent until the tenant is loaded.
+                          format: date-time
+                          type: string
+                        readOnly:
+                          description: Whether the primary refused the tenant's writes at the recovery point.
+                          type: boolean
+                        verifiedAt:
+                          description: The time at which the loaded records last matched the backup.
+                          format: date-time
+                          type: string
+                      required:
+                      - name
+                      type: object
+                    type: array
+                type: object
               total:
                 description: The number of tenants to restore.
                 format: int64

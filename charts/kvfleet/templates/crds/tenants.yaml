@@ -520,6 +520,13 @@ spec:
               observedGeneration: -1
             description: The observed state of the tenant. It holds no values that change with traffic.
             properties:
+              access:
+                description: The access stored in the cluster. It is ReadOnly instead of ReadWrite while the KvCluster has `maintenance.readOnly`.
+                enum:
+                - ReadWrite
+                - ReadOnly
+                - Suspended
+                type: string
               appliedRevision:
                 description: The revision from which every member enforces this generation.
                 format: int64

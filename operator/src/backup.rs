@@ -129,11 +129,17 @@ async fn run_agent(
     now: Timestamp,
 ) -> Activity {
     let backup = validated.backup;
-    let cluster = match validate::usable_cluster(backup, cluster) {
+    let usable = match cluster.and_then(|cluster| context.caches.standby_of(cluster)).zip(cluster) {
+        // A promoted tenant takes writes, which must not wait for the slowest tenant.
+        Some((restore, cluster)) if restore.has_restored_into(cluster) => Ok(cluster),
+        Some((restore, _)) => Err(Activity::Standby(restore.name_any())),
+        None => validate::usable_cluster(backup, cluster).map_err(|message| Activity::Stopped(Reason::CLUSTER_UNAVAILABLE, message)),
+    };
+    let cluster = match usable {
         Ok(cluster) => cluster,
-        Err(message) => {
+        Err(stopped) => {
             return match agent::remove(context, backup).await {
-                Ok(()) => Activity::Stopped(Reason::CLUSTER_UNAVAILABLE, message),
+                Ok(()) => stopped,
                 Err(error) => Activity::failed(&error),
             };
         }

@@ -17,4 +17,5 @@ pub mod poll;
 pub mod resources;
 #[cfg(test)]
 mod tests;
+pub mod versions;
 pub mod workload;

@@ -2,13 +2,20 @@
 //!
 //! Each attempt is one Job that runs `kvbackup restore`. All attempts share a transfer id, so a repeated one skips the tenants that are
 //! restored. There is no finalizer: a terminated Job drops its staged records, and the members drop abandoned ones.
+//!
+//! The Job of a standby runs until it is promoted. Its progress is in the members, so the operator can replace it at any time.
 
 mod apply;
+mod failure;
 #[cfg(test)]
 mod fixtures;
 mod job;
+mod metrics;
 mod observe;
 mod plan;
+mod standby;
+#[cfg(test)]
+mod standby_tests;
 mod status;
 mod validate;
 
@@ -19,6 +26,7 @@ use tokio::sync::Mutex;
 
 use self::{
     apply::{apply, stop_recorded_job},
+    metrics::StandbyMetrics,
     observe::{ProgressPoller, observe},
     plan::{Step, plan},
     status::{Outcome, report},
@@ -42,13 +50,17 @@ struct RestoreReconciler {
     context: Arc<Context>,
     /// Held from the check that no other restore runs until the Job exists.
     starting: Mutex<()>,
+    metrics: StandbyMetrics,
 }
 
 /// Runs the controller until the future is dropped.
 pub async fn run(context: Arc<Context>, triggers: Queues<KvRestore>) {
+    let metrics = StandbyMetrics::new(&context);
+    context.metrics.add_collector(Box::new(metrics.clone()));
     let reconciler = RestoreReconciler {
         context: context.clone(),
         starting: Mutex::default(),
+        metrics,
     };
     controller::run_optional(&context, reconciler, context.caches.restore_caches(), triggers).await;
 }
@@ -78,6 +90,9 @@ impl Reconciler for RestoreReconciler {
             Err(error) if error.kind() != ErrorKind::Permanent && state.failures < SILENT_RETRIES => return Err(error),
             Err(error) => (Outcome::ApplyFailed(chain(&error)), Err(error)),
         };
+        if let Outcome::Running(Ok(progress)) = &outcome {
+            self.metrics.record(restore, progress);
+        }
         Box::pin(report(context, &observed, outcome)).await?;
         result
     }

@@ -7,6 +7,7 @@ mod apply;
 pub(crate) mod cleanup;
 #[cfg(test)]
 mod fixtures;
+pub(crate) mod missing;
 mod names;
 mod observe;
 mod resync;
@@ -174,7 +175,7 @@ async fn reconcile_input(input: &ReconcileInput<'_>, state: &mut ObjectState<Rec
 fn requeue_after(tenant: &Tenant, report: &StatusReport) -> Option<Duration> {
     let retry = match (&report.acceptance, &report.progress, &report.credentials) {
         (Acceptance::Unknown(_) | Acceptance::Failed(_), _, _) => Some(CLUSTER_RETRY),
-        (Acceptance::Paused | Acceptance::Hibernated | Acceptance::Restoring(_), _, _) => None,
+        (Acceptance::Paused | Acceptance::Hibernated | Acceptance::Restoring(_) | Acceptance::Standby(_), _, _) => None,
         (Acceptance::Accepted, ConfigProgress::Lagging(_), _) => Some(LAGGING_MEMBER_RETRY),
         (Acceptance::Accepted, ConfigProgress::NotStored, _) | (Acceptance::Accepted, _, CredentialsState::Pending(_)) => {
             Some(SIGNING_KEY_RETRY)

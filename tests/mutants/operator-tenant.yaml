@@ -281,8 +281,8 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::observe
 name: a-released-copy-is-activated-unconfirmed
 proves: a released copy is used only if no shard has a later one
 file: operator/src/tenant/apply/route.rs
-find: "!current.is_some_and(TenantCopy::is_served)"
-replace: "current.is_none()"
+find: "standby_of(cluster).is_some()"
+replace: "standby_of(cluster).is_none()"
 check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, "tenant_moves::"]
 ---
 name: a-retried-deletion-deletes-the-outdated-copy

@@ -84,7 +84,7 @@ const GAUGES: [Gauge; 8] = [
     ),
     (
         "kvfleet_backup_suspended",
-        "1 if spec.suspend is true, or the cluster is hibernated.",
+        "1 if spec.suspend is true, or the cluster is hibernated or a standby.",
         |backup, _| Some(f64::from(backup.spec.suspend || has_reason(backup, Reason::SUSPENDED))),
     ),
 ];

@@ -31,6 +31,8 @@ pub enum Activity {
     },
     /// No agent runs with the current spec.
     Stopped(Reason, String),
+    /// No agent runs until this KvRestore has promoted a tenant.
+    Standby(String),
 }
 
 impl Activity {
@@ -67,6 +69,12 @@ pub fn update(status: &mut KvBackupStatus, activity: &Activity, progress: &Progr
     let (current, max_lag) = match activity {
         Activity::Running { max_lag } => (progress.condition(*max_lag), *max_lag),
         Activity::Stopped(reason, message) => (Observation::new(ConditionType::CURRENT, false, *reason, message), Duration::ZERO),
+        Activity::Standby(restore) => {
+            // A standby has no writes of its own, so the lag counts from the promotion.
+            status.behind_since = None;
+            let message = format!("the KvCluster is a standby: its backup starts once the KvRestore {restore} has promoted a tenant");
+            return Observation::new(ConditionType::CURRENT, false, Reason::SUSPENDED, message);
+        }
     };
     // The point of a backup that was current before the operator started is unknown. Assume that `maxLag` has passed, so that alerts fire.
     let was_current = find(&status.conditions, ConditionType::CURRENT).is_some_and(|old| old.status == "True");

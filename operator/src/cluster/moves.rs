@@ -126,7 +126,9 @@ impl Moves {
         if reports.tenants.is_some() && reports.has_lingering_rows() {
             reports.backups = Some(job.backups(context, cluster).await);
         }
-        let hold = hold(context, cluster);
+        // A shard that was never formed has no stage, and would block the promotion if it stayed.
+        let removes_unformed = has_surplus && admin::is_unformed(shards.last()?);
+        let hold = hold(context, cluster).or_else(|| standby_hold(context, cluster).filter(|_| !removes_unformed));
         let mut plan = plan(&MoveInput {
             spec: &KvClusterSpec {
                 shards: kept.cast_signed(),
@@ -244,11 +246,21 @@ fn hold(context: &Context, cluster: &KvCluster) -> Option<Blocker> {
     let restores = context.caches.restores_of(&key(cluster)).unwrap_or_default();
     let pending = restores
         .iter()
-        .filter(|restore| restore.is_pending())
+        .filter(|restore| restore.is_pending() && restore.spec.standby.is_none())
         .map(|restore| restore.name_any())
         .min()?;
     Some(Blocker::new(
         "RestorePending",
         format!("the KvRestore {pending} comes first: wait for it, or delete it"),
+    ))
+}
+
+/// A shard that has only a standby's stages looks empty. They outlive the KvRestore, which may be deleted and created again.
+fn standby_hold(context: &Context, cluster: &KvCluster) -> Option<Blocker> {
+    let standby = context.caches.standby_of(cluster).map(|restore| restore.name_any());
+    let restore = standby.as_deref().or(cluster.awaited_restore())?;
+    Some(Blocker::new(
+        "RestorePending",
+        format!("the shards may hold records that the KvRestore {restore} has loaded: wait until it has completed, or undo the edit"),
     ))
 }

@@ -136,6 +136,17 @@ pub fn is_starting(pod: &Pod) -> bool {
     phase(pod).is_none_or(|phase| phase == "Pending")
 }
 
+/// Whether the pod is being deleted, or its node has stopped responding. A Job waits for such a pod until the node confirms its end.
+pub fn is_lost(pod: &Pod) -> bool {
+    let condition = |type_: &str, status: &str| {
+        let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
+        conditions.find(|condition| condition.type_ == type_ && condition.status == status)
+    };
+    // The kubelet changes both conditions together, except for a readiness gate. The node controller changes only Ready.
+    let is_unready = condition("Ready", "False").is_some_and(|ready| ready.reason.as_deref() != Some("ReadinessGatesNotReady"));
+    pod.metadata.deletion_timestamp.is_some() || (is_unready && condition("ContainersReady", "True").is_some())
+}
+
 fn phase(pod: &Pod) -> Option<&str> {
     pod.status.as_ref()?.phase.as_deref()
 }

@@ -64,7 +64,7 @@ pub fn template(workload: &Workload, flags: Vec<String>) -> Result<PodTemplateSp
             ..ContainerPort::default()
         }]),
         readiness_probe: (workload.component == Component::Backup).then(|| probe(5, 3)),
-        liveness_probe: (workload.component == Component::Backup).then(|| probe(10, 6)),
+        liveness_probe: (workload.component == Component::Backup).then(liveness_probe),
         resources: resources::of_kvbackup(workload).to_requirements(),
         security_context: Some(security::container(cluster)),
         termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
@@ -226,6 +226,10 @@ fn item(key: &str, path: &str) -> KeyToPath {
 }
 
 /// The status server responds regardless of the repository and the members, so only a hung process fails the probe.
+pub fn liveness_probe() -> Probe {
+    probe(10, 6)
+}
+
 fn probe(period_seconds: i32, failure_threshold: i32) -> Probe {
     Probe {
         http_get: Some(HTTPGetAction {

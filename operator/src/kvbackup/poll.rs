@@ -2,7 +2,7 @@
 
 use std::{io, net::IpAddr, time::Duration};
 
-use http_body_util::{BodyExt, Empty, Limited};
+use http_body_util::{BodyExt, Empty, LengthLimitError, Limited};
 use hyper::{Request, StatusCode, body::Bytes, header::HOST};
 use hyper_util::rt::TokioIo;
 use k8s_openapi::api::core::v1::Pod;
@@ -11,7 +11,10 @@ use serde::de::DeserializeOwned;
 use tokio::net::TcpStream;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
-const MAX_BODY_BYTES: usize = 256 * 1_024;
+/// Fits a standby with 20,000 tenants that have the longest names.
+const MAX_BODY_BYTES: usize = 4 << 20;
+/// Bounds the memory of the parsed response, in which even an empty entry of a list takes tens of bytes.
+const MAX_VALUES: usize = 128 << 10;
 
 /// The messages quote no response, and do not change between attempts.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -24,6 +27,8 @@ pub enum PollError {
     Timeout,
     #[error("its response is not a status of kvbackup: check pod.image")]
     Malformed,
+    #[error("its status is larger than the operator accepts")]
+    TooLarge,
 }
 
 /// Returns the `AgentReport` of an agent, the `RestoreStatus` of a restore or drill, or the `MoverStatus`.
@@ -33,6 +38,9 @@ pub async fn status<T: DeserializeOwned>(pod: &Pod) -> Result<T, PollError> {
     let address = status.and_then(|status| status.pod_ip.as_ref()?.parse().ok());
     let response = tokio::time::timeout(TIMEOUT, Box::pin(get(address.ok_or(PollError::NotRunning)?)));
     let body = response.await.map_err(|_| PollError::Timeout)??;
+    if body.split(|byte| *byte == b',').count() > MAX_VALUES {
+        return Err(PollError::TooLarge);
+    }
     serde_json::from_slice(&body).map_err(|_| PollError::Malformed)
 }
 
@@ -49,7 +57,11 @@ async fn get(address: IpAddr) -> Result<Bytes, PollError> {
             return Err(PollError::Malformed);
         }
         let body = Limited::new(response.into_body(), MAX_BODY_BYTES).collect().await;
-        Ok(body.map_err(|_| PollError::Malformed)?.to_bytes())
+        match body {
+            Ok(body) => Ok(body.to_bytes()),
+            Err(error) if error.is::<LengthLimitError>() => Err(PollError::TooLarge),
+            Err(_) => Err(PollError::Malformed),
+        }
     };
     // The connection is polled here and not spawned, so that the timeout closes it.
     tokio::pin!(response);

@@ -21,6 +21,11 @@ use crate::{
 
 const MIB: f64 = 1_048_576.0;
 const CPU: &str = "cpu";
+const MEMORY: &str = "memory";
+/// The memory limit that suffices for one shard.
+const BASE_MEMORY: f64 = 512.0 * MIB;
+/// The memory of loading one large tenant. A restore loads one on each shard at once.
+const LOAD_MEMORY: f64 = 32.0 * MIB;
 
 /// The needs of kvbackup for one resource, in millicores or bytes.
 struct Need {
@@ -40,9 +45,9 @@ const NEEDS: [Need; 3] = [
         mover_max: 500.0,
     },
     Need {
-        name: "memory",
+        name: MEMORY,
         request: Some(64.0 * MIB),
-        limit: Some((512.0 * MIB, 1_024.0 * MIB)),
+        limit: Some((BASE_MEMORY, 1_024.0 * MIB)),
         mover_max: 512.0 * MIB,
     },
     Need {
@@ -84,11 +89,20 @@ pub fn of_kvbackup(workload: &Workload) -> Resources {
                 .member_limit
                 .zip(need.limit)
                 .map(|(limit, (low, high))| limit.clamp(low, high));
-            (need.request, bounds.default_limit.or(inherited))
+            let limit = bounds.default_limit.or(inherited);
+            match (workload.component, need.name) {
+                (Component::Restore, MEMORY) => (need.request, limit.map(|limit| for_all_shards(limit, workload.cluster.spec.shards))),
+                _ => (need.request, limit),
+            }
         };
         bounds.insert(&mut resources, request, limit);
     }
     resources
+}
+
+/// Raises a memory limit by the loads of the shards after the first, unless it already covers them.
+fn for_all_shards(limit: f64, shards: i32) -> f64 {
+    limit.max(limit.min(BASE_MEMORY) + f64::from(shards - 1) * LOAD_MEMORY)
 }
 
 /// Returns the resources of a drill's scratch member: those of a member, unless the pod would exceed its maximum.

@@ -318,3 +318,22 @@ fn sidecar_neither_delays_nor_changes_the_outcome() {
         assert_eq!(found.map(|found| found.failure.is_none()), has_passed, "{pod}");
     }
 }
+
+#[test]
+fn memory_limit_of_a_restore_covers_a_load_on_every_shard() {
+    for (shards, member, range, expected) in [
+        (1, "512Mi", "", "512Mi"),
+        (16, "512Mi", "", "992Mi"),
+        (16, "16Gi", "", "1024Mi"),
+        (3, "512Mi", "type: Container, default: {memory: 256Mi}", "320Mi"),
+        (16, "512Mi", "type: Container, max: {memory: 600Mi}", "600Mi"),
+    ] {
+        let (backup, config) = (backup(BUCKET), config());
+        let cluster = cluster(&format!("shards: {shards}, resources: {{limits: {{memory: {member}}}}}"));
+        let workload = Workload {
+            limit_ranges: &[serde_yaml::from_str(&format!("{{{range}}}")).unwrap()],
+            ..workload(Component::Restore, &backup, &cluster, &config)
+        };
+        assert_eq!(resources::of_kvbackup(&workload).limits["memory"].0, expected);
+    }
+}

@@ -5,6 +5,7 @@ use kube::{Api, ResourceExt, api::ListParams, core::Selector};
 use kvfleet_crds::{
     KvRestore,
     names::{LABEL_MANAGED_BY, LABEL_OWNER, MANAGER},
+    restore::StandbyMode,
 };
 use tokio::sync::Mutex;
 
@@ -16,13 +17,15 @@ use super::{
     validate::{Blocker, Validated},
 };
 use crate::{
-    error::Error,
+    error::{Error, chain},
     kvbackup::{
         diagnose,
         job::{self, is_starting},
         network_policy,
+        outcome::JobOutcome,
     },
     runtime::{caches::workloads::WorkloadCaches, context::Context, key::key},
+    tenant::missing::tenants_without_data,
 };
 
 pub async fn apply(
@@ -41,18 +44,41 @@ pub async fn apply(
         }
         Step::Replace(outdated) => {
             job::delete(context, outdated).await?;
-            Outcome::Unchanged
+            match observed.restore.spec.standby {
+                Some(_) => Outcome::Starting { cause: None },
+                None => Outcome::Unchanged,
+            }
         }
         Step::Follow(_, Some(pod)) if !is_starting(pod) => Outcome::Running(Box::pin(progress.get(pod)).await),
         Step::Follow(job, pod) => Outcome::Starting {
             cause: Box::pin(diagnose::job(context, job, pod)).await,
         },
+        Step::Record(_, result) if result.failure.is_none() && observed.restore.spec.standby > Some(StandbyMode::Follow) => {
+            Box::pin(finish_promotion(context, observed, result)).await
+        }
         Step::Record(job, result) => Outcome::Ended {
             result,
             attempt: attempt(job),
             inputs_hash: job.annotations().get(ANNOTATION_INPUTS).cloned().unwrap_or_default(),
         },
     })
+}
+
+/// Finds the Tenants without data before the completion is recorded, because they are then created empty.
+async fn finish_promotion(context: &Context, observed: &Observed, result: Box<JobOutcome>) -> Outcome {
+    let without_data = match &observed.cluster {
+        Some(cluster) => tenants_without_data(context, cluster).await,
+        None => Ok(Vec::new()),
+    };
+    match without_data {
+        Ok(without_data) => Outcome::Promoted { result, without_data },
+        Err(error) => {
+            tracing::warn!(restore = observed.restore.name_any(), error = %chain(&error), "cannot list the promoted tenants");
+            Outcome::Blocked(Blocker::waiting(
+                "the tenants are promoted, and the restore completes once every shard responds: see the conditions of the KvCluster",
+            ))
+        }
+    }
 }
 
 /// Creates the Job in place of a failed one, unless a Job of another restore of the cluster is unfinished.

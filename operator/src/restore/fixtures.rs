@@ -5,7 +5,11 @@ use std::sync::Arc;
 use k8s_openapi::jiff::Timestamp;
 use kvfleet_crds::cluster::InitialRestoreStatus;
 
-use super::observe::Observed;
+use super::{
+    observe::Observed,
+    plan::{Step, plan},
+    validate::validate,
+};
 pub(super) use crate::cluster::fixtures::config;
 use crate::kvbackup::fixtures::{BUCKET, backup, cluster};
 
@@ -29,6 +33,7 @@ pub fn observed(spec: &str) -> Observed {
         cluster,
         backup: Some(Arc::new(backup(BUCKET))),
         identity_version: None,
+        repository_versions: Vec::new(),
         placed_targets: Vec::new(),
         restores: Vec::new(),
         job: None,
@@ -47,4 +52,16 @@ pub fn await_restore(observed: &mut Observed, name: &str) {
         name: name.to_owned(),
         message: String::new(),
     });
+}
+
+/// Describes the next step.
+pub fn next(observed: &Observed) -> String {
+    match plan(observed, validate(observed, &config())) {
+        Step::Wait(blocker) => blocker.message,
+        Step::Start(_) => "start".to_owned(),
+        Step::Follow(..) => "follow".to_owned(),
+        Step::Replace(_) => "replace".to_owned(),
+        Step::Record(..) => "record".to_owned(),
+        Step::Hold(delay) => format!("hold {delay:?}"),
+    }
 }

@@ -3,11 +3,11 @@
 use k8s_openapi::api::batch::v1::Job;
 use kube::ResourceExt;
 use kvfleet_api::backup::{IMPLIED_CLUSTER_VARIABLE, PREFERRED_WRITER_VARIABLE};
-use kvfleet_crds::KvRestore;
+use kvfleet_crds::{KvRestore, variant_name};
 use serde_json::json;
 
 use super::{
-    observe::{ANNOTATION_ATTEMPT, ANNOTATION_INPUTS, failed_attempts, job_name},
+    observe::{ANNOTATION_ATTEMPT, ANNOTATION_INPUTS, ANNOTATION_STANDBY, failed_attempts, job_name},
     validate::Validated,
 };
 use crate::{
@@ -18,6 +18,9 @@ use crate::{
         pod,
     },
 };
+
+/// Time for a standby to finish its round, which takes at most 20 s.
+const STANDBY_GRACE_SECONDS: i64 = 30;
 
 /// Builds a Job that runs once, on `node` if that is set. The operator does the retries, so that status shows each failure.
 pub fn build(restore: &KvRestore, validated: &Validated, node: Option<String>) -> Result<Job, Error> {
@@ -38,6 +41,14 @@ pub fn build(restore: &KvRestore, validated: &Validated, node: Option<String>) -
         (ANNOTATION_ATTEMPT.to_owned(), failed_attempts(restore).to_string()),
         (ANNOTATION_INPUTS.to_owned(), validated.inputs_hash.clone()),
     ]);
+    if let Some(mode) = &restore.spec.standby {
+        job.annotations_mut().insert(ANNOTATION_STANDBY.to_owned(), variant_name(mode));
+        let spec = job.spec.get_or_insert_default().template.spec.get_or_insert_default();
+        spec.termination_grace_period_seconds = Some(STANDBY_GRACE_SECONDS);
+        for container in &mut spec.containers {
+            container.liveness_probe = Some(pod::liveness_probe());
+        }
+    }
     Ok(job)
 }
 
@@ -46,6 +57,11 @@ fn flags(restore: &KvRestore, validated: &Validated) -> Vec<String> {
     let mut flags = vec![format!("--transfer={}", transfer_id(restore))];
     flags.extend(validated.source_id.iter().map(|id| format!("--cluster-id={id}")));
     flags.extend(spec.from.writer.iter().map(|writer| format!("--writer={}", writer.trim())));
+    flags.extend(
+        spec.standby
+            .iter()
+            .map(|mode| format!("--standby={}", variant_name(mode).to_lowercase())),
+    );
     flags.extend(spec.time.iter().map(|time| format!("--time={}", time.0)));
     // Validation has compared the acknowledgement with this id.
     flags.extend(
@@ -61,7 +77,7 @@ fn flags(restore: &KvRestore, validated: &Validated) -> Vec<String> {
 }
 
 /// Hashes the name and the fields that decide the result. The members remember the id, so it must be the same in every release: another
-/// one would repeat a completed restore that is applied again.
+/// one would repeat a completed restore that is applied again. It omits `standby`, because a promotion continues the same transfer.
 fn transfer_id(restore: &KvRestore) -> String {
     let (spec, from) = (&restore.spec, &restore.spec.from);
     let source = (

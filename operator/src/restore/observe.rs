@@ -1,4 +1,4 @@
-//! Reads the inputs of a KvRestore's reconcile. Only the LimitRanges and the version of the identity Secret come from the API server.
+//! Reads the inputs of a KvRestore's reconcile. Only the LimitRanges and the versions of the user's objects come from the API server.
 
 use std::{
     sync::Arc,
@@ -12,7 +12,7 @@ use k8s_openapi::{
     },
     jiff::Timestamp,
 };
-use kube::{Api, ResourceExt};
+use kube::ResourceExt;
 use kvfleet_api::backup::RestoreStatus;
 use kvfleet_crds::{KvBackup, KvCluster, KvRestore, backup::PodSettings, restore::KvRestoreStatus};
 
@@ -22,6 +22,7 @@ use crate::{
         job::agent_node,
         poll::{self, PollError},
         resources::limit_ranges,
+        versions,
     },
     runtime::{apply::adoption::controller, context::Context, key::key},
 };
@@ -30,6 +31,8 @@ use crate::{
 pub const ANNOTATION_ATTEMPT: &str = "kvfleet.dev/attempt";
 /// The annotation of a Job with the hash of its inputs.
 pub const ANNOTATION_INPUTS: &str = "kvfleet.dev/inputs-hash";
+/// The annotation of a Job with the value of `spec.standby` that it runs.
+pub const ANNOTATION_STANDBY: &str = "kvfleet.dev/standby";
 
 pub struct Observed {
     pub restore: Arc<KvRestore>,
@@ -40,6 +43,8 @@ pub struct Observed {
     pub backup_cluster: Option<Arc<KvCluster>>,
     /// The resource version of the identity Secret, if it exists.
     pub identity_version: Option<String>,
+    /// The resource versions of the repository's Secrets and CA bundle. Read only for a standby.
+    pub repository_versions: Vec<String>,
     /// The tenants in `into` whose Tenant is placed.
     pub placed_targets: Vec<String>,
     /// All KvRestores of the cluster.
@@ -86,6 +91,11 @@ impl Observed {
     /// Returns the name of the initial restore, while the cluster waits for it.
     pub fn awaited_restore(&self) -> Option<&str> {
         self.cluster.as_ref()?.awaited_restore()
+    }
+
+    /// Whether the restore has `standby`, and the cluster accepts it.
+    pub fn is_standby(&self) -> bool {
+        self.cluster.as_ref().is_some_and(|cluster| self.restore.is_standby_of(cluster))
     }
 
     /// Whether the cluster waits for this restore.
@@ -144,8 +154,9 @@ pub async fn observe(context: &Context, restore: &Arc<KvRestore>) -> Result<Opti
         backup_cluster: backup
             .as_ref()
             .and_then(|backup| caches.cluster(&named(&backup.spec.cluster_ref.name))),
-        backup,
+        backup: backup.clone(),
         identity_version: None,
+        repository_versions: Vec::new(),
         placed_targets: targets.filter(is_placed).collect(),
         restores,
         job: job.filter(|job| is_own(restore, job) && attempt(job) >= failed_attempts(restore)),
@@ -156,11 +167,10 @@ pub async fn observe(context: &Context, restore: &Arc<KvRestore>) -> Result<Opti
     };
     // The operator may read Secrets only in the namespace of a KvCluster.
     if let Some(name) = observed.identity_secret().filter(|_| observed.cluster.is_some()) {
-        let secret = Api::<Secret>::namespaced(context.client.clone(), &namespace)
-            .get_metadata_opt(name)
-            .await;
-        let secret = secret.map_err(Error::kubernetes(format!("read Secret {namespace}/{name}")))?;
-        observed.identity_version = secret.and_then(|secret| secret.resource_version());
+        observed.identity_version = versions::of::<Secret>(context, &namespace, name).await?;
+    }
+    if let Some(repository) = repository.filter(|_| observed.is_standby()) {
+        observed.repository_versions = Box::pin(versions::of_repository(context, &namespace, repository)).await?;
     }
     Ok(Some(observed))
 }
@@ -170,12 +180,16 @@ pub const POLL_INTERVAL: Duration = Duration::from_secs(3);
 /// Polls the progress of a running restore at a bounded rate. Each status write triggers a reconcile, which must not poll again at once.
 #[derive(Default)]
 pub struct ProgressPoller {
+    pod_uid: Option<String>,
     last: Option<(Instant, Result<RestoreStatus, PollError>)>,
 }
 
 impl ProgressPoller {
     /// Returns the pod's report, which is at most [`POLL_INTERVAL`] old.
     pub async fn get(&mut self, pod: &Pod) -> Result<RestoreStatus, PollError> {
+        if self.pod_uid != pod.metadata.uid {
+            (self.pod_uid, self.last) = (pod.uid(), None);
+        }
         if let Some((_, result)) = self.last.as_ref().filter(|(time, _)| time.elapsed() < POLL_INTERVAL) {
             return result.clone();
         }

@@ -8,21 +8,27 @@ use k8s_openapi::{
 };
 use kube::ResourceExt;
 use kvfleet_api::backup::FailureReason;
-use kvfleet_crds::{KvRestore, restore::RestoreFailure};
+use kvfleet_crds::{
+    KvRestore,
+    restore::{FailedAttempts, RestoreFailure},
+    variant_name,
+};
 
 use super::{
     job::build,
-    observe::{ANNOTATION_INPUTS, Observed, POLL_INTERVAL},
+    observe::{ANNOTATION_INPUTS, ANNOTATION_STANDBY, Observed, POLL_INTERVAL},
     validate::{Blocker, Validated},
 };
 use crate::kvbackup::{
-    job::{is_misplaced, is_outdated, is_starting},
+    job::{is_lost, is_misplaced, is_outdated, is_starting},
     outcome::{self, JobOutcome},
     workload::is_hibernated,
 };
 
 /// The delay after the first failed attempt, and its limit. It doubles with each attempt.
 const RETRY_DELAY: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(300));
+/// The same for a standby, which falls behind meanwhile.
+const STANDBY_RETRY_DELAY: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(60));
 /// A pod that fills the disk or the memory of its node does so in every attempt.
 pub const MAX_INTERRUPTED_ATTEMPTS: u32 = 5;
 /// Interval between checks for a corrected input. The operator does not watch the users' Secrets.
@@ -36,7 +42,8 @@ pub enum Step<'a> {
     Start(Box<Validated<'a>>),
     /// Report the progress of the Job. Holds its newest pod.
     Follow(&'a Job, Option<&'a Pod>),
-    /// Delete the Job of a hibernated cluster, or an outdated Job whose pod has not started. This does not count as a failed attempt.
+    /// Delete the Job of a hibernated cluster, an outdated Job whose pod has not started, or a standby's Job that is outdated or has lost
+    /// its pod. This does not count as a failed attempt.
     Replace(&'a Job),
     /// Record the result of the Job.
     Record(&'a Job, Box<JobOutcome>),
@@ -48,9 +55,7 @@ impl Step<'_> {
     pub fn requeue(&self) -> Option<Duration> {
         match self {
             Step::Hold(delay) => *delay,
-            // The status write triggers the next reconcile.
-            Step::Record(..) => None,
-            Step::Wait(_) | Step::Start(_) | Step::Follow(..) | Step::Replace(_) => Some(POLL_INTERVAL),
+            Step::Wait(_) | Step::Start(_) | Step::Follow(..) | Step::Replace(_) | Step::Record(..) => Some(POLL_INTERVAL),
         }
     }
 }
@@ -65,7 +70,17 @@ pub fn plan<'a>(observed: &'a Observed, validated: Result<Validated<'a>, Blocker
             .ok()
             .and_then(|validated| build(&observed.restore, validated, None).ok());
         let has_old_template = desired.is_some_and(|desired| is_outdated(job, &desired));
-        return match outcome::outcome(job, &observed.pods) {
+        let outcome = outcome::outcome(job, &observed.pods);
+        let has_succeeded = outcome.as_ref().is_some_and(|outcome| outcome.failure.is_none());
+        if let Some(mode) = observed.restore.spec.standby.filter(|_| !has_succeeded) {
+            let is_stale = has_old_template || has_changed(job.annotations().get(ANNOTATION_INPUTS));
+            let needs_restart = pod.is_some_and(is_lost) || (is_stale && !is_loading(observed));
+            let has_old_mode = job.annotations().get(ANNOTATION_STANDBY) != Some(&variant_name(&mode));
+            if has_old_mode || !observed.is_standby() || (outcome.is_none() && needs_restart) {
+                return Step::Replace(job);
+            }
+        }
+        return match outcome {
             Some(outcome) => Step::Record(job, Box::new(outcome)),
             None if observed.cluster.as_deref().is_some_and(is_hibernated) => Step::Replace(job),
             None if pod.is_none_or(is_starting) && has_old_template => Step::Replace(job),
@@ -77,10 +92,20 @@ pub fn plan<'a>(observed: &'a Observed, validated: Result<Validated<'a>, Blocker
     let status = observed.status();
     if let (Some(failure), Some(failed)) = (decisive(&status.failures), &status.failed_attempts) {
         match reason_of(failure) {
+            _ if observed.restore.spec.standby.is_some() => {
+                let is_edited = status.observed_generation != observed.restore.metadata.generation;
+                let remaining = match observed.restore.is_pending() {
+                    // Only a forced promotion can be refused.
+                    false => INPUT_POLL_INTERVAL,
+                    true => remaining_delay(observed, failed, retry_delay(STANDBY_RETRY_DELAY, failed.interrupted)),
+                };
+                if !(is_edited || remaining.is_zero() || has_changed(Some(&failed.inputs_hash))) {
+                    return Step::Hold(Some(remaining));
+                }
+            }
             _ if failed.interrupted >= MAX_INTERRUPTED_ATTEMPTS => return Step::Hold(None),
             reason if reason.is_transient() => {
-                let elapsed = observed.now.duration_since(failed.last_time.0).max(SignedDuration::ZERO);
-                let remaining = retry_delay(failed.count).saturating_sub(elapsed.unsigned_abs());
+                let remaining = remaining_delay(observed, failed, retry_delay(RETRY_DELAY, failed.count));
                 if !remaining.is_zero() {
                     return Step::Hold(Some(remaining));
                 }
@@ -93,6 +118,10 @@ pub fn plan<'a>(observed: &'a Observed, validated: Result<Validated<'a>, Blocker
             // An unrelated change must not replace records long after the user has given up.
             _ => return Step::Hold(None),
         }
+    }
+    // A valid standby comes before every other restore, and Tenants wait for it regardless of its conditions.
+    if observed.restore.spec.standby.is_some() {
+        return validated.map_or_else(Step::Wait, |validated| Step::Start(Box::new(validated)));
     }
     if let Some(initial) = observed.awaited_restore().filter(|_| !observed.is_awaited()) {
         return Step::Wait(Blocker::waiting(format!(
@@ -122,8 +151,26 @@ pub fn reason_of(failure: &RestoreFailure) -> FailureReason {
     serde_json::from_value(failure.reason.as_str().into()).unwrap_or(FailureReason::Internal)
 }
 
-fn retry_delay(failed_attempts: u32) -> Duration {
-    let (first, limit) = RETRY_DELAY;
+/// Whether a standby is loading a full copy, and has no problem that new settings may fix.
+/// A restart would repeat that load, which can take hours.
+fn is_loading(observed: &Observed) -> bool {
+    use FailureReason::{AccessDenied, InvalidArgument, RepositoryUnreachable, WrongKey};
+    let status = observed.status();
+    let mut reasons = status.failures.iter().map(reason_of);
+    let is_blocked = reasons.any(|reason| matches!(reason, AccessDenied | InvalidArgument | RepositoryUnreachable | WrongKey));
+    let is_same_cluster = observed
+        .cluster
+        .as_ref()
+        .is_some_and(|cluster| observed.restore.has_started_in(cluster));
+    status.standby.is_some_and(|standby| standby.loading) && is_same_cluster && !is_blocked
+}
+
+fn remaining_delay(observed: &Observed, failed: &FailedAttempts, delay: Duration) -> Duration {
+    let elapsed = observed.now.duration_since(failed.last_time.0).max(SignedDuration::ZERO);
+    delay.saturating_sub(elapsed.unsigned_abs())
+}
+
+fn retry_delay((first, limit): (Duration, Duration), failed_attempts: u32) -> Duration {
     first
         .saturating_mul(2_u32.saturating_pow(failed_attempts.saturating_sub(1)))
         .min(limit)
@@ -145,20 +192,9 @@ mod tests {
 
     use super::*;
     use crate::restore::{
-        fixtures::{FROM_BACKUP, await_restore, config, observed},
+        fixtures::{FROM_BACKUP, await_restore, config, next, observed},
         validate::validate,
     };
-
-    fn next(observed: &Observed) -> String {
-        match plan(observed, validate(observed, &config())) {
-            Step::Wait(blocker) => blocker.message,
-            Step::Start(_) => "start".to_owned(),
-            Step::Follow(..) => "follow".to_owned(),
-            Step::Replace(_) => "replace".to_owned(),
-            Step::Record(..) => "record".to_owned(),
-            Step::Hold(delay) => format!("hold {delay:?}"),
-        }
-    }
 
     /// A restore without a Job, whose last attempt has just failed.
     fn failed(reasons: &[&str], count: u32) -> Observed {

@@ -7,19 +7,20 @@ use kube::{
     api::{Patch, PatchParams},
     runtime::events::EventType,
 };
-use kvfleet_api::backup::{Failure, FailureReason, MAX_LISTED, RestoreStatus};
+use kvfleet_api::backup::{FailureReason, MAX_LISTED, RestoreStatus};
 use kvfleet_crds::{
     KvRestore,
     conditions::{ConditionType, Observation, Reason, find, transition},
     names::MANAGER,
-    restore::{FailedAttempts, KvRestoreStatus, RestoreFailure},
-    variant_name,
+    restore::{FailedAttempts, KvRestoreStatus},
 };
 use serde_json::json;
 
 use super::{
+    failure::{describe, entries, remedy},
     observe::{Observed, job_name},
     plan::{MAX_INTERRUPTED_ATTEMPTS, decisive, reason_of},
+    standby,
     validate::Blocker,
 };
 use crate::{
@@ -48,6 +49,12 @@ pub enum Outcome {
         attempt: u32,
         inputs_hash: String,
     },
+    /// The Job has promoted a standby.
+    Promoted {
+        result: Box<JobOutcome>,
+        /// The Tenants that got no data, as `<namespace>/<name>`.
+        without_data: Vec<String>,
+    },
     /// A request to the API server failed with this error.
     ApplyFailed(String),
 }
@@ -73,16 +80,22 @@ pub async fn report(context: &Context, observed: &Observed, outcome: Outcome) ->
     let [before, after] = [&old, &new].map(|status| find(&status.conditions, ConditionType::READY));
     let is = |reason: Reason| after.is_some_and(|after| after.reason == reason.as_str());
     if let Some(after) = after.filter(|after| !is(Reason::WAITING) && before.is_none_or(|before| before.reason != after.reason)) {
-        let type_ = match is(Reason::LOADING) || (is(Reason::COMPLETED) && new.warnings.is_empty()) {
+        let is_running = [Reason::LOADING, Reason::FOLLOWING, Reason::PROMOTING].into_iter().any(is);
+        let type_ = match is_running || (is(Reason::COMPLETED) && new.warnings.is_empty()) {
             true => EventType::Normal,
             false => EventType::Warning,
         };
         context.event(restore, type_, &after.reason, "Restore", after.message.clone()).await;
     }
+    if let Some((type_, current)) = standby::event(&old, &new) {
+        context
+            .event(restore, type_, &current.reason, "Follow", current.message.clone())
+            .await;
+    }
     Ok(())
 }
 
-fn compose(observed: &Observed, outcome: Outcome) -> KvRestoreStatus {
+pub fn compose(observed: &Observed, outcome: Outcome) -> KvRestoreStatus {
     let (mut status, job) = (observed.status(), job_name(&observed.restore));
     // The stored time has whole seconds.
     let now = Time(Timestamp::from_second(observed.now.as_second()).unwrap_or(observed.now));
@@ -97,6 +110,10 @@ fn compose(observed: &Observed, outcome: Outcome) -> KvRestoreStatus {
             .and_then(|cluster| cluster.status.as_ref()?.cluster_id.clone());
     }
     let starting = format!("the Job {job} is starting");
+    let (mode, mut current) = (observed.restore.spec.standby, None);
+    if mode.is_some() && !matches!(outcome, Outcome::Promoted { .. }) {
+        standby::forget_outdated(&mut status, observed);
+    }
     let (reason, message) = match outcome {
         Outcome::Blocked(Blocker { reason, message }) => (reason, message),
         Outcome::Started(cluster_id) => {
@@ -105,6 +122,11 @@ fn compose(observed: &Observed, outcome: Outcome) -> KvRestoreStatus {
         }
         Outcome::Starting { cause: Some(cause) } => (Reason::POD_BLOCKED, format!("the Job {job} has not started: {cause}")),
         Outcome::Starting { cause: None } | Outcome::Unchanged => (Reason::WAITING, starting),
+        Outcome::Running(response) if mode.is_some() => {
+            let report = response.and_then(|response| response.standby.ok_or(PollError::Malformed));
+            current = Some(standby::record(&mut status, &report, &job, &now));
+            standby::describe_running(mode, report.as_ref().ok(), &job)
+        }
         Outcome::Running(Ok(report)) => {
             set_progress(&mut status, &report);
             (Reason::LOADING, format!("the Job {job} is running"))
@@ -114,6 +136,26 @@ fn compose(observed: &Observed, outcome: Outcome) -> KvRestoreStatus {
             Reason::LOADING,
             format!("the Job {job} is running, but its progress is unknown: {error}"),
         ),
+        Outcome::Promoted { result, without_data } => {
+            status.standby = None;
+            status.warnings = standby::promotion_warnings(observed, &result, &without_data);
+            set_result(&mut status, *result);
+            describe_result(&status, observed.is_awaited())
+        }
+        Outcome::Ended {
+            result,
+            attempt,
+            inputs_hash,
+        } if mode.is_some() => {
+            let interrupted = status.failed_attempts.as_ref().map_or(0, |failed| failed.interrupted);
+            status.failed_attempts = Some(FailedAttempts {
+                count: attempt.saturating_add(1),
+                interrupted: interrupted.saturating_add(1),
+                last_time: now.clone(),
+                inputs_hash,
+            });
+            standby::record_end(&mut status, mode, *result)
+        }
         Outcome::Ended {
             result,
             attempt,
@@ -134,9 +176,23 @@ fn compose(observed: &Observed, outcome: Outcome) -> KvRestoreStatus {
         Outcome::ApplyFailed(error) => (Reason::APPLY_FAILED, format!("the restore cannot start; retrying: {error}")),
     };
     let ready = Observation::new(ConditionType::READY, reason == Reason::COMPLETED, reason, message);
+    let is_polled = current.is_some();
+    if let Some(standby) = &mut status.standby {
+        standby.loading &= is_polled;
+    }
+    let has_current = mode.is_some() && reason != Reason::COMPLETED;
+    let current = current.or_else(|| has_current.then(|| standby::stopped(&status, observed, &ready)));
     status.observed_generation = observed.restore.metadata.generation;
-    status.conditions = transition(&status.conditions, vec![ready], status.observed_generation, &now);
-    status
+    status.conditions = transition(
+        &status.conditions,
+        [ready].into_iter().chain(current).collect(),
+        status.observed_generation,
+        &now,
+    );
+    match observed.status() {
+        stored if is_polled && standby::can_wait(&stored, &status, &now) => stored,
+        _ => status,
+    }
 }
 
 /// Ignores the report of an attempt that has not found its tenants yet, which would hide those that earlier attempts restored.
@@ -168,13 +224,8 @@ fn set_result(status: &mut KvRestoreStatus, JobOutcome { report, failure, .. }: 
         None => {}
     }
     let reported = report.map(|last| last.report.failures).filter(|failures| !failures.is_empty());
-    let entry = |failure: Failure| RestoreFailure {
-        tenant: failure.tenant.as_deref().map(truncated),
-        reason: variant_name(&failure.reason),
-        message: truncated(&failure.message),
-    };
     let failures = reported.unwrap_or_else(|| Vec::from_iter(failure));
-    status.failures = failures.into_iter().take(MAX_LISTED).map(entry).collect();
+    status.failures = entries(&failures);
 }
 
 fn describe_result(status: &KvRestoreStatus, is_awaited: bool) -> (Reason, String) {
@@ -202,11 +253,6 @@ fn describe_result(status: &KvRestoreStatus, is_awaited: bool) -> (Reason, Strin
         Some(failed) if failed.interrupted >= MAX_INTERRUPTED_ATTEMPTS => (Reason::TOO_MANY_ATTEMPTS, exhausted.as_str()),
         _ => remedy(reason_of(failure)),
     };
-    let tenant = failure
-        .tenant
-        .as_ref()
-        .map(|tenant| format!("tenant {tenant}: "))
-        .unwrap_or_default();
     let others = match status.restored.zip(status.total) {
         Some((restored @ 1.., total)) if is_awaited && !reason_of(failure).is_transient() => format!(
             ". Other tenants are restored ({restored} of {total}): to release the Tenants without the rest, remove initialRestore from \
@@ -214,50 +260,7 @@ fn describe_result(status: &KvRestoreStatus, is_awaited: bool) -> (Reason, Strin
         ),
         _ => String::new(),
     };
-    (
-        reason,
-        format!("{tenant}{}. {remedy}{others}", failure.message.trim_end_matches('.')),
-    )
-}
-
-/// Returns the condition's reason, and the remedy in terms of the resource. The failure's own message names the flags of `kvbackup`.
-fn remedy(reason: FailureReason) -> (Reason, &'static str) {
-    const RETRIED: &str = "The restore is retried automatically";
-    match reason {
-        FailureReason::RepositoryUnreachable => (Reason::REPOSITORY_UNREACHABLE, RETRIED),
-        FailureReason::AccessDenied => (
-            Reason::ACCESS_DENIED,
-            "Correct the credentials: the restore is retried automatically",
-        ),
-        FailureReason::ClusterUnavailable => (Reason::CLUSTER_UNAVAILABLE, RETRIED),
-        FailureReason::LevelTooLow => (Reason::LEVEL_TOO_LOW, RETRIED),
-        FailureReason::NoBackup => (Reason::NO_BACKUP, "Check from and tenants, and create another KvRestore"),
-        FailureReason::AmbiguousSource => (Reason::AMBIGUOUS_SOURCE, "Create a KvRestore with from.clusterId or from.writer"),
-        FailureReason::PointNotCovered => (Reason::POINT_NOT_COVERED, "Create a KvRestore with another time"),
-        FailureReason::TenantNotEmpty => (
-            Reason::TENANT_NOT_EMPTY,
-            "Create a KvRestore with the KvCluster's status.clusterId in acknowledgeDataLoss, or with an empty tenant in tenants[].into",
-        ),
-        FailureReason::OtherOwner => (Reason::OTHER_OWNER, "Create a KvRestore with tenants[].into"),
-        FailureReason::TargetNotFound => (Reason::TARGET_NOT_FOUND, "Create the Tenant: the restore then continues"),
-        FailureReason::WrongKey => (
-            Reason::WRONG_KEY,
-            "Put the identity into the key `identity` of the Secret that identitySecret names: the restore then continues",
-        ),
-        FailureReason::Damaged => (
-            Reason::DAMAGED,
-            "Recover the object, then delete this KvRestore and create it again, or choose an earlier time",
-        ),
-        FailureReason::InsufficientSpace => (
-            Reason::INSUFFICIENT_SPACE,
-            "Add space, then delete this KvRestore and create it again",
-        ),
-        FailureReason::InvalidArgument => (
-            Reason::INVALID_ARGUMENT,
-            "Correct the value. Unless it is in the identity Secret or the KvBackup, delete this KvRestore and create it again",
-        ),
-        _ => (Reason::INTERNAL, RETRIED),
-    }
+    (reason, format!("{}. {remedy}{others}", describe(failure)))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use kube::ResourceExt;
-use kvfleet_api::backup::LEVEL_BACKUP;
+use kvfleet_api::backup::{LEVEL_BACKUP, LEVEL_STANDBY};
 use kvfleet_crds::{
     KvCluster,
     backup::Repository,
@@ -81,7 +81,14 @@ pub fn validate<'a>(observed: &'a Observed, config: &'a Config) -> Result<Valida
             ),
         ));
     }
-    check_serving(cluster)?;
+    if spec.standby.is_some() {
+        check_standby(observed, cluster, cluster_id)?;
+    }
+    check_running(cluster)?;
+    // A standby follows and promotes each shard separately, so one that is down must not stop the others.
+    if spec.standby.is_none() || !observed.restore.has_started_in(cluster) {
+        check_serving(cluster, spec.standby.map_or(LEVEL_BACKUP, |_| LEVEL_STANDBY))?;
+    }
     let (repository, source_id) = source(observed, cluster)?;
     let invalid = |error| Blocker::new(Reason::INVALID_SPEC, chain(&error));
     let workload = Workload {
@@ -97,7 +104,10 @@ pub fn validate<'a>(observed: &'a Observed, config: &'a Config) -> Result<Valida
     };
     workload.image().map_err(invalid)?;
     let identity = (workload.identity_secret, &observed.identity_version);
-    let inputs = json!([repository, identity, observed.placed_targets, workload.settings]);
+    let mut inputs = json!([repository, identity, observed.placed_targets, workload.settings]);
+    if spec.standby.is_some() {
+        inputs = json!([inputs, observed.repository_versions, cluster.spec.network_policy.enabled]);
+    }
     Ok(Validated {
         workload,
         cluster_id,
@@ -115,9 +125,25 @@ fn normalized(id: &str) -> String {
     id.trim().to_ascii_lowercase()
 }
 
-/// Requires every shard, because any of them may hold a target tenant.
-fn check_serving(cluster: &KvCluster) -> Result<(), Blocker> {
-    let (name, status) = (cluster.name_any(), cluster.status.clone().unwrap_or_default());
+fn check_standby(observed: &Observed, cluster: &KvCluster, cluster_id: &str) -> Result<(), Blocker> {
+    let (name, own) = (cluster.name_any(), observed.restore.name_any());
+    let message = if observed.restore.spec.from.cluster_id.as_deref().map(normalized).as_deref() == Some(cluster_id) {
+        format!("from.clusterId is the id of the KvCluster {name} itself: create the KvRestore again with status.clusterId of the primary")
+    } else if observed.is_standby() {
+        return Ok(());
+    } else if let Some(other) = observed.awaited_restore() {
+        format!("a standby must be the initial restore: change initialRestore of the KvCluster {name} from {other} to {own}")
+    } else {
+        format!(
+            "a standby needs a new KvCluster that is created with initialRestore: {own}. The KvCluster {name} has started without it, \
+             or is already promoted: use a new one, or delete this KvRestore"
+        )
+    };
+    Err(Blocker::new(Reason::INVALID_SPEC, message))
+}
+
+fn check_running(cluster: &KvCluster) -> Result<(), Blocker> {
+    let name = cluster.name_any();
     if cluster.spec.maintenance.paused {
         return Err(Blocker::waiting(format!("maintenance.paused of the KvCluster {name} is true")));
     }
@@ -126,6 +152,12 @@ fn check_serving(cluster: &KvCluster) -> Result<(), Blocker> {
             "the KvCluster {name} is hibernated: the restore continues when it wakes"
         )));
     }
+    Ok(())
+}
+
+/// Requires every shard, because any of them may hold a target tenant.
+fn check_serving(cluster: &KvCluster, level: u32) -> Result<(), Blocker> {
+    let (name, status) = (cluster.name_any(), cluster.status.clone().unwrap_or_default());
     let is_available = find(&status.conditions, ConditionType::AVAILABLE).is_some_and(|own| own.status == ConditionStatus::True.as_str());
     let formed = status
         .shards
@@ -141,11 +173,11 @@ fn check_serving(cluster: &KvCluster) -> Result<(), Blocker> {
             "tenants of the KvCluster {name} are moving: the restore starts when these moves are cancelled or committed"
         )));
     }
-    match status.shards.iter().find(|shard| shard.level < Some(LEVEL_BACKUP)) {
+    match status.shards.iter().find(|shard| shard.level < Some(level)) {
         Some(shard) => Err(Blocker::new(
             Reason::LEVEL_TOO_LOW,
             format!(
-                "shard {} of the KvCluster {name} is below feature level {LEVEL_BACKUP}: upgrade its image, and clear maintenance.holdLevel",
+                "shard {} of the KvCluster {name} is below feature level {level}: upgrade its image, and clear maintenance.holdLevel",
                 shard.index
             ),
         )),

@@ -155,6 +155,12 @@ impl Caches {
         cache.listed_in(namespace, |restore| restore.spec.cluster_ref.name == *cluster)
     }
 
+    /// Returns the KvRestore that makes the cluster a standby.
+    pub fn standby_of(&self, cluster: &KvCluster) -> Option<Arc<KvRestore>> {
+        let restores = self.restores_of(&super::key::key(cluster))?;
+        restores.into_iter().find(|restore| restore.is_standby_of(cluster))
+    }
+
     /// Returns the caches of kvbackup's objects, or `None` until they have synced. The first call starts their watches.
     pub fn workloads(&self, namespace: &str) -> Option<&WorkloadCaches> {
         Some(&self.stores(namespace)?.workloads).filter(|workloads| workloads.start())

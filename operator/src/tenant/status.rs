@@ -26,7 +26,7 @@ use kvfleet_crds::{
     conditions::{ConditionStatus, ConditionType, Observation, Reason, find, transition},
     names::MANAGER,
     quantity::Quantity,
-    tenant::{Eviction, ResolvedClusterRef, ResolvedQuota, TenantUsage},
+    tenant::{Access, Eviction, ResolvedClusterRef, ResolvedQuota, TenantUsage},
 };
 use serde_json::json;
 
@@ -180,6 +180,7 @@ fn status(tenant: &Tenant, names: &TenantNames, report: &StatusReport, now: &Tim
             (ConfigProgress::Enforced, Some(stored)) => Some(stored.revision),
             _ => None,
         },
+        access: stored.map(access).or(old.access).filter(|_| has_cluster),
         quota: stored.map(quota).or(old.quota).filter(|_| has_cluster),
         usage: stored.map(usage).or(old.usage).filter(|_| has_cluster),
         grants: grants::mark_expired(grants, now),
@@ -211,6 +212,7 @@ fn accepted(report: &StatusReport) -> Observation {
         Acceptance::Unknown(cause) => (ConditionStatus::Unknown, Reason::CLUSTER_UNAVAILABLE, unavailable(cause)),
         Acceptance::Hibernated => (ConditionStatus::Unknown, Reason::CLUSTER_HIBERNATED, hibernated()),
         Acceptance::Restoring(restore) => (ConditionStatus::Unknown, Reason::RESTORING, restoring(restore)),
+        Acceptance::Standby(restore) => (ConditionStatus::Unknown, Reason::STANDBY, standby(restore)),
         Acceptance::Paused => (ConditionStatus::Unknown, Reason::CLUSTER_PAUSED, paused()),
         Acceptance::Failed(cause) => (ConditionStatus::Unknown, Reason::APPLY_FAILED, not_applied(cause)),
     };
@@ -247,11 +249,7 @@ fn ready(tenant: &Tenant, report: &StatusReport) -> Observation {
             match (report.grants_problem(), report.postponed_weight) {
                 (Some((reason, message)), _) => (ConditionStatus::False, *reason, message.clone()),
                 (None, Some(weight)) => (ConditionStatus::False, Reason::FEATURE_LEVEL_TOO_LOW, weight_postponed(weight)),
-                (None, None) => (
-                    ConditionStatus::True,
-                    Reason::READY,
-                    "this configuration is in force on every member".to_owned(),
-                ),
+                (None, None) => (ConditionStatus::True, Reason::READY, enforced(tenant, report)),
             }
         }
         (Acceptance::Accepted, ConfigProgress::Lagging(members), _) => (
@@ -272,10 +270,19 @@ fn ready(tenant: &Tenant, report: &StatusReport) -> Observation {
         (Acceptance::Unknown(cause), _, _) => (ConditionStatus::False, Reason::CLUSTER_UNAVAILABLE, unavailable(cause)),
         (Acceptance::Hibernated, _, _) => (ConditionStatus::False, Reason::CLUSTER_HIBERNATED, hibernated()),
         (Acceptance::Restoring(restore), _, _) => (ConditionStatus::False, Reason::RESTORING, restoring(restore)),
+        (Acceptance::Standby(restore), _, _) => (ConditionStatus::False, Reason::STANDBY, standby(restore)),
         (Acceptance::Paused, _, _) => (ConditionStatus::False, Reason::CLUSTER_PAUSED, paused()),
         (Acceptance::Failed(cause), _, _) => (ConditionStatus::False, Reason::APPLY_FAILED, not_applied(cause)),
     };
     Observation::new(ConditionType::READY, status, reason, message)
+}
+
+fn enforced(tenant: &Tenant, report: &StatusReport) -> String {
+    let cap = match (tenant.spec.access, report.stored.as_ref().map(|stored| access(&stored.status))) {
+        (Access::ReadWrite, Some(Access::ReadOnly)) => ", but writes are refused while maintenance.readOnly of the KvCluster is true",
+        _ => "",
+    };
+    format!("this configuration is in force on every member{cap}")
 }
 
 fn weight_postponed(weight: api::Weight) -> String {
@@ -298,6 +305,10 @@ fn restoring(restore: &str) -> String {
     format!("the tenant is placed once the KvRestore {restore} in the namespace of the KvCluster has completed")
 }
 
+fn standby(restore: &str) -> String {
+    format!("the KvCluster is a standby: the tenant is served once the KvRestore {restore} in its namespace has promoted it")
+}
+
 fn paused() -> String {
     "maintenance.paused of the KvCluster is true: the current configuration stays in force, and changes are applied when the pause ends"
         .to_owned()
@@ -305,6 +316,14 @@ fn paused() -> String {
 
 fn not_applied(cause: &str) -> String {
     format!("the Tenant is not fully applied; retrying: {cause}")
+}
+
+fn access(stored: &api::TenantStatus) -> Access {
+    match stored.config.limits.access {
+        api::Access::ReadWrite => Access::ReadWrite,
+        api::Access::ReadOnly => Access::ReadOnly,
+        api::Access::Suspended => Access::Suspended,
+    }
 }
 
 fn quota(stored: &api::TenantStatus) -> ResolvedQuota {
@@ -349,6 +368,7 @@ fn event(old: &TenantStatus, new: &TenantStatus) -> Option<(EventType, String, S
         Reason::CLUSTER_PAUSED,
         Reason::CLUSTER_HIBERNATED,
         Reason::RESTORING,
+        Reason::STANDBY,
         Reason::DELETING,
     ];
     if transient.iter().any(|reason| reason.as_str() == ready.reason) {

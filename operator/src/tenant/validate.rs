@@ -73,7 +73,8 @@ pub fn validate(
             message: format!("the KvCluster {cluster_name} is being deleted"),
         });
     }
-    let limits = resolve(&tenant.spec, &resolve::tenancy(cluster))?;
+    let mut limits = resolve(&tenant.spec, &resolve::tenancy(cluster))?;
+    limits.access = resolve::effective_access(&tenant.spec, cluster);
     let weight = resolve::weight(&tenant.spec, &cluster.spec.tenancy)?;
     if let Some(message) = name_conflict(tenant, &names.tenant, cluster, competitors, name_owner) {
         return Err(TenantRejection {
@@ -140,6 +141,8 @@ fn has_priority(competitor: &Tenant, tenant: &Tenant, cluster: &KvCluster) -> bo
 
 #[cfg(test)]
 mod tests {
+    use kvfleet_api::tenant::Access;
+
     use super::*;
     use crate::tenant::fixtures;
 
@@ -243,5 +246,14 @@ mod tests {
         let rejection = verdict(&y, Some(&cluster), &[Arc::new(x)], NameOwner::Other("apps/x")).unwrap_err();
         assert_eq!(rejection.reason, Reason::TENANT_NAME_TAKEN);
         assert!(rejection.message.contains("apps/x"), "{}", rejection.message);
+    }
+
+    #[test]
+    fn read_only_cluster_caps_access_and_lifts_no_suspension() {
+        let cluster = cluster("", "maintenance: {readOnly: true}");
+        for (spec, expected) in [("", Access::ReadOnly), ("access: Suspended", Access::Suspended)] {
+            let validated = verdict(&tenant("acme", "u1", EARLY, spec), Some(&cluster), &[], NameOwner::Own).unwrap();
+            assert_eq!(validated.limits.access, expected);
+        }
     }
 }

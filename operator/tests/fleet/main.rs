@@ -38,6 +38,7 @@ mod shrinking;
 mod signing_key;
 mod simulator;
 mod stale_caches;
+mod standby;
 mod switchover;
 mod tenant_moves;
 mod tenants;

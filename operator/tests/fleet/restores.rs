@@ -25,7 +25,7 @@ use crate::{
 
 const TRANSFER_SECRET: &str = "prod-transfer-tls";
 
-fn repository() -> Value {
+pub fn repository() -> Value {
     json!({ "s3": { "bucket": "backups", "credentialsSecret": "s3" } })
 }
 
@@ -50,7 +50,7 @@ async fn wait_for_job(run: &TestRun<'_>, restore: &str, attempt: u64) -> Result<
     run.get(JOB, &name)
 }
 
-fn flag<'a>(job: &'a Value, name: &str) -> Option<&'a str> {
+pub fn flag<'a>(job: &'a Value, name: &str) -> Option<&'a str> {
     let mut arguments = job.items("/spec/template/spec/containers/0/args");
     arguments.find_map(|argument| argument.as_str()?.strip_prefix(name)?.strip_prefix('='))
 }
@@ -84,7 +84,7 @@ pub async fn start_pod(run: &TestRun<'_>, job: &Value, report: Value) -> Result<
     Ok(path)
 }
 
-async fn end_job(run: &TestRun<'_>, job: &Value, pod: &str, exit_code: u8, report: Value) -> Result<()> {
+pub async fn end_job(run: &TestRun<'_>, job: &Value, pod: &str, exit_code: u8, report: Value) -> Result<()> {
     let (rest, now) = (run.rest, format!("{:.0}", Timestamp::now()));
     let state = json!({ "terminated": { "exitCode": exit_code, "message": report.to_string() } });
     let container = json!({ "name": "kvbackup", "image": "i", "imageID": "", "ready": false, "restartCount": 0, "state": state });
@@ -127,15 +127,19 @@ async fn delete_job(run: &TestRun<'_>, job: &Value) -> Result<()> {
     run.wait_for("the Job is deleted", &|state| state.current(JOB, job).is_none()).await
 }
 
-/// Stores a released tenant on a shard, as the commit of a missing tenant does.
-fn commit_tenant(run: &TestRun<'_>, shard: u64, name: &str) {
+pub fn released_tenant(namespace: &str, name: &str) -> Value {
     let config = json!({
-        "uid": "lost", "owner": format!("{}/{name}", run.namespace), "generation": 9, "clusterGeneration": 9, "credentialGeneration": 1,
+        "uid": "lost", "owner": format!("{namespace}/{name}"), "generation": 9, "clusterGeneration": 9, "credentialGeneration": 1,
         "limits": kvfleet_api::tenant::TenantLimits::default(),
     });
-    let tenant = json!({
+    json!({
         "name": name, "id": 77, "state": "Released", "revision": 1, "config": config, "credentialIssuedAt": 0, "usage": { "storage": 9, "keys": 1 },
-    });
+    })
+}
+
+/// Stores a released tenant on a shard, as the commit of a missing tenant does.
+pub fn commit_tenant(run: &TestRun<'_>, shard: u64, name: &str) {
+    let tenant = released_tenant(&run.namespace, name);
     run.state
         .send_modify(|state| _ = state.groups.get_mut(&shard).unwrap().tenants.insert(name.to_owned(), tenant));
 }

@@ -44,7 +44,7 @@ async fn pin(run: &TestRun<'_>, shard: Option<u32>) -> Result<()> {
     run.edit_cluster(json!({ "tenancy": { "placement": placement } })).await
 }
 
-fn polls(state: &SimState) -> u64 {
+pub fn polls(state: &SimState) -> u64 {
     state.groups[&0].moves.polls
 }
 
@@ -84,7 +84,7 @@ fn leave(state: &mut SimState) {
     source.tenants.get_mut("acme").unwrap()["departure"]["left"] = json!({ "freeze": 1, "revision": 1, "atMs": source.moves.clock_ms });
 }
 
-fn pass_a_minute(state: &mut SimState) {
+pub fn pass_a_minute(state: &mut SimState) {
     state.groups.values_mut().for_each(|group| group.moves.clock_ms += 60_000);
 }
 
@@ -107,7 +107,7 @@ async fn wait_for_removal(run: &TestRun<'_>) -> Result<()> {
     .await
 }
 
-async fn scrape(address: SocketAddr) -> Result<String> {
+pub async fn scrape(address: SocketAddr) -> Result<String> {
     let (mut stream, mut text) = (TcpStream::connect(address).await?, String::new());
     stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await?;
     stream.read_to_string(&mut text).await?;

@@ -27,7 +27,7 @@ use crate::{
             fetch::{Lookup, TenantObservation},
             input::{Confirmation, ReconcileInput},
             members::ShardMembers,
-            restores,
+            restores::{self, AwaitedRestore},
         },
         shared::SharedState,
         status::outcome::{Acceptance, ApplyOutcome, ConfigProgress},
@@ -86,7 +86,7 @@ pub async fn place(observed: &TenantObservation<'_>, verdict: Result<ValidatedTe
         } else if let (Some(cluster), Lookup::Reached { members, .. }) = (&observed.cluster, &observed.lookup)
             && let Some(own) = observed.lookup.report_for(tenant)
             && may_write(cluster)
-            && revokes(tenant, own, &observed.passwords)
+            && revokes(tenant, cluster, own, &observed.passwords)
         {
             let desired = fallback_config(tenant, cluster, own, &observed.consent, &observed.passwords, Timestamp::now());
             if let Err(error) = Box::pin(store_config(observed.input, &desired, members, Some(own))).await {
@@ -108,8 +108,9 @@ pub async fn place(observed: &TenantObservation<'_>, verdict: Result<ValidatedTe
     };
     if needs_placement(observed, cluster) {
         match restores::awaited(&shared.context, cluster, &names.tenant).await {
-            Ok(None) => {}
-            Ok(Some(restore)) => return finish(Acceptance::Restoring(restore), None),
+            Ok(Some(AwaitedRestore::Standby(restore))) if awaits_promotion(observed) => return finish(Acceptance::Standby(restore), None),
+            Ok(Some(AwaitedRestore::Ordinary(restore))) => return finish(Acceptance::Restoring(restore), None),
+            Ok(Some(AwaitedRestore::Standby(_)) | None) => {}
             Err(error) => return Some(ApplyOutcome::failed(error, tenant, names)),
         }
     }
@@ -181,6 +182,15 @@ fn needs_placement(observed: &TenantObservation<'_>, cluster: &KvCluster) -> boo
     }
 }
 
+/// Whether a standby has yet to commit the tenant. Nothing else creates tenants there, so a stored one has its records and can be adopted.
+fn awaits_promotion(observed: &TenantObservation<'_>) -> bool {
+    match &observed.lookup {
+        Lookup::Reached { stored, .. } => stored.is_none(),
+        // Nothing is written without a lookup, so this only chooses the status.
+        _ => observed.input.tenant.status.as_ref().is_none_or(|status| status.quota.is_none()),
+    }
+}
+
 fn stored_access(own: Option<&TenantReport>) -> TenantAccess {
     own.map(|own| own.access.clone()).unwrap_or_default()
 }
@@ -190,12 +200,12 @@ fn may_write(cluster: &KvCluster) -> bool {
 }
 
 /// Returns whether the spec revokes access, a token or a grant that the members still accept. A revocation does not wait for the finalizer.
-fn revokes(tenant: &Tenant, report: &TenantReport, passwords: &Passwords) -> bool {
+fn revokes(tenant: &Tenant, cluster: &KvCluster, report: &TenantReport, passwords: &Passwords) -> bool {
     let own = &report.status;
     let tokens = ValidTokens::of(own);
     let oldest = tokens.generation.saturating_sub(u64::from(tokens.previous.is_some()));
     let narrows = matches!(
-        (own.config.limits.access, resolve::access(&tenant.spec)),
+        (own.config.limits.access, resolve::effective_access(&tenant.spec, cluster)),
         (Access::ReadWrite, Access::ReadOnly | Access::Suspended) | (Access::ReadOnly, Access::Suspended)
     );
     let revokes_token = tenant.spec.credentials.min_generation.is_some_and(|min| oldest < min);
@@ -249,7 +259,10 @@ fn fallback_config(
 ) -> DesiredConfig {
     let own = &report.status;
     let (access, tokens) = match consent {
-        Ok(()) => (resolve::access(&tenant.spec), rotation::desired(tenant, Some(own), now)),
+        Ok(()) => (
+            resolve::effective_access(&tenant.spec, cluster),
+            rotation::desired(tenant, Some(own), now),
+        ),
         Err(_) => (Access::Suspended, ValidTokens::of(own)),
     };
     let mut limits = own.config.limits.clone();
@@ -488,9 +501,17 @@ mod tests {
 
     #[test]
     fn only_a_revocation_bypasses_the_finalizer() {
-        let is_revoked = |spec, own: &TenantStatus| revokes(&tenant("name: acme, uid: u1", spec), &own.clone().into(), &Passwords::new());
+        let is_revoked = |spec, own: &TenantStatus| {
+            revokes(
+                &tenant("name: acme, uid: u1", spec),
+                &cluster(""),
+                &own.clone().into(),
+                &Passwords::new(),
+            )
+        };
         assert!(revokes(
             &tenant("name: acme, uid: u1", ""),
+            &cluster(""),
             &stored_with_grants(OPS),
             &Passwords::new()
         ));
@@ -541,5 +562,14 @@ mod tests {
         let mut weighted = TenantReport::from(stored_tenant());
         weighted.weight = Weight::MAX;
         assert!(!is_up_to_date(&weighted, &desired));
+    }
+
+    #[test]
+    fn read_only_cluster_also_caps_a_tenant_that_is_rejected_or_lacks_its_finalizer() {
+        let (tenant, stored) = (tenant("name: acme, uid: u1", ""), stored_with_grants(""));
+        let cluster = cluster("maintenance: {readOnly: true}");
+        let desired = fallback_config(&tenant, &cluster, &stored, &Ok(()), &Passwords::new(), Timestamp::UNIX_EPOCH);
+        assert_eq!(desired.validated.limits.access, Access::ReadOnly);
+        assert!(revokes(&tenant, &cluster, &stored, &Passwords::new()));
     }
 }

@@ -168,8 +168,8 @@ pub async fn find_name(context: &Context, cluster: &KvCluster, target: CallTarge
     if let Some(to) = current.and_then(TenantCopy::left_for) {
         return Ok(availability(cluster, to).map_or_else(NameLocation::Unknown, |()| NameLocation::Moving));
     }
-    // A released tenant may be an outdated copy, so it needs the same confirmation as a free name.
-    if !current.is_some_and(TenantCopy::is_served) {
+    // A released tenant may be an outdated copy, so it needs the same confirmation as a free name. A standby has had no moves.
+    if !current.is_some_and(|copy| copy.is_served() || context.caches.standby_of(cluster).is_some()) {
         if !others.is_empty() {
             return Ok(NameLocation::Unknown("another shard may hold the tenant".to_owned()));
         }

@@ -1,7 +1,8 @@
 //! Handles a tenant that the members serve but whose Tenant is not in the cache, because it was deleted or cannot be parsed.
 //!
 //! The tenant is released if its Tenant is deleted, and suspended if the cluster no longer allows its namespace. Caches can lag, so access
-//! is revoked only after a read from the API server. A suspension is never lifted here, because that needs the Tenant's spec.
+//! is revoked only after a read from the API server. `maintenance.readOnly` applies too. Access is never widened here, because that needs
+//! the Tenant's spec.
 
 use kube::{
     Api,
@@ -27,6 +28,7 @@ use crate::{
 enum Step {
     Release,
     Suspend,
+    RefuseWrites,
 }
 
 pub async fn reconcile(shared: &SharedState, cluster: &KvCluster, members: &ShardMembers, report: &TenantReport) -> Result<(), Error> {
@@ -48,13 +50,17 @@ pub async fn reconcile(shared: &SharedState, cluster: &KvCluster, members: &Shar
                 shared.context.triggers.tenant(ObjectRef::from_obj(&*successor));
             }
         }
-        Step::Suspend => {
+        Step::Suspend | Step::RefuseWrites => {
             let mut config = stored.config.clone();
-            config.limits.access = Access::Suspended;
+            config.limits.access = if step == Step::Suspend {
+                Access::Suspended
+            } else {
+                Access::ReadOnly
+            };
             members
                 .put(&stored.name, &config, &report.access, report.weight, confirmation)
                 .await?;
-            tracing::info!(tenant = config.owner, "suspended: the cluster no longer allows its namespace");
+            tracing::info!(tenant = config.owner, access = ?config.limits.access, "restricted the access of an unreadable Tenant");
         }
     }
     Ok(())
@@ -82,7 +88,8 @@ async fn next_step(shared: &SharedState, cluster: &KvCluster, stored: &TenantSta
         return Ok(Some(Step::Release));
     }
     if stored.config.limits.access == Access::Suspended || shared.consents.check(cluster, namespace).await?.is_ok() {
-        return Ok(None);
+        let is_capped = cluster.spec.maintenance.read_only && stored.config.limits.access == Access::ReadWrite;
+        return Ok(is_capped.then_some(Step::RefuseWrites));
     }
     Ok(Some(Step::Suspend))
 }
@@ -94,7 +101,10 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::{runtime::tests::context, tenant::fixtures::stored_tenant};
+    use crate::{
+        runtime::tests::context,
+        tenant::fixtures::{cluster, stored_tenant},
+    };
 
     #[tokio::test]
     async fn unreadable_tenant_is_suspended_when_consent_is_withdrawn() {
@@ -120,5 +130,10 @@ mod tests {
             (stored.config.uid, stored.config.limits.access) = (uid.to_owned(), access);
             assert_eq!(next_step(&shared, &cluster, &stored).await.unwrap(), expected, "{from} {uid}");
         }
+        let frozen = cluster("maintenance: {readOnly: true}, tenancy: {allowedNamespaces: {from: All}}");
+        assert_eq!(
+            next_step(&shared, &frozen, &stored_tenant()).await.unwrap(),
+            Some(Step::RefuseWrites)
+        );
     }
 }

@@ -11,19 +11,29 @@ use crate::{
     runtime::{context::Context, key::key},
 };
 
-/// Returns the name of the KvRestore that must end before the tenant `name` is created or adopted.
-pub async fn awaited(context: &Context, cluster: &KvCluster, name: &str) -> Result<Option<String>, Error> {
-    if let Some(initial) = cluster.awaited_restore() {
-        return Ok(Some(initial.to_owned()));
-    }
+/// The name of a KvRestore that must end before a tenant is created.
+pub enum AwaitedRestore {
+    /// It also delays the adoption of a released tenant, whose records it may still replace.
+    Ordinary(String),
+    Standby(String),
+}
+
+/// Returns the KvRestore that the tenant `name` waits for.
+pub async fn awaited(context: &Context, cluster: &KvCluster, name: &str) -> Result<Option<AwaitedRestore>, Error> {
     let restores = match context.caches.restores_of(&key(cluster)) {
         Some(cached) => cached,
         None => list(context, cluster).await?,
     };
+    if let Some(standby) = restores.iter().find(|restore| restore.is_standby_of(cluster)) {
+        return Ok(Some(AwaitedRestore::Standby(standby.name_any())));
+    }
+    if let Some(initial) = cluster.awaited_restore() {
+        return Ok(Some(AwaitedRestore::Ordinary(initial.to_owned())));
+    }
     let pending = restores
         .iter()
         .filter(|restore| restore.is_pending() && restore.spec.may_create(name));
-    Ok(pending.map(|restore| restore.name_any()).min())
+    Ok(pending.map(|restore| restore.name_any()).min().map(AwaitedRestore::Ordinary))
 }
 
 /// Replaces the cache until it has synced. It never does if the CRD or the permission is missing, and then no restore runs either.

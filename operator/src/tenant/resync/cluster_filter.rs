@@ -34,6 +34,7 @@ struct ClusterSummary {
     tenancy: Option<Tenancy>,
     is_paused: bool,
     is_hibernated: bool,
+    is_read_only: bool,
     is_deleting: bool,
     cluster_id: Option<String>,
     /// The mode, the endpoint and the CA bundle, which go into Secrets.
@@ -44,6 +45,7 @@ struct ClusterSummary {
     /// The pending KvRestores, which placement may wait for.
     restores: BTreeSet<String>,
     awaits_restore: bool,
+    is_standby: bool,
     shards: Vec<ShardSummary>,
 }
 
@@ -60,7 +62,7 @@ struct ShardSummary {
 }
 
 impl ClusterFilter {
-    /// Handles a changed or deleted KvCluster. Requeues its Tenants and returns true if the change affects them.
+    /// Handles a changed or deleted KvCluster. Requeues its Tenants if the change affects them. Returns whether a resync is due.
     pub fn handle_change(&mut self, shared: &SharedState, key: &Key) -> bool {
         let cluster = shared.context.caches.cluster(key);
         self.requeue_moved(shared, key, cluster.as_deref());
@@ -68,7 +70,11 @@ impl ClusterFilter {
         let summary = ClusterSummary::of(cluster.as_deref(), &restores.unwrap_or_default());
         let before = self.summaries.get(key);
         if before == Some(&summary) {
-            return false;
+            // The resync requeues only the Tenants that a promotion has committed so far.
+            let standby = cluster.as_ref().and_then(|cluster| shared.context.caches.standby_of(cluster));
+            return standby
+                .zip(cluster)
+                .is_some_and(|(standby, cluster)| standby.has_restored_into(&cluster));
         }
         shared.signers.forget(key);
         let group = |summary: &ClusterSummary| {
@@ -118,6 +124,7 @@ impl ClusterSummary {
             }),
             is_paused: cluster.is_some_and(|cluster| cluster.spec.maintenance.paused),
             is_hibernated: cluster.is_some_and(|cluster| cluster.spec.maintenance.hibernated),
+            is_read_only: cluster.is_some_and(|cluster| cluster.spec.maintenance.read_only),
             is_deleting: cluster.is_some_and(|cluster| cluster.metadata.deletion_timestamp.is_some()),
             cluster_id: status.and_then(|status| status.cluster_id.clone()),
             tls: status
@@ -131,6 +138,7 @@ impl ClusterSummary {
                 .map(|restore| restore.name_any())
                 .collect(),
             awaits_restore: cluster.is_some_and(|cluster| cluster.awaited_restore().is_some()),
+            is_standby: cluster.is_some_and(|cluster| restores.iter().any(|restore| restore.is_standby_of(cluster))),
             shards: cluster
                 .into_iter()
                 .flat_map(|cluster| route::shards(cluster).map(|shard| ShardSummary::of(cluster, shard)))

@@ -210,8 +210,11 @@ async fn list(context: &Context, cluster: &KvCluster, shard: u32) -> Result<(Sha
 /// `holder` is the tenant stored under the name, and `own` is the same tenant if it belongs to this Tenant.
 fn needs_reconcile(tenant: &Tenant, own: Option<&TenantStatus>, holder: Option<&TenantStatus>) -> bool {
     let Some(status) = &tenant.status else { return true };
-    let rejected = find(&status.conditions, ConditionType::ACCEPTED).filter(|accepted| accepted.status == ConditionStatus::False.as_str());
+    let accepted = find(&status.conditions, ConditionType::ACCEPTED);
+    let rejected = accepted.filter(|accepted| accepted.status == ConditionStatus::False.as_str());
     match (own, rejected) {
+        // This wait can last for months, and a watch reports its end.
+        (None, None) if accepted.is_some_and(|accepted| accepted.reason == Reason::STANDBY.as_str()) => holder.is_some(),
         (None, None) => true,
         // Watches report the end of every other rejection.
         (None, Some(rejected)) => rejected.reason == Reason::TENANT_NAME_TAKEN.as_str() && holder.is_none(),
@@ -276,6 +279,8 @@ mod tests {
         assert!(!needs_reconcile(&waiting, None, Some(&other)));
         assert!(needs_reconcile(&waiting, None, None), "the name is free");
         assert!(!needs_reconcile(&tenant("False", "ExceedsCeiling"), None, None));
+        assert!(!needs_reconcile(&tenant("Unknown", "Standby"), None, None));
+        assert!(needs_reconcile(&tenant("Unknown", "Standby"), None, Some(&other)), "it is promoted");
     }
 
     #[test]

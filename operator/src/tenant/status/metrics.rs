@@ -37,7 +37,7 @@ type Flag = (&'static str, &'static str, fn(&Tenant) -> bool);
 const FLAGS: [Flag; 2] = [
     (
         "kvfleet_tenant_cluster_on_hold",
-        "1 while the Tenant's KvCluster is hibernated or paused.",
+        "1 while the Tenant's KvCluster is hibernated, paused or a standby.",
         is_on_hold,
     ),
     ("kvfleet_tenant_evicts", "1 if the Tenant evicts records at its quota.", |tenant| {
@@ -50,7 +50,7 @@ fn is_on_hold(tenant: &Tenant) -> bool {
         .status
         .as_ref()
         .and_then(|status| find(&status.conditions, ConditionType::READY));
-    let reasons = [Reason::CLUSTER_HIBERNATED, Reason::CLUSTER_PAUSED].map(Reason::as_str);
+    let reasons = [Reason::CLUSTER_HIBERNATED, Reason::CLUSTER_PAUSED, Reason::STANDBY].map(Reason::as_str);
     ready.is_some_and(|ready| reasons.contains(&ready.reason.as_str()))
 }
 

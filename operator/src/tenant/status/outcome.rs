@@ -98,6 +98,8 @@ pub enum Acceptance {
     Hibernated,
     /// The tenant is not placed until this KvRestore has ended.
     Restoring(String),
+    /// The tenant is not placed until this KvRestore has promoted it.
+    Standby(String),
     /// A step failed with this error before acceptance was decided.
     Failed(String),
 }

@@ -114,8 +114,15 @@ pub fn weight(spec: &TenantSpec, tenancy: &Tenancy) -> Result<Weight, TenantReje
     Weight::new(resolved).ok_or_else(|| invalid(path, &format_args!("it must be {}", Weight::EXPECTED)))
 }
 
-/// Returns the access mode, which has no cluster default or ceiling.
-pub fn access(spec: &TenantSpec) -> Access {
+/// Returns the access mode that the members must enforce.
+pub fn effective_access(spec: &TenantSpec, cluster: &KvCluster) -> Access {
+    match access(spec) {
+        Access::ReadWrite if cluster.spec.maintenance.read_only => Access::ReadOnly,
+        requested => requested,
+    }
+}
+
+fn access(spec: &TenantSpec) -> Access {
     match spec.access {
         tenant::Access::ReadWrite => Access::ReadWrite,
         tenant::Access::ReadOnly => Access::ReadOnly,

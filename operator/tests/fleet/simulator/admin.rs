@@ -6,7 +6,7 @@ use kvfleet_api::{
     Code, Problem,
     access::{LEVEL_CLAIMS, TenantAccess},
     admin::LEVEL_SHARDS,
-    backup::LEVEL_BACKUP,
+    backup::{LEVEL_BACKUP, LEVEL_STANDBY},
 };
 use kvfleet_identity::fingerprint;
 use serde_json::{Value, json};
@@ -110,7 +110,9 @@ pub fn handle(state: &mut SimState, process: &SimProcess, head: &Parts, body: &V
 fn report(state: &SimState, process: &SimProcess) -> Value {
     let own_id = state.id_of(process);
     let highest = |process: &SimProcess| {
-        if process.version.starts_with("0.4.") {
+        if process.version.starts_with("0.5.") {
+            LEVEL_STANDBY
+        } else if process.version.starts_with("0.4.") {
             LEVEL_CLAIMS
         } else if access::is_supported(process) {
             LEVEL_BACKUP

@@ -140,3 +140,32 @@ tests:
     - {labels: '{alertname="KvfleetMoveBlocked", name="retried"}', value: 1}
     - {labels: '{alertname="KvfleetMoveInterrupted", name="down"}', value: 1}
     - {labels: '{alertname="KvfleetMoveInterrupted", name="lost"}', value: 1}
+- name: a standby alerts unless it is current, hibernated or in the first hours of a load
+  interval: 5m
+  input_series:
+  - {series: 'kvfleet_standby_current{namespace="a", name="current"}', values: 1+0x160}
+  - {series: 'kvfleet_restore_condition{namespace="a", name="current", type="Current", reason="UpToDate"}', values: 1+0x160}
+  - {series: 'kvfleet_standby_current{namespace="a", name="stale"}', values: 0+0x160}
+  - {series: 'kvfleet_restore_condition{namespace="a", name="stale", type="Current", reason="UpToDate"}', values: 1+0x160}
+  - {series: 'kvfleet_standby_current{namespace="a", name="silent"}', values: 0+0x160}
+  - {series: 'kvfleet_restore_condition{namespace="a", name="silent", type="Current", reason="FollowerSilent"}', values: 1+0x160}
+  - {series: 'kvfleet_standby_current{namespace="a", name="loading"}', values: 0+0x160}
+  - {series: 'kvfleet_restore_condition{namespace="a", name="loading", type="Current", reason="Loading"}', values: 1+0x160}
+  - {series: 'kvfleet_standby_current{namespace="a", name="asleep"}', values: 0+0x160}
+  - {series: 'kvfleet_restore_condition{namespace="a", name="asleep", type="Current", reason="ClusterHibernated"}', values: 1+0x160}
+  - {series: 'kvfleet_standby_verified_timestamp_seconds{namespace="a", name="current"}', values: 0+0x160}
+  - {series: 'kvfleet_standby_verified_timestamp_seconds{namespace="a", name="unverified"}', values: -250000+0x160}
+  - {series: 'kvfleet_standby_verified_timestamp_seconds{namespace="a", name="asleep"}', values: -250000+0x160}
+  promql_expr_test:
+  - expr: count by (alertname, name) (ALERTS{alertstate="firing", alertname=~"KvfleetStandby.*"})
+    eval_time: 2h
+    exp_samples:
+    - {labels: '{alertname="KvfleetStandbyBehind", name="stale"}', value: 1}
+    - {labels: '{alertname="KvfleetStandbyBehind", name="silent"}', value: 1}
+  - expr: count by (alertname, name) (ALERTS{alertstate="firing", alertname=~"KvfleetStandby.*"})
+    eval_time: 13h
+    exp_samples:
+    - {labels: '{alertname="KvfleetStandbyBehind", name="stale"}', value: 1}
+    - {labels: '{alertname="KvfleetStandbyBehind", name="silent"}', value: 1}
+    - {labels: '{alertname="KvfleetStandbyLoading", name="loading"}', value: 1}
+    - {labels: '{alertname="KvfleetStandbyUnverified", name="unverified"}', value: 1}

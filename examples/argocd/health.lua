@@ -13,12 +13,14 @@ if ready == nil or status.observedGeneration ~= obj.metadata.generation then
   return { status = "Progressing", message = "the operator has not seen this generation yet" }
 end
 
-local health = "Suspended" -- paused or hibernated
+local health = "Suspended" -- paused, hibernated or a standby
 if holds("Ready") then
   health = "Healthy"
 elseif holds("Stalled") or holds("Degraded") then
   health = "Degraded"
 elseif holds("Reconciling") then
   health = "Progressing"
+elseif ready.reason == "Following" and conditions.Current ~= nil and not holds("Current") then
+  return { status = conditions.Current.reason == "Loading" and "Progressing" or "Degraded", message = conditions.Current.message }
 end
 return { status = health, message = ready.message }

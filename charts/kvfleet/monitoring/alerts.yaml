@@ -1,5 +1,5 @@
 # Prometheus rules for the operator's metrics. In the first rule, the chart replaces the name `kvfleet` with that of the release's Lease.
-# No alert fires for an intended state: hibernation, a pause, a fenced member, a full cache or a suspended backup.
+# No alert fires for an intended state: hibernation, a pause, a fenced member, a full cache, a suspended backup or a standby's wait.
 # dev/release/chart, or the value prometheusRule.runbookUrl, turns the path of each runbook into a URL.
 groups:
 - name: kvfleet
@@ -152,3 +152,34 @@ groups:
       summary: KvRestore {{ $labels.namespace }}/{{ $labels.name }} is stalled.
       description: Its Ready condition gives the cause and the remedy. Delete it if you no longer want it.
       runbook_url: docs/operations/alerts.md#kvfleetrestorestalled
+  - alert: KvfleetStandbyBehind
+    expr: >-
+      max by (namespace, name) (kvfleet_standby_current) == 0
+      unless on (namespace, name) kvfleet_restore_condition{type="Current", reason=~"Loading|ClusterHibernated"}
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: The standby of KvRestore {{ $labels.namespace }}/{{ $labels.name }} is not current.
+      description: A promotion would take longer, or lose more writes. Its Current condition gives the cause.
+      runbook_url: docs/operations/alerts.md#kvfleetstandbybehind
+  # The window bridges the restarts of a Job that keeps failing in the same load.
+  - alert: KvfleetStandbyLoading
+    expr: >-
+      max by (namespace, name) (kvfleet_standby_current) == 0
+      and on (namespace, name) max_over_time(kvfleet_restore_condition{type="Current", reason="Loading"}[15m])
+    for: 12h
+    labels: {severity: warning}
+    annotations:
+      summary: The standby of KvRestore {{ $labels.namespace }}/{{ $labels.name }} has been loading for 12 hours.
+      description: It lacks the tenants that have no point in status.standby.tenants. Check the Job's log.
+      runbook_url: docs/operations/alerts.md#kvfleetstandbyloading
+  - alert: KvfleetStandbyUnverified
+    expr: >-
+      time() - min by (namespace, name) (kvfleet_standby_verified_timestamp_seconds) > 3 * 86400
+      unless on (namespace, name) kvfleet_restore_condition{type="Current", reason="ClusterHibernated"}
+    for: 1h
+    labels: {severity: warning}
+    annotations:
+      summary: A tenant of the standby {{ $labels.namespace }}/{{ $labels.name }} was last verified {{ $value | humanizeDuration }} ago.
+      description: A difference from the backup would go unnoticed. Check the Job's log.
+      runbook_url: docs/operations/alerts.md#kvfleetstandbyunverified

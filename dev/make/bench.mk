@@ -25,6 +25,11 @@ benchmark-passwords: kvbench ## compare requests with a password and with a toke
 benchmark-backup: kvbench ## measure a full copy and a restore of RECORDS=1000000, their effect on writes, and the writes lost with a cluster
 	$(RELEASE) -p kvfleet-backup --bin kvbackup
 	$(BUILT)/release/kvbench backup --records $(or $(RECORDS),1000000)
+benchmark-standby: ## measure a standby's lag, promotion and memory, and a restore into several shards (ARGS='--only lag --interval 1s')
+	[ -n "$${KVNODE_BIN:-}" ] || $(RELEASE) -p kvfleet-node --bin kvnode
+	[ -n "$${KVBACKUP_BIN:-}" ] || $(RELEASE) -p kvfleet-backup --bin kvbackup
+	KVNODE_BIN=$${KVNODE_BIN:-$(BUILT)/release/kvnode} KVBACKUP_BIN=$${KVBACKUP_BIN:-$(BUILT)/release/kvbackup} \
+	  dev/pytest --python -m backups.standby.benchmark $(ARGS)
 benchmark-moves: kvbench ## measure the duration of moves, their pause of writes, and the latency afterwards (ARGS='--parts pause --moves 20')
 	$(RELEASE) -p kvfleet-backup --bin kvbackup
 	$(BUILT)/release/kvbench moves $(ARGS)
@@ -78,6 +83,10 @@ benchmark-limits-cluster: ## enforce the wall-clock limits of the e2e tests on k
 benchmark-tenants: ## measure 1,000 new Tenants, edits while another cluster has no quorum, and 50 namespace deletions (ONLY=edits: one part)
 	@$(CLUSTER_STEPS) cluster-up images load install probe
 	@dev/cluster/run dev/cargo run tenants $(or $(ONLY),$(BARS),thousand edits namespaces uninstalled)
+
+benchmark-promotion: ## measure the time from the forced promotion of a standby until the last of TENANTS=1000 serves, on kind
+	@$(CLUSTER_STEPS) cluster-up images load install probe s3
+	@dev/cluster/run dev/cargo run tenants promotion --tenants $(or $(TENANTS),1000)
 
 benchmark-endurance: ## measure the operator's writes under load, and an API server outage, for 10 min each (ONLY=outage: one part)
 	@$(CLUSTER_STEPS) cluster-up images load install probe

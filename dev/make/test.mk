@@ -129,7 +129,7 @@ test-redis-libraries: programs ## test the Redis port with libraries from PyPI, 
 	dev/pytest tests/redis/libraries
 test-redis-migration: programs ## test the migration guide under load, and with Redis 6.2, Redis 8 and Valkey
 	dev/pytest tests/redis/migration --capture=no
-test-backups: programs ## test ambiguous restores, damaged objects and failing buckets
+test-backups: programs ## test ambiguous restores, damaged objects, failing buckets and the standby
 	$(call unless_quick,KVFLEET_FLIPS=200 KVFLEET_STALL_SECONDS=60 KVFLEET_INCREMENTS=500000 KVFLEET_TENANTS=1000) dev/pytest tests/backups -k 'not test_clouds' \
 	  $(subst --skip,--deselect,$(call skip_slow,backups))
 

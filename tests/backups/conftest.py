@@ -2,6 +2,7 @@
 import pytest
 from backups.bucket import CREDENTIALS, Bucket
 from backups.site import Site
+from backups.standby.regions import Regions
 
 
 @pytest.fixture
@@ -16,3 +17,9 @@ def bucket(site):
     with Bucket() as server:
         site.repository, site.store_flags, site.variables = "s3://backups", [f"--s3-endpoint={server.url}"], CREDENTIALS
         yield server
+
+
+@pytest.fixture
+def regions(tmp_path):
+    with Regions(tmp_path) as created:
+        yield created

@@ -147,7 +147,6 @@ pub fn stopped(status: &KvRestoreStatus, observed: &Observed, ready: &Observatio
     match decisive(&status.failures) {
         Some(failure) => of_failure(failure),
         None if observed.cluster.as_deref().is_some_and(is_hibernated) => not_current(Reason::CLUSTER_HIBERNATED, &ready.message),
-        None if ready.reason == Reason::WAITING => not_current(Reason::FOLLOWER_SILENT, &ready.message),
         None => not_current(ready.reason, &ready.message),
     }
 }

@@ -140,7 +140,8 @@ pub fn compose(observed: &Observed, outcome: Outcome) -> KvRestoreStatus {
             status.standby = None;
             status.warnings = standby::promotion_warnings(observed, &result, &without_data);
             set_result(&mut status, *result);
-            describe_result(&status, observed.is_awaited())
+            let (reason, message) = describe_result(&status, observed.is_awaited());
+            (reason, format!("the standby is promoted, and {message}"))
         }
         Outcome::Ended {
             result,

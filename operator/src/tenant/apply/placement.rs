@@ -178,7 +178,8 @@ pub async fn place(observed: &TenantObservation<'_>, verdict: Result<ValidatedTe
 fn needs_placement(observed: &TenantObservation<'_>, cluster: &KvCluster) -> bool {
     match &observed.lookup {
         Lookup::Reached { stored, .. } => stored.as_ref().is_none_or(|stored| stored.status.state != TenantState::Active),
-        Lookup::Unavailable(_) | Lookup::Unreachable { .. } | Lookup::Busy { .. } | Lookup::Moving => cluster.awaited_restore().is_some(),
+        Lookup::Unavailable(_) | Lookup::Unreachable { .. } | Lookup::Moving => cluster.awaited_restore().is_some(),
+        Lookup::Busy { .. } => false,
     }
 }
 

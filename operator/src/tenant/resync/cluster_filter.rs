@@ -24,6 +24,8 @@ pub struct ClusterFilter {
     summaries: HashMap<Key, ClusterSummary>,
     /// The tenant name of each move in status, and whether it is committed, by cluster.
     moves: HashMap<Key, BTreeSet<(String, bool)>>,
+    /// The number of promoted tenants, by cluster.
+    promoted: HashMap<Key, u64>,
 }
 
 /// The fields of a KvCluster that affect its Tenants.
@@ -67,14 +69,18 @@ impl ClusterFilter {
         let cluster = shared.context.caches.cluster(key);
         self.requeue_moved(shared, key, cluster.as_deref());
         let restores = cluster.as_ref().and_then(|_| shared.context.caches.restores_of(key));
-        let summary = ClusterSummary::of(cluster.as_deref(), &restores.unwrap_or_default());
+        let restores = restores.unwrap_or_default();
+        let summary = ClusterSummary::of(cluster.as_deref(), &restores);
+        let standbys = restores.iter().filter(|restore| restore.spec.standby.is_some());
+        let promoted: u64 = standbys
+            .filter_map(|standby| standby.status.as_ref()?.restored)
+            .fold(0, u64::saturating_add);
+        let has_promoted = self.promoted.remove(key).unwrap_or_default() != promoted;
+        self.promoted.extend((promoted > 0).then(|| (key.clone(), promoted)));
         let before = self.summaries.get(key);
         if before == Some(&summary) {
             // The resync requeues only the Tenants that a promotion has committed so far.
-            let standby = cluster.as_ref().and_then(|cluster| shared.context.caches.standby_of(cluster));
-            return standby
-                .zip(cluster)
-                .is_some_and(|(standby, cluster)| standby.has_restored_into(&cluster));
+            return has_promoted;
         }
         shared.signers.forget(key);
         let group = |summary: &ClusterSummary| {

@@ -1,15 +1,18 @@
 //! The `sh` blocks of the README, the tutorial and the backup guides work as pasted, and so does the ServiceAccount example. They use
-//! the local ports 8080 and 18080 to 18082.
+//! the local ports 8080, 16379 and 18080 to 18083.
 
 use std::{env, fs, process::Command};
 
 use anyhow::{Context, Result, ensure};
+use kvfleet_client::data::{Client, Record};
 use kvfleet_e2e::{
     age,
     bucket::{self, Bucket},
-    kubectl,
-    namespace::Namespace,
+    chart, kubectl,
+    namespace::{Namespace, TIMEOUT},
+    port_forward::PortForward,
     probe::{self, Credentials, Probe, UNTIL_ENDED},
+    records,
 };
 
 /// Reads a file of the repository. curl's image is replaced with the probe's, because the test cluster may have no registry.
@@ -127,25 +130,110 @@ fn a_wrong_delete_is_undone_while_another_tenant_is_served() -> Result<()> {
     Ok(())
 }
 
+/// Returns a shell line that sets the variables of the bucket, and puts `program` on the `PATH`.
+fn shell_variables(bucket: &Bucket, program: &str) -> String {
+    format!(
+        "PATH=$(dirname '{program}'):$PATH S3_ENDPOINT={} S3_REGION={} BUCKET={} AWS_ACCESS_KEY_ID={} AWS_SECRET_ACCESS_KEY={}\n",
+        bucket.endpoint(),
+        bucket::REGION,
+        bucket::NAME,
+        bucket::ACCESS_KEY,
+        bucket::SECRET_KEY
+    )
+}
+
 #[test]
 fn manifests_bucket_and_key_recover_a_deleted_namespace() -> Result<()> {
     let bucket = Bucket::start()?;
     let namespace = Namespace::reserve("lost")?;
     namespace.check(|| {
-        let variables = format!(
-            "PATH=$(dirname '{}'):$PATH S3_ENDPOINT={} S3_REGION={} BUCKET={} AWS_ACCESS_KEY_ID={} AWS_SECRET_ACCESS_KEY={}\n",
-            age::keygen()?,
-            bucket.endpoint(),
-            bucket::REGION,
-            bucket::NAME,
-            bucket::ACCESS_KEY,
-            bucket::SECRET_KEY
-        );
+        let variables = shell_variables(&bucket, &age::keygen()?);
         let guide = sh_blocks("docs/operations/lost-cluster.md")?.concat();
         let stdout = run(&(variables + &guide.replace("recovery-demo", &namespace.name)), &namespace)?;
         assert_eq!(status_codes(&stdout), [201, 201, 200, 200], "{stdout}");
         assert_eq!(responses(&stdout)[2..], ["tea [200]", "hello [200]"]);
         Ok(())
+    });
+    Ok(())
+}
+
+/// Returns the records of the standby guide's tenant, with their revisions and times, except the list that the guide changes.
+fn shop_records(region: &Namespace, password: &str) -> Result<Vec<Record>> {
+    let forward = PortForward::service(region, "prod")?;
+    let client = Client::new(&format!("http://{}/api/v1/tenants/shop", forward.address), password)?.with_retries(TIMEOUT);
+    let mut records = tokio::runtime::Runtime::new()?.block_on(records::scan(&client, None))?;
+    records.retain(|record| record.key != "orders");
+    Ok(records)
+}
+
+#[test]
+fn a_standby_keeps_data_and_password_through_switchover_failback_and_loss() -> Result<()> {
+    let bucket = Bucket::start()?;
+    let east = Namespace::reserve("east")?;
+    let west = Namespace::reserve("west")?;
+    let app = Namespace::reserve("app")?;
+    app.check(|| {
+        let blocks = sh_blocks("docs/operations/standby.md")?;
+        let [
+            regions,
+            application,
+            start,
+            promote_west,
+            use_west,
+            promote_east,
+            use_east,
+            lose_east,
+            clean_up,
+        ] = &blocks[..]
+        else {
+            anyhow::bail!("the guide has {} sh blocks", blocks.len());
+        };
+        let folder = tempfile::tempdir()?;
+        let variables = shell_variables(&bucket, chart::script("dev/tool", &["redis-cli"])?.trim());
+        let paste = |block: &str, expected: &str| -> Result<()> {
+            let mut script = format!("cd '{}'\n{variables}{regions}{application}{block}", folder.path().display());
+            for (name, namespace) in [("demo-east", &east), ("demo-west", &west), ("demo-app", &app)] {
+                script = script.replace(name, &namespace.name);
+            }
+            let stdout = run(&script, &app)?;
+            print!("{stdout}");
+            ensure!(stdout.contains(expected), "the output does not contain {expected}");
+            Ok(())
+        };
+        paste(start, "\n\"tea\"\n")?;
+
+        let password = fs::read_to_string(folder.path().join("password"))?;
+        let password = password.trim();
+        let probe = Probe::start(&app)?;
+        let write = |region: &Namespace, prefix: &str| {
+            let host = format!("prod.{}.svc", region.name);
+            let credentials = Credentials {
+                endpoint: format!("http://{host}:8080/api/v1/tenants/shop"),
+                token: password.to_owned(),
+            };
+            probe.load(&credentials, prefix, 2, 2)?.verify()?;
+            let url = format!("redis://default:{password}@{host}:6379");
+            assert_eq!(probe.redis(&url, &["HSET", "stock", prefix, "1"])?, ":1");
+            shop_records(region, password)
+        };
+
+        let written = write(&east, "first")?;
+        paste(promote_west, "")?;
+        paste("order demo-east late", "late [403]\n\"tea\"\n")?;
+        paste(use_west, "coffee [200]\n\"tea\",\"coffee\"\n")?;
+        assert_eq!(shop_records(&west, password)?, written);
+
+        let written = write(&west, "second")?;
+        paste(promote_east, "")?;
+        paste(use_east, "milk [200]\n\"tea\",\"coffee\",\"milk\"\n")?;
+        assert_eq!(shop_records(&east, password)?, written);
+
+        let written = write(&east, "third")?;
+        // A forced promotion keeps only the writes that have reached the bucket.
+        bucket::await_recovery_point(&east)?;
+        paste(lose_east, "sugar [200]\n\"tea\",\"coffee\",\"milk\",\"sugar\"\n")?;
+        assert_eq!(shop_records(&west, password)?, written);
+        paste(clean_up, "")
     });
     Ok(())
 }

@@ -129,7 +129,7 @@ fn check(restore: &KvRestore, subject: &str, cluster: &KvCluster) -> Result<()> 
 }
 
 fn planned_effects(standby: &StandbySummary) -> Vec<String> {
-    let mut lines = vec!["No write is lost, provided that the primary stays read-only.".to_owned()];
+    let mut lines = vec!["No write is lost: the promotion waits until the primary is read-only. Keep it so.".to_owned()];
     let writable = standby.loaded.saturating_sub(standby.read_only);
     if writable > 0 {
         lines.push(format!(

@@ -124,7 +124,9 @@ impl Source {
             Input::Redis(_) if self.options.pattern.is_some() => output.progress(None, Some("keys")),
             Input::Redis(_) => output.progress(Some(0), Some("keys")),
         };
-        bar.with_message(action)
+        // Unlike `with_message`, this draws. The first tick may be over already.
+        bar.set_message(action);
+        bar
     }
 
     /// Passes every entry to the sink. Blocks.

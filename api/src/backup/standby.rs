@@ -101,7 +101,7 @@ pub struct Seal {
 pub struct StandbyListing {
     /// The sealed stages of all transfers.
     pub stages: Vec<SealedStage>,
-    /// The committed ones. Those of other transfers are listed while their tenants exist.
+    /// The committed ones, while a tenant has their storage id.
     pub promoted: Vec<Promotion>,
 }
 

@@ -80,7 +80,7 @@ impl DiskSpace {
         [
             MetricSample::gauge(
                 "disk_free_bytes",
-                "Bytes free on the file system of the data directory",
+                "Bytes free on the file system of the data directory, including the reserve",
                 self.free.load(Ordering::Relaxed),
             ),
             MetricSample::gauge(

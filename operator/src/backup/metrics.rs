@@ -48,7 +48,7 @@ type Gauge = (&'static str, &'static str, fn(&KvBackup, Option<f64>) -> Option<f
 const GAUGES: [Gauge; 8] = [
     (
         "kvfleet_backup_lag_seconds",
-        "The age of the newest recovery point of the tenant that is furthest behind. It keeps growing while the agent is silent.",
+        "The age of the newest recovery point of the tenant that is furthest behind. It keeps growing while the agent does not respond.",
         |_, lag| lag,
     ),
     ("kvfleet_backup_max_lag_seconds", "The value of spec.maxLag.", |backup, _| {
@@ -56,7 +56,7 @@ const GAUGES: [Gauge; 8] = [
     }),
     (
         "kvfleet_backup_last_full_timestamp_seconds",
-        "The time of the newest full copy of a tenant. Absent before the first.",
+        "The time of the newest full copy of a tenant (status.lastFull). Absent before the first.",
         |backup, _| Some(backup.status.as_ref()?.last_full.as_ref()?.0.as_duration().as_secs_f64()),
     ),
     (

@@ -33,7 +33,8 @@ const GAUGES: [Gauge; 3] = [
     ),
     (
         "kvfleet_standby_lag_seconds",
-        "The age of the recovery point of the tenant that is furthest behind. Infinite until every tenant is loaded.",
+        "The age of the recovery point of the tenant that is furthest behind. Infinite until every tenant is loaded. \
+         It keeps growing while the Job does not respond.",
         |restore, _, now| match restore.status.as_ref().and_then(|status| status.oldest_point.as_ref()) {
             // The primary has no tenants.
             None if is_current(restore, now) => Some(0.0),
@@ -113,7 +114,7 @@ impl Collector for StandbyMetrics {
                     .encode_gauge(&value)?;
             }
         }
-        let help = "The age of a tenant's recovery point on the standby. Infinite until the tenant is loaded.";
+        let help = "The age of a tenant's recovery point. Infinite until the tenant is loaded. Absent with --tenant-metrics=false.";
         let mut family = encoder.encode_descriptor("kvfleet_standby_tenant_lag_seconds", help, None, MetricType::Gauge)?;
         for restore in standbys.iter().filter(|_| self.has_tenant_series) {
             let (namespace, name) = key(&**restore);

@@ -48,7 +48,11 @@ impl Default for Metrics {
     fn default() -> Self {
         let mut registry = Registry::default();
         let requests = Family::default();
-        registry.register("rest_client_requests", "Requests to the API server", requests.clone());
+        registry.register(
+            "rest_client_requests",
+            "Requests to the API server. The code is the HTTP status, or <error> if there was no response",
+            requests.clone(),
+        );
         registry.register_collector(Box::new(ProcessMetrics));
         Metrics(Arc::new(Shared {
             controllers: ControllerFamilies::register(&mut registry),
@@ -107,12 +111,16 @@ fn report_registry(report: &WatchdogReport, lease: &str) -> Registry {
         }
     }
     let mut registry = Registry::default();
-    registry.register("leader_election_master_status", "1 while this replica holds the lease", leader);
+    registry.register(
+        "leader_election_master_status",
+        "1 on the active replica, which holds the Lease. Alert when the sum is 0",
+        leader,
+    );
     let operator = registry.sub_registry_with_prefix("kvfleet_operator");
     operator.register("objects", "Objects in the cache", objects);
     operator.register(
         "objects_late",
-        "Objects that were not reconciled in time; any value above 0 indicates a problem",
+        "Objects that were not reconciled in time. Alert above 0, because their status may be stale",
         late,
     );
     operator.register("latest_seconds", "Delay of the most overdue object, 0 if none is late", max_late);
@@ -140,7 +148,7 @@ impl<K> ConditionsCollector<K> {
 
 impl<K: Storable> Collector for ConditionsCollector<K> {
     fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
-        let help = format!("1 for each condition of a {}, with its present status and reason.", K::kind(&()));
+        let help = format!("1 for each condition of a {}, with its current status and reason.", K::kind(&()));
         let mut family = encoder.encode_descriptor(self.metric, &help, None, MetricType::Gauge)?;
         for object in self.stores.iter().flat_map(Store::state) {
             let (namespace, name) = key(&*object);

@@ -77,7 +77,7 @@ impl Copier {
         [
             MetricSample::gauge(
                 "copies",
-                "Pages, increments and fingerprints that are being read for a backup",
+                "Backup reads in progress: pages, increments and fingerprints",
                 running as u64,
             ),
             MetricSample::counter("copy_sent_bytes", "Bytes of pages and increments sent for a backup", sent_bytes),

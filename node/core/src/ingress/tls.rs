@@ -84,7 +84,7 @@ impl PortTls {
         [
             MetricSample::counter(
                 "http_plain_requests",
-                "Requests that arrived on the data port without TLS, including rejected ones",
+                "Data port requests without TLS, including rejected ones. Only the member that the client reached counts a request",
                 self.plain.count(),
             ),
             MetricSample::gauge(

@@ -53,7 +53,11 @@ impl ControllerFamilies {
             work_time: histograms(),
         };
         let runtime = registry.sub_registry_with_prefix("controller_runtime");
-        runtime.register("reconcile", "Reconciliations, by result", all.results.clone());
+        runtime.register(
+            "reconcile",
+            "Reconciliations, including polls. The result is success, requeue_after or error",
+            all.results.clone(),
+        );
         runtime.register("reconcile_errors", "Reconciliations that failed", all.errors.clone());
         runtime.register("reconcile_time_seconds", "Duration of a reconciliation", all.time.clone());
         runtime.register("active_workers", "Reconciliations in progress", all.workers.clone());

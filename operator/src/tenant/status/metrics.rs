@@ -37,12 +37,14 @@ type Flag = (&'static str, &'static str, fn(&Tenant) -> bool);
 const FLAGS: [Flag; 2] = [
     (
         "kvfleet_tenant_cluster_on_hold",
-        "1 while the Tenant's KvCluster is hibernated, paused or a standby.",
+        "1 while the Tenant's KvCluster is hibernated, paused or a standby, otherwise absent.",
         is_on_hold,
     ),
-    ("kvfleet_tenant_evicts", "1 if the Tenant evicts records at its quota.", |tenant| {
-        tenant.spec.eviction == Eviction::LeastRecentlyUsed
-    }),
+    (
+        "kvfleet_tenant_evicts",
+        "1 if spec.eviction is LeastRecentlyUsed, otherwise absent.",
+        |tenant| tenant.spec.eviction == Eviction::LeastRecentlyUsed,
+    ),
 ];
 
 fn is_on_hold(tenant: &Tenant) -> bool {
@@ -82,7 +84,7 @@ impl TenantSeries {
 
 fn encode(tenants: impl Iterator<Item = Arc<Tenant>>, cache: &StatsCache, mut encoder: DescriptorEncoder) -> fmt::Result {
     let mut all = Vec::new();
-    let help = "1 while the Tenant is Ready for its present generation.";
+    let help = "1 while the Tenant is Ready for its current generation.";
     let mut family = encoder.encode_descriptor("kvfleet_tenant_ready", help, None, MetricType::Gauge)?;
     for tenant in tenants {
         let series = TenantSeries {

@@ -23,11 +23,11 @@ const DIGEST_MASK: u128 = (1 << 53) - 1;
 pub fn raft(status: &GroupStatus, snapshots: &SnapshotCounters) -> Vec<MetricSample> {
     let is_leader = status.role == Some(Role::Primary);
     vec![
-        MetricSample::gauge("raft_term", "The current Raft term", status.term),
+        MetricSample::gauge("raft_term", "The current Raft term. It increases with each election", status.term),
         MetricSample::gauge("raft_is_leader", "1 if this member is the leader of its shard", is_leader),
         MetricSample::gauge(
             "raft_has_leader",
-            "1 if this member knows the current leader",
+            "1 if this member knows the leader of its shard, 0 if it has lost the leader",
             status.leader.is_some(),
         ),
         MetricSample::gauge(
@@ -37,7 +37,7 @@ pub fn raft(status: &GroupStatus, snapshots: &SnapshotCounters) -> Vec<MetricSam
         ),
         MetricSample::gauge(
             "raft_purged_index",
-            "The last log index that was purged",
+            "The index up to which the log is purged",
             snapshots.purged_index.unwrap_or(0),
         ),
         MetricSample::gauge(
@@ -47,7 +47,7 @@ pub fn raft(status: &GroupStatus, snapshots: &SnapshotCounters) -> Vec<MetricSam
         ),
         MetricSample::gauge(
             "raft_replication_lag",
-            "On the leader: log entries that the slowest member is behind",
+            "Log entries by which the slowest member is behind. Only the leader measures it",
             snapshots.replication_lag.unwrap_or(0),
         ),
         MetricSample::counter(
@@ -74,7 +74,7 @@ pub fn state(view: &View) -> Vec<MetricSample> {
         MetricSample::gauge("state_digest_index", "The log index at which state_digest was taken", applied),
         MetricSample::info(
             "state_digest_info",
-            "The whole digest and its log index as labels. Each write starts a new series; state_digest and state_digest_index do not",
+            "The whole digest and its log index as labels. Each write starts a new series, so drop this metric unless you use it",
             vec![
                 ("applied_index", applied.to_string()),
                 ("digest", format!("{:032x}", view.digest().as_u128())),
@@ -88,7 +88,7 @@ pub fn state(view: &View) -> Vec<MetricSample> {
         ),
         MetricSample::counters(
             "changes",
-            "Record changes applied since the member started",
+            "Applied record changes. The kind is put, delete, expire or evict",
             "kind",
             ChangeKind::ALL.map(|kind| (kind.name(), changes.get(kind))).into(),
         ),
@@ -109,7 +109,7 @@ pub fn scheduler(stats: SchedulerStats) -> Vec<MetricSample> {
         ),
         MetricSample::counter(
             "scheduler_queued_steps",
-            "Steps of heavy tenants' requests that were queued",
+            "Times that work for a heavy tenant's request was queued",
             stats.queued_steps,
         ),
     ]
@@ -197,7 +197,12 @@ pub(super) fn ports(ports: &[Arc<ConnectionLimiter>]) -> Vec<MetricSample> {
     let ports: Vec<ConnectionStats> = ports.iter().map(|limiter| limiter.stats()).collect();
     let per_port = |read: fn(&ConnectionStats) -> u64| ports.iter().map(|port| (port.port, read(port))).collect::<Vec<_>>();
     vec![
-        MetricSample::gauges("connections", "Open connections of a port", "port", per_port(|port| port.open)),
+        MetricSample::gauges(
+            "connections",
+            "Open connections. The port is data, health, metrics or admin",
+            "port",
+            per_port(|port| port.open),
+        ),
         MetricSample::gauges(
             "connections_limit",
             "Maximum concurrent connections of a port",
@@ -212,7 +217,7 @@ pub(super) fn ports(ports: &[Arc<ConnectionLimiter>]) -> Vec<MetricSample> {
         ),
         MetricSample::counters(
             "connections_delayed",
-            "Times that a connection was delayed because its requests keep being refused",
+            "Times that a data port connection was delayed because its requests keep being rejected",
             "port",
             per_port(|port| port.delayed),
         ),

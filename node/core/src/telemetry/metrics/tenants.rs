@@ -25,9 +25,10 @@ const OTHER: &str = "_other";
 /// Routes whose duration the client determines, by its wait time or the size of its data.
 const UNTIMED_ROUTES: [&str; 3] = [path::CHANGES, path::EXPORT, path::IMPORT];
 
-const LIMIT_HELP: &str = "Maximum number of tenants with their own request metrics; 0 if they are off";
-const REQUESTS_HELP: &str = "Authenticated requests of the busiest tenants, and of the rest as _other";
-const DURATION_HELP: &str = "Time from the request headers to the response headers by tenant, without change feeds, exports and imports";
+const LIMIT_HELP: &str = "Maximum number of tenants with their own request metrics (--tenant-metrics); 0 if these metrics are off";
+const REQUESTS_HELP: &str = "Authenticated requests of the busiest tenants, and of the rest as _other. \
+    The result is ok, throttled (429), client_error (any other 4xx, including a missing key) or server_error (5xx)";
+const DURATION_HELP: &str = "Request latency by tenant until the response headers, without change feeds, exports and imports";
 
 /// Request counters and latency histograms by tenant. Clones share them. The default is off.
 #[derive(Clone, Debug, Default)]

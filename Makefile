@@ -128,5 +128,7 @@ fix: ## format the code, apply lint fixes and write the generated files
 	dev/benchmark-charts --write
 	dev/cargo clippy --all-targets --fix --allow-dirty --allow-staged
 	cargo fmt --all
+	dev/cargo build --bin kvnode --bin kvfleet-operator
+	dev/pytest --python -m metrics.reference
 lint-openapi: ## check the OpenAPI document with Redocly (needs npm)
 	@dev/lint-openapi

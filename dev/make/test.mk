@@ -133,8 +133,8 @@ test-backups: programs ## test ambiguous restores, damaged objects, failing buck
 	$(call unless_quick,KVFLEET_FLIPS=200 KVFLEET_STALL_SECONDS=60 KVFLEET_INCREMENTS=500000 KVFLEET_TENANTS=1000) dev/pytest tests/backups -k 'not test_clouds' \
 	  $(subst --skip,--deselect,$(call skip_slow,backups))
 
-test-clients: programs ## test the REST API, the Python client, and the surface, accounts and backups of each release
-	dev/pytest clients/tests tests/rest $(INTEROP_CLIENTS:%=--ignore=%) tests/compat/tests --ignore=tests/compat/tests/api
+test-clients: programs ## test the REST API, the Python client, the metrics page, and the surface, accounts and backups of each release
+	dev/pytest clients/tests tests/rest tests/metrics $(INTEROP_CLIENTS:%=--ignore=%) tests/compat/tests --ignore=tests/compat/tests/api
 
 test-cli: programs ## test kubectl kv against kvnode processes
 	dev/pytest cli/tests/local --ignore=$(INTEROP_CLI)

@@ -1,0 +1,18 @@
+# One object of each kind, with the fields that make the operator export every metric of that kind.
+KvCluster:
+  spec: {storage: {size: 1Gi}}
+  status:
+    conditions: &conditions
+    - {type: Ready, status: "False", reason: ClusterHibernated, message: "", lastTransitionTime: &time "2026-01-01T00:00:00Z"}
+    moves: [{id: "1", tenant: acme, from: 0, to: 1, phase: Copying}]
+Tenant:
+  spec: {clusterRef: {name: example}, eviction: LeastRecentlyUsed}
+  status: {conditions: *conditions}
+KvBackup:
+  spec: {clusterRef: {name: example}, repository: {volume: {claimName: backups}}}
+  status: {behindSince: *time, lastFull: *time, lastDrill: {time: *time}}
+KvRestore:
+  spec: {clusterRef: {name: example}, from: {backupRef: example}, standby: Follow}
+  status:
+    conditions: *conditions
+    standby: {tenants: [{name: acme, verifiedAt: *time}]}

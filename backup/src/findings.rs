@@ -1,8 +1,9 @@
 //! The warnings of a command, and the damage that it has found.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use kvfleet_api::backup::MAX_LISTED;
+use kvfleet_sync::locked::Locked;
 
 use crate::error::{Error, Reason};
 
@@ -10,7 +11,7 @@ const MAX_DAMAGE: usize = 10_000;
 
 /// Cheap to clone.
 #[derive(Clone, Default)]
-pub struct Findings(Arc<Mutex<State>>);
+pub struct Findings(Arc<Locked<State>>);
 
 #[derive(Default)]
 struct State {
@@ -52,6 +53,6 @@ impl Findings {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

@@ -1,14 +1,11 @@
 //! The progress and the failures of a restore or a drill.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Instant,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
 use kvfleet_api::backup::{
     Failure, MAX_LISTED, MAX_REPORT_BYTES, MAX_STANDBY_LAG_MS, RestoreReport, RestoreStatus, StandbyReport, TransferSummary,
 };
+use kvfleet_sync::locked::Locked;
 
 use crate::{
     clock,
@@ -21,7 +18,7 @@ use crate::{
 pub struct Progress {
     pub findings: Findings,
     started: Instant,
-    state: Arc<Mutex<State>>,
+    state: Arc<Locked<State>>,
 }
 
 #[derive(Default)]
@@ -49,25 +46,25 @@ impl Default for Progress {
 
 impl Progress {
     pub fn set_total(&self, tenants: usize) {
-        self.state().total = tenants as u64;
+        self.state.lock().total = tenants as u64;
     }
 
     pub fn add_records(&self, tenant: &str, records: u64) {
-        *self.state().loading.entry(tenant.to_owned()).or_default() += records;
+        *self.state.lock().loading.entry(tenant.to_owned()).or_default() += records;
     }
 
     /// Stops counting the records of [`Self::add_records`].
     pub fn end_load(&self, tenant: &str) {
-        self.state().loading.remove(tenant);
+        self.state.lock().loading.remove(tenant);
     }
 
     pub fn set_standby(&self, report: StandbyReport, records: u64) {
-        self.state().standby = Some((report, records));
+        self.state.lock().standby = Some((report, records));
     }
 
     /// Counts a tenant once, however often it is reported.
     pub fn restored(&self, tenant: &str, summary: TransferSummary) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.loading.remove(tenant);
         state.restored.insert(tenant.to_owned(), summary);
     }
@@ -78,7 +75,7 @@ impl Progress {
         if let Some(tenant) = tenant {
             tracing::error!(tenant, reason = ?error.reason, "{error}");
         }
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.loading.retain(|name, _| Some(name.as_str()) != tenant);
         state.failure_count += 1;
         if error.reason.is_transient() && state.transient.is_none() {
@@ -91,7 +88,7 @@ impl Progress {
 
     /// Ends the command, and returns the error that decides its exit code. A transient one wins, because another attempt may restore more.
     pub fn finish(&self) -> Result<()> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.is_finished = true;
         state.loading.clear();
         let first = state.failures.first().map(|first| Error::new(first.reason, &first.message));
@@ -103,7 +100,7 @@ impl Progress {
     }
 
     pub fn report(&self) -> RestoreStatus {
-        let state = self.state();
+        let state = self.state.lock();
         let summaries = || state.restored.values();
         let report = RestoreReport {
             finished: state.is_finished,
@@ -132,10 +129,6 @@ impl Progress {
             status.standby = Some(standby);
         }
         status
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

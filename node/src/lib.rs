@@ -15,5 +15,5 @@ pub use kvfleet_node_core::{
     admin, app, auth, changefeed, config, data_dir, http, ingress, limits, log, logging, net, peer, protocol, raft, runtime, standalone,
     telemetry,
 };
-use kvfleet_node_state::locked;
 pub use kvfleet_node_state::{state, storage};
+use kvfleet_sync::locked;

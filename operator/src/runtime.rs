@@ -20,10 +20,11 @@ pub mod issuers;
 pub mod key;
 pub mod key_delivery;
 pub mod lease;
-pub mod locked;
 pub mod metrics;
 pub mod role_binding;
 pub mod secret_watch;
 #[cfg(test)]
 pub(crate) mod tests;
 pub mod watchdog;
+
+pub use kvfleet_sync::locked;

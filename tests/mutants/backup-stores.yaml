@@ -25,7 +25,7 @@ check: [dev/pytest, tests/backups, -k, stalled_upload_and_download]
 name: an-upload-has-a-total-deadline
 proves: a slow upload that makes progress completes
 file: backup/src/repository/transport.rs
-find: "*self.0.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();"
+find: "*self.0.lock() = Instant::now();"
 replace: "let _ = &self;"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/backups, -k, upload_outlasts]

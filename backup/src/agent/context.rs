@@ -1,10 +1,8 @@
 //! The state that all tasks of an agent share.
 
-use std::{
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{sync::MutexGuard, time::Duration};
 
+use kvfleet_sync::locked::Locked;
 use tokio::sync::watch;
 
 use super::{limits::Limits, status::Board, ticks::Tick};
@@ -41,7 +39,7 @@ pub(super) struct Context {
     pub(super) limits: Limits,
     started: Tick,
     /// Must not be locked while the progress of a shard is.
-    board: Mutex<Board>,
+    board: Locked<Board>,
     is_stopping: watch::Sender<bool>,
 }
 
@@ -52,13 +50,13 @@ impl Context {
             options,
             members,
             started: Tick::now(),
-            board: Mutex::default(),
+            board: Locked::default(),
             is_stopping: watch::Sender::new(false),
         }
     }
 
     pub(super) fn board(&self) -> MutexGuard<'_, Board> {
-        self.board.lock().unwrap_or_else(PoisonError::into_inner)
+        self.board.lock()
     }
 
     pub(super) fn interval(&self) -> Duration {

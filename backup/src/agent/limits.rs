@@ -1,11 +1,9 @@
 //! Bounds the memory and the bandwidth of all shards together, and the size of increments. A writer of a large stream holds about 10 MiB.
 
-use std::{
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::time::Duration;
 
 use kvfleet_api::backup::MAX_INCREMENT_BYTES;
+use kvfleet_sync::locked::Locked;
 use tokio::{
     sync::{Semaphore, SemaphorePermit},
     time::Instant,
@@ -66,7 +64,7 @@ pub(super) struct Limits {
     fulls: [Slots; 3],
     bytes_per_second: u64,
     /// The time at which all bytes so far are paid for.
-    paid_until: Mutex<Instant>,
+    paid_until: Locked<Instant>,
 }
 
 impl Limits {
@@ -79,7 +77,7 @@ impl Limits {
             scrubs: Slots::new(1),
             fulls: [3, 1, 1].map(Slots::new),
             bytes_per_second: bytes_per_second.max(SLICES_PER_SECOND),
-            paid_until: Mutex::new(Instant::now()),
+            paid_until: Locked::new(Instant::now()),
         }
     }
 
@@ -103,7 +101,7 @@ impl Limits {
 
     fn reserve(&self, bytes: u64, now: Instant) -> Instant {
         let cost = Duration::from_secs_f64(bytes as f64 / self.bytes_per_second as f64);
-        let mut paid_until = self.paid_until.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut paid_until = self.paid_until.lock();
         *paid_until = (*paid_until).max(now.checked_sub(BURST).unwrap_or(now)) + cost;
         *paid_until
     }

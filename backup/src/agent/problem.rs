@@ -2,6 +2,8 @@
 
 use std::{fmt::Display, time::Duration};
 
+use kvfleet_sync::backoff::doubled;
+
 use super::ticks::Tick;
 use crate::error::{Error, Result};
 
@@ -71,7 +73,7 @@ impl Problem {
 
     /// Returns a delay that doubles with each failure.
     pub(super) fn retry_delay(&self) -> Duration {
-        let doublings = self.0.as_ref().map_or(0, |failing| failing.failures.saturating_sub(1).min(6));
-        MAX_RETRY_DELAY.min(Duration::from_secs(1 << doublings))
+        let doublings = self.0.as_ref().map_or(0, |failing| failing.failures.saturating_sub(1));
+        doubled(Duration::from_secs(1), doublings, MAX_RETRY_DELAY)
     }
 }

@@ -5,10 +5,11 @@ mod tests;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
 };
 
 use kvfleet_api::backup::{Begin, Position};
+use kvfleet_sync::locked::Locked;
 
 use super::{limits::IncrementSize, problem::Problem, ticks::Tick};
 use crate::repository::{
@@ -20,15 +21,15 @@ use crate::repository::{
 const OVERDUE: Tick = Tick(i64::MIN);
 
 #[derive(Clone)]
-pub(super) struct SharedProgress(Arc<Mutex<ShardProgress>>);
+pub(super) struct SharedProgress(Arc<Locked<ShardProgress>>);
 
 impl SharedProgress {
     pub(super) fn new(progress: ShardProgress) -> Self {
-        SharedProgress(Arc::new(Mutex::new(progress)))
+        SharedProgress(Arc::new(Locked::new(progress)))
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, ShardProgress> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

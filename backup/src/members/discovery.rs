@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::{Duration, Instant},
 };
 
@@ -11,6 +11,7 @@ use futures::{StreamExt, future::join_all, stream};
 use kvfleet_api::admin::{MemberReport, MemberState};
 use kvfleet_client::admin::AdminClient;
 use kvfleet_identity::Role;
+use kvfleet_sync::locked::Locked;
 use tokio::{net::lookup_host, time::timeout};
 
 use super::{
@@ -54,7 +55,7 @@ struct Shared {
     cluster: String,
     endpoints: Vec<Endpoint>,
     required_shards: Option<u32>,
-    state: Mutex<State>,
+    state: Locked<State>,
     /// Held during a discovery.
     discovery: tokio::sync::Mutex<Discovery>,
 }
@@ -89,7 +90,7 @@ impl Members {
             cluster: certificates.identity.cluster.to_string(),
             endpoints,
             required_shards: options.shards,
-            state: Mutex::new(State {
+            state: Locked::new(State {
                 certificates: Arc::new(certificates),
                 topology: Arc::default(),
                 failures: BTreeMap::new(),
@@ -211,7 +212,7 @@ impl Members {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.state.lock()
     }
 }
 

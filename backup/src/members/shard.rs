@@ -17,6 +17,7 @@ use kvfleet_api::{
     moves::{LoadRowsRequest, MoveRequest, MoveState, RowsPage, RowsRequest, ShardMoves},
     path::admin as path,
 };
+use kvfleet_sync::backoff::doubled;
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
@@ -91,7 +92,7 @@ impl Backoff {
             return false;
         }
         tokio::time::sleep(self.delay).await;
-        self.delay = MAX_RETRY_DELAY.min(self.delay * 2);
+        self.delay = doubled(self.delay, 1, MAX_RETRY_DELAY);
         true
     }
 }

@@ -4,12 +4,13 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use futures::future::{join_all, join3};
 use kvfleet_api::moves::{BlockedMove, MoverStatus};
+use kvfleet_sync::{backoff::doubled, locked::Locked};
 use tokio::time::sleep;
 
 use super::{
@@ -32,7 +33,7 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 pub struct PendingMoves {
     members: Members,
     freeze: Duration,
-    state: Arc<Mutex<State>>,
+    state: Arc<Locked<State>>,
 }
 
 /// A tenant's name and the id of its move.
@@ -77,7 +78,7 @@ impl PendingMoves {
                 message,
             })
         };
-        let blocked = self.state().moves.values().filter_map(describe).collect();
+        let blocked = self.state.lock().moves.values().filter_map(describe).collect();
         MoverStatus { blocked }
     }
 
@@ -87,7 +88,7 @@ impl PendingMoves {
             _ = Box::pin(join3(self.watch(), urgent, others)) => {}
             () = stop => {}
         }
-        let moves = std::mem::take(&mut self.state().moves);
+        let moves = std::mem::take(&mut self.state.lock().moves);
         let running = moves.values().filter(|entry| entry.running_since.is_some());
         join_all(running.map(|entry| entry.moving.interrupt())).await;
     }
@@ -103,7 +104,7 @@ impl PendingMoves {
             let responding = topology.members.iter().filter(|member| member.responded);
             let shards: BTreeSet<u32> = responding.map(|member| member.report.shard).collect();
             {
-                let mut state = self.state();
+                let mut state = self.state.lock();
                 state.shards.retain(|shard, _| shards.contains(shard));
                 let is_known = |entry: &Entry| topology.shards.contains(&entry.moving.source.number());
                 state.moves.retain(|_, entry| entry.running_since.is_some() || is_known(entry));
@@ -121,7 +122,7 @@ impl PendingMoves {
     async fn poll(&self, shards: &BTreeSet<u32>) {
         let list = async |shard: &u32| steps::list(&self.members, &self.members.shard(*shard).with_retry_timeout(ELECTION_TIMEOUT)).await;
         let results = join_all(shards.iter().map(list)).await;
-        let (state, mut listed, mut keys) = (&mut *self.state(), Vec::new(), BTreeSet::new());
+        let (state, mut listed, mut keys) = (&mut *self.state.lock(), Vec::new(), BTreeSet::new());
         for (shard, result) in shards.iter().zip(results) {
             state.shards.insert(*shard, result.map(|moves| listed.extend(moves)));
         }
@@ -156,7 +157,7 @@ impl PendingMoves {
                 Ok(()) => attempt::run(&moving, self.freeze).await.map(drop),
                 blocked => blocked,
             };
-            if let Some(entry) = self.state().moves.get_mut(&key(&moving)) {
+            if let Some(entry) = self.state.lock().moves.get_mut(&key(&moving)) {
                 entry.record(result);
             }
         }
@@ -164,7 +165,7 @@ impl PendingMoves {
 
     /// Chooses the move that has been due for the longest time.
     fn start_next(&self, kinds: &[Listed]) -> Option<Move> {
-        let (mut state, now) = (self.state(), Instant::now());
+        let (mut state, now) = (self.state.lock(), Instant::now());
         let idle = state.moves.values_mut().filter(|entry| entry.running_since.is_none());
         let due = idle.filter(|entry| kinds.contains(&entry.listed) && entry.due <= now);
         let entry = due.min_by_key(|entry| entry.due)?;
@@ -175,13 +176,9 @@ impl PendingMoves {
     /// Fails at once if a shard is unavailable, so that its moves do not each wait for a timeout.
     fn check_shards(&self, moving: &Move) -> MoveResult<()> {
         [&moving.source, &moving.target].into_iter().try_for_each(|shard| {
-            let polled = self.state().shards.get(&shard.number()).cloned();
+            let polled = self.state.lock().shards.get(&shard.number()).cloned();
             polled.unwrap_or_else(|| Err(shard.no_member().into()))
         })
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -203,7 +200,7 @@ impl Entry {
             (_, Cause::WritesTooFast) => LONG_RETRY_DELAY.max(duration),
             _ => self.retry_delay.max(duration),
         };
-        self.retry_delay = LONG_RETRY_DELAY.min(2 * delay);
+        self.retry_delay = doubled(delay, 1, LONG_RETRY_DELAY);
         (self.due, self.failure) = (Instant::now() + delay, Some((blocked, duration)));
     }
 }

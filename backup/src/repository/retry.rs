@@ -1,9 +1,11 @@
 //! Repeats single requests to a bucket, so that an outage does not discard a transfer. A wrong endpoint still fails at once.
 
 use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, Weak},
     time::{Duration, Instant},
 };
+
+use kvfleet_sync::{backoff::doubled, locked::Locked};
 
 use super::diagnosis::Cause;
 use crate::error::Error;
@@ -14,7 +16,7 @@ const MAX_DELAY: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub(super) struct RetryPolicy {
     timeout: Duration,
-    state: Mutex<State>,
+    state: Locked<State>,
 }
 
 #[derive(Debug, Default)]
@@ -35,7 +37,7 @@ enum Contact {
 
 impl RetryPolicy {
     pub(super) fn new(timeout: Duration) -> Self {
-        let state = Mutex::default();
+        let state = Locked::default();
         RetryPolicy { timeout, state }
     }
 
@@ -48,11 +50,7 @@ impl RetryPolicy {
     }
 
     pub(super) fn problem(&self) -> Option<Error> {
-        self.state().problem.upgrade().map(Arc::unwrap_or_clone)
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().problem.upgrade().map(Arc::unwrap_or_clone)
     }
 }
 
@@ -67,14 +65,14 @@ pub(super) struct Attempts<'a> {
 impl Attempts<'_> {
     pub(super) fn succeeded(&mut self) {
         (self.failure, self.delay) = (None, FIRST_DELAY);
-        self.policy.state().contact = Contact::Established;
+        self.policy.state.lock().contact = Contact::Established;
     }
 
     /// Waits for the next attempt, or returns the error if there is none.
     pub(super) async fn failed(&mut self, cause: Cause, error: Error) -> Result<(), Error> {
         let since = self.failure.as_ref().map_or_else(Instant::now, |(since, _)| *since);
         {
-            let (mut state, timeout) = (self.policy.state(), self.policy.timeout);
+            let (mut state, timeout) = (self.policy.state.lock(), self.policy.timeout);
             match (cause, state.contact) {
                 (Cause::Overloaded, Contact::Unknown) | (Cause::Overloaded | Cause::Network, Contact::Established) => {}
                 _ => return Err(error),
@@ -89,7 +87,7 @@ impl Attempts<'_> {
             state.problem = Arc::downgrade(&self.failure.insert((since, Arc::new(error))).1);
         }
         tokio::time::sleep(self.delay).await;
-        self.delay = MAX_DELAY.min(self.delay * 2);
+        self.delay = doubled(self.delay, 1, MAX_DELAY);
         Ok(())
     }
 }

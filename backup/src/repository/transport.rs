@@ -2,17 +2,14 @@
 //!
 //! reqwest's own timeouts cannot do that: even its read timeout limits the total time of an upload.
 
-use std::{
-    io,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{io, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{TryStreamExt, stream};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::{Method, body::Frame, header::CONTENT_LENGTH};
+use kvfleet_sync::locked::Locked;
 use object_store::{
     ClientOptions,
     client::{HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody, HttpService},
@@ -54,7 +51,7 @@ impl Transport {
         let content = body.collect().await?.to_bytes();
         let buffered = u32::try_from(content.len()).unwrap_or(u32::MAX).min(MAX_BUFFERED_BYTES);
         let limit = self.stall_timeout + self.stall_timeout * buffered / (1 << 20);
-        let progress = Progress(Arc::new(Mutex::new(Instant::now())));
+        let progress = Progress(Arc::new(Locked::new(Instant::now())));
         let body = if head.method == Method::PUT {
             head.headers.insert(CONTENT_LENGTH, content.len().into());
             progress.clone().track(content)
@@ -93,16 +90,16 @@ impl HttpService for Transport {
 
 /// The time of an upload's last progress.
 #[derive(Clone)]
-struct Progress(Arc<Mutex<Instant>>);
+struct Progress(Arc<Locked<Instant>>);
 
 impl Progress {
     fn idle_time(&self) -> Duration {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).elapsed()
+        self.0.lock().elapsed()
     }
 
     fn track(self, mut content: Bytes) -> reqwest::Body {
         let chunks = std::iter::from_fn(move || {
-            *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+            *self.0.lock() = Instant::now();
             (!content.is_empty()).then(|| io::Result::Ok(content.split_to(content.len().min(CHUNK_BYTES))))
         });
         reqwest::Body::wrap(StreamBody::new(stream::iter(chunks).map_ok(Frame::data)))

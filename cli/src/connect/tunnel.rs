@@ -4,7 +4,7 @@
 
 use std::{
     net::{Ipv4Addr, SocketAddr},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -14,6 +14,7 @@ use kube::{
     api::{ListParams, Portforwarder},
 };
 use kvfleet_crds::names::{self, ClusterNames};
+use kvfleet_sync::locked::Locked;
 use tokio::{
     net::{TcpListener, TcpStream},
     sync::Notify,
@@ -56,7 +57,7 @@ struct Forwarder {
     namespace: String,
     target: Target,
     port: u16,
-    choice: Mutex<Choice>,
+    choice: Locked<Choice>,
     close_connections: Notify,
 }
 
@@ -108,7 +109,7 @@ impl Tunnel {
     pub(super) async fn deleted_pod(&self) -> String {
         loop {
             tokio::time::sleep(POD_CHECK_INTERVAL).await;
-            let current = self.forwarder.choice().current.clone();
+            let current = self.forwarder.choice.lock().current.clone();
             if let Some(member) = current
                 && Box::pin(self.forwarder.is_deleted(&member)).await
             {
@@ -119,7 +120,7 @@ impl Tunnel {
 
     /// Closes all connections. The next one prefers another member.
     pub(super) fn leave_pod(&self) {
-        let current = self.forwarder.choice().current.clone();
+        let current = self.forwarder.choice.lock().current.clone();
         if let Some(member) = current {
             self.forwarder.avoid(&member.pod);
         }
@@ -132,7 +133,7 @@ impl Tunnel {
             namespace: namespace.to_owned(),
             target,
             port,
-            choice: Mutex::default(),
+            choice: Locked::default(),
             close_connections: Notify::new(),
         });
         // Opened before any request, so that its error reaches the user.
@@ -202,12 +203,8 @@ impl Forwarder {
         }
     }
 
-    fn choice(&self) -> MutexGuard<'_, Choice> {
-        self.choice.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn avoid(&self, pod: &str) {
-        let mut choice = self.choice();
+        let mut choice = self.choice.lock();
         choice.current.take_if(|current| current.pod == pod);
         choice.failed = Some(pod.to_owned());
     }
@@ -217,7 +214,7 @@ impl Forwarder {
             Target::Pod(pod) => return self.open_to(pod).await,
             Target::Members { cluster, shard } => (cluster, *shard),
         };
-        let current = self.choice().current.clone();
+        let current = self.choice.lock().current.clone();
         if let Some(member) = current
             && (member.listed.elapsed() < POD_CHECK_INTERVAL || !self.is_deleted(&member).await)
             && let Ok(forward) = self.open_to(&member.pod).await
@@ -229,7 +226,7 @@ impl Forwarder {
         for member in self.ready_members(cluster, shard).await? {
             match self.open_to(&member.pod).await {
                 Err(failure) if failure.kind != ErrorKind::Denied => error = Error::unavailable(format!("{failure}; {remedy}")),
-                result => return result.inspect(|_| self.choice().current = Some(member)),
+                result => return result.inspect(|_| self.choice.lock().current = Some(member)),
             }
         }
         Err(error)
@@ -269,7 +266,13 @@ impl Forwarder {
         let exists = pods
             .iter()
             .any(|pod| pod.metadata.uid == member.uid && pod.metadata.deletion_timestamp.is_none());
-        if let Some(current) = self.choice().current.as_mut().filter(|current| exists && current.uid == member.uid) {
+        if let Some(current) = self
+            .choice
+            .lock()
+            .current
+            .as_mut()
+            .filter(|current| exists && current.uid == member.uid)
+        {
             current.listed = Instant::now();
         }
         !exists
@@ -280,7 +283,7 @@ impl Forwarder {
         let params = ListParams::default().labels(&ClusterNames::new(cluster).selector_text());
         let mut pods = self.kubernetes.list::<Pod>(Scope::Namespace(&self.namespace), params).await?;
         pods.retain(|pod| pod.metadata.deletion_timestamp.is_none() && is_ready(pod));
-        let (failed, shard) = (self.choice().failed.clone(), shard.to_string());
+        let (failed, shard) = (self.choice.lock().failed.clone(), shard.to_string());
         pods.sort_by_key(|pod| {
             let lacks = |label, value: &str| pod.labels().get(label).is_none_or(|actual| actual != value);
             (

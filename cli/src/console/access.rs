@@ -1,11 +1,9 @@
 //! Decides who may use the console: the one-time codes, the secret that they are exchanged for, and the allowed `Host` and `Origin`.
 
-use std::{
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use kvfleet_sync::locked::Locked;
 use ring::{
     hmac,
     rand::{SecureRandom, SystemRandom},
@@ -29,7 +27,7 @@ pub struct Access {
     /// Codes and secrets are compared by their HMAC, which takes constant time.
     key: hmac::Key,
     secret: String,
-    codes: Mutex<Codes>,
+    codes: Locked<Codes>,
     printed_code_used: Notify,
 }
 
@@ -54,13 +52,9 @@ impl Access {
             port,
             key: hmac::Key::new(hmac::HMAC_SHA256, random_text()?.as_bytes()),
             secret: random_text()?,
-            codes: Mutex::default(),
+            codes: Locked::default(),
             printed_code_used: Notify::new(),
         })
-    }
-
-    fn codes(&self) -> MutexGuard<'_, Codes> {
-        self.codes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn matches(&self, expected: &str, given: &str) -> bool {
@@ -69,13 +63,13 @@ impl Access {
 
     /// Replaces the code for the terminal.
     pub fn issue_printed_code(&self) -> Result<String> {
-        Ok(self.codes().printed.insert(random_text()?).clone())
+        Ok(self.codes.lock().printed.insert(random_text()?).clone())
     }
 
     /// Replaces the code for a browser's command line.
     pub fn issue_browser_code(&self) -> Result<String> {
         let code = random_text()?;
-        self.codes().browser = Some((code.clone(), Instant::now() + BROWSER_CODE_LIFETIME));
+        self.codes.lock().browser = Some((code.clone(), Instant::now() + BROWSER_CODE_LIFETIME));
         Ok(code)
     }
 
@@ -85,7 +79,7 @@ impl Access {
 
     /// Uses up a code, and returns the secret.
     pub fn redeem(&self, given: &str, now: Instant) -> Option<&str> {
-        let mut codes = self.codes();
+        let mut codes = self.codes.lock();
         if codes.printed.take_if(|code| self.matches(code, given)).is_some() {
             self.printed_code_used.notify_one();
             return Some(&self.secret);

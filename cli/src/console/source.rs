@@ -4,10 +4,11 @@ use std::{
     any::Any,
     collections::HashMap,
     pin::pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
+use kvfleet_sync::locked::Locked;
 use tokio::{sync::watch, task::JoinHandle};
 
 use crate::error::{Error, ErrorKind, Result};
@@ -51,23 +52,19 @@ impl<T> Clone for Loaded<T> {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// The writing end of an entry.
 pub struct Publisher<T> {
-    state: Arc<Mutex<Loaded<T>>>,
+    state: Arc<Locked<Loaded<T>>>,
     updates: watch::Sender<()>,
 }
 
 impl<T> Publisher<T> {
     pub fn value(&self) -> Option<Arc<T>> {
-        lock(&self.state).value.clone()
+        self.state.lock().value.clone()
     }
 
     pub fn publish(&self, value: impl Into<Arc<T>>) {
-        *lock(&self.state) = Loaded {
+        *self.state.lock() = Loaded {
             value: Some(value.into()),
             ..Loaded::empty(None)
         };
@@ -76,7 +73,7 @@ impl<T> Publisher<T> {
 
     /// Keeps the last value as stale, unless it is gone or the caller may no longer see it.
     pub fn report(&self, error: Error) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state
             .value
             .take_if(|_| matches!(error.kind, ErrorKind::Denied | ErrorKind::NotFound));
@@ -97,7 +94,7 @@ impl<T> Publisher<T> {
         let result = match tokio::time::timeout(SLOW_REFRESH, &mut request).await {
             Ok(result) => result,
             Err(_) => {
-                if self.value().is_some() && lock(&self.state).error.is_none() {
+                if self.value().is_some() && self.state.lock().error.is_none() {
                     self.report(Error::unavailable("waiting for a response"));
                 }
                 request.await
@@ -123,7 +120,7 @@ impl Drop for Entry {
 }
 
 pub struct Sources {
-    entries: Mutex<HashMap<String, Entry>>,
+    entries: Locked<HashMap<String, Entry>>,
     capacity: usize,
     /// The time for which an entry outlives its last read.
     linger: Duration,
@@ -134,7 +131,7 @@ impl Sources {
     /// `updates` is signalled whenever an entry changes.
     pub fn new(capacity: usize, linger: Duration, updates: watch::Sender<()>) -> Self {
         Sources {
-            entries: Mutex::default(),
+            entries: Locked::default(),
             capacity,
             linger,
             updates,
@@ -148,12 +145,12 @@ impl Sources {
         F: Future<Output = ()> + Send + 'static,
     {
         let key = format!("{} {key}", std::any::type_name::<T>());
-        let mut entries = lock(&self.entries);
+        let mut entries = self.entries.lock();
         if let Some(entry) = entries.get_mut(&key)
-            && let Some(state) = entry.state.downcast_ref::<Mutex<Loaded<T>>>()
+            && let Some(state) = entry.state.downcast_ref::<Locked<Loaded<T>>>()
         {
             entry.read_at = Instant::now();
-            return lock(state).clone();
+            return state.lock().clone();
         }
         if entries.len() >= self.capacity {
             let unused = entries.iter().filter(|(_, entry)| entry.read_at.elapsed() > IN_USE);
@@ -162,7 +159,7 @@ impl Sources {
             };
             entries.remove(&oldest);
         }
-        let state = Arc::new(Mutex::new(Loaded::empty(None)));
+        let state = Arc::new(Locked::new(Loaded::empty(None)));
         let task = tokio::spawn(start(Publisher {
             state: Arc::clone(&state),
             updates: self.updates.clone(),
@@ -173,7 +170,7 @@ impl Sources {
     }
 
     pub fn evict_unused(&self) {
-        lock(&self.entries).retain(|_, entry| entry.read_at.elapsed() < self.linger);
+        self.entries.lock().retain(|_, entry| entry.read_at.elapsed() < self.linger);
     }
 }
 
@@ -186,7 +183,9 @@ mod tests {
         let sources = Sources::new(1, Duration::ZERO, watch::Sender::new(()));
         let read = |key: &str| sources.read(key.to_owned(), |_: Publisher<u8>| std::future::pending());
         assert!(read("a").error.is_none());
-        lock(&sources.entries)
+        sources
+            .entries
+            .lock()
             .values_mut()
             .for_each(|entry| entry.read_at += Duration::from_secs(3_600));
         assert!(read("b").error.is_some());
@@ -197,7 +196,7 @@ mod tests {
     #[test]
     fn value_outlives_an_outage_but_not_a_refusal() {
         let publisher = Publisher::<u8> {
-            state: Arc::new(Mutex::new(Loaded::empty(None))),
+            state: Arc::new(Locked::new(Loaded::empty(None))),
             updates: watch::Sender::new(()),
         };
         publisher.publish(7);

@@ -31,4 +31,5 @@ mod time_limit;
 
 #[cfg(test)]
 use kvfleet_node_state::fixtures;
-use kvfleet_node_state::{locked, prefetch, state, storage};
+use kvfleet_node_state::{prefetch, state, storage};
+use kvfleet_sync::locked;

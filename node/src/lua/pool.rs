@@ -1,12 +1,13 @@
 //! Assigns the member's children to tenants.
 
 use std::{
-    sync::{Condvar, Mutex, MutexGuard, PoisonError},
+    sync::{Condvar, MutexGuard, PoisonError},
     time::Instant,
 };
 
 use bytes::Bytes;
 use kvfleet_redis::reply::Reply;
+use kvfleet_sync::locked::Locked;
 
 use super::{
     sandbox::Sandbox,
@@ -18,7 +19,7 @@ const MAX_CHILDREN: usize = 8;
 /// The member's child processes: at most one per tenant, and eight in all. Callers wait for one in order of arrival.
 #[derive(Default)]
 pub struct Sandboxes {
-    state: Mutex<State>,
+    state: Locked<State>,
     changed: Condvar,
 }
 
@@ -128,7 +129,7 @@ impl Sandboxes {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 
@@ -160,8 +161,8 @@ mod tests {
         let acquire = |tenant, milliseconds| pool.acquire(tenant, Instant::now() + Duration::from_millis(milliseconds));
         let mut leases: Vec<_> = (0..8).map(|tenant| acquire(tenant, 60_000).unwrap()).collect();
         assert!(acquire(8, 1).is_none());
-        let order = Mutex::new(Vec::new());
-        let run = |tenant| drop(acquire(tenant, 60_000).inspect(|_| order.lock().unwrap().push(tenant)));
+        let order = Locked::new(Vec::new());
+        let run = |tenant| drop(acquire(tenant, 60_000).inspect(|_| order.lock().push(tenant)));
         thread::scope(|scope| {
             for (earlier, tenant) in [0, 10, 9, 11].into_iter().enumerate() {
                 let waiter = scope.spawn(move || run(tenant));
@@ -173,6 +174,6 @@ mod tests {
             run(7);
             leases.clear();
         });
-        assert_eq!(*order.lock().unwrap(), [10, 9, 11, 7, 0]);
+        assert_eq!(*order.lock(), [10, 9, 11, 7, 0]);
     }
 }

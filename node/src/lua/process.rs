@@ -7,14 +7,12 @@ use std::{
         unix::{net::UnixStream, process::CommandExt},
     },
     process::{Child, Command, Stdio},
-    sync::{
-        Mutex, PoisonError,
-        mpsc::{self, Sender},
-    },
+    sync::mpsc::{self, Sender},
     thread,
     time::Duration,
 };
 
+use kvfleet_sync::locked::Locked;
 use rustix::process::{Pid, Signal, getpriority_process, kill_process, setpriority_process};
 
 /// Added to the nice value of a slow script. Beside busy processes, an unoptimized build would miss its deadlines with more than 1.
@@ -26,8 +24,8 @@ type Job = Box<dyn FnOnce() + Send>;
 ///
 /// The kernel sends the parent-death signal when the *thread* that started a child exits, so this thread never does.
 fn supervisor() -> io::Result<Sender<Job>> {
-    static QUEUE: Mutex<Option<Sender<Job>>> = Mutex::new(None);
-    let mut queue = QUEUE.lock().unwrap_or_else(PoisonError::into_inner);
+    static QUEUE: Locked<Option<Sender<Job>>> = Locked::new(None);
+    let mut queue = QUEUE.lock();
     if let Some(sender) = &*queue {
         return Ok(sender.clone());
     }

@@ -5,8 +5,9 @@
 #[cfg(any(test, feature = "testing"))]
 #[allow(clippy::unwrap_used)]
 pub mod fixtures;
-pub mod locked;
 pub mod prefetch;
 pub mod resources;
 pub mod state;
 pub mod storage;
+
+use kvfleet_sync::locked;

@@ -13,6 +13,7 @@ use kvfleet_crds::{
     restore::{FailedAttempts, RestoreFailure},
     variant_name,
 };
+use kvfleet_sync::backoff::doubled;
 
 use super::{
     job::build,
@@ -171,9 +172,7 @@ fn remaining_delay(observed: &Observed, failed: &FailedAttempts, delay: Duration
 }
 
 fn retry_delay((first, limit): (Duration, Duration), failed_attempts: u32) -> Duration {
-    first
-        .saturating_mul(2_u32.saturating_pow(failed_attempts.saturating_sub(1)))
-        .min(limit)
+    doubled(first, failed_attempts.saturating_sub(1), limit)
 }
 
 /// Returns the name of the oldest pending restore, unless that is this one, or this one is the initial restore.

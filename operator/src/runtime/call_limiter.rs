@@ -10,6 +10,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use kvfleet_sync::backoff::doubled;
+
 use super::{
     caches::triggers::Triggers,
     fair_queue::{FairQueue, max_share},
@@ -133,7 +135,7 @@ impl CallLimiter {
         let mut clusters = self.clusters.lock();
         let queue = clusters.entry(cluster.clone()).or_default().queues.entry(target).or_default();
         let (min, max) = BACKOFF;
-        let backoff = min.saturating_mul(1 << queue.failures.min(8)).min(max);
+        let backoff = doubled(min, queue.failures, max);
         // Concurrent failures count once.
         if queue.paused.as_ref().is_none_or(|(until, _)| *until <= now) {
             queue.failures = queue.failures.saturating_add(1);

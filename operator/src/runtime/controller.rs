@@ -12,6 +12,7 @@ use std::{
 use futures::{FutureExt, StreamExt, channel::mpsc::UnboundedReceiver, stream};
 use kube::{Resource, runtime::reflector::ObjectRef};
 use kvfleet_crds::{KvBackup, KvCluster, KvRestore, Tenant};
+use kvfleet_sync::backoff::doubled;
 use tokio::task::JoinSet;
 
 use self::{
@@ -247,9 +248,7 @@ impl<R: Reconciler> Controller<R> {
 pub fn backoff(error: &Error, failures: u32) -> Duration {
     match error.kind() {
         ErrorKind::Conflict if failures < QUIET_FAILURES => Duration::from_millis(50),
-        ErrorKind::Conflict | ErrorKind::Transient => Duration::from_millis(100)
-            .saturating_mul(1 << failures.min(7))
-            .min(Duration::from_secs(10)),
+        ErrorKind::Conflict | ErrorKind::Transient => doubled(Duration::from_millis(100), failures, Duration::from_secs(10)),
         ErrorKind::Pending => Duration::from_secs(2),
         ErrorKind::Permanent => Duration::from_secs(15),
     }

@@ -16,6 +16,7 @@ use std::{
 use futures::{StreamExt, stream::FuturesUnordered};
 use kube::Client;
 use kvfleet_crds::cluster::OidcIssuer;
+use kvfleet_sync::backoff::doubled;
 use tokio::{
     sync::Notify,
     time::{Instant, sleep, timeout_at},
@@ -109,12 +110,12 @@ impl Entry {
                 REFRESH_INTERVAL
             }
             Err(error) => {
-                let delay = FIRST_RETRY.saturating_mul(2_u32.saturating_pow(self.failures));
+                let delay = doubled(FIRST_RETRY, self.failures, REFRESH_INTERVAL);
                 self.failures = self.failures.saturating_add(1);
                 if self.fetched.keys.is_none() || self.failures >= FAILURES_UNTIL_REPORT {
                     self.fetched.error = Some(error.to_string());
                 }
-                delay.min(REFRESH_INTERVAL)
+                delay
             }
         };
         if std::mem::take(&mut self.is_requested) {

@@ -1,11 +1,9 @@
 //! Test harness: runs a test on a cluster, and verifies convergence and linearizability at its end.
 
-use std::{
-    sync::{PoisonError, RwLock},
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use kvfleet_sync::locked::RwLocked;
 
 use crate::{
     fault_cluster::{FaultCluster, FaultSpec},
@@ -21,7 +19,7 @@ pub const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(60);
 const CHECKER_LIMIT: Duration = Duration::from_secs(60);
 
 /// Held for reading by tests that share the machine, and for writing by a test that needs it alone.
-static MACHINE: RwLock<()> = RwLock::new(());
+static MACHINE: RwLocked<()> = RwLocked::new(());
 
 /// Runs a test on its own runtime. The test's thread starts the processes, so that they live as long as that thread.
 ///
@@ -55,10 +53,10 @@ pub fn run_shared(test: impl Future<Output = anyhow::Result<()>>) {
 
 fn share_machine(test: impl FnOnce()) {
     if time_limit::is_enforced() {
-        let _exclusive = MACHINE.write().unwrap_or_else(PoisonError::into_inner);
+        let _exclusive = MACHINE.write();
         return test();
     }
-    let _shared = MACHINE.read().unwrap_or_else(PoisonError::into_inner);
+    let _shared = MACHINE.read();
     test();
 }
 
@@ -67,7 +65,7 @@ fn share_machine(test: impl FnOnce()) {
 /// # Panics
 /// If the test fails or the cluster does not start.
 pub fn on_cluster_exclusive(spec: FaultSpec, test: impl AsyncFnOnce(&mut FaultCluster) -> anyhow::Result<()>) {
-    let _exclusive = MACHINE.write().unwrap_or_else(PoisonError::into_inner);
+    let _exclusive = MACHINE.write();
     run_on_cluster(spec, test);
 }
 

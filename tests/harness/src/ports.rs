@@ -4,10 +4,10 @@ use std::{
     collections::VecDeque,
     net::{Ipv4Addr, TcpListener, UdpSocket},
     ops::Range,
-    sync::{Mutex, PoisonError},
 };
 
 use anyhow::{Result, bail, ensure};
+use kvfleet_sync::locked::Locked;
 
 /// The range lies above the ports of well-known services, and below those of `dev/cluster/api-server` and the kernel's ephemeral ports.
 const PORTS: Range<u16> = 12_000..30_000;
@@ -23,9 +23,9 @@ struct Block {
 
 /// Returns the first of `count` consecutive free ports. No concurrent test gets them, even while they are not bound.
 pub fn find_free(count: u16) -> Result<u16> {
-    static BLOCKS: Mutex<VecDeque<Block>> = Mutex::new(VecDeque::new());
+    static BLOCKS: Locked<VecDeque<Block>> = Locked::new(VecDeque::new());
     ensure!((1..=BLOCK_PORTS).contains(&count), "count must be from 1 to {BLOCK_PORTS}");
-    let mut blocks = BLOCKS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut blocks = BLOCKS.lock();
     if let Some(first) = blocks.back_mut().and_then(|block| block.take(count)) {
         return Ok(first);
     }

@@ -1,11 +1,8 @@
 //! The state that all tabs share, and its bounds. The other modules of this folder add a method for each kind of data.
 
-use std::{
-    collections::VecDeque,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
+use kvfleet_sync::locked::Locked;
 use tokio::sync::{OnceCell, watch};
 
 use crate::{
@@ -31,7 +28,7 @@ pub enum Target {
 pub struct Fleet {
     pub kubernetes: Kubernetes,
     pub options: ConnectOptions,
-    pub(super) connections: Mutex<Connections>,
+    pub(super) connections: Locked<Connections>,
 }
 
 /// The connection that every page names.
@@ -66,7 +63,7 @@ impl Data {
             Target::Fleet(Box::new(Fleet {
                 kubernetes,
                 options,
-                connections: Mutex::default(),
+                connections: Locked::default(),
             })),
         )
     }

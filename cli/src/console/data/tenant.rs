@@ -1,9 +1,6 @@
 //! Connections to tenants, and their usage and accounts.
 
-use std::{
-    sync::{Arc, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use kvfleet_api::{
     account::{AuditEntry, Caller, Listing, TokenInfo, UserInfo},
@@ -40,7 +37,7 @@ impl Data {
             _ => return Err(Error::not_found("this console does not serve that tenant")),
         };
         let cell = {
-            let mut connections = fleet.connections.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut connections = fleet.connections.lock();
             let position = connections.iter().position(|(other, _)| other == tenant);
             let (_, cell) = position.and_then(|position| connections.remove(position)).unwrap_or_default();
             if connections.len() >= MAX_CONNECTIONS {
@@ -74,7 +71,7 @@ impl Data {
         if let Target::Fleet(fleet) = &self.target
             && result.as_ref().is_err_and(needs_reconnect)
         {
-            let mut connections = fleet.connections.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut connections = fleet.connections.lock();
             connections.retain(|(other, _)| other != tenant);
         }
         result

@@ -6,7 +6,7 @@
 use std::{
     net::SocketAddr,
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     task::{Context, Waker},
     time::{Duration, Instant},
 };
@@ -16,6 +16,7 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper::{Request, Response, client::conn::http1, header::CONNECTION};
 use hyper_util::rt::TokioIo;
 use kvfleet_api::path;
+use kvfleet_sync::locked::Locked;
 use rustls::ClientConfig;
 use tokio::{
     io::{AsyncRead, ReadBuf},
@@ -37,7 +38,7 @@ type Stream = Box<TlsStream<TcpStream>>;
 #[derive(Debug)]
 pub(super) struct ConnectionPool {
     tls: Arc<ClientConfig>,
-    idle: Mutex<Vec<IdleConnection>>,
+    idle: Locked<Vec<IdleConnection>>,
 }
 
 #[derive(Debug)]
@@ -51,7 +52,7 @@ impl ConnectionPool {
     pub(super) fn new(tls: ClientConfig) -> Self {
         ConnectionPool {
             tls: Arc::new(tls),
-            idle: Mutex::default(),
+            idle: Locked::default(),
         }
     }
 
@@ -99,7 +100,7 @@ impl ConnectionPool {
         };
         // A rejected write may leave its body unread, so its connection is not reused.
         if (is_read || response.status().is_success()) && !response.headers().contains_key(CONNECTION) {
-            let mut idle = self.idle();
+            let mut idle = self.idle.lock();
             idle.retain(|idle| idle.address != address);
             idle.push(IdleConnection {
                 address,
@@ -118,16 +119,12 @@ impl ConnectionPool {
     }
 
     fn take_idle(&self, address: SocketAddr) -> Option<Stream> {
-        let mut idle = self.idle();
+        let mut idle = self.idle.lock();
         idle.retain(|idle| idle.since.elapsed() < IDLE_TIMEOUT);
         let position = idle.iter().position(|idle| idle.address == address)?;
         let mut stream = idle.swap_remove(position).stream;
         // An idle connection is readable only if the member has closed it.
         let read = Pin::new(&mut stream).poll_read(&mut Context::from_waker(Waker::noop()), &mut ReadBuf::new(&mut [0]));
         read.is_pending().then_some(stream)
-    }
-
-    fn idle(&self) -> MutexGuard<'_, Vec<IdleConnection>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

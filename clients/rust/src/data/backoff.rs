@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use kvfleet_sync::backoff::doubled;
 use tokio::time::{Instant, sleep};
 
 const MIN_DELAY: Duration = Duration::from_millis(50);
@@ -46,7 +47,7 @@ impl Backoff {
             return false;
         }
         sleep(self.delay).await;
-        self.delay = (self.delay * 2).min(MAX_DELAY);
+        self.delay = doubled(self.delay, 1, MAX_DELAY);
         true
     }
 }

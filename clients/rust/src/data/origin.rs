@@ -1,11 +1,8 @@
 //! The scheme, host and port in a mounted Secret, which change with the cluster's TLS settings.
 
-use std::{
-    path::PathBuf,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{path::PathBuf, time::Duration};
 
+use kvfleet_sync::locked::Locked;
 use reqwest::{Request, Url};
 use tokio::time::Instant;
 
@@ -14,7 +11,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct SecretOrigin {
     directory: PathBuf,
-    state: Mutex<State>,
+    state: Locked<State>,
 }
 
 #[derive(Debug, Default)]
@@ -28,20 +25,20 @@ impl SecretOrigin {
     pub(super) fn new(directory: PathBuf) -> Self {
         SecretOrigin {
             directory,
-            state: Mutex::default(),
+            state: Locked::default(),
         }
     }
 
     /// Directs the request to the current origin. Its path, and so its tenant, stays.
     pub(super) async fn apply(&self, request: &mut Request) {
-        if self.state().read_at.is_none_or(|time| time.elapsed() >= POLL_INTERVAL) {
+        if self.state.lock().read_at.is_none_or(|time| time.elapsed() >= POLL_INTERVAL) {
             let read = self.read().await;
-            let mut state = self.state();
+            let mut state = self.state.lock();
             (state.url, state.read_at) = (read.or(state.url.take()), Some(Instant::now()));
         }
         let own = request.url();
         let differs = |url: &&Url| (url.scheme(), url.authority()) != (own.scheme(), own.authority());
-        if let Some(mut url) = self.state().url.as_ref().filter(differs).cloned() {
+        if let Some(mut url) = self.state.lock().url.as_ref().filter(differs).cloned() {
             url.set_path(own.path());
             url.set_query(own.query());
             *request.url_mut() = url;
@@ -56,9 +53,5 @@ impl SecretOrigin {
         };
         let url = Url::parse(kvfleet_units::encoding::decode(&bytes.ok()?).ok()?.trim()).ok()?;
         url.path().starts_with(kvfleet_api::path::TENANTS).then_some(url)
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -3,16 +3,14 @@
 //! A refresh token works once, and the server ends the session if it is reused after 30 s. A refresh therefore runs in a task of its own,
 //! which a cancelled request cannot interrupt, and is repeated promptly if its response is lost.
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use kvfleet_api::{
     access::bounds,
     account::{Secret, SessionTokens},
     error::Outcome,
 };
+use kvfleet_sync::locked::Locked;
 use tokio::{
     sync::{OwnedMutexGuard, oneshot},
     time::{Instant, sleep},
@@ -32,7 +30,7 @@ pub(super) struct Session {
     http: reqwest::Client,
     refresh_url: String,
     origin: Option<Arc<SecretOrigin>>,
-    tokens: Mutex<Tokens>,
+    tokens: Locked<Tokens>,
     /// Held during a refresh request.
     refreshing: Arc<tokio::sync::Mutex<()>>,
 }
@@ -65,19 +63,19 @@ impl Session {
             http,
             refresh_url,
             origin,
-            tokens: Mutex::new(tokens.into()),
+            tokens: Locked::new(tokens.into()),
             refreshing: Arc::default(),
         })
     }
 
     pub(super) fn access_token(&self) -> Arc<str> {
-        Arc::clone(&self.tokens().access)
+        Arc::clone(&self.tokens.lock().access)
     }
 
     /// Refreshes in the background during the last third of the access token's lifetime. Waits only if the token has expired.
     pub(super) async fn refresh_if_due(self: &Arc<Self>) -> Result<(), Error> {
         let expired = {
-            let (tokens, now) = (self.tokens(), Instant::now());
+            let (tokens, now) = (self.tokens.lock(), Instant::now());
             let is_expired = tokens.expires_at <= now;
             if !is_expired
                 && tokens.refresh_at <= now
@@ -104,17 +102,13 @@ impl Session {
         result.await.unwrap_or(Err(Error::BrokenOff))
     }
 
-    fn tokens(&self) -> MutexGuard<'_, Tokens> {
-        self.tokens.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Refreshes once and reports the result. If the outcome is unknown, keeps trying for as long as the server accepts a repetition.
     async fn run_refresh(self: Arc<Self>, permit: OwnedMutexGuard<()>, caller: Option<oneshot::Sender<Result<(), Error>>>) {
         let (stale, start) = (self.access_token(), Instant::now());
         let mut result = self.exchange().await;
         let is_uncertain = result.as_ref().is_err_and(|error| error.outcome() == Outcome::Unknown);
         // Only the first such task repeats the refresh.
-        let must_repeat = is_uncertain && *self.tokens().uncertain_since.get_or_insert(start) == start;
+        let must_repeat = is_uncertain && *self.tokens.lock().uncertain_since.get_or_insert(start) == start;
         drop(permit);
         if let Err(Error::Refused(problem)) = &mut result {
             // The caller reads the outcome as that of its own request, which was not executed.
@@ -135,7 +129,7 @@ impl Session {
 
     /// Makes one refresh request. The caller holds `refreshing`.
     async fn exchange(&self) -> Result<(), Error> {
-        let request = self.http.post(&self.refresh_url).bearer_auth(self.tokens().refresh.expose());
+        let request = self.http.post(&self.refresh_url).bearer_auth(self.tokens.lock().refresh.expose());
         let response = async {
             let mut request = request.timeout(REFRESH_TIMEOUT).build()?;
             if let Some(origin) = &self.origin {
@@ -145,9 +139,9 @@ impl Session {
             Ok(response.json::<SessionTokens>().await?)
         };
         match response.await {
-            Ok(tokens) => *self.tokens() = tokens.into(),
+            Ok(tokens) => *self.tokens.lock() = tokens.into(),
             Err(error) => {
-                self.tokens().refresh_at = Instant::now() + RETRY_DELAY;
+                self.tokens.lock().refresh_at = Instant::now() + RETRY_DELAY;
                 return Err(error);
             }
         }

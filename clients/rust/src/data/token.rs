@@ -1,12 +1,8 @@
 //! The source of the bearer token that a client shares with its clones.
 
-use std::{
-    fmt,
-    path::PathBuf,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 
+use kvfleet_sync::locked::Locked;
 use tokio::time::Instant;
 
 use super::{error::Error, session::Session};
@@ -30,7 +26,7 @@ impl TokenSource {
     pub(super) fn current(&self) -> Arc<str> {
         match self {
             TokenSource::Fixed(token) => Arc::clone(token),
-            TokenSource::File(file) => Arc::clone(&file.state().token),
+            TokenSource::File(file) => Arc::clone(&file.state.lock().token),
             TokenSource::Session(session) => session.access_token(),
         }
     }
@@ -69,7 +65,7 @@ impl fmt::Debug for TokenSource {
 
 pub(super) struct TokenFile {
     path: PathBuf,
-    state: Mutex<FileState>,
+    state: Locked<FileState>,
 }
 
 struct FileState {
@@ -83,23 +79,19 @@ impl TokenFile {
         let token = token.trim().into();
         TokenFile {
             path,
-            state: Mutex::new(FileState { token, next_poll: None }),
+            state: Locked::new(FileState { token, next_poll: None }),
         }
     }
 
     /// Also reads the file before requests, so that a rotated token is used before the old one expires.
     pub(super) fn polled(self) -> Self {
-        self.state().next_poll = Some(Instant::now() + POLL_INTERVAL);
+        self.state.lock().next_poll = Some(Instant::now() + POLL_INTERVAL);
         self
-    }
-
-    fn state(&self) -> MutexGuard<'_, FileState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns whether a poll is due, and if so schedules the next one.
     fn take_poll(&self) -> bool {
-        let (mut state, now) = (self.state(), Instant::now());
+        let (mut state, now) = (self.state.lock(), Instant::now());
         let is_due = state.next_poll.is_some_and(|due| due <= now);
         if is_due {
             state.next_poll = Some(now + POLL_INTERVAL);
@@ -113,7 +105,7 @@ impl TokenFile {
             && let Ok(text) = kvfleet_units::encoding::decode(&bytes)
             && !text.trim().is_empty()
         {
-            self.state().token = text.trim().into();
+            self.state.lock().token = text.trim().into();
         }
     }
 }

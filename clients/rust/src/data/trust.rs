@@ -3,9 +3,10 @@
 use std::{
     fmt, fs,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
 };
 
+use kvfleet_sync::locked::Locked;
 use rustls::{
     ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
     client::{
@@ -28,9 +29,9 @@ pub(super) struct Trust {
     /// Whether the system's roots apply while the file does not exist.
     is_optional: bool,
     /// The last valid bundle.
-    verifier: Mutex<Option<Verifier>>,
+    verifier: Locked<Option<Verifier>>,
     /// `None` until the first connection needs the system's roots, which a scratch image lacks.
-    system: Mutex<Option<Verifier>>,
+    system: Locked<Option<Verifier>>,
 }
 
 /// Whether the Secret of this `ca.crt` lacks it, and still has TLS. If TLS was turned off, requests that still use it need the last CA.
@@ -45,9 +46,9 @@ impl Trust {
         Trust {
             provider: Arc::new(ring::default_provider()),
             file,
-            verifier: Mutex::new(None),
+            verifier: Locked::new(None),
             is_optional: false,
-            system: Mutex::new(None),
+            system: Locked::new(None),
         }
     }
 
@@ -69,7 +70,7 @@ impl Trust {
         }
         let builder = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&self.provider));
         let verifier: Verifier = builder.build().ok()?;
-        *self.verifier.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&verifier));
+        *self.verifier.lock() = Some(Arc::clone(&verifier));
         Some(verifier)
     }
 
@@ -90,12 +91,12 @@ impl Trust {
             return Ok(verifier);
         }
         let is_removed = self.is_optional && self.file.as_deref().is_some_and(has_tls_without_ca);
-        let mut bundle = self.verifier.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut bundle = self.verifier.lock();
         bundle.take_if(|_| is_removed);
         if let Some(verifier) = &*bundle {
             return Ok(Arc::clone(verifier));
         }
-        let mut last = self.system.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.system.lock();
         let verifier = match &*last {
             Some(verifier) => verifier,
             None => last.insert(Arc::new(rustls_platform_verifier::Verifier::new(Arc::clone(&self.provider))?)),

@@ -2,7 +2,9 @@
 
 use std::collections::HashMap;
 use std::ops::Deref;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use kvfleet_sync::locked::Locked;
 
 use super::layout::Layout;
 use super::node::{Child, Node, child_by_rank, miscounted};
@@ -19,7 +21,7 @@ pub(super) struct Pages<S> {
     pub(super) capacity: usize,
     /// `None` if the whole tree is in memory.
     pub(super) source: Option<S>,
-    cache: Mutex<Cache>,
+    cache: Locked<Cache>,
 }
 
 #[derive(Default)]
@@ -36,7 +38,7 @@ impl<S: Deref<Target: PageSource>> Pages<S> {
             layout,
             capacity: PAGE_WEIGHT,
             source,
-            cache: Mutex::default(),
+            cache: Locked::default(),
         }
     }
 
@@ -50,7 +52,7 @@ impl<S: Deref<Target: PageSource>> Pages<S> {
     }
 
     pub(super) fn read(&self, number: u64) -> Result<Arc<Node>, Error> {
-        let mut cache = self.cache();
+        let mut cache = self.cache.lock();
         if let Some(node) = cache.nodes.get(&number) {
             return Ok(Arc::clone(node));
         }
@@ -85,7 +87,7 @@ impl<S: Deref<Target: PageSource>> Pages<S> {
         if child.node.is_none() {
             let node = self.node(child)?;
             self.hold(node.memory())?;
-            let mut cache = self.cache();
+            let mut cache = self.cache.lock();
             cache.bytes -= child
                 .page
                 .and_then(|page| cache.nodes.remove(&page))
@@ -104,9 +106,5 @@ impl<S: Deref<Target: PageSource>> Pages<S> {
 
     pub(super) fn hold(&self, bytes: usize) -> Result<(), Error> {
         self.source.as_ref().map_or(Ok(()), |source| source.hold(bytes))
-    }
-
-    fn cache(&self) -> MutexGuard<'_, Cache> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -8,6 +8,7 @@ use futures::{
     FutureExt,
     future::{BoxFuture, Shared},
 };
+use kvfleet_sync::backoff::doubled;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     time::Instant,
@@ -169,7 +170,7 @@ impl Link {
                     LinkState::Open(open.clone())
                 }
                 Err(reason) => {
-                    let backoff = MAX_BACKOFF.min(MIN_BACKOFF.saturating_mul(1 << (*failures).min(8)));
+                    let backoff = doubled(MIN_BACKOFF, *failures, MAX_BACKOFF);
                     *failures = failures.saturating_add(1);
                     // The caller of `identify`, which has no target id, reports failures itself.
                     if *failures == 1 && link.peer.id != 0 {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use kvfleet_client::admin;
 use kvfleet_crds::conditions::Reason;
+use kvfleet_sync::backoff::doubled;
 
 use crate::{
     cluster::plan::membership::Action,
@@ -60,7 +61,7 @@ impl RejectionBackoff {
             is_permanent,
             message: format!("{action}: {}", chain(error)),
             retries,
-            retry_at: now + initial.saturating_mul(1 << retries.min(6)).min(max),
+            retry_at: now + doubled(initial, retries, max),
         });
         rejection.error()
     }

@@ -4,6 +4,7 @@ use std::{fmt::Debug, time::Duration};
 
 use futures::{FutureExt, future};
 use kube::{Api, Resource, api::ListParams, core::NamespaceResourceScope};
+use kvfleet_sync::backoff::doubled;
 use serde::de::DeserializeOwned;
 
 use super::{
@@ -42,6 +43,6 @@ async fn wait_until_served<K: Resource<DynamicType = ()> + Clone + Debug + Deser
             tracing::warn!(kind = %K::kind(&()), error = %chain(&error), "this kind is not reconciled until its CRD and the operator's RBAC are installed");
         }
         tokio::time::sleep(delay).await;
-        delay = MAX_RETRY.min(delay * 2);
+        delay = doubled(delay, 1, MAX_RETRY);
     }
 }

@@ -14,6 +14,7 @@ use kube::{
         watcher::{self, Event},
     },
 };
+use kvfleet_sync::backoff::doubled;
 use serde::de::DeserializeOwned;
 
 use crate::error::chain;
@@ -49,7 +50,7 @@ impl Iterator for WatchBackoff {
 
     fn next(&mut self) -> Option<Duration> {
         let recent = self.0.filter(|(_, at)| at.elapsed() < MAX_BACKOFF * 4);
-        let delay = recent.map_or(MIN_BACKOFF, |(last, _)| MAX_BACKOFF.min(last * 2));
+        let delay = recent.map_or(MIN_BACKOFF, |(last, _)| doubled(last, 1, MAX_BACKOFF));
         self.0 = Some((delay, Instant::now()));
         Some(delay)
     }

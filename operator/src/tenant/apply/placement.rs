@@ -12,6 +12,7 @@ use kvfleet_api::{
     tenant::{Access, TenantConfig, TenantState, TenantStatus},
 };
 use kvfleet_crds::{KvCluster, Tenant, conditions::Reason};
+use kvfleet_sync::backoff::doubled;
 
 use super::{
     rotation::{self, ValidTokens},
@@ -455,7 +456,7 @@ async fn await_enforced(shared: &SharedState, tenant: &Tenant, cluster: &Key, me
         }
         // Members send no notification when they apply an entry, so poll.
         tokio::time::sleep(delay).await;
-        delay = (delay * 2).min(max_delay);
+        delay = doubled(delay, 1, max_delay);
     }
 }
 

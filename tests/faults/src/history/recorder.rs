@@ -2,11 +2,13 @@
 
 use std::{
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::Instant,
 };
+
+use kvfleet_sync::locked::Locked;
 
 use super::{
     record::{OpRecord, OpResult},
@@ -17,7 +19,7 @@ use super::{
 #[derive(Clone, Debug)]
 pub struct Recorder {
     origin: Instant,
-    records: Arc<Mutex<Vec<OpRecord>>>,
+    records: Arc<Locked<Vec<OpRecord>>>,
     clients: Arc<AtomicU64>,
 }
 
@@ -44,12 +46,12 @@ impl Recorder {
     }
 
     pub fn add(&self, record: OpRecord) {
-        self.records.lock().unwrap_or_else(PoisonError::into_inner).push(record);
+        self.records.lock().push(record);
     }
 
     /// Counts the acknowledged puts that were sent to these members at or after `since`.
     pub fn written_since(&self, since: u64, members: &[usize]) -> usize {
-        let records = self.records.lock().unwrap_or_else(PoisonError::into_inner);
+        let records = self.records.lock();
         let recent = records
             .iter()
             .filter(|record| record.invoked >= since && members.contains(&record.member));
@@ -59,7 +61,7 @@ impl Recorder {
     /// Returns a copy of all operations so far.
     pub fn history(&self) -> History {
         History {
-            records: self.records.lock().unwrap_or_else(PoisonError::into_inner).clone(),
+            records: self.records.lock().clone(),
         }
     }
 }

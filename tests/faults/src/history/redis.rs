@@ -5,14 +5,15 @@ mod connection;
 use std::{
     collections::BTreeMap,
     net::SocketAddr,
-    sync::{Arc, Mutex, PoisonError, atomic::Ordering},
+    sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result, bail, ensure};
 use kvfleet_local_cluster::wait;
+use kvfleet_sync::locked::Locked;
 
-use self::connection::{Connection, Reply};
+pub use self::connection::{Connection, Reply};
 use super::{
     load::{KeyMode, Load, Shared},
     record::{OpRecord, OpResult},
@@ -62,7 +63,7 @@ type Successes = BTreeMap<(usize, Action), u64>;
 /// The progress of the Redis clients of a [`Load`].
 #[derive(Clone, Debug)]
 pub struct RedisClients {
-    successes: Arc<Mutex<Successes>>,
+    successes: Arc<Locked<Successes>>,
 }
 
 impl RedisClients {
@@ -76,7 +77,7 @@ impl RedisClients {
     pub fn join_at(load: &mut Load, addresses: &[SocketAddr], token: &str, rng: &SeededRng) -> Result<Self> {
         let pairs = (0..addresses.len()).flat_map(|member| ALL.iter().map(move |action| ((member, *action), 0)));
         let clients = RedisClients {
-            successes: Arc::new(Mutex::new(pairs.collect())),
+            successes: Arc::new(Locked::new(pairs.collect())),
         };
         let members = addresses.iter().copied().enumerate();
         for ((member, address), actions) in members.flat_map(|member| CLIENTS.map(|actions| (member, actions))) {
@@ -140,7 +141,7 @@ impl RedisClients {
     }
 
     fn snapshot(&self) -> Successes {
-        self.successes.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.successes.lock().clone()
     }
 }
 
@@ -165,7 +166,7 @@ impl Worker {
             };
             match result {
                 OpResult::Found { .. } | OpResult::Written { .. } | OpResult::Deleted { existed: true } => {
-                    let mut successes = clients.successes.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut successes = clients.successes.lock();
                     *successes.entry((self.member, action)).or_default() += 1;
                 }
                 // Back off, so that refused connections do not cause a busy loop.

@@ -3,17 +3,15 @@
 //! The test process has the address `.1` on the bridge and can reach every member, even a partitioned one. Partitions are nft rules on the
 //! receiving member that match the sender, so each direction can be blocked separately.
 
-use std::{
-    net::Ipv4Addr,
-    sync::{Mutex, PoisonError},
-};
+use std::net::Ipv4Addr;
 
 use anyhow::{Context, Result, bail};
+use kvfleet_sync::locked::Locked;
 
 use super::tool;
 
 /// Held while a network is created, because its subnet appears free until an interface has an address in it.
-static CREATION: Mutex<()> = Mutex::new(());
+static CREATION: Locked<()> = Locked::new(());
 
 /// The namespaces and the bridge, which are removed on drop.
 #[derive(Debug)]
@@ -27,7 +25,7 @@ impl Network {
     /// Creates a network for `members` members. `name` is the prefix of the namespace and interface names, and has at most 11 characters.
     /// Requires root.
     pub(super) fn new(name: &str, members: usize) -> Result<Self> {
-        let _creating = CREATION.lock().unwrap_or_else(PoisonError::into_inner);
+        let _creating = CREATION.lock();
         let network = Network {
             name: name.to_owned(),
             subnet: free_subnet()?,

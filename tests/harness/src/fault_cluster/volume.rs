@@ -3,18 +3,15 @@
 //! `EXT4_IOC_SHUTDOWN` without a log flush stops the file system at once, so data in the page cache and in the in-memory journal never
 //! reaches the image. A small C program makes the ioctl, because the workspace forbids `unsafe` and linking Rust needs a C compiler anyway.
 
-use std::{
-    fs::File,
-    path::Path,
-    sync::{Mutex, PoisonError},
-};
+use std::{fs::File, path::Path};
 
 use anyhow::{Context, Result};
+use kvfleet_sync::locked::Locked;
 
 use super::tool;
 
 /// Held while an image is attached: `losetup` finds a free device and claims it in two steps.
-static LOOP_DEVICES: Mutex<()> = Mutex::new(());
+static LOOP_DEVICES: Locked<()> = Locked::new(());
 
 /// A mounted image that is unmounted and detached on drop.
 #[derive(Debug)]
@@ -40,7 +37,7 @@ impl Volume {
         let lazy = "lazy_itable_init=1,lazy_journal_init=1,nodiscard";
         tool::run("mkfs.ext4", &["-q", "-F", "-m", "0", "-E", lazy, &image])?;
         let device = {
-            let _attaching = LOOP_DEVICES.lock().unwrap_or_else(PoisonError::into_inner);
+            let _attaching = LOOP_DEVICES.lock();
             tool::run("losetup", &["--find", "--show", &image]).context("cannot attach a loop device (requires root)")?
         };
         let volume = Volume {

@@ -6,6 +6,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use kvfleet_sync::backoff::doubled;
+
 use crate::storage::budget::VolumeBudget;
 use crate::storage::engine::Engine;
 use crate::storage::keyspace::{Keyspace, MEMTABLE_BYTES};
@@ -59,7 +61,7 @@ impl Flusher {
         if !is_busy && now >= self.next_deletion && engine.has_obsolete_files() {
             engine.delete_obsolete_files()?;
             self.deletion_backoff = if engine.has_obsolete_files() {
-                (self.deletion_backoff * 2).min(MAX_DELETION_BACKOFF)
+                doubled(self.deletion_backoff, 1, MAX_DELETION_BACKOFF)
             } else {
                 MIN_DELETION_BACKOFF
             };

@@ -5,6 +5,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use kvfleet_sync::backoff::doubled;
+
 use super::filter_upgrade::FilterUpgrade;
 use crate::storage::engine::Engine;
 use crate::storage::keyspace::{Keyspace, PerKeyspace};
@@ -124,7 +126,7 @@ impl Schedule {
         let took = started.elapsed();
         self.backoff = match outcome {
             Ok(true) => MIN_BACKOFF,
-            Ok(false) | Err(_) => (self.backoff * 2).min(MAX_BACKOFF),
+            Ok(false) | Err(_) => doubled(self.backoff, 1, MAX_BACKOFF),
         };
         self.not_before = now + took + (took * COOLDOWN_FACTOR).max(self.backoff);
         (self.due_since, self.stale_bytes, self.is_collected) = (None, tree.fragmented_blob_bytes(), true);

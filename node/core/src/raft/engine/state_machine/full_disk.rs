@@ -10,6 +10,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use kvfleet_sync::backoff::doubled;
+
 use super::{input::input, progress::ApplyProgress};
 use crate::{
     raft::engine::types::Entry,
@@ -56,7 +58,7 @@ impl ReopenBackoff {
     fn next_delay(&mut self) -> Duration {
         let recurring = self.last_reopen.is_some_and(|last_reopen| last_reopen.elapsed() < BACKOFF_WINDOW);
         self.delay = if recurring {
-            (self.delay * 2).min(MAX_BACKOFF)
+            doubled(self.delay, 1, MAX_BACKOFF)
         } else {
             SPACE_POLL_INTERVAL
         };

@@ -16,6 +16,7 @@ pub mod call_limiter;
 pub mod context;
 pub mod controller;
 pub mod fair_queue;
+pub mod http_client;
 pub mod issuers;
 pub mod key;
 pub mod key_delivery;

@@ -59,8 +59,8 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "host_that_is_no
 name: an-issuer-response-is-unbounded
 proves: an issuer's response is read only up to its size limit
 file: operator/src/runtime/issuers/https.rs
-find: "Limited::new(response.into_body(), MAX_BODY_BYTES)"
-replace: "Limited::new(response.into_body(), usize::MAX)"
+find: "Limited::new(Body::from(response), MAX_BODY_BYTES)"
+replace: "Limited::new(Body::from(response), usize::MAX)"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "bad_responses_are_reported_without_quoting_them"]
 ---
 name: change-during-a-reconcile-is-lost

@@ -1,14 +1,20 @@
 //! Reads the status that a running kvbackup pod serves.
 
-use std::{io, net::IpAddr, time::Duration};
+use std::{
+    io,
+    net::{IpAddr, SocketAddr},
+    time::Duration,
+};
 
-use http_body_util::{BodyExt, Empty, LengthLimitError, Limited};
-use hyper::{Request, StatusCode, body::Bytes, header::HOST};
-use hyper_util::rt::TokioIo;
+use http_body_util::{BodyExt, LengthLimitError, Limited};
+use hyper::body::Bytes;
 use k8s_openapi::api::core::v1::Pod;
 use kvfleet_api::backup::{STATUS_PATH, STATUS_PORT};
+use reqwest::{Body, StatusCode, header::HOST};
+use rustls::RootCertStore;
 use serde::de::DeserializeOwned;
-use tokio::net::TcpStream;
+
+use crate::runtime::http_client;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Fits a standby with 20,000 tenants that have the longest names.
@@ -45,28 +51,23 @@ pub async fn status<T: DeserializeOwned>(pod: &Pod) -> Result<T, PollError> {
 }
 
 async fn get(address: IpAddr) -> Result<Bytes, PollError> {
-    let stream = TcpStream::connect((address, STATUS_PORT)).await;
-    let stream = stream.map_err(|error| PollError::Connect(error.kind()))?;
-    let closed = |_| PollError::Connect(io::ErrorKind::ConnectionAborted);
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(closed)?;
-    let request = Request::get(STATUS_PATH).header(HOST, "kvbackup").body(Empty::<Bytes>::new());
-    let response = async move {
-        let request = request.expect("a constant path is a valid request");
-        let response = sender.send_request(request).await.map_err(closed)?;
-        if response.status() != StatusCode::OK {
-            return Err(PollError::Malformed);
-        }
-        let body = Limited::new(response.into_body(), MAX_BODY_BYTES).collect().await;
-        match body {
-            Ok(body) => Ok(body.to_bytes()),
-            Err(error) if error.is::<LengthLimitError>() => Err(PollError::TooLarge),
-            Err(_) => Err(PollError::Malformed),
-        }
-    };
-    // The connection is polled here and not spawned, so that the timeout closes it.
-    tokio::pin!(response);
-    tokio::select! {
-        result = &mut response => result,
-        _ = connection => response.await,
+    let client = http_client::builder(RootCertStore::empty())
+        .no_proxy()
+        .build()
+        .map_err(connect_error)?;
+    let url = format!("http://{}{STATUS_PATH}", SocketAddr::new(address, STATUS_PORT));
+    let response = client.get(url).header(HOST, "kvbackup").send().await.map_err(connect_error)?;
+    if response.status() != StatusCode::OK {
+        return Err(PollError::Malformed);
     }
+    match Limited::new(Body::from(response), MAX_BODY_BYTES).collect().await {
+        Ok(body) => Ok(body.to_bytes()),
+        Err(error) if error.is::<LengthLimitError>() => Err(PollError::TooLarge),
+        Err(_) => Err(PollError::Malformed),
+    }
+}
+
+fn connect_error(error: reqwest::Error) -> PollError {
+    let cause = http_client::find_cause(&error).filter(|_| error.is_connect());
+    PollError::Connect(cause.map_or(io::ErrorKind::ConnectionAborted, io::Error::kind))
 }

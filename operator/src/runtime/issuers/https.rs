@@ -1,29 +1,22 @@
-//! A minimal HTTPS client for URLs that the author of a KvCluster chooses.
+//! The HTTPS client for URLs that the author of a KvCluster chooses.
 //!
 //! It connects only to allowed hosts, follows no redirect, and bounds the size and duration of a response. No error quotes a response.
 
-use std::{io, net::IpAddr, sync::Arc, time::Duration};
+use std::{error::Error, io, net::IpAddr, time::Duration};
 
-use http_body_util::{BodyExt, Empty, LengthLimitError, Limited};
-use hyper::{
-    Request, StatusCode, Uri,
-    body::Bytes,
+use http_body_util::{BodyExt, LengthLimitError, Limited};
+use hyper::{Uri, body::Bytes};
+use hyper_util::client::proxy::matcher::Matcher;
+use reqwest::{
+    Body, RequestBuilder, StatusCode,
     header::{ACCEPT, HOST, USER_AGENT},
 };
-use hyper_util::{
-    client::{
-        legacy::connect::{HttpConnector, proxy::Tunnel},
-        proxy::matcher::Matcher,
-    },
-    rt::TokioIo,
-};
 use rustls::{
-    CertificateError, ClientConfig, RootCertStore,
-    pki_types::{CertificateDer, ServerName, pem::PemObject},
+    CertificateError, RootCertStore,
+    pki_types::{CertificateDer, pem::PemObject},
 };
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
-use tower::Service;
+
+use crate::runtime::http_client::{self, find_cause};
 
 pub(super) const MAX_BODY_BYTES: usize = 256 * 1_024;
 /// Covers one request, from name resolution to the end of the body.
@@ -57,7 +50,7 @@ pub enum HttpsError {
 }
 
 pub(super) struct HttpsClient<'a> {
-    connector: TlsConnector,
+    roots: RootCertStore,
     /// Entries of the form `host:port`, in lower case.
     allowed_hosts: &'a [String],
 }
@@ -77,15 +70,7 @@ impl<'a> HttpsClient<'a> {
         if roots.is_empty() {
             return Err(HttpsError::CaBundle);
         }
-        let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-            .with_safe_default_protocol_versions()
-            .expect("ring supports the default versions")
-            .with_root_certificates(roots)
-            .with_no_client_auth();
-        Ok(HttpsClient {
-            connector: Arc::new(config).into(),
-            allowed_hosts,
-        })
+        Ok(HttpsClient { roots, allowed_hosts })
     }
 
     /// Returns the body of a response with status 200.
@@ -99,79 +84,100 @@ impl<'a> HttpsClient<'a> {
         if !self.allowed_hosts.contains(&format!("{host}:{port}")) {
             return Err(HttpsError::HostNotAllowed);
         }
-        let path = uri
-            .query()
-            .map_or_else(|| uri.path().to_owned(), |query| format!("{}?{query}", uri.path()));
-        let request = Request::get(path)
+        let is_proxied = uses_proxy(&uri, &host)?;
+        let builder = http_client::builder(self.roots.clone());
+        let builder = if is_proxied { builder } else { builder.no_proxy() };
+        let client = builder.build().expect("reqwest uses the same version of rustls");
+        let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+        // reqwest has another URL parser, so it receives the checked host and port instead of `url`.
+        let request = client
+            .get(format!("https://{host}:{port}{}{query}", uri.path()))
             .header(HOST, authority.as_str())
             .header(ACCEPT, "application/json, application/jwk-set+json")
-            .header(USER_AGENT, "kvfleet-operator")
-            .body(Empty::new())
-            .map_err(|_| HttpsError::NotHttps)?;
-        let response = Box::pin(self.send(&uri, host.trim_matches(['[', ']']), port, request));
+            .header(USER_AGENT, "kvfleet-operator");
+        let response = Box::pin(send(request, is_proxied));
         tokio::time::timeout(TIMEOUT, response).await.map_err(|_| HttpsError::Timeout)?
     }
+}
 
-    async fn send(&self, uri: &Uri, host: &str, port: u16, request: Request<Empty<Bytes>>) -> Result<Bytes, HttpsError> {
-        let name = ServerName::try_from(host.to_owned()).map_err(|_| HttpsError::NotHttps)?;
-        let stream = connect(uri, host, port).await?;
-        let stream = self.connector.connect(name, stream).await.map_err(handshake_error)?;
-        let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream));
-        let (mut sender, connection) = handshake.await.map_err(|_| HttpsError::Protocol)?;
-        let response = async move {
-            let response = sender.send_request(request).await.map_err(|_| HttpsError::Protocol)?;
-            match response.status() {
-                StatusCode::OK => {}
-                status if status.is_redirection() => return Err(HttpsError::Redirect(status.as_u16())),
-                status => return Err(HttpsError::Status(status.as_u16())),
-            }
-            match Limited::new(response.into_body(), MAX_BODY_BYTES).collect().await {
-                Ok(body) => Ok(body.to_bytes()),
-                Err(error) if error.is::<LengthLimitError>() => Err(HttpsError::TooLarge),
-                Err(_) => Err(HttpsError::Protocol),
-            }
-        };
-        // The connection is polled here and not spawned, so that the timeout closes it.
-        tokio::pin!(response);
-        tokio::select! {
-            result = &mut response => result,
-            _ = connection => response.await,
+async fn send(request: RequestBuilder, is_proxied: bool) -> Result<Bytes, HttpsError> {
+    let response = request.send().await.map_err(|error| request_error(&error, is_proxied))?;
+    match response.status() {
+        StatusCode::OK => {}
+        status if status.is_redirection() => return Err(HttpsError::Redirect(status.as_u16())),
+        status => return Err(HttpsError::Status(status.as_u16())),
+    }
+    match Limited::new(Body::from(response), MAX_BODY_BYTES).collect().await {
+        Ok(body) => Ok(body.to_bytes()),
+        Err(error) if error.is::<LengthLimitError>() => Err(HttpsError::TooLarge),
+        Err(_) => Err(HttpsError::Protocol),
+    }
+}
+
+/// Returns whether the proxy of the environment applies. As in Go's HTTP client, it never applies to loopback.
+fn uses_proxy(uri: &Uri, host: &str) -> Result<bool, HttpsError> {
+    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    let is_loopback = host == "localhost" || address.is_ok_and(|address| address.is_loopback());
+    match Matcher::from_env().intercept(uri).filter(|_| !is_loopback) {
+        Some(proxy) if proxy.uri().scheme_str() != Some("http") => Err(HttpsError::Proxy("its URL must start with http://".to_owned())),
+        proxy => Ok(proxy.is_some()),
+    }
+}
+
+fn request_error(error: &reqwest::Error, is_proxied: bool) -> HttpsError {
+    if let Some(rustls::Error::InvalidCertificate(cause)) = find_cause(error) {
+        return certificate_error(cause);
+    }
+    // The connector returns an I/O error for a failed TLS handshake, and private types for TCP and the tunnel.
+    let cause = error.source().and_then(Error::source);
+    match cause.filter(|cause| error.is_connect() && !cause.is::<io::Error>()) {
+        // The tunnel's errors are fixed texts.
+        Some(cause) if is_proxied => HttpsError::Proxy(cause.to_string()),
+        Some(_) => {
+            // A failed name resolution has no error code and no stable kind.
+            let cause = find_cause::<io::Error>(error).filter(|cause| cause.raw_os_error().is_some());
+            HttpsError::Connect(cause.map_or(io::ErrorKind::HostUnreachable, io::Error::kind))
         }
+        None if error.is_builder() => HttpsError::NotHttps,
+        None => HttpsError::Protocol,
     }
-}
-
-/// Connects through the proxy of the environment, if one applies. Like Go's HTTP client, it never uses one for loopback.
-async fn connect(uri: &Uri, host: &str, port: u16) -> Result<TcpStream, HttpsError> {
-    let is_loopback = host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
-    let Some(proxy) = Matcher::from_env().intercept(uri).filter(|_| !is_loopback) else {
-        return TcpStream::connect((host, port)).await.map_err(connect_error);
-    };
-    if proxy.uri().scheme_str() != Some("http") {
-        return Err(HttpsError::Proxy("its URL must start with http://".to_owned()));
-    }
-    let mut tunnel = Tunnel::new(proxy.uri().clone(), HttpConnector::new());
-    if let Some(credentials) = proxy.basic_auth() {
-        tunnel = tunnel.with_auth(credentials.clone());
-    }
-    // The connector is always ready, and the tunnel's errors are fixed texts.
-    let stream = tunnel.call(uri.clone()).await;
-    Ok(stream.map_err(|error| HttpsError::Proxy(error.to_string()))?.into_inner())
-}
-
-fn connect_error(error: io::Error) -> HttpsError {
-    // A failed name resolution has no error code and no stable kind.
-    HttpsError::Connect(error.raw_os_error().map_or(io::ErrorKind::HostUnreachable, |_| error.kind()))
 }
 
 /// Uses fixed texts: those of rustls contain the current time and names from the server's certificate.
-fn handshake_error(error: io::Error) -> HttpsError {
+fn certificate_error(cause: &CertificateError) -> HttpsError {
     use CertificateError::{Expired, ExpiredContext, NotValidForName, NotValidForNameContext, NotValidYet, NotValidYetContext};
-    let Some(rustls::Error::InvalidCertificate(cause)) = error.get_ref().and_then(|inner| inner.downcast_ref()) else {
-        return HttpsError::Protocol;
-    };
     HttpsError::Certificate(match cause {
         Expired | ExpiredContext { .. } | NotValidYet | NotValidYetContext { .. } => "has expired or is not valid yet: renew it",
         NotValidForName | NotValidForNameContext { .. } => "is for another host: check the URL",
         _ => "is not signed by a trusted CA: set the issuer's caBundle to that CA",
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::TcpSocket;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn connection_errors_name_the_step_that_failed() {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let address = socket.local_addr().unwrap();
+        let assert_fails = async |is_proxied, expected: &str| {
+            let mut builder = http_client::builder(RootCertStore::empty()).no_proxy();
+            if is_proxied {
+                builder = builder.proxy(reqwest::Proxy::all(format!("http://{address}")).unwrap());
+            }
+            let request = builder.build().unwrap().get(format!("https://{address}"));
+            let error = send(request, is_proxied).await.unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
+        };
+        assert_fails(false, "the connection failed (connection refused)").await;
+        assert_fails(true, "HTTPS_PROXY cannot be used (tunnel error").await;
+
+        let listener = socket.listen(1).unwrap();
+        tokio::spawn(async move { drop(listener.accept().await) });
+        assert_fails(false, "or closed the connection").await;
+    }
 }

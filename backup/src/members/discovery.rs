@@ -186,7 +186,10 @@ impl Members {
                 Ok(addresses) => drop(discovery.addresses.insert(index, addresses.take(MAX_ADDRESSES_PER_NAME).collect())),
                 Err(_) if discovery.addresses.contains_key(&index) => {}
                 Err(error) => {
-                    let message = format!("cannot resolve {}: {error}; check --member", endpoint.host);
+                    let message = format!(
+                        "cannot resolve {}: {error}; check that the members are running, and their address (--member)",
+                        endpoint.host
+                    );
                     unresolved.get_or_insert(Error::new(Reason::ClusterUnavailable, message));
                 }
             }

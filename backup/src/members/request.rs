@@ -129,7 +129,7 @@ impl AdminPort {
             .any(|word| cause.contains(word));
         let remedy = match is_tls {
             true => self.certificates.remedy(),
-            false => "check --member, the member and the network".to_owned(),
+            false => "check that it is running, the network, and its address (--member)".to_owned(),
         };
         RequestError::unavailable(format!("cannot reach the member at {}: {cause}; {remedy}", self.address))
     }

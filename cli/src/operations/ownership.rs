@@ -15,7 +15,7 @@ const WRITE_ATTEMPTS: usize = 20;
 /// Managers that apply manifests without server-side apply. Their entries look like those of a single edit.
 const CLIENT_SIDE_APPLIERS: [&str; 4] = ["argocd-controller", "helm", "helm-controller", "kubectl-client-side-apply"];
 
-/// Returns the names of the field managers that apply the spec from a manifest.
+/// Returns the names of the tools that apply the spec from a manifest.
 pub fn appliers(object: &impl ResourceExt) -> BTreeSet<&str> {
     let has_spec = |entry: &&ManagedFieldsEntry| entry.fields_v1.as_ref().is_some_and(|fields| fields.0.get("f:spec").is_some());
     let entries = object.managed_fields().iter().filter(has_spec);
@@ -23,7 +23,7 @@ pub fn appliers(object: &impl ResourceExt) -> BTreeSet<&str> {
         let name = entry.manager.as_deref()?;
         (entry.operation.as_deref() == Some("Apply") || CLIENT_SIDE_APPLIERS.contains(&name)).then_some(name)
     });
-    names.collect()
+    names.map(|name| name.trim_end_matches("-client-side-apply")).collect()
 }
 
 /// Gives up the plugin's ownership of the fields of `spec.maintenance`. Their values and the generation stay.

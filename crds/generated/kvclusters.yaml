@@ -785,7 +785,7 @@ spec:
                   sweepInterval:
                     default: 1s
                     description: |-
-                      The maximum time from a record's expiry until its space is freed, from 100ms to 24h. Default 1s.
+                      The maximum time from a record's expiry until a sweep starts to free its space, from 100ms to 24h. Default 1s.
 
                       Readers never see an expired record, whatever this value.
                     maxLength: 32
@@ -1707,9 +1707,9 @@ spec:
                   maxBatch:
                     default: 4096
                     description: |-
-                      The maximum number of log entries per replication message, from 1 to 65536. Default 4096.
+                      The maximum number of log entries per disk write, from 1 to 65536. Default 4096.
 
-                      It also limits the entries per disk write. A message never has more than 1024 entries.
+                      It also limits the entries per replication message, which never has more than 1024.
                     format: int64
                     maximum: 65536
                     minimum: 1
@@ -2128,48 +2128,45 @@ spec:
                         description: Per-record and per-batch limits.
                         properties:
                           maxBatchOperations:
-                            description: 'The maximum operations per batch, or conditions plus operations per transaction, from 1 to 10000. Default: the cluster''s, or else 1000, or 10000 with the Redis port.'
+                            description: 'The maximum operations per batch, or conditions plus operations per transaction, from 1 to 10000. Default: no ceiling.'
                             format: int64
                             maximum: 10000
                             minimum: 1
                             type: integer
                           maxBatchSize:
-                            description: 'The maximum total size of the values in a batch, from 0 to 16Mi: a quantity such as `8Mi`. Default: the cluster''s, or else 4Mi.'
+                            description: 'The maximum total size of the values in a batch, from 0 to 16Mi: a quantity such as `8Mi`. Default: no ceiling.'
                             maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'limits.maxBatchSize must be a whole number of bytes from 0 to 16Mi, or a number with a unit: 4096, 64Ki, 1.5Mi'
                               rule: 'type(self) == int ? int(self) >= 0 && int(self) <= 16777216 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''16Mi'')) <= 0)'
                           maxFeeds:
-                            description: 'The maximum number of open `GET /changes` requests per member, from 1 to 1000. Default: the cluster''s, or else 100.'
+                            description: 'The maximum number of open `GET /changes` requests per member, from 1 to 1000. Default: no ceiling.'
                             format: int64
                             maximum: 1000
                             minimum: 1
                             type: integer
                           maxKeyLength:
-                            description: |-
-                              The longest key in characters (Unicode scalar values), from 1 to 8192. Default: the cluster's, or else 512, or 8192 with the Redis port.
-
-                              A key has at most 2048 bytes of UTF-8, or as many as this limit if that is higher. Above 2048 it needs feature level 8.
+                            description: 'The longest key in characters (Unicode scalar values), from 1 to 8192. Default: no ceiling.'
                             format: int64
                             maximum: 8192
                             minimum: 1
                             type: integer
                           maxListLength:
-                            description: 'The maximum list length, from 1 to 100000. maxValueSize limits the total bytes. Default: the cluster''s, or else 10000.'
+                            description: 'The maximum list length, from 1 to 100000. maxValueSize limits the total bytes. Default: no ceiling.'
                             format: int64
                             maximum: 100000
                             minimum: 1
                             type: integer
                           maxMetadataSize:
-                            description: 'The maximum metadata bytes per record, counting names and values, from 0 to 8Ki. Default: the cluster''s, or else 1Ki.'
+                            description: 'The maximum metadata bytes per record, counting names and values, from 0 to 8Ki. Default: no ceiling.'
                             maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'limits.maxMetadataSize must be a whole number of bytes from 0 to 8Ki, or a number with a unit: 4096, 4Ki'
                               rule: 'type(self) == int ? int(self) >= 0 && int(self) <= 8192 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Ki'')) <= 0)'
                           maxValueSize:
-                            description: 'The largest value in bytes, from 0 to 8Mi: a quantity such as `16Ki`. Default: the cluster''s, or else 1Mi.'
+                            description: 'The largest value in bytes, from 0 to 8Mi: a quantity such as `16Ki`. Default: no ceiling.'
                             maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
@@ -2180,13 +2177,13 @@ spec:
                         description: A tenant's storage quota.
                         properties:
                           keys:
-                            description: 'Number of keys. Default: the cluster''s, or else 1000000.'
+                            description: 'Number of keys. Default: no ceiling.'
                             format: int64
                             maximum: 1000000000000
                             minimum: 0
                             type: integer
                           storage:
-                            description: 'Bytes of keys, values and metadata together: a quantity such as `1Gi`. Default: the cluster''s, or else 1Gi.'
+                            description: 'Bytes of keys, values and metadata together: a quantity such as `1Gi`. Default: no ceiling.'
                             maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
@@ -2197,23 +2194,20 @@ spec:
                         description: A tenant's rate limits.
                         properties:
                           burst:
-                            description: 'The maximum burst of requests after an idle period, from 1 to 1000000. Default: the cluster''s, or else twice requestsPerSecond, up to 1000000.'
+                            description: 'The maximum burst of requests after an idle period, from 1 to 1000000. Default: no ceiling.'
                             format: int64
                             maximum: 1000000
                             minimum: 1
                             type: integer
                           bytesPerSecond:
-                            description: 'Bytes of request and response bodies per second, combined, from 1Ki to 1Ti: a quantity such as `10Mi`. Default: the cluster''s, or else no limit.'
+                            description: 'Bytes of request and response bodies per second, combined, from 1Ki to 1Ti: a quantity such as `10Mi`. Default: no ceiling.'
                             maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'rateLimit.bytesPerSecond must be a whole number of bytes from 1Ki to 1Ti, or a number with a unit: 4096, 512Mi, 1.5Gi'
                               rule: 'type(self) == int ? int(self) >= 1024 && int(self) <= 1099511627776 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''1Ki'')) >= 0 && q.compareTo(quantity(''1Ti'')) <= 0)'
                           requestsPerSecond:
-                            description: |-
-                              Average requests per second across all members, from 1 to 1000000. Default: the cluster's, or else 1000000.
-
-                              A batch counts as one. Reads with `consistency=any` or `bounded` are counted per member.
+                            description: 'Average requests per second across all members, from 1 to 1000000. Default: no ceiling.'
                             format: int64
                             maximum: 1000000
                             minimum: 1
@@ -2223,17 +2217,14 @@ spec:
                         description: Record expiry.
                         properties:
                           default:
-                            description: 'The TTL of a record whose write sets no expiry, from 1s to 87600h (ten years). Default: the cluster''s, or else no expiry.'
+                            description: 'The TTL of a record whose write sets no expiry, from 1s to 87600h (ten years). Default: no ceiling.'
                             maxLength: 32
                             type: string
                             x-kubernetes-validations:
                             - message: 'ttl.default must be a duration from 1s to 87600h, with the units w, d, h, m, s or ms, largest first: 1.5h, 1d12h, 7.5s'
                               rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1s')) && n <= int(duration('87600h')))
                           max:
-                            description: |-
-                              The highest TTL that a write may set, from 1s to 87600h (ten years). Default: the cluster's, or else no limit.
-
-                              If set, every record expires.
+                            description: 'The highest TTL that a write may set, from 1s to 87600h (ten years). Default: no ceiling.'
                             maxLength: 32
                             type: string
                             x-kubernetes-validations:
@@ -2261,27 +2252,27 @@ spec:
                         description: Per-record and per-batch limits.
                         properties:
                           maxBatchOperations:
-                            description: 'The maximum operations per batch, or conditions plus operations per transaction, from 1 to 10000. Default: the cluster''s, or else 1000, or 10000 with the Redis port.'
+                            description: 'The maximum operations per batch, or conditions plus operations per transaction, from 1 to 10000. Default: 1000, or 10000 with the Redis port.'
                             format: int64
                             maximum: 10000
                             minimum: 1
                             type: integer
                           maxBatchSize:
-                            description: 'The maximum total size of the values in a batch, from 0 to 16Mi: a quantity such as `8Mi`. Default: the cluster''s, or else 4Mi.'
+                            description: 'The maximum total size of the values in a batch, from 0 to 16Mi: a quantity such as `8Mi`. Default: 4Mi.'
                             maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'limits.maxBatchSize must be a whole number of bytes from 0 to 16Mi, or a number with a unit: 4096, 64Ki, 1.5Mi'
                               rule: 'type(self) == int ? int(self) >= 0 && int(self) <= 16777216 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''16Mi'')) <= 0)'
                           maxFeeds:
-                            description: 'The maximum number of open `GET /changes` requests per member, from 1 to 1000. Default: the cluster''s, or else 100.'
+                            description: 'The maximum number of open `GET /changes` requests per member, from 1 to 1000. Default: 100.'
                             format: int64
                             maximum: 1000
                             minimum: 1
                             type: integer
                           maxKeyLength:
                             description: |-
-                              The longest key in characters (Unicode scalar values), from 1 to 8192. Default: the cluster's, or else 512, or 8192 with the Redis port.
+                              The longest key in characters (Unicode scalar values), from 1 to 8192. Default: 512, or 8192 with the Redis port.
 
                               A key has at most 2048 bytes of UTF-8, or as many as this limit if that is higher. Above 2048 it needs feature level 8.
                             format: int64
@@ -2289,20 +2280,20 @@ spec:
                             minimum: 1
                             type: integer
                           maxListLength:
-                            description: 'The maximum list length, from 1 to 100000. maxValueSize limits the total bytes. Default: the cluster''s, or else 10000.'
+                            description: 'The maximum list length, from 1 to 100000. maxValueSize limits the total bytes. Default: 10000.'
                             format: int64
                             maximum: 100000
                             minimum: 1
                             type: integer
                           maxMetadataSize:
-                            description: 'The maximum metadata bytes per record, counting names and values, from 0 to 8Ki. Default: the cluster''s, or else 1Ki.'
+                            description: 'The maximum metadata bytes per record, counting names and values, from 0 to 8Ki. Default: 1Ki.'
                             maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: 'limits.maxMetadataSize must be a whole number of bytes from 0 to 8Ki, or a number with a unit: 4096, 4Ki'
                               rule: 'type(self) == int ? int(self) >= 0 && int(self) <= 8192 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Ki'')) <= 0)'
                           maxValueSize:
-                            description: 'The largest value in bytes, from 0 to 8Mi: a quantity such as `16Ki`. Default: the cluster''s, or else 1Mi.'
+                            description: 'The largest value in bytes, from 0 to 8Mi: a quantity such as `16Ki`. Default: 1Mi.'
                             maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
@@ -2313,13 +2304,13 @@ spec:
                         description: A tenant's storage quota.
                         properties:
                           keys:
-                            description: 'Number of keys. Default: the cluster''s, or else 1000000.'
+                            description: 'Number of keys. Default: 1000000.'
                             format: int64
                             maximum: 1000000000000
                             minimum: 0
                             type: integer
                           storage:
-                            description: 'Bytes of keys, values and metadata together: a quantity such as `1Gi`. Default: the cluster''s, or else 1Gi.'
+                            description: 'Bytes of keys, values and metadata together: a quantity such as `1Gi`. Default: 1Gi.'
                             maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
@@ -2330,13 +2321,13 @@ spec:
                         description: A tenant's rate limits.
                         properties:
                           burst:
-                            description: 'The maximum burst of requests after an idle period, from 1 to 1000000. Default: the cluster''s, or else twice requestsPerSecond, up to 1000000.'
+                            description: 'The maximum burst of requests after an idle period, from 1 to 1000000. Default: twice requestsPerSecond, up to 1000000.'
                             format: int64
                             maximum: 1000000
                             minimum: 1
                             type: integer
                           bytesPerSecond:
-                            description: 'Bytes of request and response bodies per second, combined, from 1Ki to 1Ti: a quantity such as `10Mi`. Default: the cluster''s, or else no limit.'
+                            description: 'Bytes of request and response bodies per second, combined, from 1Ki to 1Ti: a quantity such as `10Mi`. Default: no limit.'
                             maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
@@ -2344,7 +2335,7 @@ spec:
                               rule: 'type(self) == int ? int(self) >= 1024 && int(self) <= 1099511627776 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''1Ki'')) >= 0 && q.compareTo(quantity(''1Ti'')) <= 0)'
                           requestsPerSecond:
                             description: |-
-                              Average requests per second across all members, from 1 to 1000000. Default: the cluster's, or else 1000000.
+                              Average requests per second across all members, from 1 to 1000000. Default: 1000000.
 
                               A batch counts as one. Reads with `consistency=any` or `bounded` are counted per member.
                             format: int64
@@ -2356,7 +2347,7 @@ spec:
                         description: Record expiry.
                         properties:
                           default:
-                            description: 'The TTL of a record whose write sets no expiry, from 1s to 87600h (ten years). Default: the cluster''s, or else no expiry.'
+                            description: 'The TTL of a record whose write sets no expiry, from 1s to 87600h (ten years). Default: no expiry.'
                             maxLength: 32
                             type: string
                             x-kubernetes-validations:
@@ -2364,7 +2355,7 @@ spec:
                               rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1s')) && n <= int(duration('87600h')))
                           max:
                             description: |-
-                              The highest TTL that a write may set, from 1s to 87600h (ten years). Default: the cluster's, or else no limit.
+                              The highest TTL that a write may set, from 1s to 87600h (ten years). Default: no limit.
 
                               If set, every record expires.
                             maxLength: 32

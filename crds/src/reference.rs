@@ -51,10 +51,21 @@ fn describe(page: &mut String, definition: &Value) -> std::fmt::Result {
         description(schema),
     )?;
     for part in ["spec", "status"] {
-        writeln!(page, "\n### {part}\n\n| field | type | default | meaning |\n|---|---|---|---|")?;
-        if let Some(part_schema) = schema.pointer(&format!("/properties/{part}")) {
+        let Some(part_schema) = schema.pointer(&format!("/properties/{part}")) else {
+            continue;
+        };
+        let prefix = format!("{}.{part}", text("/spec/names/kind"));
+        writeln!(page, "\n### {part}\n")?;
+        for (name, _) in properties(part_schema) {
+            writeln!(page, "[`{name}`](#{})", format!("{prefix}{name}").replace('.', "").to_lowercase())?;
+        }
+        for (name, _) in properties(part_schema) {
+            writeln!(
+                page,
+                "\n#### {prefix}.{name}\n\n| field | type | default | meaning |\n|---|---|---|---|"
+            )?;
             let mut details = Vec::new();
-            write_rows(page, part, part_schema, &mut details)?;
+            write_rows(page, name, name, part_schema, &mut details)?;
             write_details(page, &details)?;
         }
     }
@@ -65,46 +76,39 @@ fn describe(page: &mut String, definition: &Value) -> std::fmt::Result {
 /// The paragraphs of a description after the first, with the fields that share them.
 type Details = Vec<(Vec<String>, String)>;
 
-/// Writes a row for each field below `path`, depth first.
-fn write_rows(page: &mut String, path: &str, schema: &Value, details: &mut Details) -> std::fmt::Result {
-    let Some(properties) = schema.get("properties").and_then(Value::as_object) else {
+fn properties(schema: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    schema.get("properties").and_then(Value::as_object).into_iter().flatten()
+}
+
+/// Writes a row for the field `name` of `parent`, and one for each field below it, depth first.
+fn write_rows(page: &mut String, path: &str, name: &str, parent: &Value, details: &mut Details) -> std::fmt::Result {
+    let Some(field) = parent.pointer(&format!("/properties/{name}")) else {
         return Ok(());
     };
-    let required: Vec<&str> = schema
-        .get("required")
-        .and_then(Value::as_array)
-        .map(|names| names.iter().filter_map(Value::as_str).collect())
-        .unwrap_or_default();
-    for (name, field) in properties {
-        let path = format!("{path}.{name}");
-        let default = match field.get("default") {
-            _ if required.contains(&name.as_str()) => "required".to_owned(),
-            // An object's default comes from its fields, which have their own rows.
-            None | Some(Value::Object(_)) => String::new(),
-            Some(Value::String(text)) => format!("`{text}`"),
-            Some(value) => format!("`{value}`"),
-        };
-        let shown = path.split_once('.').map_or(path.as_str(), |(_, inner)| inner);
-        let (meaning, more) = description(field).split_once("\n\n").unwrap_or((description(field), ""));
-        // The default column already shows it.
-        let suffix = format!(" Default {}.", default.trim_matches('`'));
-        let meaning = table_cell(meaning.strip_suffix(&suffix).unwrap_or(meaning));
-        writeln!(page, "| `{shown}` | {} | {default} | {meaning} |", type_of(name, field))?;
-        if !more.is_empty() {
-            match details.iter_mut().find(|(_, text)| text == more) {
-                Some((fields, _)) => fields.push(format!("`{shown}`")),
-                None => details.push((vec![format!("`{shown}`")], more.to_owned())),
-            }
-        }
-        if KUBERNETES_FIELDS.iter().any(|(field, _)| field == name) {
-            continue;
-        }
-        write_rows(page, &path, field, details)?;
-        if let Some(item) = field.get("items") {
-            write_rows(page, &format!("{path}[]"), item, details)?;
+    let required = parent.get("required").and_then(Value::as_array);
+    let default = match field.get("default") {
+        _ if required.is_some_and(|names| names.iter().any(|required| required == name)) => "required".to_owned(),
+        // An object's default comes from its fields, which have their own rows.
+        None | Some(Value::Object(_)) => String::new(),
+        Some(Value::String(text)) => format!("`{text}`"),
+        Some(value) => format!("`{value}`"),
+    };
+    let (meaning, more) = description(field).split_once("\n\n").unwrap_or((description(field), ""));
+    // The default column already shows it.
+    let suffix = format!(" Default {}.", default.trim_matches('`'));
+    let meaning = table_cell(meaning.strip_suffix(&suffix).unwrap_or(meaning));
+    writeln!(page, "| `{path}` | {} | {default} | {meaning} |", type_of(name, field))?;
+    if !more.is_empty() {
+        match details.iter_mut().find(|(_, text)| text == more) {
+            Some((fields, _)) => fields.push(format!("`{path}`")),
+            None => details.push((vec![format!("`{path}`")], more.to_owned())),
         }
     }
-    Ok(())
+    if KUBERNETES_FIELDS.iter().any(|(field, _)| *field == name) {
+        return Ok(());
+    }
+    let (inner, suffix) = field.get("items").map_or((field, ""), |item| (item, "[]"));
+    properties(inner).try_for_each(|(name, _)| write_rows(page, &format!("{path}{suffix}.{name}"), name, inner, details))
 }
 
 /// Writes the details as a list below the table, wrapped at [`WIDTH`].
@@ -136,8 +140,7 @@ fn write_rules(page: &mut String, path: &str, schema: &Value) -> std::fmt::Resul
             table_cell(text("message")),
         )?;
     }
-    let properties = schema.get("properties").and_then(Value::as_object);
-    for (name, field) in properties.into_iter().flatten() {
+    for (name, field) in properties(schema) {
         write_rules(page, &format!("{path}.{name}"), field)?;
     }
     if let Some(item) = schema.get("items") {

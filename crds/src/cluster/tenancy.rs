@@ -1,8 +1,9 @@
 //! `spec.tenancy`: the allowed namespaces, the defaults and ceilings for Tenants, and their placement.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
-use schemars::JsonSchema;
+use schemars::{JsonSchema, Schema, transform::RecursiveTransform};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::moves::Pin;
 use crate::{rules, tenant::TenantPolicy};
@@ -19,12 +20,14 @@ pub struct Tenancy {
 
     /// Values for the fields that a Tenant omits. A default above its ceiling counts as the ceiling.
     #[serde(default, skip_serializing_if = "crate::is_default")]
+    #[schemars(transform = RecursiveTransform(describe_as_default))]
     pub defaults: TenantPolicy,
 
     /// The highest values that a Tenant may request.
     ///
     /// A Tenant that requests more gets `Accepted=False, reason=ExceedsCeiling`. Its last accepted configuration stays in effect.
     #[serde(default, skip_serializing_if = "crate::is_default")]
+    #[schemars(transform = RecursiveTransform(describe_as_ceiling))]
     pub ceilings: TenantPolicy,
 
     /// Pins up to 256 tenants to shards. A tenant that is on another shard is moved while it is served. Default: none.
@@ -33,6 +36,27 @@ pub struct Tenancy {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["tenant"]))]
     pub placement: Vec<Pin>,
+}
+
+/// Starts the last sentence of a policy field's summary. It is true only in a Tenant.
+const TENANT_DEFAULT: &str = "Default: the cluster's, or";
+
+fn describe_as_default(field: &mut Schema) {
+    replace_default(field, |built_in| format!("Default: {built_in}"));
+}
+
+fn describe_as_ceiling(field: &mut Schema) {
+    replace_default(field, |_| "Default: no ceiling.".to_owned());
+}
+
+/// Replaces a description from [`TENANT_DEFAULT`] on. `replacement` gets the built-in default and the paragraphs after it.
+fn replace_default(field: &mut Schema, replacement: impl Fn(&str) -> String) {
+    if let Some(Value::String(description)) = field.get_mut("description")
+        && let Some((meaning, rest)) = description.split_once(TENANT_DEFAULT)
+    {
+        let built_in = rest.trim_start().trim_start_matches("else").trim_start();
+        *description = format!("{meaning}{}", replacement(built_in));
+    }
 }
 
 impl Tenancy {

@@ -29,9 +29,9 @@ pub struct Replication {
     #[schemars(extend("x-kubernetes-validations" = rules::duration("replication.electionTimeout", "100ms", "60s")))]
     pub election_timeout: Duration,
 
-    /// The maximum number of log entries per replication message, from 1 to 65536. Default 4096.
+    /// The maximum number of log entries per disk write, from 1 to 65536. Default 4096.
     ///
-    /// It also limits the entries per disk write. A message never has more than 1024 entries.
+    /// It also limits the entries per replication message, which never has more than 1024.
     #[schemars(range(min = 1, max = 65_536))]
     pub max_batch: u32,
 
@@ -99,7 +99,7 @@ impl Default for Limits {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Expiry {
-    /// The maximum time from a record's expiry until its space is freed, from 100ms to 24h. Default 1s.
+    /// The maximum time from a record's expiry until a sweep starts to free its space, from 100ms to 24h. Default 1s.
     ///
     /// Readers never see an expired record, whatever this value.
     #[schemars(extend("x-kubernetes-validations" = rules::duration("expiry.sweepInterval", "100ms", "24h")))]

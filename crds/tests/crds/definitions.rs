@@ -215,3 +215,15 @@ fn kubectl_get_shows_the_reason_without_wide_output() {
         assert_eq!(reason["priority"].as_i64().unwrap_or(0), 0, "{}", definition::plural(&definition));
     }
 }
+
+#[test]
+fn only_a_tenant_takes_its_defaults_from_the_cluster() {
+    let page = reference::page(&definition::all());
+    let row = |field: &str| page.lines().find(|line| line.starts_with(&format!("| `{field}` |"))).unwrap();
+    assert!(row("quota.keys").ends_with("Default: the cluster's, or else 1000000. |"));
+    assert!(row("tenancy.defaults.quota.keys").ends_with("Default: 1000000. |"));
+    assert!(row("tenancy.ceilings.quota.keys").ends_with("Default: no ceiling. |"));
+    for line in page.lines().filter(|line| line.starts_with("| `tenancy.")) {
+        assert!(!line.contains("Default: the cluster's"), "{line}");
+    }
+}

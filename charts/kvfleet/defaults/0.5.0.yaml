@@ -147,7 +147,7 @@ resources:
     cpu: 10m
     memory: 32Mi
   limits:
-    memory: 256Mi
+    memory: 384Mi
 
 # Sets no IDs: the image's user is 65532, and OpenShift may assign another.
 podSecurityContext:

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
@@ -26,8 +26,14 @@ use crate::{
 
 const CONCURRENCY: usize = 16;
 const SCRAPE_INTERVAL: Duration = Duration::from_secs(15);
-/// The memory limit in the chart.
-const PEAK_MIB: f64 = 256.0;
+
+/// Returns the operator's default memory limit.
+fn chart_limit_mib() -> Result<f64> {
+    let values: serde_json::Value = serde_yaml::from_str(include_str!("../../../charts/kvfleet/values.yaml"))?;
+    let limit = values.pointer("/resources/limits/memory");
+    let mib = limit.and_then(|limit| limit.as_str()?.strip_suffix("Mi"));
+    Ok(mib.context("the chart's resources.limits.memory must be in Mi")?.parse()?)
+}
 
 /// Names of the measurements that exceeded their limit. All measurements are printed before the test fails.
 #[derive(Default)]
@@ -84,7 +90,7 @@ async fn fleet_converges_and_writes_nothing_when_idle() -> Result<()> {
     measurements.record(
         "steady state, MiB resident",
         operator.memory_mib("VmRSS"),
-        PEAK_MIB.min(100.0 * scale),
+        chart_limit_mib()?.min(100.0 * scale),
     );
     let writes = fleet.plane.writes_since(&since)?;
     println!("steady state, writes in {idle_time:?}: {} (limit: 0)", writes.len());
@@ -96,13 +102,17 @@ async fn fleet_converges_and_writes_nothing_when_idle() -> Result<()> {
     measurements.record("KvCluster edit applied on members, p99, s", cluster_p99, 2.0);
     measurements.record("Tenant edit applied on members, p99, s", tenant_p99, 2.0);
     wait_until_reconciled(metrics, tenants).await?;
-    measurements.record("peak, MiB resident", operator.memory_mib("VmHWM"), PEAK_MIB);
+    measurements.record("peak, MiB resident", operator.memory_mib("VmHWM"), chart_limit_mib()?);
 
     let start = Instant::now();
     operator.restart();
     wait_until_reconciled(metrics, tenants).await?;
     println!("restart: all objects reconciled after {:.1?}", start.elapsed());
-    measurements.record("peak after a restart, MiB resident", operator.memory_mib("VmHWM"), PEAK_MIB);
+    measurements.record(
+        "peak after a restart, MiB resident",
+        operator.memory_mib("VmHWM"),
+        chart_limit_mib()?,
+    );
     for run in &runs {
         run.wait_until(&converged).await?;
     }

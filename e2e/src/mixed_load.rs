@@ -2,6 +2,7 @@
 //!
 //! In a round, new clients contend for a few new keys, and their history must be linearizable. Between rounds, a batch replaces some of
 //! the *ledger*: larger records that must keep their values across all rounds, and that fill the members' caches and memtables.
+//! The [`Collections`] change during each round, and are checked after it.
 
 use std::{
     collections::BTreeMap,
@@ -12,11 +13,16 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use kvfleet_client::data::{Client, Operation, Record};
 use kvfleet_proof::{
-    history::{self, Load, Recorder, RedisClients, Workload},
+    history::{self, Connection, Load, Recorder, RedisClients, Workload},
     rng::SeededRng,
 };
 
-use crate::{load::LoadReport, namespace::TIMEOUT, records};
+use crate::{
+    collections::{self, Collections},
+    load::LoadReport,
+    namespace::TIMEOUT,
+    records,
+};
 
 const ROUND: Duration = Duration::from_secs(10);
 /// The pause of each of the two REST and four Redis clients between its operations.
@@ -48,10 +54,16 @@ impl MixedLoad<'_> {
         let client = Client::new(self.endpoint, self.token)?.with_retries(TIMEOUT);
         let (until, mut rng) = (tokio::spawn(until), SeededRng::new(seed));
         let (mut ledger, mut total) = (Ledger::new(), LoadReport::default());
+        let connection = Connection::new(self.redis, self.token.to_owned(), REQUEST_TIMEOUT);
+        let mut large = Collections::fill(connection).await?;
         for round in (0_u64..).take_while(|_| !until.is_finished()) {
             let context = || format!("round {round} at {}", self.endpoint);
             write_ledger(&client, &mut ledger, &mut rng).await.with_context(context)?;
-            total.merge(self.round(&client, round, &rng).await.with_context(context)?);
+            let clients = Box::pin(self.round(&client, round, &rng));
+            let (report, ()) = tokio::try_join!(clients, large.change_for(ROUND)).with_context(context)?;
+            total.merge(report);
+            let found = records::scan(&client, Some(collections::PREFIX)).await?;
+            large.check(&found).with_context(context)?;
             check_ledger(&ledger, &records::scan(&client, Some(LEDGER)).await?).with_context(context)?;
             if round == 0 {
                 on_start();

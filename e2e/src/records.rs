@@ -40,7 +40,7 @@ pub struct TenantSnapshot<'a> {
     namespace: &'a Namespace,
     cluster: &'a str,
     tenant: &'a str,
-    records: Vec<Record>,
+    pub records: Vec<Record>,
 }
 
 impl<'a> TenantSnapshot<'a> {

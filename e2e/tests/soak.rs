@@ -11,7 +11,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use kvfleet_e2e::{
     bucket::{AGENT, Bucket, await_recovery_point},
-    manifest,
+    collections, manifest,
     namespace::{Namespace, TIMEOUT},
     operator,
     probe::{Probe, RunningLoad},
@@ -85,7 +85,8 @@ fn pins(moving: usize) -> Value {
 fn deploy(namespace: &Namespace) -> Result<()> {
     // With the smallest memory limit and a short history, the caches and files reach their bounds during the warm-up.
     let spec = json!({
-        "shards": 2, "replicas": 3, "storage": { "size": "1Gi" }, "redis": { "enabled": true }, "tenancy": pins(0),
+        "shards": 2, "replicas": 3, "storage": { "size": "1Gi" }, "tenancy": pins(0),
+        "redis": { "enabled": true, "pageAbove": format!("{}Ki", collections::PAGE_ABOVE_KIB) },
         "resources": { "limits": { "memory": "320Mi" } }, "expiry": { "historyRetention": "5m" },
     });
     namespace.apply(&manifest::resource("KvCluster", "soak", &spec))?;
@@ -137,7 +138,9 @@ fn soak(namespace: &Namespace, duration: Duration, rng: &mut SeededRng) -> Resul
     loads.into_iter().try_for_each(|load| load.verify().map(drop))?;
     await_recovery_point(namespace)?;
     for tenant in TENANTS {
-        TenantSnapshot::read(namespace, "soak", tenant)?.verify_restore(&format!("{tenant}-restored"), None)?;
+        let snapshot = TenantSnapshot::read(namespace, "soak", tenant)?;
+        collections::read_paged(&snapshot.records).context("the restore check needs the paged collections")?;
+        snapshot.verify_restore(&format!("{tenant}-restored"), None)?;
     }
     if warm_up < WARM_UP {
         println!("the trends are not checked, because a run of less than an hour has no full warm-up");

@@ -12,5 +12,5 @@ mod verify;
 pub use load::{KeyMode, Load, OpMix, Workload, parse_read, read_all, record_reads};
 pub use record::{OpRecord, OpResult};
 pub use recorder::Recorder;
-pub use redis::RedisClients;
+pub use redis::{Connection, RedisClients, Reply};
 pub use verify::History;

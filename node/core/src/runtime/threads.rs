@@ -6,7 +6,7 @@
 //! - `member`: the process lifecycle and the health, metrics and admin ports, which stay responsive when `tenants` is saturated.
 //!
 //! The runtimes communicate through channels. The Raft thread is mostly idle, so the OS schedules it promptly. See
-//! docs/internals/adr/0015 for measurements.
+//! docs/internals/adr/0015.
 
 use std::{
     cell::RefCell,

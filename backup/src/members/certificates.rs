@@ -73,7 +73,7 @@ impl Certificates {
         let tls = material.client(identity.cluster).map_err(|error| invalid(directory, error))?;
         let builder = reqwest::Client::builder().tls_backend_preconfigured(tls).no_proxy();
         let builder = builder.redirect(reqwest::redirect::Policy::none()).connect_timeout(CONNECT_TIMEOUT);
-        let http = builder.pool_idle_timeout(POOL_TIMEOUT).pool_max_idle_per_host(4).build();
+        let http = builder.pool_idle_timeout(POOL_TIMEOUT).pool_max_idle_per_host(32).build();
         Ok(Certificates {
             directory: directory.to_owned(),
             needed,

@@ -22,8 +22,8 @@ use crate::{
 
 /// The stages of a group are sealed together. They are incomplete until then, so a group has few changes.
 const GROUP_BYTES: u64 = 1 << 20;
-/// A member reads this many loads at once.
-const CONCURRENT_TENANTS: usize = 8;
+/// A member reads this many small loads at once.
+const CONCURRENT_TENANTS: usize = 32;
 
 pub(super) struct Round {
     class: JobClass,

@@ -40,12 +40,14 @@ use crate::{
 
 /// Maximum size of a body, and of all bodies that a member holds at once.
 const MAX_BODY_BYTES: usize = MAX_LINE_BYTES + LOAD_BYTES;
-/// Maximum number of bodies that a member holds at once.
+/// Maximum number of bodies that a member holds at once, unless they are small.
 const MAX_BODIES: usize = 8;
+/// A standby sends a small body for each changed tenant. More of these may be in flight, so that they share the flushes of the log.
+const SMALL_BODY_BYTES: usize = 32 << 10;
 /// Timeout for receiving a body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(60);
-/// Maximum number of load entries in flight.
-const MAX_IN_FLIGHT: u32 = 4;
+/// Maximum number of small loads in flight.
+const MAX_IN_FLIGHT: u32 = 32;
 /// The shard counts as in use for this long after a tenant was active, which protects tenants with few requests.
 const IN_USE_PERIOD: Duration = Duration::from_secs(10);
 
@@ -71,8 +73,9 @@ impl Pace {
             rows: 2_048,
             bytes: LOAD_BYTES as u64,
         },
-        permits: 1,
+        permits: MAX_IN_FLIGHT / 4,
     };
+    const IDLE_SMALL: Pace = Pace { permits: 1, ..Pace::IDLE };
 
     /// Returns the number of `entries` that go into the next log entry.
     fn next_len(self, slicer: &mut Slicer<'_>, entries: &[LoadEntry]) -> usize {
@@ -103,7 +106,7 @@ impl Default for Loader {
 
 impl Loader {
     /// Counts the load as activity, and returns the pace of its next entry.
-    fn pace(&self, scheduler: &Scheduler) -> Pace {
+    fn pace(&self, scheduler: &Scheduler, idle: Pace) -> Pace {
         scheduler.mark_other_activity();
         let mut contended_at = self.contended_at.lock();
         if scheduler.is_contended() {
@@ -112,7 +115,7 @@ impl Loader {
         if contended_at.is_some_and(|at| at.elapsed() < IN_USE_PERIOD) {
             Pace::IN_USE
         } else {
-            Pace::IDLE
+            idle
         }
     }
 
@@ -124,7 +127,10 @@ impl Loader {
         if declared.is_some_and(|bytes| bytes > MAX_BODY_BYTES) {
             return Err(too_large());
         }
-        let reserved = declared.unwrap_or(MAX_BODY_BYTES).max(MAX_BODY_BYTES / MAX_BODIES);
+        let (reserved, idle_pace) = match declared.unwrap_or(MAX_BODY_BYTES) {
+            ..=SMALL_BODY_BYTES => (MAX_BODY_BYTES / MAX_IN_FLIGHT as usize, Pace::IDLE_SMALL),
+            bytes => (bytes.max(MAX_BODY_BYTES / MAX_BODIES), Pace::IDLE),
+        };
         let permit = Arc::clone(&self.memory).acquire_many_owned(u32::try_from(reserved).unwrap_or(u32::MAX));
         let Ok(Ok(permit)) = timeout_at(member.deadline(), permit).await else {
             let detail = "too many loads are in progress on this member; try again";
@@ -149,7 +155,7 @@ impl Loader {
         let mut slicer = Slicer::new(scheduler, member.deadline());
         // An empty load is proposed too, because it keeps its transfer from timing out.
         loop {
-            let pace = self.pace(scheduler);
+            let pace = self.pace(scheduler, idle_pace);
             let is_first = remaining.len() as u64 == count;
             let length = pace.next_len(&mut slicer, remaining.as_slice());
             let entries = remaining.by_ref().take(length).collect();
@@ -227,20 +233,20 @@ mod tests {
         let length = |scheduler: &Scheduler, sizes: &[usize]| {
             let entries: Vec<_> = sizes.iter().map(|size| record("k", &"v".repeat(*size), 1)).collect();
             loader
-                .pace(scheduler)
+                .pace(scheduler, Pace::IDLE)
                 .next_len(&mut Slicer::new(scheduler, Instant::now() + BODY_TIMEOUT), &entries)
         };
         let loads: [&[usize]; 5] = [&[], &[1; 2_049], &[1, 1 << 20], &[1 << 20, 1], &[100 << 10; 6]];
         let limits = |scheduler: &Scheduler| {
             (
                 loads.map(|sizes| length(scheduler, sizes)),
-                MAX_IN_FLIGHT / loader.pace(scheduler).permits,
+                [Pace::IDLE, Pace::IDLE_SMALL].map(|idle| MAX_IN_FLIGHT / loader.pace(scheduler, idle).permits),
             )
         };
-        assert_eq!(limits(&busy), ([0, 64, 1, 1, 1], 1));
+        assert_eq!(limits(&busy), ([0, 64, 1, 1, 1], [1, 1]));
         tokio::time::advance(IN_USE_PERIOD / 2).await;
-        assert_eq!(limits(&idle), ([0, 500, 1, 1, 2], 1));
+        assert_eq!(limits(&idle), ([0, 500, 1, 1, 2], [1, 1]));
         tokio::time::advance(IN_USE_PERIOD / 2).await;
-        assert_eq!(limits(&idle), ([0, 2_048, 1, 1, 5], 4));
+        assert_eq!(limits(&idle), ([0, 2_048, 1, 1, 5], [4, 32]));
     }
 }

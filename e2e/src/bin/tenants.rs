@@ -176,6 +176,10 @@ fn promote(count: usize) -> Result<()> {
     })?;
     apply_tenants(&standby, count, grant)?;
     await_tenants(&standby, count, "Standby")?;
+    // A real standby's API server does not have the primary's Secrets.
+    wait::until_true("the primary's Secrets are deleted", 5 * TIMEOUT, || {
+        Ok(!standby.kubectl(&["get", "secrets", "-o", "name"])?.contains("-kv-credentials"))
+    })?;
 
     let start = Instant::now();
     standby.patch("kvrestore/dr", r#"{"spec":{"standby":"Force"}}"#)?;

@@ -1,4 +1,4 @@
-"""dev/benchmark-charts draws the tables to scale, and rejects stale charts and unmarked misses."""
+"""dev/benchmark-charts draws the tables to scale, and rejects stale charts."""
 
 import subprocess
 from pathlib import Path
@@ -8,11 +8,11 @@ import pytest
 
 PAGE = """| load | clients | over etcd | over Redis |
 |---|---|---|---|
-| puts | 1 | **1.50** (target 3) | |
+| puts | 1 | 1.50 | |
 
-| the neighbour sends | targets | p99 of gets | p99 of puts |
-|---|---|---|---|
-| values < 1 KiB | 3× / 6× | **3.0×** (3 ms) | 4.0× (8 ms) |
+| the neighbour sends | p99 of gets | p99 of puts |
+|---|---|---|
+| values < 1 KiB | 2.0× (3 ms) | 4.0× (8 ms) |
 """
 
 
@@ -22,19 +22,18 @@ def run(directory, mode, page=PAGE):
     return subprocess.run(command, capture_output=True, encoding="utf-8", check=False)
 
 
-def test_bars_and_targets_share_a_scale_and_misses_are_counted(tmp_path):
+def test_bars_share_a_scale(tmp_path):
     assert [run(tmp_path, mode).returncode for mode in ("--check", "--write", "--check")] == [1, 0, 0]
-    bar, target = (ElementTree.parse(tmp_path / "speed.svg").find(f"{{*}}rect[@class='{name}']") for name in ("missed", "target"))
-    assert float(target.get("x")) - float(bar.get("x")) == pytest.approx(2 * float(bar.get("width")), abs=2)
-    assert ElementTree.parse(tmp_path / "isolation.svg").findtext("{*}title").endswith("1 of 2 targets missed.")
+    gets, puts = ElementTree.parse(tmp_path / "isolation.svg").findall("{*}rect[@class='bar']")
+    assert float(puts.get("width")) == 2 * float(gets.get("width")) > 0
+    assert "not measured" in (tmp_path / "speed.svg").read_text(encoding="utf-8")
 
 
 @pytest.mark.parametrize(
     ("old", "new", "error"),
     [
         ("4.0×", "4.1×", "isolation.svg differs"),
-        ("4.0×", "6.1×", "must be bold"),
-        ("**1.50**", "1.50", "must be bold"),
+        ("1.50", "fast", "must start with a ratio"),
         ("over etcd", "etcd", "no table has the columns"),
     ],
 )

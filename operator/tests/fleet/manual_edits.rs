@@ -33,6 +33,12 @@ async fn assert_reverted(fleet: &Fleet, number: u64, pods: PodImpact, edits: Vec
         run.edit_cluster(json!({ "storage": { "retention": { "whenScaled": "Delete" } } }))
             .await?;
     }
+    // A running reconcile can revert an edit that it has not observed. Claims beyond `mostPods` are then kept, so raise that first.
+    let most_pods = edits.iter().filter_map(|(.., change)| change["spec"]["replicas"].as_u64()).max();
+    for replicas in most_pods.into_iter().flat_map(|most| [most, 3]) {
+        run.edit_cluster(json!({ "replicas": replicas })).await?;
+        run.fixed_point(converged).await?;
+    }
     let point = run.fixed_point(converged).await?;
     let starts = run.state.borrow().starts;
     for (kind, prefix, change) in edits {

@@ -272,6 +272,14 @@ fn only_claims_that_this_operator_scaled_away_are_deleted() {
 }
 
 #[test]
+fn observed_manual_scaling_raises_most_pods() {
+    let mut sim = Simulator::running(3);
+    sim.set.iter_mut().for_each(|set| set.info.replicas = 5);
+    sim.converge();
+    assert_eq!((sim.status.shards[0].pods, sim.status.shards[0].most_pods), (Some(3), Some(5)));
+}
+
+#[test]
 fn invalid_window_blocks_only_restarts() {
     let mut sim = Simulator::running(3);
     sim.edit(|spec| spec.maintenance.window = from_value(json!({"schedule": "* * * * *", "duration": "1h", "timeZone": "Mars"})).unwrap());

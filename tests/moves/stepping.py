@@ -7,6 +7,7 @@ import json
 import os
 import re
 import select
+from pathlib import Path
 
 from harness.programs import TIMEOUT, wait_for
 
@@ -27,6 +28,15 @@ class SteppedMover:
         with open(reader) as copy:
             return copy.read()
 
+    def is_blocked(self):
+        """Whether a thread waits in a system call whose first argument is the descriptor of the log."""
+        for thread in Path(f"/proc/{self.process.pid}/task").iterdir():
+            # The thread may have ended.
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                if (thread / "syscall").read_text().split()[1:2] == ["0x2"]:
+                    return True
+        return False
+
     def run_until(self, step):
         while f"step={STEPS[STEPS.index(step) - 1]}" not in (line := self.peek()):
             assert line and not line.startswith("error"), self.finish(code=None)
@@ -37,8 +47,8 @@ class SteppedMover:
             old, new = (self.shards[int(shard)].step(self.id, self.name, "read").json() for shard in (source, target))
             return {
                 "stage": new["arrival"],
-                # The comparison that follows the load leaves no trace.
-                "copy": new["keys"] >= old["keys"],
+                # The increments and the comparison that follow the load leave no trace.
+                "copy": self.is_blocked(),
                 "freeze": old["departure"]["freeze"],
                 "seal": new["arrival"] and new["arrival"]["sealed"],
                 "leave": old["departure"]["left"],

@@ -18,6 +18,7 @@ def run(directory, *steps):
     recipes = {
         "good": "true",
         "bad": r"@printf 'failures:\n    raft::election\n\n'; false",
+        "panic": r"@printf 'thread main panicked at a.rs:1:\nno leader\n'; false",
         "nested": "dev/steps python",
         "python": "@echo FAILED test_scan.py::test_page; false",
         "busy": f"{sys.executable} -c 'from time import process_time as cpu; any(cpu() > 2.2 for _ in iter(int, 1))'; touch done",
@@ -38,6 +39,10 @@ def test_keep_going_runs_every_target_and_lists_the_failures_last(tmp_path):
     result = run(tmp_path, "--keep-going", "bad+good", "good+nested,last")
     assert (result.returncode, (tmp_path / "reached").exists()) == (1, True)
     assert result.stderr.endswith("Failed:\n  make bad\n    raft::election\n  make nested\n    test_scan.py::test_page\n")
+
+
+def test_keep_going_repeats_the_message_of_a_panic(tmp_path):
+    assert run(tmp_path, "--keep-going", "panic").stderr.endswith("  make panic\n      thread main panicked at a.rs:1:\n      no leader\n")
 
 
 def test_cpu_time_of_a_target_excludes_waiting_and_concurrent_targets(tmp_path):

@@ -19,15 +19,22 @@ test: ## run the script, unit, process, model, backup, client and command-line t
 	@dev/in-memory dev/steps --keep-going test-libraries,test-processes,test-doc+test-cli,test-moves,test-scripts+test-backups,test-model,test-clients,test-redis-alone
 test-all: ## run the checks of CI with SIZE=full, and the interoperability, fuzz, browser, image, release, installation, newest-Kubernetes and e2e tests
 	@$(MAKE) SIZE=full all-suites
+# The suites that CI leaves out come first, because they are the most likely to fail.
 all-suites:
 	@dev/preflight rust python verify interop fuzz faults api browser maven sidekiq cluster disk=25
 	@dev/steps cluster-downloads
-	@dev/steps --keep-going verify test test-redis-compared test-interop test-compat-clients test-compat-members fuzz test-simulation faults upgrade integration \
-	  test-cli-servers test-newest-kubernetes test-redis-libraries test-redis-migration test-release test-optimized
+	@dev/steps --keep-going test-optimized \
+	  test-redis-libraries,test-redis-migration,test-release+test-interop,test-cli-servers,test-compat-clients,test-compat-members \
+	  test faults upgrade \
+	  integration,test-newest-kubernetes+verify,test-simulation,test-redis-compared,fuzz,test-install
 test-optimized test-upgrade-cluster test-nodes: export override OPTIMIZE = yes
+# The cluster is temporary, because even an idle one would slow the later suites.
 test-optimized:
+	@export CLUSTER=$(CLUSTER)-all KUBECONFIG="$(KIND_CACHE)/$(CLUSTER)-all.kubeconfig"; trap dev/cluster/down EXIT; \
+	  $(MAKE) CLUSTER=$$CLUSTER image-suites
+image-suites:
 	@dev/steps images
-	@dev/steps --keep-going test-image test-push test-install e2e test-cli-kind
+	@dev/steps --keep-going test-image test-push e2e test-cli-kind
 
 build-tests:
 	@dev/cargo test --no-run --lib $(call select,$(UNIT_PROGRAMS)) 2>&1 | sed --unbuffered '/^ *Executable /d'

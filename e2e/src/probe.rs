@@ -21,6 +21,8 @@ use crate::{
 pub const IMAGE: &str = "localhost/kvfleet-probe:dev";
 /// The directory in which [`Probe::start_with_account`] mounts the Secret, and the ServiceAccount token as `account-token`.
 const MOUNT: &str = "/var/run/kvfleet";
+/// The same as a member's. Without a request, a pod gets almost no CPU on a busy node.
+const CPU_REQUEST: &str = "20m";
 
 /// The credential of a request that [`Probe::curl`] sends.
 #[derive(Clone, Copy, Debug)]
@@ -185,11 +187,16 @@ impl<'a> DetachedLoad<'a> {
 
 /// With `projected`, the pod has the ServiceAccount `web` and a volume with these sources.
 pub fn start_pod(namespace: &Namespace, name: &str, arguments: &[&str], projected: Option<Value>) -> Result<()> {
+    start_pod_with_cpu(namespace, name, arguments, projected, CPU_REQUEST)
+}
+
+fn start_pod_with_cpu(namespace: &Namespace, name: &str, arguments: &[&str], projected: Option<Value>, cpu: &str) -> Result<()> {
     let account = projected.as_ref().map(|_| "web");
     let mounts = projected.as_ref().map(|_| json!([{ "name": "kvfleet", "mountPath": MOUNT }]));
     let volumes = projected.map(|sources| json!([{ "name": "kvfleet", "projected": { "sources": sources } }]));
     let container = json!({
         "name": "probe", "image": IMAGE, "imagePullPolicy": "Never", "args": arguments, "volumeMounts": mounts,
+        "resources": { "requests": { "cpu": cpu } },
         "securityContext": { "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": { "drop": ["ALL"] } },
     });
     let spec = json!({
@@ -206,7 +213,12 @@ pub fn start_pod(namespace: &Namespace, name: &str, arguments: &[&str], projecte
 impl<'a> Probe<'a> {
     /// Starts the pod and waits until it is ready.
     pub fn start(namespace: &'a Namespace) -> Result<Self> {
-        start_pod(namespace, "probe", &["idle"], None)?;
+        Self::start_with_cpu(namespace, CPU_REQUEST)
+    }
+
+    /// Like [`Probe::start`], with another CPU request.
+    pub fn start_with_cpu(namespace: &'a Namespace, cpu: &str) -> Result<Self> {
+        start_pod_with_cpu(namespace, "probe", &["idle"], None, cpu)?;
         Ok(Probe { namespace })
     }
 

@@ -15,8 +15,7 @@ use kvfleet_e2e::{
 
 /// The load saturates the machine. With the CPU requests of idle pods, the members and the probe would be starved.
 const MEMBER_REQUESTS: &str = "  resources: {requests: {cpu: 250m}}";
-const PROBE_REQUESTS: &str =
-    "apiVersion: v1\nkind: LimitRange\nmetadata: {name: probe}\nspec: {limits: [{type: Container, defaultRequest: {cpu: 200m}}]}";
+const PROBE_CPU: &str = "200m";
 
 #[derive(Parser)]
 
@@ -41,8 +40,7 @@ fn main() -> Result<()> {
     times.sort();
     let ready = *times.get(times.len() / 2).context("no formations")?;
     println!("KvCluster of 3 Ready after a median of {ready:.1?} (limit: 8 s): {times:.1?}");
-    namespace.apply(PROBE_REQUESTS)?;
-    let probe = Probe::start(&namespace)?;
+    let probe = Probe::start_with_cpu(&namespace, PROBE_CPU)?;
     namespace.apply(&manifest::cluster_with("bench", 3, MEMBER_REQUESTS))?;
     namespace.apply(&manifest::tenant("acme", "bench", "  quota: {keys: 100000000, storage: 100Gi}"))?;
     namespace.store_ready("bench")?;

@@ -11,7 +11,7 @@ use kvfleet_e2e::{
     chart, kubectl,
     namespace::{Namespace, TIMEOUT},
     port_forward::PortForward,
-    probe::{self, Credentials, Probe, UNTIL_ENDED},
+    probe::{self, Credentials, Probe},
     records,
 };
 
@@ -110,7 +110,10 @@ fn a_wrong_delete_is_undone_while_another_tenant_is_served() -> Result<()> {
         };
         run(create, &namespace)?;
         let probe = Probe::start(&namespace)?;
-        let load = probe.load(&Credentials::of(&namespace, "blog")?, "load", 1, UNTIL_ENDED)?;
+        let blog = Credentials::of(&namespace, "blog")?;
+        // This request waits until the new Service is routed. The load stays below the default rate limit.
+        assert_eq!(probe.tenant(&blog, "GET", "usage", &[])?.status, 200);
+        let load = probe.paced_load(&blog)?;
         let stdout = run(&steps.concat(), &namespace)?;
         assert_eq!(load.verify()?.failed, 0);
 

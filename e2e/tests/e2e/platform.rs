@@ -138,7 +138,8 @@ fn helm_waits_for_the_late_node_of_one_of_three_members() -> Result<()> {
 #[test]
 fn only_member_that_is_down_can_be_evicted() -> Result<()> {
     let namespace = Namespace::new("evict")?;
-    namespace.apply(&manifest::cluster_with("fit", 1, "  resources: {limits: {memory: 8Mi}}"))?;
+    let without_kvnode = "  image: {repository: localhost/kvfleet-backup, tag: dev}";
+    namespace.apply(&manifest::cluster_with("fit", 1, without_kvnode))?;
     wait::until_true("the member has crashed", TIMEOUT, || {
         let restarts = namespace
             .pod_field("fit-s0-0", ".status.containerStatuses[0].restartCount")
@@ -149,7 +150,11 @@ fn only_member_that_is_down_can_be_evicted() -> Result<()> {
     namespace.await_field("pod/fit-s0-0", ".status.phase", "Running")?;
     let path = format!("/api/v1/namespaces/{}/pods/fit-s0-0/eviction", namespace.name);
     let eviction = json!({ "apiVersion": "policy/v1", "kind": "Eviction", "metadata": { "name": "fit-s0-0" } });
-    kubectl::run_with_input(&["create", "--raw", &path, "-f", "-"], &eviction.to_string()).map(drop)
+    // The API server also refuses an eviction if the pod's status changes meanwhile. A drain repeats it too.
+    wait::until_true("the eviction is accepted", TIMEOUT, || {
+        kubectl::run_with_input(&["create", "--raw", &path, "-f", "-"], &eviction.to_string()).map(|_| true)
+    })
+    .map(drop)
 }
 
 #[test]

@@ -24,7 +24,7 @@ all-suites:
 	@dev/preflight rust python verify interop fuzz faults api browser maven sidekiq cluster disk=25
 	@dev/steps cluster-downloads
 	@dev/steps --keep-going test-optimized \
-	  test-redis-libraries,test-redis-migration,test-release+test-interop,test-cli-servers,test-compat-clients,test-compat-members \
+	  application-suites,test-release+test-interop,test-cli-servers,test-compat-clients,test-compat-members \
 	  test faults upgrade \
 	  integration,test-newest-kubernetes+verify,test-simulation,test-redis-compared,fuzz,test-install
 test-optimized test-upgrade-cluster test-nodes: export override OPTIMIZE = yes
@@ -35,6 +35,10 @@ test-optimized:
 image-suites:
 	@dev/steps images
 	@dev/steps --keep-going test-image test-push e2e test-cli-kind
+# These have large backlogs, for which a debug build is several times slower.
+application-suites:
+	$(RELEASE) -p kvfleet-node
+	@KVNODE_BIN=$(BUILT)/release/kvnode dev/steps --keep-going test-redis-libraries test-redis-migration
 
 build-tests:
 	@dev/cargo test --no-run --lib $(call select,$(UNIT_PROGRAMS)) 2>&1 | sed --unbuffered '/^ *Executable /d'

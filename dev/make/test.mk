@@ -19,7 +19,7 @@ test: ## run the script, unit, process, model, backup, client and command-line t
 	@dev/in-memory dev/steps --keep-going test-libraries,test-processes,test-doc+test-cli,test-moves,test-scripts+test-backups,test-model,test-clients,test-redis-alone
 test-all: ## run the checks of CI with SIZE=full, and the interoperability, fuzz, browser, image, release, installation, newest-Kubernetes and e2e tests
 	@$(MAKE) SIZE=full all-suites
-# The suites that CI leaves out come first, because they are the most likely to fail.
+# Most suites that CI leaves out come first, because they are the most likely to fail.
 all-suites:
 	@dev/preflight rust python verify interop fuzz faults api browser maven sidekiq cluster disk=25
 	@dev/steps cluster-downloads
@@ -35,7 +35,7 @@ test-optimized:
 image-suites:
 	@dev/steps images
 	@dev/steps --keep-going test-image test-push e2e test-cli-kind
-# These have large backlogs, for which a debug build is several times slower.
+# These have large backlogs, for which a debug build is too slow.
 application-suites:
 	$(RELEASE) -p kvfleet-node
 	@KVNODE_BIN=$(BUILT)/release/kvnode dev/steps --keep-going test-redis-libraries test-redis-migration

@@ -90,7 +90,7 @@ pub async fn abort(members: &Members, id: &str) -> Result<Vec<Transfer>> {
     let shards = members.all_shards(DISCOVERY_TIMEOUT).await?;
     let mut transfers = drop_everywhere(&shards, id).await?;
     for shard in &shards {
-        transfers.extend(standby::drop_sealed(shard, id).await?);
+        transfers.extend(standby::drop_sealed(shard, id, |stage| stage.id == id).await?);
     }
     Ok(transfers)
 }

@@ -188,3 +188,11 @@ replace: "(Limit::LargeInShard(0), 1)"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/backups/standby, -k, all_shards_at_once and restore]
 fails_with: one load on each shard
+---
+name: promotion-keeps-a-duplicate-stage
+proves: a promotion deletes the second copy of a tenant that two followers loaded on different shards
+file: backup/src/restore/standby.rs
+find: return commit::drop_duplicates(context).await;
+replace: return;
+prepare: [[make, programs]]
+check: [dev/pytest, tests/backups/standby, -k, newer_of_two_stages]

@@ -83,7 +83,7 @@ async fn work<'a>(context: &'a Context<'a>, jobs: &mut Jobs<'a>) {
         schedule::start_jobs(context, jobs);
         reporter.publish(context, waiting);
         if jobs.is_empty() && promotion::is_finished(&context.state()) {
-            return;
+            return commit::drop_duplicates(context).await;
         }
         context.has_changed.set(false);
         planned = Instant::now();

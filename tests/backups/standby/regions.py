@@ -144,10 +144,13 @@ class Regions(contextlib.ExitStack):
     def force_without_repository(self, *flags):
         return self.follower("force", *flags, repository=self.directory / "unmounted")
 
+    def all_stages(self):
+        listings = (checked(shard.call("POST", "transfers/standby", json={"id": "test", "step": "list"})) for shard in self.standby.shards)
+        return [stage for listing in listings for stage in listing["stages"]]
+
     def stages(self):
         """Returns the standby's sealed stages by tenant."""
-        listings = (checked(shard.call("POST", "transfers/standby", json={"id": "test", "step": "list"})) for shard in self.standby.shards)
-        stages = [stage for listing in listings for stage in listing["stages"]]
+        stages = self.all_stages()
         by_tenant = {stage["tenant"]: stage for stage in stages}
         assert len(by_tenant) == len(stages), f"a tenant has two stages: {stages}"
         return by_tenant

@@ -2,6 +2,7 @@
 
 import subprocess
 import time
+from types import SimpleNamespace
 
 import pytest
 from backups.site import REFUSED
@@ -145,7 +146,8 @@ def test_two_followers_never_go_backwards(regions, transfer):
             with paused.paused():
                 workload.wait_for_writes(5)
                 points = [active.reach({"acme": time.time() * 1000})["tenants"]["acme"]["pointMs"]]
-            points += [regions.stages()["acme"]["seal"]["pointMs"] for _ in range(100)]
+            # The followers may have loaded the tenant on different shards.
+            points += [max(stage["seal"]["pointMs"] for stage in regions.all_stages() if stage["tenant"] == "acme") for _ in range(100)]
             assert points == sorted(points)
     agent.kill()
     followers[0].catch_up(regions.back_up())
@@ -156,6 +158,19 @@ def test_two_followers_never_go_backwards(regions, transfer):
     regions.change()
     followers[1].finish()
     assert (promoted.records().keys() - records, workload.lost_writes(promoted)) == (set(), [])
+
+
+def test_promotion_serves_the_newer_of_two_stages_and_drops_the_other(regions):
+    regions.start(count=2).following().terminate()
+    # A follower that knows only the first shard loads the tenant of the second again.
+    first, points = regions.standby[0], regions.change()
+    flags = [f"--member=127.0.0.1:{first.member().admin}", f"--certs={regions.standby.certs / 'transfer'}"]
+    follower = regions.follower("follow", "--transfer=another", cluster=SimpleNamespace(shards=[first], backup_flags=lambda _: flags))
+    follower.catch_up(points)
+    follower.terminate()
+    assert len(regions.all_stages()) == 3
+    regions.assert_promoted(regions.follower("force"))
+    assert {regions.standby.shard_of(name) for name in regions.tenants} == {0}
 
 
 def test_stages_survive_a_restart_of_the_standby_and_a_new_transfer_id_until_an_abort(regions):

@@ -138,12 +138,27 @@ async fn drop_stage(shard: &Shard, stage: &SealedStage) -> Result<Vec<Transfer>>
     Ok(shard.standby(&stage.id, StandbyStep::Drop { tenant, storage_id }).await?)
 }
 
-/// Drops the sealed stages of a transfer, and returns them.
-pub(crate) async fn drop_sealed(shard: &Shard, id: &str) -> Result<Vec<Transfer>> {
+/// Drops the remaining stages of promoted tenants. Two followers that overlap may load one tenant on different shards.
+pub(super) async fn drop_duplicates(context: &Context<'_>) {
+    let is_promoted = |stage: &SealedStage| {
+        let state = context.state();
+        state.tenants.get(&stage.tenant).is_some_and(|tenant| tenant.promoted.is_some())
+    };
+    let shards: Vec<_> = context.state().shards.keys().copied().collect();
+    for shard in shards {
+        // The tenants are already served, so this does not fail the promotion.
+        if let Err(error) = drop_sealed(&context.shard(shard), &context.options.transfer, is_promoted).await {
+            tracing::warn!(shard, %error, "unused copies of tenants may remain; run the promotion again to delete them");
+        }
+    }
+}
+
+/// Drops the selected sealed stages, and returns them. `id` is the caller's transfer.
+pub(crate) async fn drop_sealed(shard: &Shard, id: &str, is_selected: impl Fn(&SealedStage) -> bool) -> Result<Vec<Transfer>> {
     let mut dropped = Vec::new();
     if shard.has_level(LEVEL_STANDBY).await {
         let listing: StandbyListing = shard.standby(id, StandbyStep::List).await?;
-        for stage in listing.stages.iter().filter(|stage| stage.id == id) {
+        for stage in listing.stages.iter().filter(|stage| is_selected(stage)) {
             dropped.extend(drop_stage(shard, stage).await?);
         }
     }

@@ -76,7 +76,7 @@ proves: dump-log hides the hash
 file: node/src/dump_log/access.rs
 find: 'grant.holder.is_password()'
 replace: '!grant.holder.is_password()'
-prepare: [[make, programs]]
+prepare: [[make, programs], [dev/cargo, build, --bin, secret-client]]
 check: [dev/pytest, tests/access, -k, test_clients_take_a_password]
 ---
 name: the-operators-secret-serves-as-a-password

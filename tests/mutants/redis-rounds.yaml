@@ -34,7 +34,7 @@ file: node/src/redis/blocked.rs
 find: "Unit::Confirm(unit.name(), Reply::NilArray)"
 replace: "Unit::Done(unit.name(), Ok(Reply::NilArray))"
 prepare: [[dev/cargo, build, --bin, kvnode]]
-check: [dev/pytest, tests/redis, -x, -k, a_leader_change]
+check: [dev/pytest, tests/redis, -k, time_out_without_a_quorum]
 ---
 name: a-write-outlives-its-term
 proves: a write that is bound to a term is not forwarded to the next leader

@@ -1,6 +1,8 @@
 """One order explains every reply and message across a leader change, also those of a leader that does not know that it was deposed."""
 
 import contextlib
+import os
+import signal
 import time
 
 import pytest
@@ -98,6 +100,25 @@ def test_one_order_explains_a_leader_change(group, tenant, seed, tmp_path):
 
     with checked_episode(seed, {"leader": tenant.through(old), "follower": tenant.through(others[0])}, tmp_path) as episode:
         run_across(episode, change())
+
+
+def test_pop_does_not_time_out_without_a_quorum(group, tenant):
+    """Another leader may have received a push."""
+    group.wait_until_serving()
+    leader = group.leader()
+    pops = {0.2 * 2**number: Wire(tenant.through(leader)) for number in range(7)}
+    started = time.monotonic()
+    for timeout, wire in pops.items():
+        wire.send(f"BLPOP no-quorum {timeout}")
+    time.sleep(0.1)
+    with contextlib.ExitStack() as stack:
+        for follower in (member.process for member in group.members if member is not leader):
+            stack.callback(follower.send_signal, signal.SIGCONT)
+            follower.send_signal(signal.SIGSTOP)
+            os.waitpid(follower.pid, os.WUNTRACED)
+        # On a slow machine, the shortest pops have already ended.
+        wire = next(wire for timeout, wire in pops.items() if started + timeout > time.monotonic())
+        assert wire.read()[:1] in ("-", ""), "expected an error or a closed connection"
 
 
 @pytest.mark.needs_redis

@@ -46,7 +46,8 @@ class Writer:
         idempotency = {"Idempotency-Key": f'"{self.rng.random()}"'} if self.rng.random() < 0.3 else {}
         send = partial(self.target.request, "POST", resource, JSON | idempotency, content=compact(body))
         response = send()
-        if idempotency and response.is_success:
+        is_rejected = response.status_code == 207 and all("code" in result for result in response.json()["results"])
+        if idempotency and response.is_success and not is_rejected:
             self.replayable.append((send, response))
         return response
 

@@ -34,7 +34,7 @@ file: node/src/redis/blocked.rs
 find: "Unit::Confirm(unit.name(), Reply::NilArray)"
 replace: "Unit::Done(unit.name(), Ok(Reply::NilArray))"
 prepare: [[dev/cargo, build, --bin, kvnode]]
-check: [dev/pytest, tests/redis, -k, time_out_without_a_quorum]
+check: [dev/pytest, tests/redis, -k, pop_needs_a_majority]
 ---
 name: a-write-outlives-its-term
 proves: a write that is bound to a term is not forwarded to the next leader
@@ -138,6 +138,7 @@ find: "!self.channels.is_announced(key)"
 replace: "!self.channels.is_announced(key) || !key.is_empty()"
 prepare: [[dev/cargo, build, --bin, kvnode]]
 check: [dev/pytest, tests/redis/libraries/test_celery_results.py, -x, -k, result]
+minutes: 15
 ---
 name: an-unknown-write-drops-its-message
 proves: a subscriber that may have missed a message is disconnected

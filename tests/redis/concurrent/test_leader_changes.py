@@ -102,7 +102,7 @@ def test_one_order_explains_a_leader_change(group, tenant, seed, tmp_path):
         run_across(episode, change())
 
 
-def test_pop_does_not_time_out_without_a_quorum(group, tenant):
+def test_timeout_of_a_pop_needs_a_majority(group, tenant):
     """Another leader may have received a push."""
     group.wait_until_serving()
     leader = group.leader()

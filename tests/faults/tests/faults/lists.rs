@@ -117,15 +117,18 @@ async fn pop(client: Client, progress: Arc<Progress>) -> Result<(Vec<String>, us
 fn verify(pushed: &[Pushed], found: &[Vec<String>], unknown: usize) -> Result<()> {
     let mut remaining: BTreeMap<&str, bool> = pushed.iter().flatten().map(|(element, acked)| (element.as_str(), *acked)).collect();
     for elements in found {
-        let mut last = BTreeMap::new();
+        let mut highest = BTreeMap::new();
         for element in elements {
-            ensure!(
-                remaining.remove(element.as_str()).is_some(),
-                "{element} was popped twice, or was never pushed"
-            );
+            let acked = remaining.remove(element.as_str());
+            let acked = acked.with_context(|| format!("{element} was popped twice, or was never pushed"))?;
             let (pusher, number) = element.split_once(' ').context("malformed element")?;
-            let before = last.insert(pusher, number);
-            ensure!(before < Some(number), "{element} was popped after {before:?} of the same client");
+            let highest = highest.entry(pusher).or_insert(number);
+            // A push that has timed out may be applied after later ones.
+            ensure!(
+                !acked || *highest <= number,
+                "{element} was popped after {highest} of the same client"
+            );
+            *highest = number.max(highest);
         }
     }
     let lost = remaining.values().filter(|acked| **acked).count();
@@ -134,4 +137,15 @@ fn verify(pushed: &[Pushed], found: &[Vec<String>], unknown: usize) -> Result<()
         "{lost} acknowledged elements are missing, but only {unknown} pops have an unknown outcome"
     );
     Ok(())
+}
+
+#[test]
+fn only_a_push_with_an_unknown_outcome_may_be_late() {
+    let is_accepted = |acked: [bool; 3]| {
+        let pushed = ["0 1", "0 2", "0 3"].map(String::from).into_iter().zip(acked).collect();
+        verify(&[pushed], &[["0 3", "0 1", "0 2"].map(String::from).to_vec()], 0).is_ok()
+    };
+    assert!(is_accepted([false, false, true]));
+    assert!(!is_accepted([true, false, false]));
+    assert!(!is_accepted([false, true, true]));
 }

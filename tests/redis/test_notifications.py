@@ -203,19 +203,27 @@ class TestUnderStress:
         wire, listener = listen(tenant, "Ex")
         keys = [f"spring:session:sessions:expires:{number:036}" for number in range(100_000)]
 
-        def write(count, *options):
+        def write(count, at):
             for first in range(0, count, 1000):
-                assert set(wire.pipeline(*(["SET", key, "v", *options] for key in keys[first : first + 1000]))) == {"+OK"}
+                ttl = max(1, int(1000 * (at - time.time())))
+                assert set(wire.pipeline(*(["SET", key, "v", "PX", ttl] for key in keys[first : first + 1000]))) == {"+OK"}
+
+        def is_swept():
+            return group.admin("GET", f"tenants/{tenant.name}").json()["usage"]["storage"] == 0
 
         started = time.time()
-        write(10_000)
+        write(10_000, started + 3600)
         at = time.time() + 13 * (time.time() - started)
-        write(len(keys), "PXAT", int(1000 * at))
-        time.sleep(max(0, at - time.time()))
-        # The subscriber reads nothing until all keys are gone.
-        wait_for("the sweep", lambda: group.admin("GET", f"tenants/{tenant.name}").json()["usage"]["storage"] == 0)
+        with ThreadPoolExecutor() as pool:
+            writer = pool.submit(write, len(keys), at)
+            time.sleep(max(0, at - time.time()))
+            # The subscriber waits until all keys are gone. On a slow machine it must read earlier, or it is disconnected after 30 s.
+            wait_for("the sweep", lambda: is_swept() or time.time() > at + 20)
+            events = [listener.event() for _ in keys]
+            writer.result()
+        wait_for("the sweep", is_swept)
         wire("EXISTS k")
-        assert sorted(listener.events()) == [f"expired {key}" for key in keys]
+        assert sorted(events + listener.events()) == [f"expired {key}" for key in keys]
 
     def test_only_the_stalled_subscriber_is_disconnected(self, tmp_path):
         with RedisGroup(tmp_path, size=1, flags=["--memory-limit=512Mi"]) as group:

@@ -6,7 +6,10 @@ import signal
 import time
 
 import pytest
+from harness.group import STABLE_LEADER
 from harness.leader_faults import FaultyGroup
+from harness.programs import wait_for
+from harness.redis_group import RedisGroup
 from harness.redis_server import redis_server
 from harness.redis_wire import Wire
 
@@ -102,23 +105,25 @@ def test_one_order_explains_a_leader_change(group, tenant, seed, tmp_path):
         run_across(episode, change())
 
 
-def test_timeout_of_a_pop_needs_a_majority(group, tenant):
+def test_timeout_of_a_pop_needs_a_majority(tmp_path):
     """Another leader may have received a push."""
-    group.wait_until_serving()
-    leader = group.leader()
-    pops = {0.2 * 2**number: Wire(tenant.through(leader)) for number in range(7)}
-    started = time.monotonic()
-    for timeout, wire in pops.items():
-        wire.send(f"BLPOP no-quorum {timeout}")
-    time.sleep(0.1)
-    with contextlib.ExitStack() as stack:
-        for follower in (member.process for member in group.members if member is not leader):
-            stack.callback(follower.send_signal, signal.SIGCONT)
-            follower.send_signal(signal.SIGSTOP)
-            os.waitpid(follower.pid, os.WUNTRACED)
-        # On a slow machine, the shortest pops have already ended.
-        wire = next(wire for timeout, wire in pops.items() if started + timeout > time.monotonic())
-        assert wire.read()[:1] in ("-", ""), "expected an error or a closed connection"
+    with RedisGroup(tmp_path, flags=[STABLE_LEADER]) as group, contextlib.ExitStack() as stack:
+        tenant, followers = group.new_tenant().through(group.leader()), group.followers()
+        client, pops = tenant.client(), {2**number: Wire(tenant) for number in range(6)}
+        started = time.monotonic()
+        for timeout, wire in pops.items():
+            wire.send(f"BLPOP queue {timeout}")
+
+        def pending():
+            """On a slow machine, the shortest pops end before the followers stop."""
+            return [wire for timeout, wire in pops.items() if started + timeout > time.monotonic()]
+
+        wait_for("the blocked pops", lambda: client.info("clients")["blocked_clients"] >= len(pending()))
+        for follower in followers:
+            stack.callback(follower.process.send_signal, signal.SIGCONT)
+            follower.process.send_signal(signal.SIGSTOP)
+            os.waitpid(follower.process.pid, os.WUNTRACED)
+        assert pending()[0].read()[:1] in ("-", ""), "expected an error or a closed connection"
 
 
 @pytest.mark.needs_redis

@@ -265,7 +265,7 @@ async fn max_bytes_counts_keys_values_and_metadata_and_the_json_has_its_own_limi
     assert_eq!(keys(&scan("max_bytes=1600006").await.json()), ["a", "b"]);
     assert_eq!(keys(&scan("max_bytes=1600005").await.json()), ["a"]);
     assert_eq!(keys(&scan("max_bytes=4&keys_only=true").await.json()), ["a", "b", "c", "d"]);
-    let head = client.run("HEAD keys?limit=3").await;
+    let head = client.call("HEAD", "keys?limit=3", &[("kv-timeout", "60s")], "").await;
     let length: usize = head.header("content-length").unwrap().parse().unwrap();
     assert_eq!((length, head.body.len()), (scan("limit=3").await.body.len(), 0));
 }

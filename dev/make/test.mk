@@ -19,14 +19,19 @@ test: ## run the script, unit, process, model, backup, client and command-line t
 	@dev/in-memory dev/steps --keep-going test-libraries,test-processes,test-doc+test-cli,test-moves,test-scripts+test-backups,test-model,test-clients,test-redis-alone
 test-all: ## run the checks of CI with SIZE=full, and the interoperability, fuzz, browser, image, release, installation, newest-Kubernetes and e2e tests
 	@$(MAKE) SIZE=full all-suites
-# Most suites that CI leaves out come first, because they are the most likely to fail.
+# Most suites spend about half of their time waiting, so two sequences of similar duration run at once.
+# `test` starts with three suites in parallel. The other sequence therefore starts with suites that tolerate a busy machine.
+# The kind cluster is deleted before the fault tests start, because a container would keep their disks mounted.
 all-suites:
 	@dev/preflight rust python verify interop fuzz faults api browser maven sidekiq cluster disk=25
 	@dev/steps cluster-downloads
-	@dev/steps --keep-going test-optimized \
-	  application-suites,test-release+test-interop,test-cli-servers,test-compat-clients,test-compat-members \
-	  test faults upgrade \
-	  integration,test-newest-kubernetes+verify,test-simulation,test-redis-compared,fuzz,test-install
+	@dev/steps --keep-going test-optimized+idle-test-install test,application-suites+remaining-suites
+remaining-suites:
+	@dev/steps --keep-going verify test-simulation fuzz test-release test-compat-clients test-compat-members test-interop \
+	  test-redis-compared test-cli-servers integration test-newest-kubernetes upgrade faults
+# This suite mostly compiles. At idle priority, it takes no CPU time from the pods of the e2e tests.
+idle-test-install:
+	@dev/beside 'dev/steps test-install' -- true
 test-optimized test-upgrade-cluster test-nodes: export override OPTIMIZE = yes
 # The cluster is temporary, because even an idle one would slow the later suites.
 test-optimized:

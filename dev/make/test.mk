@@ -131,7 +131,12 @@ test-scale: fleet-programs ## measure the operator's memory, CPU, writes and lat
 
 test-model: programs ## compare every read of three members with a model (KVFLEET_SEED=0, KVFLEET_SEEDS=1; SIZE=full: for 10 min)
 	dev/cargo build --bin model-client
-	$(call unless_quick,KVFLEET_SECONDS=600) dev/pytest tests/model --capture=no
+	$(call unless_quick,KVFLEET_SECONDS=600) dev/pytest tests/model --ignore=tests/model/lives --capture=no
+# PREVIOUS is the directory of the programs from which lives upgrade. Without it, make builds those of the previous release.
+test-lives: ## run random sequences of restores, moves, promotions and an upgrade under faults (SEED=1 SEEDS=1 STEPS=15 PARALLEL=6)
+	$(if $(and $(KVNODE_BIN),$(KVBACKUP_BIN)),,dev/cargo build --bin kvnode --bin kvbackup)
+	previous=$(if $(PREVIOUS),$(PREVIOUS)/kvnode,$$($(BUILD_PREVIOUS))) && KVFLEET_PREVIOUS=$${previous%/kvnode} \
+	  $(foreach name,SEED SEEDS STEPS PARALLEL,$($(name):%=KVFLEET_$(name)=%)) dev/pytest tests/model/lives --capture=no --tb=short
 test-moves: programs ## test moves of tenants between shards, without Kubernetes
 	dev/pytest tests/moves
 test-redis: programs ## test the Redis port, also against a real Redis
@@ -214,8 +219,9 @@ test-faults test-upgrade: test-%:
 # Each suite saturates two cores, so they run one after the other.
 faults-and-upgrade:
 	@TMPDIR=/tmp dev/steps --keep-going faults+previous-release upgrade
+BUILD_PREVIOUS = dev/before "$$(awk 'END {print $$2}' tests/compat/releases)" debug kvbackup
 previous-release:
-	@dev/before "$$(awk 'END {print $$2}' tests/compat/releases)"
+	@$(BUILD_PREVIOUS)
 test-upgrade-cluster: ## upgrade chart, operator and members from each release on kind (RELEASES=0.1.0: only that release)
 	@$(CLUSTER_STEPS) cluster-up images load probe s3
 	@for release in $(or $(RELEASES),$$(awk '/^[0-9]/ {print $$1}' tests/compat/releases)); do \

@@ -17,8 +17,10 @@ class Wire:
         assert not login or self("AUTH", tenant.token) == "+OK"
 
     def __del__(self):
-        self.file.close()
-        self.socket.close()
+        # The connection may have been refused.
+        if hasattr(self, "file"):
+            self.file.close()
+            self.socket.close()
 
     def send(self, *commands):
         """Each command is a list of words, or a text with spaces between them."""

@@ -16,7 +16,7 @@ SCORES = [b"-inf", b"-1.5", b"0", b"0", b"0.10000000000000001", b"90071992547409
 @dataclass
 class Value:
     type: str
-    #: The reply of the command in `READ`. A string is a list of one.
+    #: The reply of the command in `READ`, or the result of `read_stream`. A string is a list of one.
     words: list[bytes]
     #: In Unix milliseconds, or -1.
     expires_at: int = -1
@@ -78,6 +78,25 @@ def write(wire: Wire, keys: Keys) -> None:
             call(wire, "PEXPIREAT", key, value.expires_at)
 
 
+def read_stream(wire: Wire, key: bytes) -> list[bytes]:
+    """Returns the entries, and then each group with its position and its pending entries. Omits their idle times."""
+    words = [word for entry, fields in call(wire, "XRANGE", key, "-", "+") for word in (entry, *fields)]
+    for reply in call(wire, "XINFO", "GROUPS", key):
+        group = dict(zip(reply[::2], reply[1::2], strict=True))
+        words += [group[b"name"], group[b"last-delivered-id"]]
+        for entry, consumer, _idle, deliveries in call(wire, "XPENDING", key, group[b"name"], "-", "+", 10_000):
+            words += [entry, consumer, deliveries.encode()]
+    return words
+
+
+def read_words(wire: Wire, name: str, key: bytes) -> list[bytes]:
+    if name == "stream":
+        return read_stream(wire, key)
+    command, *arguments = READ[name]
+    reply = call(wire, command, key, *arguments)
+    return [reply] if name == "string" else list(reply)
+
+
 def read(wire: Wire) -> Keys:
     """Returns all keys of all databases."""
     keys = {}
@@ -85,9 +104,7 @@ def read(wire: Wire) -> Keys:
         call(wire, "SELECT", database)
         for key in call(wire, "KEYS", "*"):
             name = call(wire, "TYPE", key)[1:]
-            command, *arguments = READ[name]
-            reply = call(wire, command, key, *arguments)
-            keys[database, key] = Value(name, [reply] if name == "string" else reply, int(call(wire, "PEXPIRETIME", key)[1:]))
+            keys[database, key] = Value(name, read_words(wire, name, key), int(call(wire, "PEXPIRETIME", key)[1:]))
     return keys
 
 

@@ -2,9 +2,10 @@
 
 import hashlib
 import json
+import shutil
 import signal
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -22,8 +23,8 @@ FIELDS = ("kind", "content_type", "meta", "revision", "create_revision", "create
 class Cluster(Shards):
     """Uses the kvbackup that is beside `kvnode`. With `recorded`, it has the id and the token keys of that recording."""
 
-    def __init__(self, kvnode: Path, home: Path, count: int = 2, recorded: Any = None) -> None:
-        super().__init__(home, count, program=[kvnode])
+    def __init__(self, kvnode: Path, home: Path, count: int = 2, recorded: Any = None, flags: Sequence[str] = ()) -> None:
+        super().__init__(home, count, flags=flags, program=[kvnode])
         self.backup_program = kvnode.with_name("kvbackup")
         self.recorded = recorded
 
@@ -60,6 +61,26 @@ class Cluster(Shards):
         yield
         for shard in self.shards:
             shard.resume(*shard.members)
+
+    def data_directories(self) -> list[Path]:
+        return [shard.directory / member.name for shard in self.shards for member in shard.members]
+
+    def save_rows(self) -> None:
+        """Restarts the members, and keeps a copy of their rows for `cut_power`."""
+        with self.stopped(signal.SIGTERM):
+            for data in self.data_directories():
+                subprocess.run(["cp", "--archive", "--sparse=always", data / "sm", data.with_suffix(".rows")], check=True)
+
+    def cut_power(self) -> None:
+        """Kills the members. Only their logs keep the changes since `save_rows`."""
+        for member, data in zip(self.members, self.data_directories(), strict=True):
+            member.kill()
+            shutil.rmtree(data / "sm")
+            data.with_suffix(".rows").rename(data / "sm")
+
+    def identity(self) -> dict[str, Any]:
+        """Returns the fields of `recorded` with which the data is opened again."""
+        return {"cluster": self.cluster_id, "keyFiles": {name: (self.certs / name).read_text() for name in ("jwks.json", "token.key")}}
 
     def reports(self) -> list[Any]:
         return [{"tenants": checked(shard.call("GET", "tenants")), "moves": shard.moves()} for shard in self.shards]

@@ -12,8 +12,14 @@ from harness.parts import MAX_JOINED, elements, exported, in_parts, post
 from harness.programs import RELEASES, output
 
 HIGHEST_RATE = {"requestsPerSecond": 1_000_000, "burst": 1_000_000, "bytesPerSecond": None}
+
+
+def selected(versions):
+    return versions[-1:] if os.environ.get("KVFLEET_SIZE") == "quick" else versions
+
+
 #: The releases whose client programs are built and run.
-VERSIONS = list(RELEASES)[-1:] if os.environ.get("KVFLEET_SIZE") == "quick" else list(RELEASES)
+VERSIONS = selected(list(RELEASES))
 
 
 @pytest.fixture(scope="session")
@@ -52,7 +58,7 @@ def test_python_client_passes_its_own_scenarios_with_todays_member(tmp_path, ver
     subprocess.run([sys.executable, "-m", "pytest", "--quiet", *plugins, "test_conformance.py"], cwd=tests, env=environment, check=True)
 
 
-@pytest.mark.parametrize("version", [version for version in VERSIONS if version in ("0.2.0", "0.3.0", "0.4.0")])
+@pytest.mark.parametrize("version", selected(["0.2.0", "0.3.0", "0.4.0"]))
 def test_python_client_without_parts_fails_at_a_large_collection(tmp_path, version):
     output("git", "archive", "--format=zip", f"--output={tmp_path}/client.zip", f"{RELEASES[version]}:clients/python/src")
     copy = "import sys; from kvfleet import Client; Client(*sys.argv[3:]).import_records(Client(*sys.argv[1:3]).export_records())"

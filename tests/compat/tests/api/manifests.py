@@ -43,6 +43,7 @@ REPLACES = {
     "workloadIdentity": "credentialsSecret",
     "rules": "admin",
     "oidc": "secretName",
+    "passwordFrom": "secretName",
     "serviceAccount": "secretName",
 }
 QUANTITIES = [0, 1, 2048, 1 << 30, "2048", "1073741824", "500m", "0.5", "4Ki", "1.5Gi", "2G", "500k", "1e3", "1e9", "1E9", "+1Gi", "1Ti"]
@@ -97,6 +98,10 @@ def spec_with(schema, path, value, depth=1):
         parent.pop(REPLACES[name], None)
     if name == "caSecretName":
         parent["endpoint"] = "https://collector:4318"
+    if name == "standby":
+        parent["from"]["clusterId"] = UUID
+    if path[depth:] == ("service", "nodePorts", "redis"):
+        parent["redis"] = {"enabled": True}
     return parent
 
 

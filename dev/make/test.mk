@@ -28,7 +28,7 @@ all-suites:
 	@dev/steps --keep-going test-optimized+idle-test-install test,application-suites+remaining-suites
 remaining-suites:
 	@dev/steps --keep-going verify test-simulation fuzz test-release test-compat-clients test-compat-members test-interop \
-	  test-redis-compared test-cli-servers integration test-newest-kubernetes upgrade faults
+	  test-redis-compared test-cli-servers integration test-newest-kubernetes upgrade short-life faults
 # This suite mostly compiles. At idle priority, it takes no CPU time from the pods of the e2e tests.
 idle-test-install:
 	@dev/beside 'dev/steps test-install' -- true
@@ -137,6 +137,9 @@ test-lives: ## run random sequences of restores, moves, promotions and an upgrad
 	$(if $(and $(KVNODE_BIN),$(KVBACKUP_BIN)),,dev/cargo build --bin kvnode --bin kvbackup)
 	previous=$(if $(PREVIOUS),$(PREVIOUS)/kvnode,$$($(BUILD_PREVIOUS))) && KVFLEET_PREVIOUS=$${previous%/kvnode} \
 	  $(foreach name,SEED SEEDS STEPS PARALLEL,$($(name):%=KVFLEET_$(name)=%)) dev/pytest tests/model/lives --capture=no --tb=short
+# This seed has an upgrade, a restore that is sent again after its shard is removed, an interrupted round, and both promotions.
+short-life:
+	@$(MAKE) test-lives SEED=1111 SEEDS=1 STEPS=8
 test-moves: programs ## test moves of tenants between shards, without Kubernetes
 	dev/pytest tests/moves
 test-redis: programs ## test the Redis port, also against a real Redis
@@ -218,7 +221,7 @@ test-faults test-upgrade: test-%:
 # On disk, also under dev/in-memory: a fault must be able to interrupt a flush.
 # Each suite saturates two cores, so they run one after the other.
 faults-and-upgrade:
-	@TMPDIR=/tmp dev/steps --keep-going faults+previous-release upgrade
+	@TMPDIR=/tmp dev/steps --keep-going faults+previous-release upgrade short-life
 BUILD_PREVIOUS = dev/before "$$(awk 'END {print $$2}' tests/compat/releases)" debug kvbackup
 previous-release:
 	@$(BUILD_PREVIOUS)

@@ -81,15 +81,15 @@ class Client:
             assert not reply.startswith("-"), f"a Redis command of {self.name} has failed: {reply}"
 
     def read_version(self):
-        """Returns the revision of the version's key."""
+        """Returns the envelope of the version's key, or the error if the tenant is empty."""
         item = self.rest("GET", f"keys/{VERSION_KEY}", params={"view": "item"}).json()
         self.history.observe(int(item.get("value", 0)))
-        return item.get("revision", 0)
+        return item
 
     def try_write(self, port, edit):
         """Returns whether the write was acknowledged. `port` is a subclass of `Write`, and `edit` one of its methods."""
         if port is RestWrite:
-            condition = {"key": VERSION_KEY, "revision": self.read_version()}
+            condition = {"key": VERSION_KEY, "revision": self.read_version().get("revision", 0)}
         else:
             _, found = self.redis(("WATCH", VERSION_KEY), ("GET", VERSION_KEY))
             self.history.observe(int(found) if isinstance(found, bytes) else 0)
@@ -138,11 +138,11 @@ class Client:
         self.next_write = time.monotonic() + self.pause
 
     def refresh(self):
-        """Reads the version, and raises any failure of the background writes."""
+        """Repeats `read_version` until it succeeds. Raises any failure of the background writes."""
         with self.lock:
             if self.failure:
                 raise self.failure
-            wait_for(f"the version of {self.name}", lambda: [self.read_version()], retry_on=TRANSIENT)
+            return wait_for(f"the version of {self.name}", self.read_version, retry_on=TRANSIENT)
 
     def export(self):
         return parse_export(self.name, wait_for("an export", lambda: self.rest("GET", "export"), retry_on=TRANSIENT).content)

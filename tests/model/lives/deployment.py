@@ -107,7 +107,7 @@ class Deployment(Regions):
                 assert_running(member)
                 response = shard.call("POST", "scrub", member=member)
                 if response.status_code == 404:
-                    assert checked(shard.call("GET", "members", member=member))["version"] == "0.5.0"
+                    assert runs_release_0_5(shard), response.text
                     continue
                 count += 1
                 assert (checked(response)["clean"], response.json()["correctedAtMs"]) == (True, 0), f"failed scrub: {member.log_tail()}"
@@ -117,6 +117,11 @@ class Deployment(Regions):
 
 def assert_running(member):
     assert member.process.poll() is None, f"member {member.name} has exited with {member.process.returncode}\n{member.log_tail()}"
+
+
+def runs_release_0_5(shard):
+    """That release has no route for a scrub, and can promote a part of a round."""
+    return checked(shard.call("GET", "members"))["version"] == "0.5.0"
 
 
 def leader_of(shard):

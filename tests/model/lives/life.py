@@ -5,15 +5,18 @@ import itertools
 import json
 import random
 import signal
+import subprocess
 import time
 from dataclasses import dataclass
 from datetime import datetime, timezone
 from functools import partial
 
 from backups.site import REFUSED
-from harness.programs import TIMEOUT, repeatedly
+from backups.standby.follower import unix_ms
+from harness.programs import TIMEOUT, repeatedly, wait_for
 from model.lives.client import MIN_PAUSE, Client, parse_export
 from model.lives.data import RedisWrite
+from model.lives.deployment import runs_release_0_5
 from model.lives.faults import NO_BUCKET, Faults
 from model.lives.history import Since
 from model.lives.plan import LOST_REPOSITORY
@@ -168,8 +171,25 @@ class Life:
         """Sends the last request again, and up to two earlier ones. None has consent any more."""
         earlier = self.old_requests[:-1]
         for request in self.old_requests[-1:] + self.rng.sample(earlier, min(2, len(earlier))):
-            self.complete(request.start, request.codes if request.cluster is self.deployment.primary else (INVALID, REFUSED))
+            if request.is_promotion:
+                self.resend_promotion(request.start())
+            else:
+                self.complete(request.start, request.codes if request.cluster is self.deployment.primary else (INVALID, REFUSED))
             self.counts["requests sent again"] += 1
+
+    def resend_promotion(self, promotion):
+        """It does not recognize a tenant that was moved or restored since. It must then fail or wait, because that tenant has records."""
+
+        def is_refused():
+            return "TenantNotEmpty" in promotion.log.read_text()
+
+        self.faults.inject(promotion)
+        wait_for("the repeated promotion", lambda: promotion.process.poll() is not None or is_refused())
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            promotion.process.wait(2)
+        promotion.kill()
+        assert is_refused() or promotion.process.returncode in (0, -signal.SIGKILL), promotion.log_tail()
+        self.counts["repeated promotions that were refused"] += is_refused()
 
     def resize(self, count):
         """The manual requires a restart of the agent."""
@@ -244,8 +264,13 @@ class Life:
         deployment, name = self.deployment, self.rng.choice(NAMES)
         follower, turns = deployment.running_follower.process, self.rng.choice([1, 1, 2, 3])
         follower.send_signal(signal.SIGSTOP)
-        self.clients[name].write(RedisWrite, RedisWrite.burst)
-        point, deadline = self.back_up()[name], time.monotonic() + TIMEOUT
+        with self.clients[name].lock:
+            self.clients[name].write(RedisWrite, RedisWrite.burst)
+            item = self.clients[name].refresh()
+        # The number of a round is the sum of its revision and its time. Earlier rounds lack the burst.
+        first_round = item["revision"] + unix_ms(item["updated_at"])
+        self.back_up()
+        deadline = time.monotonic() + TIMEOUT
         # The follower runs for a moment in each turn, so that the round cannot pass unnoticed.
         while turns:
             assert time.monotonic() < deadline, "timed out waiting for the round"
@@ -254,9 +279,11 @@ class Life:
             follower.send_signal(signal.SIGSTOP)
             time.sleep(0.01)
             stage = max((one for one in deployment.all_stages() if one["tenant"] == name), key=lambda one: one["seal"]["pointMs"])
-            if stage["seal"]["pointMs"] >= point:
+            if stage["seal"]["round"] >= first_round:
                 break
-            turns -= stage["round"] > stage["seal"]["round"]
+            turns -= stage["round"] >= first_round
+        # The loads in flight may still apply.
+        time.sleep(self.rng.choice([0, 0.5, 0.5]))
         deployment.stop_follower()
         self.counts["rounds left unfinished"] += not turns
         self.faults.inject()
@@ -305,7 +332,7 @@ class Life:
             for name, client in self.clients.items():
                 allowed = (self.followed if promotion.warned("stale", name) else self.backed_up)[name]
                 if promotion.warned("incomplete", name):
-                    assert not has_repository, promotion.log_tail()
+                    assert not has_repository and runs_release_0_5(deployment.standby[0]), promotion.log_tail()
                     mixtures[name] = list(allowed)
                 else:
                     reported[name], _ = parse_export(name, deployment.run("export", f"--tenant={name}", f"--time={points[name]}"))
@@ -349,5 +376,5 @@ class Life:
         if deployment.running_follower:
             deployment.restart_follower()
         # Only the repository can complete a round that the previous release has left unfinished.
-        if deployment.standby and deployment.incomplete():
+        if deployment.standby and any(stage["round"] > stage["seal"]["round"] for stage in deployment.all_stages()):
             self.followed = {}

@@ -4,12 +4,14 @@
 //! module name its *storage id*, under which its records are stored. A restore loads records under a new storage id and then switches the
 //! tenant to it. Neither id is reused within a shard.
 
+mod consent;
 mod copy;
 mod fingerprint;
 mod standby;
 mod status;
 mod transfer;
 
+pub use consent::*;
 pub use copy::*;
 pub use fingerprint::*;
 pub use standby::*;

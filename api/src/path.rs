@@ -75,6 +75,8 @@ pub mod admin {
     pub const TRANSFER: &str = "/admin/leadership/transfer";
     /// Makes a quarantined member move its data aside.
     pub const RELEASE: &str = "/admin/release";
+    /// Checks the rows of the responding member against their digest.
+    pub const SCRUB: &str = "/admin/scrub";
     /// All tenants.
     pub const TENANTS: &str = "/admin/tenants";
     /// One tenant.
@@ -95,6 +97,8 @@ pub mod admin {
     pub const COPY_FINGERPRINT: &str = "/admin/copy/fingerprint";
     /// Lists the transfers with an id.
     pub const TRANSFERS_LIST: &str = "/admin/transfers/list";
+    /// `POST`: reads or stores a note of a restore.
+    pub const TRANSFERS_NOTE: &str = "/admin/transfers/note";
     /// Starts a transfer.
     pub const TRANSFERS_STAGE: &str = "/admin/transfers/stage";
     /// Adds records to a staged transfer.

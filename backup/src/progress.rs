@@ -33,6 +33,8 @@ struct State {
     failure_count: u64,
     /// The first failure that another attempt may fix.
     transient: Option<Error>,
+    /// The result of an earlier run that has completed the restore.
+    earlier: Option<RestoreReport>,
     /// The last report of a standby, and the number of records in its sealed stages.
     standby: Option<(StandbyReport, u64)>,
 }
@@ -56,6 +58,11 @@ impl Progress {
     /// Stops counting the records of [`Self::add_records`].
     pub fn end_load(&self, tenant: &str) {
         self.state.lock().loading.remove(tenant);
+    }
+
+    /// Reports the numbers of an earlier run in place of this one's.
+    pub fn set_earlier_result(&self, report: RestoreReport) {
+        self.state.lock().earlier = Some(report);
     }
 
     pub fn set_standby(&self, report: StandbyReport, records: u64) {
@@ -111,10 +118,14 @@ impl Progress {
                 .chain(state.loading.values().copied())
                 .sum(),
             expired: summaries().map(|summary| summary.expired).sum(),
-            oldest_point_ms: summaries().map(|summary| summary.point_ms).min(),
+            oldest_point_ms: summaries().map(|summary| summary.point_ms).filter(|point_ms| *point_ms > 0).min(),
             seconds: self.started.elapsed().as_secs(),
             failures: state.failures.clone(),
         };
+        let report = state.earlier.clone().map_or(report, |earlier| RestoreReport {
+            finished: state.is_finished,
+            ..earlier
+        });
         let mut status = RestoreStatus::new(report, self.findings.warnings());
         if let Some((mut standby, records)) = state.standby.clone() {
             // The lag is judged here, so that a follower that hangs does not stay current.

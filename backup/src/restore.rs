@@ -2,6 +2,8 @@
 //! left untouched, independently of the others.
 
 mod cluster;
+mod consent;
+mod notes;
 mod plan;
 mod slots;
 pub mod standby;
@@ -14,6 +16,8 @@ use kvfleet_api::backup::{CommitTarget, Transfer, TransferSummary};
 pub use self::plan::{RestoreOptions, TenantMapping};
 use self::{
     cluster::{DISCOVERY_TIMEOUT, TargetCluster},
+    consent::Consent,
+    notes::Notes,
     plan::{Plan, PlannedTenant},
     slots::Slots,
 };
@@ -27,20 +31,45 @@ use crate::{
     transfer::{self, TenantTransfer},
 };
 
-/// Restores until `stop` completes. The failures of single tenants go to `progress`, and are not returned.
+const ALREADY_COMPLETED: &str =
+    "nothing was changed, because this restore has already completed; to repeat it, use a new --transfer (a new name for a KvRestore)";
+
+/// Restores until `stop` completes. The failures of single tenants go to `progress`, and are not returned. `open` is not polled if the
+/// restore has already completed.
 pub async fn run(
-    backup: &Backup,
+    open: impl Future<Output = Result<Backup>>,
     members: &Members,
     options: &RestoreOptions,
     progress: &Progress,
-    stop: impl Future<Output = ()>,
+    stop: impl Future<Output = ()> + Clone,
 ) -> Result<()> {
+    let notes = Notes::new(members, &options.transfer);
+    let prepare = async {
+        if !options.is_new
+            && let Some(report) = notes.get(&completion_note(options)).await?
+        {
+            progress.set_earlier_result(report);
+            progress.findings.warn(ALREADY_COMPLETED.to_owned());
+            return Ok(None);
+        }
+        let consent = Consent::claim(&notes, options.consent.as_ref(), &options.request_hash()).await?;
+        Ok(Some((consent, open.await?)))
+    };
+    let prepared = tokio::select! {
+        prepared = Box::pin(prepare) => prepared,
+        () = stop.clone() => Err(progress::interrupted("nothing was changed")),
+    };
+    let Some((consent, backup)) = prepared? else { return Ok(()) };
+    if !options.dry_run {
+        let (source, target, transfer) = (&backup.cluster, members.cluster(), &options.transfer);
+        tracing::info!(source, target, "starting the restore; --transfer {transfer} resumes it");
+    }
     let restore = async {
-        let Some(Plan { merger, tenants }) = plan::build(backup, members, options, progress).await? else {
+        let Some(Plan { merger, tenants }) = plan::build(&backup, members, options, consent, progress).await? else {
             return Ok(());
         };
         let restorer = Restorer {
-            backup,
+            backup: &backup,
             members,
             options,
             progress,
@@ -50,18 +79,40 @@ pub async fn run(
         };
         let restores = stream::iter(&tenants).for_each_concurrent(None, |tenant| restorer.restore(tenant));
         restores.await;
-        if !options.dry_run
-            && let Err(error) = check_quotas(members, &options.transfer, progress).await
-        {
-            progress
-                .findings
-                .warn(format!("the restored tenants were not compared with their quotas: {error}"));
+        if !options.dry_run {
+            finish(&notes, members, options, progress).await;
         }
         Ok(())
     };
-    tokio::select! {
+    let result = tokio::select! {
         result = Box::pin(restore) => result,
         () = stop => Err(clean_up(members, options, progress).await),
+    };
+    if options.dry_run {
+        result
+    } else {
+        backup.mark_damage(result).await
+    }
+}
+
+fn completion_note(options: &RestoreOptions) -> String {
+    format!("completed/{}", options.request_hash())
+}
+
+/// Records a completion and checks the quotas. The tenants are already committed, so a failure is only a warning.
+async fn finish(notes: &Notes<'_>, members: &Members, options: &RestoreOptions, progress: &Progress) {
+    let report = progress.report().report;
+    if report.failures.is_empty()
+        && let Err(error) = notes.get_or_insert(&completion_note(options), report).await
+    {
+        progress
+            .findings
+            .warn(format!("shard 0 has not recorded that the restore is complete: {error}"));
+    }
+    if let Err(error) = check_quotas(members, &options.transfer, progress).await {
+        progress
+            .findings
+            .warn(format!("the restored tenants were not compared with their quotas: {error}"));
     }
 }
 
@@ -201,7 +252,7 @@ impl Restorer<'_> {
         let target = match &tenant.uid {
             Some(uid) => CommitTarget::Existing {
                 uid: uid.clone(),
-                replace: self.options.overwrites(self.members.cluster()),
+                replace: tenant.replace,
             },
             None => CommitTarget::Missing(Box::new(staged.merged.settings.clone())),
         };

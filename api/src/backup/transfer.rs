@@ -100,6 +100,8 @@ pub struct TransferSummary {
 
 /// Body of `POST /admin/transfers/drop`, which drops staged transfers, and of `POST /admin/transfers/list`. Both return the matching
 /// [`Transfer`]s as they were before the request. A committed transfer is never dropped.
+///
+/// The list also has the commits on earlier shards that a moved tenant's audit trail shows. Their summary is all zeros.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TransferSelector {

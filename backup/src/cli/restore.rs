@@ -2,14 +2,10 @@
 
 use std::time::Duration;
 
-use kvfleet_api::backup::StandbyReport;
+use kvfleet_api::backup::{CONSENT_VARIABLE, JobConsent, StandbyReport};
 use kvfleet_identity::Role;
 
-use super::{
-    report::{self, ReportArguments},
-    source::SourceArguments,
-    values,
-};
+use super::{report::ReportArguments, source::SourceArguments, values};
 use crate::{
     catalog::Scope,
     error::Result,
@@ -34,6 +30,10 @@ pub(super) struct Arguments {
     /// Replace the records of tenants that are not empty. The value is the id of the target cluster
     #[arg(long, value_name = "CLUSTER_ID")]
     overwrite: Option<String>,
+    // The operator sets this as a variable, which an image of an earlier release ignores.
+    /// The limits of --overwrite in a Job
+    #[arg(long, env = CONSENT_VARIABLE, value_parser = parse_consent, hide = true, conflicts_with = "dry_run")]
+    consent: Option<JobConsent>,
     /// The id of this restore. A later run with the same id skips the tenants that are committed. Default: a random one, or
     /// `standby` with --standby
     #[arg(long, value_name = "ID")]
@@ -56,6 +56,10 @@ pub(super) struct Arguments {
     report: ReportArguments,
 }
 
+fn parse_consent(text: &str) -> serde_json::Result<JobConsent> {
+    serde_json::from_str(text)
+}
+
 pub(super) async fn run(arguments: Arguments) -> Result<()> {
     if let Some(mode) = arguments.standby {
         return Box::pin(run_standby(&arguments, mode)).await;
@@ -67,28 +71,18 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
             time_ms: recovery::parse_time(arguments.time.as_deref())?,
             overwrite: arguments.overwrite.clone(),
             transfer: arguments.transfer.as_deref().map_or_else(transfer::random_id, transfer::parse_id)?,
+            is_new: arguments.transfer.is_none(),
+            consent: arguments.consent.clone(),
+            source: arguments.source.location(),
             dry_run: arguments.dry_run,
             temp: arguments.source.temp_space()?,
         };
         let members = Members::new(&arguments.members, Role::Transfer)?;
         let names: Vec<_> = options.tenants.iter().map(|mapping| mapping.source.clone()).collect();
-        let backup = report::open(
-            arguments
-                .source
-                .open(Scope::new(&names, options.time_ms), progress.findings.clone()),
-            &stop,
-        )
-        .await?;
-        if !options.dry_run {
-            let (source, target, transfer) = (&backup.cluster, members.cluster(), &options.transfer);
-            tracing::info!(source, target, "starting the restore; --transfer {transfer} resumes it");
-        }
-        let result = restore::run(&backup, &members, &options, progress, stop).await;
-        if options.dry_run {
-            result
-        } else {
-            backup.mark_damage(result).await
-        }
+        let open = arguments
+            .source
+            .open(Scope::new(&names, options.time_ms), progress.findings.clone());
+        restore::run(open, &members, &options, progress, stop).await
     };
     arguments.report.run(verb, Progress::default(), restore).await
 }

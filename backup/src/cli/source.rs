@@ -41,6 +41,12 @@ impl SourceArguments {
         TempSpace::new(self.temp_dir.as_deref())
     }
 
+    /// Returns the values of the flags that choose the backup.
+    pub(super) fn location(&self) -> Vec<String> {
+        let values = [&self.repository.repository].into_iter().chain(&self.selection.cluster_id);
+        values.chain(&self.selection.writer).cloned().collect()
+    }
+
     pub(super) async fn open(&self, scope: Scope, findings: Findings) -> Result<Backup> {
         let start = Instant::now();
         loop {

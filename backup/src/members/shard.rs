@@ -12,7 +12,8 @@ use kvfleet_api::{
     admin::Role,
     backup::{
         CommitRequest, Fingerprint, FingerprintRequest, FullRequest, IncrementRequest, LEVEL_BACKUP, Loaded, MARGIN_PARAMETER,
-        NOTIFICATIONS_PARAMETER, ShardListing, ShardTenants, StageRequest, StandbyRequest, StandbyStep, Transfer, TransferSelector,
+        NOTIFICATIONS_PARAMETER, NoteRequest, ShardListing, ShardTenants, StageRequest, StandbyRequest, StandbyStep, Transfer,
+        TransferSelector,
     },
     moves::{LoadRowsRequest, MoveRequest, MoveState, RowsPage, RowsRequest, ShardMoves},
     path::admin as path,
@@ -33,8 +34,8 @@ const FIRST_RETRY_DELAY: Duration = Duration::from_millis(100);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(2);
 /// A member is tried last for this long after it failed a request.
 const FAILURE_PENALTY: Duration = Duration::from_secs(60);
-/// A member sends nothing while it computes a fingerprint, which it gives up after 10 minutes.
-const FINGERPRINT_IDLE_TIMEOUT: Duration = Duration::from_secs(610);
+/// A member sends nothing while it applies a sealed round or computes a fingerprint. It gives up a fingerprint after 10 minutes.
+const LONG_IDLE_TIMEOUT: Duration = Duration::from_secs(610);
 const JSON: &str = "application/json";
 const NDJSON: &str = "application/x-ndjson";
 
@@ -169,18 +170,22 @@ impl Shard {
     pub async fn increment_with_margin(&self, request: &IncrementRequest, margin_ms: Option<u64>) -> RequestResult<CopyStream> {
         let query = margin_ms.map(|margin_ms| format!("?{MARGIN_PARAMETER}={margin_ms}"));
         let path = format!("{}{}", path::COPY_INCREMENT, query.unwrap_or_default());
-        let slow = (!request.fingerprints.is_empty()).then(|| self.for_fingerprints());
+        let slow = (!request.fingerprints.is_empty()).then(|| self.for_long_work());
         slow.as_ref().unwrap_or(self).stream(&path, encode(request)?).await
     }
 
     pub async fn fingerprint(&self, request: &FingerprintRequest) -> RequestResult<Fingerprint> {
-        self.for_fingerprints()
+        self.for_long_work()
             .json(Role::Follower, path::COPY_FINGERPRINT, JSON, encode(request)?)
             .await
     }
 
     pub async fn transfers(&self, selector: &TransferSelector) -> RequestResult<Vec<Transfer>> {
         self.json(Role::Primary, path::TRANSFERS_LIST, JSON, encode(selector)?).await
+    }
+
+    pub async fn note(&self, request: &NoteRequest) -> RequestResult<Option<String>> {
+        self.json(Role::Primary, path::TRANSFERS_NOTE, JSON, encode(request)?).await
     }
 
     pub async fn stage(&self, request: &StageRequest) -> RequestResult<Transfer> {
@@ -202,7 +207,9 @@ impl Shard {
     /// `T` is the response that [`StandbyStep`] names.
     pub async fn standby<T: DeserializeOwned>(&self, id: &str, step: StandbyStep) -> RequestResult<T> {
         let (shard, role) = match step {
-            StandbyStep::Fingerprint(_) => (self.for_fingerprints(), Role::Follower),
+            StandbyStep::Fingerprint(_) => (self.for_long_work(), Role::Follower),
+            // The member responds when it has applied the whole round.
+            StandbyStep::Seal(_) | StandbyStep::Commit { .. } => (self.for_long_work(), Role::Primary),
             _ => (self.clone(), Role::Primary),
         };
         let id = id.to_owned();
@@ -248,9 +255,9 @@ impl Shard {
         self.json(Role::Primary, &path, JSON, encode(request)?).await
     }
 
-    fn for_fingerprints(&self) -> Self {
+    fn for_long_work(&self) -> Self {
         Shard {
-            idle_timeout: FINGERPRINT_IDLE_TIMEOUT,
+            idle_timeout: LONG_IDLE_TIMEOUT,
             ..self.clone()
         }
     }

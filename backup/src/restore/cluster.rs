@@ -69,6 +69,21 @@ impl TargetCluster {
         })
     }
 
+    /// Whether a commit is known only from an audit trail, because no shard remembers it.
+    pub(super) fn has_lost_commits(&self) -> bool {
+        self.transfers.values().any(|(_, transfer)| point_ms(transfer) == Some(0))
+    }
+
+    /// Returns the highest storage id of each shard that has a tenant.
+    pub(super) fn highest_ids(&self) -> BTreeMap<u32, u32> {
+        let mut ids = BTreeMap::new();
+        for (shard, tenant) in self.tenants.values() {
+            let highest = ids.entry(*shard).or_default();
+            *highest = tenant.id.max(*highest);
+        }
+        ids
+    }
+
     fn add(&mut self, shard: u32, tenants: Vec<TenantSummary>, moves: MovedTenants, transfers: Vec<Transfer>) {
         self.sizes
             .insert(shard, (tenants.iter().map(|tenant| tenant.bytes).sum(), tenants.len()));
@@ -83,10 +98,11 @@ impl TargetCluster {
         self.left.extend(moves.left_ms.into_keys());
         self.arrived.extend(moves.arrived_ms.into_keys());
         for transfer in transfers {
+            // A commit wins over a stage, and one with a summary over one from an audit trail.
             if self
                 .transfers
                 .get(&transfer.tenant)
-                .is_none_or(|(_, other)| other.committed.is_none())
+                .is_none_or(|(_, other)| point_ms(other) <= point_ms(&transfer))
             {
                 self.transfers.insert(transfer.tenant.clone(), (shard, transfer));
             }
@@ -105,6 +121,10 @@ impl TargetCluster {
         *size = (size.0 + bytes, size.1 + 1);
         shard
     }
+}
+
+fn point_ms(transfer: &Transfer) -> Option<u64> {
+    transfer.committed.map(|summary| summary.point_ms)
 }
 
 #[cfg(test)]

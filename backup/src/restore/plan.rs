@@ -1,11 +1,13 @@
-//! Chooses the recovery point, the target and the shard of each tenant, and finds every reason to refuse the restore. Changes nothing.
+//! Chooses the recovery point, the target and the shard of each tenant, and finds every reason to refuse the restore. Changes no
+//! tenant.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, stream};
-use kvfleet_api::backup::TenantSummary;
+use kvfleet_api::backup::{JobConsent, TenantSummary};
+use ring::digest::{SHA256, digest};
 
-use super::cluster::TargetCluster;
+use super::{cluster::TargetCluster, consent::Consent};
 use crate::{
     catalog::Chain,
     error::{Error, Reason, Result},
@@ -26,12 +28,27 @@ pub struct RestoreOptions {
     pub time_ms: Option<u64>,
     /// The target cluster's id, which acknowledges the loss of the targets' records.
     pub overwrite: Option<String>,
+    pub consent: Option<JobConsent>,
+    /// The values of the flags that choose the backup.
+    pub source: Vec<String>,
     pub transfer: String,
+    /// Whether the transfer id is random, so that no earlier run exists.
+    pub is_new: bool,
     pub dry_run: bool,
     pub temp: TempSpace,
 }
 
 impl RestoreOptions {
+    /// Hashes the arguments that choose the records, because a user may give one transfer id to several restores. The hash is stored, so
+    /// it must be the same in every release.
+    pub(super) fn request_hash(&self) -> String {
+        let tenants: Vec<_> = self.tenants.iter().map(|mapping| (&mapping.source, mapping.target())).collect();
+        let request = serde_json::json!([self.source, self.time_ms, tenants]).to_string();
+        let hash = digest(&SHA256, request.as_bytes());
+        let prefix = hash.as_ref().first_chunk().copied().unwrap_or_default();
+        format!("{:016x}", u64::from_be_bytes(prefix))
+    }
+
     pub(super) fn overwrites(&self, cluster: &str) -> bool {
         self.overwrite.as_ref().is_some_and(|id| id.trim().eq_ignore_ascii_case(cluster))
     }
@@ -85,6 +102,8 @@ pub(super) struct PlannedTenant {
     pub(super) shard: u32,
     /// `None` if the target is missing.
     pub(super) uid: Option<String>,
+    /// Whether the target may have records at the commit.
+    pub(super) replace: bool,
 }
 
 struct Planner<'a> {
@@ -93,20 +112,30 @@ struct Planner<'a> {
     progress: &'a Progress,
     cluster_id: &'a str,
     cluster: TargetCluster,
+    consent: Consent<'a>,
     /// The failures that do not prevent the restore of the other tenants. They are reported after any refusal.
     skipped: Vec<(Option<String>, Error)>,
     is_refused: bool,
 }
 
 /// Returns `None` if the restore is refused. The reasons are then in `progress`.
-pub(super) async fn build(backup: &Backup, members: &Members, options: &RestoreOptions, progress: &Progress) -> Result<Option<Plan>> {
+pub(super) async fn build(
+    backup: &Backup,
+    members: &Members,
+    options: &RestoreOptions,
+    mut consent: Consent<'_>,
+    progress: &Progress,
+) -> Result<Option<Plan>> {
     backup.check_history()?;
+    let cluster = TargetCluster::read(members, &options.transfer).await?;
+    consent.read_targets(&cluster).await?;
     let mut planner = Planner {
         backup,
         options,
         progress,
         cluster_id: members.cluster(),
-        cluster: TargetCluster::read(members, &options.transfer).await?,
+        cluster,
+        consent,
         skipped: Vec::new(),
         is_refused: false,
     };
@@ -128,6 +157,9 @@ pub(super) async fn build(backup: &Backup, members: &Members, options: &RestoreO
             tracing::error!(reason = ?error.reason, "{error}");
         }
         progress.fail(tenant.as_deref(), error);
+    }
+    if options.overwrite.is_some() && !options.dry_run {
+        planner.consent.record_targets(&planner.cluster).await?;
     }
     let tenants = planner.place(intact, &merger);
     Ok(Some(Plan { merger, tenants }))
@@ -175,7 +207,12 @@ impl Planner<'_> {
     /// That run read it after the newest point that it restored, and before the next point or end of any tenant that it restored.
     /// A tenant from between these times is kept only if the restore replaces no records.
     fn omit_later_tenants(&self, inventory: &mut Inventory<'_>) {
-        let Some(restored_ms) = self.committed().map(|(_, point_ms)| point_ms).max() else {
+        let Some(restored_ms) = self
+            .committed()
+            .map(|(_, point_ms)| point_ms)
+            .max()
+            .filter(|point_ms| *point_ms > 0)
+        else {
             return;
         };
         let catalog = &self.backup.catalog;
@@ -229,6 +266,12 @@ impl Planner<'_> {
             let target = mapping.target();
             if let Some(summary) = self.cluster.transfers.get(target).and_then(|(_, transfer)| transfer.committed) {
                 tracing::info!(tenant = target, "already restored by this transfer");
+                if summary.point_ms == 0 {
+                    self.progress.findings.warn(format!(
+                        "the tenant {target:?} is unchanged and its records are not counted, because this restore has already replaced \
+                         them on another shard"
+                    ));
+                }
                 self.progress.restored(target, summary);
                 continue;
             }
@@ -287,13 +330,23 @@ impl Planner<'_> {
                 Reason::TargetNotFound,
                 format!("the tenant {target:?} does not exist; create it, or omit the target to restore a missing tenant under its name"),
             )),
-            Some(tenant) if tenant.keys > 0 && !self.options.overwrites(self.cluster_id) => {
-                let (keys, remedy) = (tenant.keys, self.acknowledgement());
-                let message = format!("the tenant {target:?} has {keys} records, which the restore would replace; {remedy}");
+            Some(tenant)
+                if tenant.keys > 0
+                    && let Some(objection) = self.objection(target) =>
+            {
+                let keys = tenant.keys;
+                let message = format!("the tenant {target:?} has {keys} records, which the restore would replace; {objection}");
                 Err(Error::new(Reason::TenantNotEmpty, message))
             }
             _ => Ok(()),
         }
+    }
+
+    /// Returns the reason why the records of `target` must not be replaced.
+    fn objection(&self, target: &str) -> Option<String> {
+        let existing = self.cluster.tenants.get(target);
+        let objection = existing.and_then(|(shard, tenant)| self.consent.objection(*shard, tenant.id));
+        objection.or_else(|| (!self.options.overwrites(self.cluster_id)).then(|| self.acknowledgement()))
     }
 
     fn acknowledgement(&self) -> String {
@@ -344,6 +397,7 @@ impl Planner<'_> {
             point,
             shard: self.cluster.place(mapping.target(), merger.estimated_bytes(point.chain)),
             uid: self.existing(mapping.target()).map(|tenant| tenant.uid.clone()),
+            replace: self.objection(mapping.target()).is_none(),
         };
         // Small tenants are restored first, so that most are back early.
         let mut tenants: Vec<_> = selected.into_iter().map(place).collect();

@@ -311,8 +311,11 @@ async fn repeated_restore_leaves_later_tenants_alone() {
     backup.take(&cluster).await;
     put(&later, "key", "kept").await;
     emptied.delete("key").await.unwrap();
-    let report = backup.report(restore(), 0).await;
-    assert_eq!((report.total, report.restored), (1, 1));
+    // With another argument, only the commits tell that the restore has run, as for one of an earlier release.
+    for repeated in [restore(), restore().arg(format!("--cluster-id={}", cluster.id))] {
+        let report = backup.report(repeated, 0).await;
+        assert_eq!((report.total, report.restored), (1, 1));
+    }
     assert_eq!((records(&later).await.len(), records(&emptied).await.len()), (1, 0));
 }
 

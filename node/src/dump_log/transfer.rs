@@ -71,6 +71,14 @@ pub(super) enum ReadableTransfer {
         round: u64,
         warning: String,
     },
+    ApplyQueued {
+        stages: Vec<u32>,
+    },
+    Note {
+        id: String,
+        name: String,
+        text: String,
+    },
     DropSealed {
         tenant: String,
         storage_id: u32,
@@ -174,6 +182,14 @@ impl From<TransferCommand> for ReadableTransfer {
                 storage_id: storage_id.0,
                 round,
                 warning,
+            },
+            TransferCommand::ApplyQueued { stages, .. } => ReadableTransfer::ApplyQueued {
+                stages: stages.iter().map(|stage| stage.0).collect(),
+            },
+            TransferCommand::Note(note) => ReadableTransfer::Note {
+                id: note.id,
+                name: note.name,
+                text: note.text,
             },
             TransferCommand::DropSealed { tenant, storage_id } => ReadableTransfer::DropSealed {
                 tenant,

@@ -39,7 +39,7 @@ pub(super) fn convert(keyspace: Keyspace, key: &[u8], row: &Bytes, digest: Diges
         Keyspace::Tenants => match keys::parse_tenant(key)? {
             TenantRow::Config(id) => Decoder::read(FORMAT, row, |fields| tenant(id, fields)),
             TenantRow::Tombstone(_) => Ok(row.clone()),
-            TenantRow::Range(_) | TenantRow::Staged(_) | TenantRow::StagedSettings(_) | TenantRow::Committed(_) => {
+            TenantRow::Range(_) | TenantRow::Staged(_) | TenantRow::StagedSettings(_) | TenantRow::Committed(_) | TenantRow::Note(_) => {
                 return Err(unknown_key());
             }
         },

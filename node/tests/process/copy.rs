@@ -227,6 +227,7 @@ fn each_role_reaches_only_its_routes() {
         ("POST", path::TRANSFERS_COMMIT, loaders),
         ("POST", path::TRANSFERS_DROP, loaders),
         ("POST", path::STANDBY, loaders),
+        ("POST", path::TRANSFERS_NOTE, loaders),
         ("POST", path::MOVE, loaders),
         ("POST", path::MOVES, loaders),
         ("POST", path::ROWS_READ, loaders),

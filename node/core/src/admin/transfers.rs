@@ -4,6 +4,7 @@ mod entries;
 #[cfg(any(test, fuzzing))]
 #[allow(clippy::type_complexity)]
 pub(crate) mod fuzzing;
+mod history;
 mod load;
 mod moves;
 mod propose;
@@ -40,7 +41,8 @@ pub(super) fn routes() -> Router<AdminContext> {
         loader.load(&member, request).await.map(Json)
     };
     Router::new()
-        .route(path::TRANSFERS_LIST, post(list))
+        .route(path::TRANSFERS_LIST, post(history::list))
+        .route(path::TRANSFERS_NOTE, post(history::note))
         .route(path::TRANSFERS_STAGE, post(stage))
         .route(path::TRANSFERS_LOAD, post(load))
         .route(path::TRANSFERS_COMMIT, post(commit).layer(DefaultBodyLimit::max(MAX_COMMIT_BYTES)))
@@ -50,13 +52,6 @@ pub(super) fn routes() -> Router<AdminContext> {
         .route(path::MOVES, post(moves::list))
         .route(path::ROWS_READ, post(moves::read_rows))
         .route(path::ROWS_LOAD, post(moves::load_rows).layer(DefaultBodyLimit::max(MAX_ROWS_BYTES)))
-}
-
-async fn list(State(member): State<AdminContext>, body: Bytes) -> Result<Json<Vec<Transfer>>, Failure> {
-    require_level(&member, Level::BACKUP).await?;
-    let selector = requests::selector(&json::to_utf8(body)?)?;
-    let point = member.group.read_barrier(member.deadline()).await?;
-    Ok(Json(point.view.transfers(&selector.id, selector.tenant.as_deref())))
 }
 
 async fn stage(State(member): State<AdminContext>, body: Bytes) -> Result<Json<Transfer>, Failure> {

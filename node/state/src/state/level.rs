@@ -56,8 +56,16 @@ impl Level {
     pub const NOTIFICATIONS: Level = Level(8);
     /// The sealed stages of a standby.
     pub const STANDBY: Level = Level(kvfleet_api::backup::LEVEL_STANDBY);
+    /// The loads of a standby's round change its stage only after the seal.
+    pub const QUEUED_ROUNDS: Level = Level(9);
+    /// The notes of restores.
+    pub const RESTORE_NOTES: Level = Level(kvfleet_api::backup::LEVEL_RESTORE_NOTES);
+    /// A write is refused if it would replace a page that the collection's header calls unused.
+    pub const CHECKED_PAGES: Level = Level(9);
+    /// `Command::CorrectDigest`.
+    pub const DIGEST_CORRECTION: Level = Level(9);
     /// The highest level that this binary supports.
-    pub const NEWEST: Level = Level::NUMBERED_LOADS;
+    pub const NEWEST: Level = Level(9);
 
     pub fn next(self) -> Level {
         Level(self.0.saturating_add(1))

@@ -69,6 +69,8 @@ pub(super) struct Tables {
     pub(super) request_expiry_ms: Option<u64>,
     /// The digest of all covered rows.
     pub(super) digest: Digest,
+    /// The time of the last correction of the digest, or 0.
+    pub(super) digest_corrected_ms: u64,
     /// Join tokens by number, each with its member and its expiry in Unix milliseconds.
     pub(super) tokens: Arc<BTreeMap<u64, (u64, u64)>>,
     /// Changes that this member has applied since it started.
@@ -112,6 +114,7 @@ impl Tables {
                 // The rows predate the digest, so compute it.
                 None => Digest::from_rows(reader)?,
             },
+            digest_corrected_ms: load_number(reader, keys::DIGEST_CORRECTED)?.unwrap_or(0),
             tokens: Arc::new(tokens.into_iter().collect()),
             change_counts: ChangeCounts::default(),
             written_bytes: 0,
@@ -182,6 +185,11 @@ impl Tables {
                     let committed = fields::decode("a committed transfer", &value);
                     let committed = committed.map_err(|error| StoreError::damaged(Keyspace::Tenants, error))?;
                     Arc::make_mut(&mut self.transfers.committed).insert(revision, Arc::new(committed));
+                }
+                TenantRow::Note(number) => {
+                    let note = fields::decode("a note of a restore", &value);
+                    let note = note.map_err(|error| StoreError::damaged(Keyspace::Tenants, error))?;
+                    Arc::make_mut(&mut self.transfers.notes).insert(number, Arc::new(note));
                 }
                 TenantRow::Range(id) => ranges.insert(
                     id,

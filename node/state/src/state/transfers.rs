@@ -7,9 +7,12 @@
 pub(super) mod carried;
 pub(super) mod commands;
 mod commit;
+mod load;
 mod loaded_keys;
 mod moves;
 mod name;
+pub(super) mod note;
+pub(super) mod queue;
 #[cfg(any(test, feature = "testing"))]
 pub mod samples;
 mod stages;
@@ -19,6 +22,7 @@ mod types;
 
 pub use super::rows::ranges::MAX_PENDING as MAX_SEALED_RANGES;
 pub use carried::CarriedRows;
+pub use note::RestoreNote;
 pub use types::{
     Commit, LoadEntry, LoadedRow, MAX_SOURCE_REVISION, MoveRefusal, NewTenant, StageSeal, Target, TransferCommand, TransferName,
     TransferRefusal,

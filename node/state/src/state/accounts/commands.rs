@@ -147,9 +147,14 @@ pub(crate) fn tenant_restored(batch: &mut Batch, tenant: TenantId, transfer: &st
             users::store(editor, &UserRow { user, sessions })?;
             editor.summary.users += 1;
         }
-        let target = format!("transfer:{transfer}");
+        let target = transfer_target(transfer);
         audit::append(editor, Trail::Changes, &system_actor("restore"), "tenant.restore", target)
     })
+}
+
+/// Returns the transfer's name in the audit trail.
+pub(crate) fn transfer_target(transfer: &str) -> String {
+    format!("transfer:{transfer}")
 }
 
 fn system_actor(subject: &str) -> Actor {

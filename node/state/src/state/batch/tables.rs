@@ -11,6 +11,7 @@ use crate::{
         codec::fields,
         rows::{keys, meta::encode_number, ranges::RangeDelete, usage::Usage},
         tenants::{Tenant, TenantId},
+        transfers::note::{MAX_NOTES, RestoreNote},
         transfers::table::{CommittedTransfer, MAX_COMMITTED, StagedTransfer},
     },
     storage::{Keyspace, StoreError},
@@ -132,6 +133,22 @@ impl Batch {
         for revision in self.tables.transfers.moved_away(tenant) {
             let old = Arc::make_mut(&mut self.tables.transfers.committed).remove(&revision);
             self.replace_tenant_row(keys::committed_transfer(revision), old.as_deref().map(fields::encode), None);
+        }
+    }
+
+    /// Stores a note, unless its transfer has one of that name. A full table drops its oldest.
+    pub(crate) fn remember_note(&mut self, new: RestoreNote) {
+        if self.tables.transfers.note(&new.id, &new.name).is_some() {
+            return;
+        }
+        let number = self.tables.transfers.notes.last_key_value().map_or(0, |(last, _)| last + 1);
+        self.replace_tenant_row(keys::restore_note(number), None, Some(fields::encode(&new)));
+        let notes = Arc::make_mut(&mut self.tables.transfers.notes);
+        notes.insert(number, Arc::new(new));
+        if notes.len() > MAX_NOTES
+            && let Some((number, oldest)) = notes.pop_first()
+        {
+            self.replace_tenant_row(keys::restore_note(number), Some(fields::encode(oldest.as_ref())), None);
         }
     }
 

@@ -128,6 +128,12 @@ pub enum Command {
     Transfer(TransferCommand),
     /// Removes pages of collections that have no owner. The leader selects them, so that apply does not have to scan.
     ReapPages { tenant: TenantId, sets: Vec<UnownedPages> },
+    /// Adds `drift` to the digest. Proposed by the leader once the scrubs of all voters have found that drift.
+    CorrectDigest {
+        drift: u128,
+        /// The time of the last correction before the leader's scrub. After another correction, the command changes nothing.
+        previous_ms: u64,
+    },
 }
 
 impl Command {
@@ -136,6 +142,9 @@ impl Command {
         match self {
             Command::Write(write) => write.level(),
             Command::ReapPages { .. } => Level::PAGES,
+            Command::CorrectDigest { .. } => Level::DIGEST_CORRECTION,
+            Command::Transfer(TransferCommand::ApplyQueued { .. }) => Level::QUEUED_ROUNDS,
+            Command::Transfer(TransferCommand::Note(_)) => Level::RESTORE_NOTES,
             Command::Transfer(command) if command.is_standby() => Level::STANDBY,
             Command::Transfer(command) if command.has_notifications() => Level::NOTIFICATIONS,
             Command::Transfer(command) if command.has_pages() => Level::PAGES,
@@ -184,6 +193,7 @@ choice!("command", Command {
     17 = SweepAccounts { 1 = tenant },
     18 = Transfer(command),
     19 = ReapPages { 1 = tenant, 2 = sets },
+    20 = CorrectDigest { 1 = drift, 2 = previous_ms },
 });
 
 impl Command {
@@ -258,6 +268,7 @@ impl Command {
                 expires_at_ms,
             } => shard::spend_join_token(batch, now_ms, token, member, expires_at_ms),
             Command::RaiseLevel { level } => shard::raise_level(batch, level)?,
+            Command::CorrectDigest { drift, previous_ms } => shard::correct_digest(batch, drift, previous_ms),
             Command::DeleteRange { tenant, prefix } => maintenance::range::delete(batch, now_ms, tenant, prefix)?,
             Command::ReapRange {
                 tenant,

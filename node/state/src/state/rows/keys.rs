@@ -23,6 +23,7 @@
 //!           'r' tenant:u32 revision:u64                pending range delete
 //!           's' tenant:u32                             staged transfer
 //!           't' revision:u64                           committed transfer
+//!           'w' number:u64                             note of a restore
 //! usage     tenant:u32                                 bytes and rows, including expired records that have not been swept
 //! records   tenant:u32 key:UTF-8                       record header: everything except a value above 1 KiB
 //! ttl       expires_ms:u64 tenant:u32 key:UTF-8        revision of the record
@@ -70,6 +71,8 @@ pub const SETTINGS: &[u8] = b"settings";
 pub const TOKENS: &[u8] = b"tokens";
 /// `meta`: the row digest.
 pub const DIGEST: &[u8] = b"digest";
+/// `meta`: the time of the last correction of the digest.
+pub const DIGEST_CORRECTED: &[u8] = b"digest_corrected";
 
 const TENANT_CONFIG: u8 = b'c';
 const TENANT_TOMBSTONE: u8 = b'g';
@@ -77,6 +80,7 @@ const STAGED_SETTINGS: u8 = b'n';
 const RANGE_DELETE: u8 = b'r';
 const STAGED_TRANSFER: u8 = b's';
 const COMMITTED_TRANSFER: u8 = b't';
+const RESTORE_NOTE: u8 = b'w';
 
 /// `tenants`: a tenant's configuration.
 pub fn tenant_config(tenant: TenantId) -> Vec<u8> {
@@ -108,6 +112,11 @@ pub fn committed_transfer(revision: u64) -> Vec<u8> {
     [[COMMITTED_TRANSFER].as_slice(), &revision.to_be_bytes()].concat()
 }
 
+/// `tenants`: a note of a restore, ordered by age.
+pub fn restore_note(number: u64) -> Vec<u8> {
+    [[RESTORE_NOTE].as_slice(), &number.to_be_bytes()].concat()
+}
+
 pub(crate) fn tagged(tag: u8, tenant: TenantId) -> Vec<u8> {
     [&[tag], tenant.0.to_be_bytes().as_slice()].concat()
 }
@@ -124,6 +133,8 @@ pub enum TenantRow {
     StagedSettings(TenantId),
     /// A committed transfer, with the revision of its commit.
     Committed(u64),
+    /// A note of a restore, with its number.
+    Note(u64),
 }
 
 /// Converts a parse failure into a corruption error.
@@ -143,6 +154,7 @@ pub fn parse_tenant(key: &[u8]) -> Result<TenantRow, StoreError> {
         Some((&STAGED_TRANSFER, id)) => tenant_id(id).map(TenantRow::Staged),
         Some((&STAGED_SETTINGS, id)) => tenant_id(id).map(TenantRow::StagedSettings),
         Some((&COMMITTED_TRANSFER, revision)) => revision.try_into().ok().map(u64::from_be_bytes).map(TenantRow::Committed),
+        Some((&RESTORE_NOTE, number)) => number.try_into().ok().map(u64::from_be_bytes).map(TenantRow::Note),
         Some((&RANGE_DELETE, rest)) => {
             let (id, _revision) = rest.split_at_checked(4).filter(|(_, revision)| revision.len() == 8).unzip();
             id.and_then(tenant_id).map(TenantRow::Range)

@@ -7,7 +7,7 @@ use kvfleet_api::{
     moves::Arrival,
 };
 
-use super::{carried::Seal, loaded_keys::LoadedKeys, name::TransferName};
+use super::{carried::Seal, loaded_keys::LoadedKeys, name::TransferName, note::RestoreNote};
 use crate::state::codec::numbered::message;
 use crate::state::rows::keys;
 use crate::state::tenants::TenantId;
@@ -42,18 +42,64 @@ pub(crate) struct Standby {
     /// The number of entries that were loaded in that round, including repeated ones.
     pub(crate) entries: u64,
     pub(crate) seal: StandbySeal,
+    /// Set from the first round that begins at `Level::QUEUED_ROUNDS`.
+    pub(crate) queue: Option<LoadQueue>,
 }
 
-message!(Standby { 1 = round, 2 = entries, 3 = seal });
+message!(Standby { 1 = round, 2 = entries, 3 = seal, 4 = queue });
+
+/// The numbers of the loads that a stage has received but not applied. The module `queue` has an example.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct LoadQueue {
+    /// The loads are stored under this id, which no tenant ever gets.
+    pub(crate) storage_id: TenantId,
+    pub(crate) first: u64,
+    /// The loads below this number belong to sealed rounds.
+    pub(crate) sealed: u64,
+    pub(crate) end: u64,
+}
+
+message!(LoadQueue { 1 = storage_id, 2 = first, 3 = sealed, 4 = end });
+
+impl LoadQueue {
+    /// The collection id in the page keys of the loads.
+    pub(crate) const COLLECTION: u64 = 0;
+
+    pub(super) fn new(storage_id: TenantId) -> Self {
+        LoadQueue {
+            storage_id,
+            first: 0,
+            sealed: 0,
+            end: 0,
+        }
+    }
+
+    pub(crate) fn has_sealed_load(&self) -> bool {
+        self.first < self.sealed
+    }
+}
 
 message!(StandbySeal { 1 = round, 2 = point_ms, 3 = newest_revision, 4 = ranges, 5 = tombstones_from_ms, 6 = notifications, 7 = note });
 
 message!(SealedRange { 1 = revision, 2 = prefix, 3 = at_ms });
 
 impl Standby {
-    /// Whether the stage has no change that follows its seal.
+    /// Whether the stage has received no change that follows its seal.
     pub(crate) fn is_complete(&self) -> bool {
         self.round == self.seal.round
+    }
+
+    /// Whether the rows still lack changes that the seal includes.
+    pub(crate) fn has_sealed_load(&self) -> bool {
+        self.queue.is_some_and(|queue| queue.has_sealed_load())
+    }
+
+    /// Continues the current round, or begins a later one. A round has all changes since the seal, so it replaces an unsealed round.
+    pub(super) fn enter_round(&mut self, round: u64) {
+        if let Some(queue) = self.queue.as_mut().filter(|_| round != self.round) {
+            queue.end = queue.sealed;
+        }
+        (self.round, self.entries) = (round, self.entries_in(round));
     }
 
     pub(super) fn entries_in(&self, round: u64) -> u64 {
@@ -128,6 +174,8 @@ pub(crate) struct Transfers {
     pub(crate) staged: Arc<BTreeMap<TenantId, Arc<StagedTransfer>>>,
     /// By the revision of the commit.
     pub(crate) committed: Arc<BTreeMap<u64, Arc<CommittedTransfer>>>,
+    /// By a number that grows with each note.
+    pub(crate) notes: Arc<BTreeMap<u64, Arc<RestoreNote>>>,
     /// By storage id. Not stored, so a stage may be missing.
     pub(crate) loaded_keys: Arc<BTreeMap<TenantId, LoadedKeys>>,
 }
@@ -209,6 +257,11 @@ impl Transfers {
     pub(crate) fn find_committed(&self, name: &TransferName) -> Option<&Transfer> {
         self.all_committed()
             .find(|transfer| transfer.id == name.id && transfer.tenant == name.tenant)
+    }
+
+    pub(crate) fn note(&self, id: &str, name: &str) -> Option<&str> {
+        let found = self.notes.values().find(|note| note.id == id && note.name == name);
+        found.map(|note| note.text.as_str())
     }
 
     /// Iterates over the remembered commits.

@@ -10,9 +10,11 @@ use kvfleet_redis::event::EventFlags;
 
 use super::carried::CarriedRows;
 pub use super::name::TransferName;
+use super::note::RestoreNote;
 use crate::state::access::TenantAccess;
 use crate::state::accounts::User;
 use crate::state::codec::numbered::{choice, message};
+use crate::state::maintenance::WorkLimit;
 use crate::state::rows::{pages::is_internal_key, record::Header};
 use crate::state::tenants::TenantId;
 
@@ -46,6 +48,8 @@ pub enum TransferCommand {
     },
     /// Drops the staged transfers that have had no load for an hour. Proposed by the leader.
     DropIdle,
+    /// Stores the note, unless the transfer has one of that name.
+    Note(RestoreNote),
     Move {
         name: TransferName,
         step: MoveStep,
@@ -81,6 +85,11 @@ pub enum TransferCommand {
     DropSealed {
         tenant: String,
         storage_id: TenantId,
+    },
+    /// Applies the oldest sealed load of each of these stages, until the limit is reached.
+    ApplyQueued {
+        stages: Vec<TenantId>,
+        limit: WorkLimit,
     },
 }
 
@@ -152,6 +161,8 @@ choice!("transfer command", TransferCommand {
     9 = Seal { 1 = id, 2 = seals },
     10 = CommitSealed { 1 = name, 2 = storage_id, 3 = round, 4 = warning },
     11 = DropSealed { 1 = tenant, 2 = storage_id },
+    12 = ApplyQueued { 1 = stages, 2 = limit },
+    15 = Note(note),
 });
 
 /// See [`kvfleet_api::backup::SealRequest`].

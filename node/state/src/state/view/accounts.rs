@@ -9,6 +9,7 @@ use crate::{
         access::Permissions,
         accounts::{
             AuditEntry, CredentialId, Token, TokenHash, User,
+            commands::transfer_target,
             keys::{self, Trail},
             rows::{self, AccountSummary, UserRow},
         },
@@ -88,6 +89,20 @@ impl View {
         entries.sort_by_key(|entry| Reverse(entry.revision));
         entries.truncate(limit);
         Ok(entries)
+    }
+
+    /// Whether the tenant's audit trail has a commit of this transfer. Blocks.
+    pub fn was_restored_by(&self, tenant: TenantId, transfer: &str) -> Result<bool, StoreError> {
+        let summary: AccountSummary = self.account_row(&keys::summary(tenant))?.unwrap_or_default();
+        let range = keys::audit_entries(tenant, Trail::Changes, summary.changes.from, u64::MAX);
+        let target = transfer_target(transfer);
+        for entry in self.account_rows(range, Direction::Descending) {
+            let entry: AuditEntry = entry?;
+            if entry.target == target {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Returns a tenant whose expired tokens or sessions await `SweepAccounts`. No I/O.

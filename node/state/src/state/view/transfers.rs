@@ -49,10 +49,26 @@ impl View {
         listing
     }
 
-    /// Returns the seal of a standby's stage, unless the stage is incomplete.
+    /// Returns the seal of a standby's stage, if the stage has applied its round and received no later one.
     pub fn complete_seal(&self, storage_id: TenantId) -> Option<&Seal> {
         let standby = self.tables.transfers.standby(storage_id)?;
-        standby.is_complete().then_some(&standby.seal)
+        (standby.is_complete() && !standby.has_sealed_load()).then_some(&standby.seal)
+    }
+
+    /// Whether a standby's stage applies the loads of a round only after its seal.
+    pub fn has_queue(&self, storage_id: TenantId) -> bool {
+        self.tables
+            .transfers
+            .standby(storage_id)
+            .is_some_and(|standby| standby.queue.is_some())
+    }
+
+    /// Whether a standby's stage awaits `ApplyQueued`.
+    pub fn has_sealed_load(&self, storage_id: TenantId) -> bool {
+        self.tables
+            .transfers
+            .standby(storage_id)
+            .is_some_and(|standby| standby.has_sealed_load())
     }
 
     /// Whether a load of `entries` would read no previous rows.
@@ -102,6 +118,11 @@ impl View {
         });
         let arrivals = self.tables.transfers.all_incoming().map(|(_, staged, _)| staged.name.clone());
         departures.chain(arrivals).map(|name| self.move_state(&name)).collect()
+    }
+
+    /// Returns the text of a note of the transfer `id`.
+    pub fn restore_note(&self, id: &str, name: &str) -> Option<&str> {
+        self.tables.transfers.note(id, name)
     }
 
     /// Whether the shard remembers a commit of this transfer.

@@ -13,6 +13,7 @@ from model.lives.history import History
 
 #: The pause between two writes is shortest when a command starts, and then grows.
 MIN_PAUSE, MAX_PAUSE = 0.02, 0.7
+MAX_BACKOFF = 3
 
 
 class Unavailable(Exception):
@@ -129,13 +130,15 @@ class Client:
         if time.monotonic() < self.next_write or self.failure:
             return
         with self.lock:
+            started = time.monotonic()
             try:
                 with contextlib.suppress(ReadOnly, *TRANSIENT):
                     self.try_write(self.rng.choice([RestWrite, RedisWrite, RedisWrite]), Write.change_some)
             except AssertionError as failure:
                 self.failure = failure
         self.pause = min(MAX_PAUSE, self.pause * 1.6)
-        self.next_write = time.monotonic() + self.pause
+        # On an overloaded machine, most of the CPU time is left to the steps.
+        self.next_write = time.monotonic() + max(self.pause, min(MAX_BACKOFF, 10 * (time.monotonic() - started)))
 
     def refresh(self):
         """Repeats `read_version` until it succeeds. Raises any failure of the background writes."""

@@ -214,9 +214,6 @@ class Life:
     def move_tenant(self, name, to):
         self.complete(partial(self.deployment.start_move, name, to))
         assert self.deployment.primary.shard_of(name) == to
-        if self.deployment.previous:
-            # The previous release leaves no trace of a restore on the tenant's new shard.
-            self.old_requests.clear()
 
     def remove_shard(self):
         primary = self.deployment.primary
@@ -270,12 +267,13 @@ class Life:
         # The number of a round is the sum of its revision and its time. Earlier rounds lack the burst.
         first_round = item["revision"] + unix_ms(item["updated_at"])
         self.back_up()
-        deadline = time.monotonic() + TIMEOUT
-        # The follower runs for a moment in each turn, so that the round cannot pass unnoticed.
+        started = time.monotonic()
+        # The follower runs for a moment in each turn, so that the round cannot pass unnoticed. A slow machine gets longer turns.
         while turns:
-            assert time.monotonic() < deadline, "timed out waiting for the round"
+            elapsed = time.monotonic() - started
+            assert elapsed < 2 * TIMEOUT, "timed out waiting for the round"
             follower.send_signal(signal.SIGCONT)
-            time.sleep(0.002)
+            time.sleep(max(0.002, (elapsed - 10) / 200))
             follower.send_signal(signal.SIGSTOP)
             time.sleep(0.01)
             stage = max((one for one in deployment.all_stages() if one["tenant"] == name), key=lambda one: one["seal"]["pointMs"])

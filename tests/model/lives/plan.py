@@ -32,8 +32,6 @@ PROMOTIONS = ("promote", "force", "fail_back")
 COMMANDS = ("restore", "refused_restore", "resend", "move", "remove_shard", *PROMOTIONS)
 #: These steps create a standby if there is none.
 STANDBY_STEPS = ("read_only", "follow", "interrupt_round", *PROMOTIONS)
-#: With these steps, the previous release has no known fault.
-BEFORE_UPGRADE = ("restore", "move", "remove_shard", "read_only", "read_write", "follow", "interrupt_round")
 #: The agent stalls from before the step until the next step is under way.
 LATE_BACKUP = "late backup"
 #: The repository is absent during the whole step.
@@ -79,6 +77,11 @@ def choose_fault(rng, name, earlier):
     return "absent repository" if rng.random() < 0.15 else f"{rng.choice(['kill', 'kill', 'stall'])} {rng.choice(victims)}"
 
 
+def needs_upgrade(name, earlier):
+    """Whether release 0.5.0 has a known fault in this step. Its moves do not carry the id of a tenant's restore."""
+    return name in ("refused_restore", "resend", *PROMOTIONS) or (name in ("move", "remove_shard") and "restore" in earlier)
+
+
 def plan(seed, count, has_previous_release):
     """With the previous release, every second seed gets an upgrade as an additional step."""
     rng, names, steps = random.Random(seed), [], []
@@ -90,6 +93,6 @@ def plan(seed, count, has_previous_release):
         names.append(name)
     if has_previous_release and seed % 2:
         rng = random.Random(f"upgrade {seed}")
-        position = min([rng.randint(1, 6), *(index for index, name in enumerate(names) if name not in BEFORE_UPGRADE)])
+        position = min([rng.randint(1, 6), *(index for index, name in enumerate(names) if needs_upgrade(name, names[:index]))])
         steps.insert(position, Step("upgrade", choose_fault(rng, "upgrade", names[:position])))
     return steps

@@ -6,7 +6,10 @@
 mod job;
 mod schedule;
 
-use k8s_openapi::{api::core::v1::LimitRangeItem, jiff::Timestamp};
+use k8s_openapi::{
+    api::core::v1::{LimitRangeItem, Pod},
+    jiff::Timestamp,
+};
 use kube::ResourceExt;
 use kvfleet_crds::{KvBackupStatus, KvCluster, conditions::Observation, names::ANNOTATION_DRILL_REQUESTED};
 
@@ -20,7 +23,7 @@ use crate::{
         outcome::{last_pod, outcome},
         workload::{Component, Workload, is_hibernated, is_selected},
     },
-    runtime::context::Context,
+    runtime::{apply::adoption::controller, context::Context},
 };
 
 /// Records a drill that has ended, starts one that is due, and returns the Verified condition. None starts without `cluster`.
@@ -68,6 +71,12 @@ async fn step(
         kvbackup::job::delete(context, job).await?;
     }
     let pods = caches.pods.of_cluster(&cluster_key);
+    // A restored pod belongs to no Job, so nothing would limit its time or delete it.
+    let is_restored =
+        |pod: &Pod| is_selected(pod, &selector) && controller(&pod.metadata).is_none() && pod.metadata.deletion_timestamp.is_none();
+    for pod in pods.iter().filter(|pod| is_restored(pod)) {
+        kvbackup::job::delete_pod(context, pod).await?;
+    }
     let running = jobs.iter().find(|job| job.name_any() == next);
     if let Some(job) = running
         && let Some(outcome) = outcome(job, &pods)

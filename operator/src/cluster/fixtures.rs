@@ -90,6 +90,7 @@ pub(super) fn pod(spec_hash: &str) -> PodInfo {
         force_deleted: false,
         state: PodState::Running,
         never_ready: false,
+        filling: false,
         never_ran: false,
         started: None,
         address: None,

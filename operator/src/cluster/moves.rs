@@ -30,7 +30,11 @@ use self::{
     input::{Blocker, Commit, Failures, LINGER_MS, MoveInput, MoveKey},
     plan::{MovePlan, plan},
 };
-use super::{observe::Observed, pki::access::AccessState, shard::kept_count};
+use super::{
+    observe::{Observed, claims, members::primary},
+    pki::access::AccessState,
+    shard::kept_count,
+};
 use crate::{
     error::{Error, chain},
     runtime::{context::Context, key::key},
@@ -63,6 +67,8 @@ pub(super) struct Moves {
     next_list: Option<Instant>,
     /// Whether the last poll left work, or could not rule that out.
     is_unsettled: bool,
+    /// Whether a restore may have brought back moves or a Job that status does not list.
+    is_restored: bool,
     commits: BTreeMap<MoveKey, Commit>,
     failures: Failures,
     waiting: usize,
@@ -102,11 +108,15 @@ impl Moves {
     ) -> Option<Poll> {
         let (recorded, kept) = (&status.moves, kept_count(cluster, status, shards.last()?.shard + 1));
         let has_surplus = shards.len() > kept as usize;
+        self.is_restored |= shards.len() > 1 && shards.iter().any(|observed| claims::awaits_adoption(observed));
+        // The status that shows all shards as available must list the moves, or a tenant that is only staged would be created empty.
+        let is_search_due = self.is_restored && shards.iter().all(|observed| primary(observed).is_some());
         let age = self
             .polled
-            .filter(|(generation, _)| *generation == cluster.metadata.generation)
+            .filter(|(generation, _)| *generation == cluster.metadata.generation && !is_search_due)
             .map(|(_, time)| time.elapsed());
         self.is_unsettled |= context.unlisted_moves.lock().remove(&key(cluster))
+            || is_search_due
             || has_surplus
             || !recorded.is_empty()
             || are_pins_due(context, cluster, age);
@@ -146,12 +156,14 @@ impl Moves {
         let [was_active, is_active] = [recorded, &plan.listed].map(|moves| moves.iter().any(MoveStatus::is_active));
         let needs_copy = |entry: &MoveStatus| entry.is_active() && entry.phase != MovePhase::Finishing;
         let [was_copying, is_copying] = [recorded, &plan.listed].map(|moves| moves.iter().any(needs_copy));
+        self.is_restored &= !is_search_due;
         // An earlier release kept the Job while moves were finishing.
-        if ((was_copying && !is_copying) || (was_active && !is_active))
+        if (((was_copying || is_search_due) && !is_copying) || (was_active && !is_active))
             && let Err(error) = job.remove(context, cluster).await
         {
             // The entries stay, so that the deletion is repeated.
             (plan.listed, plan.steps, self.problem) = (recorded.clone(), Vec::new(), Some(chain(&error)));
+            self.is_restored |= is_search_due;
         }
         let is_silent = |observed: &&Observed| reports.of(observed.shard).err() == Some(Blocker::unavailable(observed.shard));
         let is_incomplete = plan.waiting.is_none() || (shards.iter().any(is_silent) && !cluster.spec.maintenance.hibernated);

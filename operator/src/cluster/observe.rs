@@ -224,6 +224,8 @@ pub struct PodInfo {
     pub state: PodState,
     pub never_ready: bool,
     pub never_ran: bool,
+    /// Whether a restore tool has yet to fill the volume.
+    pub filling: bool,
     /// The node that the pod is scheduled on.
     pub node: Option<String>,
     /// The address of the admin port.

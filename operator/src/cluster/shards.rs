@@ -84,6 +84,7 @@ impl Shards {
         let count = running_count(cluster, &before, &claims, |shard| {
             removal::is_unfinished(context, cluster, &claims, shard)
         });
+        let count = count.max(removal::restored_count(context, cluster));
         let mut shards = self.fetch(context, cluster, count).await;
         let restores = context.caches.restores_of(&key(&**cluster)).unwrap_or_default();
         let initial_restore = shards.first_mut().and_then(|first| {

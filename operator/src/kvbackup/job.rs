@@ -183,6 +183,20 @@ pub async fn create(context: &Context, job: &Job) -> Result<(), Error> {
     Ok(())
 }
 
+/// Deletes a pod that has no Job, unless it is gone or has been replaced.
+pub async fn delete_pod(context: &Context, pod: &Pod) -> Result<(), Error> {
+    let (namespace, name) = (pod.namespace().unwrap_or_default(), pod.name_any());
+    let parameters = DeleteParams::default().preconditions(Preconditions {
+        uid: pod.uid(),
+        resource_version: None,
+    });
+    let api = Api::<Pod>::namespaced(context.client.clone(), &namespace);
+    if was_written(api.delete(&name, &parameters).await, format!("delete Pod {namespace}/{name}"))? {
+        tracing::info!(namespace, name, "deleted a pod that has no owner");
+    }
+    Ok(())
+}
+
 /// Deletes the Job and its pods, unless it is gone or has been replaced.
 pub async fn delete(context: &Context, job: &Job) -> Result<(), Error> {
     let (namespace, name) = (job.namespace().unwrap_or_default(), job.name_any());

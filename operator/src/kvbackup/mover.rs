@@ -7,10 +7,10 @@ use futures::{
     future::{BoxFuture, join_all},
 };
 use k8s_openapi::{
-    api::{batch::v1::Job, networking::v1::NetworkPolicy},
+    api::{batch::v1::Job, core::v1::Pod, networking::v1::NetworkPolicy},
     jiff::{SignedDuration, Timestamp},
 };
-use kube::{Api, ResourceExt};
+use kube::{Api, ResourceExt, api::ListParams, core::Selector};
 use kvfleet_api::moves::MoverStatus;
 use kvfleet_crds::{
     KvCluster,
@@ -59,6 +59,7 @@ impl MoveJob for Mover {
         Box::pin(async move {
             let workload = workload(cluster, &context.config)?;
             delete_owned::<Job>(context, cluster, &workload.cluster_names().move_job()).await?;
+            delete_restored_pods(context, &workload).await?;
             delete_owned::<NetworkPolicy>(context, cluster, &workload.policy_name()).await
         })
     }
@@ -77,6 +78,20 @@ impl MoveJob for Mover {
             join_all(names.into_iter().map(|name| poll_agent(context, cluster, name))).await
         })
     }
+}
+
+/// A restored pod belongs to no Job, and would never end.
+async fn delete_restored_pods(context: &Context, workload: &Workload<'_>) -> Result<(), Error> {
+    let own = ListParams::default().labels_from(&Selector::from_iter(workload.own_labels()));
+    let listed = Api::<Pod>::namespaced(context.client.clone(), &workload.namespace())
+        .list(&own)
+        .await;
+    for pod in listed.map_err(Error::kubernetes("list the pods of moves"))? {
+        if controller(&pod.metadata).is_none() {
+            job::delete_pod(context, &pod).await?;
+        }
+    }
+    Ok(())
 }
 
 async fn poll_agent(context: &Context, cluster: &KvCluster, name: String) -> BackupView {
@@ -147,6 +162,7 @@ async fn run(context: &Context, cluster: &KvCluster) -> Result<MoverStatus, Erro
     // The cache would not show a foreign Job of this name.
     let live = Api::<Job>::namespaced(context.client.clone(), &namespace).get_opt(&name).await;
     let Some(live) = live.map_err(Error::kubernetes(format!("read Job {namespace}/{name}")))? else {
+        delete_restored_pods(context, &workload).await?;
         return Box::pin(job::create(context, &desired)).await.map(|()| MoverStatus::default());
     };
     if !is_selected(&live, &workload.own_labels()) {

@@ -14,7 +14,7 @@ use kube::{
     api::{DeleteParams, Patch, PatchParams, Preconditions},
     core::NamespaceResourceScope,
 };
-use kvfleet_crds::names::{LABEL_CLUSTER_ID, LABEL_MANAGED_BY, MANAGER};
+use kvfleet_crds::names::{LABEL_CLUSTER_ID, LABEL_INSTANCE, LABEL_MANAGED_BY, MANAGER};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
@@ -62,6 +62,17 @@ pub async fn apply_after<K: Object, T>(context: &Context, desired: K, check: imp
     }
 }
 
+/// Like [`apply`], but fails with a conflict unless the object still has this resource version, or with `None` is still absent.
+pub async fn apply_at<K: Object>(context: &Context, desired: &K, version: Option<String>) -> Result<(), Error> {
+    let Some(mut pending) = diff(context, desired).await? else {
+        return Ok(());
+    };
+    if let Some(Value::Object(metadata)) = pending.annotated.get_mut("metadata") {
+        metadata.insert("resourceVersion".to_owned(), version.as_deref().unwrap_or(ABSENT_VERSION).into());
+    }
+    write::<K>(context, pending).await
+}
+
 /// Adopts the object if it is an orphan that [`apply`] would adopt, and changes nothing else.
 pub async fn adopt_if_orphan<K: Object>(context: &Context, desired: &K) -> Result<(), Error> {
     match diff(context, desired).await?.and_then(|pending| pending.orphan) {
@@ -70,13 +81,17 @@ pub async fn adopt_if_orphan<K: Object>(context: &Context, desired: &K) -> Resul
     }
 }
 
-/// Deletes an object and its dependents, if it exists and `owner` is its controller. Bypasses the cache.
+/// Deletes an object and its dependents, if the KvCluster `owner` is its controller or could adopt it. Bypasses the cache.
 pub async fn delete_owned<K: Object>(context: &Context, owner: &impl Object, name: &str) -> Result<(), Error> {
     let (kind, namespace) = (K::kind(&()), owner.namespace().unwrap_or_default());
     let failed = || Error::kubernetes(format!("delete {kind} {namespace}/{name}"));
     let api: Api<K> = Api::namespaced(context.client.clone(), &namespace);
     let live = api.get_metadata_opt(name).await.map_err(failed())?;
-    if let Some(live) = live.filter(|live| controller(&live.metadata).is_some_and(|own| Some(&own.uid) == owner.meta().uid.as_ref())) {
+    let is_owned = |live: &ObjectMeta| match controller(live) {
+        Some(own) => Some(&own.uid) == owner.meta().uid.as_ref(),
+        None => label(live, LABEL_MANAGED_BY) == Some(MANAGER) && label(live, LABEL_INSTANCE) == owner.meta().name.as_deref(),
+    };
+    if let Some(live) = live.filter(|live| is_owned(&live.metadata)) {
         let same = DeleteParams::background().preconditions(Preconditions {
             uid: live.metadata.uid,
             resource_version: None,

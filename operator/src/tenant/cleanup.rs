@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use kube::{ResourceExt, runtime::events::EventType};
 use kvfleet_api::tenant::{TenantState, TenantStatus};
-use kvfleet_crds::{KvCluster, Tenant, cluster::Formation, tenant::DeletionPolicy};
+use kvfleet_crds::{KvCluster, Tenant, cluster::Formation, names::ANNOTATION_FORMED, tenant::DeletionPolicy};
 
 use super::{
     apply::{
@@ -26,7 +26,7 @@ use super::{
     shared::SharedState,
     status::write_deleting,
 };
-use crate::error::Error;
+use crate::{error::Error, runtime::key::key};
 
 /// Runs one cleanup step. Returns the requeue delay, if a retry is needed.
 pub async fn clean_up(input: &ReconcileInput<'_>) -> Result<Option<Duration>, Error> {
@@ -54,7 +54,7 @@ pub async fn clean_up(input: &ReconcileInput<'_>) -> Result<Option<Duration>, Er
             input.confirm().await?;
             warn_data_not_deleted(shared, tenant).await;
         }
-        (Some(cluster), _) if !may_hold_data(cluster, tenant) => _ = input.confirm().await?,
+        (Some(cluster), _) if !may_hold_data(shared, cluster, tenant) => _ = input.confirm().await?,
         // Nothing is released or destroyed during a pause. The finalizer stays until a watch reports that the pause has ended.
         (Some(cluster), _) if cluster.spec.maintenance.paused => {
             report_waiting("the KvCluster is paused (maintenance.paused)").await?;
@@ -124,14 +124,16 @@ async fn warn_data_not_deleted(shared: &SharedState, tenant: &Tenant) {
     }
 }
 
-/// A cluster that was never formed holds no data.
-fn may_hold_data(cluster: &KvCluster, tenant: &Tenant) -> bool {
+/// A cluster that was never formed holds no data. After a restore of the namespace, only its volume claims show that it was.
+fn may_hold_data(shared: &SharedState, cluster: &KvCluster, tenant: &Tenant) -> bool {
     let is_formed = cluster
         .status
         .iter()
         .flat_map(|status| &status.shards)
         .any(|shard| shard.formation != Formation::Pending);
-    is_formed || tenant.status.as_ref().is_some_and(|status| status.shard.is_some())
+    let claims = shared.context.caches.claims(&key(cluster));
+    let has_formed_claim = claims.iter().any(|claim| claim.annotations().contains_key(ANNOTATION_FORMED));
+    is_formed || has_formed_claim || tenant.status.as_ref().is_some_and(|status| status.shard.is_some())
 }
 
 #[cfg(test)]

@@ -24,7 +24,7 @@ use crate::{
     },
     error::Error,
     runtime::{
-        apply::{apply, difference, was_applied},
+        apply::{apply_at, difference, was_applied},
         context::Context,
     },
 };
@@ -58,19 +58,41 @@ pub async fn differs(context: &Context, desired: &StatefulSet, info: Option<&Sta
     Ok(difference(context, desired).await?.is_some() || info.is_none_or(|info| info.edited))
 }
 
+/// Reads the StatefulSet, so that a write can be conditional on its resource version.
+///
+/// # Errors
+/// [`Error::Stale`] if it was replaced or scaled up after the observation. Status must record `mostPods` before that is reverted, or the
+/// new PVCs would never be deleted.
+pub(super) async fn read_observed(context: &Context, observed: &Observed) -> Result<Option<StatefulSet>, Error> {
+    let (namespace, name) = (observed.namespace(), observed.names().stateful_set(observed.shard));
+    let live = Api::<StatefulSet>::namespaced(context.client.clone(), &namespace)
+        .get_opt(&name)
+        .await;
+    let live = live.map_err(Error::kubernetes(format!("read StatefulSet {namespace}/{name}")))?;
+    let is_observed = |live: StatefulSetInfo| {
+        observed
+            .stateful_set
+            .as_ref()
+            .is_some_and(|seen| live.uid == seen.uid && live.replicas <= seen.replicas)
+    };
+    match live.as_ref().map(StatefulSetInfo::of).is_none_or(is_observed) {
+        true => Ok(live),
+        false => Err(Error::Stale),
+    }
+}
+
 /// Writes the StatefulSet, whose ownership [`differs`] has checked. A `kubectl rollout restart` request is moved from the template to the
 /// pods, where it outlives the StatefulSet and the operator process.
 pub async fn write(context: &Context, observed: &Observed, desired: &StatefulSet, info: &mut Option<StatefulSetInfo>) -> Result<(), Error> {
+    // Without `info`, the next reconcile reads the StatefulSet even if the cache lags.
+    let live = read_observed(context, observed).await.inspect_err(|_| *info = None)?;
+    let mut version = live.as_ref().and_then(ResourceExt::resource_version);
     // Revert only if another field manager owns fields. A webhook that has changed since the last write is not an edit, and restarts
     // nothing.
-    if let Some(info) = info.as_mut().filter(|info| info.edited) {
+    if let Some((info, live)) = info.as_mut().filter(|info| info.edited).zip(live) {
         let (namespace, name) = (desired.namespace().unwrap_or_default(), desired.name_any());
         let failed = || Error::kubernetes(format!("revert StatefulSet {namespace}/{name}"));
         let api: Api<StatefulSet> = Api::namespaced(context.client.clone(), &namespace);
-        let live = api.get(&name).await.map_err(failed())?;
-        if live.uid() != info.uid {
-            return Err(Error::Stale);
-        }
         // Mark the pods first: after the revert, nothing shows that the template was edited.
         Box::pin(mark_edited_pods(context, desired, &live)).await?;
         // `podAnnotations` may have the same key.
@@ -90,9 +112,11 @@ pub async fn write(context: &Context, observed: &Observed, desired: &StatefulSet
             metadata.insert("resourceVersion".to_owned(), json!(live.resource_version()));
         }
         let stored = api.patch(&name, &PatchParams::apply(MANAGER), &Patch::Strategic(patch)).await;
+        let stored = stored.map_err(failed())?;
+        version = stored.resource_version();
         *info = StatefulSetInfo {
             edited: false,
-            ..StatefulSetInfo::of(&stored.map_err(failed())?)
+            ..StatefulSetInfo::of(&stored)
         };
         if restarted_at.is_some() {
             let note = format!("a restart of StatefulSet {name} was requested: its members restart one at a time, like in any rollout");
@@ -100,7 +124,7 @@ pub async fn write(context: &Context, observed: &Observed, desired: &StatefulSet
             context.event(cluster, EventType::Normal, "RestartRequested", "Restart", note).await;
         }
     }
-    Box::pin(apply(context, desired.clone())).await
+    Box::pin(apply_at(context, desired, version)).await
 }
 
 /// A strategic merge patch that replaces the spec.

@@ -21,6 +21,7 @@ use serde_json::json;
 use super::{
     classes,
     pods::{evict, force_delete, recreate},
+    stateful_set::read_observed,
 };
 use crate::{
     cluster::{
@@ -191,9 +192,12 @@ async fn orphan_pods(context: &Context, observed: &Observed) -> Result<(), Error
     let Some(set) = &observed.stateful_set else { return Ok(()) };
     let (namespace, name) = (observed.namespace(), observed.names().stateful_set(observed.shard));
     Box::pin(add_cluster_as_owner(context, observed, set)).await?;
+    let Some(live) = Box::pin(read_observed(context, observed)).await? else {
+        return Ok(());
+    };
     let params = DeleteParams::orphan().preconditions(Preconditions {
         uid: set.uid.clone(),
-        resource_version: None,
+        resource_version: live.resource_version(),
     });
     let api: Api<StatefulSet> = Api::namespaced(context.client.clone(), &namespace);
     if was_written(

@@ -183,6 +183,8 @@ fn connect(observed: &Observed) -> Option<(AdminClient, SocketAddr)> {
 
 async fn view(observed: &Observed) -> ShardView {
     let founder = shard(&observed.status).and_then(|shard| shard.bootstrap_id.as_deref());
+    // A restored KvCluster does not know the founder, so it cannot rule out a rebuild since an earlier move.
+    let founder = founder.or(observed.cluster.metadata.uid.as_deref());
     let down = GroupView::of(observed).and_then(|group| group.members.into_iter().find(|member| member.voter && !member.reachable));
     ShardView {
         id_prefix: format!("move-{}-{}-", observed.shard, hash::short(founder.unwrap_or_default().as_bytes())),

@@ -10,7 +10,7 @@ use k8s_openapi::api::{
 };
 use kube::{
     Api, ResourceExt,
-    api::{DeleteParams, Patch, PatchParams, Preconditions},
+    api::{DeleteParams, ObjectMeta, Patch, PatchParams, Preconditions},
     runtime::events::EventType,
 };
 use kvfleet_api::admin::Rebuild;
@@ -22,9 +22,13 @@ use kvfleet_crds::{
 use serde_json::json;
 
 use crate::{
-    cluster::observe::{
-        Claim, Observed,
-        claims::{cluster_of, is_retired, shard_of},
+    cluster::{
+        observe::{
+            Claim, Observed,
+            claims::{cluster_of, is_retired, shard_of},
+            sizing,
+        },
+        shard::MAX_SHARDS,
     },
     error::{Error, ignore_not_found, was_written},
     runtime::{apply::delete_owned, context::Context, key::key},
@@ -89,6 +93,22 @@ pub fn is_unfinished(context: &Context, cluster: &KvCluster, claims: &[Claim], s
         || claims
             .iter()
             .any(|claim| removed_shard(context, cluster, claim) == Some(shard) && is_going(claim))
+}
+
+/// Returns the number of shards that covers every StatefulSet and pod without an owner. A restore of the namespace can bring them back
+/// with retired PVCs. That shard runs again, as after any other interruption.
+pub fn restored_count(context: &Context, cluster: &KvCluster) -> u32 {
+    let (key, names) = (key(cluster), ClusterNames::new(cluster.name_any()));
+    let is_restored =
+        |object: &ObjectMeta| object.deletion_timestamp.is_none() && object.owner_references.as_ref().is_none_or(Vec::is_empty);
+    let mut pods = context.caches.pods(&key);
+    pods.retain(|pod| is_restored(&pod.metadata));
+    let has_objects = |shard: &u32| {
+        let set = context.caches.stateful_set(&(key.0.clone(), names.stateful_set(*shard)));
+        let is_member = |pod: &str| sizing::ordinal(&names.clone().in_shard(*shard), pod).is_some();
+        set.is_some_and(|set| is_restored(&set.metadata)) || pods.iter().any(|pod| is_member(&pod.name_any()))
+    };
+    (1..MAX_SHARDS).rfind(has_objects).map_or(1, |shard| shard + 1)
 }
 
 /// Applies `whenScaled` to the retired PVCs beyond the `running` shards, once their pods are gone.

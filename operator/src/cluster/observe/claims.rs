@@ -157,6 +157,11 @@ pub fn formed(observed: &Observed) -> Vec<FormedClaim> {
     .collect()
 }
 
+/// Whether the PVCs hold a group that status does not record yet, as after a restore of the namespace.
+pub fn awaits_adoption(observed: &Observed) -> bool {
+    observed.formation() == Formation::Pending && !formed(observed).is_empty()
+}
+
 /// The PVC may hold anyone's data, so the suggested remedy never deletes it.
 fn foreign_error(claim: &Claim, known_id: Option<&str>) -> Error {
     let name = claim.name_any();

@@ -50,7 +50,9 @@ impl ClassChange {
             Some(template) => template.storage != desired.storage,
             // The edit may arrive while the StatefulSet is being recreated.
             None => {
-                let is_new_spec = status.is_some() && observed.status.observed_generation != observed.cluster.metadata.generation;
+                // The first spec of a restored KvCluster is no edit.
+                let seen = observed.status.observed_generation;
+                let is_new_spec = status.is_some() && seen > Some(0) && seen != observed.cluster.metadata.generation;
                 let mut classes = observed.claims.iter().map(|claim| VolumeClasses::of_claim(claim).storage);
                 is_new_spec && desired.storage.is_some() && classes.any(|class| class != desired.storage)
             }

@@ -9,6 +9,8 @@ use kvfleet_crds::names::NODE_APPLICATION;
 
 /// The kubelet writes both compared timestamps with a resolution of one second.
 const TIMESTAMP_TOLERANCE_SECONDS: i64 = 1;
+/// The init container that Velero adds to a restored pod. It ends when the pod's volumes have their files.
+const RESTORE_CONTAINER: &str = "restore-wait";
 const PULL_FAILURE: &str = "cannot be pulled (ImagePullBackOff)";
 const UNSCHEDULABLE: &str = "it cannot be scheduled";
 /// Parts of the errors of a registry or a kubelet that is slow or throttles. The kubelet retries them.
@@ -99,6 +101,17 @@ pub fn never_ran(pod: &Pod) -> bool {
         };
         container.restart_count == 0 && !states.iter().any(ran)
     })
+}
+
+/// Whether a restore tool holds the pod back until it has filled the volume. A replacement would start on incomplete files.
+pub fn is_filling(pod: &Pod) -> bool {
+    let mut init = pod.spec.iter().flat_map(|spec| spec.init_containers.iter().flatten());
+    let mut containers = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
+    let awaits_init = |container: &ContainerStatus| {
+        let reason = container.state.as_ref().and_then(|state| state.waiting.as_ref()?.reason.as_deref());
+        reason == Some("PodInitializing")
+    };
+    init.any(|container| container.name == RESTORE_CONTAINER) && containers.all(awaits_init)
 }
 
 /// Returns the earliest start of the member's container that the status still shows.

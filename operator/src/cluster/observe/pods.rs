@@ -11,7 +11,7 @@ use kvfleet_crds::{
 
 use super::{
     Observed, PodInfo, claims,
-    pod_state::{PodState, never_ran, never_ready, started},
+    pod_state::{PodState, is_filling, never_ran, never_ready, started},
 };
 use crate::{
     cluster::{shard::shard, spec_hash::spec_hash},
@@ -40,6 +40,7 @@ pub fn pod_info(pod: &Pod, address: Option<SocketAddr>) -> PodInfo {
         state: PodState::of(pod),
         never_ready: never_ready(pod),
         never_ran: never_ran(pod),
+        filling: is_filling(pod),
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
         address,
         ready: is_ready(pod),
@@ -82,8 +83,11 @@ pub fn template_image<'a>(observed: &'a Observed, pod: &'a PodInfo) -> Option<&'
 }
 
 /// Whether the pod must be restarted: its spec hash differs, a restart was requested, or it predates `maintenance.restartedAt`. A time in
-/// the future has no effect yet.
+/// the future has no effect yet. A pod whose volume is being filled counts only afterwards.
 pub fn is_outdated(observed: &Observed, pod: &PodInfo, spec_hash: &str) -> bool {
+    if pod.filling {
+        return false;
+    }
     let restarted_at = observed.cluster.spec.maintenance.restarted_at.as_ref().map(|at| at.0);
     let is_older = |at| at <= observed.now && pod.created.is_some_and(|created| created < at);
     // A failed pod is retried after any spec change, even in a field that the hash omits.

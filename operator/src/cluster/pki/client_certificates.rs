@@ -5,8 +5,9 @@
 use k8s_openapi::api::core::v1::Secret;
 use kube::{
     Api,
-    api::{DeleteParams, Preconditions},
+    api::{DeleteParams, ObjectMeta, Preconditions},
 };
+use kvfleet_crds::names::{LABEL_CLUSTER_ID, with_label};
 use kvfleet_identity::{Authority, Pair, Role};
 
 use super::store::{SecretManager, StoredSecret, bytes};
@@ -16,7 +17,7 @@ use crate::{
         plan::trust::{LEAF_VALIDITY, Leaf, TrustInput, next_for_client},
     },
     error::Error,
-    runtime::apply::adoption::controller,
+    runtime::apply::adoption::{controller, is_orphan_of},
 };
 
 /// The client Secrets during one check of the certificates.
@@ -60,7 +61,9 @@ impl SecretManager<'_> {
         let api: Api<Secret> = Api::namespaced(self.context.client.clone(), namespace);
         let live = api.get_metadata_opt(name).await;
         let live = live.map_err(Error::kubernetes(format!("read Secret {namespace}/{name}")))?;
-        let Some(own) = live.filter(|live| controller(&live.metadata).is_some_and(|owner| owner.uid == self.validated.owner.uid)) else {
+        let labels = with_label(self.validated.names.labels(), LABEL_CLUSTER_ID, &self.validated.cluster_id);
+        let is_owned = |live: &ObjectMeta| controller(live).is_some_and(|owner| owner.uid == self.validated.owner.uid);
+        let Some(own) = live.filter(|live| is_owned(&live.metadata) || is_orphan_of(&live.metadata, &labels)) else {
             return Ok(None);
         };
         if is_needed.is_none() {

@@ -2,13 +2,13 @@
 //!
 //! `OnDelete` protects a pod that may hold a vote, or a member that others depend on. A pod that was never ready, and whose process is not
 //! running or is blank, holds neither, and no spec change would reach it otherwise. A responding voter is left to the rollout. So is a pod
-//! that was once ready, unless a rollout has failed on it.
+//! that was once ready, unless a rollout has failed on it. A pod whose volume is being filled is never recreated.
 
 use kvfleet_api::admin::MemberState;
 use kvfleet_crds::cluster::Formation;
 
 use super::{group::GroupView, rollout, startup};
-use crate::cluster::observe::{Member, Observed, PollResult, pod_state::PodState};
+use crate::cluster::observe::{Member, Observed, PollResult, claims, pod_state::PodState};
 
 /// Time for which the pod that stopped a rollout is kept. Its log shows the cause, and it starts by itself if the image is pushed. Afterwards
 /// it is recreated to restore the group's redundancy.
@@ -16,9 +16,9 @@ const KEEP_FAILED_POD_SECONDS: i64 = 600;
 
 /// Returns the pods to delete. `spec_hash` is the hash of the current spec.
 pub(super) fn recreatable(observed: &Observed, spec_hash: &str) -> Vec<String> {
-    let name = |member: &Member| member.pod.clone();
+    let name = |member: &Member| member.pod_info.as_ref().filter(|pod| !pod.filling).map(|_| member.pod.clone());
     let Some(good) = rollout::fallback(observed, spec_hash) else {
-        return stuck_pods(observed, spec_hash).map(name).collect();
+        return stuck_pods(observed, spec_hash).filter_map(name).collect();
     };
     let has_hash = |member: &Member, hash: &str| member.pod_info.as_ref().is_some_and(|pod| pod.spec_hash.as_deref() == Some(hash));
     let is_blocked = |member: &Member| {
@@ -48,11 +48,14 @@ pub(super) fn recreatable(observed: &Observed, spec_hash: &str) -> Vec<String> {
             && (is_expired || (lacks_redundancy && is_voter(member) && (never_ran || is_blocked(member))))
     };
     let earlier = stuck_pods(observed, &good.hash).filter(|member| !has_hash(member, spec_hash));
-    earlier.chain(members().filter(has_failed)).map(name).collect()
+    earlier.chain(members().filter(has_failed)).filter_map(name).collect()
 }
 
 fn stuck_pods<'a>(observed: &'a Observed, spec_hash: &'a str) -> impl Iterator<Item = &'a Member> {
-    let formation = observed.formation();
+    let formation = match claims::awaits_adoption(observed) {
+        true => Formation::Formed,
+        false => observed.formation(),
+    };
     observed.members.iter().filter(move |member| {
         let Some(pod) = &member.pod_info else { return false };
         let outdated = pod.spec_hash.as_deref() != Some(spec_hash);
@@ -98,7 +101,7 @@ mod tests {
     use kvfleet_crds::cluster::ShardStatus;
 
     use super::*;
-    use crate::cluster::fixtures::{cluster, observed, pod, report};
+    use crate::cluster::fixtures::{claim, cluster, observed, pod, report};
 
     fn observed_with(formation: Formation, state: PodState, never_ready: bool, reported: Option<MemberState>) -> Observed {
         let mut observed = observed("{storage: {size: 1Gi}}");
@@ -159,6 +162,27 @@ mod tests {
                 is_recreated,
                 "{formation:?} {never_ran} {reported:?}"
             );
+        }
+    }
+
+    #[test]
+    fn starting_pod_on_a_formed_claim_is_kept_without_status() {
+        for formed in [false, true] {
+            let mut observed = observed_with(Formation::Pending, PodState::Starting, true, None);
+            observed.claims = vec![claim("data-prod-s0-1", Some("id"), formed)];
+            assert_eq!(recreatable(&observed, "new").is_empty(), formed);
+        }
+    }
+
+    #[test]
+    fn overdue_pod_is_kept_while_its_volume_is_being_filled() {
+        for state in [PodState::Starting, PodState::Blocked("it cannot be scheduled".to_owned())] {
+            for filling in [false, true] {
+                let mut observed = observed_with(Formation::Formed, state.clone(), true, None);
+                let pod = observed.members[1].pod_info.as_mut().unwrap();
+                (pod.filling, pod.created) = (filling, Some(observed.now - std::time::Duration::from_secs(3_600)));
+                assert_eq!(recreatable(&observed, "new").is_empty(), filling, "{state:?}");
+            }
         }
     }
 

@@ -146,6 +146,7 @@ impl Simulator {
             state,
             never_ready: true,
             never_ran: true,
+            filling: false,
             address: None,
             node,
             ready: false,

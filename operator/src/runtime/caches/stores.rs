@@ -184,14 +184,14 @@ fn trim_pod(pod: &mut Pod) {
         let volumes = spec.volumes.take().unwrap_or_default();
         let containers = std::mem::take(&mut spec.containers).into_iter();
         let members = containers.filter(|container| container.name == NODE_APPLICATION);
+        let trim = |container: Container| Container {
+            name: container.name,
+            image: container.image,
+            ..Container::default()
+        };
         *spec = PodSpec {
-            containers: members
-                .map(|container| Container {
-                    name: container.name,
-                    image: container.image,
-                    ..Container::default()
-                })
-                .collect(),
+            containers: members.map(trim).collect(),
+            init_containers: spec.init_containers.take().map(|all| all.into_iter().map(trim).collect()),
             volumes: Some(volumes.into_iter().filter(|volume| volume.config_map.is_some()).collect()),
             node_name: spec.node_name.take(),
             ..PodSpec::default()

@@ -21,7 +21,7 @@ use super::{
 use crate::{
     cluster::{
         execute::refresh::PodRefresh,
-        observe::{LoadedAccess, Observed},
+        observe::{LoadedAccess, Observed, claims},
         pki::{
             access::mounted_pods,
             store::{SecretManager, bytes},
@@ -165,7 +165,9 @@ impl SecretManager<'_> {
         }
         // Checked before the Tenants are read, so that a list that completes in between is not mistaken for an empty one.
         let namespaces = context.config.watch_namespaces.iter().chain([&cluster.0]);
-        let unlisted = namespaces.filter(|namespace| !context.caches.tenants_synced(namespace));
+        // A restore brings the Tenants back after their KvCluster, and they need the old key to prove their tokens.
+        let is_restoring = claims::awaits_adoption(self.observed);
+        let unlisted = namespaces.filter(|namespace| is_restoring || !context.caches.tenants_synced(namespace));
         let mut pending: HashMap<String, String> = unlisted.map(|namespace| (namespace.clone(), format!("{namespace}/*"))).collect();
         let is_new = context.signed_tenants.start(&cluster, input.keyring.key_id());
         if is_new {

@@ -11,7 +11,7 @@ use crate::cluster::observe::{
     classes::ClassProblem,
     volumes::{Volume, Volumes},
 };
-use crate::cluster::plan::{budget::VoterBudget, input::PlanInput};
+use crate::cluster::plan::{budget::VoterBudget, input::PlanInput, restart};
 
 /// Returns the next write that affects no data: a new template, or the deletion of a PVC that never got a volume.
 pub fn prepare(input: &PlanInput) -> Option<Action> {
@@ -33,7 +33,10 @@ pub fn prepare(input: &PlanInput) -> Option<Action> {
         return Some(Action::ChangeTemplate);
     }
     let unused = unused.filter(|_| volumes.classes.is_template_current())?;
-    Some(Action::DeleteUnused(unused.claim.clone()))
+    // Outdated pods go first. With a new PVC the scheduler would start to bind one, and its deletion could then block the node for minutes.
+    restart::recreate(input)
+        .is_none()
+        .then(|| Action::DeleteUnused(unused.claim.clone()))
 }
 
 /// Like [`next`], ahead of a rollout. A member then gets its new pod and volume at once, which it must if the class needs other nodes.

@@ -124,8 +124,8 @@ FLEET := $(HELM) KVFLEET_ENFORCE_LIMITS=1 KVFLEET_OPERATOR_BIN=$${KVFLEET_OPERAT
 fleet-programs:
 	@dev/cluster/build helm etcd kube-apiserver kube-controller-manager
 	[ -n "$${KVFLEET_OPERATOR_BIN:-}" ] || $(RELEASE) -p kvfleet-operator
-test-operator: fleet-programs ## test the operator under crashes at every write, API faults (RUNS=200), an outage (OUTAGE=600 s) and random edits (EDITS=300); ONLY=crashes: one test
-	KVFLEET_CRASH_ONE_IN=1 KVFLEET_RUNS=$(or $(RUNS),200) KVFLEET_OUTAGE_SECONDS=$(or $(OUTAGE),600) KVFLEET_EDITS=$(or $(EDITS),300) $(FLEET) --skip scale:: $(ONLY)
+test-operator: fleet-programs ## test the operator under crashes at every write, namespace restores at every step, API faults (RUNS=200), an outage (OUTAGE=600 s) and random edits (EDITS=300); ONLY=crashes: one test
+	KVFLEET_CRASH_ONE_IN=1 KVFLEET_RESTORE_ONE_IN=1 KVFLEET_RUNS=$(or $(RUNS),200) KVFLEET_OUTAGE_SECONDS=$(or $(OUTAGE),600) KVFLEET_EDITS=$(or $(EDITS),300) $(FLEET) --skip scale:: $(ONLY)
 test-scale: fleet-programs ## measure the operator's memory, CPU, writes and latency (CLUSTERS=500 TENANTS=10000 FOREIGN=5000; IDLE=60 s)
 	ulimit -n "$$(ulimit -Hn)"; KVFLEET_CLUSTERS=$(or $(CLUSTERS),500) KVFLEET_TENANTS=$(or $(TENANTS),10000) KVFLEET_FOREIGN=$(or $(FOREIGN),5000) KVFLEET_IDLE_SECONDS=$(or $(IDLE),$(REST),60) $(FLEET) scale::
 

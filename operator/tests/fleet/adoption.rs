@@ -9,12 +9,9 @@ use crate::{
     convergence::converged,
     fixed_point::FixedPoint,
     harness::{Fleet, control_plane::client},
-    objects::{
-        CLUSTER, CONFIG_MAP, JsonExt, KINDS, NETWORK_POLICY, ObjectKind, PDB, POD, PVC, ROLE_BINDING, RestClient, SECRET, SERVICE,
-        SERVICE_ACCOUNT, STS, TENANT,
-    },
-    run::TestRun,
-    simulator::state::{PROD, SimState},
+    objects::{CLUSTER, JsonExt, POD, PVC, ROLE_BINDING, RestClient, SECRET, SERVICE, TENANT},
+    run::{TestRun, namespace_restore::SavedObject},
+    simulator::state::PROD,
 };
 
 const CREDENTIALS: &str = "acme-kv-credentials";
@@ -78,56 +75,23 @@ async fn orphans_are_adopted_without_restart_and_only_by_their_owner() -> Result
 #[tokio::test]
 async fn namespace_is_restored_without_uids_owners_and_status() -> Result<()> {
     let fleet = Fleet::start().await?;
-    let velero_order = [
-        PVC,
-        SERVICE_ACCOUNT,
-        SECRET,
-        CONFIG_MAP,
-        POD,
-        CLUSTER,
-        NETWORK_POLICY,
-        PDB,
-        ROLE_BINDING,
-        SERVICE,
-        STS,
-        TENANT,
-    ];
-    let owners_last = [
-        PVC,
-        SERVICE_ACCOUNT,
-        SECRET,
-        CONFIG_MAP,
-        NETWORK_POLICY,
-        PDB,
-        ROLE_BINDING,
-        SERVICE,
-        STS,
-        TENANT,
-        CLUSTER,
-    ];
-    try_join(
-        delete_and_restore(&fleet, 0, &velero_order),
-        delete_and_restore(&fleet, 1, &owners_last),
-    )
-    .await
-    .map(drop)
+    let owners_last = |backup: &mut Vec<SavedObject>| {
+        backup.retain(|saved| saved.kind != POD);
+        backup.sort_by_key(|saved| saved.kind == CLUSTER);
+    };
+    try_join(delete_and_restore(&fleet, 0, |_| {}), delete_and_restore(&fleet, 1, owners_last))
+        .await
+        .map(drop)
 }
 
-async fn delete_and_restore(fleet: &Fleet, number: u64, order: &[ObjectKind]) -> Result<()> {
+async fn delete_and_restore(fleet: &Fleet, number: u64, edit: fn(&mut Vec<SavedObject>)) -> Result<()> {
     let (run, point) = start_cluster(fleet, number).await?;
     let before = identity(&run)?;
-    let backup = run.state.borrow().objects.clone();
-    for claim in backup[&PVC].values() {
+    for claim in run.state.borrow().all(PVC) {
         let options = claim.text("/metadata/annotations/argocd.argoproj.io~1sync-options");
         ensure!(options.contains("Prune=false"), "{} is not protected from pruning", claim.name());
     }
-    delete_everything(&run).await?;
-    for object in order
-        .iter()
-        .flat_map(|kind| backup[kind].values().map(move |object| (*kind, object)))
-    {
-        restore(&run, object.0, object.1).await?;
-    }
+    run.restore_namespace_with(edit).await?;
     run.wait_for_fixed_point(converged, &point).await?;
     ensure!(identity(&run)? == before, "the ids, the keys or the token have changed");
 
@@ -136,44 +100,6 @@ async fn delete_and_restore(fleet: &Fleet, number: u64, order: &[ObjectKind]) ->
     let is_removed = |service: &Value| service.at("/metadata/annotations/example.org~1note").is_null();
     run.wait_for("the annotation is removed", &|state| state.all(SERVICE).all(is_removed))
         .await
-}
-
-async fn delete_everything(run: &TestRun<'_>) -> Result<()> {
-    [POD, PVC, SECRET].into_iter().for_each(|kind| run.allow_deletion(kind));
-    run.delete(CLUSTER, PROD).await?;
-    run.wait_for("the pods are gone", &|state| state.all(POD).count() == 0).await?;
-    run.delete(TENANT, "acme").await?;
-    for ordinal in 0..3 {
-        run.delete(PVC, &format!("data-prod-s0-{ordinal}")).await?;
-    }
-    let is_empty = |state: &SimState| KINDS.into_iter().all(|kind| state.all(kind).count() == 0);
-    run.wait_for("the namespace is empty", &is_empty).await
-}
-
-/// Creates the object with only the fields that a backup tool keeps. A restored PVC gets the data of the original.
-async fn restore(run: &TestRun<'_>, kind: ObjectKind, saved: &Value) -> Result<()> {
-    let mut object = saved.clone();
-    (object["apiVersion"], object["kind"]) = (json!(kind.version), json!(kind.name));
-    object.as_object_mut().unwrap().remove("status");
-    let metadata = object["metadata"].as_object_mut().unwrap();
-    metadata.retain(|field, _| ["name", "namespace", "labels", "annotations"].contains(&field.as_str()));
-    if let Some(spec) = object.get_mut("spec").and_then(Value::as_object_mut) {
-        spec.remove("nodeName");
-        if spec.get("clusterIP").is_some_and(|address| address != "None") {
-            spec.retain(|field, _| !field.starts_with("clusterIP"));
-        }
-    }
-    match run.rest.create(&object).await {
-        Ok(created) if kind == PVC => run.state.send_modify(|state| {
-            let member = state.volumes.remove(saved.uid()).unwrap();
-            state.volumes.insert(created.uid().to_owned(), member);
-        }),
-        Ok(_) => {}
-        // The operator has created it already.
-        Err(kube::Error::Api(status)) if status.code == 409 => {}
-        Err(error) => return Err(error).with_context(|| format!("restore {} {}", kind.name, saved.name())),
-    }
-    Ok(())
 }
 
 /// The labels that exempt restored objects must not give the operator's token access to the Secrets of a namespace without a Tenant.

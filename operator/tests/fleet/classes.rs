@@ -6,7 +6,7 @@ use serde_json::json;
 use crate::{
     convergence::converged,
     harness::Fleet,
-    objects::{CLUSTER, PVC},
+    objects::{CLUSTER, JsonExt, POD, PVC, STS},
     preview::plan,
     run::TestRun,
     simulator::state::{PROD, SimState},
@@ -128,4 +128,42 @@ async fn volumes_follow_the_classes_of_the_spec() -> Result<()> {
         attributes_change_in_place(&fleet)
     )
     .map(drop)
+}
+
+/// With a new claim, the scheduler would start to bind a pod that is about to be deleted, and could hold its node for minutes.
+#[tokio::test]
+async fn outdated_pods_are_replaced_before_their_unused_claims() -> Result<()> {
+    let fleet = Fleet::start().await?;
+    let run = TestRun::new(&fleet, 0).await?;
+    run.create(CLUSTER, PROD, json!({ "storage": { "size": "1Gi", "storageClassName": "broken" } }))
+        .await?;
+    run.wait_for_degraded("PodBlocked", "cannot be scheduled").await?;
+    run.wait_for("there are three pods", &|state| state.all(POD).count() == 3).await?;
+    // The reconcile that creates the new StatefulSet deletes no pod if their adoption changes them first. Here it is killed instead.
+    let creation = format!("PATCH {}", STS.path(&run.namespace, "prod-s0"));
+    run.gate.arm(fastrand::Rng::new(), 1);
+    run.edit_cluster(json!({ "image": { "tag": "1.0.1" }, "storage": { "storageClassName": "simulated" } }))
+        .await?;
+    loop {
+        run.wait_for("a step", &|_| !run.gate.is_open()).await?;
+        let step = run.gate.closed().await;
+        if step.starts_with("DELETE") && step.contains("persistentvolumeclaims") {
+            break;
+        }
+        if step == creation {
+            fleet.operator.restart();
+        }
+        run.gate.open();
+    }
+    let pods = run.rest.call("GET", &POD.path(&run.namespace, ""), &json!(null)).await?;
+    for pod in pods.items("/items") {
+        ensure!(
+            pod.text("/spec/containers/0/image").ends_with(":1.0.1"),
+            "a claim was deleted before {}",
+            pod.name()
+        );
+    }
+    run.gate.disarm();
+    run.gate.open();
+    wait_for_class(&run, "simulated").await
 }

@@ -111,7 +111,7 @@ fn flatten(path: &str, value: &Value, lines: &mut Vec<String>) {
 }
 
 /// Masks hashes and UIDs: runs of at least 16 hexadecimal digits and hyphens.
-fn without_hashes(line: &str) -> String {
+pub fn without_hashes(line: &str) -> String {
     let runs = line.split(|letter: char| !letter.is_ascii_hexdigit() && letter != '-');
     runs.filter(|run| run.len() >= 16)
         .fold(line.to_owned(), |line, run| line.replace(run, "#"))

@@ -4,6 +4,7 @@ pub mod control_plane;
 pub mod crash_points;
 pub mod operator;
 pub mod proxy;
+pub mod write_gate;
 
 use std::sync::Arc;
 

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use crate::{
     convergence::converged,
     harness::Fleet,
+    lost_status::wait_for_reconciles,
     objects::{CLUSTER, CONFIG_MAP, JsonExt, NETWORK_POLICY, ObjectKind, PDB, POD, PVC, SECRET, SERVICE, SERVICE_ACCOUNT, STS},
     run::TestRun,
     simulator::state::SimState,
@@ -32,12 +33,6 @@ async fn assert_reverted(fleet: &Fleet, number: u64, pods: PodImpact, edits: Vec
         // Scaling a StatefulSet up manually creates PVCs, which would otherwise be retained.
         run.edit_cluster(json!({ "storage": { "retention": { "whenScaled": "Delete" } } }))
             .await?;
-    }
-    // A running reconcile can revert an edit that it has not observed. Claims beyond `mostPods` are then kept, so raise that first.
-    let most_pods = edits.iter().filter_map(|(.., change)| change["spec"]["replicas"].as_u64()).max();
-    for replicas in most_pods.into_iter().flat_map(|most| [most, 3]) {
-        run.edit_cluster(json!({ "replicas": replicas })).await?;
-        run.fixed_point(converged).await?;
     }
     let point = run.fixed_point(converged).await?;
     let starts = run.state.borrow().starts;
@@ -149,6 +144,32 @@ async fn manual_edits_and_deletions_are_reverted() -> Result<()> {
         .collect();
     ensure!(failures.is_empty(), "{}", failures.join("\n\n"));
     Ok(())
+}
+
+#[tokio::test]
+async fn scale_up_that_the_cache_lacks_is_recorded_before_it_is_reverted() -> Result<()> {
+    let fleet = Fleet::start().await?;
+    let run = TestRun::with_cluster(&fleet, 0).await?;
+    // The first restart lists the StatefulSet, and the second gets that list without a watch.
+    for frozen in [None, Some("statefulsets")] {
+        fleet.proxy.frozen.send_replace(frozen);
+        fleet.operator.restart();
+        wait_for_reconciles(&run).await?;
+    }
+    run.edit(STS, "prod-s0", &json!({ "spec": { "replicas": 5 } })).await?;
+    run.wait_for("there are five claims", &|state| state.all(PVC).count() == 5).await?;
+    // The label makes the operator write the StatefulSet.
+    let storage = json!({ "retention": { "whenScaled": "Delete" } });
+    run.edit_cluster(json!({ "inheritedMetadata": { "labels": { "team": "blue" } }, "storage": storage }))
+        .await?;
+    run.wait_for("the edit is reverted", &|state| {
+        state.all(STS).all(|set| set["spec"]["replicas"] == 3)
+    })
+    .await?;
+    let cluster = run.rest.call("GET", &CLUSTER.path(&run.namespace, "prod"), &Value::Null).await?;
+    ensure!(cluster.number("/status/shards/0/mostPods") == 5, "the scale-up was not recorded");
+    fleet.proxy.frozen.send_replace(None);
+    run.wait_until(&converged).await
 }
 
 #[tokio::test]

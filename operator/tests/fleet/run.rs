@@ -1,16 +1,24 @@
 //! A namespace in which a test acts as a user and waits for results. A wait fails immediately on an invariant violation or if the operator
 //! has exited.
 
-use std::time::{Duration, Instant};
+pub mod namespace_restore;
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
-use tokio::time::{sleep, timeout};
+use tokio::{
+    sync::Mutex,
+    time::{sleep, timeout},
+};
 
 use crate::{
     convergence::converged,
     fixed_point::FixedPoint,
-    harness::Fleet,
+    harness::{Fleet, write_gate::WriteGate},
     objects::{CLUSTER, JsonExt, ObjectKind, POD, RestClient, TENANT},
     params::wait_timeout,
     simulator::state::{PROD, SharedState, SimState},
@@ -24,6 +32,9 @@ pub struct TestRun<'a> {
     pub rest: &'a RestClient,
     pub namespace: String,
     pub state: SharedState,
+    pub gate: Arc<WriteGate>,
+    /// Keeps the test's writes out of a concurrent restore of the namespace.
+    turn: Mutex<()>,
 }
 
 impl<'a> TestRun<'a> {
@@ -35,6 +46,8 @@ impl<'a> TestRun<'a> {
             fleet,
             rest: &fleet.plane.rest,
             state: fleet.simulator.namespace_state(&namespace),
+            gate: fleet.crash_points.gates.of(&namespace),
+            turn: Mutex::default(),
             namespace,
         })
     }
@@ -70,10 +83,14 @@ impl<'a> TestRun<'a> {
     pub async fn create(&self, kind: ObjectKind, name: &str, spec: Value) -> Result<()> {
         let metadata = json!({ "name": name, "namespace": self.namespace });
         let object = json!({ "apiVersion": kind.version, "kind": kind.name, "metadata": metadata, "spec": spec });
+        let _turn = self.turn.lock().await;
+        self.gate.record(&format!("the creation of {} {name}", kind.name), &[]);
         self.wait_for_write(kind, &self.rest.create(&object).await?).await
     }
 
     pub async fn edit(&self, kind: ObjectKind, name: &str, change: &Value) -> Result<()> {
+        let _turn = self.turn.lock().await;
+        self.gate.record(&format!("the edit {change} of {} {name}", kind.name), &[]);
         self.wait_for_write(kind, &self.rest.merge(&kind.path(&self.namespace, name), change).await?)
             .await
     }
@@ -102,11 +119,16 @@ impl<'a> TestRun<'a> {
     }
 
     pub async fn delete(&self, kind: ObjectKind, name: &str) -> Result<()> {
+        let _turn = self.turn.lock().await;
+        self.gate.record(&format!("the deletion of {} {name}", kind.name), &[]);
         let object = self.get(kind, name)?;
         self.state.send_modify(|state| {
             state.deletable.insert(object.uid().to_owned());
             if object["spec"]["deletionPolicy"] == "Delete" {
                 state.erasable.insert(object.uid().to_owned());
+                state
+                    .erasable
+                    .extend(object.at("/status/predecessorUid").as_str().map(str::to_owned));
             }
         });
         let options = json!({ "preconditions": { "uid": object.uid() } });
@@ -119,6 +141,11 @@ impl<'a> TestRun<'a> {
             state.current(kind, &object).is_none_or(JsonExt::is_deleted)
         })
         .await
+    }
+
+    /// Waits until a concurrent write of the test has been observed.
+    pub async fn finish_write(&self) {
+        drop(self.turn.lock().await);
     }
 
     pub fn get(&self, kind: ObjectKind, name: &str) -> Result<Value> {
@@ -170,7 +197,11 @@ impl<'a> TestRun<'a> {
             let violations = changes.borrow_and_update().violations.clone();
             ensure!(violations.is_empty(), "{violations:#?}\n{}", self.diagnostics());
             ensure!(!self.fleet.operator.has_exited(), "the operator has exited\n{}", self.diagnostics());
-            let Err(error) = target(&changes.borrow()) else { return Ok(()) };
+            let check = |state: &SimState| {
+                ensure!(!state.is_restoring, "the namespace is being restored");
+                target(state)
+            };
+            let Err(error) = check(&changes.borrow()) else { return Ok(()) };
             ensure!(Instant::now() < deadline, "timed out: {error}\n{}", self.diagnostics());
             let _ = timeout(SETTLE_TIME, changes.changed()).await;
             // Changes come in bursts, and one check per burst is enough.

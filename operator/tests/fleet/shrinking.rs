@@ -1,6 +1,9 @@
 //! Tests the KvCluster controller's side of moves, and the removal of shards. The operator is killed in each phase.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::{
+    convert::Infallible,
+    net::{Ipv4Addr, SocketAddr},
+};
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
@@ -12,7 +15,9 @@ use tokio::{
 use crate::{
     convergence::converged,
     harness::Fleet,
-    objects::{BACKUP, CLUSTER, CONFIG_MAP, DEPLOYMENT, JOB, JsonExt, NETWORK_POLICY, PDB, POD, PVC, RESTORE, SECRET, STS},
+    namespace_restores::{USER_INTERVAL, with_restores},
+    objects::{BACKUP, CLUSTER, CONFIG_MAP, DEPLOYMENT, JOB, JsonExt, NETWORK_POLICY, PDB, POD, PVC, RESTORE, SECRET, STS, TENANT},
+    params::seeded_rng,
     preview::plan,
     restores::{create_restore, erase_status, start_pod},
     run::TestRun,
@@ -298,5 +303,126 @@ async fn hibernation_stops_the_job_of_an_unfinished_move() -> Result<()> {
         })
         .await?;
     }
+    Ok(())
+}
+
+/// Takes the steps of the Job, and lowers `shards` again when the status asks for it.
+async fn drive_removal(run: &TestRun<'_>) -> Result<Infallible> {
+    loop {
+        tokio::time::sleep(USER_INTERVAL).await;
+        run.state.send_modify(|state| {
+            pass_a_minute(state);
+            match state.groups[&1].tenants.get("acme").map(|row| &row["departure"]) {
+                Some(departure) if departure.is_object() && departure["left"].is_null() && job_objects(state) == 3 => {
+                    seal(state);
+                    leave(state);
+                }
+                Some(_) => {}
+                None => state
+                    .deletable
+                    .extend(state.get(PVC, "data-prod-s1-0").map(|claim| claim.uid().to_owned())),
+            }
+        });
+        if run
+            .get(CLUSTER, PROD)
+            .is_ok_and(|cluster| cluster["status"].to_string().contains("set it to 2"))
+        {
+            run.edit_cluster(json!({ "shards": 2 })).await?;
+            run.wait_for("the edit is observed", &|state| state.cluster().number("/status/mostShards") == 2)
+                .await?;
+            run.edit_cluster(json!({ "shards": 1 })).await?;
+        }
+    }
+}
+
+/// Lowers `shards`, and waits until only shard 0 is left and serves the tenant.
+async fn remove_shard(run: &TestRun<'_>) -> Result<()> {
+    run.edit_cluster(json!({ "shards": 1, "storage": { "retention": { "whenScaled": "Delete" } } }))
+        .await?;
+    let is_removed = |state: &SimState| {
+        for kind in [STS, PDB, POD, PVC, CONFIG_MAP] {
+            ensure!(state.all(kind).count() == 1, "a {} is left", kind.name);
+        }
+        ensure!(job_objects(state) == 0, "an object of the Job is left");
+        ensure!(state.cluster().is_ready() && state.all(TENANT).all(JsonExt::is_ready) && run.gate.is_open());
+        Ok(())
+    };
+    tokio::select! {
+        result = run.wait_until(&is_removed) => result?,
+        Err(error) = drive_removal(run) => return Err(error),
+    }
+    ensure!(
+        run.state.borrow().groups[&0].tenants["acme"].number("/origin/moves") == 1,
+        "the tenant was not moved"
+    );
+    Ok(())
+}
+
+#[tokio::test]
+async fn shard_is_removed_despite_a_namespace_restore_after_any_step() -> Result<()> {
+    let fleet = Fleet::start().await?;
+    let run = two_shards(&fleet).await?;
+    let token = run.get(SECRET, "acme-kv-credentials")?["data"].take();
+    with_restores(&run, seeded_rng(), Box::pin(remove_shard(&run))).await?;
+    ensure!(run.get(SECRET, "acme-kv-credentials")?["data"] == token);
+    Ok(())
+}
+
+#[tokio::test]
+async fn restored_shard_with_retired_claims_must_prove_again_that_it_is_empty() -> Result<()> {
+    let fleet = Fleet::start().await?;
+    let run = two_shards(&fleet).await?;
+    fleet.operator.kill();
+    run.edit_cluster(json!({ "shards": 1 })).await?;
+    let mark = json!({ "metadata": { "annotations": { "kvfleet.dev/retired": "true" } } });
+    run.edit(PVC, "data-prod-s1-0", &mark).await?;
+    run.restore_namespace().await?;
+    fleet.operator.start();
+    let shards = |state: &SimState| state.cluster().items("/status/shards").count();
+    run.wait_for("a status", &|state| state.cluster().has_reason("QuorumAvailable"))
+        .await?;
+    ensure!(shards(&run.state.borrow()) == 2, "the pods of shard 1 run without being reported");
+    Box::pin(remove_shard(&run)).await
+}
+
+#[tokio::test]
+async fn restore_keeps_the_only_copy_of_a_move_and_removes_its_job() -> Result<()> {
+    let fleet = Fleet::start().await?;
+    let run = two_shards(&fleet).await?;
+    // The move begins without the id of the source's founder, which only status had.
+    run.restore_namespace().await?;
+    run.wait_until(&converged).await?;
+    pin(&run, Some(0)).await?;
+    run.wait_for("the Job exists", &|state| job_objects(state) == 3).await?;
+    let pod = start_pod(&run, &run.get(JOB, MOVE_JOB)?, json!({})).await?;
+    fleet.operator.kill();
+    run.state.send_modify(|state| {
+        seal(state);
+        state.groups.get_mut(&1).unwrap().tenants.clear();
+    });
+    run.restore_namespace().await?;
+    fleet.operator.start();
+    let has_copy = |state: &SimState| state.groups[&0].moves.stages.contains_key("acme");
+    let is_reported = |state: &SimState| state.cluster().text("/status/moves/0/reason") == "SourceLost";
+    run.wait_for("the copy is found", &|state| is_reported(state) || !has_copy(state))
+        .await?;
+    ensure!(has_copy(&run.state.borrow()), "the only copy was dropped");
+    run.wait_for("the Job's objects are deleted", &|state| job_objects(state) == 0)
+        .await?;
+    let pod = run.rest.call("GET", &pod, &Value::Null).await;
+    ensure!(
+        pod.ok().is_none_or(|pod| pod.is_deleted()),
+        "the restored pod of the Job still runs"
+    );
+
+    // Without a pin, nothing in the spec points to the move.
+    pin(&run, None).await?;
+    run.restore_namespace().await?;
+    run.wait_for("the copy is found again", &is_reported).await?;
+    wait_for_poll(&run).await?;
+    ensure!(
+        run.state.borrow().stored_tenant("acme").is_null(),
+        "the tenant was created again, empty"
+    );
     Ok(())
 }

@@ -49,7 +49,7 @@ fn key_id(state: &SimState) -> &str {
     state.cluster().text("/status/trust/signingKey/id")
 }
 
-fn step(state: &SimState) -> &str {
+pub fn step(state: &SimState) -> &str {
     state.cluster().text("/status/trust/signingKey/rotation")
 }
 
@@ -62,7 +62,7 @@ fn accepting_members(run: &TestRun<'_>, token: &str) -> usize {
     keys.filter(|keys| keys.verify::<Value>(token).is_ok()).count()
 }
 
-async fn wait_for_step(run: &TestRun<'_>, text: &str) -> Result<()> {
+pub async fn wait_for_step(run: &TestRun<'_>, text: &str) -> Result<()> {
     run.wait_for(text, &|state| step(state).contains(text)).await
 }
 

@@ -109,6 +109,7 @@ impl Simulator {
             if kind == TENANT && before.is_some_and(|before| before.has_reason("Ready")) && !object.has_reason("Ready") {
                 state.lost_readiness.insert(object.name().to_owned());
             }
+            state.observed.insert(object.uid().to_owned());
             if is_new && kind == POD {
                 tokio::spawn(kubelet::run(
                     self.rest.clone(),
@@ -121,7 +122,7 @@ impl Simulator {
             }
             if object.is_deleted() {
                 state.on_deleted(kind, &object);
-            } else if object.is_ready() && !was_ready {
+            } else if object.is_ready() && !was_ready && !state.is_terminating {
                 readiness::check_ready(state, kind, &object);
             }
             state.objects.entry(kind).or_default().insert(object.name().to_owned(), object);

@@ -71,21 +71,26 @@ pub async fn run_scenario(fleet: &Fleet, number: usize) -> Result<()> {
 
 impl Workflow {
     pub async fn run_and_compare(self, run: &TestRun<'_>, scenario: usize) -> Result<()> {
-        let mut baseline = BASELINE.subscribe();
         let steps = async {
             self.trigger(run).await?;
-            run.wait_until(&self.target()).await?;
-            let recorded = baseline
-                .wait_for(|points| points.contains_key(&(scenario, self)))
-                .await
-                .map(|points| points[&(scenario, self)].clone());
-            let point = recorded?.map_err(|error| anyhow!("the baseline run failed: {error}"))?;
-            run.wait_for_fixed_point(self.target(), &point).await
+            self.compare(run, scenario).await
         };
         steps.await.with_context(|| format!("{self:?}"))
     }
 
-    async fn trigger(self, run: &TestRun<'_>) -> Result<()> {
+    /// Waits until the workflow has reached the fixed point of the baseline run.
+    pub async fn compare(self, run: &TestRun<'_>, scenario: usize) -> Result<()> {
+        let mut baseline = BASELINE.subscribe();
+        run.wait_until(&self.target()).await?;
+        let recorded = baseline
+            .wait_for(|points| points.contains_key(&(scenario, self)))
+            .await
+            .map(|points| points[&(scenario, self)].clone());
+        let point = recorded?.map_err(|error| anyhow!("the baseline run failed: {error}"))?;
+        run.wait_for_fixed_point(self.target(), &point).await
+    }
+
+    pub async fn trigger(self, run: &TestRun<'_>) -> Result<()> {
         match self {
             Workflow::Formation => run.create_cluster().await,
             Workflow::TenantCreation => {
@@ -162,7 +167,7 @@ impl Workflow {
         }
     }
 
-    fn target(self) -> fn(&SimState) -> Result<()> {
+    pub fn target(self) -> fn(&SimState) -> Result<()> {
         match self {
             Workflow::CaRotation => ca_rotated,
             Workflow::SigningKeyRotation => signing_key::rotated,
@@ -175,6 +180,10 @@ impl Workflow {
     }
 }
 
+pub fn rebuild_request(cluster: &Value) -> Value {
+    json!({ "rebuild": { "shard": 0, "survivors": ["prod-s0-2"], "acknowledgeDataLoss": cluster["status"]["clusterId"] } })
+}
+
 pub async fn lose_quorum_and_rebuild(run: &TestRun<'_>) -> Result<()> {
     run.state.send_modify(|state| {
         for process in state.processes.values().filter(|process| process.name != "prod-s0-2") {
@@ -182,15 +191,14 @@ pub async fn lose_quorum_and_rebuild(run: &TestRun<'_>) -> Result<()> {
         }
         state.advance();
     });
-    let id = &run.get(CLUSTER, PROD)?["status"]["clusterId"];
+    let request = rebuild_request(&run.get(CLUSTER, PROD)?);
     let rebuild_message = |state: &SimState| state.cluster().text("/status/shards/0/rebuild/message").to_owned();
     // A rebuild is rejected while the operator cannot reach the members, for example with a stale pod list. Remove the request and retry,
     // as a user would.
     for _ in 0..5 {
         run.wait_for("the quorum loss is reported", &|state| state.cluster().has_reason("QuorumLost"))
             .await?;
-        run.edit_cluster(json!({ "rebuild": { "shard": 0, "survivors": ["prod-s0-2"], "acknowledgeDataLoss": id } }))
-            .await?;
+        run.edit_cluster(request.clone()).await?;
         // `Accepted` is provisional: the request is still rejected if the members become unreachable before a survivor is chosen.
         let is_final = |state: &SimState| !matches!(state.cluster().text("/status/shards/0/rebuild/phase"), "" | "Accepted");
         run.wait_for("the rebuild phase is final", &is_final).await?;

@@ -10,10 +10,11 @@ use anyhow::{Result, bail, ensure};
 use serde_json::Value;
 use tokio::sync::Mutex;
 
-use super::operator::OperatorProcess;
+use super::{operator::OperatorProcess, write_gate::WriteGates};
 
 pub struct CrashPoints {
     pub operator: Arc<OperatorProcess>,
+    pub gates: WriteGates,
     armed: Mutex<Option<Armed>>,
 }
 
@@ -30,6 +31,7 @@ impl CrashPoints {
     pub fn new(operator: Arc<OperatorProcess>) -> Self {
         CrashPoints {
             operator,
+            gates: WriteGates::default(),
             armed: Mutex::default(),
         }
     }

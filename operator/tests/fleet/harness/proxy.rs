@@ -114,7 +114,16 @@ impl FaultProxy {
             }
         }
         let response = match is_write && !uri.contains("/leases") {
-            true => self.crash_points.intercept(sender, target.clone(), &body, forward).await??,
+            true => {
+                let namespace = uri.split('/').skip_while(|part| *part != "namespaces").nth(1);
+                let gate = self.crash_points.gates.of(namespace.unwrap_or_default());
+                let _admitted = gate.enter().await?;
+                let response = self.crash_points.intercept(sender, target.clone(), &body, forward).await??;
+                if response.status().is_success() {
+                    gate.record(&target, &body);
+                }
+                response
+            }
             false => forward.await?,
         };
         let code = response.status().as_u16();

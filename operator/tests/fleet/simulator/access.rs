@@ -51,6 +51,9 @@ pub fn check_tokens(state: &mut SimState) {
 }
 /// Records a violation if a member would fail a client that follows its Tenant's Secret.
 pub fn check_clients(state: &mut SimState) {
+    if state.are_clients_down {
+        return;
+    }
     let mut violations = Vec::new();
     for secret in state.all(SECRET).filter(|secret| !secret["data"]["endpoint"].is_null()) {
         let urls = ["endpoint", "tlsEndpoint"].map(|key| file(&secret["data"], key));

@@ -18,21 +18,25 @@ use hyper::{
 use hyper_util::rt::TokioIo;
 use kvfleet_crds::names::PORT_ADMIN;
 use kvfleet_identity::Role;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 
 use super::{admin, certificates::material, state::SharedState};
-use crate::harness::crash_points::CrashPoints;
+use crate::{
+    harness::{crash_points::CrashPoints, write_gate::WriteGate},
+    objects::JsonExt,
+};
 
 struct AdminPort {
     shared: SharedState,
     crash_points: Arc<CrashPoints>,
+    gate: Arc<WriteGate>,
     pod: String,
 }
 
-/// Opens the port and returns its address. The port and its connections close when the process of the pod with the UID `pod` exits.
-pub fn open(shared: SharedState, crash_points: Arc<CrashPoints>, pod: String) -> IpAddr {
+/// Opens the port and returns its address. The port and its connections close when the process of `pod` exits.
+pub fn open(shared: SharedState, crash_points: Arc<CrashPoints>, pod: &Value) -> IpAddr {
     let bind = |_| std::net::TcpListener::bind((Ipv4Addr::from(fastrand::u32(0x7f10_0000..0x7ff0_0000)), PORT_ADMIN));
     let free = (0..100)
         .map(bind)
@@ -40,7 +44,13 @@ pub fn open(shared: SharedState, crash_points: Arc<CrashPoints>, pod: String) ->
     let listener = free.expect("another process listens on the admin port of all addresses").unwrap();
     listener.set_nonblocking(true).unwrap();
     let address = listener.local_addr().unwrap().ip();
-    tokio::spawn(AdminPort { shared, crash_points, pod }.serve(TcpListener::from_std(listener).unwrap()));
+    let port = AdminPort {
+        gate: crash_points.gates.of(pod.text("/metadata/namespace")),
+        pod: pod.uid().to_owned(),
+        shared,
+        crash_points,
+    };
+    tokio::spawn(port.serve(TcpListener::from_std(listener).unwrap()));
     address
 }
 
@@ -90,9 +100,13 @@ impl AdminPort {
         };
         let result = match is_write {
             true => {
-                self.crash_points
-                    .intercept(sender, format!("{} {} at {}", head.method, head.uri, self.pod), &body, call)
-                    .await?
+                let _admitted = self.gate.enter().await?;
+                let target = format!("{} {} at {}", head.method, head.uri, self.pod);
+                let result = self.crash_points.intercept(sender, target.clone(), &body, call).await?;
+                if matches!(result, Some(Ok(_))) {
+                    self.gate.record(&target, &body);
+                }
+                result
             }
             false => call.await,
         };

@@ -1,7 +1,7 @@
 //! Simulated scheduler and kubelet for one pod. The pod starts once all its volume sources exist.
 //!
 //! The image tag `missing` cannot be pulled, the tag `crashing` exits at every start, and no Node has the label `nowhere`. A tag that
-//! starts with `0.1.0` or `0.2.0` behaves like that release.
+//! starts with `0.1.0` or `0.2.0` behaves like that release. An init container runs while its pod has the annotation `filling`.
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
@@ -101,7 +101,10 @@ impl Kubelet {
         }
         self.renew_certificates().await;
         self.renew_jwks().await;
+        let is_filling = |pod: &Value| pod.at("/metadata/annotations/filling").is_string();
+        let is_initializing = self.shared.borrow().current(POD, &self.pod).is_some_and(is_filling);
         let stage = match tag(&self.pod) {
+            _ if is_initializing => PodStage::Waiting("PodInitializing"),
             "missing" => PodStage::Waiting("ImagePullBackOff"),
             "crashing" => PodStage::Waiting("CrashLoopBackOff"),
             _ => self.run_process(),
@@ -159,14 +162,14 @@ impl Kubelet {
     fn run_process(&mut self) -> PodStage {
         let uid = self.pod.uid();
         self.shared.send_if_modified(|state| {
-            if self.address.is_some() {
+            if self.address.is_some() || state.is_terminating {
                 return false;
             }
             let Some(process) = new_process(state, &self.pod) else {
                 return false;
             };
             state.start(uid, process);
-            self.address = Some(admin_port::open(self.shared.clone(), self.crash_points.clone(), uid.to_owned()));
+            self.address = Some(admin_port::open(self.shared.clone(), self.crash_points.clone(), &self.pod));
             true
         });
         let state = self.shared.borrow();
@@ -206,7 +209,15 @@ impl Kubelet {
             false => self.scheduled_at.clone(),
         };
         let container = self.pod.at("/spec/containers/0");
+        let init_status = |init: &Value| {
+            let state = match stage {
+                PodStage::Waiting("PodInitializing") => json!({ "running": {} }),
+                _ => json!({ "terminated": { "exitCode": 0 } }),
+            };
+            json!({ "name": init["name"], "image": init["image"], "imageID": "", "ready": false, "restartCount": 0, "state": state })
+        };
         json!({
+            "initContainerStatuses": self.pod.items("/spec/initContainers").map(init_status).collect::<Value>(),
             "phase": phase, "podIP": address, "startTime": self.scheduled_at,
             "conditions": [
                 { "type": "PodScheduled", "status": "True" },

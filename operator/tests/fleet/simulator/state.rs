@@ -61,6 +61,14 @@ pub struct SimState {
     pub rejects_weights: bool,
     /// Volumes that a release after 0.1.0 has opened.
     pub migrated: HashSet<String>,
+    /// UIDs of all objects that have existed.
+    pub observed: HashSet<String>,
+    /// Whether a restore of the namespace is in progress. No wait ends meanwhile.
+    pub is_restoring: bool,
+    /// Whether that restore is still deleting the objects. No member starts, and no deletion is a violation.
+    pub is_terminating: bool,
+    /// Whether a restore has stopped the clients, so that a change of TLS needs no overlap.
+    pub are_clients_down: bool,
     pub violations: BTreeSet<String>,
 }
 
@@ -127,7 +135,7 @@ impl SimState {
 
     /// Handles an object that was deleted or marked for deletion.
     pub fn on_deleted(&mut self, kind: ObjectKind, object: &Value) {
-        if !self.deletable.contains(object.uid()) {
+        if !self.is_terminating && !self.deletable.contains(object.uid()) {
             self.violations.extend(self.deletion_violation(kind, object));
         }
         if self.processes.remove(object.uid()).is_some() {
@@ -138,6 +146,9 @@ impl SimState {
     fn deletion_violation(&self, kind: ObjectKind, object: &Value) -> Option<String> {
         let name = object.name();
         match kind {
+            POD if object.at("/metadata/annotations/filling").is_string() => {
+                Some(format!("{name} was deleted while its volume was being filled"))
+            }
             POD => {
                 let process = self.processes.get(object.uid())?;
                 let id = self.id_of(process);

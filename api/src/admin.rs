@@ -14,6 +14,7 @@
 //! | `POST /admin/leadership/transfer[?to=ID,ID]` | | 204 |
 //! | `PUT /admin/fenced` | `Fenced` | 204 |
 //! | `POST /admin/release` | | `Released` |
+//! | `POST /admin/scrub` | | `Scrubbed` |
 //! | `GET /admin/tenants` | | `[TenantReport]` |
 //! | `GET`, `PUT`, `DELETE /admin/tenants/{name}` | `TenantConfig` and `access` for PUT | `TenantReport` for GET and PUT |
 //! | `GET /admin/access` | | `AccessReport` |
@@ -308,6 +309,17 @@ pub struct LevelRange {
     pub lowest: u32,
     /// The highest supported level.
     pub highest: u32,
+}
+
+/// Response of `POST /admin/scrub`, which is sent when the member has read all its rows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Scrubbed {
+    /// Whether the rows match their digest.
+    pub clean: bool,
+    /// The time at which the shard last corrected a wrong digest, in Unix milliseconds, or 0.
+    pub corrected_at_ms: u64,
 }
 
 /// Response of `POST /admin/release`: the quarantined member has moved its data aside and starts as a new member.

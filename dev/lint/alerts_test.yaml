@@ -169,3 +169,22 @@ tests:
     - {labels: '{alertname="KvfleetStandbyBehind", name="silent"}', value: 1}
     - {labels: '{alertname="KvfleetStandbyLoading", name="loading"}', value: 1}
     - {labels: '{alertname="KvfleetStandbyUnverified", name="unverified"}', value: 1}
+- name: a wrong digest alerts until one day after its correction
+  interval: 5m
+  input_series:
+  - {series: 'kvfleet_digest_mismatch{namespace="a", pod="clean-s0-0"}', values: 0+0x320}
+  - {series: 'kvfleet_digest_corrected_timestamp_seconds{namespace="a", pod="clean-s0-0"}', values: 0+0x320}
+  - {series: 'kvfleet_digest_mismatch{namespace="a", pod="wrong-s0-0"}', values: 1+0x320}
+  - {series: 'kvfleet_digest_mismatch{namespace="a", pod="wrong-s0-1"}', values: 1+0x320}
+  - {series: 'kvfleet_digest_mismatch{namespace="a", pod="corrected-s1-2"}', values: 0+0x320}
+  - {series: 'kvfleet_digest_corrected_timestamp_seconds{namespace="a", pod="corrected-s1-2"}', values: 0 200+0x320}
+  promql_expr_test:
+  - expr: count by (name) (ALERTS{alertstate="firing", alertname="KvfleetDigestMismatch"})
+    eval_time: 23h
+    exp_samples:
+    - {labels: '{name="wrong"}', value: 1}
+    - {labels: '{name="corrected"}', value: 1}
+  - expr: count by (name) (ALERTS{alertstate="firing", alertname="KvfleetDigestMismatch"})
+    eval_time: 25h
+    exp_samples:
+    - {labels: '{name="wrong"}', value: 1}

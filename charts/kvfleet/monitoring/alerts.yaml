@@ -1,4 +1,5 @@
-# Prometheus rules for the operator's metrics. In the first rule, the chart replaces the name `kvfleet` with that of the release's Lease.
+# Prometheus rules. KvfleetDigestMismatch uses the members' metrics, and all others the operator's.
+# In the first rule, the chart replaces the name `kvfleet` with that of the release's Lease.
 # No alert fires for an intended state: hibernation, a pause, a fenced member, a full cache, a suspended backup or a standby's wait.
 # dev/release/chart, or the value prometheusRule.runbookUrl, turns the path of each runbook into a URL.
 groups:
@@ -44,6 +45,17 @@ groups:
       summary: KvCluster {{ $labels.namespace }}/{{ $labels.name }} is degraded.
       description: Its Degraded condition gives the cause and the remedy.
       runbook_url: docs/operations/alerts.md#kvfleetclusterdegraded
+  - alert: KvfleetDigestMismatch
+    expr: >-
+      count by (namespace, name) (label_replace(
+      kvfleet_digest_mismatch == 1 or time() - (kvfleet_digest_corrected_timestamp_seconds > 0) < 86400,
+      "name", "$1", "pod", "(.+)-s[0-9]+-[0-9]+"))
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: A scrub has found that rows of KvCluster {{ $labels.namespace }}/{{ $labels.name }} did not match their digest.
+      description: The shard keeps serving, but some records may be damaged. The alert ends one day after the digest is corrected.
+      runbook_url: docs/operations/alerts.md#kvfleetdigestmismatch
   - alert: KvfleetMoveBlocked
     expr: >-
       max by (namespace, name) (max_over_time(kvfleet_cluster_condition{type="Degraded", reason="MoveBlocked"}[2m])) == 1

@@ -18,6 +18,7 @@ mod pacer;
 mod quarantined;
 mod rebuild;
 mod router;
+mod scrub;
 mod server;
 mod settings;
 mod shard;

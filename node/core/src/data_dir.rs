@@ -66,6 +66,7 @@ impl DataDir {
                 MemberIdentity::create(&path, cluster, shard)?
             }
         };
+        quarantine::lift_unconfirmed(&path)?;
         if let Some(reason) = quarantine::reason(&path)? {
             return Err(DataDirError::Quarantined { path, reason });
         }

@@ -81,6 +81,10 @@ pub(super) enum ReadableCommand {
         member: String,
         expires_at_ms: u64,
     },
+    CorrectDigest {
+        drift: String,
+        previous_ms: u64,
+    },
     RaiseLevel {
         level: u32,
     },
@@ -466,6 +470,10 @@ impl ReadableCommand {
                 expires_at_ms,
             },
             Command::RaiseLevel { level: Level(level) } => ReadableCommand::RaiseLevel { level },
+            Command::CorrectDigest { drift, previous_ms } => ReadableCommand::CorrectDigest {
+                drift: format!("{drift:032x}"),
+                previous_ms,
+            },
             Command::DeleteRange {
                 tenant: TenantId(tenant),
                 prefix,

@@ -45,6 +45,7 @@ pub(super) fn source(
         metrics.extend(disk.history_metrics());
         metrics.extend(components::raft(&group.status(), &group.snapshot_counters()));
         metrics.extend(components::state(&views.latest()));
+        metrics.extend(components::scrub(&group, &views.latest()));
         metrics.extend(components::scheduler(group.scheduler().stats()));
         metrics.extend(components::log(&log.metrics()));
         metrics.extend(components::storage(flushes.stats()));

@@ -15,7 +15,7 @@ use super::{
     context::AdminContext,
     copy,
     epoch::{self, EpochFence},
-    failure, fenced, formation, members, membership, rebuild, settings, shard, stats, tenants, transfers,
+    failure, fenced, formation, members, membership, rebuild, scrub, settings, shard, stats, tenants, transfers,
 };
 use crate::{
     protocol::problem::{self, Failure},
@@ -37,6 +37,7 @@ pub fn router(member: AdminContext) -> Router {
         .route(path::REBUILD, post(rebuild::schedule))
         .route(path::TRANSFER, post(formation::transfer))
         .route(path::RELEASE, post(reject_release))
+        .route(path::SCRUB, post(scrub::run))
         .route(path::FENCED, put(fenced::put))
         .route(path::TENANTS, get(tenants::list))
         .route(path::TENANT, get(tenants::read).put(tenants::put).delete(tenants::delete))

@@ -240,3 +240,21 @@ async fn bit_flip_in_identity_is_detected_or_harmless() {
         }
     }
 }
+
+#[tokio::test]
+async fn only_the_quarantine_for_an_unconfirmed_digest_is_lifted() {
+    let mismatch = "the rows have digest 1, but the stored digest is 2: the data on disk is corrupt; replace this member";
+    for (reason, is_lifted) in [
+        (format!("a scrub of every row: {mismatch}"), true),
+        (format!("a snapshot cannot be made: {mismatch}"), true),
+        ("a scrub of every row: cannot read keyspace records".to_owned(), false),
+        (
+            "after entry 5 the rows match neither their digest nor those of the other voters".to_owned(),
+            false,
+        ),
+    ] {
+        let directory = tempfile::tempdir().expect("a directory");
+        quarantine(directory.path(), &reason).expect("written");
+        assert_eq!(open(directory.path(), None, 0).await.is_ok(), is_lifted, "{reason}");
+    }
+}

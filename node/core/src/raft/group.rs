@@ -138,7 +138,7 @@ impl Group {
             runtime::spawn(Arc::clone(&parts.health).watch()),
             runtime::spawn(Arc::clone(&parts.log_purger).run()),
             runtime::spawn(Arc::clone(&parts.digests).compare_checkpoints()),
-            runtime::spawn(Arc::clone(&parts.digests).scrub_periodically()),
+            runtime::spawn(Arc::clone(&parts.scrubber).run()),
             runtime::spawn(Arc::clone(core).fail_on_damage()),
             runtime::spawn(Arc::clone(&parts.evictor).report_reads()),
         ]);
@@ -458,8 +458,14 @@ impl Group {
         }
     }
 
-    /// Verifies every row against what was written. A mismatch fails the member; see [`Group::damage`].
-    pub async fn scrub(&self) {
-        self.parts.digests.scrub().await;
+    /// Reads every row, and returns whether the rows match their digest. If not, the member compares them with those of the other voters
+    /// in the background, and may fail; see [`Group::damage`].
+    pub async fn scrub(&self) -> Result<bool, StoreError> {
+        self.parts.scrubber.scrub().await
+    }
+
+    /// Whether the last scrub found that the rows do not match their digest.
+    pub fn has_digest_mismatch(&self) -> bool {
+        self.parts.scrubber.has_mismatch()
     }
 }

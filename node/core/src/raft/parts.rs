@@ -11,6 +11,7 @@ use super::{
         compare_digests::DigestChecker,
         purge_log::{LogPurger, LogRetention},
         raise_level::LevelRaiser,
+        scrub::Scrubber,
     },
     membership::{join::JoinHandler, runner::ChangeRunner},
     read::{expiry::TimeRecorder, freshness::Freshness, term_check::TermCheck},
@@ -36,6 +37,7 @@ pub(super) struct GroupParts {
     pub(super) transfers: Arc<SnapshotTransfers>,
     pub(super) retention: Arc<LogRetention>,
     pub(super) log_purger: Arc<LogPurger>,
+    pub(super) scrubber: Arc<Scrubber>,
     pub(super) digests: Arc<DigestChecker>,
     pub(super) level: Arc<LevelRaiser>,
     pub(super) evictor: Arc<Evictor>,
@@ -57,13 +59,14 @@ impl GroupParts {
         let health = Arc::new(LeaderHealth::new(Arc::clone(&core), Arc::clone(&progress)));
         let writes = Arc::new(WriteRouter::new(Arc::clone(&core), Arc::clone(&health)));
         let changes = Arc::new(ChangeRunner::new(Arc::clone(&core)));
+        let scrubber = Arc::new(Scrubber::new(Arc::clone(&core)));
         GroupParts {
             status: Arc::new(StatusWatch::new(Arc::clone(&core))),
             terms: TermCheck::default(),
             time: TimeRecorder::new(Arc::clone(&core), Arc::clone(&writes)),
             joins: JoinHandler::new(Arc::clone(&writes), Arc::clone(&changes)),
             log_purger: Arc::new(LogPurger::new(Arc::clone(&core), Arc::clone(&retention), Arc::clone(&transfers))),
-            digests: Arc::new(DigestChecker::new(Arc::clone(&core))),
+            digests: Arc::new(DigestChecker::new(Arc::clone(&core), Arc::clone(&scrubber), Arc::clone(&writes))),
             level: Arc::new(LevelRaiser::new(Arc::clone(&core), Arc::clone(&changes))),
             evictor: Arc::new(Evictor::new(Arc::clone(&core))),
             remote_history: RemoteHistory::new(Arc::clone(&core)),
@@ -72,6 +75,7 @@ impl GroupParts {
             progress,
             apply_exit: Locked::new(Some(exit)),
             health,
+            scrubber,
             writes,
             freshness,
             changes,

@@ -5,6 +5,7 @@ mod accounts;
 mod batching;
 pub(super) mod commands;
 mod consistency;
+mod digests;
 mod disk_faults;
 mod early_elections;
 mod eviction;

@@ -6,6 +6,7 @@ use kvfleet_api::{Code, record::Kind, tenant::TenantLimits};
 use kvfleet_redis::{
     collection::{Changes, Collection},
     keyspace::Error,
+    tree::damaged,
     value::{Encoded, Type, Value},
 };
 
@@ -14,8 +15,8 @@ use crate::{
     app,
     protocol::problem::Failure,
     state::{
-        Check, Condition, Delete, Level, MAX_INLINE_BYTES, OpOutcome, Operation, PageWrite, Paged, Put, PutPaged, Refusal, Ttl, Update,
-        Write,
+        Check, Condition, Delete, Level, MAX_INLINE_BYTES, OpOutcome, Operation, PageWrite, Paged, Put, PutPaged, Refusal, TenantId, Ttl,
+        Update, View, Write,
     },
 };
 
@@ -81,6 +82,9 @@ impl Overlay {
                 })),
                 Some(entry) => {
                     let change = entry.plan(key, paging, &mut take_condition).map_err(failure)?;
+                    if let (Some(Operation::PutPaged(put)), Some(stored)) = (&change, &entry.paged) {
+                        check_header(&self.view, self.tenant.id, stored, put)?;
+                    }
                     let growth = change.as_ref().map_or(0, |change| entry.added_bytes(change));
                     added_bytes += growth;
                     grown_keys += usize::from(growth > 0);
@@ -172,6 +176,24 @@ impl Overlay {
             }
         }
     }
+}
+
+/// Refuses a change that shows the `stored` header to be wrong, and that would make more of the collection unreadable.
+///
+/// Apply checks for reused pages too, but not at every feature level, and not if the same write renames the key.
+fn check_header(view: &View, tenant: TenantId, stored: &Paged, put: &PutPaged) -> Result<(), Failure> {
+    if put.paged.id != stored.id || put.pages.is_empty() {
+        return Ok(());
+    }
+    if put.paged.bytes < put.paged.count {
+        return Err(failure(damaged("its pages are larger than its record states")));
+    }
+    for number in stored.unused_among(&put.pages) {
+        if view.page(tenant, stored.id, number)?.is_some() {
+            return Err(failure(damaged(format_args!("page {number} is newer than its record"))));
+        }
+    }
+    Ok(())
 }
 
 /// Returns the size of the key and the value that an operation leaves, or `None` if it keeps the value.

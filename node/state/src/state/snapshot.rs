@@ -11,7 +11,7 @@
 //! 1      "KVSN" | format u16 | row format u64 | level u32 | cluster 16 B | shard u32 | applied | sections u8 | each: keyspace u8
 //!        | flag u8, and if 1: membership entry id | membership bytes
 //! 2      keyspace u8 | rows u32 | each: key length u16, value length u32, key, value
-//! 3      sections u8 | each: keyspace u8, rows u64 | digest 16 B
+//! 3      sections u8 | each: keyspace u8, rows u64 | digest 16 B | drift 16 B, unless it is 0
 //! ```
 //! `applied` and the membership entry id are a term and an index, each a u64. All numbers are big-endian. The digest is XXH3-128 over the
 //! first frame's body and then, for each section, its code, its encoded rows and its row count. A section is a non-empty keyspace. The

@@ -109,13 +109,19 @@ impl View {
     /// # Errors
     /// [`StoreError::DigestMismatch`] on a mismatch, and [`StoreError::Read`] if a row cannot be read.
     pub fn scrub(&self) -> Result<(), StoreError> {
-        self.begin_scrub()()
+        self.tables.digest.verify(Digest::from_rows(self.reader.as_ref())?)
     }
 
-    /// Returns a function that runs [`View::scrub`]. It does not hold the view, which would keep all later writes in memory.
-    pub fn begin_scrub(&self) -> impl FnOnce() -> Result<(), StoreError> + Send + use<> {
-        let (expected, scan) = (self.tables.digest, Digest::begin_scan(self.reader.as_ref()));
-        move || expected.verify(scan()?)
+    /// Returns a function that scans like [`View::scrub`], and returns the drift: the digest of the rows minus the stored one. It does not
+    /// hold the view, which would keep all later writes in memory.
+    pub fn begin_scrub(&self) -> impl FnOnce() -> Result<u128, StoreError> + Send + use<> {
+        let (stored, scan) = (self.tables.digest, Digest::begin_scan(self.reader.as_ref()));
+        move || Ok(stored.drift(scan()?))
+    }
+
+    /// Returns the time of the last correction of the digest in Unix milliseconds, or 0.
+    pub fn digest_corrected_ms(&self) -> u64 {
+        self.tables.digest_corrected_ms
     }
 
     /// Iterates over a keyspace in key order. Each step blocks. The iterator outlives the view, as in [`Reader::scan`].

@@ -1,10 +1,10 @@
-//! Fatal problems with this member's data: damage, or a feature level that this binary does not support.
+//! Problems with this member's data: damage, a wrong digest, or a feature level that this binary does not support.
 
 use std::sync::OnceLock;
 
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
-use crate::{state::Level, storage::StoreError};
+use crate::{locked::Locked, state::Level, storage::StoreError};
 
 /// Collects faults from every component that reads or applies data.
 pub(crate) struct DataFaults {
@@ -13,6 +13,10 @@ pub(crate) struct DataFaults {
     /// A higher level that the log or a snapshot requires.
     unsupported_level: OnceLock<Level>,
     damage: watch::Sender<Option<String>>,
+    /// The last drift of the digest that a majority of the voters has shared, or 0. A snapshot may have this drift.
+    pub(crate) shared_drift: Locked<u128>,
+    /// Starts a scrub ahead of its schedule.
+    pub(crate) scrub_requests: Notify,
 }
 
 impl DataFaults {
@@ -21,6 +25,8 @@ impl DataFaults {
             max_level,
             unsupported_level: OnceLock::new(),
             damage: watch::Sender::new(None),
+            shared_drift: Locked::default(),
+            scrub_requests: Notify::new(),
         }
     }
 

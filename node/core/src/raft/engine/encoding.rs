@@ -37,7 +37,7 @@ pub(crate) use membership_calls::{ChangeResponse, CommittedMembership, Membershi
 pub(crate) use payload::{decode_membership, decode_payload, encode_membership, encode_payload};
 pub(crate) use replacement::JoinMessage;
 pub use replacement::{JoinCredential, JoinRequest, JoinResponse, ReleaseRequest, ReleaseResponse};
-pub(crate) use snapshot::{CheckpointsResponse, SnapshotRequest, SnapshotResponse, SnapshotStep};
+pub(crate) use snapshot::{CheckpointsResponse, ScrubReport, SnapshotRequest, SnapshotResponse, SnapshotStep};
 
 use fields::{WireResult, decode_message, encode_message};
 

@@ -323,6 +323,7 @@ fn grows(command: &Command, view: &View) -> bool {
         | Command::DeleteTenant { .. }
         | Command::PutSettings(_)
         | Command::SpendToken { .. }
+        | Command::CorrectDigest { .. }
         | Command::RaiseLevel { .. } => false,
     }
 }

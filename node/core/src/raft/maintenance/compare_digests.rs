@@ -1,8 +1,7 @@
-//! Detects damaged data by comparing checkpoints with the other voters and by scrubbing. A member whose digest differs from that of a
-//! majority stops, and has to be replaced.
+//! Compares checkpoints and the results of scrubs with the other members. A member whose data differs stops, and has to be replaced. A
+//! digest that is equally wrong on all voters is corrected.
 //!
-//! A checkpoint is a digest of the state after one entry, so members at different log positions can be compared. A scrub verifies every row
-//! against what was recorded when it was written, which finds corruption in rows that no client reads.
+//! A checkpoint is a digest of the state after one entry, so members at different log positions can be compared.
 
 use std::{
     collections::BTreeMap,
@@ -15,31 +14,37 @@ use std::{
 
 use tokio::time::Instant;
 
+use super::{
+    drift::{self, DigestMap, Evidence, Verdict},
+    scrub::{FinishedScrub, Scrubber},
+};
 use crate::{
-    peer::{Lane, RpcMethod},
+    peer::{Lane, PeerAddress, RpcMethod},
     raft::{
         core::Core,
         engine::encoding::{CheckpointsResponse, RpcBody},
+        write::{forward_budget::ForwardCost, propose::WriteRouter},
     },
-    runtime,
+    state::{Command, Level},
 };
 
 const COMPARE_INTERVAL: Duration = Duration::from_secs(5);
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
-/// The first scrub runs soon after a start, when damage is most likely.
-const FIRST_SCRUB_DELAY: Duration = Duration::from_secs(10);
-const SCRUB_INTERVAL: Duration = Duration::from_secs(6 * 3600);
 
 pub(crate) struct DigestChecker {
     core: Arc<Core>,
+    scrubber: Arc<Scrubber>,
+    writes: Arc<WriteRouter>,
     /// Set while another member has different data and no majority decides which is correct.
     mismatch: AtomicBool,
 }
 
 impl DigestChecker {
-    pub(crate) fn new(core: Arc<Core>) -> Self {
+    pub(crate) fn new(core: Arc<Core>, scrubber: Arc<Scrubber>, writes: Arc<WriteRouter>) -> Self {
         DigestChecker {
             core,
+            scrubber,
+            writes,
             mismatch: AtomicBool::new(false),
         }
     }
@@ -47,7 +52,10 @@ impl DigestChecker {
     pub(crate) fn own_checkpoints(&self) -> CheckpointsResponse {
         let checkpoints = self.core.views.latest().checkpoints();
         let checkpoints = checkpoints.iter();
-        CheckpointsResponse::new(checkpoints.map(|checkpoint| (checkpoint.index, checkpoint.revision, checkpoint.digest.as_u128())))
+        CheckpointsResponse::new(
+            checkpoints.map(|checkpoint| (checkpoint.index, checkpoint.revision, checkpoint.digest.as_u128())),
+            self.scrubber.last().map(|last| last.report),
+        )
     }
 
     pub(crate) async fn compare_checkpoints(self: Arc<Self>) {
@@ -59,11 +67,21 @@ impl DigestChecker {
 
     pub(crate) async fn compare_once(&self) {
         let voters = self.core.voters();
-        let others = voters.iter().copied().filter(|id| *id != self.core.settings.id);
-        let requests = others.map(|id| async move { Some((id, self.checkpoints_of(id).await?)) });
-        let responses: Vec<(u64, DigestMap)> = futures::future::join_all(requests).await.into_iter().flatten().collect();
-        let own = digest_map(self.own_checkpoints());
-        match compare(&own, &responses, voters.len()) {
+        let requests = self.core.peers().into_iter().map(|peer| self.checkpoints_of(peer));
+        let mut responses: Vec<_> = futures::future::join_all(requests).await.into_iter().flatten().collect();
+        // A learner has no vote, but it needs the scrubs of the voters.
+        self.refresh_scrub(&responses);
+        let own = self.own_checkpoints();
+        let checkpoints = own.digests().collect();
+        responses.push((self.core.settings.id, own));
+        responses.retain(|(id, _)| voters.contains(id));
+        self.judge_checkpoints(&checkpoints, &responses, voters.len());
+        self.judge_scrub(checkpoints, &responses, voters.len()).await;
+    }
+
+    fn judge_checkpoints(&self, own: &DigestMap, responses: &[(u64, CheckpointsResponse)], voters: usize) {
+        let digests: Vec<_> = responses.iter().map(|(id, response)| (*id, response.digests().collect())).collect();
+        match compare(own, &digests, voters) {
             Comparison::Agreed => self.mismatch.store(false, Ordering::Relaxed),
             Comparison::Split { index, member } => {
                 tracing::error!(
@@ -74,7 +92,7 @@ impl DigestChecker {
                 );
                 let mismatch = self.mismatch.swap(true, Ordering::Relaxed);
                 if !mismatch {
-                    self.scrub().await;
+                    self.scrubber.request();
                 }
             }
             Comparison::Outvoted { index } => self.core.faults.record_damage(format!(
@@ -83,41 +101,82 @@ impl DigestChecker {
         }
     }
 
-    async fn checkpoints_of(&self, id: u64) -> Option<DigestMap> {
-        let peer = self.core.address_of(id)?;
+    /// Requests a scrub if the last one is too old to be compared, or precedes a correction.
+    fn refresh_scrub(&self, responses: &[(u64, CheckpointsResponse)]) {
+        let last = self.scrubber.last();
+        let view = self.core.views.latest();
+        let applied = view.applied().map_or(0, |applied| applied.index);
+        let mut others = responses.iter().filter_map(|(_, response)| response.scrub());
+        if last.is_some_and(|last| last.corrected_ms != view.digest_corrected_ms())
+            || others.any(|other| drift::needs_scrub(last.map(|last| last.report), other, applied))
+        {
+            self.scrubber.request();
+        }
+    }
+
+    async fn judge_scrub(&self, checkpoints: DigestMap, responses: &[(u64, CheckpointsResponse)], voters: usize) {
+        let Some(last) = self.scrubber.last().filter(|last| last.report.drift != 0) else {
+            return;
+        };
+        let scrub = last.report;
+        let evidence = |(_, response): &(u64, CheckpointsResponse)| {
+            Some(Evidence {
+                scrub: response.scrub()?,
+                checkpoints: response.digests().collect(),
+            })
+        };
+        let reports: Vec<_> = responses.iter().filter_map(evidence).collect();
+        match drift::judge(&Evidence { scrub, checkpoints }, &reports, voters) {
+            Verdict::Undecided => {}
+            Verdict::Shared => self.record_shared(scrub.drift),
+            Verdict::Unanimous => {
+                self.record_shared(scrub.drift);
+                self.correct(last).await;
+            }
+            Verdict::Damaged => self.core.faults.record_damage(format!(
+                "after entry {} the rows match neither their digest nor those of the other voters: the data on disk is corrupt; replace \
+                 this member",
+                scrub.since
+            )),
+        }
+    }
+
+    fn record_shared(&self, drift: u128) {
+        if std::mem::replace(&mut *self.core.faults.shared_drift.lock(), drift) != drift {
+            tracing::warn!("most voters have the same rows, so this member keeps serving with a wrong digest");
+        }
+    }
+
+    /// Proposes the correction, if this member leads. After a failure, the next comparison tries again.
+    async fn correct(&self, scrub: FinishedScrub) {
+        let view = self.core.views.latest();
+        let is_due = view.level() >= Level::DIGEST_CORRECTION && view.digest_corrected_ms() == scrub.corrected_ms;
+        drop(view);
+        if !is_due || !self.core.leadership.borrow().is_leader {
+            return;
+        }
+        let command = Command::CorrectDigest {
+            drift: scrub.report.drift,
+            previous_ms: scrub.corrected_ms,
+        };
+        match self
+            .writes
+            .propose(command, ForwardCost::default(), Instant::now() + COMPARE_INTERVAL)
+            .await
+        {
+            Ok(_) => tracing::warn!("all voters have the same rows, so the digest was corrected"),
+            Err(error) => tracing::warn!(%error, "the correction of the digest was not confirmed"),
+        }
+    }
+
+    async fn checkpoints_of(&self, peer: PeerAddress) -> Option<(u64, CheckpointsResponse)> {
         let (request, deadline) = (bytes::Bytes::new(), Instant::now() + PEER_TIMEOUT);
         let response = self
             .core
             .transport
             .call(&peer, Lane::Calls, RpcMethod::Checkpoints, request, deadline);
-        CheckpointsResponse::decode(response.await.ok()?).ok().map(digest_map)
+        Some((peer.id, CheckpointsResponse::decode(response.await.ok()?).ok()?))
     }
-
-    pub(crate) async fn scrub_periodically(self: Arc<Self>) {
-        let mut delay = FIRST_SCRUB_DELAY;
-        loop {
-            tokio::time::sleep(delay).await;
-            self.scrub().await;
-            delay = SCRUB_INTERVAL;
-        }
-    }
-
-    pub(crate) async fn scrub(&self) {
-        let scrub = self.core.views.latest().begin_scrub();
-        match runtime::blocking(scrub).await {
-            Ok(Ok(())) => tracing::debug!("the scrub found no damage"),
-            Ok(Err(error)) if error.is_damage() => self.core.faults.record_damage(format!("a scrub of every row: {error}")),
-            // The store is closed, temporarily or permanently.
-            Ok(Err(_)) | Err(_) => {}
-        }
-    }
-}
-
-/// Digests by log index.
-type DigestMap = BTreeMap<u64, u128>;
-
-fn digest_map(response: CheckpointsResponse) -> DigestMap {
-    response.digests().collect()
 }
 
 #[derive(Debug, PartialEq, Eq)]

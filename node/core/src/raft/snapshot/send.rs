@@ -14,6 +14,7 @@ use crate::{
     },
     runtime,
     state::snapshot::{SnapshotError, SnapshotStream},
+    storage::StoreError,
 };
 
 /// Limit on frames in flight, which bounds the sender's memory.
@@ -70,7 +71,7 @@ impl SnapshotTransfers {
             },
         };
         log_hold.set(None);
-        let frames = SnapshotStream::new(view, self.origin)?;
+        let frames = SnapshotStream::new(view, self.origin)?.allow_drift(*self.faults.shared_drift.lock());
         let mut transfer = Transfer {
             transport,
             peer,
@@ -94,6 +95,11 @@ impl SnapshotTransfers {
                     took = ?started.elapsed(),
                     "a snapshot has been sent"
                 );
+            }
+            Err(SendError::Read(SnapshotError::Store(StoreError::DigestMismatch { .. }))) => {
+                self.faults.scrub_requests.notify_one();
+                self.back_off(peer.id);
+                tracing::warn!(member = %peer.id, "a snapshot differs from its digest, and waits until most voters confirm its rows");
             }
             Err(SendError::Read(SnapshotError::Store(error))) if error.is_damage() => {
                 self.faults.record_damage(format!("a snapshot cannot be made: {error}"));

@@ -1,10 +1,10 @@
-//! Tests snapshot transfer to members that cannot catch up from the log, and the detection of damaged state.
+//! Tests snapshot transfer to members that cannot catch up from the log.
 
 use openraft::async_runtime::watch::WatchReceiver as _;
 
 use super::{
     commands::put,
-    test_cluster::{TIMEOUT, TestCluster, deadline, open_store},
+    test_cluster::{TIMEOUT, TestCluster, deadline},
     workload::all_acknowledged,
 };
 use crate::{
@@ -13,8 +13,7 @@ use crate::{
         Group, MemberChange,
         engine::encoding::{RpcBody as _, SnapshotRequest, SnapshotResponse, SnapshotStep},
     },
-    state::{Level, TenantId, rows::keys, snapshot::SnapshotStream},
-    storage::{Keyspace, RowWrite, Store as _},
+    state::{Level, snapshot::SnapshotStream},
 };
 
 /// Flushes the state and purges the log up to it. Returns the last purged index.
@@ -43,7 +42,7 @@ async fn wait_applied(cluster: &TestCluster, idx: usize, index: Option<u64>) {
 }
 
 /// Waits until all members have applied the same entry, and the leader has no more feature level entries to add.
-async fn wait_settled(cluster: &TestCluster) {
+pub(super) async fn wait_settled(cluster: &TestCluster) {
     let is_settled = |_: &Group| {
         let views = [0, 1, 2].map(|idx| cluster.group(idx).parts.core.views.latest());
         views
@@ -150,76 +149,6 @@ async fn new_member_gets_a_snapshot() {
     cluster.change(leader, MemberChange::Promote { id }).await;
     cluster.wait_ready(joiner).await;
     cluster.assert_contains(&written).await;
-}
-
-/// Stops a member, flips a bit in the last byte of a row, and restarts it.
-async fn damage(cluster: &mut TestCluster, idx: usize, keyspace: Keyspace, key: Vec<u8>) {
-    assert_eq!(cluster.get(idx, "k").await.as_deref(), Some("value"), "it has the row");
-    cluster.stop(idx).await;
-    let mut store = open_store(&cluster.home(idx).join("sm"));
-    let mut value = store.reader().get(keyspace, &key).unwrap().unwrap().to_vec();
-    *value.last_mut().unwrap() ^= 1;
-    let write = RowWrite {
-        keyspace,
-        key,
-        value: Some(value.into()),
-    };
-    store.write(vec![write]);
-    store.persist().unwrap();
-    drop(store);
-    cluster.start_ready(idx).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn scrub_detects_corrupt_row_and_stops_member() {
-    let (mut cluster, _, [damaged, _]) = TestCluster::with_leader().await;
-    cluster.put(0, "k", "value").await;
-    damage(&mut cluster, damaged, Keyspace::Records, keys::record(TenantId(1), "k")).await;
-    let group = cluster.group(damaged).clone();
-    group.scrub().await;
-    let reason = group.damage().unwrap();
-    assert!(reason.contains("the data on disk is corrupt"), "{reason}");
-    assert!(group.failed().await.contains(&reason));
-    assert!(!group.is_ready(), "a damaged member is not ready");
-    assert!(group.local_read().is_err(), "a damaged member serves no reads");
-    for healthy in (0..3).filter(|idx| *idx != damaged) {
-        cluster.group(healthy).scrub().await;
-        assert_eq!(cluster.group(healthy).damage(), None);
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn member_with_minority_digest_stops() {
-    let (mut cluster, _, [damaged, _]) = TestCluster::with_stable_leader().await;
-    cluster.put(0, "k", "value").await;
-    wait_settled(&cluster).await;
-    // The rows themselves stay consistent, so only a comparison with peers detects this.
-    damage(&mut cluster, damaged, Keyspace::Meta, keys::DIGEST.to_vec()).await;
-    wait_settled(&cluster).await;
-    for idx in 0..3 {
-        cluster.group(idx).parts.digests.compare_once().await;
-    }
-    let reason = cluster.group(damaged).damage().unwrap();
-    assert!(reason.contains("a different digest than most voters"), "{reason}");
-    for healthy in (0..3).filter(|idx| *idx != damaged) {
-        assert_eq!(cluster.group(healthy).damage(), None, "the majority is not marked as damaged");
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn damaged_state_is_not_sent_in_a_snapshot() {
-    let mut cluster = TestCluster::formed(1).await;
-    cluster.put(0, "k", "value").await;
-    damage(&mut cluster, 0, Keyspace::Records, keys::record(TenantId(1), "k")).await;
-    purge(cluster.group(0)).await;
-    let joiner = cluster.add_blank().await;
-    let leader = cluster.group(0).clone();
-    let change = MemberChange::AddLearner(cluster.learner(joiner));
-    let change = tokio::spawn(async move { leader.change_members(change, deadline()).await });
-    assert!(cluster.group(0).failed().await.contains("a snapshot cannot be made"));
-    change.abort();
-    assert_eq!(cluster.group(joiner).snapshot_counters().received, 0);
-    assert_eq!(cluster.group(joiner).parts.core.views.latest().applied(), None);
 }
 
 /// The log is purged only up to durable state, so a state machine without the purged entries is rejected.

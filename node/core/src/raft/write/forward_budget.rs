@@ -89,6 +89,7 @@ pub(super) fn payer(command: &Command) -> Option<TenantId> {
         | Command::ReleaseTenant { .. }
         | Command::DeleteTenant { .. }
         | Command::PutSettings(_)
+        | Command::CorrectDigest { .. }
         | Command::RaiseLevel { .. }
         | Command::ReapTombstones { .. }
         | Command::Converted(_)

@@ -11,7 +11,7 @@ use crate::{
     log, logging,
     net::connections::{ConnectionLimiter, ConnectionStats},
     peer::Traffic,
-    raft::{GroupStatus, SnapshotCounters},
+    raft::{Group, GroupStatus, SnapshotCounters},
     state::{ChangeKind, View},
     storage::FlushStats,
 };
@@ -91,6 +91,22 @@ pub fn state(view: &View) -> Vec<MetricSample> {
             "Applied record changes. The kind is put, delete, expire or evict",
             "kind",
             ChangeKind::ALL.map(|kind| (kind.name(), changes.get(kind))).into(),
+        ),
+    ]
+}
+
+/// Metrics of the scrub.
+pub fn scrub(group: &Group, view: &View) -> Vec<MetricSample> {
+    vec![
+        MetricSample::gauge(
+            "digest_mismatch",
+            "1 if the last scrub found that the member's rows do not match their digest",
+            group.has_digest_mismatch(),
+        ),
+        MetricSample::gauge(
+            "digest_corrected_timestamp_seconds",
+            "The time at which the shard last corrected a wrong digest, or 0",
+            view.digest_corrected_ms() / 1_000,
         ),
     ]
 }

@@ -39,6 +39,16 @@ impl Batch {
         result
     }
 
+    /// Whether one of `pages` exists although `header` calls its number unused. A load can store pages and a header of different times.
+    pub(crate) fn reuses_page(&mut self, tenant: TenantId, header: &Paged, pages: &[PageWrite]) -> Result<bool, StoreError> {
+        for number in header.unused_among(pages) {
+            if self.raw_record(tenant, &page_key(header.id, number))?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Writes or deletes pages. The collection has no page from the number `unused_from` on, if that is known.
     pub(crate) fn write_pages(
         &mut self,

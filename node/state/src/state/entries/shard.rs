@@ -1,4 +1,4 @@
-//! Commands that change the state of the whole shard: its settings, its spent join tokens and its feature level.
+//! Commands that change the state of the whole shard: its settings, its spent join tokens, its digest and its feature level.
 
 use std::sync::Arc;
 
@@ -61,6 +61,17 @@ pub(crate) fn spend_join_token(batch: &mut Batch, now_ms: u64, token: u64, membe
     let row = meta::encode_tokens(tokens);
     batch.put_meta(keys::TOKENS, row);
     Response::TokenSpent { member }
+}
+
+/// Adds `drift` to the digest, unless it was corrected after `previous_ms`. A retry or a second leader therefore cannot add it twice.
+pub(crate) fn correct_digest(batch: &mut Batch, drift: u128, previous_ms: u64) -> Response {
+    if batch.tables.digest_corrected_ms == previous_ms {
+        let corrected_ms = batch.tables.clock_ms.max(previous_ms.saturating_add(1));
+        batch.tables.digest = batch.tables.digest.with_drift(drift);
+        batch.tables.digest_corrected_ms = corrected_ms;
+        batch.put_meta(keys::DIGEST_CORRECTED, meta::encode_number(corrected_ms));
+    }
+    Response::None
 }
 
 /// Raises the level by at most one. A binary that does not support the new level must stop, because it may not be able to read later

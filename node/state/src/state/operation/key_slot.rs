@@ -217,6 +217,14 @@ impl<'t> KeySlot<'t> {
         expires_at_ms: Option<u64>,
     ) -> Result<Header, ApplyError> {
         let PagedEdit { mut paged, pages, growth } = edit;
+        let old = self.live().and_then(|live| live.paged()).filter(|old| old.id == paged.id);
+        // Below this level, all members trust the header. One that looked the pages up would compute another digest than release 0.5.0.
+        if batch.tables.level >= Level::CHECKED_PAGES
+            && let Some(old) = old
+            && batch.reuses_page(self.tenant.id, old, &pages)?
+        {
+            return Err(Refusal::DamagedCollection.into());
+        }
         // Without growth, only the key quota applies.
         let charge = if growth == 0 {
             0
@@ -228,8 +236,7 @@ impl<'t> KeySlot<'t> {
             paged.id = batch.tables.revision + 1;
             Some(0)
         } else {
-            let old = self.live().and_then(|live| live.paged());
-            old.filter(|old| old.id == paged.id).map(|old| old.next_page)
+            old.map(|old| old.next_page)
         };
         let record = self
             .header(batch, expires_at_ms, ValueLocation::Paged(paged), attrs)

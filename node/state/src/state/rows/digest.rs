@@ -82,6 +82,17 @@ impl Digest {
         })
     }
 
+    /// Returns the drift: the amount by which the digest that a scan has `found` exceeds this one. A correct write changes both by the
+    /// same amount, so it keeps the drift.
+    pub(crate) fn drift(self, found: Digest) -> u128 {
+        found.0.wrapping_sub(self.0)
+    }
+
+    /// Returns the digest that a scan finds if this one has `drift`.
+    pub(crate) fn with_drift(self, drift: u128) -> Self {
+        Digest(self.0.wrapping_add(drift))
+    }
+
     /// Hashes arbitrary bytes.
     pub(crate) fn from_bytes(bytes: &[u8]) -> Self {
         Digest(xxh3_128(bytes))

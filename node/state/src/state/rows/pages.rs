@@ -43,6 +43,11 @@ impl Paged {
         }
     }
 
+    /// Returns the numbers of those pages that do not exist yet, if this header is right.
+    pub fn unused_among(&self, pages: &[PageWrite]) -> impl Iterator<Item = u64> {
+        pages.iter().map(|page| page.number).filter(|number| *number >= self.next_page)
+    }
+
     pub fn summary(&self) -> Summary {
         let Paged {
             count, bytes, next_page, ..

@@ -41,6 +41,8 @@ pub(super) enum Frame {
     End {
         counts: RowCounts,
         digest: u128,
+        /// The digest of the rows minus the stored one.
+        drift: u128,
     },
 }
 
@@ -123,7 +125,7 @@ impl RowsBuilder {
     }
 }
 
-pub(super) fn end(counts: &RowCounts, digest: u128) -> Bytes {
+pub(super) fn end(counts: &RowCounts, digest: u128, drift: u128) -> Bytes {
     let mut body = BytesMut::new();
     body.put_u8(u8::try_from(counts.len()).expect("keyspace codes fit in a byte"));
     for (section, rows) in counts {
@@ -131,6 +133,9 @@ pub(super) fn end(counts: &RowCounts, digest: u128) -> Bytes {
         body.put_u64(*rows);
     }
     body.put_u128(digest);
+    if drift != 0 {
+        body.put_u128(drift);
+    }
     seal(END, &body)
 }
 
@@ -255,10 +260,11 @@ fn read_end(mut body: Bytes) -> Result<Frame, FrameError> {
         counts.push((read_section(&mut body)?, body.try_get_u64()?));
     }
     let digest = body.try_get_u128()?;
+    let drift = body.try_get_u128().unwrap_or(0);
     if !body.is_empty() {
         return invalid(format!("{} trailing bytes after the digest", body.len()));
     }
-    Ok(Frame::End { counts, digest })
+    Ok(Frame::End { counts, digest, drift })
 }
 
 #[cfg(test)]
@@ -330,8 +336,14 @@ mod tests {
         body.extend(6_u128.to_be_bytes());
         let golden = sealed(3, &body);
         let counts = vec![(Keyspace::Meta, 1), (Keyspace::Values, 2)];
-        assert_eq!(end(&counts, 6), golden);
-        let frame = Frame::End { counts, digest: 6 };
+        assert_eq!(end(&counts, 6, 0), golden);
+        let body = &golden[5..golden.len() - 4];
+        assert_eq!(end(&counts, 6, 7), seal(END, &[body, &7_u128.to_be_bytes()].concat()));
+        let frame = Frame::End {
+            counts,
+            digest: 6,
+            drift: 0,
+        };
         assert_eq!(parsed(golden), frame);
     }
 

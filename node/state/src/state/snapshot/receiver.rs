@@ -151,7 +151,7 @@ impl SnapshotReceiver {
         match frame {
             Frame::Begin { .. } => return Err(self.refused("duplicate header frame")),
             Frame::Rows { keyspace, rows } => self.push_rows(keyspace, rows, &body)?,
-            Frame::End { counts, digest } => self.push_end(counts, digest)?,
+            Frame::End { counts, digest, drift } => self.push_end(counts, digest, drift)?,
         }
         self.bytes += bytes.len() as u64;
         Ok(())
@@ -221,7 +221,7 @@ impl SnapshotReceiver {
         self.last_key = None;
     }
 
-    fn push_end(&mut self, counts: RowCounts, digest: u128) -> Result<(), SnapshotError> {
+    fn push_end(&mut self, counts: RowCounts, digest: u128, drift: u128) -> Result<(), SnapshotError> {
         while self.section_index < self.counts.len() {
             self.close_keyspace();
         }
@@ -233,7 +233,7 @@ impl SnapshotReceiver {
             return Err(self.refused(format!("stream digest mismatch: sent {digest:032x}, computed {found:032x}")));
         }
         let row_digest = self.row_digest;
-        if let Some(sender_digest) = self.sender_digest.filter(|sender_digest| *sender_digest != row_digest) {
+        if let Some(sender_digest) = self.sender_digest.filter(|stored| stored.with_drift(drift) != row_digest) {
             let reason = format!("the rows have digest {row_digest}, but the sender stored {sender_digest}: the sender is damaged");
             return Err(self.refused(reason));
         }

@@ -28,6 +28,7 @@ pub struct SnapshotStream {
     header: SnapshotHeader,
     /// The state digest of the view.
     digest: Digest,
+    allowed_drift: u128,
     origin: Origin,
     step: Step,
     hasher: Box<Xxh3>,
@@ -60,6 +61,7 @@ impl SnapshotStream {
         Ok(SnapshotStream {
             header,
             digest: view.digest(),
+            allowed_drift: 0,
             origin,
             step: Step::Begin,
             hasher: Box::new(Xxh3::new()),
@@ -69,6 +71,13 @@ impl SnapshotStream {
             later_rows: sections.iter().map(|section| view.rows(*section)).collect(),
             values: ValueVerifier(view.rows(Keyspace::Records)),
         })
+    }
+
+    /// Also accepts rows whose digest exceeds the stored one by exactly `drift`. The receiver gets the same rows and the same digest.
+    #[must_use]
+    pub fn allow_drift(mut self, drift: u128) -> Self {
+        self.allowed_drift = drift;
+        self
     }
 
     fn advance(&mut self) -> Result<Option<Bytes>, SnapshotError> {
@@ -89,9 +98,12 @@ impl SnapshotStream {
                 },
                 Step::End => {
                     self.step = Step::Done;
-                    self.digest.verify(self.row_digest)?;
+                    let drift = self.digest.drift(self.row_digest);
+                    if drift != self.allowed_drift {
+                        self.digest.verify(self.row_digest)?;
+                    }
                     self.values.finish()?;
-                    return Ok(Some(frame::end(&self.counts, self.hasher.digest128())));
+                    return Ok(Some(frame::end(&self.counts, self.hasher.digest128(), drift)));
                 }
                 Step::Done => return Ok(None),
             }

@@ -375,3 +375,12 @@ fn truncated_and_corrupt_input_never_panics() {
         }
     }
 }
+
+#[test]
+fn digest_correction_is_stable_and_needs_level_9() {
+    let command = Command::CorrectDigest { drift: 2, previous_ms: 3 };
+    assert_eq!(command.level(), Level(9));
+    let proposal = Proposal { time_ms: TIME, command };
+    assert_eq!(Proposal::decode(&proposal.encode()).unwrap(), proposal);
+    assert_golden("digest.txt", [("correct digest", proposal.encode())].into_iter());
+}

@@ -51,7 +51,7 @@ impl TestShard {
     }
 
     /// Counts the pages of all tenants.
-    fn page_count(&self) -> usize {
+    pub(super) fn page_count(&self) -> usize {
         let rows = self.view().rows(Keyspace::Records).map(Result::unwrap);
         rows.filter(|(row, _)| parse_page_key(keys::parse_record(row).unwrap().1).is_some())
             .count()
@@ -63,7 +63,7 @@ impl TestShard {
         Some(Command::ReapPages { tenant, sets })
     }
 
-    fn reap_pages(&mut self) {
+    pub(super) fn reap_pages(&mut self) {
         for _ in 0..100 {
             let Some(command) = self.next_reap(3) else {
                 return self.view().scrub().unwrap();

@@ -309,8 +309,16 @@ fn snapshots() -> Vec<Sample> {
         ("refused", SnapshotResponse::Refused("no".to_owned())),
         ("installed", SnapshotResponse::Installed(vote(4, 1, true))),
     ];
-    let checkpoints = CheckpointsResponse::new([(1, 2, 3)].into_iter());
-    let checkpoints = vec![sample("checkpoints answer", checkpoints)];
+    let checkpoints = |scrub| CheckpointsResponse::new([(1, 2, 3)].into_iter(), scrub);
+    let scrub = super::ScrubReport {
+        since: 4,
+        index: 5,
+        drift: 6,
+    };
+    let checkpoints = vec![
+        sample("checkpoints answer", checkpoints(None)),
+        sample("checkpoints answer with a scrub", checkpoints(Some(scrub))),
+    ];
     [samples("snapshot", requests), samples("snapshot answer", responses), checkpoints].concat()
 }
 

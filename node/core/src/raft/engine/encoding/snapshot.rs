@@ -112,6 +112,31 @@ impl ReplyCodec for SnapshotResponse {
 pub(crate) struct CheckpointsResponse {
     #[prost(message, repeated, tag = "1")]
     checkpoints: Vec<CheckpointField>,
+    /// Absent before the first scrub, and up to release 0.5.0.
+    #[prost(message, optional, tag = "2")]
+    scrub: Option<ScrubField>,
+}
+
+/// The result of a member's last scrub.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ScrubReport {
+    /// The log index of the first scrub that found this drift. Without a drift it equals `index`.
+    pub(crate) since: u64,
+    /// The log index of the last scrub.
+    pub(crate) index: u64,
+    /// The digest of the rows minus the stored one.
+    pub(crate) drift: u128,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct ScrubField {
+    #[prost(uint64, tag = "1")]
+    since: u64,
+    #[prost(uint64, tag = "2")]
+    index: u64,
+    /// 16 bytes, big-endian.
+    #[prost(bytes = "bytes", tag = "3")]
+    drift: Bytes,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -127,7 +152,7 @@ struct CheckpointField {
 
 impl CheckpointsResponse {
     /// Takes tuples of index, revision and digest.
-    pub(crate) fn new(checkpoints: impl Iterator<Item = (u64, u64, u128)>) -> Self {
+    pub(crate) fn new(checkpoints: impl Iterator<Item = (u64, u64, u128)>, scrub: Option<ScrubReport>) -> Self {
         let field = |(index, revision, digest): (u64, u64, u128)| CheckpointField {
             index,
             revision,
@@ -135,7 +160,22 @@ impl CheckpointsResponse {
         };
         CheckpointsResponse {
             checkpoints: checkpoints.map(field).collect(),
+            scrub: scrub.map(|ScrubReport { since, index, drift }| ScrubField {
+                since,
+                index,
+                drift: Bytes::copy_from_slice(&drift.to_be_bytes()),
+            }),
         }
+    }
+
+    /// A malformed report counts as absent.
+    pub(crate) fn scrub(&self) -> Option<ScrubReport> {
+        let field = self.scrub.as_ref()?;
+        Some(ScrubReport {
+            since: field.since,
+            index: field.index,
+            drift: u128::from_be_bytes(field.drift.as_ref().try_into().ok()?),
+        })
     }
 
     /// Pairs of index and digest. Malformed digests are skipped.

@@ -71,3 +71,44 @@ fn only_a_page_that_may_exist_is_read() {
         shard.view().scrub().unwrap();
     }
 }
+
+/// Returns a shard at `level`, and the response to a push that splits a page of a list whose `next_page` is too low.
+fn push_with_wrong_header(level: Level) -> (TestShard, Response) {
+    let mut shard = TestShard::new();
+    shard.run_all((2..=level.0).map(|level| Command::RaiseLevel { level: Level(level) }));
+    shard.run(put_tenant("acme", TenantLimits::default()));
+    let mut list = new_list("q", &elements::numbered(0..500));
+    list.paged.next_page = 2;
+    accepted(&shard.run(put_paged(list)));
+    let response = shard.run(elements::push("q", ListEnd::Tail, &[&"x".repeat(2_000)]));
+    (shard, response)
+}
+
+#[test]
+fn wrong_header_destroys_no_page_and_keeps_digest_and_usage() {
+    let (mut shard, response) = push_with_wrong_header(Level::CHECKED_PAGES);
+    assert_eq!(response, refused(Refusal::DamagedCollection));
+    let stored = shard.view().get(ACME, "q", START).unwrap().unwrap();
+    assert_eq!(
+        serde_json::from_slice::<Vec<String>>(&stored.value).unwrap(),
+        elements::numbered(0..500)
+    );
+    shard.run(delete("q"));
+    shard.reap_pages();
+    assert_eq!((shard.usage(), shard.page_count()), ((0, 0), 0));
+    shard.view().scrub().unwrap();
+}
+
+/// Release 0.5.0 applies the same entry, and members compare their digests.
+#[test]
+fn wrong_header_is_trusted_at_level_8_and_the_drift_is_corrected_once() {
+    let (mut shard, _) = push_with_wrong_header(Level::PAGES);
+    let drift = shard.view().begin_scrub()().unwrap();
+    assert_ne!(drift, 0);
+    let correction = Command::CorrectDigest { drift, previous_ms: 0 };
+    shard.run_all([Command::RaiseLevel { level: correction.level() }, put("k", "v")]);
+    for _ in 0..2 {
+        shard.run(correction.clone());
+        assert_eq!(shard.view().begin_scrub()().unwrap(), 0);
+    }
+}

@@ -20,9 +20,9 @@ minutes: 10
 ---
 name: an-increment-of-a-move-deletes-nothing
 proves: the model test detects a deleted record that returns after a move
-file: node/state/src/state/transfers/commands.rs
-find: "if round.is_some() {"
-replace: "if round.is_some() && !matches!(row, LoadedRow::Absent) {"
+file: node/state/src/state/transfers/load.rs
+find: "if replaces {"
+replace: "if replaces && !matches!(row, LoadedRow::Absent) {"
 prepare: [[make, programs], [dev/cargo, build, --bin, model-client]]
 check: [dev/pytest, tests/model, -k, moves_change]
 environment: {KVFLEET_SEEDS: "4"}

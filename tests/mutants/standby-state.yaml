@@ -88,3 +88,31 @@ file: node/state/src/state/view/expired.rs
 find: "next_ms.min(cutoff.time_ms.saturating_add(1))"
 replace: "next_ms.max(0)"
 check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests::transfers::standby"]
+---
+name: an-unsealed-round-changes-a-stage
+proves: an interrupted round leaves every collection whole
+file: node/state/src/state/transfers/queue.rs
+find: "if !queue.has_sealed_load() {"
+replace: "if queue.first == queue.end {"
+check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests::transfers::queue"]
+---
+name: a-half-applied-round-is-committed
+proves: a commit has all loads of the sealed round
+file: node/state/src/state/transfers/standby.rs
+find: "standby.has_sealed_load() ||"
+replace: "false ||"
+check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests::transfers::queue"]
+---
+name: a-stage-with-half-a-round-counts-as-atomic
+proves: a round that began below feature level 9 keeps its warning
+file: node/state/src/state/transfers/queue.rs
+find: "&& was_complete &&"
+replace: "&& (was_complete || true) &&"
+check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests::transfers::queue"]
+---
+name: rounds-are-queued-below-their-level
+proves: members of release 0.5.0 compute the same rows
+file: node/state/src/state/transfers/queue.rs
+find: "level >= Level::QUEUED_ROUNDS"
+replace: "level >= Level::STANDBY"
+check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests::transfers::queue"]

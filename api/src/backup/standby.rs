@@ -3,6 +3,8 @@
 //! A *seal* records that a stage equals a recovery point. A sealed stage is never dropped for being idle, and only these requests list,
 //! commit or drop it. A shard has at most one for each tenant. It takes loads with `&round=R&tenant=NAME`, which replace keys.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -32,7 +34,7 @@ pub struct StandbyRequest {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase", deny_unknown_fields)]
 pub enum StandbyStep {
-    /// Returns the [`StandbyListing`].
+    /// Returns the [`StandbyState`], which can also be read as a [`StandbyListing`].
     List,
     /// Returns a [`Transfer`](super::Transfer) for each seal that was accepted. The other stages are unchanged.
     Seal(Vec<SealRequest>),
@@ -105,6 +107,26 @@ pub struct StandbyListing {
     pub promoted: Vec<Promotion>,
 }
 
+/// Response of [`StandbyStep::List`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct StandbyState {
+    /// The stages and the commits.
+    #[serde(flatten)]
+    pub listing: StandbyListing,
+    /// The storage ids of the stages that apply a round only after its seal, which needs feature level 9. The commit of such a stage
+    /// gives exactly its sealed point, even if the stage is incomplete.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub atomic: BTreeSet<u32>,
+}
+
+impl StandbyState {
+    /// Combines the parts of the response.
+    pub fn new(listing: StandbyListing, atomic: BTreeSet<u32>) -> Self {
+        StandbyState { listing, atomic }
+    }
+}
+
 /// A stage that has been sealed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -115,7 +137,8 @@ pub struct SealedStage {
     pub tenant: String,
     /// The storage id.
     pub storage_id: u32,
-    /// The highest round of a load or a seal. If it exceeds that of `seal`, the stage is *incomplete*: it has a part of later changes.
+    /// The highest round of a load or a seal. If it exceeds that of `seal`, the stage is *incomplete*: it has received
+    /// a part of later changes. See [`StandbyState::atomic`].
     pub round: u64,
     /// The last seal.
     pub seal: Seal,

@@ -14,6 +14,8 @@ pub(super) enum Target {
     Record(Vec<u8>),
     /// The records that a sweep removes.
     Expired { now_ms: u64, rows: usize },
+    /// The records that the next queued load of this stage replaces.
+    Queued(TenantId),
     /// The records of an encoded log entry.
     Entry(Bytes),
 }
@@ -24,7 +26,7 @@ impl Target {
         size_of::<Self>()
             + match self {
                 Target::Record(row) => row.len(),
-                Target::Expired { .. } => 0,
+                Target::Expired { .. } | Target::Queued(_) => 0,
                 Target::Entry(entry) => entry.len(),
             }
     }
@@ -38,6 +40,7 @@ impl Target {
                 Vec::new()
             }
             Target::Expired { now_ms, rows } => uncached(view, view.expired_rows(now_ms).take(rows).map_while(Result::ok)),
+            Target::Queued(stage) => missing(view, stage, view.next_queued_load(stage).iter().flatten().map(|entry| &entry.key)),
             Target::Entry(entry) => match entry::decode(&entry) {
                 Ok(Proposals::One(proposal)) => of_proposal(&proposal),
                 Ok(Proposals::Many(proposals)) => proposals.iter().flat_map(of_proposal).collect(),
@@ -59,6 +62,8 @@ pub(super) fn of_command(view: &View, command: &Command, now_ms: impl FnOnce() -
             ));
             targets
         }
+        Command::Transfer(TransferCommand::ApplyQueued { stages, .. }) => stages.iter().copied().map(Target::Queued).collect(),
+        Command::Transfer(TransferCommand::Replace { storage_id, .. }) if view.has_queue(*storage_id) => Vec::new(),
         Command::Transfer(TransferCommand::Replace { storage_id, entries, .. }) if !view.is_new_in_stage(*storage_id, entries) => {
             missing(view, *storage_id, entries.iter().map(|entry| &entry.key))
         }

@@ -9,6 +9,7 @@ mod expiry;
 mod overlay;
 mod owners;
 mod pages;
+mod queue;
 mod records;
 pub(super) mod requests;
 mod savepoint;

@@ -6,7 +6,7 @@ use axum::{
     extract::State,
     response::{IntoResponse, Response},
 };
-use kvfleet_api::backup::{MAX_NOTE_BYTES, MAX_SEALS, SealRequest, StandbyRequest, StandbyStep};
+use kvfleet_api::backup::{MAX_NOTE_BYTES, MAX_SEALS, SealRequest, StandbyRequest, StandbyState, StandbyStep};
 
 use super::{
     propose::{propose, require_level},
@@ -16,7 +16,7 @@ use crate::{
     admin::{context::AdminContext, copy},
     protocol::{json, problem::Failure},
     state::{
-        Level, TenantId,
+        Level, TenantId, View, WorkLimit,
         transfers::{MAX_SEALED_RANGES, StageSeal, TransferCommand, TransferName},
     },
 };
@@ -26,12 +26,14 @@ pub(super) async fn step(State(member): State<AdminContext>, body: Bytes) -> Res
     let StandbyRequest { id, step } = json::parse(&json::to_utf8(body)?)?;
     check_names(&id, None)?;
     let command = match step {
-        StandbyStep::List => return Ok(Json(member.group.read_barrier(member.deadline()).await?.view.standby()).into_response()),
+        StandbyStep::List => return Ok(Json(describe(&member.group.read_barrier(member.deadline()).await?.view)).into_response()),
         StandbyStep::Fingerprint(request) => return Ok(Json(copy::sealed_fingerprint(&member, request).await?).into_response()),
         StandbyStep::Seal(seals) => {
             check_length("/step/seal", seals.len(), MAX_SEALS)?;
             let seals = seals.into_iter().enumerate().map(stage_seal).collect::<Result<_, _>>()?;
-            TransferCommand::Seal { id, seals }
+            let sealed = propose(&member, TransferCommand::Seal { id, seals }).await?;
+            apply_queued(&member, sealed.iter().map(|stage| TenantId(stage.storage_id)).collect()).await?;
+            return Ok(Json(sealed).into_response());
         }
         StandbyStep::Commit {
             tenant,
@@ -41,6 +43,7 @@ pub(super) async fn step(State(member): State<AdminContext>, body: Bytes) -> Res
         } => {
             check_length("/step/commit/warning", warning.len(), MAX_NOTE_BYTES)?;
             let (name, storage_id) = (TransferName { id, tenant }, TenantId(storage_id));
+            apply_queued(&member, vec![storage_id]).await?;
             TransferCommand::CommitSealed {
                 name,
                 storage_id,
@@ -54,6 +57,30 @@ pub(super) async fn step(State(member): State<AdminContext>, body: Bytes) -> Res
         }
     };
     Ok(Json(propose(&member, command).await?).into_response())
+}
+
+fn describe(view: &View) -> StandbyState {
+    let listing = view.standby();
+    let stages = listing.stages.iter().map(|stage| stage.storage_id);
+    let atomic = stages.filter(|storage_id| view.has_queue(TenantId(*storage_id))).collect();
+    StandbyState::new(listing, atomic)
+}
+
+/// Applies the sealed rounds of these stages. If the request is interrupted, the next seal or the commit applies the rest.
+async fn apply_queued(member: &AdminContext, mut stages: Vec<TenantId>) -> Result<(), Failure> {
+    loop {
+        let view = member.group.read_barrier(member.deadline()).await?.view;
+        stages.retain(|stage| view.has_sealed_load(*stage));
+        drop(view);
+        if stages.is_empty() {
+            return Ok(());
+        }
+        let command = TransferCommand::ApplyQueued {
+            stages: stages.clone(),
+            limit: WorkLimit::STEP,
+        };
+        propose(member, command).await?;
+    }
 }
 
 fn stage_seal((index, request): (usize, SealRequest)) -> Result<StageSeal, Failure> {

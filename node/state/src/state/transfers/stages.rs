@@ -6,6 +6,7 @@ use kvfleet_api::backup::Transfer;
 
 use super::{
     loaded_keys::LoadedKeys,
+    queue,
     table::{Incoming, MAX_STAGED, StagedTransfer},
     types::{MoveRefusal, TransferName, TransferRefusal},
 };
@@ -49,7 +50,7 @@ pub(super) fn for_load(batch: &Batch, storage_id: TenantId, round: Option<u64>) 
             if round < standby.round {
                 return Err(TransferRefusal::Move(MoveRefusal::StaleRound));
             }
-            (standby.round, standby.entries) = (round, standby.entries_in(round));
+            standby.enter_round(round);
         }
         (Some(incoming), Some(round)) if round < incoming.round => return Err(TransferRefusal::Move(MoveRefusal::StaleRound)),
         (Some(incoming), Some(round)) => (incoming.round, incoming.seal) = (round, None),
@@ -82,7 +83,8 @@ pub(super) fn discard(batch: &mut Batch, storage_id: TenantId) -> Result<(), Sto
     if batch.tables.transfers.is_move(storage_id) {
         accounts::moved::clear(batch, storage_id)?;
     }
-    if batch.tables.transfers.standby(storage_id).is_some() {
+    if let Some(queue) = batch.tables.transfers.standby(storage_id).map(|standby| standby.queue) {
+        queue::discard(batch, queue);
         batch.set_staged_settings(storage_id, None)?;
     }
     batch.set_staged(storage_id, None);

@@ -6,8 +6,8 @@ use kvfleet_api::backup::{Transfer, TransferSummary};
 use kvfleet_redis::event::EventFlags;
 
 use super::{
-    commit, stages,
-    table::{MAX_COMMITTED, StagedTransfer, Standby},
+    commit, queue, stages,
+    table::{LoadQueue, MAX_COMMITTED, StagedTransfer, Standby},
     types::{Commit, MoveRefusal, NewTenant, StageSeal, Target, TransferName, TransferRefusal},
 };
 use crate::state::batch::Batch;
@@ -38,16 +38,30 @@ fn seal(batch: &mut Batch, id: &str, request: StageSeal) -> Result<Option<Transf
     let Some(mut staged) = find(batch, &request.tenant, storage_id).map(Arc::unwrap_or_clone) else {
         return Ok(None);
     };
-    let entries = match &staged.standby {
-        Some(standby) if continues(&request, standby) => standby.entries_in(round),
-        None if request.continues.is_none() && request.settings.is_some() && replace_previous(batch, &request)? => 0,
+    let (entries, queue) = match &mut staged.standby {
+        Some(standby) if continues(&request, standby) => {
+            standby.enter_round(round);
+            (
+                standby.entries,
+                standby.queue.map(|queue| LoadQueue {
+                    sealed: queue.end,
+                    ..queue
+                }),
+            )
+        }
+        None if request.continues.is_none() && request.settings.is_some() && replace_previous(batch, &request)? => (0, None),
         _ => return Ok(None),
     };
     if let Some(settings) = &request.settings {
         batch.set_staged_settings(storage_id, Some(fields::encode(settings)))?;
     }
-    let seal = request.seal;
-    (staged.name.id, staged.standby) = (id.to_owned(), Some(Standby { round, entries, seal }));
+    staged.name.id = id.to_owned();
+    staged.standby = Some(Standby {
+        round,
+        entries,
+        seal: request.seal,
+        queue,
+    });
     let transfer = staged.describe(storage_id);
     batch.touch(1, 0);
     batch.set_staged(storage_id, Some(staged));
@@ -91,7 +105,7 @@ pub(super) fn commit(
     }
     let staged = find(batch, &name.tenant, storage_id).ok_or(TransferRefusal::NotStaged)?;
     let standby = staged.standby.as_ref().ok_or(TransferRefusal::NotStaged)?;
-    if standby.round != round || (!standby.is_complete() && warning.is_empty()) {
+    if standby.round != round || standby.has_sealed_load() || (!standby.is_complete() && warning.is_empty()) {
         return Err(MoveRefusal::NotSealed.into());
     }
     let seal = &standby.seal;
@@ -113,6 +127,7 @@ pub(super) fn commit(
     };
     let transfer = commit::switch(batch, &staged, command, warning)?;
     batch.set_staged_settings(storage_id, None)?;
+    queue::discard(batch, standby.queue);
     for range in &seal.ranges {
         let pending = RangeDelete {
             revision: range.revision,

@@ -2,7 +2,11 @@
 
 use super::View;
 use crate::{
-    state::rows::keys,
+    state::{
+        rows::keys,
+        tenants::TenantId,
+        transfers::{LoadEntry, queue, table::LoadQueue},
+    },
     storage::{Direction, Keyspace, StoreError, Warmth},
 };
 
@@ -17,6 +21,15 @@ impl View {
 
     pub(crate) fn prefetch(&self, row: &[u8]) {
         self.reader.prefetch(row);
+    }
+
+    /// Reads the load that `ApplyQueued` would apply to a stage. Blocks.
+    pub(crate) fn next_queued_load(&self, storage_id: TenantId) -> Result<Vec<LoadEntry>, StoreError> {
+        let queue = self.tables.transfers.standby(storage_id).and_then(|standby| standby.queue);
+        match queue.filter(LoadQueue::has_sealed_load) {
+            Some(queue) => queue::decode(self.page(queue.storage_id, LoadQueue::COLLECTION, queue.first)?),
+            None => Ok(Vec::new()),
+        }
     }
 
     /// Iterates over the records that a sweep at `now_ms` would remove. Each step blocks.

@@ -15,7 +15,7 @@ fn settings() -> Option<NewTenant> {
 }
 
 /// Builds a seal that continues round 10.
-fn next_seal(round: u64, change: impl FnOnce(&mut StageSeal)) -> Command {
+pub(super) fn next_seal(round: u64, change: impl FnOnce(&mut StageSeal)) -> Command {
     let mut seal = stage_seal(STAGED, Some(10), round, None);
     change(&mut seal);
     seal_stage(seal)
@@ -28,7 +28,7 @@ fn range(prefix: &str, revision: u64) -> RangeDelete {
 
 impl TestShard {
     /// Creates a shard without tenants, whose stage is sealed in round 10.
-    fn with_standby(entries: impl IntoIterator<Item = LoadEntry>) -> Self {
+    pub(super) fn with_standby(entries: impl IntoIterator<Item = LoadEntry>) -> Self {
         let mut shard = TestShard::with_transfers();
         shard.run_all([7, 8].map(|level| Command::RaiseLevel { level: Level(level) }));
         shard.run(delete_tenant("acme", "uid-1"));

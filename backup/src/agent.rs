@@ -27,6 +27,7 @@ mod session;
 mod status;
 mod summary;
 mod supervisor;
+mod switchover;
 mod tenants;
 mod ticks;
 

@@ -9,18 +9,18 @@ check: [dev/pytest, tests/backups/standby, -k, until_every_tenant]
 name: promote-accepts-an-old-point
 proves: a planned promotion needs recovery points of the last 2 minutes
 file: backup/src/restore/standby/promotion.rs
-find: "stage.point().time_ms < oldest_ms"
-replace: "stage.point().time_ms < oldest_ms / 2"
+find: "stage.point().time_ms + MAX_STANDBY_LAG_MS < clock::now_ms()"
+replace: "stage.point().time_ms == 0"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/backups/standby, -k, old_point]
 ---
 name: promote-ignores-later-points
 proves: a read-only point does not count if the backup has a later one
 file: backup/src/restore/standby/promotion.rs
-find: "stage.point().time_ms >= newest.time_ms"
-replace: "stage.point().time_ms >= newest.time_ms / 2"
+find: "point.time_ms >= newest.time_ms.max(fresh_ms)"
+replace: "point.time_ms >= newest.time_ms.max(fresh_ms) / 2"
 prepare: [[make, programs]]
-check: [dev/pytest, tests/backups/standby, -k, after_a_read_only_point]
+check: [dev/pytest, tests/backups/standby, -k, cannot_reach_the_fresh]
 ---
 name: promote-omits-an-unnamed-tenant
 proves: a planned promotion waits for a tenant whose full copy has not started
@@ -106,7 +106,7 @@ check: [dev/pytest, tests/backups/standby, -k, fingerprint_differs and replaced]
 name: force-hides-an-incomplete-stage
 proves: a forced promotion names each incomplete tenant
 file: backup/src/restore/standby/warnings.rs
-find: "!stage.is_complete(),"
+find: "!stage.is_complete() && !stage.is_atomic,"
 replace: "false,"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/backups/standby, -k, named_in_every_run]
@@ -192,7 +192,64 @@ fails_with: one load on each shard
 name: promotion-keeps-a-duplicate-stage
 proves: a promotion deletes the second copy of a tenant that two followers loaded on different shards
 file: backup/src/restore/standby.rs
-find: return commit::drop_duplicates(context).await;
-replace: return;
+find: match commit::drop_duplicates(context).await {
+replace: match Ok::<(), Error>(()) {
 prepare: [[make, programs]]
 check: [dev/pytest, tests/backups/standby, -k, newer_of_two_stages]
+---
+name: promote-trusts-the-first-new-point
+proves: a point that was read before the promotion is no proof, whatever the clocks show
+file: backup/src/restore/standby/freshness.rs
+find: "if observed.is_new &&"
+replace: "if is_new &&"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/backups/standby, -k, slow_upload_and_clock_skew]
+---
+name: promote-trusts-points-that-arrive-late
+proves: old points of a replicated bucket are no proof
+file: backup/src/restore/standby/freshness.rs
+find: "newest_ms >= self.since_ms"
+replace: "newest_ms >= self.since_ms / 2"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/backups/standby, -k, replicated_bucket]
+---
+name: promote-resumes-without-proof
+proves: a resumed promotion checks again that the primary is read-only
+file: backup/src/restore/standby/promotion.rs
+find: "= missing_proof(state) {"
+replace: "= missing_proof(state).filter(|_| !state.has_promoted) {"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/backups/standby, -k, resumed_promotion]
+---
+name: promote-ignores-an-empty-shard
+proves: a planned promotion needs a fresh point of every shard
+file: backup/src/restore/standby/promotion.rs
+find: "(0..inventory.shards)"
+replace: "(0..inventory.shards.min(1))"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/backups/standby, -k, was_empty_at_its_last]
+---
+name: a-silent-last-shard-counts-as-removed
+proves: a standby knows the number of the shards of the primary
+file: backup/src/restore/standby/inventory.rs
+find: "recorded.max(last + 1)"
+replace: "last + 1"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/backups/standby, -k, shard_without]
+fails_with: the problem NoBackup
+---
+name: promotion-ignores-a-failed-drop
+proves: a promotion succeeds only when no duplicate stage remains
+file: backup/src/restore/standby/commit.rs
+find: "return Err(error);"
+replace: "return Ok(());"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/backups/standby, -k, unused_stage_is_dropped]
+---
+name: a-repeated-promotion-refills-a-moved-tenant
+proves: a promotion that is sent again brings back no deleted record
+file: backup/src/restore/standby/state.rs
+find: "details.is_some_and(is_replaced)"
+replace: "details.is_some_and(is_replaced) && *keys > 0"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/backups/standby, -k, moved_and_emptied]

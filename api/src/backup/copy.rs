@@ -23,7 +23,7 @@ use super::fingerprint::Fingerprint;
 use crate::{
     access::{Permissions, TenantAccess},
     moves::Origin,
-    tenant::{TenantConfig, TenantState, Weight},
+    tenant::{Access, TenantConfig, TenantState, Weight},
     tolerant,
 };
 
@@ -81,16 +81,20 @@ pub struct TenantDetails {
     /// The tenant's identity, also if it has never moved. Members of release 0.4.0 omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<Origin>,
+    /// Whether the tenant refuses writes. Members up to release 0.5.0 omit it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub read_only: bool,
 }
 
 impl TenantDetails {
-    /// Takes the quotas from `config`.
+    /// Takes the quotas and the access from `config`.
     pub fn new(config: &TenantConfig, restored_point_ms: Option<u64>) -> Self {
         TenantDetails {
             quota_storage: config.limits.quota_storage,
             quota_keys: config.limits.quota_keys,
             restored_point_ms,
             origin: None,
+            read_only: config.limits.access != Access::ReadWrite,
         }
     }
 }

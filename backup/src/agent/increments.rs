@@ -7,7 +7,7 @@ use kvfleet_api::backup::{Begin, IncrementRequest, OmissionReason, Position};
 use super::{
     limits::{IncrementSize, Slots},
     session::Session,
-    tenants,
+    switchover, tenants,
     ticks::Tick,
 };
 use crate::{
@@ -76,9 +76,11 @@ async fn try_copy(
     let mut stream = request(session, size.max_bytes()).await?;
     let begin = stream.begin().clone();
     record_clock_offset(session, begin.read_at_ms, requested).await?;
+    switchover::record_shards(session, begin.read_at_ms).await?;
     tenants::reconcile(session, &begin).await?;
     let is_recent = |last: StoredPoint| last.requested.elapsed() + session.context.interval() / 2 < IDLE_POINT_INTERVAL;
-    if last.is_some_and(|last| (last.view, last.index) == (begin.view, begin.index) && is_recent(last)) {
+    if last.is_some_and(|last| (last.view, last.index) == (begin.view, begin.index) && is_recent(last)) && !switchover::is_prepared(session)
+    {
         session.verify_history(&begin).await?;
         // One lock covers both, so that a full copy which completes in between is not taken to have a point.
         let is_confirmed = {

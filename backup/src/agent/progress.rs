@@ -68,6 +68,12 @@ pub(super) struct ShardProgress {
     pub(super) damage_markers: BTreeSet<String>,
     /// The lead of the agent's clock over the shard's, as last stored.
     pub(super) clock_offset_ms: i64,
+    /// The number of the cluster's shards, as last stored.
+    pub(super) recorded_shards: Option<u32>,
+    /// Whether all tenants refused writes at the last listing. `None` if it had no tenant.
+    pub(super) is_read_only: Option<bool>,
+    /// The revision of that listing.
+    pub(super) listed_revision: u64,
 }
 
 #[derive(Debug)]

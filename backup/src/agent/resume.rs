@@ -60,6 +60,7 @@ pub(super) async fn resume(context: &Arc<Context>, repository: &Repository, shar
         unscrubbed: mem::take(&mut summary.sample),
         damage_markers: mem::take(&mut summary.damage_markers),
         clock_offset_ms: summary.clock_offset_ms,
+        recorded_shards: Note::last_shards(&summary.notes).map(|(_, count)| count),
         last_view: summary.last_view,
         newest_view: summary.newest_view,
         confirmed: Tick::from_unix_ms(summary.last_point_ms.unwrap_or(timeline.started_ms)),

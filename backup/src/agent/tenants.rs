@@ -28,7 +28,10 @@ const DEPARTURE_VISIBILITY: Duration = Duration::from_secs(30);
 pub(super) async fn reconcile(session: &Session, begin: &Begin) -> Result<()> {
     {
         let progress = session.progress();
-        if progress.tenants.keys().eq(&begin.tenants) && progress.listed.is_some_and(|listed| listed.elapsed() < LISTING_INTERVAL) {
+        let is_recent = progress.listed.is_some_and(|listed| listed.elapsed() < LISTING_INTERVAL);
+        // The writes may have ended because the tenants have become read-only.
+        let has_become_idle = begin.from == begin.view && progress.listed_revision < begin.view.revision;
+        if progress.tenants.keys().eq(&begin.tenants) && is_recent && !has_become_idle {
             return Ok(());
         }
     }
@@ -56,6 +59,8 @@ pub(super) async fn reconcile(session: &Session, begin: &Begin) -> Result<()> {
     let (ended, moment) = {
         let mut progress = session.progress();
         add(&mut progress, listed, |_| Tick::now());
+        progress.listed_revision = listing.served.view.revision;
+        progress.is_read_only = listing.details.values().map(|details| details.read_only).min();
         progress.left = listing.moves.iter().flat_map(|moves| moves.left_ms.keys().cloned()).collect();
         let missing = progress.tenants.iter().filter(|(id, _)| begin.tenants.binary_search(id).is_err());
         let ended: Vec<TenantKey> = missing.map(|(_, tenant)| tenant.key.clone()).collect();

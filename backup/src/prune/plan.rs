@@ -156,6 +156,8 @@ pub(super) struct Plan {
     now_ms: u64,
     grace_ms: u64,
     notes: Vec<Note>,
+    /// Whether the shard has a recovery point within the retention.
+    is_active: bool,
 }
 
 impl Plan {
@@ -171,6 +173,7 @@ impl Plan {
             now_ms,
             grace_ms,
             notes: index.notes.clone(),
+            is_active: index.last_point_ms(None) >= Some(cutoff_ms),
         };
         for history in index.histories() {
             plan.add_tenant(index, &history, protected);
@@ -256,7 +259,9 @@ impl Plan {
         self.notes.iter().any(|later| {
             let is_same_kind = matches!(
                 (note, later),
-                (Note::Clock { .. }, Note::Clock { .. }) | (Note::FullRequested { .. }, Note::FullRequested { .. })
+                (Note::Clock { .. }, Note::Clock { .. })
+                    | (Note::FullRequested { .. }, Note::FullRequested { .. })
+                    | (Note::Shards { .. }, Note::Shards { .. })
             );
             is_same_kind && later > note && later.at_ms() < self.cutoff_ms
         })
@@ -272,6 +277,8 @@ impl Plan {
                 other => self.deletes(other, modified_ms),
             },
             Object::Gap(time_ms) => is_old(*time_ms),
+            // This note concerns the other shards, so an empty shard keeps it too.
+            Object::Note(note @ Note::Shards { .. }) if self.is_active => is_old(note.at_ms()) && self.is_superseded(note),
             Object::Note(note) => is_old(note.at_ms()) && (self.tenant_spans.is_empty() || self.is_superseded(note)),
             // The manifest is deleted before the other objects, and is not counted with them.
             Object::Full(tenant, id, FullFile::Manifest(_)) if self.retire.iter().any(|copy| (&copy.0, &copy.1) == (tenant, id)) => false,

@@ -12,6 +12,8 @@ pub enum Note {
     FullRequested { at_ms: u64, request: String },
     /// Later objects are encrypted for the recipients with this [label](super::keys::Recipients::label).
     Recipients { at_ms: u64, label: String },
+    /// From this time on, the cluster has this many shards. Only shard 0 has this note.
+    Shards { at_ms: u64, count: u32 },
 }
 
 impl Note {
@@ -23,13 +25,25 @@ impl Note {
             "diverged" => Some(Note::Diverged { at_ms, from: text }),
             "full" => Some(Note::FullRequested { at_ms, request: text }),
             "recipients" => Some(Note::Recipients { at_ms, label: text }),
+            "shards" => value.parse().ok().map(|count| Note::Shards { at_ms, count }),
             _ => None,
         }
     }
 
+    /// Returns the time and the count of the last [`Note::Shards`] among sorted notes.
+    pub fn last_shards(notes: &[Note]) -> Option<(u64, u32)> {
+        notes.iter().rev().find_map(|note| match *note {
+            Note::Shards { at_ms, count } => Some((at_ms, count)),
+            _ => None,
+        })
+    }
+
     pub fn at_ms(&self) -> u64 {
-        let (Note::Clock { at_ms, .. } | Note::Diverged { at_ms, .. } | Note::FullRequested { at_ms, .. } | Note::Recipients { at_ms, .. }) =
-            self;
+        let (Note::Clock { at_ms, .. }
+        | Note::Diverged { at_ms, .. }
+        | Note::FullRequested { at_ms, .. }
+        | Note::Recipients { at_ms, .. }
+        | Note::Shards { at_ms, .. }) = self;
         *at_ms
     }
 }
@@ -41,6 +55,7 @@ impl fmt::Display for Note {
             Note::Diverged { at_ms, from } => write!(out, "diverged_{at_ms:013}_{from}"),
             Note::FullRequested { at_ms, request } => write!(out, "full_{at_ms:013}_{request}"),
             Note::Recipients { at_ms, label } => write!(out, "recipients_{at_ms:013}_{label}"),
+            Note::Shards { at_ms, count } => write!(out, "shards_{at_ms:013}_{count}"),
         }
     }
 }

@@ -6,6 +6,7 @@
 
 mod commit;
 mod context;
+mod freshness;
 mod inventory;
 mod load;
 mod plan;
@@ -83,7 +84,10 @@ async fn work<'a>(context: &'a Context<'a>, jobs: &mut Jobs<'a>) {
         schedule::start_jobs(context, jobs);
         reporter.publish(context, waiting);
         if jobs.is_empty() && promotion::is_finished(&context.state()) {
-            return commit::drop_duplicates(context).await;
+            match commit::drop_duplicates(context).await {
+                Ok(()) => return,
+                Err(error) => reporter.publish(context, Some(format!("unused copies of tenants are not deleted yet: {error}"))),
+            }
         }
         context.has_changed.set(false);
         planned = Instant::now();

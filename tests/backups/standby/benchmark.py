@@ -129,11 +129,13 @@ def compare_sizes(regions, options, names):
         follower = regions.follower()
         follower.catch_up(points)
         loaded = time.monotonic() - began
-        in_parallel(lambda name: put_tenant(regions.primary[0], name, access="ReadOnly"), names)
-        follower.catch_up(regions.back_up())
+        agent = regions.agent(interval=options.interval)
+        follower.catch_up(dict.fromkeys(names, time.time() * 1000))
         memory = peak_mib(follower)
         follower.terminate()
+        in_parallel(lambda name: put_tenant(regions.primary[0], name, access="ReadOnly"), names)
         committed, served = promote(regions, options.mode, end)
+        agent.kill()
         result = f"loaded in {loaded:.1f} s with {memory:.0f} MiB; committed in {committed:.2f} s, served in {served:.2f} s"
         row(f"{len(names):,} tenants of {end:,} records", result)
         results.append((memory, committed, served))

@@ -56,6 +56,23 @@ def different_keys(*exports):
     return sorted(key for key in first.keys() | second.keys() if first.get(key) != second.get(key))
 
 
+def interrupt_a_round(regions, follower, interrupt, change=lambda attempt: None):
+    """Calls `interrupt` while the follower is paused between the loads of one round of the tenant `acme`."""
+    for attempt in range(5):
+        with follower.paused():
+            change(attempt)
+            load(regions.tenants["acme"], ((f"{attempt}/{number}", "x" * 10_000) for number in range(2_000)))
+            point = regions.back_up()["acme"]
+        deadline = time.monotonic() + TIMEOUT
+        while regions.stages()["acme"]["seal"]["pointMs"] < point and time.monotonic() < deadline:
+            with follower.paused():
+                if regions.incomplete():
+                    interrupt()
+                    return
+            time.sleep(0.005)
+    raise TimeoutError("timed out waiting for an incomplete stage")
+
+
 class Regions(contextlib.ExitStack):
     """Ends all its processes at the end of the block. The caller sets `primary` and `standby`, usually with `start`."""
 

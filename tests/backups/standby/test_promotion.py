@@ -1,12 +1,13 @@
 """A promotion waits, warns or fails unless the standby has what the primary had."""
 
 import subprocess
+import threading
 import time
 from types import SimpleNamespace
 
 import pytest
 from backups.site import REFUSED
-from backups.standby.regions import delete_tenant, load, put_tenant
+from backups.standby.regions import delete_tenant, interrupt_a_round, put_tenant
 from backups.standby.workload import Workload
 from harness.programs import TIMEOUT, built, wait_for
 from moves.paged import FLAGS
@@ -17,8 +18,8 @@ def waiting(promotion):
 
 
 def assert_waits(regions, promotion, *names):
-    """Lets the promotion follow two more recovery points of these tenants."""
-    for _ in range(2):
+    """Lets the promotion follow more recovery points of these tenants than a proof needs."""
+    for _ in range(5):
         points = regions.back_up()
         promotion.reach({name: points[name] for name in names})
     assert waiting(promotion)
@@ -38,7 +39,7 @@ def test_promote_follows_until_every_tenant_is_read_only(regions):
     assert {name: tenant["readOnly"] for name, tenant in promotion.status()["tenants"].items()} == {"acme": True, "other": False}
     regions.tenants["other"].put(last="write")
     regions.set_access("other", "ReadOnly")
-    regions.back_up()
+    regions.agent()
     regions.assert_promoted(promotion)["other"].put(after="the promotion")
     for mode in ("follow", "promote", "force"):
         assert regions.follower(mode).finish()["restored"] == 2
@@ -50,7 +51,7 @@ def test_old_point_is_not_current_and_is_promoted_only_by_force(regions, shifted
     regions.following().terminate()
     promotion = regions.follower("promote", variables=shifted(125))
     assert_waits(regions, promotion, "acme")
-    assert not promotion.status()["current"]
+    assert (promotion.status()["current"], "last 2 minutes" in waiting(promotion)) == (False, True)
     promotion.terminate()
     assert regions.follower("force", variables=shifted(125)).warned("stale", "acme")
 
@@ -62,12 +63,15 @@ def test_promote_waits_for_a_tenant_that_the_backup_does_not_name_yet(regions):
     regions.set_access("late", "ReadOnly")
     points = regions.back_up()
     (directory,) = regions.repository.glob("*/0/*/tenants/late.*")
+    # The agent must have resumed, or it would copy the tenant again.
+    regions.agent()
+    wait_for("a point of the agent", lambda: regions.points()["late"] > points["late"])
     hidden = directory.rename(regions.directory / "late")
     promotion = regions.follower("promote")
     status = promotion.reach({"acme": points["acme"]})
     assert (status["listed"], status["current"]) == (False, False)
     # Allows for some rounds, in which nothing must happen.
-    time.sleep(3)
+    time.sleep(7)
     assert waiting(promotion) and promotion.logged("promoted") == []
     hidden.rename(directory)
     regions.assert_promoted(promotion)
@@ -90,23 +94,6 @@ def test_commit_waits_for_the_clock_of_the_standby_so_that_no_expired_lock_retur
     assert not regions.assert_promoted(promotion)["acme"].client().exists("lock")
 
 
-def interrupt_a_round(regions, follower, interrupt):
-    """Calls `interrupt` while the follower is paused between the loads of one round."""
-    for attempt in range(5):
-        with follower.paused():
-            load(regions.tenants["acme"], ((f"{attempt}/{number}", "x" * 1_000) for number in range(10_000)))
-            point = regions.back_up()["acme"]
-        keys, deadline = regions.primary[0].report("acme")["usage"]["keys"], time.monotonic() + TIMEOUT
-        while regions.stages()["acme"]["seal"]["pointMs"] < point and time.monotonic() < deadline:
-            with follower.paused():
-                # The requests in flight have fewer records than remain.
-                if regions.incomplete() and regions.stages()["acme"]["keys"] < keys - 5_000:
-                    interrupt()
-                    return
-            time.sleep(0.005)
-    pytest.fail("timed out waiting for an incomplete stage")
-
-
 def test_sigterm_finishes_the_round(regions):
     follower = regions.start().following()
     interrupt_a_round(regions, follower, follower.process.terminate)
@@ -126,7 +113,8 @@ def test_incomplete_stage_is_completed_from_the_repository(regions, point):
     assert promotion.logged("loaded") == []
 
 
-def test_incomplete_stage_is_named_in_every_run_of_force(regions):
+def test_incomplete_stage_below_level_9_is_named_in_every_run_of_force(regions):
+    regions.standby = regions.new_cluster(flags=["--max-level=8"])
     follower = regions.start().following()
     interrupt_a_round(regions, follower, follower.kill)
     for start in (regions.force_without_repository, lambda: regions.follower("force")):
@@ -160,7 +148,7 @@ def test_two_followers_never_go_backwards(regions, transfer):
     assert (promoted.records().keys() - records, workload.lost_writes(promoted)) == (set(), [])
 
 
-def test_promotion_serves_the_newer_of_two_stages_and_drops_the_other(regions):
+def load_a_second_stage(regions):
     regions.start(count=2).following().terminate()
     # A follower that knows only the first shard loads the tenant of the second again.
     first, points = regions.standby[0], regions.change()
@@ -169,8 +157,30 @@ def test_promotion_serves_the_newer_of_two_stages_and_drops_the_other(regions):
     follower.catch_up(points)
     follower.terminate()
     assert len(regions.all_stages()) == 3
+
+
+def test_promotion_serves_the_newer_of_two_stages_and_drops_the_other(regions):
+    load_a_second_stage(regions)
     regions.assert_promoted(regions.follower("force"))
     assert {regions.standby.shard_of(name) for name in regions.tenants} == {0}
+
+
+def test_promotion_ends_only_when_the_unused_stage_is_dropped(regions):
+    bucket, released = regions.use_bucket(), threading.Event()
+    load_a_second_stage(regions)
+    regions.callback(released.set)
+    bucket.rule = lambda _: released.wait() and None
+    promotion, shard = regions.follower("force"), regions.standby[1]
+    promotion.wait_for("the stages", lambda status: len(status["tenants"]) == 2)
+    # Allows for the first read of the other shard.
+    time.sleep(1)
+    shard.member().kill()
+    released.set()
+    promotion.problem("ClusterUnavailable")
+    assert promotion.logged("promoted") == ["acme", "other"]
+    time.sleep(2)
+    shard.resume(*shard.members)
+    regions.assert_promoted(promotion)
 
 
 def test_stages_survive_a_restart_of_the_standby_and_a_new_transfer_id_until_an_abort(regions):
@@ -211,6 +221,14 @@ def test_empty_tenant_of_the_standby_is_filled_and_one_with_records_is_kept(regi
     failures = regions.follower("force").finish(code=REFUSED)["failures"]
     assert [(failure["tenant"], failure["reason"]) for failure in failures] == [("other", "TenantNotEmpty")]
     assert (empty.records(), used.records()) == ({"first": "acme"}, {"own": "record"})
+
+
+def test_repeated_promotion_does_not_refill_a_tenant_that_was_moved_and_emptied(regions):
+    regions.start(count=2).back_up()
+    regions.assert_promoted(regions.follower("force"))["acme"].client().delete("first")
+    regions.standby.move("acme", 1 - regions.standby.shard_of("acme"))
+    (failure,) = regions.follower("force").finish(code=REFUSED)["failures"]
+    assert (failure["tenant"], "promoted earlier" in failure["message"], regions.adopt("acme").records()) == ("acme", True, {})
 
 
 def test_standby_follows_again_after_a_rehearsal(regions):

@@ -143,6 +143,7 @@ def test_promote_waits_if_it_cannot_read_the_increments_after_a_read_only_point(
     promotion.wait_for("the marker", lambda status: status["waiting"] and regions.files("damaged/changes/*"))
     regions.set_access("acme", "ReadOnly")
     regions.back_up()
+    regions.agent()
     regions.assert_promoted(promotion)
 
 

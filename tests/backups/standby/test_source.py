@@ -167,12 +167,13 @@ def test_empty_tenant_with_the_name_of_a_lost_one_replaces_no_stage(regions):
     assert regions.adopt("lost").records() == records
 
 
-def test_shard_without_a_backup_is_a_problem(regions):
+@pytest.mark.parametrize(("shard", "remaining"), [(0, "other"), (1, "acme")])
+def test_shard_without_a_backup_is_a_problem(regions, shard, remaining):
     points = regions.start(count=2).back_up()
-    shutil.rmtree(regions.repository / regions.primary.cluster_id / "0")
+    shutil.rmtree(regions.repository / regions.primary.cluster_id / str(shard))
     follower = regions.follower()
-    assert not follower.reach({"other": points["other"]})["current"]
-    assert "shard 0" in follower.problem("NoBackup")["message"]
+    assert not follower.reach({remaining: points[remaining]})["current"]
+    assert f"shard {shard}" in follower.problem("NoBackup")["message"]
     follower.catch_up(regions.back_up())
 
 

@@ -10,6 +10,7 @@ use kvfleet_api::{
 
 use super::{
     context::{Context, stage_changed},
+    promotion,
     stage::Stage,
     state::Mode,
     warnings,
@@ -41,7 +42,7 @@ pub(super) async fn run(context: &Context<'_>, actions: Vec<(Action, Stage)>) {
 
 async fn commit(context: &Context<'_>, stage: &Stage) -> Result<()> {
     // The primary may have become writable since the job started.
-    if context.options.mode == Mode::Promote && !context.state().is_promoting {
+    if context.options.mode == Mode::Promote && !promotion::may_commit(&context.state(), stage) {
         return Ok(());
     }
     let (tenant, warning) = (stage.stored.tenant.clone(), warnings::of_stage(&context.state(), stage));
@@ -139,18 +140,20 @@ async fn drop_stage(shard: &Shard, stage: &SealedStage) -> Result<Vec<Transfer>>
 }
 
 /// Drops the remaining stages of promoted tenants. Two followers that overlap may load one tenant on different shards.
-pub(super) async fn drop_duplicates(context: &Context<'_>) {
+pub(super) async fn drop_duplicates(context: &Context<'_>) -> Result<()> {
     let is_promoted = |stage: &SealedStage| {
         let state = context.state();
         state.tenants.get(&stage.tenant).is_some_and(|tenant| tenant.promoted.is_some())
     };
     let shards: Vec<_> = context.state().shards.keys().copied().collect();
     for shard in shards {
-        // The tenants are already served, so this does not fail the promotion.
         if let Err(error) = drop_sealed(&context.shard(shard), &context.options.transfer, is_promoted).await {
-            tracing::warn!(shard, %error, "unused copies of tenants may remain; run the promotion again to delete them");
+            // The promotion tries again after the next successful read of the shard.
+            context.change().shards.entry(shard).or_default().error = Some(error.clone());
+            return Err(error);
         }
     }
+    Ok(())
 }
 
 /// Drops the selected sealed stages, and returns them. `id` is the caller's transfer.

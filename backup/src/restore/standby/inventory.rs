@@ -15,7 +15,7 @@ use crate::{
     error::{Error, Reason, Result},
     merge::Source,
     recovery::{Availability, Backup, Selection},
-    repository::names::EndCause,
+    repository::{Note, names::EndCause},
 };
 
 pub(super) struct Inventory {
@@ -23,6 +23,8 @@ pub(super) struct Inventory {
     pub(super) backup: Arc<Backup>,
     /// [`Reason::NoBackup`] means that the tenant's full copy is still to come.
     pub(super) tenants: BTreeMap<String, Result<Newest>>,
+    /// The number of the primary's shards.
+    pub(super) shards: u32,
     /// The storage ids that each shard's newest point lists.
     pub(super) ids: BTreeMap<u32, BTreeSet<u32>>,
     /// The number of those whose full copy has not started, so that their names are unknown.
@@ -60,10 +62,12 @@ impl Inventory {
             ids.entry(listed.index.timeline.shard).or_default().insert(listed.id);
         }
         let lost = backup.check_lost_tenants().err().map(|_| data_loss(&backup, "whole tenants"));
-        let silent = silent_shard(&backup, |shard| !ids.contains_key(&shard));
+        let shards = count_shards(&backup);
+        let silent = silent_shard(&backup, shards, |shard| !ids.contains_key(&shard));
         Ok(Inventory {
             started,
             tenants: in_background(&backup, choose).await?,
+            shards,
             ids,
             unnamed: found.listed.iter().filter(|listed| listed.name.is_none()).count(),
             problems: found.unreadable.into_iter().chain(lost).chain(silent).collect(),
@@ -92,17 +96,29 @@ impl Inventory {
     }
 }
 
-/// Finds an empty shard whose backup has stopped. No tenant's lag shows that, and the shard may have got a tenant since. The shards after
-/// the last active one are taken to be removed.
-fn silent_shard(backup: &Backup, is_empty: impl Fn(u32) -> bool) -> Option<Error> {
-    let oldest_ms = Some(clock::now_ms().saturating_sub(MAX_POINT_AGE_MS));
+/// Returns the shards that have a recovery point of the last 2 minutes, at or after `since_ms`.
+fn active_shards(backup: &Backup, since_ms: u64) -> BTreeSet<u32> {
+    let oldest_ms = Some(clock::now_ms().saturating_sub(MAX_POINT_AGE_MS).max(since_ms));
     let active = backup
         .catalog
         .timelines
         .iter()
         .filter(|index| index.last_point_ms(None) >= oldest_ms);
-    let active: BTreeSet<_> = active.map(|index| index.timeline.shard).collect();
-    let shard = (0..=active.last().copied().unwrap_or_default()).find(|shard| is_empty(*shard) && !active.contains(shard))?;
+    active.map(|index| index.timeline.shard).collect()
+}
+
+/// Counts the shards that the agent has recorded, and those that were active since. An agent of release 0.5.0 records none.
+fn count_shards(backup: &Backup) -> u32 {
+    let first = backup.catalog.timelines.iter().filter(|index| index.timeline.shard == 0);
+    let newest = first.max_by_key(|index| index.last_point_ms(None));
+    let (at_ms, recorded) = newest.and_then(|index| Note::last_shards(&index.notes)).unwrap_or((0, 1));
+    active_shards(backup, at_ms).last().map_or(recorded, |last| recorded.max(last + 1))
+}
+
+/// Finds an empty shard whose backup has stopped. No tenant's lag shows that, and the shard may have got a tenant since.
+fn silent_shard(backup: &Backup, shards: u32, is_empty: impl Fn(u32) -> bool) -> Option<Error> {
+    let active = active_shards(backup, 0);
+    let shard = (0..shards).find(|shard| is_empty(*shard) && !active.contains(shard))?;
     let message = format!("shard {shard} of the primary has no recovery point of the last 2 minutes; check the primary's backup");
     Some(Error::new(Reason::NoBackup, message))
 }

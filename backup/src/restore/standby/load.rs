@@ -149,5 +149,11 @@ async fn load(context: &Context<'_>, backup: &Backup, merger: &Merger, shard: u3
         seal,
         settings: Some(Box::new(staged.merged.settings)),
     };
-    Ok((Stage { shard, stored, note }, request))
+    let stage = Stage {
+        shard,
+        stored,
+        note,
+        is_atomic: false,
+    };
+    Ok((stage, request))
 }

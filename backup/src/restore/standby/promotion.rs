@@ -1,10 +1,18 @@
 //! Decides when a planned promotion may commit, and when a promotion has ended.
+//!
+//! A read-only recovery point proves nothing about later times: the switchover may have been cancelled since. So each run takes three
+//! steps, and starts again after any obstacle:
+//!
+//! 1. It waits until every tenant is loaded and read-only.
+//! 2. It waits for a point of each shard that was read after step 1.
+//! 3. It lists the tenants again, and brings each to such a point. If all are still read-only, it commits.
 
 use std::time::Instant;
 
 use kvfleet_api::backup::MAX_STANDBY_LAG_MS;
 
 use super::{
+    freshness::FreshPoints,
     stage::Stage,
     state::{Mode, State, Tenant},
 };
@@ -16,19 +24,12 @@ const FORCE: &str = "If the primary is lost, use `kubectl kv promote --force` (-
 pub(super) fn decide(state: &mut State) -> Option<String> {
     if state.mode == Mode::Promote {
         if let Some(obstacle) = obstacle(state) {
-            (state.is_promoting, state.ready_since) = (false, None);
+            (state.is_promoting, state.fresh, state.ready_since) = (false, None, None);
             return Some(format!("{obstacle}. {FORCE}"));
         }
-        // Only an inventory that follows the read-only points is sure to have every tenant that took writes.
-        let ready_since = *state.ready_since.get_or_insert_with(Instant::now);
-        if !state.has_inventory_since(Some(ready_since)) {
-            state.request_inventory();
-        } else if !state.is_promoting {
-            if let Some(stage) = state.stages().find(|stage| !has_newest_point(state, stage)) {
-                return Some(format!(
-                    "the tenant {:?} has not reached its newest recovery point yet. {FORCE}",
-                    stage.stored.tenant
-                ));
+        if !state.is_promoting {
+            if let Some(missing) = missing_proof(state) {
+                return Some(format!("{missing}. {FORCE}"));
             }
             state.is_promoting = true;
         }
@@ -45,9 +46,49 @@ pub(super) fn decide(state: &mut State) -> Option<String> {
     })
 }
 
+/// Whether a planned promotion may commit a stage now. The process may have been stalled since [`decide`].
+pub(super) fn may_commit(state: &State, stage: &Stage) -> bool {
+    state.is_promoting && !is_old(stage)
+}
+
+fn is_old(stage: &Stage) -> bool {
+    stage.point().time_ms + MAX_STANDBY_LAG_MS < clock::now_ms()
+}
+
+/// Runs the steps 2 and 3, and returns what they wait for.
+fn missing_proof(state: &mut State) -> Option<String> {
+    if let Some(shard) = shard_without_fresh_point(state) {
+        state.ready_since = None;
+        return Some(format!(
+            "two new recovery points must confirm that shard {shard} of the primary is still read-only; keep the primary and its backup running"
+        ));
+    }
+    // Only an inventory that follows those points is sure to have every tenant that took writes.
+    let ready_since = *state.ready_since.get_or_insert_with(Instant::now);
+    if !state.has_inventory_since(Some(ready_since)) {
+        state.request_inventory();
+        return Some("the primary's tenants are being listed once more".to_owned());
+    }
+    let tenant = &state.stages().find(|stage| !has_newest_point(state, stage))?.stored.tenant;
+    Some(format!("the tenant {tenant:?} has not reached its newest recovery point yet"))
+}
+
+fn shard_without_fresh_point(state: &mut State) -> Option<u32> {
+    let fresh = state.fresh.get_or_insert_with(FreshPoints::from_now);
+    let Some(inventory) = state.inventory.as_ref().filter(|inventory| inventory.started >= fresh.since) else {
+        state.request_inventory();
+        return Some(0);
+    };
+    fresh.observe(state.timelines.values().map(|followed| &followed.index));
+    (0..inventory.shards).find(|shard| fresh.first_ms(*shard).is_none())
+}
+
+/// A tenant with increments of its own can lag behind its shard, so its newest point need not be fresh.
 fn has_newest_point(state: &State, stage: &Stage) -> bool {
-    let newest = state.followed_point(stage);
-    newest.is_some_and(|newest| stage.point().time_ms >= newest.time_ms)
+    let point = stage.point();
+    let fresh_ms = state.fresh.as_ref().and_then(|fresh| fresh.first_ms(point.timeline.shard));
+    let required = state.followed_point(stage).zip(fresh_ms);
+    required.is_some_and(|(newest, fresh_ms)| point.time_ms >= newest.time_ms.max(fresh_ms))
 }
 
 fn obstacle(state: &State) -> Option<String> {
@@ -59,17 +100,10 @@ fn obstacle(state: &State) -> Option<String> {
             return Some("the primary's tenants are not all known yet; set maintenance.readOnly on it, and wait for its backup".to_owned());
         }
     }
-    // The primary may be shut down while an interrupted promotion is completed.
-    let oldest_ms = match state.is_promoting || state.has_promoted {
-        true => 0,
-        false => clock::now_ms().saturating_sub(MAX_STANDBY_LAG_MS),
-    };
-    state
-        .pending()
-        .find_map(|(name, tenant)| tenant_obstacle(state, name, tenant, oldest_ms))
+    state.pending().find_map(|(name, tenant)| tenant_obstacle(state, name, tenant))
 }
 
-fn tenant_obstacle(state: &State, name: &str, tenant: &Tenant, oldest_ms: u64) -> Option<String> {
+fn tenant_obstacle(state: &State, name: &str, tenant: &Tenant) -> Option<String> {
     if let Some(error) = state.conflict(name).or_else(|| state.newest(name)?.as_ref().err().cloned()) {
         return Some(error.message);
     }
@@ -78,7 +112,7 @@ fn tenant_obstacle(state: &State, name: &str, tenant: &Tenant, oldest_ms: u64) -
         Some(stage) if !stage.note.settings.read_only => {
             "accepts writes on the primary; set maintenance.readOnly in the primary's KvCluster, or `access: ReadOnly` for each tenant"
         }
-        Some(stage) if stage.point().time_ms < oldest_ms => "has no recovery point of the last 2 minutes; check the primary's backup",
+        Some(stage) if is_old(stage) => "has no recovery point of the last 2 minutes; check the primary's backup",
         Some(stage) if !stage.note.differs && state.followed_point(stage).is_some() => return None,
         _ => "is not loaded yet; wait for it",
     };

@@ -115,6 +115,8 @@ pub(super) struct Stage {
     pub(super) stored: SealedStage,
     /// It may have the result of a verification that is not stored yet.
     pub(super) note: Note,
+    /// Whether a commit discards the changes after the seal. It matters only while the stage is incomplete.
+    pub(super) is_atomic: bool,
 }
 
 impl Stage {

@@ -6,9 +6,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use kvfleet_api::backup::{Promotion, TenantSummary};
+use kvfleet_api::backup::{Promotion, TenantDetails, TenantSummary};
 
 use super::{
+    freshness::FreshPoints,
     inventory::{Inventory, Newest},
     stage::{SourcePoint, Stage},
 };
@@ -51,7 +52,9 @@ pub(super) struct State {
     pub(super) shards: BTreeMap<u32, TargetShard>,
     /// `None` until every shard has been tried once. An error means that `shards` may lack some.
     pub(super) discovery: Option<Result<()>>,
-    /// The time since which nothing has prevented a planned promotion.
+    /// The recovery points since the last obstacle to a planned promotion.
+    pub(super) fresh: Option<FreshPoints>,
+    /// The time at which every shard of the primary had such a point.
     pub(super) ready_since: Option<Instant>,
     /// Whether a planned promotion may commit.
     pub(super) is_promoting: bool,
@@ -72,6 +75,7 @@ pub(super) struct TargetShard {
     pub(super) read: Option<Instant>,
     pub(super) error: Option<Error>,
     pub(super) served: BTreeMap<String, TenantSummary>,
+    pub(super) details: BTreeMap<String, TenantDetails>,
 }
 
 #[derive(Default)]
@@ -197,6 +201,17 @@ impl State {
     pub(super) fn conflict(&self, name: &str) -> Option<Error> {
         let (shard, TenantSummary { owner, keys, .. }) = self.served(name)?;
         let stage = self.tenants.get(name)?.stage.as_ref();
+        // A move or a restore gives a promoted tenant a new storage id, so its commit is no longer listed. It may be empty on purpose.
+        let details = self.shards.get(&shard)?.details.get(name);
+        let is_replaced =
+            |details: &TenantDetails| details.restored_point_ms.is_some() || details.origin.is_some_and(|origin| origin.moves > 0);
+        if stage.is_none() && details.is_some_and(is_replaced) {
+            let message = format!(
+                "the standby already serves a tenant {name:?} that was moved or restored; if it was promoted earlier, it needs no further \
+                 promotion. For a new standby, use an empty cluster"
+            );
+            return Some(Error::new(Reason::TenantNotEmpty, message));
+        }
         let (reason, problem) = if stage.is_some_and(|stage| *owner != stage.note.settings.owner) {
             (Reason::OtherOwner, format!("of the owner {owner}"))
         } else if *keys > 0 {

@@ -6,7 +6,7 @@ use std::{
 };
 
 use futures::future::try_join_all;
-use kvfleet_api::backup::{LEVEL_STANDBY, StandbyListing, StandbyStep};
+use kvfleet_api::backup::{LEVEL_STANDBY, ShardListing, StandbyState, StandbyStep};
 use tokio::time::{sleep, timeout};
 
 use super::{
@@ -67,7 +67,7 @@ async fn observe(context: &Context<'_>, number: u32) -> Result<()> {
 async fn read(context: &Context<'_>, number: u32) -> Result<()> {
     let (shard, id, started) = (context.shard(number), &context.options.transfer, Instant::now());
     // The tenants are read first, so that one that a concurrent commit has created is known to be promoted.
-    let served = shard.tenants().await?.tenants;
+    let ShardListing { served, details, .. } = shard.listing().await?;
     if !shard.has_level(LEVEL_STANDBY).await {
         let message =
             format!("shard {number} is below feature level {LEVEL_STANDBY}; upgrade the standby first, and stop holding its level");
@@ -77,7 +77,7 @@ async fn read(context: &Context<'_>, number: u32) -> Result<()> {
         // The unfinished loads of a killed process would take the shard's slots for an hour.
         transfer::drop_staged(&shard, id, None).await?;
     }
-    let listing: StandbyListing = shard.standby(id, StandbyStep::List).await?;
+    let StandbyState { listing, atomic, .. } = shard.standby(id, StandbyStep::List).await?;
     let mut stages = BTreeMap::new();
     for stored in listing.stages {
         let note = Note::decode(&stored.seal.note)?;
@@ -92,6 +92,7 @@ async fn read(context: &Context<'_>, number: u32) -> Result<()> {
             stored.tenant.clone(),
             Stage {
                 shard: number,
+                is_atomic: atomic.contains(&stored.storage_id),
                 stored,
                 note,
             },
@@ -104,9 +105,17 @@ async fn read(context: &Context<'_>, number: u32) -> Result<()> {
     }
     let mut state = context.change();
     set_stages(&mut state, number, started, stages);
-    let served = served.into_iter().map(|tenant| (tenant.name.clone(), tenant)).collect();
+    let served = served.tenants.into_iter().map(|tenant| (tenant.name.clone(), tenant)).collect();
     let (read, error) = (Some(started), None);
-    state.shards.insert(number, TargetShard { read, error, served });
+    state.shards.insert(
+        number,
+        TargetShard {
+            read,
+            error,
+            served,
+            details,
+        },
+    );
     Ok(())
 }
 

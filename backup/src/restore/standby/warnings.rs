@@ -16,7 +16,8 @@ use crate::{
 const KINDS: [(&str, &str); 5] = [
     (
         "incomplete",
-        "are incomplete: they have only some of the writes after their recovery points, which may split a transaction",
+        "are incomplete: they have only some of the writes after their recovery points, which may split a transaction or \
+         damage a paged collection",
     ),
     ("differs", "differ from their backup, and could not be loaded again"),
     ("stale", "may be stale: their newest records could not be read from the backup"),
@@ -30,9 +31,9 @@ const MAX_NAME_BYTES: usize = 300;
 pub(super) fn of_stage(state: &State, stage: &Stage) -> String {
     let (is_forced, point_ms) = (state.mode == Mode::Force, stage.point().time_ms);
     let applies = [
-        !stage.is_complete(),
+        !stage.is_complete() && !stage.is_atomic,
         stage.note.differs,
-        is_forced && state.followed_point(stage).is_none_or(|newest| newest.time_ms > point_ms),
+        is_forced && (!stage.is_complete() || state.followed_point(stage).is_none_or(|newest| newest.time_ms > point_ms)),
         is_forced && point_ms + MAX_STANDBY_LAG_MS < clock::now_ms(),
         stage.note.settings.has_users && state.served(&stage.stored.tenant).is_some(),
     ];

@@ -27,6 +27,7 @@ use kvfleet_api::{
         TenantDetails, TenantSummary,
     },
     moves::Origin,
+    tenant::TenantState,
 };
 use serde::de::DeserializeOwned;
 use tokio::{sync::oneshot, time::Instant};
@@ -79,6 +80,7 @@ pub(super) async fn tenants(State(member): State<AdminContext>) -> Result<Json<S
             id,
             moves: tenant.moves(),
         });
+        detail.read_only |= tenant.state == TenantState::Released;
         details.insert(tenant.name.clone(), detail);
         let (bytes, keys) = view.stored_size(tenant.id);
         TenantSummary {

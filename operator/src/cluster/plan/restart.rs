@@ -74,10 +74,16 @@ pub(super) fn restart_failed(input: &PlanInput) -> Option<Restart> {
         .iter()
         .all(|slot| slot.pod_is(|flags| !flags.terminating && (flags.outdated || flags.running)));
     let keeps_data = |slot: &&MemberSlot| !input.volumes.is_deleted_with(&slot.pod);
+    // A newer release may end a quarantine. While an outdated primary leads, the member is replaced instead.
+    let has_outdated_leader = outdated(input).any(|slot| input.leader.as_ref() == Some(&slot.pod));
+    let is_down = |slot: &&MemberSlot| match slot.reported {
+        None => slot.pod_is(|flags| flags.blocked),
+        Some((_, state)) => state == MemberState::Quarantined && !has_outdated_leader,
+    };
     let blocked = outdated(input)
         .filter(keeps_data)
         .filter(|slot| !input.fenced.contains(&slot.pod))
-        .find(|slot| slot.reported.is_none() && slot.pod_is(|flags| flags.blocked));
+        .find(is_down);
     if let Some(slot) = blocked.filter(|_| updated_pods_run && !input.in_memory) {
         return Some(with_remaining(input, Action::Delete(slot.pod.clone())));
     }

@@ -4,6 +4,7 @@
 //! slow to start or is not due yet. [`super::restart`] chooses the pod to restart.
 
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
+use kvfleet_api::admin::MemberState;
 use kvfleet_crds::{
     cluster::{KnownImage, RestartStatus, Rollout, StuckStatus, Template},
     conditions::PROGRESS_DEADLINE_SECONDS,
@@ -101,18 +102,24 @@ fn wait_for_platform(observed: &Observed, hash: &str) -> Option<String> {
     Some(format!("the rollout waits until {} has a node, its volume and its image", slow.pod))
 }
 
-/// Whether an outdated member is crashing. Its restart costs nothing and comes first, so it waits for neither earlier shards nor the
-/// window. A pod that never ran does not count: it may only be waiting for a drained node.
+/// Whether an outdated member is crashing, or is quarantined while no outdated member serves. Its restart costs nothing and comes first, so
+/// it waits for neither earlier shards nor the window. A pod that never ran does not count: it may only be waiting for a drained node.
 fn needs_fix(observed: &Observed, hash: &str) -> bool {
     let fenced = &observed.cluster.spec.maintenance.fenced_members;
     let crashes = |pod: &PodInfo| matches!(pod.state, PodState::Blocked(_)) && !pod.ready && !pod.never_ran && !pod.deleting;
-    let unresponsive = observed
-        .members
-        .iter()
-        .filter(|member| member.report.is_none() && !fenced.contains(&member.pod));
-    unresponsive
-        .filter_map(|member| member.pod_info.as_ref())
-        .any(|pod| crashes(pod) && is_outdated(observed, pod, hash))
+    let mut pods = observed.members.iter().filter_map(|member| member.pod_info.as_ref());
+    let outdated_pod_serves = pods.any(|pod| pod.ready && is_outdated(observed, pod, hash));
+    let is_down = |member: &Member, pod: &PodInfo| match &member.report {
+        None => crashes(pod),
+        Some(report) => report.state == MemberState::Quarantined && !outdated_pod_serves,
+    };
+    let mut members = observed.members.iter().filter(|member| !fenced.contains(&member.pod));
+    members.any(|member| {
+        member
+            .pod_info
+            .as_ref()
+            .is_some_and(|pod| is_down(member, pod) && is_outdated(observed, pod, hash))
+    })
 }
 
 /// Whether the rollout is unfinished, so that later shards must wait.

@@ -398,3 +398,27 @@ fn crash_at_any_write_converges_to_the_same_state() {
         }
     }
 }
+
+#[test]
+fn new_image_reaches_a_quarantined_shard_and_no_data_is_discarded() {
+    let closed_window = "maintenance: {window: {schedule: '0 3 1 6 *', duration: 1h}}";
+    for (replicas, extra) in [(1, ""), (3, ""), (5, ""), (3, closed_window)] {
+        let mut sim = Simulator::from_spec(&format!("{{replicas: {replicas}, storage: {{size: 1Gi}}, {extra}}}"));
+        sim.converge();
+        let data = |sim: &Simulator| Vec::from_iter(sim.disks.values().map(|disk| disk.id));
+        let before = data(&sim);
+        sim.disks.values_mut().for_each(|disk| disk.quarantined = true);
+        sim.run(5);
+        sim.now += Duration::from_secs(3_600);
+        sim.run(5);
+        sim.set_tag("fixed");
+        for _ in 0..60 {
+            sim.run(1);
+            for (ordinal, _) in sim.pods.iter().filter(|(_, pod)| pod.image.as_ref().unwrap().ends_with("fixed")) {
+                sim.disks.entry(*ordinal).and_modify(|disk| disk.quarantined = false);
+            }
+        }
+        assert_eq!((sim.tags(), data(&sim)), (vec!["fixed"; replicas], before), "{}", sim.summary());
+        assert!(sim.ready_text().starts_with("Ready"), "{}", sim.summary());
+    }
+}

@@ -10,6 +10,7 @@ from compat.regions import REPOSITORY, Region
 from compat.sharded_cluster import contents
 from harness.programs import RELEASES, background, built
 from harness.redis_wire import Wire
+from harness.shards import checked
 
 # Earlier releases have none of these.
 pytestmark = pytest.mark.parametrize("release", list(RELEASES)[list(RELEASES).index("0.5.0") :])
@@ -51,6 +52,8 @@ def assert_unchanged_and_writable(region, recorded, step, names=TENANTS):
     for name in names:
         assert redis_digests(region.tenant(name)) == after[name]["redis"], name
     assert Wire(region.tenant("jobs"))("CONFIG GET notify-keyspace-events")[1] == b"xE"
+    scrub = checked(region[0].call("POST", "scrub"))
+    assert (scrub["clean"], scrub["correctedAtMs"]) == (True, 0)
 
 
 def test_stored_data_is_unchanged_and_writable_with_its_passwords(recorded, primary):
@@ -75,6 +78,10 @@ def test_stages_are_promoted_without_the_repository(recorded, standby, tmp_path)
     shutil.rmtree(tmp_path / "repository")
     with standby.follower("force", recorded["primary"]["cluster"]) as promotion:
         assert [name for name in TENANTS if promotion.warned("incomplete", name)] == ["interrupted"]
+    # The header of this hash is older than its pages. Replacing it must keep the shard's digest correct.
+    wire = Wire(standby.put_tenant("interrupted"))
+    assert "damaged" in wire("HSET", "large:hash", *(b"%03d" % number * 100 for number in range(100)))
+    assert wire.pipeline("DEL large:hash", "HSET large:hash a b", "HGETALL large:hash") == [":1", ":1", [b"a", b"b"]]
     standby.put_tenant("jobs")
     assert_unchanged_and_writable(standby, recorded, SEALED, ["jobs", "restored"])
 

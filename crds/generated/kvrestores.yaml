@@ -67,7 +67,10 @@ spec:
             description: The restore to perform. Only `standby` can change.
             properties:
               acknowledgeDataLoss:
-                description: 'The KvCluster''s `status.clusterId`. It permits replacing the records of tenants that are not empty. Default: none.'
+                description: |-
+                  The KvCluster's `status.clusterId`. It permits replacing the records of tenants that are not empty. Default: none.
+
+                  It covers the attempts that start within an hour. After that, or if the KvRestore is created again, status asks for a confirmation.
                 maxLength: 64
                 type: string
                 x-kubernetes-validations:
@@ -767,6 +770,19 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              consent:
+                description: The validity of `acknowledgeDataLoss`. Absent without that field.
+                properties:
+                  expiresAt:
+                    description: An attempt that starts after this time replaces no records. Absent if the KvRestore has come back from a backup of its namespace.
+                    format: date-time
+                    type: string
+                  id:
+                    description: The uid of the KvRestore, or the last accepted value of its annotation `kvfleet.dev/confirm`.
+                    type: string
+                required:
+                - id
+                type: object
               expired:
                 description: The number of records that were not loaded because they had expired.
                 format: int64

@@ -48,6 +48,8 @@ pub const ANNOTATION_INHERITED_ANNOTATIONS: &str = "kvfleet.dev/inherited-annota
 pub const ANNOTATION_DRILL_REQUESTED: &str = "kvfleet.dev/drill-requested-at";
 /// The annotation of a KvBackup that starts a full copy of each tenant each time its value changes.
 pub const ANNOTATION_FULL_REQUESTED: &str = "kvfleet.dev/full-requested-at";
+/// On a KvRestore: renews `acknowledgeDataLoss`. The message of the stalled restore has the value, which is valid once.
+pub const ANNOTATION_CONFIRM: &str = "kvfleet.dev/confirm";
 
 /// The finalizer of a Tenant whose data is to be destroyed with it.
 pub const FINALIZER_TENANT_DATA: &str = "kvfleet.dev/tenant-data";

@@ -14,7 +14,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use standby::{StandbyMode, StandbyStatus, StandbyTenantStatus};
-pub use status::{FailedAttempts, KvRestoreStatus, RestoreFailure};
+pub use status::{FailedAttempts, KvRestoreStatus, RestoreConsent, RestoreFailure};
 
 use crate::{
     backup::{LocalClusterRef, PodSettings, Repository},
@@ -110,6 +110,8 @@ pub struct KvRestoreSpec {
     pub tenants: Option<Vec<RestoredTenant>>,
 
     /// The KvCluster's `status.clusterId`. It permits replacing the records of tenants that are not empty. Default: none.
+    ///
+    /// It covers the attempts that start within an hour. After that, or if the KvRestore is created again, status asks for a confirmation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64), extend("x-kubernetes-validations" = id_rules("acknowledgeDataLoss", "the KvCluster to restore into")))]
     pub acknowledge_data_loss: Option<String>,

@@ -6,12 +6,14 @@
 //! The Job of a standby runs until it is promoted. Its progress is in the members, so the operator can replace it at any time.
 
 mod apply;
+mod consent;
 mod failure;
 #[cfg(test)]
 mod fixtures;
 mod job;
 mod metrics;
 mod observe;
+mod orphans;
 mod plan;
 mod standby;
 #[cfg(test)]
@@ -28,6 +30,7 @@ use self::{
     apply::{apply, stop_recorded_job},
     metrics::StandbyMetrics,
     observe::{ProgressPoller, observe},
+    orphans::Orphans,
     plan::{Step, plan},
     status::{Outcome, report},
     validate::validate,
@@ -76,10 +79,12 @@ impl Reconciler for RestoreReconciler {
             return Ok(Some(CACHE_SYNC_RETRY));
         };
         Box::pin(stop_recorded_job(context, workloads, restore)).await?;
+        let orphans = Orphans::find(workloads, restore);
+        Box::pin(orphans.delete(context, restore)).await?;
         if restore.is_completed() || restore.metadata.deletion_timestamp.is_some() {
             return Ok(None);
         }
-        let Some(observed) = Box::pin(observe(context, restore)).await? else {
+        let Some(observed) = Box::pin(observe(context, restore, &orphans)).await? else {
             return Ok(Some(CACHE_SYNC_RETRY));
         };
         let step = plan(&observed, validate(&observed, &context.config));

@@ -56,10 +56,27 @@ pub struct KvRestoreStatus {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 
+    /// The validity of `acknowledgeDataLoss`. Absent without that field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "RestoreConsent")]
+    pub consent: Option<RestoreConsent>,
+
     /// The attempts that have failed. Absent if none has.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "FailedAttempts")]
     pub failed_attempts: Option<FailedAttempts>,
+}
+
+/// The consent to replace records.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RestoreConsent {
+    /// The uid of the KvRestore, or the last accepted value of its annotation `kvfleet.dev/confirm`.
+    pub id: String,
+
+    /// An attempt that starts after this time replaces no records. Absent if the KvRestore has come back from a backup of its namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_at: Option<Time>,
 }
 
 /// A failure of a restore.

@@ -38,6 +38,7 @@ pub async fn apply(
     Ok(match step {
         Step::Wait(blocker) => Outcome::Blocked(blocker),
         Step::Hold(_) => Outcome::Unchanged,
+        Step::AlreadyPromoted => Outcome::AlreadyPromoted,
         Step::Start(validated) => {
             let _guard = starting.lock().await;
             Box::pin(start(context, observed, &validated)).await?
@@ -97,8 +98,14 @@ async fn start(context: &Context, observed: &Observed, validated: &Validated<'_>
     let of_cluster: Selector = workload.selector().into_iter().filter(|(key, _)| key != LABEL_OWNER).collect();
     let jobs = api.list(&ListParams::default().labels_from(&of_cluster)).await;
     let jobs = jobs.map_err(Error::kubernetes(format!("list the restore Jobs of {namespace}")))?;
-    if let Some(other) = jobs.iter().find(|job| !is_own(restore, job) && job::end(job).is_none()) {
-        let message = format!("the Job {} of another restore of the same cluster has not ended", other.name_any());
+    if let Some(other) = jobs
+        .iter()
+        .find(|job| job.name_any() != job_name(restore) && job::end(job).is_none())
+    {
+        let message = format!(
+            "the Job {} of another restore of the same cluster has not ended: if its KvRestore is gone, delete it",
+            other.name_any()
+        );
         return Ok(Outcome::Blocked(Blocker::waiting(message)));
     }
     let (name, started) = (job_name(restore), Outcome::Started(validated.cluster_id.to_owned()));

@@ -37,6 +37,7 @@ pub fn observed(spec: &str) -> Observed {
         placed_targets: Vec::new(),
         restores: Vec::new(),
         job: None,
+        has_orphans: false,
         pods: Vec::new(),
         agent_node: None,
         limit_ranges: Vec::new(),
@@ -62,6 +63,7 @@ pub fn next(observed: &Observed) -> String {
         Step::Follow(..) => "follow".to_owned(),
         Step::Replace(_) => "replace".to_owned(),
         Step::Record(..) => "record".to_owned(),
+        Step::AlreadyPromoted => "already promoted".to_owned(),
         Step::Hold(delay) => format!("hold {delay:?}"),
     }
 }

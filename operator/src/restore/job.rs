@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::batch::v1::Job;
 use kube::ResourceExt;
-use kvfleet_api::backup::{IMPLIED_CLUSTER_VARIABLE, PREFERRED_WRITER_VARIABLE};
+use kvfleet_api::backup::{CONSENT_VARIABLE, IMPLIED_CLUSTER_VARIABLE, PREFERRED_WRITER_VARIABLE};
 use kvfleet_crds::{KvRestore, variant_name};
 use serde_json::json;
 
@@ -30,6 +30,9 @@ pub fn build(restore: &KvRestore, validated: &Validated, node: Option<String>) -
     }
     if validated.source_id.is_some() && restore.spec.from.cluster_id.is_none() {
         pod::set_variable(&mut template, IMPLIED_CLUSTER_VARIABLE, "true");
+    }
+    if let Some(consent) = &validated.consent {
+        pod::set_variable(&mut template, CONSENT_VARIABLE, &json!(consent).to_string());
     }
     let options = JobOptions {
         backoff_limit: 0,
@@ -64,11 +67,9 @@ fn flags(restore: &KvRestore, validated: &Validated) -> Vec<String> {
     );
     flags.extend(spec.time.iter().map(|time| format!("--time={}", time.0)));
     // Validation has compared the acknowledgement with this id.
-    flags.extend(
-        spec.acknowledge_data_loss
-            .iter()
-            .map(|_| format!("--overwrite={}", validated.cluster_id)),
-    );
+    if validated.consent.as_ref().is_some_and(|consent| consent.expires_ms > 0) {
+        flags.push(format!("--overwrite={}", validated.cluster_id));
+    }
     flags.extend(spec.tenants.iter().flatten().map(|tenant| match &tenant.into {
         Some(into) => format!("--tenant={}={into}", tenant.name),
         None => format!("--tenant={}", tenant.name),

@@ -16,6 +16,7 @@ use kube::ResourceExt;
 use kvfleet_api::backup::RestoreStatus;
 use kvfleet_crds::{KvBackup, KvCluster, KvRestore, backup::PodSettings, restore::KvRestoreStatus};
 
+use super::orphans::Orphans;
 use crate::{
     error::Error,
     kvbackup::{
@@ -51,6 +52,8 @@ pub struct Observed {
     pub restores: Vec<Arc<KvRestore>>,
     /// The Job of the current attempt. A Job whose failure is already in status does not count.
     pub job: Option<Arc<Job>>,
+    /// Whether a Job or a pod of this restore has no owner.
+    pub has_orphans: bool,
     /// The kvbackup pods of the cluster.
     pub pods: Vec<Arc<Pod>>,
     /// The node of the agent that mounts the repository's volume.
@@ -124,7 +127,7 @@ pub fn is_own(restore: &KvRestore, job: &Job) -> bool {
 }
 
 /// Returns `None` until the caches have synced.
-pub async fn observe(context: &Context, restore: &Arc<KvRestore>) -> Result<Option<Observed>, Error> {
+pub async fn observe(context: &Context, restore: &Arc<KvRestore>, orphans: &Orphans) -> Result<Option<Observed>, Error> {
     let (caches, spec, (namespace, _)) = (&context.caches, &restore.spec, key(&**restore));
     let named = |name: &str| (namespace.clone(), name.to_owned());
     let cluster = named(&spec.cluster_ref.name);
@@ -160,6 +163,7 @@ pub async fn observe(context: &Context, restore: &Arc<KvRestore>) -> Result<Opti
         placed_targets: targets.filter(is_placed).collect(),
         restores,
         job: job.filter(|job| is_own(restore, job) && attempt(job) >= failed_attempts(restore)),
+        has_orphans: !orphans.is_empty(),
         pods: workloads.pods.of_cluster(&cluster),
         agent_node,
         limit_ranges: limit_ranges(context, &namespace).await?,

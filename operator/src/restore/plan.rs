@@ -9,16 +9,18 @@ use k8s_openapi::{
 use kube::ResourceExt;
 use kvfleet_api::backup::FailureReason;
 use kvfleet_crds::{
-    KvRestore,
+    KvCluster, KvRestore,
+    cluster::Formation,
     restore::{FailedAttempts, RestoreFailure},
     variant_name,
 };
 use kvfleet_sync::backoff::doubled;
 
 use super::{
+    consent::is_confirmed,
     job::build,
     observe::{ANNOTATION_INPUTS, ANNOTATION_STANDBY, Observed, POLL_INTERVAL},
-    validate::{Blocker, Validated},
+    validate::{Blocker, Validated, is_repeated_promotion},
 };
 use crate::kvbackup::{
     job::{is_lost, is_misplaced, is_outdated, is_starting},
@@ -48,6 +50,8 @@ pub enum Step<'a> {
     Replace(&'a Job),
     /// Record the result of the Job.
     Record(&'a Job, Box<JobOutcome>),
+    /// Complete without a Job.
+    AlreadyPromoted,
     /// Keep reporting the last failure, and reconcile again after this time.
     Hold(Option<Duration>),
 }
@@ -56,6 +60,7 @@ impl Step<'_> {
     pub fn requeue(&self) -> Option<Duration> {
         match self {
             Step::Hold(delay) => *delay,
+            Step::AlreadyPromoted => None,
             Step::Wait(_) | Step::Start(_) | Step::Follow(..) | Step::Replace(_) | Step::Record(..) => Some(POLL_INTERVAL),
         }
     }
@@ -116,9 +121,17 @@ pub fn plan<'a>(observed: &'a Observed, validated: Result<Validated<'a>, Blocker
                     return Step::Hold(Some(INPUT_POLL_INTERVAL));
                 }
             }
+            FailureReason::TenantNotEmpty if is_confirmed(&observed.restore) => {}
             // An unrelated change must not replace records long after the user has given up.
             _ => return Step::Hold(None),
         }
+    }
+    if is_repeated_promotion(observed) {
+        // A cluster that has lost its status may not have found out yet that it still waits.
+        return match observed.cluster.as_deref().is_some_and(is_formed) {
+            true => Step::AlreadyPromoted,
+            false => Step::Wait(Blocker::waiting("the KvCluster is not formed yet: see its conditions")),
+        };
     }
     // A valid standby comes before every other restore, and Tenants wait for it regardless of its conditions.
     if observed.restore.spec.standby.is_some() {
@@ -138,6 +151,11 @@ pub fn plan<'a>(observed: &'a Observed, validated: Result<Validated<'a>, Blocker
         (Ok(_), None) if !observed.restore.is_pending() => Step::Wait(Blocker::waiting("the restore is about to start")),
         (Ok(validated), None) => Step::Start(Box::new(validated)),
     }
+}
+
+fn is_formed(cluster: &KvCluster) -> bool {
+    let first = cluster.status.as_ref().and_then(|status| status.shards.first());
+    first.is_some_and(|shard| shard.formation == Formation::Formed)
 }
 
 /// Returns the failure that decides what happens next. A transient one comes first, because another attempt may restore more tenants.

@@ -123,6 +123,19 @@ fn standby_needs_a_waiting_cluster_at_its_level_and_another_source() {
 }
 
 #[test]
+fn only_a_new_promotion_of_a_cluster_that_names_it_completes_without_a_job() {
+    for (name, generation, expected) in [("undo", 1, true), ("undo", 2, false), ("other", 1, false)] {
+        let mut observed = new_standby();
+        set_mode(&mut observed, StandbyMode::Force);
+        Arc::make_mut(&mut observed.restore).metadata.generation = Some(generation);
+        assert_eq!(next(&observed), "start");
+        cluster(&mut observed).spec.initial_restore = Some(name.to_owned());
+        cluster(&mut observed).status.as_mut().unwrap().initial_restore = None;
+        assert_eq!(next(&observed) == "already promoted", expected, "{name} {generation}");
+    }
+}
+
+#[test]
 fn started_standby_outlives_the_field_but_not_another_initial_restore() {
     let mut observed = following();
     cluster(&mut observed).spec.initial_restore = None;

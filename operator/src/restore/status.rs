@@ -17,6 +17,7 @@ use kvfleet_crds::{
 use serde_json::json;
 
 use super::{
+    consent,
     failure::{describe, entries, remedy},
     observe::{Observed, job_name},
     plan::{MAX_INTERRUPTED_ATTEMPTS, decisive, reason_of},
@@ -55,6 +56,8 @@ pub enum Outcome {
         /// The Tenants that got no data, as `<namespace>/<name>`.
         without_data: Vec<String>,
     },
+    /// The cluster was promoted before this KvRestore was created.
+    AlreadyPromoted,
     /// A request to the API server failed with this error.
     ApplyFailed(String),
 }
@@ -99,6 +102,7 @@ pub fn compose(observed: &Observed, outcome: Outcome) -> KvRestoreStatus {
     let (mut status, job) = (observed.status(), job_name(&observed.restore));
     // The stored time has whole seconds.
     let now = Time(Timestamp::from_second(observed.now.as_second()).unwrap_or(observed.now));
+    status.consent = consent::current(observed);
     if matches!(outcome, Outcome::Unchanged) {
         return status;
     }
@@ -140,7 +144,7 @@ pub fn compose(observed: &Observed, outcome: Outcome) -> KvRestoreStatus {
             status.standby = None;
             status.warnings = standby::promotion_warnings(observed, &result, &without_data);
             set_result(&mut status, *result);
-            let (reason, message) = describe_result(&status, observed.is_awaited());
+            let (reason, message) = describe_result(&status, observed);
             (reason, format!("the standby is promoted, and {message}"))
         }
         Outcome::Ended {
@@ -172,7 +176,13 @@ pub fn compose(observed: &Observed, outcome: Outcome) -> KvRestoreStatus {
                     inputs_hash,
                 });
             }
-            describe_result(&status, observed.is_awaited())
+            describe_result(&status, observed)
+        }
+        Outcome::AlreadyPromoted => {
+            let warning = "nothing was changed, because the KvCluster is not a standby: it is already promoted, or got initialRestore \
+                           after it had started";
+            status.warnings = vec![warning.to_owned()];
+            (Reason::COMPLETED, warning.to_owned())
         }
         Outcome::ApplyFailed(error) => (Reason::APPLY_FAILED, format!("the restore cannot start; retrying: {error}")),
     };
@@ -229,7 +239,7 @@ fn set_result(status: &mut KvRestoreStatus, JobOutcome { report, failure, .. }: 
     status.failures = entries(&failures);
 }
 
-fn describe_result(status: &KvRestoreStatus, is_awaited: bool) -> (Reason, String) {
+fn describe_result(status: &KvRestoreStatus, observed: &Observed) -> (Reason, String) {
     let Some(failure) = decisive(&status.failures) else {
         let counts = status.restored.zip(status.records);
         let counts = counts.map(|(tenants, records)| format!(" (tenants: {tenants}, records: {records})"));
@@ -250,12 +260,17 @@ fn describe_result(status: &KvRestoreStatus, is_awaited: bool) -> (Reason, Strin
         "The restore has stopped after {MAX_INTERRUPTED_ATTEMPTS} such attempts: raise pod.resources or free disk space on the node, then \
          delete this KvRestore and create it again"
     );
+    let confirmation;
     let (reason, remedy) = match &status.failed_attempts {
         Some(failed) if failed.interrupted >= MAX_INTERRUPTED_ATTEMPTS => (Reason::TOO_MANY_ATTEMPTS, exhausted.as_str()),
+        Some(failed) if status.consent.is_some() && reason_of(failure) == FailureReason::TenantNotEmpty => {
+            confirmation = consent::remedy(&observed.restore, failed.count);
+            (Reason::TENANT_NOT_EMPTY, confirmation.as_str())
+        }
         _ => remedy(reason_of(failure)),
     };
     let others = match status.restored.zip(status.total) {
-        Some((restored @ 1.., total)) if is_awaited && !reason_of(failure).is_transient() => format!(
+        Some((restored @ 1.., total)) if observed.is_awaited() && !reason_of(failure).is_transient() => format!(
             ". Other tenants are restored ({restored} of {total}): to release the Tenants without the rest, remove initialRestore from \
              the KvCluster"
         ),

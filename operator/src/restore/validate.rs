@@ -3,17 +3,18 @@
 use std::borrow::Cow;
 
 use kube::ResourceExt;
-use kvfleet_api::backup::{LEVEL_BACKUP, LEVEL_STANDBY};
+use kvfleet_api::backup::{JobConsent, LEVEL_BACKUP, LEVEL_STANDBY};
 use kvfleet_crds::{
     KvCluster,
     backup::Repository,
     cluster::{Formation, MovePhase, MoveStatus},
     conditions::{ConditionStatus, ConditionType, Reason, find},
     names::ClusterNames,
+    restore::StandbyMode,
 };
 use serde_json::json;
 
-use super::observe::Observed;
+use super::{consent, observe::Observed};
 use crate::{
     config::Config,
     error::chain,
@@ -32,6 +33,8 @@ pub struct Validated<'a> {
     pub source_id: Option<String>,
     /// The writer of the KvBackup.
     pub preferred_writer: Option<String>,
+    /// Set with `acknowledgeDataLoss`. `expires_ms` is 0 if it is no longer valid.
+    pub consent: Option<JobConsent>,
     /// Changes with each input that a user can correct without a new KvRestore.
     pub inputs_hash: String,
 }
@@ -113,6 +116,7 @@ pub fn validate<'a>(observed: &'a Observed, config: &'a Config) -> Result<Valida
         cluster_id,
         source_id,
         preferred_writer: observed.backup.as_ref().and_then(|backup| backup.uid()),
+        consent: consent::of_job(observed),
         inputs_hash: hash::short(inputs.to_string().as_bytes()),
     })
 }
@@ -123,6 +127,19 @@ fn id_of(cluster: &KvCluster) -> Option<&str> {
 
 fn normalized(id: &str) -> String {
     id.trim().to_ascii_lowercase()
+}
+
+/// Whether the restore was created as a promotion, and the cluster that names it as its initial restore no longer waits for it.
+pub fn is_repeated_promotion(observed: &Observed) -> bool {
+    let restore = &observed.restore;
+    let has_finished = |cluster: &KvCluster| {
+        let is_named = cluster.spec.initial_restore == restore.metadata.name;
+        let is_other = id_of(cluster).is_some_and(|id| restore.spec.from.cluster_id.as_deref().map(normalized).as_deref() != Some(id));
+        is_named && is_other && cluster.awaited_restore().is_none() && !restore.has_started_in(cluster)
+    };
+    restore.spec.standby > Some(StandbyMode::Follow)
+        && restore.metadata.generation == Some(1)
+        && observed.cluster.as_deref().is_some_and(has_finished)
 }
 
 fn check_standby(observed: &Observed, cluster: &KvCluster, cluster_id: &str) -> Result<(), Blocker> {

@@ -7,7 +7,7 @@ use http_body_util::Full;
 use hyper::{Response, body::Bytes, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
 use k8s_openapi::jiff::Timestamp;
-use kvfleet_api::backup::{EXIT_REFUSED, STATUS_PORT};
+use kvfleet_api::backup::{CONSENT_VARIABLE, EXIT_REFUSED, JobConsent, STATUS_PORT};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
@@ -324,6 +324,92 @@ async fn restores_run_one_at_a_time_and_recover_from_failures() -> Result<()> {
     let state = run.state.borrow();
     ensure!(state.all(JOB).count() == 0, "a refused or completed restore has a Job");
     ensure!(state.starts == 3, "a member was restarted");
+    Ok(())
+}
+
+/// Waits for a Job that the operator has created after `previous`.
+pub async fn next_owned_job(run: &TestRun<'_>, name: &str, previous: &Value) -> Result<Value> {
+    let is_next = |job: &Value| job.uid() != previous.uid() && job.items("/metadata/ownerReferences").count() > 0;
+    run.wait_for("a new Job", &|state| state.get(JOB, name).is_some_and(is_next))
+        .await?;
+    run.get(JOB, name)
+}
+
+/// The simulator does not watch the pods of Jobs.
+pub async fn is_pod_deleted(run: &TestRun<'_>, path: &str) -> Result<bool> {
+    match run.rest.call("GET", path, &Value::Null).await {
+        Err(kube::Error::Api(status)) if status.code == 404 => Ok(true),
+        pod => Ok(pod?.is_deleted()),
+    }
+}
+
+fn consent_of(job: &Value) -> Result<JobConsent> {
+    let mut variables = job.items("/spec/template/spec/containers/0/env");
+    let variable = variables.find(|variable| variable["name"] == CONSENT_VARIABLE);
+    Ok(serde_json::from_str(variable.context("the Job has no consent")?.text("/value"))?)
+}
+
+/// Refuses the Job as kvbackup does without a valid consent, and sets the annotation that status asks for. Returns the next Job.
+async fn refuse_and_confirm(run: &TestRun<'_>, job: &Value) -> Result<Value> {
+    fail_job(run, job, EXIT_REFUSED, "TenantNotEmpty").await?;
+    let failures = job.number("/metadata/annotations/kvfleet.dev~1attempt") + 1;
+    let token = format!("{}-{failures}", run.get(RESTORE, "undo")?.uid());
+    let command = format!("kvrestore undo kvfleet.dev/confirm={token}");
+    run.wait_for_condition(RESTORE, "undo", "Stalled", "TenantNotEmpty", &command)
+        .await?;
+    run.fixed_point(converged).await?;
+    ensure!(
+        run.get(JOB, job.name())?.uid() == job.uid(),
+        "the restore ran again without a confirmation"
+    );
+    run.edit(
+        RESTORE,
+        "undo",
+        &json!({ "metadata": { "annotations": { "kvfleet.dev/confirm": token } } }),
+    )
+    .await?;
+    let next = next_owned_job(run, job.name(), job).await?;
+    ensure!(flag(&next, "--overwrite").is_some() && consent_of(&next)?.confirmed, "{next}");
+    ensure!(flag(&next, "--transfer") == flag(job, "--transfer"), "{next}");
+    Ok(next)
+}
+
+/// `tests/moves/test_repeated_restores.py` checks what kvbackup does with each consent.
+#[tokio::test]
+async fn returned_restore_overwrites_only_after_a_confirmation() -> Result<()> {
+    let fleet = Fleet::start().await?;
+    let run = TestRun::with_tenant(&fleet, 0).await?;
+    let id = run.state.borrow().cluster().text("/status/clusterId").to_owned();
+    create_restore(&run, "undo", json!({ "acknowledgeDataLoss": id })).await?;
+    let first = wait_for_job(&run, "undo", 0).await?;
+    ensure!(flag(&first, "--overwrite") == Some(&id) && !consent_of(&first)?.confirmed);
+    let comes_back = async |previous: &Value| {
+        run.restore_namespace().await?;
+        let job = next_owned_job(&run, first.name(), previous).await?;
+        ensure!(flag(&job, "--overwrite").is_none(), "a returned restore may overwrite: {job}");
+        Ok(job)
+    };
+
+    fail_job(&run, &first, EXIT_REFUSED, "PointNotCovered").await?;
+    run.wait_for_condition(RESTORE, "undo", "Stalled", "PointNotCovered", "").await?;
+    let confirmed = refuse_and_confirm(&run, &comes_back(&first).await?).await?;
+
+    // The running pod and the annotation return too.
+    let pod = start_pod(&run, &confirmed, json!({})).await?;
+    let job = comes_back(&confirmed).await?;
+    ensure!(is_pod_deleted(&run, &pod).await?, "the returned pod keeps running");
+    let job = refuse_and_confirm(&run, &job).await?;
+    // A confirmation does not cover the next refusal.
+    let job = refuse_and_confirm(&run, &job).await?;
+    let pod = start_pod(&run, &job, json!({})).await?;
+    end_job(&run, &job, &pod, 0, json!({ "finished": true })).await?;
+    run.wait_for_condition(RESTORE, "undo", "Ready", "Completed", "").await?;
+
+    // A completed Job does not return, so only the members can recognise the restore.
+    run.restore_namespace().await?;
+    let last = next_owned_job(&run, job.name(), &job).await?;
+    let consent = consent_of(&last)?;
+    ensure!(flag(&last, "--transfer") == flag(&first, "--transfer") && !consent.confirmed && consent.id != consent_of(&first)?.id);
     Ok(())
 }
 

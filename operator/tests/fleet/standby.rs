@@ -12,9 +12,9 @@ use serde_json::{Value, json};
 use crate::{
     convergence::converged,
     harness::{ApiRoute, Fleet},
-    objects::{BACKUP, CLUSTER, DEPLOYMENT, JOB, JsonExt, POD, RESTORE, TENANT},
+    objects::{BACKUP, CLUSTER, DEPLOYMENT, JOB, JsonExt, POD, PVC, RESTORE, TENANT},
     params::{env_or, wait_timeout},
-    restores::{commit_tenant, end_job, flag, released_tenant, repository, start_pod},
+    restores::{commit_tenant, end_job, flag, is_pod_deleted, next_owned_job, released_tenant, repository, start_pod},
     run::TestRun,
     shrinking::{pass_a_minute, polls, scrape},
     simulator::state::{PROD, SimState},
@@ -39,11 +39,7 @@ async fn create_standby(run: &TestRun<'_>, replicas: u32) -> Result<Value> {
 }
 
 async fn next_job(run: &TestRun<'_>, previous: &Value) -> Result<Value> {
-    run.wait_for("a new Job", &|state| {
-        state.get(JOB, "dr-restore").is_some_and(|job| job.uid() != previous.uid())
-    })
-    .await?;
-    run.get(JOB, "dr-restore")
+    next_owned_job(run, "dr-restore", previous).await
 }
 
 /// Returns a report whose tenants have the longest names.
@@ -244,6 +240,39 @@ async fn follower_survives_maintenance_and_its_metrics_stay_true() -> Result<()>
     run.wait_for_condition(RESTORE, "dr", "Current", "ClusterHibernated", "").await?;
     wait_for_metric(metrics, "kvfleet_standby_lag_seconds", |lag| lag > 600.0).await?;
     wait_for_metric(metrics, "kvfleet_standby_tenant_lag_seconds", |lag| lag > 600.0).await
+}
+
+#[tokio::test]
+async fn returned_standby_continues_in_each_mode_and_is_promoted_once() -> Result<()> {
+    let fleet = Fleet::start().await?;
+    let run = TestRun::new(&fleet, 0).await?;
+    let mut job = create_standby(&run, 1).await?;
+    run.create_tenant("acme", "Retain").await?;
+    for mode in ["Follow", "Promote", "Force"] {
+        if mode != "Follow" {
+            run.edit(RESTORE, "dr", &json!({ "spec": { "standby": mode } })).await?;
+            job = next_job(&run, &job).await?;
+        }
+        let pod = start_pod(&run, &job, report(1, &json!({}))).await?;
+        run.restore_namespace().await?;
+        job = next_job(&run, &job).await?;
+        ensure!(flag(&job, "--standby") == Some(&mode.to_lowercase()), "{job}");
+        ensure!(is_pod_deleted(&run, &pod).await?, "the returned pod keeps running");
+        run.wait_for_reason("acme", "Standby").await?;
+    }
+    commit_tenant(&run, 1, "acme");
+    let pod = start_pod(&run, &job, json!({})).await?;
+    end_job(&run, &job, &pod, 0, json!({ "finished": true, "total": 1, "restored": 1 })).await?;
+    run.wait_for_condition(TENANT, "acme", "Ready", "Ready", "").await?;
+    let is_marked = |claim: &Value| !claim.at("/metadata/annotations/kvfleet.dev~1initial-restore").is_null();
+    run.wait_for("the wait has ended", &|state| !state.all(PVC).any(is_marked)).await?;
+
+    run.restore_namespace().await?;
+    run.wait_for_condition(RESTORE, "dr", "Ready", "Completed", "already promoted")
+        .await?;
+    run.wait_for_condition(TENANT, "acme", "Ready", "Ready", "").await?;
+    ensure!(run.get(JOB, job.name()).is_err() && run.state.borrow().stored_tenant("acme")["id"] == 77);
+    Ok(())
 }
 
 #[tokio::test]

@@ -3,6 +3,8 @@
 mod commit;
 mod lookups;
 mod moves;
+mod notes;
+mod queue;
 mod standby;
 
 use kvfleet_api::backup::Transfer;

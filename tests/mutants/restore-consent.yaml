@@ -1,0 +1,106 @@
+---
+name: a-completed-restore-is-forgotten
+proves: a completed restore changes nothing after its tenant and its shard are gone
+file: backup/src/restore.rs
+find: "if !options.is_new"
+replace: "if options.is_new"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_repeated_restores.py, -k, outlives_its_tenant]
+---
+name: a-partial-restore-counts-as-completed
+proves: only a restore without failures is recorded as completed
+file: backup/src/restore.rs
+find: "if report.failures.is_empty()"
+replace: "if report.restored > 0"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_repeated_restores.py, -k, resumes_by_hand]
+---
+name: a-move-forgets-a-restore
+proves: a commit on a removed shard is found in the audit trail
+file: node/core/src/admin/transfers/history.rs
+find: "tenant.moves() > 0"
+replace: "tenant.moves() > 1"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_repeated_restores.py, -k, audit_trail]
+---
+name: an-undated-restore-replaces-later-tenants
+proves: a restore that only an audit trail remembers replaces no other tenant
+file: backup/src/restore/consent.rs
+find: "&& cluster.has_lost_commits()"
+replace: "&& false"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_repeated_restores.py, -k, spares_a_later_tenant]
+---
+name: a-resumed-restore-replaces-a-later-one
+proves: consent covers only the tenants of the first run
+file: backup/src/restore/consent.rs
+find: "ids.get(&shard) < Some(&storage_id)"
+replace: "!ids.contains_key(&shard)"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_repeated_restores.py, -k, a_later_restore]
+---
+name: a-recreated-restore-inherits-the-consent
+proves: only the first KvRestore of a transfer may replace records
+file: backup/src/restore/consent.rs
+find: "first != job.id && !job.confirmed"
+replace: "first.is_empty()"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_repeated_restores.py, -k, retry]
+---
+name: a-returned-pod-overwrites
+proves: only the first process of a Job may replace records
+file: backup/src/restore/consent.rs
+find: "(first != process)"
+replace: "first.is_empty()"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_repeated_restores.py, -k, retry]
+---
+name: a-late-pod-overwrites
+proves: a pod that starts after its consent has expired replaces no records
+file: backup/src/restore/consent.rs
+find: "clock::now_ms() >= job.expires_ms"
+replace: "job.expires_ms == 0"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/moves/test_repeated_restores.py, -k, retry]
+---
+name: a-consent-never-expires
+proves: the operator gives no consent to an attempt after an hour
+file: operator/src/restore/consent.rs
+find: "observed.now < time.0"
+replace: "Timestamp::UNIX_EPOCH < time.0"
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, each_last_an_hour]
+---
+name: a-restored-status-counts-as-a-confirmation
+proves: the consent of another object is invalid
+file: operator/src/restore/consent.rs
+find: "None => true,"
+replace: "None => false,"
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, restored_label_or_status]
+---
+name: an-ownerless-job-leaves-the-consent
+proves: a KvRestore that returns with its Job gets no --overwrite
+file: operator/src/restore/consent.rs
+find: "observed.has_orphans || "
+replace: ""
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, returned_restore_overwrites]
+---
+name: an-old-confirmation-is-accepted
+proves: a confirmation fits one failure of one object
+file: operator/src/restore/consent.rs
+find: ".get(ANNOTATION_CONFIRM) == Some(&expected)"
+replace: ".contains_key(ANNOTATION_CONFIRM)"
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, returned_restore_overwrites]
+---
+name: a-returned-follower-keeps-running
+proves: the ownerless pod of a restore is deleted
+file: operator/src/restore/orphans.rs
+find: "in &self.pods"
+replace: "in self.pods.iter().skip(1)"
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, returned_standby_continues]
+---
+name: a-waiting-standby-counts-as-promoted
+proves: a promotion completes without a Job only if the cluster no longer waits
+file: operator/src/restore/validate.rs
+find: " && cluster.awaited_restore().is_none()"
+replace: ""
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, only_a_new_promotion]

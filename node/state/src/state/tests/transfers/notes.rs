@@ -35,9 +35,19 @@ fn note_matches_its_golden_file() {
 #[test]
 fn full_table_drops_its_oldest_note() {
     let mut shard = new_shard();
-    shard.run_all((0..=MAX_NOTES).map(|number| note(&number.to_string())));
-    shard.run(note("2"));
-    let view = shard.view();
-    assert_eq!(["0", "1"].map(|id| view.restore_note(id, "n")), [None, Some("x")]);
-    assert_eq!(view.rows(Keyspace::Tenants).count(), MAX_NOTES);
+    shard.run_all([note("oldest"), note("second")]);
+    let mut batch = shard.new_batch();
+    // Each command searches the table, so it is filled directly.
+    let notes = std::sync::Arc::make_mut(&mut batch.tables.transfers.notes);
+    let filler = notes.values().last().unwrap().clone();
+    notes.extend((2..MAX_NOTES as u64 - 1).map(|number| (number, filler.clone())));
+    for (id, oldest) in [("last", Some("x")), ("beyond", None)] {
+        batch.remember_note(RestoreNote {
+            id: id.to_owned(),
+            ..RestoreNote::clone(&filler)
+        });
+        assert_eq!(batch.tables.transfers.note("oldest", "n"), oldest);
+        assert_eq!(batch.tables.transfers.notes.len(), MAX_NOTES);
+    }
+    assert_eq!(batch.rows.range(Keyspace::Tenants, KeyRange::ALL).count(), 3);
 }

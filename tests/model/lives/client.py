@@ -165,7 +165,8 @@ class Client:
                     break
         for key in sorted(expected.keys() | found.keys()):
             assert expected.get(key) == found.get(key), (
-                f"wrong value: {key} of {self.name} at version {version}\nfound    {found.get(key)!s:.2000}\nexpected {expected.get(key)!s:.2000}"
+                f"wrong value: {key} of {self.name} at version {version}\n"
+                f"found    {found.get(key)!s:.2000}\nexpected {expected.get(key)!s:.2000}"
             )
         for (command, reply), actual in zip(reads.items(), replies, strict=True):
             assert actual == reply, f"wrong reply: {command} of {self.name}\nfound    {actual!s:.2000}\nexpected {reply!s:.2000}"

@@ -72,7 +72,8 @@ class RestWrite(Write):
             self.records[key] = Value("list", elements)
         else:
             size = NAMED["MAX_INLINE_BYTES"] + rng.choice([0, 1, 5_000]) if key.endswith("large") else 20
-            content = {"bytes": b"\xff" + rng.randbytes(size - 1), "string": self.text(size).encode(), "json": {"é": self.text(size)}}[kind]
+            choices = {"bytes": b"\xff" + rng.randbytes(size - 1), "string": self.text(size).encode(), "json": {"é": self.text(size)}}
+            content = choices[kind]
             value = self.records[key] = Value(kind, content, self.expiry(), {"writer": str(self.version)})
             body = {"value": content} if kind == "json" else {"value_base64": base64.b64encode(content).decode()}
             self.operations.append({"op": "put", "key": key, "kind": kind, "meta": value.meta, "expires_at": value.expiry or 0, **body})

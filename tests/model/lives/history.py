@@ -29,7 +29,7 @@ class History:
             return
         if version not in self.unknown:
             assert version in self.consent, (
-                f"lost writes: {self.name} has version {version} after {self.current}, and the request allows {list(self.consent) or 'no loss'}"
+                f"lost writes: {self.name} has version {version} after {self.current}; the request allows {list(self.consent) or 'no loss'}"
             )
             self.consent = ()
         self.versions.append(version)

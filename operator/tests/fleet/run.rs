@@ -194,6 +194,10 @@ impl<'a> TestRun<'a> {
             if std::mem::replace(&mut operator, self.fleet.operator.pid()) != operator {
                 deadline = (Instant::now() + limit).min(start + 3 * limit);
             }
+            // A workflow has a finite number of steps, and each restore has its own timeout.
+            if changes.borrow().is_restoring {
+                deadline = Instant::now() + limit;
+            }
             let violations = changes.borrow_and_update().violations.clone();
             ensure!(violations.is_empty(), "{violations:#?}\n{}", self.diagnostics());
             ensure!(!self.fleet.operator.has_exited(), "the operator has exited\n{}", self.diagnostics());

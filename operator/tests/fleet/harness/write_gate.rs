@@ -86,6 +86,10 @@ impl WriteGate {
         if is_repair || target.ends_with("/status") || target.contains("/events") || (is_patch && !has_content) {
             return;
         }
+        // Each restore replaces this certificate, so its content would never repeat.
+        if target.ends_with("-transfer-tls") {
+            content = Value::Null;
+        }
         let step = without_hashes(&format!("{target} {content}"));
         let is_apply = is_patch && content["kind"].is_string();
         if is_apply && self.applied.lock().unwrap().insert(target.to_owned(), step.clone()).as_ref() == Some(&step) {

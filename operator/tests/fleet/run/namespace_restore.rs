@@ -66,9 +66,12 @@ impl TestRun<'_> {
                 self.fleet.operator.restart();
             }
             self.gate.open();
-            for saved in &backup {
+            let restore = async |saved: &SavedObject| {
                 let restored = self.restore_object(saved).await;
-                restored.with_context(|| format!("restore {} {}", saved.kind.name, saved.object.name()))?;
+                restored.with_context(|| format!("restore {} {}", saved.kind.name, saved.object.name()))
+            };
+            for objects in backup.chunk_by(|one, other| one.kind == other.kind) {
+                try_join_all(objects.iter().map(restore)).await?;
             }
             self.state.send_modify(|state| state.is_restoring = false);
             Ok(())
@@ -95,13 +98,21 @@ impl TestRun<'_> {
             if left.is_empty() && is_empty(&self.state.borrow()) {
                 break;
             }
-            for SavedObject { kind, object } in left.iter().rev() {
+            let delete = async |SavedObject { kind, object }: &SavedObject| {
                 let path = kind.path(&self.namespace, object.name());
                 let options = json!({ "gracePeriodSeconds": 0, "propagationPolicy": "Background" });
                 ignore_not_found(self.rest.call("DELETE", &path, &options).await)?;
                 if object.items("/metadata/finalizers").count() > 0 {
                     ignore_not_found(self.rest.merge(&path, &json!({ "metadata": { "finalizers": null } })).await)?;
                 }
+                anyhow::Ok(())
+            };
+            // Controllers go first, so that they stop acting on the rest.
+            let (first, rest): (Vec<_>, Vec<_>) = left
+                .iter()
+                .partition(|saved| [CLUSTER, TENANT, BACKUP, RESTORE, STS].contains(&saved.kind));
+            for objects in [first, rest] {
+                try_join_all(objects.into_iter().map(delete)).await?;
             }
         }
         self.state.send_modify(|state| {

@@ -1,4 +1,4 @@
-//! Installs and upgrades the Helm release `kvfleet` on the test cluster.
+//! Installs and upgrades Helm releases on the test cluster: `kvfleet`, and those that hold a test's objects.
 
 use std::process::Command;
 
@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::{
     kubectl,
-    namespace::TIMEOUT,
+    namespace::{Namespace, TIMEOUT},
     operator::{self, NAMESPACE},
     wait,
 };
@@ -34,6 +34,18 @@ pub fn install(arguments: &[&str]) -> Result<()> {
 /// Runs `helm` in the release's namespace and returns its standard output.
 pub fn helm(arguments: &[&str]) -> Result<String> {
     run("helm", &[&["--namespace", NAMESPACE], arguments].concat())
+}
+
+/// Installs or upgrades a release that holds only this manifest. An error has Helm's message.
+pub fn install_manifest(namespace: &Namespace, manifest: &str, flags: &[&str]) -> Result<()> {
+    let chart = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/chart");
+    let mut helm = Command::new("helm");
+    helm.args(["upgrade", "--install", "store", chart]).args(flags);
+    helm.args(["--kubeconfig", &kubectl::kubeconfig()?, "--namespace", &namespace.name]);
+    helm.args(["--set-literal", &format!("manifest={manifest}")]);
+    let output = helm.output().context("helm cannot be started")?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    Ok(())
 }
 
 /// Runs a target of the checkout's Makefile.

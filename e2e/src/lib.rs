@@ -16,6 +16,7 @@ pub mod load;
 pub mod manifest;
 pub mod mixed_load;
 pub mod namespace;
+pub mod namespace_backup;
 pub mod operator;
 pub mod port_forward;
 pub mod probe;

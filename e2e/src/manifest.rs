@@ -1,5 +1,7 @@
 //! YAML manifests for the tests. An `extra` parameter holds additional lines of `spec`, indented by two spaces.
 
+use std::{process::Command, time::Duration};
+
 /// A cluster of `replicas` members.
 pub fn cluster(name: &str, replicas: u32) -> String {
     cluster_with(name, replicas, "")
@@ -35,6 +37,12 @@ pub fn remote_tenant(name: &str, namespace: &str, cluster: &str, extra: &str) ->
 
 /// The current time in RFC 3339, for fields such as `maintenance.restartedAt`.
 pub fn now() -> anyhow::Result<String> {
-    let output = std::process::Command::new("date").args(["-u", "+%Y-%m-%dT%H:%M:%SZ"]).output()?;
+    time_after(Duration::ZERO)
+}
+
+/// The time after `delay`, in RFC 3339 with whole seconds.
+pub fn time_after(delay: Duration) -> anyhow::Result<String> {
+    let time = format!("--date={} seconds", delay.as_secs());
+    let output = Command::new("date").args(["-u", &time, "+%Y-%m-%dT%H:%M:%SZ"]).output()?;
     Ok(String::from_utf8(output.stdout)?.trim().to_owned())
 }

@@ -10,6 +10,7 @@ mod keys;
 mod limits;
 mod maintenance;
 mod memory;
+mod namespace_restores;
 mod platform;
 mod redis;
 mod rollouts;

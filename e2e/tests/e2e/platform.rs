@@ -1,13 +1,10 @@
 //! Platform integration: validation, assigned user ids, inherited metadata, spread, and Helm's `--wait`, which uses kstatus as Flux does.
 
-use std::{
-    process::{Command, Output},
-    thread,
-    time::Duration,
-};
+use std::{thread, time::Duration};
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use kvfleet_e2e::{
+    chart::install_manifest,
     kubectl, manifest,
     namespace::{Namespace, TIMEOUT},
     probe::Probe,
@@ -65,22 +62,11 @@ fn required_spread_never_puts_two_members_on_a_node() -> Result<()> {
     Ok(())
 }
 
-/// Installs or upgrades a release that holds just this manifest, and waits for it.
-fn install_release(namespace: &Namespace, manifest: &str, timeout: &str) -> Result<Output> {
-    let chart = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/chart");
-    let mut helm = Command::new("helm");
-    helm.args(["upgrade", "--install", "store", chart, "--wait", "--timeout", timeout]);
-    helm.args(["--kubeconfig", &kubectl::kubeconfig()?, "--namespace", &namespace.name]);
-    helm.args(["--set-literal", &format!("manifest={manifest}")]);
-    helm.output().context("helm cannot be started")
-}
-
 #[test]
 fn helm_wait_succeeds_when_ready_and_fails_when_stalled() -> Result<()> {
     let namespace = Namespace::new("gitops")?;
     let store = manifest::store("gitops", 1, "");
-    let installed = install_release(&namespace, &store, "120s")?;
-    assert!(installed.status.success(), "{}", String::from_utf8_lossy(&installed.stderr));
+    install_manifest(&namespace, &store, &["--wait", "--timeout=120s"])?;
     for object in ["kvcluster/gitops", "tenant/acme"] {
         assert!(namespace.condition(object, "Ready", "True")?, "Helm did not wait for {object}");
     }
@@ -88,12 +74,9 @@ fn helm_wait_succeeds_when_ready_and_fails_when_stalled() -> Result<()> {
     assert!(row.contains(" 1/1 ") && row.contains(" Ready "), "{row}");
 
     let duplicate = manifest::tenant("rival", "gitops", "  tenantName: acme");
-    let upgraded = install_release(&namespace, &format!("{store}---\n{duplicate}"), "15s")?;
-    let stderr = String::from_utf8_lossy(&upgraded.stderr);
-    assert!(
-        !upgraded.status.success() && stderr.contains("rival") && stderr.contains("Failed"),
-        "{stderr}"
-    );
+    let upgraded = install_manifest(&namespace, &format!("{store}---\n{duplicate}"), &["--wait", "--timeout=15s"]);
+    let error = upgraded.unwrap_err().to_string();
+    assert!(error.contains("rival") && error.contains("Failed"), "{error}");
     Ok(())
 }
 
@@ -105,9 +88,7 @@ fn upgrade_with_late_node(replicas: u32) -> Result<()> {
             manifest::cluster_with("late", replicas, fields),
             manifest::tenant("acme", "late", ""),
         ];
-        let output = install_release(&namespace, &store.join("---\n"), "8m")?;
-        anyhow::ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        Ok(())
+        install_manifest(&namespace, &store.join("---\n"), &["--wait", "--timeout=8m"])
     };
     upgrade("")?;
     Probe::start(&namespace)?;

@@ -44,6 +44,24 @@ fn missing_storage_class_and_service_account_are_reported() -> Result<()> {
     Ok(())
 }
 
+/// If the claims were replaced before the pods, the scheduler could start to bind a pod that is then deleted, and stall for five minutes.
+#[test]
+fn storage_class_and_spread_are_corrected_in_one_edit() -> Result<()> {
+    let namespace = Namespace::new("corrected")?;
+    namespace.apply(&manifest::cluster_with("prod", 5, "  spread: Required").replace("256Mi", "256Mi, storageClassName: fast"))?;
+    namespace.await_reason("kvcluster/prod", "Degraded", "PodBlocked", TIMEOUT)?;
+    namespace.patch(
+        "kvcluster/prod",
+        r#"{"spec":{"spread":null,"storage":{"storageClassName":"standard"}}}"#,
+    )?;
+    namespace.ready("kvcluster/prod")?;
+    assert_eq!(
+        namespace.field("pvc", ".items[*].spec.storageClassName")?,
+        ["standard"; 5].join(" ")
+    );
+    Ok(())
+}
+
 #[test]
 fn tenant_reports_a_secret_that_a_quota_rejects() -> Result<()> {
     let namespace = Namespace::new("refused")?;

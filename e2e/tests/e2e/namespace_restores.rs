@@ -19,7 +19,7 @@ use serde_json::json;
 const CLUSTER: &str = "kvcluster/prod";
 const RESTORE: &str = "kvrestore/r";
 const RESTORE_PODS: &str = "app.kubernetes.io/name=kvbackup,app.kubernetes.io/component=restore";
-/// A restore refuses a time that is more than two minutes after the newest recovery point.
+/// The requested time must still be in the future when the Job starts, so that it is refused.
 const UNCOVERED: Duration = Duration::from_secs(150);
 /// A surplus shard keeps a tenant's rows for a minute after the move, and is removed a minute later.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(600);

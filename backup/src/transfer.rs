@@ -187,10 +187,16 @@ impl TenantTransfer<'_> {
             Some(conflict::TARGET_CHANGED) => Error::internal(format!(
                 "the tenant {tenant:?} was moved, created, deleted or adopted during the restore; run it again"
             )),
-            _ if failed.conflict() == Some(conflict::NOT_STAGED) || failed.is_not_found() => Error::internal(format!(
-                "the transfer to {tenant:?} was aborted, or staged again by another process; run the restore again"
-            )),
+            _ if failed.conflict() == Some(conflict::NOT_STAGED) || failed.is_not_found() => self.stage_lost(),
             _ => failed.error,
         }
+    }
+
+    /// Returns the error of a transfer whose stage no longer exists.
+    pub fn stage_lost(&self) -> Error {
+        let tenant = self.tenant;
+        Error::internal(format!(
+            "the transfer to {tenant:?} was aborted, or staged again by another process; run the restore again"
+        ))
     }
 }

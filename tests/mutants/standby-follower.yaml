@@ -17,8 +17,8 @@ check: [dev/pytest, tests/backups/standby, -k, old_point]
 name: promote-ignores-later-points
 proves: a read-only point does not count if the backup has a later one
 file: backup/src/restore/standby/promotion.rs
-find: "point.time_ms >= newest.time_ms.max(fresh_ms)"
-replace: "point.time_ms >= newest.time_ms.max(fresh_ms) / 2"
+find: "point.time_ms >= fresh_ms"
+replace: "point.time_ms >= fresh_ms / 2"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/backups/standby, -k, cannot_reach_the_fresh]
 ---
@@ -203,7 +203,7 @@ file: backup/src/restore/standby/freshness.rs
 find: "if observed.is_new &&"
 replace: "if is_new &&"
 prepare: [[make, programs]]
-check: [dev/pytest, tests/backups/standby, -k, slow_upload_and_clock_skew]
+check: [dev/pytest, tests/backups/standby, -k, arrive_late]
 ---
 name: promote-trusts-points-that-arrive-late
 proves: old points of a replicated bucket are no proof
@@ -211,7 +211,7 @@ file: backup/src/restore/standby/freshness.rs
 find: "newest_ms >= self.since_ms"
 replace: "newest_ms >= self.since_ms / 2"
 prepare: [[make, programs]]
-check: [dev/pytest, tests/backups/standby, -k, replicated_bucket]
+check: [dev/pytest, tests/backups/standby, -k, arrive_late]
 ---
 name: promote-resumes-without-proof
 proves: a resumed promotion checks again that the primary is read-only

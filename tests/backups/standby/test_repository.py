@@ -5,6 +5,7 @@ import json
 import random
 import re
 import threading
+import time
 
 import pytest
 from backups.bucket import DROP, error
@@ -201,6 +202,21 @@ def test_loaded_tenants_follow_during_a_load_and_sigterm_drops_only_that_load(re
     agent.kill()
     released.set()
     regions.assert_promoted(regions.follower("force"))
+
+
+def test_follower_leaves_the_load_of_an_overlapping_one_alone(regions):
+    bucket = regions.use_bucket()
+    add_second_part(regions.start(["large"]).tenants["large"])
+    points, shard, selector = regions.back_up(), regions.standby[0], {"id": "standby", "tenant": "large"}
+    released = hold(regions, bucket, lambda request: request.verb == "GET" and "/000001." in request.key)
+    follower = regions.follower()
+    wait_for("the load", lambda: "large" in staged(shard, "standby"))
+    other = shard.call("POST", "transfers/stage", json=selector | {"bytes": 0}).json()
+    released.set()
+    # Allows for the failure of the load, and for a retry.
+    time.sleep(5)
+    assert shard.call("POST", "transfers/drop", json=selector).json() == [other]
+    follower.catch_up(points)
 
 
 def test_force_commits_each_tenant_when_it_is_ready_and_an_interruption_hides_none(regions):

@@ -1,9 +1,14 @@
 //! Loads tenants from their full copies as a restore does, and seals them instead of committing.
 
-use std::{cmp::Reverse, collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    cmp::Reverse,
+    collections::BTreeMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use futures::{StreamExt, stream};
-use kvfleet_api::backup::{SealRequest, SealedStage};
+use kvfleet_api::backup::{SealRequest, SealedStage, TransferSelector};
 
 use super::{
     context::{Context, JobClass},
@@ -21,6 +26,9 @@ use crate::{
 
 /// A load may take hours, so it outlasts the restart of a whole shard.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(600);
+/// The longest wait for the load of another process, which may have been killed.
+const OTHER_LOAD_TIMEOUT: Duration = Duration::from_secs(60);
+const OTHER_LOAD_INTERVAL: Duration = Duration::from_secs(1);
 
 struct Planned {
     name: String,
@@ -120,9 +128,11 @@ async fn load(context: &Context<'_>, backup: &Backup, merger: &Merger, shard: u3
         transfer.verify(&staged).await.map(|()| staged)
     };
     let verified = verified.await;
-    if verified.is_err() {
+    match &verified {
+        Ok(_) => {}
+        Err(error) if *error == transfer.stage_lost() => wait_for_other_load(&transfer).await?,
         // If this fails too, the shard drops the stage after an hour.
-        let _ = transfer::drop_staged(transfer.shard, id, Some(tenant)).await;
+        Err(_) => drop(transfer::drop_staged(transfer.shard, id, Some(tenant)).await),
     }
     let staged = verified?;
     let note = Note {
@@ -156,4 +166,21 @@ async fn load(context: &Context<'_>, backup: &Backup, merger: &Merger, shard: u3
         is_atomic: false,
     };
     Ok((stage, request))
+}
+
+/// Waits while an overlapping process with the same transfer id loads the tenant. Otherwise each would keep aborting the other's load.
+async fn wait_for_other_load(transfer: &TenantTransfer<'_>) -> Result<()> {
+    let selector = TransferSelector {
+        id: transfer.id.to_owned(),
+        tenant: Some(transfer.tenant.to_owned()),
+    };
+    let deadline = Instant::now() + OTHER_LOAD_TIMEOUT;
+    while Instant::now() < deadline {
+        let transfers = transfer.shard.transfers(&selector).await?;
+        if transfers.iter().all(|other| other.committed.is_some()) {
+            break;
+        }
+        tokio::time::sleep(OTHER_LOAD_INTERVAL).await;
+    }
+    Ok(())
 }

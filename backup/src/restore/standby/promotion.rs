@@ -69,8 +69,8 @@ fn missing_proof(state: &mut State) -> Option<String> {
         state.request_inventory();
         return Some("the primary's tenants are being listed once more".to_owned());
     }
-    let tenant = &state.stages().find(|stage| !has_newest_point(state, stage))?.stored.tenant;
-    Some(format!("the tenant {tenant:?} has not reached its newest recovery point yet"))
+    let tenant = &state.stages().find(|stage| !has_fresh_point(state, stage))?.stored.tenant;
+    Some(format!("the tenant {tenant:?} has not reached the new recovery points yet"))
 }
 
 fn shard_without_fresh_point(state: &mut State) -> Option<u32> {
@@ -83,12 +83,11 @@ fn shard_without_fresh_point(state: &mut State) -> Option<u32> {
     (0..inventory.shards).find(|shard| fresh.first_ms(*shard).is_none())
 }
 
-/// A tenant with increments of its own can lag behind its shard, so its newest point need not be fresh.
-fn has_newest_point(state: &State, stage: &Stage) -> bool {
+/// The newest point is not required, because a standby that lags by an interval would never have it.
+fn has_fresh_point(state: &State, stage: &Stage) -> bool {
     let point = stage.point();
     let fresh_ms = state.fresh.as_ref().and_then(|fresh| fresh.first_ms(point.timeline.shard));
-    let required = state.followed_point(stage).zip(fresh_ms);
-    required.is_some_and(|(newest, fresh_ms)| point.time_ms >= newest.time_ms.max(fresh_ms))
+    fresh_ms.is_some_and(|fresh_ms| point.time_ms >= fresh_ms)
 }
 
 fn obstacle(state: &State) -> Option<String> {

@@ -205,6 +205,7 @@ fn each_role_reaches_only_its_routes() {
         ("POST", path::REBUILD, operator),
         ("POST", path::TRANSFER, operator),
         ("POST", path::RELEASE, operator),
+        ("POST", path::SCRUB, operator),
         ("PUT", path::FENCED, operator),
         ("GET", path::TENANTS, readers),
         ("GET", path::TENANT, readers),

@@ -218,6 +218,9 @@ async fn learner_lagging_by_few_large_entries_is_not_promoted() {
     let mut cluster = TestCluster::stable(1).await;
     let joiner = cluster.add_blank().await;
     cluster.change(0, MemberChange::AddLearner(cluster.learner(joiner))).await;
+    // The leader publishes its metrics after it responds.
+    let is_listed = |group: &Group| group.member_statuses().len() == 2;
+    cluster.wait_for(0, "listing the learner", is_listed).await;
     cluster
         .wait_for(0, "reporting the learner as caught up", |_| {
             member_info(&cluster, 0, joiner).caught_up
@@ -228,7 +231,6 @@ async fn learner_lagging_by_few_large_entries_is_not_promoted() {
     for n in 0..6 {
         cluster.put(0, "k", &value(1_000_000, n)).await;
     }
-    // The leader publishes its metrics after it responds.
     let is_behind = |_: &Group| member_info(&cluster, 0, joiner).lag >= Some(6);
     cluster.wait_for(0, "reporting the learner's lag", is_behind).await;
     let info = member_info(&cluster, 0, joiner);

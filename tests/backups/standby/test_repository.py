@@ -103,7 +103,7 @@ def test_damaged_full_copy_delays_no_other_tenant(regions):
 def add_foreign_record(regions):
     """Loads a record that the primary never had into the stage of `acme`."""
     stage, record = regions.stages()["acme"], json.loads(export(regions.tenants["acme"]).splitlines()[0])
-    query = {"storageId": stage["storageId"], "round": stage["round"] + 1, "tenant": "acme"}
+    query = {"storageId": stage["storageId"], "round": stage["round"], "tenant": "acme"}
     checked(regions.standby[0].call("POST", "transfers/load", params=query, content=json.dumps(record | {"key": "foreign"}) + "\n"))
 
 

@@ -1,4 +1,4 @@
-//! `kvbench compare`: measures kvfleet, etcd, Redis and the bare handler under the same loads.
+//! `kvbench compare`: measures kvfleet, etcd, Redis and the bare handler under the same loads. kvfleet also serves a quiet tenant.
 //!
 //! All systems run the whole time, and one is loaded at a time, after the previous one has become idle. Drift in the machine's speed
 //! therefore affects all of them equally, and each has the same small overhead from the others' heartbeats.
@@ -10,7 +10,9 @@ use clap::{ValueEnum, builder::RangedU64ValueParser, value_parser};
 
 use super::{
     cluster::{Cluster, System},
+    kvfleet::{self, TenantKind},
     launcher::Launcher,
+    quiet::QuietTenant,
     report::{Comparison, SuiteReport},
     request::Operation,
     workload::{self, RunStats, Workload},
@@ -96,7 +98,11 @@ pub fn start(launcher: &Launcher, options: &PeerOptions) -> Result<Vec<Cluster>>
         !systems.is_empty(),
         "no system in --systems supports a row in --only: add kvfleet or etcd"
     );
-    systems.into_iter().map(|system| launcher.start(system, 3)).collect()
+    let start = |system| match system {
+        System::Kvfleet => Ok(kvfleet::start_with_redis(launcher.build_kvfleet(3, TenantKind::Store, "")?)?.0),
+        system => launcher.start(system, 3),
+    };
+    systems.into_iter().map(start).collect()
 }
 
 /// Writes all keys to each system, and then measures the selected rows.
@@ -117,7 +123,11 @@ pub fn measure(clusters: &mut [Cluster], options: &PeerOptions) -> Result<SuiteR
         for (round, row) in (1..=options.rounds).flat_map(|round| rows.iter().map(move |row| (round, *row))) {
             let Row { operation, clients } = row;
             for cluster in clusters.iter_mut().filter(|cluster| row.includes(cluster.system)) {
-                let stats = workload::measure(cluster, &options.workload(operation, clients))?;
+                let measure = |cluster: &mut Cluster| workload::measure(cluster, &options.workload(operation, clients));
+                let stats = match cluster.system {
+                    System::Kvfleet => QuietTenant::READER.beside(cluster, measure)?.0,
+                    _ => measure(cluster)?,
+                };
                 eprintln!("round {round}, {operation:?} at {clients}: {} {stats}", cluster.system.name());
                 runs.entry(row).or_default().entry(cluster.system).or_default().push(stats);
             }

@@ -21,12 +21,16 @@ pub struct RedisClient(TcpStream);
 impl RedisClient {
     /// Connects to the leader as the tenant `acme`.
     pub fn connect(cluster: &Cluster) -> Result<Self> {
+        Self::connect_with(cluster, &cluster.token)
+    }
+
+    pub fn connect_with(cluster: &Cluster, token: &str) -> Result<Self> {
         let stream = TcpStream::connect(kvfleet::leader_address(cluster, Port::Redis))?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(wait::TIMEOUT))?;
         stream.set_write_timeout(Some(wait::TIMEOUT))?;
         let mut client = RedisClient(stream);
-        client.expect(&format!("AUTH {}", cluster.token), "OK")?;
+        client.expect(&format!("AUTH {token}"), "OK")?;
         Ok(client)
     }
 

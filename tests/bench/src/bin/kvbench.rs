@@ -22,6 +22,7 @@ use kvfleet_bench::{
     peers::{self, PeerOptions},
     redis_port,
     request::Operation,
+    slow_flushes,
     steal::CpuTime,
     suite::{self, SuiteOptions},
     workload::{self, Workload},
@@ -32,6 +33,9 @@ use serde_json::Value;
 struct Arguments {
     #[command(subcommand)]
     command: Command,
+    /// Add this many milliseconds to every flush of every system, as on a cloud volume.
+    #[arg(long, global = true, default_value_t = 0)]
+    flush_ms: u32,
 }
 
 #[derive(Subcommand)]
@@ -65,7 +69,7 @@ enum Command {
     Deletes(SingleArgs),
     /// A hot key, mass expiry, and export and import of a million records.
     Neighbours(WithLauncher<neighbours::NeighbourOptions>),
-    /// Latency of a light tenant beside each kind of busy neighbour.
+    /// Latency of a light tenant beside each kind of busy neighbour, and the share of its rate that the neighbour keeps.
     Isolation(neighbours::isolation::IsolationOptions),
     /// Cost of TLS, tokens and logins, and the delay of a revocation (kvfleet).
     Access(WithLauncher<access::AccessOptions>),
@@ -181,7 +185,10 @@ struct All {
 }
 
 fn main() -> Result<()> {
-    let command = Arguments::parse().command;
+    let Arguments { command, flush_ms } = Arguments::parse();
+    if let Some(status) = slow_flushes::run_again(flush_ms)? {
+        std::process::exit(status.code().unwrap_or(1));
+    }
     let start = CpuTime::now()?;
     run_command(command)?;
     if let Some(warning) = CpuTime::now()?.warning_since(&start) {

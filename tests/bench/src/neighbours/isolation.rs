@@ -1,7 +1,7 @@
-//! `kvbench isolation`: measures the latency of a light tenant beside each kind of busy neighbour, and the
-//! effect of tenant weights.
+//! `kvbench isolation`: measures the latency of a light tenant beside each kind of busy neighbour, the share of its rate that the
+//! neighbour keeps, and the effect of tenant weights.
 //!
-//! All scenarios run on one cluster. The baseline comes first, because the background work that a neighbour leaves behind would raise it,
+//! The neighbours run on one cluster. The baseline comes first, because the background work that a neighbour leaves behind would raise it,
 //! and lower every ratio.
 
 mod busy;
@@ -9,6 +9,7 @@ pub(crate) mod client;
 pub(crate) mod light;
 mod loads;
 mod scheduling;
+mod shares;
 mod table;
 mod testbed;
 
@@ -20,10 +21,13 @@ use clap::builder::PossibleValuesParser;
 use light::{LightStats, LightTenant};
 use loads::{LOADS, Load, WEIGHTED_LOADS};
 use table::{AfterRow, Incidents, NeighbourRow, Report, WeightRow};
-use testbed::{LIGHT, Testbed, WEIGHTED};
+use testbed::{INACTIVE_AFTER, LIGHT, Testbed, WEIGHTED};
 
 /// Name of the scenario with two weighted tenants.
 const WEIGHTS: &str = "weights";
+const QUIET: &str = "quiet";
+const MANY_TENANTS: &str = "many-tenants";
+const OTHER_SCENARIOS: [&str; 3] = [WEIGHTS, QUIET, MANY_TENANTS];
 /// Time for a neighbour to use up its burst allowance and fill the queues.
 const WARM_UP: Duration = Duration::from_secs(1);
 /// The fastest phase is the baseline. One stall of the machine, or a member's first scrub, would otherwise lower every ratio.
@@ -32,16 +36,19 @@ const BASELINE_PHASES: usize = 4;
 #[derive(Clone, Debug, clap::Args)]
 pub struct IsolationOptions {
     /// Scenarios to run. Default: all.
-    #[arg(long, value_delimiter = ',', value_parser = PossibleValuesParser::new(LOADS.iter().map(|load| load.name).chain([WEIGHTS])))]
+    #[arg(long, value_delimiter = ',', value_parser = PossibleValuesParser::new(LOADS.iter().map(|load| load.name).chain(OTHER_SCENARIOS)))]
     pub only: Vec<String>,
     /// Scenarios to leave out.
     #[arg(long, value_delimiter = ',', hide_possible_values = true)]
-    #[arg(value_parser = PossibleValuesParser::new(LOADS.iter().map(|load| load.name).chain([WEIGHTS])))]
+    #[arg(value_parser = PossibleValuesParser::new(LOADS.iter().map(|load| load.name).chain(OTHER_SCENARIOS)))]
     pub skip: Vec<String>,
     /// Duration of each measurement in seconds.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600))]
     pub seconds: u64,
-    /// Duration of each of the four phases without a neighbour. Default: `--seconds`.
+    /// Number of rounds of the scenarios `quiet` and `many-tenants`.
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
+    pub rounds: u32,
+    /// Duration of each phase in which a tenant is alone. Default: `--seconds`.
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=3_600))]
     pub alone: Option<u64>,
     /// Also measure the light tenant for this many seconds after each load has ended, and report its slowest requests.
@@ -76,12 +83,25 @@ impl IsolationOptions {
 pub fn run(options: &IsolationOptions) -> Result<()> {
     let loads: Vec<&Load> = LOADS.iter().filter(|load| options.selects(load.name)).collect();
     let weighted: &[_] = if options.selects(WEIGHTS) { &WEIGHTED } else { &[] };
-    ensure!(!loads.is_empty() || !weighted.is_empty(), "--only and --skip leave no scenario");
+    ensure!(
+        !loads.is_empty() || OTHER_SCENARIOS.iter().any(|name| options.selects(name)),
+        "--only and --skip leave no scenario"
+    );
     let launcher = crate::launcher::Launcher {
         kvnode: options.kvnode.clone(),
         directory: options.directory.clone(),
         ..Default::default()
     };
+    // These come first, because the testbed pins this process to one CPU.
+    if options.selects(QUIET) {
+        shares::beside_quiet_tenant(&launcher, options)?;
+    }
+    if options.selects(MANY_TENANTS) {
+        shares::many_tenants(&launcher, options)?;
+    }
+    if loads.is_empty() && weighted.is_empty() {
+        return Ok(());
+    }
     let mut run = Run {
         testbed: Testbed::start(&launcher, weighted)?,
         options,
@@ -123,6 +143,27 @@ impl Run<'_> {
         for load in loads {
             self.measure_beside(load).with_context(|| load.name)?;
             self.measure_after(load.title).with_context(|| format!("after {}", load.name))?;
+        }
+        self.measure_neighbours_alone(loads)
+    }
+
+    /// Comes last, because a neighbour at its full rate leaves the most background work behind.
+    fn measure_neighbours_alone(&mut self, loads: &[&Load]) -> Result<()> {
+        let duration = self.options.alone.map_or(self.duration(), Duration::from_secs);
+        for (load, row) in loads
+            .iter()
+            .zip(&mut self.report.neighbours)
+            .filter(|(load, _)| load.refusal.is_none())
+        {
+            thread::sleep(INACTIVE_AFTER - WARM_UP);
+            let neighbour = BusyTenant::start(self.testbed.client(load.tenant)?, load)?;
+            thread::sleep(WARM_UP);
+            neighbour.begin_measurement();
+            thread::sleep(duration);
+            let alone = neighbour.join()?;
+            row.share = Some(row.neighbour.successful / alone.successful);
+            row.incidents.add_errors("neighbour alone", &alone.errors);
+            observe(&mut self.testbed, &mut row.incidents)?;
         }
         Ok(())
     }
@@ -172,6 +213,7 @@ impl Run<'_> {
             targets: load.targets,
             light,
             neighbour,
+            share: None,
             incidents,
         });
         observed

@@ -66,7 +66,8 @@ const PUTS: Load = Load {
     name: "puts",
     title: "small puts",
     requests: |client, index| small(|number| client.put(&key("w", index * SMALL_REQUESTS + number), VALUE_BYTES)),
-    intended: |response| response.starts_with("HTTP/1.1 201"),
+    intended: |response| response.starts_with("HTTP/1.1 20"),
+    targets: Targets { gets: 4.0, puts: 4.0 },
     ..GETS
 };
 

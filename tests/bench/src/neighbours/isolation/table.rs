@@ -56,6 +56,8 @@ pub(super) struct NeighbourRow {
     pub targets: Targets,
     pub light: LightStats,
     pub neighbour: BusyStats,
+    /// The neighbour's rate, relative to its rate alone.
+    pub share: Option<f64>,
     pub incidents: Incidents,
 }
 
@@ -138,11 +140,11 @@ impl fmt::Display for Report {
             writeln!(
                 formatter,
                 "\n| the neighbour sends | targets | p99 of gets | p99 of puts | p50 of gets / puts, ms | neighbour: successful/s \
-                 | refused/s | errors / elections / exits |\n|---|---|---|---|---|---|---|---|"
+                 | share of its rate alone | refused/s | errors / elections / exits |\n|---|---|---|---|---|---|---|---|---|"
             )?;
             writeln!(
                 formatter,
-                "| nothing | | {} | | | {} |",
+                "| nothing | | {} | | | | {} |",
                 self.latency_cells(&self.alone, DEFAULT_TARGETS),
                 self.alone_incidents
             )?;
@@ -151,13 +153,14 @@ impl fmt::Display for Report {
             let events = row.neighbour.events.map(|events| format!(", and {} events", rate(events)));
             writeln!(
                 formatter,
-                "| {} | {}× / {}× | {} | {}{} | {} | {} |",
+                "| {} | {}× / {}× | {} | {}{} | {} | {} | {} |",
                 row.title,
                 row.targets.gets,
                 row.targets.puts,
                 self.latency_cells(&row.light, row.targets),
                 rate(row.neighbour.successful),
                 events.unwrap_or_default(),
+                row.share.map(|share| format!("{share:.2}")).unwrap_or_default(),
                 rate(row.neighbour.refused),
                 row.incidents
             )?;

@@ -30,6 +30,9 @@ pub(super) const LIGHT: &str = "acme";
 /// Names and weights of the weighted tenants.
 pub(super) const WEIGHTED: [(&str, u32); 2] = [("weight-1", 1), ("weight-3", 3)];
 
+/// A member stops counting a tenant as active within this time of its last request.
+pub(super) const INACTIVE_AFTER: Duration = Duration::from_millis(2_200);
+
 const MEMORY_LIMIT: u64 = 512 << 20;
 /// The members are idle if they use less than [`IDLE_CPU_SHARE`] of their CPU for this long.
 const IDLE_WINDOW: Duration = Duration::from_millis(400);

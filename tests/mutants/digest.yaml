@@ -18,6 +18,7 @@ file: node/src/redis/overlay/plan.rs
 find: "put.paged.id != stored.id || put.pages.is_empty()"
 replace: "true"
 check: [dev/pytest, tests/compat/clients/test_wrong_digest.py, -k, torn_collection]
+prepare: [[make, programs]]
 ---
 name: a-digest-is-corrected-twice
 proves: a repeated correction changes nothing

@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use crate::{
-    objects::{CLUSTER, JsonExt, KINDS, POD, TENANT},
+    objects::{CLUSTER, JsonExt, KINDS, POD, SECRET, TENANT},
     simulator::state::SimState,
 };
 
@@ -33,7 +33,15 @@ impl FixedPoint {
                 let (path, metadata) = (format!("{} {}", kind.name, object.name()), &object["metadata"]);
                 let mut labels = metadata["labels"].as_object().cloned().unwrap_or_default();
                 labels.remove("kvfleet.dev/role");
-                let owners: BTreeSet<_> = metadata.items("/ownerReferences").map(|owner| owner.text("/name")).collect();
+                // A namespace restore drops two owners that nothing needs: a pod's second one, and those of the CA after TLS is turned off.
+                let is_unused =
+                    object.name().ends_with("-data-ca") && state.all(SECRET).all(|secret| secret.at("/data/data.crt").is_null());
+                let is_needed = |owner: &&Value| !is_unused && (kind != POD || owner["controller"] == true);
+                let owners: BTreeSet<_> = metadata
+                    .items("/ownerReferences")
+                    .filter(is_needed)
+                    .map(|owner| owner.text("/name"))
+                    .collect();
                 let fields = json!({
                     "labels": labels, "owners": owners, "finalizers": metadata["finalizers"], "deleted": object.is_deleted(),
                     "spec": object.at(if kind == POD { "/spec/containers" } else { "/spec" }), "subjects": object["subjects"],

@@ -15,7 +15,7 @@ use tokio::sync::{RwLock, RwLockReadGuard, watch};
 use crate::fixed_point::without_hashes;
 
 /// Fields that a restore drops or changes.
-const VOLATILE_FIELDS: [&str; 11] = [
+const VOLATILE_FIELDS: [&str; 12] = [
     "clusterGeneration",
     "credentialGeneration",
     "epoch",
@@ -23,6 +23,7 @@ const VOLATILE_FIELDS: [&str; 11] = [
     "kvfleet.dev/admitted",
     "kvfleet.dev/applied-hash",
     "kvfleet.dev/role",
+    "kvfleet.dev/tls-refresh",
     "managedFields",
     "ownerReferences",
     "resourceVersion",

@@ -133,6 +133,11 @@ impl TestRun<'_> {
             Err(kube::Error::Api(status)) if may_be_rejected && status.message.contains("ValidatingAdmissionPolicy") => return Ok(()),
             result => result?,
         };
+        // Velero restores the field managers of every object. Only these need that: the operator could not remove a key or a port otherwise.
+        if [SECRET, CONFIG_MAP, SERVICE].contains(&kind) {
+            let managers = json!({ "metadata": { "managedFields": old["metadata"]["managedFields"] } });
+            ignore_not_found(self.rest.merge(&kind.path(&self.namespace, old.name()), &managers).await)?;
+        }
         self.state.send_modify(|state| {
             if let Some(member) = state.volumes.remove(old.uid()) {
                 state.volumes.insert(created.uid().to_owned(), member);

@@ -1,7 +1,8 @@
 //! Runs the Lua scripts of the Redis port in sandboxed child processes.
 //!
 //! Lua 5.1 is not memory-safe and cannot be interrupted inside a pattern match, so the member treats each child as untrusted.
-//! `pool`, `sandbox`, `process` and `affinity` run in the member, `frame`, `script` and `shebang` on both sides, and the rest in the child.
+//! `pool`, `sandbox`, `process`, `memory` and `affinity` run in the member, `frame`, `script` and `shebang` on both sides, and the rest
+//! in the child.
 
 mod affinity;
 mod collector;
@@ -10,6 +11,7 @@ mod convert;
 mod frame;
 mod interpreter;
 mod library;
+mod memory;
 mod parent;
 mod pool;
 mod process;

@@ -54,6 +54,7 @@ impl Port {
 impl Ports {
     pub(super) async fn bind(addresses: &Addresses, budget: FdBudget) -> Result<Ports, PortError> {
         let (movable, clients) = (&addresses.movable, ConnectionLimiter::new("data", budget.data));
+        tokio::spawn(ConnectionLimiter::limit_memory(Arc::downgrade(&clients)));
         // Bind the health port first: it must respond when nothing else does.
         Ok(Ports {
             health: bind(
@@ -108,6 +109,7 @@ async fn bind(field: &'static str, address: &str, movable: &[&'static str], limi
     };
     let local = listener.local_addr().map_err(fail)?;
     connections::configure_listener(&listener).map_err(fail)?;
+    connections::limit_buffers(&listener).map_err(fail)?;
     let socket = listener.into_std().map_err(fail)?;
     Ok(Port {
         field,

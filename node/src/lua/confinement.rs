@@ -15,6 +15,7 @@ pub(super) fn confine() -> Result<(), Box<dyn Error>> {
     // If the member has died already, the first response fails, which is before any script runs.
     process::set_parent_process_death_signal(Some(Signal::KILL))?;
     // Neither is needed for safety: the name that `ps` shows, and the OOM killer's preference for the child over the member.
+    // Kubernetes kills the whole container instead, so `memory` bounds the children.
     let _ = std::fs::write("/proc/self/comm", "kvnode-lua");
     let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
     for (resource, limit) in [(Resource::Core, 0), (Resource::Data, DATA_BYTES), (Resource::Stack, STACK_BYTES)] {

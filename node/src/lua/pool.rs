@@ -87,7 +87,7 @@ impl Sandboxes {
             if reused && sandbox.ended_while_idle() {
                 continue;
             }
-            if matches!(result, Ok(_) | Err(ScriptError::Compile(_))) && !sandbox.has_low_priority() {
+            if matches!(result, Ok(_) | Err(ScriptError::Compile(_))) && sandbox.is_reusable() {
                 lease.sandbox = Some(sandbox);
             }
             return result;

@@ -80,6 +80,18 @@ impl ChildProcess {
         fields.map(|ticks| Some(Duration::from_millis(ticks.parse().ok()?) * 10)).sum()
     }
 
+    /// Returns the resident memory that the child does not share with the member, or `None` if `/proc` hides the process.
+    pub(super) fn private_bytes(&self) -> Option<u64> {
+        let status = fs::read_to_string(format!("/proc/{}/status", self.pid.as_raw_nonzero())).ok()?;
+        let kibibytes: u64 = status.split_once("RssAnon:")?.1.split_whitespace().next()?.parse().ok()?;
+        Some(kibibytes << 10)
+    }
+
+    pub(super) fn set_stopped(&self, is_stopped: bool) {
+        // This fails only if the process is gone, which the next read reports.
+        let _ = kill_process(self.pid, if is_stopped { Signal::STOP } else { Signal::CONT });
+    }
+
     /// Lowers the priority. An unprivileged member cannot raise it again.
     pub(super) fn lower_priority(&self) {
         // On failure the script keeps its priority, and the CPU limit still ends it.

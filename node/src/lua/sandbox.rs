@@ -16,6 +16,7 @@ use kvfleet_redis::reply::Reply;
 use super::{
     affinity::SharedCpu,
     frame::{self, Kind},
+    memory::ChildMemory,
     process::ChildProcess,
     script::{Script, ScriptError},
 };
@@ -64,13 +65,15 @@ impl Sandbox {
         channel.is_killed = None;
     }
 
-    pub(super) fn has_low_priority(&self) -> bool {
-        self.channel.get_ref().low_priority
+    /// A child can regain neither its priority nor its memory.
+    pub(super) fn is_reusable(&self) -> bool {
+        let channel = self.channel.get_ref();
+        !channel.low_priority && matches!(channel.memory, ChildMemory::Small)
     }
 
     /// Whether the child ended with no sign of having begun the script, so that another child can run it.
     pub(super) fn ended_while_idle(&self) -> bool {
-        self.disconnected && self.channel.get_ref().commands == 0 && !self.has_low_priority()
+        self.disconnected && self.channel.get_ref().commands == 0 && self.is_reusable()
     }
 
     pub(super) fn compile(&mut self, script: &Script) -> Result<(), ScriptError> {
@@ -150,6 +153,7 @@ fn unexpected_frame() -> ScriptError {
 /// Unlike pipes, sockets have timeouts, which saves a `poll` per message. On a single pair, each read would wake the peer.
 struct Channel {
     process: ChildProcess,
+    memory: ChildMemory,
     requests: UnixStream,
     responses: UnixStream,
     deadline: Instant,
@@ -171,6 +175,7 @@ impl Channel {
         responses.set_read_timeout(Some(CHECK_INTERVAL))?;
         Ok(Self {
             process: ChildProcess::start(input, output)?,
+            memory: ChildMemory::default(),
             requests,
             responses,
             deadline,
@@ -195,6 +200,9 @@ impl Channel {
             return Err(io::Error::new(ErrorKind::TimedOut, "the script was killed"));
         }
         let now = Instant::now();
+        if now >= self.deadline && matches!(self.memory, ChildMemory::Waiting) {
+            return exceeded("the request timeout while other tenants' scripts held the memory");
+        }
         if now >= self.deadline {
             return exceeded("the request timeout");
         }
@@ -202,6 +210,7 @@ impl Channel {
             return Ok(());
         }
         self.checked = now;
+        self.memory.check(&self.process);
         let Some(total) = self.process.cpu_time() else { return Ok(()) };
         let used = total.saturating_sub(*self.cpu_baseline.get_or_insert(total));
         if used >= SLOW_SCRIPT && !self.low_priority {

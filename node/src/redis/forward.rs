@@ -28,7 +28,7 @@ use crate::{
     limits::fair_share::Share,
     locked::Locked,
     net::{
-        connections::{ConnectionLimiter, ConnectionSlot},
+        connections::{ConnectionActivity, ConnectionLimiter, ConnectionSlot, TrackedStream, limit_buffers},
         tls::{MEMBER_SERVER_NAME, TlsDirectory},
     },
     protocol::problem::Failure,
@@ -74,7 +74,13 @@ impl Forwarder {
     }
 
     /// Connects to the next hop. Returns `None` if this member serves the caller.
-    pub(super) async fn route(&self, caller: &Caller, origin: Origin, client: Option<Addresses>) -> Result<Option<Upstream>, Failure> {
+    pub(super) async fn route(
+        &self,
+        caller: &Caller,
+        origin: Origin,
+        client: Option<Addresses>,
+        activity: &ConnectionActivity,
+    ) -> Result<Option<Upstream>, Failure> {
         let data = &self.port.data;
         let deadline = data.app.deadline(None)?;
         // A member of 0.4.0 refuses the announcement, and delays an address that it often refuses.
@@ -108,8 +114,9 @@ impl Forwarder {
             let slot = timeout(CONNECT_TIMEOUT, self.limiter.acquire_slot([0; 4].into()))
                 .await
                 .map_err(|_| overloaded())?;
-            match timeout(CONNECT_TIMEOUT, self.connect(caller, client, deadline)).await {
+            match timeout(CONNECT_TIMEOUT, self.connect(caller, client, &slot, deadline)).await {
                 Ok(Some((stream, lost))) => {
+                    activity.set_upstream(slot.activity());
                     return Ok(Some(Upstream {
                         stream,
                         lost,
@@ -130,13 +137,17 @@ impl Forwarder {
         &self,
         caller: &Caller,
         client: Option<Addresses>,
+        slot: &ConnectionSlot,
         deadline: Instant,
     ) -> Option<(Box<dyn Stream>, BoxFuture<'static, ()>)> {
         let relay = &self.port.data.relay;
         let locator = self.port.data.app.leader();
         if let Caller::Remote(destination) = caller {
             let (host, lost) = relay.member_of(destination.shard).await?;
-            let (stream, _) = self.open((host, self.own_port), destination.shard, false, client).await.ok()?;
+            let (stream, _) = self
+                .open((host, self.own_port), destination.shard, false, client, slot)
+                .await
+                .ok()?;
             return Some((stream, lost.boxed()));
         }
         let leader = locator.id()?;
@@ -146,7 +157,7 @@ impl Forwarder {
                 Some((_, address)) => address.to_string(),
                 None => locator.redis_address(leader, deadline).await?,
             };
-            self.open(address, relay.shard(), true, client).await.ok()
+            self.open(address, relay.shard(), true, client, slot).await.ok()
         };
         let (stream, address) = tokio::select! {
             opened = open => opened?,
@@ -162,6 +173,7 @@ impl Forwarder {
         shard: u32,
         expects_leader: bool,
         client: Option<Addresses>,
+        slot: &ConnectionSlot,
     ) -> io::Result<(Box<dyn Stream>, SocketAddr)> {
         let tcp = TcpStream::connect(address).await?;
         tcp.set_nodelay(true)?;
@@ -169,6 +181,8 @@ impl Forwarder {
             tcp.peer_addr()?,
             ServerName::try_from(MEMBER_SERVER_NAME).map_err(io::Error::other)?,
         );
+        limit_buffers(&tcp)?;
+        let tcp = TrackedStream::measured(tcp, Arc::clone(slot.activity()));
         let mut stream = Box::new(Box::pin(TlsConnector::from(self.tls.client()).connect(name, tcp)).await?);
         stream.get_mut().1.set_buffer_limit(Some(16 << 10));
         let announcement = client.map(Addresses::announcement).unwrap_or_default();

@@ -31,6 +31,8 @@ pub(super) struct RedisPort {
     sandboxes: Option<Arc<Sandboxes>>,
     page_above: Option<u64>,
     rounds: RoundPools,
+    /// The memory of commands that are read or parsed ahead.
+    pub(super) pipelines: Arc<SharePool>,
     collections: Arc<SharePool>,
     scripts: Arc<SharePool>,
     cursors: Arc<SharePool>,
@@ -80,6 +82,7 @@ impl RedisPort {
                 events: SharePool::budgeted(|budget| budget.requests / 4),
                 memory: SharePool::budgeted(|budget| budget.requests / 2),
             },
+            pipelines: SharePool::budgeted(|budget| budget.requests / 4),
             collections: SharePool::budgeted(|budget| budget.requests / 4),
             scripts: SharePool::budgeted(|budget| budget.requests / 16),
             cursors: SharePool::budgeted(|budget| budget.requests / 32),

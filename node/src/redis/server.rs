@@ -108,7 +108,7 @@ async fn serve_connection(
 async fn open(forwarder: &Forwarder, tls: &PortTls, stream: TcpStream, slot: &ConnectionSlot) -> io::Result<(Box<dyn Stream>, Origin)> {
     stream.set_nodelay(true)?;
     let is_tls = starts_with_tls(&stream).await;
-    let stream = TrackedStream::new(stream, Arc::clone(slot.activity()));
+    let stream = TrackedStream::measured(stream, Arc::clone(slot.activity()));
     if !is_tls {
         return Ok((Box::new(stream), Origin::PlainClient));
     }
@@ -144,6 +144,7 @@ async fn serve_commands(
     let Some(login) = login.filter(|_| activity.begin_request()) else {
         return Ok(());
     };
+    activity.set_tenant(login.caller.connection_key());
     // Dropping the set ends its task.
     let mut reporter = JoinSet::new();
     if origin == Origin::PlainClient {
@@ -155,7 +156,7 @@ async fn serve_commands(
         let tls = Arc::clone(tls);
         reporter.spawn(async move { tls.report_plain(tenant.as_deref()).await });
     }
-    match Box::pin(forwarder.route(&login.caller, origin, wire.addresses)).await {
+    match Box::pin(forwarder.route(&login.caller, origin, wire.addresses, activity)).await {
         Ok(Some(upstream)) => tokio::select! {
             copied = Box::pin(forwarder.copy(upstream, wire, &login, origin, stopped(stopping.clone()))) => copied?,
             () = watchdog(activity) => {}

@@ -22,7 +22,7 @@ use futures::{
     future::{BoxFuture, Fuse, FusedFuture},
 };
 use kvfleet_api::{Code, Problem};
-use kvfleet_redis::reply::Reply;
+use kvfleet_redis::{reply::Reply, request};
 use tokio::time::Instant;
 
 use self::subscriptions::Subscriptions;
@@ -49,6 +49,10 @@ use crate::{
 /// Limit on a command, and on the commands of a transaction together.
 const MAX_COMMAND_BYTES: usize = 16 << 20;
 const MAX_PENDING_UNITS: usize = 1_024;
+/// The memory of a parsed command beyond its [`request::size`]: its unit, its outcome and the allocator's rounding.
+const CALL_BYTES: usize = 128;
+/// The pending commands of a connection may always take this much. Beyond it, they take the tenant's memory.
+const FREE_PENDING_BYTES: usize = 4 << 10;
 /// An unfinished large command holds the tenant's memory, so its bytes must keep arriving.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// A pause after which a pipeline counts as complete.
@@ -119,6 +123,8 @@ pub(super) struct Session<'a> {
     last_command: Option<CommandName>,
     reply_mode: ReplyMode,
     pending: VecDeque<Unit>,
+    pending_bytes: usize,
+    pending_memory: Option<Share>,
     pipeline: Pipeline,
     transaction: Option<Transaction>,
     watches: Vec<Watch>,
@@ -136,6 +142,7 @@ impl<'a> Session<'a> {
         let killed = Arc::clone(&registration.connection).killed().boxed();
         let removed = futures::future::select(executor.moved().boxed(), killed);
         peer.ended = futures::future::select(peer.ended, removed).map(drop).boxed().fuse();
+        wire.input.pool = Some((Arc::clone(&port.pipelines), principal.claimed_id()));
         Session {
             port,
             app: &port.data.app,
@@ -157,6 +164,8 @@ impl<'a> Session<'a> {
             last_command: None,
             reply_mode: ReplyMode::On,
             pending: VecDeque::new(),
+            pending_bytes: 0,
+            pending_memory: None,
             pipeline: Pipeline::default(),
             transaction: None,
             watches: Vec::new(),
@@ -334,17 +343,21 @@ impl<'a> Session<'a> {
                 Ok(Some(words)) => {
                     self.pipeline.commands += 1;
                     self.wait_for_rate(&words).await?;
+                    self.pending_bytes += request::size(&words) + CALL_BYTES;
                     self.accept(words).await?;
                     if let ReplyMode::Skip(count) = self.reply_mode {
                         Box::pin(self.skip_reply(count)).await?;
                     }
-                    if self.pending.len() >= MAX_PENDING_UNITS {
+                    if !self.may_parse_more() {
                         self.run_pending().await?;
                     }
                 }
                 // More may arrive while a pop waits.
                 Ok(None) if !self.pending.is_empty() => self.run_pending().await?,
-                Ok(None) => return self.account_memory().await,
+                Ok(None) => {
+                    (self.pending_bytes, self.pending_memory) = (0, None);
+                    return self.account_memory().await;
+                }
                 Err(error) => {
                     self.run_pending().await?;
                     self.send_confirmations().await?;
@@ -353,6 +366,20 @@ impl<'a> Session<'a> {
                         _ => error,
                     });
                 }
+            }
+        }
+    }
+
+    /// Whether another command may join the pending ones. Without memory they run first, so a tenant with many pipelines gets shorter jobs.
+    fn may_parse_more(&mut self) -> bool {
+        let needed = self.pending_bytes.next_power_of_two() as u64;
+        match &mut self.pending_memory {
+            _ if self.pending.len() >= MAX_PENDING_UNITS => false,
+            _ if self.pending_bytes <= FREE_PENDING_BYTES => true,
+            Some(share) => share.try_grow(needed),
+            None => {
+                self.pending_memory = self.port.pipelines.try_acquire(self.principal.claimed_id(), needed);
+                self.pending_memory.is_some()
             }
         }
     }
@@ -367,7 +394,10 @@ impl<'a> Session<'a> {
     }
 
     fn held_bytes(&self) -> u64 {
-        let queued = self.transaction.as_ref().map_or(0, |transaction| transaction.bytes);
+        let queued = self
+            .transaction
+            .as_ref()
+            .map_or(0, |transaction| transaction.bytes + transaction.calls.len() * CALL_BYTES);
         let subscribed = self.subscriptions.as_ref().map_or(0, Subscriptions::bytes);
         (self.wire.input.bytes() + queued + subscribed + self.watches.iter().map(Watch::bytes).sum::<usize>()) as u64
     }

@@ -5,6 +5,7 @@ use std::{
     future::poll_fn,
     io,
     pin::{Pin, pin},
+    sync::Arc,
     task::{Context, Poll, ready},
     time::Duration,
 };
@@ -20,8 +21,9 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadHalf, Wr
 use super::addresses::Addresses;
 use crate::{
     app::{TenantMemory, UNTRACKED_BYTES},
-    limits::fair_share::Share,
+    limits::fair_share::{Share, SharePool},
     net::connections::WRITE_TIMEOUT,
+    state::TenantId,
 };
 
 const MIN_READ_BYTES: usize = 2 << 10;
@@ -44,6 +46,10 @@ pub(super) struct Input {
     pub(super) reader: ReadHalf<Box<dyn Stream>>,
     pub(super) buffer: BytesMut,
     parser: Parser,
+    /// Set once the tenant is known.
+    pub(super) pool: Option<(Arc<SharePool>, TenantId)>,
+    /// Covers a read of [`MAX_READ_BYTES`]. Without it, a pipeline waits in the socket.
+    read_ahead: Option<Share>,
 }
 
 pub(super) struct Output {
@@ -65,6 +71,8 @@ impl Wire {
                 reader,
                 buffer: BytesMut::new(),
                 parser: Parser::default(),
+                pool: None,
+                read_ahead: None,
             },
             output: Output {
                 writer,
@@ -110,17 +118,25 @@ impl Input {
     pub(super) async fn read(&mut self) -> io::Result<()> {
         if self.buffer.len() < MIN_READ_BYTES && self.buffer.try_reclaim(4 * MIN_READ_BYTES) {
             self.buffer = BytesMut::from(self.buffer.as_ref());
+            self.read_ahead = None;
         }
         self.buffer.reserve(MIN_READ_BYTES);
         if self.reader.read_buf(&mut self.buffer).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        if self.buffer.len() == self.buffer.capacity() {
+        if self.buffer.len() == self.buffer.capacity() && self.may_read_ahead() {
             self.buffer.reserve(MAX_READ_BYTES);
             // The next read reports an error or the end again.
             while self.buffer.len() < MAX_READ_BYTES && matches!(self.reader.read_buf(&mut self.buffer).now_or_never(), Some(Ok(1..))) {}
         }
         Ok(())
+    }
+
+    fn may_read_ahead(&mut self) -> bool {
+        if let (None, Some((pool, tenant))) = (&self.read_ahead, &self.pool) {
+            self.read_ahead = pool.try_acquire(*tenant, MAX_READ_BYTES as u64);
+        }
+        self.read_ahead.is_some()
     }
 
     /// Reads ahead until the client closes the connection, or has sent too much to keep.

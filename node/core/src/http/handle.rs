@@ -72,6 +72,7 @@ impl DataPort {
                 if !route.is_public() && !ctx.authenticate(&route.tenant, &connection.last_token) {
                     Box::pin(ctx.identify(&route.tenant)).await;
                 }
+                ctx.claim_connection();
                 scheduled = Scheduled::begin(&ctx, &connection);
                 scheduled.run(pin!(dispatch(&mut ctx, route))).await
             }

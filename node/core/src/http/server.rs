@@ -256,7 +256,7 @@ async fn serve_connection<A, F>(
             () = tokio::time::sleep(HEAD_TIMEOUT) => return,
             () = Shutdown::Graceful.reached(&mut stopped) => return,
         };
-    let stream = TrackedStream::new(stream, Arc::clone(slot.activity()));
+    let stream = TrackedStream::measured(stream, Arc::clone(slot.activity()));
     let plain = match tls {
         // Boxed, so that the TLS state does not enlarge the future of every plain connection.
         Some(tls) if is_tls => return Box::pin(serve_tls(stream, tls, handler, closing, stopped, slot)).await,
@@ -340,7 +340,10 @@ async fn serve_requests<S, A, F>(
     let service = service_fn(move |request: Request<Incoming>| {
         let persistence = Persistence::for_request(&request);
         let body_bytes = request.body().size_hint().lower();
-        let (request, body) = shared.body.track(request);
+        let (mut request, body) = shared.body.track(request);
+        if caller == Caller::Client {
+            head::offer_connection(&mut request, &shared.activity);
+        }
         let body = body.filter(|_| persistence != Persistence::Http10);
         let responding = shared.activity.begin_request().then(|| handler(request));
         let shared = Arc::clone(&shared);

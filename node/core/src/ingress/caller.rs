@@ -17,7 +17,7 @@ use crate::{
         relay::{Destination, Forwarded, Routing, Search, is_shard_removed},
     },
     protocol::problem::Failure,
-    state::Tenant,
+    state::{Tenant, TenantId},
 };
 
 /// A request that waits for the commit of a move searches again after this time.
@@ -29,6 +29,16 @@ pub enum Caller {
     Local(Principal),
     /// The tenant is on another shard.
     Remote(Destination),
+}
+
+impl Caller {
+    /// The key under which the caller's connections are counted.
+    pub fn connection_key(&self) -> TenantId {
+        match self {
+            Caller::Local(principal) => principal.claimed_id(),
+            Caller::Remote(destination) => destination.share_key,
+        }
+    }
 }
 
 /// The location of a tenant.

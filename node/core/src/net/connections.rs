@@ -5,9 +5,10 @@
 //!
 //! A port's connections are limited by its share of the file descriptors ([`descriptors`](crate::runtime::descriptors)), and any client
 //! that reaches the port can open one. A full port therefore keeps accepting, and closes its least useful connection instead (see
-//! `activity`). A request only updates a few atomics. All connections are scanned only when the port is full.
+//! `activity`). A request only updates a few atomics.
 
 mod activity;
+mod buffers;
 mod limiter;
 mod throttle;
 mod tracked;
@@ -24,6 +25,7 @@ use tokio::net::{TcpListener, TcpSocket};
 
 pub use activity::ConnectionActivity;
 pub use activity::WRITE_TIMEOUT;
+pub use buffers::limit_buffers;
 pub use limiter::{ConnectionLimiter, ConnectionSlot, ConnectionStats};
 pub use throttle::{Allowance, RefusalThrottle};
 pub use tracked::{StreamedBody, TrackedStream};

@@ -57,6 +57,7 @@ impl Session<'_> {
                 self.check_serving()?;
             }
         }
+        (self.pending_bytes, self.pending_memory) = (0, None);
         self.account_memory().await
     }
 

@@ -97,7 +97,7 @@ fn shed_count(member: Ipv4Addr, port: &str) -> Result<u64> {
 fn connection_flood_kills_no_member_and_loses_no_write() {
     // Each flood connection uses a file descriptor of this process.
     let pid = std::process::id().to_string();
-    let raised = Command::new("prlimit").args(["--pid", &pid, "--nofile=8192:"]).status().unwrap();
+    let raised = Command::new("prlimit").args(["--pid", &pid, "--nofile=16384:"]).status().unwrap();
     assert!(raised.success(), "prlimit (util-linux) failed");
     let seed = rng::seed();
     println!("KVFLEET_SEED={seed}");

@@ -8,6 +8,7 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 
 mod acked_writes;
+mod careless_clients;
 mod clocks;
 mod connection_flood;
 mod corruption;

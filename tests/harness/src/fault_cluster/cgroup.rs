@@ -31,6 +31,11 @@ impl MemoryCgroup {
         fs::create_dir_all(&directory).with_context(|| format!("cannot create the cgroup {} (requires root)", directory.display()))?;
         let cgroup = MemoryCgroup { directory };
         cgroup.set_limit(bytes)?;
+        // v1 counts socket buffers only once they have a limit of their own.
+        let sockets = cgroup.directory.join("memory.kmem.tcp.limit_in_bytes");
+        if sockets.is_file() {
+            fs::write(sockets, "1T")?;
+        }
         Ok(cgroup)
     }
 
@@ -56,11 +61,25 @@ impl MemoryCgroup {
 
     /// Returns the bytes of the page cache that count against the limit.
     pub fn page_cache(&self) -> Result<u64> {
+        self.stat(&["cache", "file"])
+    }
+
+    /// Returns the bytes of anonymous memory, and those of socket buffers.
+    pub fn unreclaimable(&self) -> Result<[u64; 2]> {
+        let sockets = match fs::read_to_string(self.directory.join("memory.kmem.tcp.usage_in_bytes")) {
+            Ok(bytes) => bytes.trim().parse()?,
+            Err(_) => self.stat(&["sock"])?,
+        };
+        Ok([self.stat(&["rss", "anon"])?, sockets])
+    }
+
+    fn stat(&self, names: &[&str]) -> Result<u64> {
         let stat = fs::read_to_string(self.directory.join("memory.stat"))?;
-        let bytes = stat
-            .lines()
-            .find_map(|line| line.strip_prefix("cache ").or(line.strip_prefix("file ")));
-        Ok(bytes.context("the cgroup does not report its page cache")?.parse()?)
+        let mut fields = stat.lines().filter_map(|line| line.split_once(' '));
+        let (_, bytes) = fields
+            .find(|(name, _)| names.contains(name))
+            .with_context(|| format!("memory.stat lacks {names:?}"))?;
+        Ok(bytes.parse()?)
     }
 
     /// Moves a running process into the cgroup. The memory that it already uses does not count against the limit.

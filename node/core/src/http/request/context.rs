@@ -22,6 +22,7 @@ use crate::{
         relay::{Destination, Forwarded, Routing},
     },
     limits::rate::RateScope,
+    net::connections::ConnectionActivity,
     protocol::problem::Failure,
     state::TenantId,
 };
@@ -176,6 +177,13 @@ impl RequestContext {
             }
             Some(Err(Failure(problem))) => Err(Failure(problem.clone())),
             None => Err(unauthenticated(AuthError::Missing)),
+        }
+    }
+
+    /// Assigns a new connection to the caller's tenant.
+    pub(in crate::http) fn claim_connection(&self) {
+        if let (Some(activity), Some(Ok(caller))) = (self.head.extensions.get::<Arc<ConnectionActivity>>(), &self.caller) {
+            activity.set_tenant(caller.connection_key());
         }
     }
 

@@ -1,6 +1,6 @@
 //! Rejects request heads that violate RFC 9112 or exceed a size limit.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use axum::{
     http::{HeaderMap, HeaderValue, Request, StatusCode, Version, header, request::Parts},
@@ -8,6 +8,7 @@ use axum::{
 };
 use kvfleet_api::Code;
 
+use crate::net::connections::ConnectionActivity;
 use crate::protocol::{
     problem::{self, Failure},
     trace_id,
@@ -152,4 +153,11 @@ fn too_large(subject: &str, limit: usize, status: u16) -> Failure {
     let Failure(mut problem) = Failure::new(Code::RequestTooLarge, detail).limit(limit as u64);
     problem.status = status;
     Failure(problem)
+}
+
+/// Lets the handler assign the connection to a tenant, unless it has one.
+pub(super) fn offer_connection<B>(request: &mut Request<B>, activity: &Arc<ConnectionActivity>) {
+    if activity.tenant().is_none() {
+        request.extensions_mut().insert(Arc::clone(activity));
+    }
 }

@@ -58,7 +58,8 @@ pub(super) async fn serve<S, A, F>(
     let throttle = Arc::new(throttle);
     // GOAWAY before the first response would leave a client that connects during the drain without service.
     let is_late = *stopped.borrow() >= Shutdown::Announced;
-    let service = service_fn(|request: Request<Incoming>| {
+    let service = service_fn(|mut request: Request<Incoming>| {
+        super::head::offer_connection(&mut request, &activity);
         let body_bytes = request.body().size_hint().lower();
         let started = streams.open().map(|stream| (stream, handler(request.map(request_body::wrap))));
         let (reconnect, throttle) = (Arc::clone(&reconnect), Arc::clone(&throttle));

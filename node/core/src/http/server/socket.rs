@@ -127,6 +127,7 @@ fn error_status(bytes: &[u8]) -> Option<StatusCode> {
 
 impl<S: AsyncRead + Unpin> AsyncRead for Socket<S> {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        self.activity.input.set_read_buffer(buffer.capacity());
         Pin::new(&mut self.stream).poll_read(context, buffer)
     }
 }

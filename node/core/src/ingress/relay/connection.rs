@@ -12,7 +12,10 @@ use tokio::{
 };
 use tokio_rustls::TlsConnector;
 
-use crate::net::tls::{MEMBER_SERVER_NAME, TlsDirectory};
+use crate::net::{
+    connections::limit_buffers,
+    tls::{MEMBER_SERVER_NAME, TlsDirectory},
+};
 
 /// Buffer size in each direction; large enough for a response head.
 const BUFFER_BYTES: usize = 64 << 10;
@@ -36,6 +39,7 @@ impl Connection {
     pub(super) async fn open(address: impl ToSocketAddrs, tls: &TlsDirectory) -> io::Result<Self> {
         let tcp = TcpStream::connect(address).await?;
         tcp.set_nodelay(true)?;
+        limit_buffers(&tcp)?;
         let address = tcp.peer_addr()?;
         // The name selects mutual TLS on the server. The verifier ignores it, and checks the URI in the certificate.
         let name = ServerName::try_from(MEMBER_SERVER_NAME).map_err(io::Error::other)?;

@@ -4,11 +4,17 @@
 //! request either wins or loses, so an idle connection that is shed has started no request.
 
 use std::{
-    sync::atomic::{AtomicU64, Ordering},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
 
 use tokio::time::Instant;
+
+use super::buffers::{BLOCKED_BYTES, InputBuffers};
+use crate::state::TenantId;
 
 /// On any network, a client sends its request head within this time of connecting.
 const SILENT_AFTER: Duration = Duration::from_secs(1);
@@ -63,6 +69,11 @@ pub struct ConnectionActivity {
     unsent: AtomicU64,
     /// The time since which an HTTP/2 stream has waited for the client to read, plus one; 0 if none waits.
     stalled: AtomicU64,
+    /// The tenant of the first authenticated request.
+    tenant: OnceLock<TenantId>,
+    pub(crate) input: InputBuffers,
+    /// The connection to another member that serves this one.
+    upstream: OnceLock<Arc<ConnectionActivity>>,
 }
 
 impl ConnectionActivity {
@@ -73,6 +84,9 @@ impl ConnectionActivity {
             blocked: AtomicU64::new(0),
             unsent: AtomicU64::new(0),
             stalled: AtomicU64::new(0),
+            tenant: OnceLock::new(),
+            input: InputBuffers::default(),
+            upstream: OnceLock::new(),
         };
         let state = activity.now() << PHASE_BITS | NEW;
         activity.state.store(state, Ordering::Relaxed);
@@ -81,6 +95,35 @@ impl ConnectionActivity {
 
     fn now(&self) -> u64 {
         u64::try_from(self.epoch.elapsed().as_millis()).unwrap_or(u64::MAX)
+    }
+
+    pub fn set_tenant(&self, tenant: TenantId) {
+        self.tenant.get_or_init(|| tenant);
+    }
+
+    pub(crate) fn tenant(&self) -> Option<TenantId> {
+        self.tenant.get().copied()
+    }
+
+    /// Counts the buffers of `upstream` as this connection's.
+    pub fn set_upstream(&self, upstream: &Arc<ConnectionActivity>) {
+        self.upstream.get_or_init(|| Arc::clone(upstream));
+    }
+
+    /// Estimates the memory that no share of the tenant covers.
+    pub(super) fn buffered_bytes(&self) -> u64 {
+        let unread = match self.state.load(Ordering::Relaxed) & PHASE_MASK {
+            SHED => return 0,
+            IDLE => 0,
+            _ => self.input.in_kernel(),
+        };
+        let unsent = BLOCKED_BYTES * u64::from(self.unsent.load(Ordering::Relaxed) != 0);
+        unread + unsent + self.input.in_process() + self.upstream.get().map_or(0, |upstream| upstream.buffered_bytes())
+    }
+
+    /// Marks the connection as shed, even during a request.
+    pub(super) fn force_shed(&self) {
+        self.state.store(SHED, Ordering::Relaxed);
     }
 
     /// Marks the start of a request. Returns false if the connection was shed, in which case the request must not run.

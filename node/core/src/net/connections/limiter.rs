@@ -1,11 +1,14 @@
-//! Limits the connections of one port. A full port still accepts immediately, and sheds its least useful connection. An address that holds
-//! more than a quarter of the port is heavy: its connections are shed before the idle, slow or new ones of other addresses. Ties go to the
-//! oldest. One address may thus fill an otherwise unused port, but is the first to yield.
+//! Limits the connections of one port. A full port still accepts immediately, and sheds its least useful connection: a silent or stuck one,
+//! or else one of the tenant that has most. Connections without a tenant count as one tenant. An address that holds more than a quarter of
+//! the port is heavy, and loses before the tenant's other addresses. Ties go to the oldest.
 //!
 //! Opening and closing a connection each take a lock. A full port scans all connections (at most 8,192, in half a millisecond) once for up
 //! to [`MAX_CANDIDATES`] that it sheds.
 
+mod memory;
+
 use std::{
+    cmp::Reverse,
     collections::HashMap,
     net::{IpAddr, Ipv6Addr},
     sync::{
@@ -272,14 +275,24 @@ impl State {
 
     fn select_candidates(&mut self, limit: usize) {
         let is_heavy = |address| self.addresses.get(address).is_some_and(|count| count * HEAVY_DIVISOR > limit);
-        let mut ranked: Vec<_> = self
-            .entries
-            .iter()
-            .filter(|(_, entry)| entry.task.is_some())
+        let served = || self.entries.iter().filter(|(_, entry)| entry.task.is_some());
+        let mut counts = HashMap::<_, usize>::new();
+        served().for_each(|(_, entry)| *counts.entry(entry.activity.tenant()).or_default() += 1);
+        let guaranteed = served().count() / (2 * counts.len().max(1));
+        let mut ranked: Vec<_> = served()
             .filter_map(|(id, entry)| {
                 let (class, since) = entry.activity.shed_rank()?;
-                let is_heavy = is_heavy(&entry.address);
-                Some((class >= ShedClass::Idle && !is_heavy, class, !is_heavy, since, *id))
+                let (tenant, is_heavy) = (entry.activity.tenant(), is_heavy(&entry.address));
+                let count = counts.get(&tenant).copied().unwrap_or(0);
+                let weight = match class {
+                    ShedClass::Silent | ShedClass::Stuck => (usize::MAX, true),
+                    // Its tenant is not known yet, and may have few connections.
+                    ShedClass::New if count * HEAVY_DIVISOR <= limit => (0, false),
+                    // A small tenant also keeps its connections while those of a large one are all busy.
+                    _ if tenant.is_some() && count < guaranteed => return None,
+                    _ => (count, is_heavy),
+                };
+                Some((Reverse(weight), class, !is_heavy, since, *id))
             })
             .collect();
         if ranked.len() > MAX_CANDIDATES {
@@ -287,9 +300,9 @@ impl State {
             ranked.truncate(MAX_CANDIDATES);
         }
         ranked.sort_unstable();
-        // While heavy, silent or stuck connections exist, select no others: more of them may arrive before these are all shed.
-        if let Some((spared, ..)) = ranked.first().copied() {
-            ranked.retain(|candidate| candidate.0 == spared);
+        // Select only the first group: more of it may arrive before these are all shed.
+        if let Some((group, ..)) = ranked.first().copied() {
+            ranked.retain(|candidate| candidate.0 == group);
         }
         self.candidates = ranked
             .into_iter()

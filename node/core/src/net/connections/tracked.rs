@@ -10,21 +10,38 @@ use std::{
 use axum::body::Body;
 use bytes::Bytes;
 use hyper::body::{Frame, SizeHint};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::{
+    io::{AsyncRead, AsyncWrite, ReadBuf},
+    net::TcpStream,
+};
 
 use super::activity::ConnectionActivity;
+use crate::locked::Locked;
 
 /// A stream wrapper that reports write progress to a [`ConnectionActivity`].
 ///
 /// Delegates every call to the inner stream, without buffering.
 pub struct TrackedStream<S> {
-    stream: S,
+    /// The limiter takes the lock to measure a socket.
+    stream: Arc<Locked<S>>,
     activity: Arc<ConnectionActivity>,
+}
+
+impl TrackedStream<TcpStream> {
+    /// Like [`TrackedStream::new`], and counts the socket's unread bytes against the port's memory.
+    pub fn measured(stream: TcpStream, activity: Arc<ConnectionActivity>) -> Self {
+        let tracked = Self::new(stream, activity);
+        tracked.activity.input.set_socket(&tracked.stream);
+        tracked
+    }
 }
 
 impl<S> TrackedStream<S> {
     pub fn new(stream: S, activity: Arc<ConnectionActivity>) -> Self {
-        TrackedStream { stream, activity }
+        TrackedStream {
+            stream: Arc::new(Locked::new(stream)),
+            activity,
+        }
     }
 
     fn record(&self, written: &Poll<io::Result<usize>>) {
@@ -38,39 +55,39 @@ impl<S> TrackedStream<S> {
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for TrackedStream<S> {
-    fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(context, buffer)
+    fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut *self.stream.lock()).poll_read(context, buffer)
     }
 }
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for TrackedStream<S> {
-    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write(context, bytes);
+    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        let written = Pin::new(&mut *self.stream.lock()).poll_write(context, bytes);
         self.record(&written);
         written
     }
 
-    fn poll_write_vectored(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write_vectored(context, bytes);
+    fn poll_write_vectored(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
+        let written = Pin::new(&mut *self.stream.lock()).poll_write_vectored(context, bytes);
         self.record(&written);
         written
     }
 
     fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
+        self.stream.lock().is_write_vectored()
     }
 
     /// hyper and rustls flush after they have written all buffered data.
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let flushed = Pin::new(&mut self.stream).poll_flush(context);
+    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let flushed = Pin::new(&mut *self.stream.lock()).poll_flush(context);
         if matches!(flushed, Poll::Ready(Ok(()))) {
             self.activity.on_flush();
         }
         flushed
     }
 
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(context)
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut *self.stream.lock()).poll_shutdown(context)
     }
 }
 

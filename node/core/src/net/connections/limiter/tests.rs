@@ -46,6 +46,25 @@ async fn advance_second() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn tenant_with_most_connections_loses_first() {
+    let (limiter, mut connections) = (ConnectionLimiter::new("test", 20), Vec::new());
+    for (tenant, address) in [[1; 2].as_slice(), &[2; 7], &[3; 12]].concat().into_iter().zip(0..) {
+        let connection = FakeConnection::open(&limiter, [10, 0, 0, address]).await;
+        connection.activity.set_tenant(crate::state::TenantId(tenant));
+        connection.serve();
+        connections.push(connection);
+        advance_second().await;
+    }
+    for (index, connection) in connections.iter().enumerate() {
+        assert_eq!(connection.is_shed().await, index == 9, "connection {index}");
+        if index >= 2 {
+            connection.activity.begin_request();
+        }
+    }
+    assert!(!limiter.shed_one(), "only the smallest tenant is idle");
+}
+
+#[tokio::test(start_paused = true)]
 async fn sheds_by_class_then_by_age() {
     let limiter = ConnectionLimiter::new("test", 5);
     let stuck = FakeConnection::open(&limiter, CLIENT_A).await;

@@ -1,0 +1,43 @@
+//! Bounds the memory of all children together. They share the member's cgroup, in which Kubernetes kills every process or none.
+
+use std::sync::{Arc, LazyLock};
+
+use super::process::ChildProcess;
+use crate::{
+    limits::fair_share::{Share, SharePool},
+    state::TenantId,
+};
+
+/// A child that takes more needs a slot.
+const SMALL_BYTES: u64 = 8 << 20;
+/// There is one slot, and one more for each multiple of this size in the memory for requests.
+const BYTES_PER_SLOT: u64 = 192 << 20;
+
+static SLOTS: LazyLock<Arc<SharePool>> = LazyLock::new(|| SharePool::budgeted(|budget| 1 + budget.requests / BYTES_PER_SLOT));
+
+#[derive(Default)]
+pub(super) enum ChildMemory {
+    #[default]
+    Small,
+    /// The child is stopped until a slot is free.
+    Waiting,
+    Large {
+        _slot: Share,
+    },
+}
+
+impl ChildMemory {
+    pub(super) fn check(&mut self, process: &ChildProcess) {
+        if matches!(self, Self::Small) && process.private_bytes() > Some(SMALL_BYTES) {
+            process.set_stopped(true);
+            *self = Self::Waiting;
+        }
+        // A tenant has one child, so the process identifies it.
+        if matches!(self, Self::Waiting)
+            && let Some(_slot) = SLOTS.try_acquire(TenantId(process.pid.as_raw_pid().cast_unsigned()), 1)
+        {
+            process.set_stopped(false);
+            *self = Self::Large { _slot };
+        }
+    }
+}

@@ -35,10 +35,10 @@ check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, only_a_page_th
 ---
 name: a-load-ignores-recent-tenants
 proves: a tenant with few requests does not wait behind several loads
-file: node/core/src/admin/transfers/load.rs
-find: "at.elapsed() < IN_USE_PERIOD"
-replace: "at.elapsed() < IN_USE_PERIOD / 4"
-check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, log_entries_are_bounded_by_records_and_bytes]
+file: node/core/src/raft/write/queue.rs
+find: "at.elapsed() < SHARED_PERIOD"
+replace: "at.elapsed() < SHARED_PERIOD / 4"
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, log_is_shared]
 ---
 name: a-bad-line-cancels-the-previous-batch
 proves: the error of an import counts the batch that was being written

@@ -285,10 +285,10 @@ check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "raft::network:
 ---
 name: light-writes-queue-with-heavy-ones
 proves: a light tenant's write goes ahead of a heavy tenant's backlog
-file: node/core/src/raft/write/writers.rs
-find: "        if *covered_at > now + LIGHT_BURST {"
-replace: "        if *covered_at >= now {"
-check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "raft::tests::batching::light_writer"]
+file: node/core/src/limits/scheduler.rs
+find: "is_light && throttle.is_mostly_heavy()"
+replace: "false"
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, 'raft::tests::batching::light_writer']
 ---
 name: persisted-end-advances-early
 proves: the log is purged only up to entries that the store has flushed

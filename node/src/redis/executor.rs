@@ -29,17 +29,13 @@ use super::{
 };
 use crate::{
     app::{self, App, WriteOutcome},
-    limits::{fair_share::SharePool, scheduler, slicer::SLICE_LIMIT},
+    limits::{fair_share::SharePool, scheduler},
     locked::Locked,
     protocol::problem::Failure,
     raft::ReadPoint,
     state::{Exemption, Level, OpOutcome, Refusal, TenantId, WorkLimit, Write},
 };
 
-const MAX_SIZE: WorkLimit = WorkLimit {
-    rows: 1_000,
-    bytes: 1 << 20,
-};
 /// The state machine gives a record at least 1 ms, and the shard's clock may lag by another.
 const MIN_LIFETIME: Duration = Duration::from_millis(2);
 const MAX_UNITS: usize = 4_096;
@@ -251,12 +247,10 @@ impl Executor {
         let tenant = point.view.tenant_by_id(point.view.storage_id(self.tenant));
         let tenant = tenant.ok_or_else(|| app::refused(Refusal::TenantUnknown))?;
         let limits = &tenant.config.limits;
-        let size = match self.app.is_contended() {
-            true => SLICE_LIMIT,
-            false => WorkLimit {
-                rows: limits.max_batch_operations.min(MAX_SIZE.rows.into()) as u32,
-                bytes: MAX_SIZE.bytes.min(limits.max_batch_size / 4),
-            },
+        let slice = self.app.slice();
+        let size = WorkLimit {
+            rows: limits.max_batch_operations.min(slice.rows.into()) as u32,
+            bytes: slice.bytes.min(limits.max_batch_size / 4),
         };
         let slot = self.pools.threads.acquire(self.tenant, 1, self.app.deadline(None)?).await;
         let _slot = slot.map_err(|_| {

@@ -73,6 +73,7 @@ pub use view::{
     copy::KeyState,
     eviction::{Capacity, RecordStat},
     expired::ExpiredKeys,
+    expiry_index::ExpiryPosition,
     ranges::{HiddenKeys, RangeBacklog},
     scan::{PageEnd, PageSink, ScanLimits, ScanPosition, ScanRange},
 };

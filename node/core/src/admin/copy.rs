@@ -40,7 +40,7 @@ use self::{
 use super::{
     context::AdminContext,
     copier::{CopyClass, CopySlot},
-    pacer::Pacer,
+    pacer::{Pacer, STEP},
 };
 use crate::{
     protocol::{json, problem::Failure},
@@ -188,10 +188,13 @@ async fn scan(member: &AdminContext, slot: CopySlot, point: ReadPoint, request: 
     Ok(found.ok_or(CopyError::Interrupted)?)
 }
 
-/// Paces a scan while this member serves requests or replicates writes.
+/// Paces a scan while light tenants wait. A follower cannot measure that, so it paces while it serves requests or replicates writes.
 fn pacer(member: &AdminContext, timeout: Duration) -> Pacer<impl Fn() -> bool + use<>> {
     let (group, views) = (member.group.clone(), member.views.clone());
     Pacer::new(timeout, move || {
+        if group.leader_locator().own_term().is_some() {
+            return !group.scheduler().charge_background(STEP).is_zero();
+        }
         group.scheduler().has_active_tenant() || group.now_ms().saturating_sub(views.peek().clock_ms()) < RECENT_WRITE_MS
     })
 }

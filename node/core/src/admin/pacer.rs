@@ -1,4 +1,4 @@
-//! Interrupts the blocking work of backups and restores while tenants use the shard.
+//! Interrupts the blocking work of backups and restores for the requests of tenants.
 //!
 //! A low priority limits a thread's share of a CPU. But once it runs, the kernel may let it finish a time slice of several milliseconds,
 //! and a request can meet such a slice at each of its threads.
@@ -9,7 +9,7 @@ use std::{
 };
 
 /// The time of work between two pauses, and the length of a pause.
-const STEP: Duration = Duration::from_micros(250);
+pub(super) const STEP: Duration = Duration::from_micros(250);
 
 pub(super) struct Pacer<F> {
     is_needed: F,

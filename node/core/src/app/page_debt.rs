@@ -7,7 +7,6 @@ use tokio::time::Instant;
 
 use super::{blocking::blocking, failure, service::App};
 use crate::{
-    limits::slicer::SLICE_LIMIT,
     protocol::problem::Failure,
     raft::ForwardCost,
     state::{Command, Operation, Response, TenantId, WorkLimit, Write},
@@ -55,7 +54,7 @@ impl App {
 
     async fn reap_pages(&self, tenant: TenantId, deadline: Instant) -> Result<u32, Failure> {
         let view = self.views.latest();
-        let limit = if self.is_contended() { SLICE_LIMIT } else { WorkLimit::STEP };
+        let limit = self.group.scheduler().reaping_step();
         let sets = blocking(&self.pools.points, tenant, deadline, move || view.unowned_pages(tenant, limit)).await?;
         match self
             .group

@@ -12,7 +12,7 @@ use crate::{
     limits::scheduler::Work,
     protocol::problem::Failure,
     raft::{ForwardCost, LeaderLocator, ReadPoint},
-    state::{Command, Exemption, KeyWatch, Operation, Tenant, TenantId, TenantWatch, Write},
+    state::{Command, Exemption, KeyWatch, Operation, Tenant, TenantId, TenantWatch, WorkLimit, Write},
     storage::StoreError,
 };
 
@@ -27,9 +27,9 @@ impl App {
         Ok(self.group.record_time(point, deadline).await?)
     }
 
-    /// Whether tenants compete for this member.
-    pub fn is_contended(&self) -> bool {
-        self.group.scheduler().is_contended()
+    /// The size at which a round ends.
+    pub fn slice(&self) -> WorkLimit {
+        self.group.scheduler().slice()
     }
 
     /// Marks a record of a cache as recently used.

@@ -117,10 +117,13 @@ impl TestMember {
         self.app.group.propose(command, Instant::now() + TEST_TIMEOUT).await.unwrap()
     }
 
-    /// Keeps two tenants active until the test ends. On a runtime with one thread, no delay lets them expire.
+    /// Keeps the highest throttle level until the test ends. On a runtime with one thread, no delay lets it end.
     pub(crate) fn keep_contended(&self) {
         let group = self.app.group.clone();
-        let mark = move || (1..=2).for_each(|tenant| group.scheduler().mark_active(TenantId(tenant)));
+        let mark = move || {
+            group.scheduler().mark_active(TenantId(1));
+            group.scheduler().follow_leader(crate::limits::scheduler::MAX_LEVEL);
+        };
         mark();
         tokio::spawn(async move {
             loop {

@@ -1,13 +1,14 @@
-//! Divides the CPU time of the data port among tenants (docs/internals/adr/0015).
+//! Divides the CPU time of the client ports, and the log, among tenants (docs/internals/adr/0015).
 //!
 //! While only one tenant is active, nothing is measured or queued. Otherwise the CPU time of every request is charged to its tenant's
 //! `account`. The requests of a light tenant run immediately. Those of a heavy tenant wait at the `gate` before each step, and long steps
-//! are cut into slices (`work`).
+//! are cut into slices (`work`). Writes are charged by their estimated cost, and the `throttle` slows heavy writers while light tenants wait.
 
 mod account;
 mod gate;
 #[cfg(test)]
 mod tests;
+mod throttle;
 mod work;
 
 use std::{
@@ -21,16 +22,26 @@ use std::{
 
 use tokio::time::Instant;
 
-use self::{account::Account, gate::Gate};
+use self::{account::Account, gate::Gate, throttle::Throttle};
 use crate::{
     locked::{Locked, RwLocked},
-    state::TenantId,
+    state::{TenantId, WorkLimit},
 };
 
-pub use self::work::{Work, back_in_process, before_processing, charged, checkpoint, in_other_process};
+pub use self::throttle::{MAX_LEVEL, NEGLIGIBLE, Wait};
+pub use self::work::{Work, back_in_process, before_processing, charged, checkpoint, current_tenant, in_other_process};
 
 /// A tenant stays active for one to two of these intervals after its last work.
 const ACTIVITY_INTERVAL: Duration = Duration::from_secs(1);
+/// The account of restores, moves and reaping. Tenant ids start at 1.
+const BACKGROUND: TenantId = TenantId(0);
+/// The size of a slice while no light tenant waits.
+const MAX_SLICE: WorkLimit = WorkLimit {
+    rows: 1_024,
+    bytes: 1 << 20,
+};
+/// Limit on one pause, so that the largest writes still meet their deadlines.
+const MAX_PAUSE: Duration = Duration::from_millis(200);
 
 /// The scheduler of one member.
 pub struct Scheduler {
@@ -39,6 +50,7 @@ pub struct Scheduler {
     next_expiry: Locked<Instant>,
     gate: Arc<Gate>,
     active: Arc<AtomicU32>,
+    throttle: Locked<Throttle>,
 }
 
 /// The values of the scheduler's metrics.
@@ -47,6 +59,7 @@ pub struct SchedulerStats {
     pub heavy_tenants: u64,
     /// Steps of heavy tenants that have been queued.
     pub queued_steps: u64,
+    pub throttle_level: u64,
 }
 
 impl Scheduler {
@@ -61,6 +74,7 @@ impl Scheduler {
             next_expiry: Locked::new(Instant::now() + ACTIVITY_INTERVAL),
             gate: Arc::new(Gate::new(cpus)),
             active: Arc::default(),
+            throttle: Locked::new(Throttle::new()),
         }
     }
 
@@ -76,14 +90,72 @@ impl Scheduler {
         self.active_account(tenant);
     }
 
-    /// Counts work that competes with this member's tenants as one more tenant: a restore, or contention that the leader has reported.
+    /// Counts background work as one more active tenant.
     pub fn mark_other_activity(&self) {
-        // Tenant ids start at 1.
-        self.mark_active(TenantId(0));
+        self.mark_active(BACKGROUND);
     }
 
-    pub fn active_tenants(&self) -> usize {
-        self.active.load(Relaxed) as usize
+    /// Makes a follower slice its writes as the leader does.
+    pub fn follow_leader(&self, throttle_level: u32) {
+        self.mark_other_activity();
+        self.throttle.lock().set_level(throttle_level);
+    }
+
+    /// Charges the estimated cost of a write, which has no tenant if it is a load. Returns whether it goes ahead of the heavy writers.
+    pub fn charge_write(&self, tenant: Option<TenantId>, cost: Duration) -> bool {
+        if !self.is_contended() {
+            return false;
+        }
+        let is_light = tenant.is_some_and(|tenant| self.active_account(tenant).charge_write(cost));
+        let mut throttle = self.throttle.lock();
+        if is_light {
+            throttle.add_light_work(cost);
+        } else {
+            throttle.add_heavy_work(cost);
+        }
+        is_light && throttle.is_mostly_heavy()
+    }
+
+    /// Records a latency if one of the tenants is light.
+    pub fn record_wait(&self, tenants: impl IntoIterator<Item = TenantId>, wait: Wait, since: Instant) {
+        if self.is_contended() && tenants.into_iter().any(|tenant| self.active_account(tenant).is_light()) {
+            self.throttle.lock().record_wait(wait, since.elapsed());
+        }
+    }
+
+    /// From 0, while no light tenant waits, to [`MAX_LEVEL`].
+    pub fn throttle_level(&self) -> u32 {
+        if self.is_contended() { self.throttle.lock().level() } else { 0 }
+    }
+
+    /// The size into which divisible work is cut beside other tenants.
+    pub fn slice(&self) -> WorkLimit {
+        let divisor = self.throttle_level().max(1);
+        WorkLimit {
+            rows: MAX_SLICE.rows / divisor,
+            bytes: MAX_SLICE.bytes / u64::from(divisor),
+        }
+    }
+
+    /// The size of one command that removes rows. Removed bytes cost less than written ones.
+    pub fn reaping_step(&self) -> WorkLimit {
+        let WorkLimit { rows, bytes } = self.slice();
+        WorkLimit {
+            rows: WorkLimit::STEP.rows.min(rows),
+            bytes: WorkLimit::STEP.bytes.min(8 * bytes),
+        }
+    }
+
+    /// The pause that follows heavy work of this cost.
+    pub fn pause_after(&self, cost: Duration) -> Duration {
+        (cost * self.throttle_level()).min(MAX_PAUSE)
+    }
+
+    /// Charges a step of long background work, and returns the pause before the next.
+    pub fn charge_background(&self, cost: Duration) -> Duration {
+        self.mark_other_activity();
+        self.charge_write(None, cost);
+        self.pause_after(cost)
     }
 
     /// Whether several tenants are active.
@@ -100,6 +172,7 @@ impl Scheduler {
         SchedulerStats {
             heavy_tenants: accounts.values().filter(|account| account.is_heavy()).count() as u64,
             queued_steps: self.gate.queued_steps(),
+            throttle_level: self.throttle_level().into(),
         }
     }
 

@@ -5,9 +5,6 @@ use tokio::time::Instant;
 use super::scheduler::Scheduler;
 use crate::state::WorkLimit;
 
-/// Limit on a slice. A larger record gets its own.
-pub const SLICE_LIMIT: WorkLimit = WorkLimit { rows: 64, bytes: 64 << 10 };
-
 /// Sizes the slices of one write, which are proposed one after the other.
 pub struct Slicer<'a> {
     scheduler: &'a Scheduler,
@@ -26,7 +23,7 @@ impl<'a> Slicer<'a> {
     }
 
     /// Returns the number of records to propose now, given the sizes of the remaining ones in bytes: all of them for a tenant that is
-    /// alone. A slice exceeds [`SLICE_LIMIT`] if the write would otherwise time out partly applied.
+    /// alone. A slice exceeds [`Scheduler::slice`] if the write would otherwise time out partly applied.
     pub fn next_len(&mut self, sizes: impl ExactSizeIterator<Item = u64>) -> usize {
         let (remaining, now) = (sizes.len(), Instant::now());
         let took = self.previous_start.replace(now).map(|start| now - start);
@@ -35,7 +32,7 @@ impl<'a> Slicer<'a> {
         }
         let slices_left = self.finish_by.saturating_duration_since(now).as_nanos() / took.unwrap_or_default().as_nanos().max(1);
         let needed = remaining.div_ceil(usize::try_from(slices_left).unwrap_or(usize::MAX).max(1));
-        count_within(SLICE_LIMIT, sizes).max(needed)
+        count_within(self.scheduler.slice(), sizes).max(needed)
     }
 }
 
@@ -57,11 +54,12 @@ mod tests {
     use crate::state::TenantId;
 
     /// Returns the lengths of the slices within a timeout of 4 s, if each takes `slice_ms`.
-    async fn lengths(tenants: u32, mut sizes: &[u64], slice_ms: u64) -> Vec<usize> {
+    async fn lengths(level: Option<u32>, mut sizes: &[u64], slice_ms: u64) -> Vec<usize> {
         let scheduler = Scheduler::for_this_process();
-        (1..=tenants).for_each(|tenant| scheduler.mark_active(TenantId(tenant)));
+        scheduler.mark_active(TenantId(1));
         let (mut slicer, mut lengths) = (Slicer::new(&scheduler, Instant::now() + Duration::from_secs(4)), Vec::new());
         while !sizes.is_empty() {
+            level.into_iter().for_each(|level| scheduler.follow_leader(level));
             let length = slicer.next_len(sizes.iter().copied());
             lengths.push(length);
             sizes = &sizes[length..];
@@ -72,14 +70,15 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn slices_are_bounded_only_while_tenants_compete() {
-        assert_eq!(lengths(1, &[1 << 20; 129], 1).await, [129]);
-        assert_eq!(lengths(2, &[1; 129], 1).await, [64, 64, 1]);
-        assert_eq!(lengths(2, &[1, 1 << 20, 32 << 10, 32 << 10, 1], 1).await, [1, 1, 2, 1]);
+        assert_eq!(lengths(None, &[1 << 20; 129], 1).await, [129]);
+        assert_eq!(lengths(Some(0), &[1; 1_025], 1).await, [1_024, 1]);
+        assert_eq!(lengths(Some(16), &[1; 129], 1).await, [64, 64, 1]);
+        assert_eq!(lengths(Some(16), &[1, 1 << 20, 32 << 10, 32 << 10, 1], 1).await, [1, 1, 2, 1]);
     }
 
     #[tokio::test(start_paused = true)]
     async fn slices_grow_to_meet_the_deadline() {
-        assert_eq!(lengths(2, &[1; 1_064], 500).await, [64, 200, 200, 200, 200, 200]);
-        assert_eq!(lengths(2, &[1; 1_064], 3_500).await, [64, 1_000]);
+        assert_eq!(lengths(Some(16), &[1; 1_064], 500).await, [64, 200, 200, 200, 200, 200]);
+        assert_eq!(lengths(Some(16), &[1; 1_064], 3_500).await, [64, 1_000]);
     }
 }

@@ -11,9 +11,9 @@ use super::{
     core::Raft,
     engine::{
         encoding::{
-            AppendRequest, AppendResponse, EvictRequest, ForwardRequest, ForwardResponse, HistoryRequest, JoinMessage, MembershipRequest,
-            ReadIndex, ReadIndexRequest, ReadIndexResponse, RedisPortResponse, ReleaseRequest, RpcBody, TermResponse, WaitRequest,
-            WaitResponse, WireError,
+            AppendRequest, AppendResponse, Barrier, EvictRequest, ForwardRequest, ForwardResponse, HistoryRequest, JoinMessage,
+            MembershipRequest, ReadIndex, ReadIndexRequest, ReadIndexResponse, RedisPortResponse, ReleaseRequest, RpcBody, TermResponse,
+            WaitRequest, WaitResponse, WireError,
         },
         types::Types,
     },
@@ -31,8 +31,10 @@ use super::{
     write::{forward_budget::ForwardCost, prepared::PreparedCommand, wait_for_all::has_applied},
 };
 use crate::{
+    limits::scheduler::Wait,
     peer::{PeerRefusal, PeerRequest, PeerService, Responder, RpcMethod},
     runtime,
+    state::TenantId,
 };
 
 /// Limit on the appends of one stream that wait for openraft.
@@ -122,8 +124,15 @@ async fn dispatch(
             };
             let deadline = deadline_after(rpc.timeout_ms);
             let attempt = parts.writes.propose_forwarded(prepared, command, cost, deadline).await;
-            let contended = core.scheduler.is_contended();
-            Some(ForwardResponse { attempt, contended }.encode())
+            let (contended, throttle_level) = (core.scheduler.is_contended(), core.scheduler.throttle_level());
+            Some(
+                ForwardResponse {
+                    attempt,
+                    contended,
+                    throttle_level,
+                }
+                .encode(),
+            )
         }
         RpcMethod::ReadIndex => {
             let rpc = ReadIndexRequest::decode(body)?;
@@ -131,8 +140,13 @@ async fn dispatch(
                 return Ok(Some(ReadIndex::Retry.encode()));
             }
             let throttled = charge_reads(core, &rpc.usage);
+            let (readers, started) = (rpc.usage.iter().map(|usage| TenantId(usage.tenant)), Instant::now());
+            readers.clone().for_each(|tenant| core.scheduler.mark_active(tenant));
             let read = tokio::time::timeout_at(deadline_after(rpc.timeout_ms), read_index(core, &parts.terms, rpc.barrier()));
             let result = read.await.unwrap_or(ReadIndex::Retry);
+            if rpc.barrier() == Barrier::Quorum {
+                core.scheduler.record_wait(readers, Wait::ReadBarrier, started);
+            }
             core.commits.expedite();
             Some(ReadIndexResponse { result, throttled }.encode())
         }

@@ -6,7 +6,6 @@
 
 pub(super) mod forward_budget;
 mod in_flight;
-mod pacer;
 pub(super) mod prepared;
 pub(super) mod propose;
 mod proposer;
@@ -14,4 +13,3 @@ mod queue;
 #[cfg(test)]
 mod tests;
 pub(super) mod wait_for_all;
-pub(super) mod writers;

@@ -68,7 +68,7 @@ impl<S: Store> Machine<S> {
         let commits = Arc::default();
         store.set_commit_status(&commits);
         let view = Arc::new(View::load(store.reader(), max_level)?);
-        let (publisher, views) = Publisher::new(Arc::clone(&view), Arc::clone(&commits));
+        let (publisher, views) = Publisher::new(Arc::clone(&view));
         let machine = Machine {
             store,
             view,

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use tokio::sync::{Notify, watch};
 
 use super::{batch::FinishedBatch, tenants::TenantId, view::View};
-use crate::storage::{CommitStatus, Direction, KeyRange, Keyspace, Reader, Rows, StoreError};
+use crate::storage::{Direction, KeyRange, Keyspace, Reader, Rows, StoreError};
 
 pub use key_watches::KeyWatch;
 use key_watches::KeyWatches;
@@ -26,7 +26,6 @@ pub struct Views {
     latest: Arc<ArcSwap<View>>,
     applied: watch::Receiver<Option<u64>>,
     waiters: Arc<ViewWaiters>,
-    commits: Arc<CommitStatus>,
 }
 
 #[derive(Default)]
@@ -48,11 +47,6 @@ impl Views {
     /// Borrows the latest view cheaply. The guard must not be held for long.
     pub fn peek(&self) -> impl Deref<Target = Arc<View>> {
         self.latest.load()
-    }
-
-    /// Whether the store commits more slowly than entries are applied, so that applying will soon have to wait. One atomic load.
-    pub fn is_commit_behind(&self) -> bool {
-        self.commits.is_behind()
     }
 
     /// Waits until the entry at `index` is applied and returns the latest view. Fails with [`Stopped`] if the state machine stops first.
@@ -95,16 +89,14 @@ pub(super) struct Publisher {
     latest: Arc<ArcSwap<View>>,
     applied: watch::Sender<Option<u64>>,
     waiters: Arc<ViewWaiters>,
-    commits: Arc<CommitStatus>,
 }
 
 impl Publisher {
-    pub(super) fn new(view: Arc<View>, commits: Arc<CommitStatus>) -> (Self, Views) {
+    pub(super) fn new(view: Arc<View>) -> (Self, Views) {
         let publisher = Publisher {
             applied: watch::Sender::new(view.applied().map(|applied| applied.index)),
             latest: Arc::new(ArcSwap::new(view)),
             waiters: Arc::default(),
-            commits,
         };
         let views = publisher.views();
         (publisher, views)
@@ -115,7 +107,6 @@ impl Publisher {
             latest: Arc::clone(&self.latest),
             applied: self.applied.subscribe(),
             waiters: Arc::clone(&self.waiters),
-            commits: Arc::clone(&self.commits),
         }
     }
 

@@ -9,6 +9,7 @@ pub(super) mod carried;
 pub(super) mod copy;
 pub(super) mod eviction;
 pub(super) mod expired;
+pub(super) mod expiry_index;
 mod pages;
 mod prefetch;
 pub(super) mod ranges;

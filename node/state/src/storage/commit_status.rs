@@ -2,7 +2,7 @@
 
 use std::sync::{
     Arc,
-    atomic::{AtomicBool, AtomicU64, Ordering},
+    atomic::{AtomicU64, Ordering},
 };
 
 use super::io_tracker::IoTracker;
@@ -17,17 +17,11 @@ pub struct CommitStatus {
     pub(super) written: AtomicU64,
     /// Number of those that are committed, or that a snapshot has replaced.
     pub(super) committed: AtomicU64,
-    pub(super) is_behind: AtomicBool,
     pub(super) calls: Arc<IoTracker>,
     pub(super) before_commit: Locked<Option<Hook>>,
 }
 
 impl CommitStatus {
-    /// Whether uncommitted rows take at least half of the memory at which writes wait.
-    pub fn is_behind(&self) -> bool {
-        self.is_behind.load(Ordering::Relaxed)
-    }
-
     /// Returns a function that tells whether all batches written before this call would survive a process crash.
     pub fn barrier(&self) -> impl Fn() -> bool {
         let written = self.written.load(Ordering::Acquire);

@@ -1,4 +1,4 @@
-//! A tenant's recent CPU use on this member, and whether that makes it light or heavy.
+//! A tenant's recent CPU use and writes on this member, and whether that makes it light or heavy.
 
 use std::{
     sync::{
@@ -13,10 +13,14 @@ use tokio::{sync::oneshot, time::Instant};
 use super::gate::{Gate, RunningSlice};
 use crate::{locked::Locked, state::TenantId};
 
-/// A light tenant uses at most one in this many parts of the CPUs. With many active tenants, the limit is half of an equal share.
-const LIGHT_SHARE_DIVISOR: u32 = 10;
+/// A light tenant uses at most one in this many parts of one CPU, whatever the machine has. More active tenants than that divide one CPU.
+const LIGHT_SHARE_DIVISOR: u32 = 5;
+/// The estimated cost of writes counts this many times. A light writer thus sends at most 500 requests, 1,000 records or 1 MB per second.
+const WRITE_COST_FACTOR: u32 = 20;
 /// CPU time that a light tenant may use at once, beyond its share.
 pub(super) const LIGHT_BURST: Duration = Duration::from_millis(10);
+/// The same for writes: 100 requests or 200 records.
+const WRITE_BURST: Duration = Duration::from_millis(40);
 /// Limit on the recorded excess, so that a tenant is light again soon after its load ends.
 const MAX_DEBT: Duration = Duration::from_millis(30);
 /// The number of recent steps that dominate the average.
@@ -28,7 +32,7 @@ const EXPIRING: u8 = 1;
 const WORKING: u8 = 2;
 
 pub(super) struct Account {
-    tenant: TenantId,
+    pub(super) tenant: TenantId,
     pub(super) gate: Arc<Gate>,
     /// The number of active tenants on the member.
     active: Arc<AtomicU32>,
@@ -40,6 +44,8 @@ pub(super) struct Account {
 struct Usage {
     /// CPU time used beyond the share of a light tenant, as of `updated`.
     debt: Duration,
+    /// The same for the weighted cost of writes.
+    write_debt: Duration,
     updated: Instant,
     average_step: Duration,
 }
@@ -54,6 +60,7 @@ impl Account {
             weight: AtomicU32::new(1),
             usage: Locked::new(Usage {
                 debt: Duration::ZERO,
+                write_debt: Duration::ZERO,
                 updated: Instant::now(),
                 average_step: Duration::ZERO,
             }),
@@ -90,6 +97,20 @@ impl Account {
         self.current_usage().debt > LIGHT_BURST
     }
 
+    /// Whether the tenant neither uses much CPU time nor writes much.
+    pub(super) fn is_light(&self) -> bool {
+        let usage = self.current_usage();
+        usage.debt <= LIGHT_BURST && usage.write_debt <= WRITE_BURST
+    }
+
+    /// Returns whether the tenant is still a light writer.
+    pub(super) fn charge_write(&self, cost: Duration) -> bool {
+        let mut usage = self.current_usage();
+        // A paused writer must stay heavy until its next write.
+        usage.write_debt = (usage.write_debt + cost * WRITE_COST_FACTOR).min(5 * WRITE_BURST);
+        usage.write_debt <= WRITE_BURST
+    }
+
     /// Charges one step: a poll of a request, or a slice of long work.
     pub(super) fn charge_step(&self, cost: Duration) {
         let mut usage = self.current_usage();
@@ -116,8 +137,9 @@ impl Account {
     fn current_usage(&self) -> MutexGuard<'_, Usage> {
         let mut usage = self.usage.lock();
         let now = Instant::now();
-        let capacity = now.duration_since(usage.updated).saturating_mul(self.gate.cpus());
-        let share = capacity / LIGHT_SHARE_DIVISOR.max(self.active.load(Relaxed).saturating_mul(2));
+        let elapsed = now.duration_since(usage.updated);
+        usage.write_debt = usage.write_debt.saturating_sub(elapsed / LIGHT_SHARE_DIVISOR);
+        let share = elapsed / LIGHT_SHARE_DIVISOR.max(self.active.load(Relaxed));
         usage.debt = usage.debt.saturating_sub(share);
         usage.updated = now;
         usage

@@ -108,10 +108,6 @@ impl Gate {
         }
     }
 
-    pub(super) fn cpus(&self) -> u32 {
-        self.cpus
-    }
-
     pub(super) fn queued_steps(&self) -> u64 {
         self.state.lock().queued_steps
     }

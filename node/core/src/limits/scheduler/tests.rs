@@ -46,10 +46,48 @@ async fn only_a_heavy_tenant_beside_another_is_queued() {
     let expected = SchedulerStats {
         heavy_tenants: 1,
         queued_steps: 1,
+        throttle_level: 0,
     };
     assert_eq!(scheduler.stats(), expected);
     advance(Duration::from_millis(300)).await;
     assert!(request(&scheduler, HEAVY).now_or_never().is_some(), "its load has ended");
+}
+
+#[tokio::test(start_paused = true)]
+async fn light_means_the_same_on_any_machine() {
+    for cpus in [1, 2, 64] {
+        let scheduler = contended(cpus);
+        for _ in 0..100 {
+            advance(Duration::from_millis(10)).await;
+            scheduler.active_account(HEAVY).charge_step(Duration::from_millis(3));
+            scheduler.active_account(LIGHT).charge_step(Duration::from_millis(2));
+        }
+        assert_eq!(
+            [HEAVY, LIGHT].map(|tenant| scheduler.active_account(tenant).is_light()),
+            [false, true],
+            "{cpus} CPUs"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_light_tenant_goes_ahead_and_throttles_others() {
+    let (scheduler, batch) = (Scheduler::new(2), Duration::from_millis(10));
+    scheduler.mark_active(HEAVY);
+    scheduler.mark_active(LIGHT);
+    for (waiting, rows, pause) in [(HEAVY, 1_024, Duration::ZERO), (LIGHT, 64, MAX_LEVEL * batch)] {
+        for _ in 0..100 {
+            let started = Instant::now();
+            assert!(!scheduler.charge_write(Some(HEAVY), batch));
+            assert!(scheduler.charge_write(Some(LIGHT), batch / 100));
+            scheduler.record_wait([waiting], Wait::Commit, started);
+            advance(batch).await;
+            scheduler.record_wait([waiting], Wait::Commit, started);
+        }
+        assert_eq!((scheduler.slice().rows, scheduler.pause_after(batch)), (rows, pause));
+    }
+    advance(Duration::from_secs(1)).await;
+    assert!(scheduler.charge_write(Some(HEAVY), batch / 10), "its load has ended");
 }
 
 #[tokio::test(start_paused = true)]

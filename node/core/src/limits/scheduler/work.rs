@@ -25,6 +25,7 @@ use super::{
     account::Account,
     gate::{Reservation, RunningSlice, SLICE},
 };
+use crate::state::TenantId;
 
 /// Parsing this many bytes may take longer than a slice.
 const LONG_WORK_BYTES: usize = 64 << 10;
@@ -127,6 +128,11 @@ impl Work {
             self.account.charge_extra(cost);
         }
     }
+}
+
+/// Returns the tenant whose step this thread runs, if tenants compete.
+pub fn current_tenant() -> Option<TenantId> {
+    CURRENT_SLICE.with_borrow(|slice| slice.as_ref().map(|slice| slice.account.tenant))
 }
 
 /// Prepares `work` for a blocking thread. It is charged to the request that is being polled, and may wait at its checkpoints.

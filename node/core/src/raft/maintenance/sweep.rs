@@ -1,21 +1,23 @@
 //! The leader's garbage collection. Sweeps expired records, tokens and sessions, reaps range deletes, unowned pages, old tombstones and
 //! deleted tenants, shrinks caches whose quota was lowered, and drops abandoned transfers.
 //!
-//! The work is proposed as ordinary commands: a bounded amount per log entry, one entry at a time, and idle for half of the time.
+//! The work is proposed as ordinary commands: a bounded amount per log entry, one entry at a time, with pauses while light tenants wait.
+
+mod turns;
 
 use std::{sync::Arc, time::Duration};
 
 use tokio::time::Instant;
 
+use self::turns::ExpiryTurns;
 use crate::{
-    limits::slicer::SLICE_LIMIT,
     raft::{
         core::Core,
         evict::Evictor,
-        write::{forward_budget::ForwardCost, propose::WriteRouter, writers::Contention},
+        write::{prepared::RECORD_COST, propose::WriteRouter},
     },
     runtime,
-    state::{Command, EntryId, Response, TenantId, View, WorkLimit, transfers::TransferCommand},
+    state::{Command, EntryId, RangeProgress, Response, TenantId, View, WorkLimit, transfers::TransferCommand},
 };
 
 /// Minimum interval after a sweep that leaves nothing behind, so that records that expire one by one cost few commands.
@@ -24,15 +26,8 @@ const MIN_INTERVAL: Duration = Duration::from_millis(50);
 const NOTIFYING_INTERVAL: Duration = Duration::from_millis(100);
 /// A command that takes longer is retried in a later iteration.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
-/// After each command the task sleeps as long as the command took, up to this limit. That leaves the log and the apply threads to client
-/// writes for half of the time.
+/// After a command that leaves no backlog, the task sleeps as long as the command took, up to this limit, so that more work accumulates.
 const MAX_COOLDOWN: Duration = Duration::from_millis(200);
-
-/// The size of a command while a light tenant is active, because its writes wait for it. Removed bytes cost less than written ones.
-const SMALL_STEP: WorkLimit = WorkLimit {
-    bytes: 8 * SLICE_LIMIT.bytes,
-    ..SLICE_LIMIT
-};
 
 /// Other work is checked at least this often, however long the sweep interval is. The table of remembered requests is bounded, and entries
 /// that are not removed in time would block new ones.
@@ -236,10 +231,19 @@ impl ExpiryScan {
     }
 }
 
+async fn take_turn(core: &Core, writes: &WriteRouter, mut turns: ExpiryTurns, now_ms: u64) -> Option<ExpiryTurns> {
+    let (view, limit) = (core.views.latest(), core.scheduler.reaping_step());
+    let (command, turns) = runtime::blocking(move || (turns.next(&view, now_ms, limit), turns)).await.ok()?;
+    if let Some(command) = command.ok()? {
+        writes.propose_background(command, Instant::now() + COMMAND_TIMEOUT).await.ok()?;
+    }
+    Some(turns)
+}
+
 /// Sweeps and reaps whenever this member leads.
 pub(crate) async fn sweep(core: Arc<Core>, writes: Arc<WriteRouter>, evictor: Arc<Evictor>) {
     let mut leadership = core.leadership.subscribe();
-    let (mut scheduler, mut expiries) = (Scheduler::new(), ExpiryScan::default());
+    let (mut scheduler, mut expiries, mut turns) = (Scheduler::new(), ExpiryScan::default(), ExpiryTurns::default());
     // The sender lives in the core, so this ends only with the task.
     while leadership.wait_for(|current| current.is_leader).await.is_ok() {
         let view = core.views.latest();
@@ -252,12 +256,7 @@ pub(crate) async fn sweep(core: Arc<Core>, writes: Arc<WriteRouter>, evictor: Ar
         let interval = Duration::from_millis(view.settings().sweep_interval_ms).clamp(MIN_INTERVAL, longest);
         let due = expiries.sweep_due(&view, now_ms, interval).await;
         let task = scheduler.next(due.is_some_and(|due| due <= now_ms), scheduler.next_reap(&view, now_ms));
-        let limit = match writes.contention() {
-            // One delete can leave millions of pages, so their tenant need not be active while they are reaped.
-            _ if matches!(task, Some(Task::ReapPages(_))) && writes.has_light_tenant() => SMALL_STEP,
-            Contention::None | Contention::HeavyOnly => WorkLimit::STEP,
-            Contention::WithLight => SMALL_STEP,
-        };
+        let limit = core.scheduler.reaping_step();
         let command = match task {
             Some(task) => task.command(&view, &evictor, limit).await,
             None => None,
@@ -270,9 +269,17 @@ pub(crate) async fn sweep(core: Arc<Core>, writes: Arc<WriteRouter>, evictor: Ar
         let next = match task.zip(command) {
             Some((task, command)) => {
                 let started = Instant::now();
-                match writes.propose(command, ForwardCost::default(), started + COMMAND_TIMEOUT).await {
-                    Ok(response) => {
-                        scheduler.done(task, matches!(response, Response::Swept { more: true, .. }));
+                match writes.propose_background(command, started + COMMAND_TIMEOUT).await {
+                    Ok(Response::Swept { more: true, .. } | Response::RangeDeleted(RangeProgress { more: true, .. })) => {
+                        scheduler.done(task, true);
+                        if task == Task::Sweep {
+                            // After a failure the search starts again, and the next sweep reports a cause that lasts.
+                            turns = take_turn(&core, &writes, turns, now_ms).await.unwrap_or_default();
+                        }
+                        core.scheduler.charge_background(RECORD_COST * limit.rows)
+                    }
+                    Ok(_) => {
+                        scheduler.done(task, false);
                         started.elapsed().min(MAX_COOLDOWN)
                     }
                     Err(error) => {

@@ -32,7 +32,10 @@ use super::{
     term_check::TermCheck,
 };
 use crate::{
-    limits::rate::{PartialGrant, RateExceeded},
+    limits::{
+        rate::{PartialGrant, RateExceeded},
+        scheduler::{Wait, current_tenant},
+    },
     peer::{Lane, RpcMethod},
     raft::{
         core::{
@@ -96,7 +99,13 @@ impl ReadQueues {
                 Ok(Err(_)) | Err(_) => Ok(ReadIndex::Retry),
             }
         };
-        read_point(&self.core, get_index, deadline).await
+        let started = Instant::now();
+        let point = read_point(&self.core, get_index, deadline).await?;
+        // A lease needs no round trip, so its latency is not comparable.
+        if barrier == Barrier::Quorum {
+            self.core.scheduler.record_wait(current_tenant(), Wait::ReadBarrier, started);
+        }
+        Ok(point)
     }
 
     /// Makes the leader send its commit index now, because a request is about to wait for a follower.

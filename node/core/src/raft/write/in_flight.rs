@@ -16,10 +16,7 @@ use kvfleet_api::error::Outcome;
 use openraft::{errors::ClientWriteError, raft::ClientWriteResult};
 use tokio::{sync::oneshot, time::Instant};
 
-use super::{
-    pacer::EntryTiming,
-    queue::{QueuedCommand, Responder},
-};
+use super::queue::{QueuedCommand, Responder};
 use crate::raft::core::leader::Leadership;
 use crate::raft::engine::{encoding::ProposeAttempt, types::Types};
 use crate::raft::error::ProposeError;
@@ -42,7 +39,6 @@ struct Batch {
     term: u64,
     bytes: usize,
     cost: Duration,
-    proposed_at: Instant,
     /// Set once leadership is lost: the end of the wait for a result.
     grace_until: Option<Instant>,
     writes: Vec<Write>,
@@ -84,7 +80,6 @@ impl InFlight {
             term,
             bytes,
             cost,
-            proposed_at: Instant::now(),
             grace_until: None,
             writes: writes.collect(),
         };
@@ -95,24 +90,32 @@ impl InFlight {
         self.active_bytes += bytes;
     }
 
-    /// Waits for openraft's next result and sends each write its response. Returns the entry's timing if it was applied.
+    /// Waits for openraft's next result and sends each write its response. Returns the entry's estimated cost if it was applied.
     /// Returns immediately if nothing is in flight, so check `is_empty`.
-    pub(super) async fn complete_next(&mut self) -> Option<EntryTiming> {
+    pub(super) async fn complete_next(&mut self) -> Option<Duration> {
         let (id, result) = self.pending.next().await?;
         self.complete(id, result)
+    }
+
+    /// The estimated cost of the entries that count against the in-flight limit.
+    pub(super) fn cost(&self) -> Duration {
+        self.batches
+            .values()
+            .filter(|batch| batch.grace_until.is_none())
+            .map(|batch| batch.cost)
+            .sum()
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.pending.is_empty()
     }
 
-    fn complete(&mut self, id: u64, result: WriteResult) -> Option<EntryTiming> {
+    fn complete(&mut self, id: u64, result: WriteResult) -> Option<Duration> {
         let Batch {
             grace_until,
             writes,
             bytes,
             cost,
-            proposed_at,
             ..
         } = self.batches.remove(&id)?;
         if grace_until.is_none() {
@@ -121,11 +124,10 @@ impl InFlight {
         }
         let failure = match result {
             Ok(Ok(written)) => {
-                let latency = proposed_at.elapsed();
                 for (write, response) in writes.into_iter().zip(written.data.0) {
                     write.send(ProposeAttempt::Done(Ok(response)));
                 }
-                return Some(EntryTiming { cost, latency });
+                return Some(cost);
             }
             Ok(Err(ClientWriteError::ForwardToLeader(_))) => None,
             // The entry was overwritten here, but another leader may still commit a copy of it.

@@ -5,14 +5,11 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::forward_budget::payer;
-use crate::limits::slicer::SLICE_LIMIT;
 use crate::state::{Command, DecodeError, Operation, Proposal, TenantId, codec::entry};
 
 /// Estimated time to log, replicate and apply one record, and one byte. A command costs the larger of the two totals.
-const RECORD_COST: Duration = Duration::from_micros(10);
+pub(crate) const RECORD_COST: Duration = Duration::from_micros(10);
 const BYTE_NANOS: u64 = 10;
-/// The cost of 64 records, or of about 64 KiB.
-pub(super) const SLICE_COST: Duration = RECORD_COST.saturating_mul(SLICE_LIMIT.rows);
 /// A command costs at least as much as this many records, for its request and its response.
 const MIN_RECORDS: u32 = 2;
 /// The records that a write with an entry of its own is assumed to touch.
@@ -51,6 +48,11 @@ impl PreparedCommand {
         let Proposal { command, .. } = Proposal::decode(&bytes)?;
         let (kind, payer) = (kind(&command), payer(&command));
         Ok((PreparedCommand { bytes, kind, payer }, command))
+    }
+
+    /// Makes the command the shard's own, so that the tenant does not become a heavy writer by it.
+    pub(super) fn without_payer(self) -> Self {
+        PreparedCommand { payer: None, ..self }
     }
 
     pub(crate) fn bytes(&self) -> &Bytes {

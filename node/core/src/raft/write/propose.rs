@@ -9,10 +9,10 @@ use super::{
     forward_budget::{ForwardBudget, ForwardCost, payer},
     prepared::PreparedCommand,
     proposer::Proposer,
-    queue::ProposalQueue,
-    writers::{Contention, Writers},
+    queue::{Priority, ProposalQueue},
 };
 use crate::{
+    limits::scheduler::Wait,
     peer::{CallError, Lane, RpcMethod},
     prefetch::Prefetch,
     raft::{
@@ -32,7 +32,6 @@ pub(crate) struct WriteRouter {
     core: Arc<Core>,
     health: Arc<LeaderHealth>,
     queue: Arc<ProposalQueue>,
-    writers: Arc<Writers>,
     budget: ForwardBudget,
 }
 
@@ -42,23 +41,13 @@ impl WriteRouter {
             core,
             health,
             queue: Arc::new(ProposalQueue::new()),
-            writers: Arc::default(),
             budget: ForwardBudget::default(),
         }
     }
 
     /// Returns the task that turns queued commands into entries until the group shuts down.
     pub(crate) fn proposer(&self) -> impl Future<Output = ()> + use<> {
-        Proposer::new(Arc::clone(&self.core), Arc::clone(&self.queue), Arc::clone(&self.writers)).run()
-    }
-
-    pub(crate) fn contention(&self) -> Contention {
-        self.writers.contention(&self.core.scheduler)
-    }
-
-    /// Whether a tenant is active that is not a heavy writer.
-    pub(crate) fn has_light_tenant(&self) -> bool {
-        matches!(self.writers.active_tenants(&self.core.scheduler), Contention::WithLight)
+        Proposer::new(Arc::clone(&self.core), Arc::clone(&self.queue)).run()
     }
 
     #[cfg(test)]
@@ -66,10 +55,32 @@ impl WriteRouter {
         self.budget.used_bytes()
     }
 
-    pub(crate) async fn propose(&self, command: Command, mut cost: ForwardCost, deadline: Instant) -> Result<Response, ProposeError> {
+    pub(crate) fn propose(
+        &self,
+        command: Command,
+        cost: ForwardCost,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<Response, ProposeError>> {
+        let (prepared, command) = PreparedCommand::new(command);
+        self.route(prepared, command, cost, deadline)
+    }
+
+    /// Proposes a command of the leader's maintenance, which paces itself.
+    pub(crate) async fn propose_background(&self, command: Command, deadline: Instant) -> Result<Response, ProposeError> {
+        let (prepared, command) = PreparedCommand::new(command);
+        self.route(prepared.without_payer(), command, ForwardCost::default(), deadline)
+            .await
+    }
+
+    async fn route(
+        &self,
+        prepared: PreparedCommand,
+        command: Command,
+        mut cost: ForwardCost,
+        deadline: Instant,
+    ) -> Result<Response, ProposeError> {
         let mut leadership = self.core.leadership.subscribe();
         require_level(command.level(), self.core.views.peek().level())?;
-        let (prepared, command) = PreparedCommand::new(command);
         if let Some(prefetch) = self.prefetch(&command) {
             Box::pin(prefetch.wait(deadline)).await;
         }
@@ -160,7 +171,7 @@ impl WriteRouter {
             return ProposeAttempt::Done(Err(ProposeError::TooLarge));
         }
         let weight = prepared.payer().map_or(1, |tenant| self.core.views.peek().weight(tenant));
-        let priority = self.writers.classify(&self.core.scheduler, prepared);
+        let (priority, queued_at) = (self.priority(prepared), Instant::now());
         let attempt = match self.queue.push(prepared.clone(), priority, weight, deadline).await {
             // The proposer responds to every queued command by its deadline.
             Ok(receiver) => receiver
@@ -168,11 +179,27 @@ impl WriteRouter {
                 .unwrap_or(ProposeAttempt::Done(Err(ProposeError::NoLeader { outcome: Outcome::Unknown }))),
             Err(attempt) => attempt,
         };
+        if priority == Priority::Light {
+            self.core.scheduler.record_wait(prepared.payer(), Wait::Commit, queued_at);
+        }
         // A revocation or a new limit should take effect on all members at once.
         if prepared.payer().is_none() {
             self.core.commits.expedite();
         }
         attempt
+    }
+
+    fn priority(&self, prepared: &PreparedCommand) -> Priority {
+        let scheduler = &self.core.scheduler;
+        let goes_ahead = match prepared.payer() {
+            None if !prepared.is_write() => scheduler.is_contended(),
+            None => {
+                scheduler.mark_other_activity();
+                scheduler.charge_write(None, prepared.cost())
+            }
+            tenant => scheduler.charge_write(tenant, prepared.cost()),
+        };
+        if goes_ahead { Priority::Light } else { Priority::Bulk }
     }
 
     async fn forward(&self, prepared: &PreparedCommand, cost: ForwardCost, leader: u64, deadline: Instant) -> ProposeAttempt {
@@ -214,9 +241,13 @@ impl WriteRouter {
         let outcome = Outcome::Unknown;
         match response {
             Some(Ok(body)) => match ForwardResponse::decode(body) {
-                Ok(ForwardResponse { attempt, contended }) => {
+                Ok(ForwardResponse {
+                    attempt,
+                    contended,
+                    throttle_level,
+                }) => {
                     if contended {
-                        self.core.scheduler.mark_other_activity();
+                        self.core.scheduler.follow_leader(throttle_level);
                     }
                     attempt
                 }

@@ -1,7 +1,8 @@
 //! The task that batches queued commands into log entries and proposes them to openraft.
 //!
 //! With nothing in flight, a command is proposed immediately. Otherwise commands accumulate, so the busier the shard, the more writes share
-//! an entry, a flush, an append and a response. While tenants compete, each priority has its own entries, and bulk entries are paced.
+//! an entry, a flush, an append and a response. Each priority has its own entries. Bulk entries are bounded while several tenants write,
+//! and followed by pauses while light tenants wait.
 
 use std::{sync::Arc, time::Duration};
 
@@ -11,12 +12,11 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::{
     in_flight::InFlight,
-    pacer::{EntryTiming, Pacer},
-    prepared,
-    queue::{EntryLimit, ProposalQueue, QueuedCommand, respond_all, timed_out},
-    writers::{Contention, Priority, Writers},
+    prepared::{self, RECORD_COST},
+    queue::{EntryLimit, Priority, ProposalQueue, QueuedCommand, respond_all, timed_out},
 };
 use crate::{
+    limits::scheduler::NEGLIGIBLE,
     raft::{
         core::{Core, leader::Leadership},
         engine::{
@@ -35,34 +35,32 @@ const MAX_IN_FLIGHT: usize = 4;
 const MIN_PIPELINE_BYTES: usize = 256 << 10;
 /// Limit on entries in flight below the feature level that allows batching.
 const MAX_IN_FLIGHT_UNBATCHED: usize = 1024;
-/// Entries hold this many slices while only heavy writers compete, because they need fairness more than low latency.
-const HEAVY_ONLY_SLICES: u32 = 4;
-/// An entry's latency covers about a third of its work. Parsing precedes it, and the followers' apply and all commits follow it.
-const PAUSE_FACTOR: u32 = 3;
 /// Timer duration while there is no deadline to check.
 const IDLE_SLEEP: Duration = Duration::from_secs(3600);
 
 pub(super) struct Proposer {
     core: Arc<Core>,
     queue: Arc<ProposalQueue>,
-    writers: Arc<Writers>,
 }
 
 impl Proposer {
-    pub(super) fn new(core: Arc<Core>, queue: Arc<ProposalQueue>, writers: Arc<Writers>) -> Self {
-        Proposer { core, queue, writers }
+    pub(super) fn new(core: Arc<Core>, queue: Arc<ProposalQueue>) -> Self {
+        Proposer { core, queue }
     }
 
     /// Runs until the group shuts down.
     pub(super) async fn run(self) {
         let _guard = CloseOnDrop(&self.queue);
         let mut leadership = self.core.leadership.subscribe();
-        let (mut light, mut bulk, mut pacer) = (InFlight::default(), InFlight::default(), Pacer::default());
+        let (mut light, mut bulk) = (InFlight::default(), InFlight::default());
+        let (mut owed, mut paused_until) = (Duration::ZERO, None::<Instant>);
         let mut timer = std::pin::pin!(sleep_until(Instant::now() + IDLE_SLEEP));
         loop {
-            let (limit, paused_until) = (self.entry_limit(&pacer), pacer.paused_until());
-            // A bulk entry lets the light one in flight finish, but not the next, which could starve it.
-            let may_start_bulk = paused_until.is_none() && light.has_capacity(limit);
+            let is_throttled = self.core.scheduler.throttle_level() > 0;
+            let limit = self.entry_limit(is_throttled);
+            paused_until.take_if(|until| !is_throttled || *until <= Instant::now());
+            // A throttled bulk entry lets the light one in flight finish, but not the next, which could starve it.
+            let may_start_bulk = paused_until.is_none() && (!is_throttled || light.has_capacity(limit));
             self.fill(Priority::Light, limit, &mut light, |light| light.has_capacity_behind(&bulk, limit))
                 .await;
             if may_start_bulk {
@@ -75,11 +73,12 @@ impl Proposer {
             }
             tokio::select! {
                 biased;
-                entry = light.complete_next(), if !light.is_empty() => entry.into_iter().for_each(|entry| pacer.record(entry)),
-                entry = bulk.complete_next(), if !bulk.is_empty() => {
-                    if let Some(entry) = entry {
-                        pacer.record(entry);
-                        pacer.pause_after(entry, self.pause_factor(&pacer, entry));
+                _ = light.complete_next(), if !light.is_empty() => {}
+                cost = bulk.complete_next(), if !bulk.is_empty() => {
+                    // Pauses that are too short for a timer add up.
+                    owed += self.core.scheduler.pause_after(cost.unwrap_or_default());
+                    if owed >= NEGLIGIBLE {
+                        paused_until = Some(Instant::now() + std::mem::take(&mut owed));
                     }
                 }
                 () = sleep_until(paused_until.unwrap_or(next)), if paused_until.is_some() => {}
@@ -119,21 +118,13 @@ impl Proposer {
         }
     }
 
-    fn entry_limit(&self, pacer: &Pacer) -> EntryLimit {
-        match self.writers.contention(&self.core.scheduler) {
-            _ if !self.supports_batching() => EntryLimit::OneCommand,
-            Contention::None => EntryLimit::Full,
-            Contention::HeavyOnly => EntryLimit::Cost(HEAVY_ONLY_SLICES * pacer.slice()),
-            Contention::WithLight => EntryLimit::Cost(pacer.slice()),
-        }
-    }
-
-    /// The length of the pause after a bulk entry, relative to the time that the entry took.
-    fn pause_factor(&self, pacer: &Pacer, entry: EntryTiming) -> u32 {
-        match self.writers.contention(&self.core.scheduler) {
-            Contention::None | Contention::HeavyOnly => 0,
-            Contention::WithLight if pacer.is_oversized(entry) || self.core.views.is_commit_behind() => 2 * PAUSE_FACTOR,
-            Contention::WithLight => PAUSE_FACTOR,
+    fn entry_limit(&self, is_throttled: bool) -> EntryLimit {
+        if !self.supports_batching() {
+            EntryLimit::OneCommand
+        } else if is_throttled || self.queue.is_shared() {
+            EntryLimit::Cost(RECORD_COST * self.core.scheduler.slice().rows)
+        } else {
+            EntryLimit::Full
         }
     }
 
@@ -195,8 +186,8 @@ impl InFlight {
             (0, _) => true,
             (active, EntryLimit::OneCommand) => active < MAX_IN_FLIGHT_UNBATCHED,
             // A light tenant would wait for every entry in the pipeline.
-            (_, EntryLimit::Cost(_)) => false,
-            (active, EntryLimit::Full) => active < MAX_IN_FLIGHT && self.active_bytes >= active * MIN_PIPELINE_BYTES,
+            (_, EntryLimit::Cost(cost)) if self.cost() >= cost / 2 => false,
+            (active, _) => active < MAX_IN_FLIGHT && self.active_bytes >= active * MIN_PIPELINE_BYTES,
         }
     }
 

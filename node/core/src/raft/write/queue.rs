@@ -14,7 +14,7 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use super::{prepared::PreparedCommand, writers::Priority};
+use super::prepared::PreparedCommand;
 use crate::{
     limits::fair_queue::FairQueue,
     locked::Locked,
@@ -36,6 +36,25 @@ const CLASS_PERMITS: [usize; CLASSES] = [16 << 10, 32 << 10, 4 << 10];
 const CLASSES: usize = 3;
 /// A tenant may queue this many small writes even if others have filled the capacity.
 const GUARANTEED_WRITES: usize = 8;
+/// The log counts as shared for this long after a second tenant's write, which protects tenants that rarely write.
+const SHARED_PERIOD: Duration = Duration::from_secs(10);
+
+/// Each priority has its own backlog and its own entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Priority {
+    /// Light writers beside heavy ones, and the shard's own commands while tenants compete.
+    Light,
+    Bulk,
+}
+
+impl Priority {
+    fn select<T>(self, [light, bulk]: [T; 2]) -> T {
+        match self {
+            Priority::Light => light,
+            Priority::Bulk => bulk,
+        }
+    }
+}
 
 /// A tenant, and whether the writes are its large ones.
 type Flow = (Option<TenantId>, bool);
@@ -116,6 +135,9 @@ struct State {
     /// The time of the proposer's next deadline check. `None` if there is no deadline.
     next_check: Option<Instant>,
     is_closed: bool,
+    /// The payer of the last write. A load has none.
+    last_writer: Option<Option<TenantId>>,
+    shared_at: Option<Instant>,
 }
 
 /// The commands of one priority.
@@ -200,6 +222,11 @@ impl ProposalQueue {
         self.wakeup.notified().await;
     }
 
+    /// Whether several tenants have written recently.
+    pub(super) fn is_shared(&self) -> bool {
+        self.state.lock().shared_at.is_some_and(|at| at.elapsed() < SHARED_PERIOD)
+    }
+
     pub(super) fn next_check(&self) -> Option<Instant> {
         self.state.lock().next_check
     }
@@ -249,6 +276,10 @@ impl State {
         }
         let backlog = priority.select(self.backlogs.each_mut());
         if queued.prepared.is_write() {
+            let writer = queued.prepared.payer();
+            if self.last_writer.replace(writer).is_some_and(|last| last != writer) {
+                self.shared_at = Some(Instant::now());
+            }
             backlog.writes.push(flow(&queued.prepared), queued.prepared.cost(), weight, queued);
         } else {
             backlog.others.push_back(queued);

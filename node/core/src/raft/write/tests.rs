@@ -9,15 +9,9 @@ use super::{
     in_flight::InFlight,
     prepared::PreparedCommand,
     propose::require_level,
-    queue::{EntryLimit, MAX_ENTRY_BYTES, MAX_ENTRY_RECORDS, ProposalQueue, QueuedCommand},
-    writers::{
-        Contention,
-        Priority::{Bulk, Light},
-        Writers,
-    },
+    queue::{EntryLimit, MAX_ENTRY_BYTES, MAX_ENTRY_RECORDS, Priority::Bulk, ProposalQueue, QueuedCommand},
 };
 use crate::{
-    limits::scheduler::Scheduler,
     raft::{
         core::leader::Leadership,
         engine::encoding::ProposeAttempt,
@@ -311,7 +305,10 @@ async fn only_large_or_unbatched_entries_are_pipelined() {
     );
     add(&mut in_flight, 1 << 20);
     assert!(in_flight.has_capacity(EntryLimit::Full));
-    assert!(!in_flight.has_capacity(EntryLimit::Cost(Duration::MAX)), "tenants compete");
+    assert!(
+        !in_flight.has_capacity(EntryLimit::Cost(Duration::ZERO)),
+        "the work in flight is bounded"
+    );
     add(&mut in_flight, 1 << 20);
     add(&mut in_flight, 1 << 20);
     assert!(!in_flight.has_capacity(EntryLimit::Full), "four entries are in flight");
@@ -334,24 +331,14 @@ fn command_that_needs_a_higher_level_is_rejected() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn writer_is_heavy_only_beside_others_and_above_its_share() {
-    let (writers, scheduler) = (Writers::default(), Scheduler::for_this_process());
-    let write = |tenant, records| {
-        scheduler.mark_active(TenantId(tenant));
-        (
-            writers.classify(&scheduler, &deletions_of(tenant, records)),
-            writers.contention(&scheduler),
-        )
-    };
-    assert_eq!(write(1, 1_000), (Bulk, Contention::None));
-    assert_eq!(write(2, 200), (Light, Contention::WithLight));
-    for _ in 0..200 {
-        tokio::time::advance(Duration::from_millis(10)).await;
-        assert_eq!(write(1, 1_000), (Bulk, Contention::WithLight));
-        assert_eq!(write(2, 10), (Light, Contention::WithLight));
+async fn log_is_shared_for_some_time_after_a_second_writer() {
+    let queue = ProposalQueue::new();
+    push_all(&queue, [deletions_of(1, 1), sweep(), deletions_of(1, 1)]).await;
+    assert!(!queue.is_shared());
+    push_all(&queue, [deletions_of(2, 1), deletions_of(1, 1)]).await;
+    for expected in [true, false] {
+        tokio::time::advance(Duration::from_secs(5)).await;
+        push_all(&queue, [deletions_of(1, 1)]).await;
+        assert_eq!(queue.is_shared(), expected);
     }
-    assert_eq!(write(2, 1), (Bulk, Contention::HeavyOnly));
-    assert_eq!(writers.classify(&scheduler, &sweep()), Light);
-    tokio::time::advance(Duration::from_secs(1)).await;
-    assert_eq!(write(1, 200), (Light, Contention::WithLight));
 }

@@ -128,6 +128,11 @@ pub fn scheduler(stats: SchedulerStats) -> Vec<MetricSample> {
             "Times that work for a heavy tenant's request was queued",
             stats.queued_steps,
         ),
+        MetricSample::gauge(
+            "scheduler_throttle_level",
+            "How much heavy writers and background work are slowed because light tenants wait, from 0 to 16",
+            stats.throttle_level,
+        ),
     ]
 }
 

@@ -107,11 +107,6 @@ impl State {
         self.is_awaited || self.open_bytes >= URGENT_BYTES
     }
 
-    fn report_backlog(&self) {
-        let is_behind = self.pending_bytes() >= MAX_PENDING_BYTES / 2;
-        self.status.is_behind.store(is_behind, Ordering::Relaxed);
-    }
-
     /// Gives the readers of the last batch another stack with the same rows.
     fn change_stack(&self, change: impl FnOnce(&mut LayerStack)) {
         change(Arc::make_mut(&mut self.latest.stack.lock()));
@@ -209,7 +204,6 @@ impl CommitQueue {
         state.open_bytes += bytes;
         state.unflushed_bytes += bytes as u64;
         state.status.written.fetch_add(1, Ordering::Release);
-        state.report_backlog();
         if must_wake {
             self.notify(state);
         }
@@ -242,7 +236,6 @@ impl CommitQueue {
     pub(crate) fn abandon(&self) {
         let status = std::mem::take(&mut self.state.lock().status);
         status.committed.store(status.written.load(Ordering::Acquire), Ordering::Release);
-        status.is_behind.store(false, Ordering::Relaxed);
     }
 
     fn wait<'q>(&self, state: MutexGuard<'q, State>) -> MutexGuard<'q, State> {
@@ -290,7 +283,6 @@ impl CommitQueue {
             state.last_commit = meta;
         }
         state.status.committed.store(state.sealed_through, Ordering::Release);
-        state.report_backlog();
         self.notify(state);
     }
 

@@ -115,12 +115,11 @@ fn idle_store_commits_its_last_batch() {
 
 #[test]
 fn writer_waits_at_the_memory_limit() {
-    let (_directory, mut store, status) = open();
+    let (_directory, mut store, _) = open();
     let (_paused, resume) = store.control().pause_at(CommitStage::BeforeWrite);
-    for quarter in 1..=4 {
+    for _ in 1..=4 {
         store.reserve().unwrap();
         store.write(put(Keyspace::Values, vec![7; MAX_PENDING_BYTES / 4]));
-        assert_eq!(status.is_behind(), quarter >= 2);
     }
     let (done, reserved) = mpsc::channel();
     let writer = std::thread::spawn(move || done.send(store.reserve()).unwrap());
@@ -128,7 +127,6 @@ fn writer_waits_at_the_memory_limit() {
     drop(resume);
     reserved.recv().unwrap().unwrap();
     writer.join().unwrap();
-    assert!(!status.is_behind());
 }
 
 #[test]

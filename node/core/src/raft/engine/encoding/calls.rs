@@ -207,19 +207,26 @@ pub(crate) struct ForwardResponse {
     pub(crate) attempt: ProposeAttempt,
     /// Whether tenants compete on the leader. The sender then divides bulk writes, even if it serves only one tenant.
     pub(crate) contended: bool,
+    /// Determines the size of those slices.
+    pub(crate) throttle_level: u32,
 }
 
 impl ReplyCodec for ForwardResponse {
     fn to_reply(&self) -> RpcReply {
         RpcReply {
             contended: self.contended,
+            throttle_level: self.throttle_level,
             ..self.attempt.to_reply()
         }
     }
 
     fn from_reply(reply: RpcReply) -> WireResult<Self> {
-        let contended = reply.contended;
-        ProposeAttempt::from_reply(reply).map(|attempt| ForwardResponse { attempt, contended })
+        let (contended, throttle_level) = (reply.contended, reply.throttle_level);
+        ProposeAttempt::from_reply(reply).map(|attempt| ForwardResponse {
+            attempt,
+            contended,
+            throttle_level,
+        })
     }
 }
 

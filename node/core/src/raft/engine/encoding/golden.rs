@@ -358,6 +358,7 @@ fn all() -> Vec<Sample> {
                 ForwardResponse {
                     attempt: ProposeAttempt::NotProposed,
                     contended: true,
+                    throttle_level: 0,
                 },
             ),
         ],

@@ -39,6 +39,8 @@ pub(crate) struct RpcReply {
     pub(super) throttled: Vec<Throttled>,
     #[prost(bool, tag = "12")]
     pub(super) contended: bool,
+    #[prost(uint32, tag = "13")]
+    pub(super) throttle_level: u32,
 }
 
 impl RpcReply {

@@ -1,0 +1,54 @@
+name: a-slow-disk-throttles-writers
+proves: time in the disk does not count as a wait
+file: node/core/src/limits/scheduler/throttle.rs
+find: "2 * *floor + NEGLIGIBLE"
+replace: "NEGLIGIBLE"
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, 'scheduler::throttle']
+---
+name: a-heavy-writer-throttles-itself
+proves: only the waits of light tenants count
+file: node/core/src/limits/scheduler/account.rs
+find: "usage.debt <= LIGHT_BURST && usage.write_debt <= WRITE_BURST"
+replace: "usage.debt <= LIGHT_BURST"
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, only_a_light_tenant]
+---
+name: expiry-has-one-queue
+proves: tenants take turns in a mass expiry
+file: node/core/src/raft/maintenance/sweep/turns.rs
+find: "found.tenant != head.tenant &&"
+replace: "found.tenant == head.tenant &&"
+check: [dev/pytest, tests/redis/test_neighbours.py, -k, overtakes]
+prepare: [[dev/cargo, build, --bin, kvnode]]
+---
+name: all-scripts-may-be-large
+proves: the memory of all children together is bounded
+file: node/src/lua/memory.rs
+find: "> Some(SMALL_BYTES)"
+replace: "> Some(100 * SMALL_BYTES)"
+check: [dev/pytest, tests/redis/test_neighbours.py, -k, take_turns]
+prepare: [[dev/cargo, build, --bin, kvnode]]
+---
+name: shedding-ignores-tenants
+proves: the tenant with most connections loses first
+file: node/core/src/net/connections/limiter.rs
+find: "_ => (count, is_heavy),"
+replace: "_ => (1, is_heavy),"
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, tenant_with_most]
+---
+name: socket-buffers-have-no-budget
+proves: unread input is bounded for all connections together
+file: node/core/src/net/connections/limiter/memory.rs
+find: "limiter.shed_above(MemoryBudget::current().requests);"
+replace: "limiter.shed_above(100 * MemoryBudget::current().requests);"
+prepare: [[dev/cargo, build, --bin, kvnode]]
+check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, careless]
+minutes: 10
+---
+name: send-buffers-grow-freely
+proves: a stalled subscriber holds little of the kernel's memory
+file: node/core/src/net/connections/buffers.rs
+find: "lowat(UNSENT_BYTES)"
+replace: "lowat(1_000 * UNSENT_BYTES)"
+prepare: [[dev/cargo, build, --bin, kvnode]]
+check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, careless]
+minutes: 10

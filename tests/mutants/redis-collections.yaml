@@ -1,30 +1,30 @@
 name: a-split-miscounts
 proves: each page has the count that its parent records
-file: lib/redis/src/tree/edit.rs
+file: lib/collections/src/tree/edit.rs
 find: "child.count = node.count();"
 replace: "child.count += usize::from(replaced.is_none());"
-check: [cargo, test, --locked, -p, kvfleet-redis, --lib, --, tiny_pages]
+check: [cargo, test, --locked, -p, kvfleet-collections, --lib, --, tiny_pages]
 ---
 name: a-merged-page-stays
 proves: every page of a collection is reachable
-file: lib/redis/src/tree/edit.rs
+file: lib/collections/src/tree/edit.rs
 find: "self.freed.extend(child.page);"
 replace: "self.freed.extend(child.page.filter(|_| child.is_changed));"
-check: [cargo, test, --locked, -p, kvfleet-redis, --lib, --, tiny_pages]
+check: [cargo, test, --locked, -p, kvfleet-collections, --lib, --, tiny_pages]
 ---
 name: a-damaged-page-is-served
 proves: a page that contradicts its parent fails the command
-file: lib/redis/src/tree/pages.rs
+file: lib/collections/src/tree/pages.rs
 find: " && node.count() == child.count"
 replace: ""
-check: [cargo, test, --locked, -p, kvfleet-redis, --lib, --, damaged_pages]
+check: [cargo, test, --locked, -p, kvfleet-collections, --lib, --, damaged_pages]
 ---
 name: a-change-respells-other-elements
 proves: an element that REST wrote keeps its text
-file: lib/redis/src/tree/flat.rs
+file: lib/collections/src/tree/flat.rs
 find: "item.name_json() != last.name_json()"
 replace: "item.name_json() == last.name_json()"
-check: [cargo, test, --locked, -p, kvfleet-redis, --lib, --, text_from_rest]
+check: [cargo, test, --locked, -p, kvfleet-collections, --lib, --, text_from_rest]
 ---
 name: rename-starts-a-new-collection
 proves: a renamed key keeps its pages

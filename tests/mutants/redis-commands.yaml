@@ -14,7 +14,7 @@ check: [cargo, test, --locked, -p, kvfleet-redis, --lib, --, error_text]
 ---
 name: a-redis-key-reaches-another-database
 proves: different keys and databases never share a record
-file: lib/redis/src/escape.rs
+file: lib/collections/src/escape.rs
 find: " || from_block(character).is_some()"
 replace: ""
 check: [cargo, test, --locked, -p, kvfleet-redis, --lib, --, keys_map_back]

@@ -1,6 +1,6 @@
 //! The glob patterns of KEYS, SCAN and PSUBSCRIBE: `*`, `?`, `[a-z]`, `[^a]`, and `\` to escape.
 
-use crate::error::Error;
+use kvfleet_collections::Error;
 
 const MAX_PATTERN_BYTES: usize = 4096;
 

@@ -13,7 +13,7 @@ mod estimate;
 mod sparse;
 
 pub(crate) use self::estimate::estimate;
-use crate::error::Error;
+use kvfleet_collections::Error;
 
 /// The low bits of a hash, which select the register.
 const INDEX_BITS: u32 = 14;

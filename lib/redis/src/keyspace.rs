@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 
-pub use crate::error::Error;
 use crate::event::Class;
 use crate::pubsub::TopicKind;
 use crate::value::{Type, Value};
+pub use kvfleet_collections::Error;
 
 /// The attributes of a key that are known without reading its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use kvfleet_api::record::Kind;
 
 use crate::collection::Collection;
-use crate::error::Error;
-pub use crate::value_type::Type;
+use kvfleet_collections::Error;
+pub use kvfleet_collections::Type;
 
 #[derive(Clone)]
 pub enum Value {

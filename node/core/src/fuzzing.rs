@@ -7,14 +7,13 @@ use std::sync::OnceLock;
 
 use kvfleet_api::token::{Claims, JoinClaims};
 use kvfleet_identity::{KeySet, Signer};
-use kvfleet_redis::{command, escape, request};
 use kvfleet_units::{duration, quantity};
 use serde_json::value::RawValue;
 
 use crate::{admin, auth, changefeed, config, http, log, peer, raft, standalone, state};
 
 /// Targets that belong to no single layer.
-const SHARED_PARSERS: &[(&str, fn(&[u8]))] = &[("tenants", tenants), ("units", units), ("token", token), ("redis", redis)];
+const SHARED_PARSERS: &[(&str, fn(&[u8]))] = &[("tenants", tenants), ("units", units), ("token", token)];
 
 /// Returns all fuzz targets with their names.
 pub fn parsers() -> impl Iterator<Item = (&'static str, fn(&[u8]))> {
@@ -71,39 +70,6 @@ fn token(bytes: &[u8]) {
     }
 }
 
-/// Parses the input as Redis commands. The result must not depend on how the input is split, and commands and keys must round-trip.
-fn redis(bytes: &[u8]) {
-    const MAX_BYTES: usize = 1024;
-    let parse = |input: &[u8], chunk_bytes| {
-        let (mut parser, mut buffer, mut results) = (request::Parser::default(), bytes::BytesMut::new(), Vec::new());
-        for chunk in input.chunks(chunk_bytes) {
-            buffer.extend_from_slice(chunk);
-            while let Some(result) = parser.next(&mut buffer, MAX_BYTES).transpose() {
-                results.push(result);
-                if results.last().is_some_and(Result::is_err) {
-                    return results;
-                }
-            }
-            assert!(parser.pending_bytes() <= MAX_BYTES && buffer.len() <= MAX_BYTES);
-        }
-        results
-    };
-    let results = parse(bytes, usize::MAX);
-    assert_eq!(parse(bytes, 1), results);
-    for words in results.into_iter().flatten() {
-        let (_, arguments) = words.split_first().unwrap();
-        if let Some(blocking) = command::lookup(&words).ok().and_then(|found| found.blocking(arguments)) {
-            assert!(!blocking.keys.is_empty());
-        }
-        for key in arguments.iter().filter(|key| !key.is_empty()) {
-            assert_eq!(escape::redis_key(&escape::record_key(0, key)), Some((0, key.clone())));
-        }
-        let mut encoded = Vec::new();
-        request::encode(&words, &mut encoded);
-        assert_eq!(parse(&encoded, usize::MAX), [Ok(words)]);
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::{fs, path::Path};
@@ -126,6 +92,7 @@ mod tests {
             }
             folders -= 1;
         }
-        assert_eq!(folders, 0, "tests/fuzz/seeds has folders without a parser");
+        // `kvfleet-redis` replays its own.
+        assert_eq!(folders, 1, "tests/fuzz/seeds has folders without a parser");
     }
 }

@@ -1,10 +1,9 @@
-//! libFuzzer entry point for the parser of `kvfleet_node_core::fuzzing` that `KVFLEET_PARSER` names. An input fails if the parser panics, times
+//! libFuzzer entry point for the parser that `KVFLEET_PARSER` names. An input fails if the parser panics, times
 //! out, or allocates too much memory for the size of the input.
 #![no_main]
 
 use std::sync::OnceLock;
 
-use kvfleet_node_core::fuzzing::parsers;
 use libfuzzer_sys::fuzz_target;
 use peak_alloc::PeakAlloc;
 
@@ -19,6 +18,10 @@ const MEMORY_PER_INPUT_BYTE: usize = 512;
 const MAX_FRAME_BYTES: usize = 32 << 20;
 
 type Parser = fn(&[u8]);
+
+fn parsers() -> impl Iterator<Item = (&'static str, Parser)> {
+    kvfleet_node_core::fuzzing::parsers().chain([("redis", kvfleet_redis::fuzzing::commands as Parser)])
+}
 
 fn select_parser() -> (Parser, usize) {
     let requested = std::env::var("KVFLEET_PARSER").unwrap_or_default();

@@ -3,11 +3,10 @@
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use kvfleet_api::{export::parts::PART_BYTES, record::Kind, tenant::bounds};
-use kvfleet_redis::{
+use kvfleet_collections::{
+    Type,
     collection::{Collection, Summary},
-    keyspace,
     tree::PageSource,
-    value::Type,
 };
 use serde::Deserialize;
 use serde_json::{json, value::RawValue};
@@ -52,10 +51,10 @@ struct OwnedPages<'a> {
 }
 
 impl PageSource for OwnedPages<'_> {
-    fn read(&self, number: u64) -> std::result::Result<Option<Bytes>, keyspace::Error> {
+    fn read(&self, number: u64) -> std::result::Result<Option<Bytes>, kvfleet_collections::Error> {
         let page = self.joiner.spool.get(PageKey::from(self.id) << 64 | PageKey::from(number));
         page.map(|page| page.map(Bytes::from))
-            .map_err(|error| keyspace::Error::Reply(self.joiner.temp.error(&error).to_string()))
+            .map_err(|error| kvfleet_collections::Error::Reply(self.joiner.temp.error(&error).to_string()))
     }
 }
 
@@ -115,8 +114,8 @@ impl<'a> CollectionJoiner<'a> {
         } = owner;
         let failed = |error| {
             Error::internal(match error {
-                keyspace::Error::Reply(cause) => format!("the export is incomplete: {cause}"),
-                keyspace::Error::Aborted(_) => {
+                kvfleet_collections::Error::Reply(cause) => format!("the export is incomplete: {cause}"),
+                kvfleet_collections::Error::Aborted(_) => {
                     format!("the export is incomplete: a page of key {key} is missing or malformed; try an earlier --time")
                 }
             })

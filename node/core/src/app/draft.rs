@@ -5,12 +5,11 @@
 mod piece;
 
 use kvfleet_api::Code;
-use kvfleet_redis::value::Type;
+use kvfleet_collections::Type;
 use ring::digest::{SHA256, digest};
 use tokio::time::Instant;
 
 use self::piece::{DRAFT_TTL_MS, MAX_WRITE_BYTES, PiecePlan, progress_of};
-pub use self::piece::{Piece, Progress, malformed_collection};
 use super::{
     action::{Action, Keys},
     admission::Admission,
@@ -27,6 +26,8 @@ use crate::{
     raft::{ForwardCost, ReadPoint},
     state::{Condition, Delete, Header, OpOutcome, Operation, Put, PutPaged, Refusal, Write, WritePart, draft_key},
 };
+
+pub use self::piece::{Piece, Progress, malformed_collection};
 
 /// The draft of one key in one upload. Every step needs the permission to write that key.
 pub struct Draft<'a> {

@@ -1,7 +1,7 @@
 //! The errors for a paged collection that was read without its value.
 
 use kvfleet_api::{Code, error::ExtendedCode};
-use kvfleet_redis::{keyspace::Error, tree::damaged, value::Type};
+use kvfleet_collections::{Error, Type, tree::damaged};
 
 use crate::{
     protocol::problem::Failure,

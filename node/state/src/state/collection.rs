@@ -1,10 +1,10 @@
-//! Connects the trees of `kvfleet_redis` to the rows of their pages.
+//! Connects the trees of `kvfleet_collections` to the rows of their pages.
 
 use std::cell::Cell;
 
 use bytes::Bytes;
 use kvfleet_api::{Code, Problem};
-use kvfleet_redis::{collection::Collection, keyspace::Error, tree::PageSource, value::Type};
+use kvfleet_collections::{Error, Type, collection::Collection, tree::PageSource};
 
 use super::{
     rows::{

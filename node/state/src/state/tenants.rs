@@ -13,14 +13,16 @@ use kvfleet_api::{
     tenant::{TenantConfig, TenantState, TenantStatus, Weight},
     usage::Used,
 };
-use kvfleet_redis::event::EventFlags;
+use kvfleet_collections::event::EventFlags;
 use prost::encoding::WireType;
 
-use super::access::TenantAccess;
-use super::codec::{
-    DecodeError,
-    fields::{self, Field, Output},
-    numbered::message,
+use super::{
+    access::TenantAccess,
+    codec::{
+        DecodeError,
+        fields::{self, Field, Output},
+        numbered::message,
+    },
 };
 
 /// A storage id or a permanent id of a tenant. The state machine allocates both from one counter and never reuses them.

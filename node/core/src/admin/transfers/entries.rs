@@ -13,7 +13,7 @@ use kvfleet_api::{
     export::{Text, present},
     tenant::bounds,
 };
-use kvfleet_redis::{collection::MAX_PAGE_BYTES, value::Type};
+use kvfleet_collections::{Type, collection::MAX_PAGE_BYTES};
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::value::RawValue;
 

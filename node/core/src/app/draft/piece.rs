@@ -4,10 +4,9 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use kvfleet_api::Code;
-use kvfleet_redis::{
+use kvfleet_collections::{
+    Error, Type,
     collection::{Changes, Collection},
-    keyspace::Error,
-    value::Type,
 };
 
 use crate::{

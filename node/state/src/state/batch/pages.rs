@@ -3,7 +3,7 @@
 use std::{cell::Cell, collections::BTreeSet};
 
 use bytes::Bytes;
-use kvfleet_redis::{keyspace::Error, value::Type};
+use kvfleet_collections::{Error, Type};
 
 use super::Batch;
 use crate::{

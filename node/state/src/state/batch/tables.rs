@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kvfleet_redis::event::EventFlags;
+use kvfleet_collections::event::EventFlags;
 
 use super::Batch;
 use crate::{
@@ -11,8 +11,10 @@ use crate::{
         codec::fields,
         rows::{keys, meta::encode_number, ranges::RangeDelete, usage::Usage},
         tenants::{Tenant, TenantId},
-        transfers::note::{MAX_NOTES, RestoreNote},
-        transfers::table::{CommittedTransfer, MAX_COMMITTED, StagedTransfer},
+        transfers::{
+            note::{MAX_NOTES, RestoreNote},
+            table::{CommittedTransfer, MAX_COMMITTED, StagedTransfer},
+        },
     },
     storage::{Keyspace, StoreError},
 };

@@ -8,14 +8,18 @@ use std::{
     },
 };
 
-use kvfleet_redis::{event::EventFlags, value::Type};
+use kvfleet_collections::{Type, event::EventFlags};
 use tokio::sync::Notify;
 
-use crate::locked::Locked;
-use crate::state::batch::FinishedBatch;
-use crate::state::change::{Change, ChangeKind, RangeRemoval};
-use crate::state::rows::record::Header;
-use crate::state::tenants::TenantId;
+use crate::{
+    locked::Locked,
+    state::{
+        batch::FinishedBatch,
+        change::{Change, ChangeKind, RangeRemoval},
+        rows::record::Header,
+        tenants::TenantId,
+    },
+};
 
 /// Limit on all queues together. Beyond it, the largest queue is dropped.
 const MAX_BYTES: usize = 16 << 20;

@@ -3,7 +3,7 @@
 //! An internal key starts with NUL, which no key of a client contains. Scans and feeds skip such records. Copies and loads carry them.
 
 use bytes::Bytes;
-use kvfleet_redis::collection::Summary;
+use kvfleet_collections::collection::Summary;
 use serde::{Deserialize, Serialize};
 
 use crate::state::codec::numbered::message;

@@ -6,7 +6,7 @@
 use std::ops::Deref;
 
 use bytes::Bytes;
-use kvfleet_redis::value::Type;
+use kvfleet_collections::Type;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::{

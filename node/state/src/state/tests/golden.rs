@@ -238,7 +238,7 @@ fn row_encoding_is_stable() {
         restored: None,
         origin: None,
         departure: None,
-        notifications: kvfleet_redis::event::EventFlags::NONE,
+        notifications: kvfleet_collections::event::EventFlags::NONE,
         weight: Weight::DEFAULT,
     };
     let usage = Usage {

@@ -1,6 +1,6 @@
 //! The setting for keyspace notifications, and the queue of changed keys.
 
-use kvfleet_redis::event::EventFlags;
+use kvfleet_collections::event::EventFlags;
 
 use super::*;
 use crate::fixtures::pages::new_list;

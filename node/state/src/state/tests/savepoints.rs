@@ -77,7 +77,7 @@ fn step(batch: &mut Batch, number: u64) {
                 restored: None,
                 origin: None,
                 departure: None,
-                notifications: kvfleet_redis::event::EventFlags::NONE,
+                notifications: kvfleet_collections::event::EventFlags::NONE,
                 weight: Weight::DEFAULT,
             });
         }

@@ -3,19 +3,17 @@
 use std::sync::Arc;
 
 use kvfleet_api::backup::{Transfer, TransferSummary};
-use kvfleet_redis::event::EventFlags;
+use kvfleet_collections::event::EventFlags;
 
 use super::{
     commit, queue, stages,
     table::{LoadQueue, MAX_COMMITTED, StagedTransfer, Standby},
     types::{Commit, MoveRefusal, NewTenant, StageSeal, Target, TransferName, TransferRefusal},
 };
-use crate::state::batch::Batch;
-use crate::state::codec::fields;
-use crate::state::entries::refusal::ApplyError;
-use crate::state::rows::ranges::RangeDelete;
-use crate::state::tenants::TenantId;
-use crate::storage::{Keyspace, StoreError};
+use crate::{
+    state::{batch::Batch, codec::fields, entries::refusal::ApplyError, rows::ranges::RangeDelete, tenants::TenantId},
+    storage::{Keyspace, StoreError},
+};
 
 pub(super) fn seal_all(batch: &mut Batch, id: &str, seals: Vec<StageSeal>) -> Result<Vec<Transfer>, StoreError> {
     seals

@@ -6,17 +6,19 @@ use kvfleet_api::{
     moves::{Arrival, MoveState, MoveStep},
     tenant::{TenantConfig, Weight},
 };
-use kvfleet_redis::event::EventFlags;
+use kvfleet_collections::event::EventFlags;
 
-use super::carried::CarriedRows;
+use super::{carried::CarriedRows, note::RestoreNote};
+use crate::state::{
+    access::TenantAccess,
+    accounts::User,
+    codec::numbered::{choice, message},
+    maintenance::WorkLimit,
+    rows::{pages::is_internal_key, record::Header},
+    tenants::TenantId,
+};
+
 pub use super::name::TransferName;
-use super::note::RestoreNote;
-use crate::state::access::TenantAccess;
-use crate::state::accounts::User;
-use crate::state::codec::numbered::{choice, message};
-use crate::state::maintenance::WorkLimit;
-use crate::state::rows::{pages::is_internal_key, record::Header};
-use crate::state::tenants::TenantId;
 
 /// The highest revision that a transfer accepts from its source. After the commit, 2^32 revisions remain below 2^53, above which JSON
 /// clients lose precision.

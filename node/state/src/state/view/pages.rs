@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kvfleet_redis::{
+use kvfleet_collections::{
+    Error, Type,
     collection::Collection,
-    keyspace::Error,
     tree::{PageSource, SharedSource},
-    value::Type,
 };
 
 use super::View;

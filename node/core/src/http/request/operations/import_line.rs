@@ -5,7 +5,7 @@ use std::{borrow::Cow, collections::BTreeMap};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use kvfleet_api::export::{CountCheck, Line, not_null, parts::Shape};
-use kvfleet_redis::value::Type;
+use kvfleet_collections::Type;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use kvfleet_api::{Code, tenant::TenantLimits};
-use kvfleet_redis::value::Type;
+use kvfleet_collections::Type;
 
 use super::outcome::{ImportSummary, OnConflict, to_failure};
 use crate::{

@@ -17,8 +17,7 @@ use bytes::Bytes;
 
 use self::edit::{Editor, Place};
 pub use self::item::{Item, quote, unquote};
-pub use self::layout::id_key;
-pub(crate) use self::layout::{Layout, score_key, score_order, separator};
+pub use self::layout::{Layout, id_key, score_key, score_order, separator};
 use self::node::{Child, Node, child_by_key, miscounted, search_leaf};
 use self::pages::Pages;
 pub use self::source::{PageSource, SharedSource, damaged};
@@ -152,12 +151,12 @@ impl<S: Deref<Target: PageSource>> Tree<S> {
     }
 
     /// Inserts an item into a list, before the one that has `rank`.
-    pub(crate) fn insert(&mut self, rank: usize, item: &Item) -> Result<(), Error> {
+    pub fn insert(&mut self, rank: usize, item: &Item) -> Result<(), Error> {
         self.edit(|editor, root| editor.insert(root, Place::Before(rank), item)).map(drop)
     }
 
     /// Replaces an existing item of a list.
-    pub(crate) fn replace(&mut self, rank: usize, item: &Item) -> Result<(), Error> {
+    pub fn replace(&mut self, rank: usize, item: &Item) -> Result<(), Error> {
         self.edit(|editor, root| editor.insert(root, Place::InsteadOf(rank), item))
             .map(drop)
     }

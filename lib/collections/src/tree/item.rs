@@ -62,7 +62,7 @@ impl Item {
     }
 
     /// Returns this member with the stored text of its name.
-    pub(crate) fn named_like(&self, stored: &Item) -> Item {
+    pub fn named_like(&self, stored: &Item) -> Item {
         match self.name_json() == stored.name_json() {
             true => self.clone(),
             false => Item::from_json(stored.name_json(), Some(self.value_json())),
@@ -132,7 +132,7 @@ impl<T: AsRef<[u8]>> Item<T> {
     }
 
     /// The bytes that the item takes in an array or object, with its comma.
-    pub(crate) fn weight(&self) -> usize {
+    pub fn weight(&self) -> usize {
         self.json().len() + 1
     }
 }

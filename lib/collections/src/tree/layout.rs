@@ -8,7 +8,7 @@ use crate::error::Error;
 use crate::number::parse;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Layout {
+pub enum Layout {
     /// An array of strings, by position.
     List,
     /// An array of strings, by their bytes.
@@ -29,7 +29,7 @@ impl Layout {
         }
     }
 
-    pub(crate) fn key(self, item: &Item<impl AsRef<[u8]>>) -> Result<Cow<'_, [u8]>, Error> {
+    pub fn key(self, item: &Item<impl AsRef<[u8]>>) -> Result<Cow<'_, [u8]>, Error> {
         match self {
             Layout::List => Ok(Cow::default()),
             Layout::Set | Layout::Names => item.name(),
@@ -47,13 +47,13 @@ impl Layout {
 }
 
 /// Maps scores to integers in the same order. Adjacent scores have adjacent numbers, so an exclusive bound is the number plus or minus 1.
-pub(crate) fn score_order(score: f64) -> i64 {
+pub fn score_order(score: f64) -> i64 {
     let magnitude = score.abs().to_bits().cast_signed();
     if score < 0.0 { -magnitude } else { magnitude }
 }
 
 /// Returns a [`score_order`] plus 2^63 as 16 hexadecimal digits, followed by the name.
-pub(crate) fn score_key(order: i64, name: &[u8]) -> Vec<u8> {
+pub fn score_key(order: i64, name: &[u8]) -> Vec<u8> {
     let number = (order ^ i64::MIN).cast_unsigned();
     let digits = (0..16).rev().map(|place| match (number >> (4 * place) & 15) as u8 {
         digit @ ..10 => b'0' + digit,
@@ -75,7 +75,7 @@ pub fn id_key(ms: u64, sequence: u64) -> Vec<u8> {
 }
 
 /// Returns the shortest prefix of `key` that is above the lower key `previous`.
-pub(crate) fn separator<'k>(previous: &[u8], key: &'k [u8]) -> &'k [u8] {
+pub fn separator<'k>(previous: &[u8], key: &'k [u8]) -> &'k [u8] {
     let common = previous.iter().zip(key).take_while(|(left, right)| left == right).count();
     key.get(..=common).unwrap_or(key)
 }

@@ -49,7 +49,7 @@ impl<S: Clone + Deref<Target: PageSource>> Collection<S> {
 
     /// Replaces the collection with a new one that has only the `kept` ranks, if they are few. The old pages are then reaped in the
     /// background. Returns whether it has done so.
-    pub(crate) fn rebuild_with(&mut self, kept: [Range<usize>; 2]) -> Result<bool, Error> {
+    pub fn rebuild_with(&mut self, kept: [Range<usize>; 2]) -> Result<bool, Error> {
         let elements: usize = kept.iter().map(Range::len).sum();
         let removed = self.len().saturating_sub(elements);
         let rest = self.positions() - removed;

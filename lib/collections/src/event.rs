@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Write};
 
-use crate::value::Type;
+use crate::value_type::Type;
 
 /// The start of every channel of notifications.
 pub const CHANNEL_PREFIX: &[u8] = b"__key";

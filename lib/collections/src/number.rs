@@ -23,7 +23,7 @@ pub fn parse_float(text: &[u8]) -> Result<f64, Error> {
         .ok_or_else(|| Error::new("value is not a valid float"))
 }
 
-pub(crate) fn parse<T: std::str::FromStr>(text: &[u8]) -> Option<T> {
+pub fn parse<T: std::str::FromStr>(text: &[u8]) -> Option<T> {
     str::from_utf8(text).ok()?.parse().ok()
 }
 
@@ -42,7 +42,7 @@ pub fn format_double(number: f64) -> String {
     }
 }
 
-pub(crate) fn add_integers(left: i64, right: i64) -> Result<i64, Error> {
+pub fn add_integers(left: i64, right: i64) -> Result<i64, Error> {
     left.checked_add(right)
         .ok_or_else(|| Error::new("increment or decrement would overflow"))
 }
@@ -50,7 +50,7 @@ pub(crate) fn add_integers(left: i64, right: i64) -> Result<i64, Error> {
 /// Adds two numbers for INCRBYFLOAT and HINCRBYFLOAT.
 ///
 /// Redis uses `long double`, in which 0.1 + 0.2 prints as 0.3. Decimal arithmetic gives that result too, and covers sums up to 10^21.
-pub(crate) fn add_floats(left: &[u8], right: &[u8]) -> Result<String, Error> {
+pub fn add_floats(left: &[u8], right: &[u8]) -> Result<String, Error> {
     let approximate = parse_float(left)? + parse_float(right)?;
     if !approximate.is_finite() {
         return Err(Error::new("increment would produce NaN or Infinity"));
@@ -76,7 +76,7 @@ fn fixed_point(text: &[u8]) -> Option<i128> {
     }
 }
 
-pub(crate) fn trim_fraction(text: &str) -> &str {
+pub fn trim_fraction(text: &str) -> &str {
     if text.contains('.') {
         text.trim_end_matches('0').trim_end_matches('.')
     } else {

@@ -6,16 +6,18 @@
 //! disk speed affects both. Further baselines attribute the difference: one also writes the mark's block, and one writes on a separate
 //! thread, as the log must.
 
-use std::fs::{self, File, OpenOptions};
-use std::io;
-use std::os::unix::fs::FileExt;
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, mpsc};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::{
+    fs::{self, File, OpenOptions},
+    io,
+    os::unix::fs::FileExt,
+    path::{Path, PathBuf},
+    sync::{Arc, mpsc},
+    thread,
+    time::{Duration, Instant},
+};
 
 use bytes::Bytes;
-use kvfleet_node::log::{Entry, LogId, Wal, WalOptions, WriteCallback};
+use kvfleet_node_core::log::{Entry, LogId, Wal, WalOptions, WriteCallback};
 
 const ROUNDS: usize = 21;
 const ROUND_DURATION: Duration = Duration::from_millis(200);

@@ -5,19 +5,22 @@
 //! keys fit in the page cache and the benchmark measures the index, not the disk. With the default memory limit, the block cache holds the
 //! index of ten million keys. With 8Gi, the row cache holds their rows.
 
-use std::fs;
-use std::io;
-use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+    time::{Duration, Instant},
+};
 
 use bytes::Bytes;
 use kvfleet_api::tenant::{TenantConfig, TenantLimits};
-use kvfleet_node::runtime::memory::{self, MemoryBudget};
-use kvfleet_node::state::{
-    Command, CommittedEntry, Condition, EntryBody, EntryId, Kind, Machine, OpResponse, Operation, Proposal, Put, Response, TenantId, Ttl,
-    Views,
+use kvfleet_node_core::runtime::memory::{self, MemoryBudget};
+use kvfleet_node_state::{
+    state::{
+        Command, CommittedEntry, Condition, EntryBody, EntryId, Kind, Machine, OpResponse, Operation, Proposal, Put, Response, TenantId,
+        Ttl, Views,
+    },
+    storage::FjallStore,
 };
-use kvfleet_node::storage::FjallStore;
 use kvfleet_units::quantity;
 
 const DEFAULT_MEMORY_LIMIT: u64 = 1 << 30;

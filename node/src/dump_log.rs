@@ -20,15 +20,15 @@ use std::{
 
 use bytes::Bytes;
 use kvfleet_api::admin::MemberAddress;
-use serde::Serialize;
-
-use self::command::ReadableCommand;
-use crate::{
+use kvfleet_node_core::{
     log::{InspectedEntry, LogId, LogInspection, OpenError},
     protocol::json::to_line,
     raft::LoggedEntry,
-    state::Proposal,
 };
+use kvfleet_node_state::state::Proposal;
+use serde::Serialize;
+
+use self::command::ReadableCommand;
 
 #[derive(Debug, thiserror::Error)]
 pub enum DumpError {

@@ -37,12 +37,11 @@ mod temp_dir;
 
 use std::time::Duration;
 
+use kvfleet_node_core::{config::Config, logging::LevelHandle};
 use tokio::runtime::Handle;
 
 pub use error::{LifecycleError, with_sources};
 pub use signals::Signals;
-
-use crate::{config::Config, logging::LevelHandle};
 
 /// Time that startup gets to exit after a signal. If it hangs in a system call, the process is then terminated, and the next start recovers
 /// as after a crash.

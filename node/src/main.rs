@@ -5,10 +5,13 @@ use std::{error::Error, process::ExitCode};
 use anyhow::Context as _;
 use kvfleet_identity::ClusterId;
 use kvfleet_node::{
-    config::{Arguments, CertificateArguments, Config, DumpLogArguments, JoinTokenArguments, Subcommand},
-    data_dir, dump_log,
+    dump_log,
     lifecycle::{self, Signals, with_sources},
-    logging, lua, migration, panics,
+    lua, migration, panics,
+};
+use kvfleet_node_core::{
+    config::{Arguments, CertificateArguments, Config, DumpLogArguments, JoinTokenArguments, Subcommand},
+    data_dir, logging,
     runtime::Runtimes,
     standalone::{certificates, join_token},
 };

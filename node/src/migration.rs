@@ -21,17 +21,17 @@ mod tests;
 use std::{io, path::Path, time::Instant};
 
 use bytes::Bytes;
+use kvfleet_node_core::{
+    data_dir::{self, DataDir},
+    log::{LogInspection, ReadOnlyLog},
+};
+use kvfleet_node_state::storage::{FjallStoreManager, FsSpace, StoreManager as _, VolumeBudget};
+
+use self::{error::MigrationCause, new_log::StagedLog, new_rows::RowScan, old_rows::OldRows};
+use crate::panics;
 
 pub use error::MigrationError;
 pub use step::MigrationStep;
-
-use self::{error::MigrationCause, new_log::StagedLog, new_rows::RowScan, old_rows::OldRows};
-use crate::{
-    data_dir::{self, DataDir},
-    log::{LogInspection, ReadOnlyLog},
-    panics,
-    storage::{FjallStoreManager, FsSpace, StoreManager as _, VolumeBudget},
-};
 
 /// Migrates the directory if it has format 1, or finishes an interrupted migration. `space` measures the file system. Blocks.
 ///

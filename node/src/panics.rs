@@ -9,7 +9,7 @@ use std::{
     panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind},
 };
 
-use crate::logging;
+use kvfleet_node_core::logging;
 
 type Callback = Box<dyn FnOnce(&str)>;
 

@@ -12,40 +12,14 @@
 //!   runs again without that unit.
 
 mod addresses;
-mod backlog;
-mod blocked;
-mod channels;
 mod clients;
-mod config;
-mod cursors;
-mod decision;
-mod draining;
-mod eval;
-mod event;
+mod connection;
 mod executor;
-mod flush;
-mod forward;
-mod info;
 mod job;
-mod keyspace;
-mod login;
-mod notifier;
 mod outcome;
-mod overlay;
-mod port;
-mod replication;
+mod pubsub;
 mod retained;
-mod rewrites;
-mod round;
-mod running_script;
-mod scripts;
-mod server;
-mod session;
-mod shared;
-mod statistics;
-mod topic;
-mod unit;
+mod scripting;
 mod watches;
-mod wire;
 
-pub use server::{RedisServer, serve};
+pub use connection::server::{RedisServer, serve};

@@ -14,7 +14,7 @@ check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "wrong_header"
 ---
 name: the-redis-port-trusts-a-header
 proves: a Redis write to a torn collection destroys nothing at any level
-file: node/src/redis/overlay/plan.rs
+file: node/src/redis/executor/overlay/plan.rs
 find: "put.paged.id != stored.id || put.pages.is_empty()"
 replace: "true"
 check: [dev/pytest, tests/compat/clients/test_wrong_digest.py, -k, torn_collection]

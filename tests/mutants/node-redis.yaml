@@ -1,6 +1,6 @@
 name: a-redis-key-is-not-admitted
 proves: every key of a command or script passes the rules
-file: node/src/redis/keyspace.rs
+file: node/src/redis/executor/keyspace.rs
 find: "verbs.iter().try_for_each(admit)"
 replace: "verbs.iter().skip(2).try_for_each(admit)"
 prepare: [[make, programs]]
@@ -8,7 +8,7 @@ check: [dev/pytest, tests/redis, -k, rules_cover]
 ---
 name: a-redis-writer-reads
 proves: a command that reveals a value needs the scope read
-file: node/src/redis/keyspace.rs
+file: node/src/redis/executor/keyspace.rs
 find: "&[Verb::Get, Verb::Put]"
 replace: "&[Verb::Modify, Verb::Put]"
 prepare: [[make, programs]]
@@ -16,7 +16,7 @@ check: [dev/pytest, tests/redis, -k, scopes_and_access]
 ---
 name: a-redis-connection-changes-its-tenant
 proves: AUTH cannot give one tenant's token another tenant's executor
-file: node/src/redis/session.rs
+file: node/src/redis/connection/session.rs
 find: "principal.claimed_id() == self.principal.claimed_id()"
 replace: "principal.claimed_id() >= self.principal.claimed_id()"
 prepare: [[make, programs]]
@@ -24,7 +24,7 @@ check: [dev/pytest, tests/redis, -k, only_a_token]
 ---
 name: a-subscription-is-not-admitted
 proves: channels pass the rules
-file: node/src/redis/session/subscriptions.rs
+file: node/src/redis/connection/session/subscriptions.rs
 find: "Verb::Get"
 replace: "Verb::Whoami"
 prepare: [[make, programs]]
@@ -32,7 +32,7 @@ check: [dev/pytest, tests/redis, -k, rules_cover]
 ---
 name: a-redis-round-checks-no-revision
 proves: a round does not overwrite a concurrent REST write
-file: node/src/redis/overlay/plan.rs
+file: node/src/redis/executor/overlay/plan.rs
 find: "Condition::Revision(revision)"
 replace: "Condition::Present"
 prepare: [[make, programs]]
@@ -40,7 +40,7 @@ check: [dev/pytest, tests/redis, -k, concurrent_increments]
 ---
 name: a-redis-round-reads-without-a-barrier
 proves: a round without changes is confirmed by a quorum
-file: node/src/redis/executor.rs
+file: node/src/redis/executor/task.rs
 find: "self.round(point, Basis::LatestView)"
 replace: "self.round(point, if may_write { Basis::Barrier } else { Basis::LatestView })"
 prepare: [[make, programs]]
@@ -56,7 +56,7 @@ check: [dev/pytest, tests/redis, -k, without_a_quorum]
 ---
 name: a-failed-unit-keeps-its-changes
 proves: a command or transaction that a limit stops applies nothing
-file: node/src/redis/round.rs
+file: node/src/redis/executor/round.rs
 find: "round.overlay.has_unit_written()"
 replace: "(round.overlay.has_unit_written() && round.units == 0)"
 prepare: [[make, programs]]
@@ -64,7 +64,7 @@ check: [dev/pytest, tests/redis, -k, a_limit_fails]
 ---
 name: a-failed-unit-publishes
 proves: a refused transaction sends no message
-file: node/src/redis/round.rs
+file: node/src/redis/executor/round.rs
 find: "round.effects.truncate(effects)"
 replace: "round.effects.reserve(effects)"
 prepare: [[make, programs]]
@@ -72,7 +72,7 @@ check: [dev/pytest, tests/redis, -k, messages_are_sent]
 ---
 name: an-outdated-collection-is-served
 proves: a decoded collection is used only for its revision
-file: node/src/redis/overlay.rs
+file: node/src/redis/executor/overlay.rs
 find: "Some(cached.version) == version"
 replace: "Some(cached.version) <= version"
 prepare: [[make, programs]]
@@ -88,7 +88,7 @@ check: [dev/pytest, tests/redis, -k, watch_sees]
 ---
 name: flushdb-deletes-other-databases
 proves: FLUSHDB of database 0 keeps the others
-file: node/src/redis/flush.rs
+file: node/src/redis/executor/flush.rs
 find: "database_of(key) == 0"
 replace: "database_of(key) < 16"
 prepare: [[make, programs]]
@@ -96,7 +96,7 @@ check: [dev/pytest, tests/redis, -k, many_keys]
 ---
 name: plain-redis-survives-required-tls
 proves: the Redis port obeys the TLS mode
-file: node/src/redis/port.rs
+file: node/src/redis/connection/port.rs
 find: "self.data.auth.tls_mode() == TlsMode::Required"
 replace: "self.data.auth.tls_mode() > TlsMode::Required"
 prepare: [[make, programs]]
@@ -112,7 +112,7 @@ check: [dev/pytest, tests/redis, -k, waits_for_the_feature]
 ---
 name: watch-misses-rest
 proves: a transaction fails if REST has created and deleted a watched key
-file: node/src/redis/unit.rs
+file: node/src/redis/executor/unit.rs
 find: "(revision == Some(0))"
 replace: "revision.is_none()"
 prepare: [[make, programs]]
@@ -120,7 +120,7 @@ check: [dev/pytest, tests/redis/test_records.py, -k, watch_sees]
 ---
 name: a-later-blocked-pop-is-woken-first
 proves: blocked pops are served in order of arrival
-file: node/src/redis/blocked.rs
+file: node/src/redis/executor/blocked.rs
 find: ".tickets).copied()"
 replace: ".tickets).rev().copied()"
 prepare: [[make, programs]]

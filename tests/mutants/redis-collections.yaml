@@ -28,7 +28,7 @@ check: [cargo, test, --locked, -p, kvfleet-collections, --lib, --, text_from_res
 ---
 name: rename-starts-a-new-collection
 proves: a renamed key keeps its pages
-file: node/src/redis/overlay/plan.rs
+file: node/src/redis/executor/overlay/plan.rs
 find: "(paged, Vec::new())"
 replace: "(Paged { id: 0, ..paged }, Vec::new())"
 prepare: [[dev/cargo, build, --bin, kvnode]]
@@ -36,7 +36,7 @@ check: [dev/pytest, tests/redis/test_collections.py, -x, -k, through_renames]
 ---
 name: the-executor-pages-at-level-7
 proves: a shard that can return to 0.4.0 has no pages
-file: node/src/redis/overlay/plan.rs
+file: node/src/redis/executor/overlay/plan.rs
 find: "self.level >= Level::PAGES"
 replace: "self.level >= Level::EXACT_EXPIRY"
 prepare: [[dev/cargo, build, --bin, kvnode]]
@@ -44,7 +44,7 @@ check: [dev/pytest, tests/redis/test_collections.py, -x, -k, below_the_feature_l
 ---
 name: a-producer-exceeds-the-quota
 proves: only consumers may use the margin above the quota
-file: node/src/redis/draining.rs
+file: node/src/redis/executor/draining.rs
 find: "!self.has_producer && ("
 replace: "("
 prepare: [[dev/cargo, build, --bin, kvnode]]

@@ -1,6 +1,6 @@
 name: event-ignores-the-prefix
 proves: a subscriber gets only events of keys that it may read
-file: node/src/redis/notifier/fanout.rs
+file: node/src/redis/executor/notifier/fanout.rs
 find: "recipient.may_read_all || mailbox"
 replace: "!recipient.may_read_all || mailbox"
 prepare: [[make, programs]]
@@ -8,7 +8,7 @@ check: [dev/pytest, tests/redis/test_notifications.py, -k, prefix_credential]
 ---
 name: event-uses-the-replaced-credential
 proves: AUTH changes the keys whose events a subscriber gets
-file: node/src/redis/session.rs
+file: node/src/redis/connection/session.rs
 find: "*subscriptions.mailbox.principal.lock() = principal.clone();"
 replace: "let _ = subscriptions;"
 prepare: [[make, programs]]
@@ -16,7 +16,7 @@ check: [dev/pytest, tests/redis/test_notifications.py, -k, prefix_credential]
 ---
 name: publish-reaches-every-event-subscriber
 proves: PUBLISH to a channel of events needs access to the channel from each recipient
-file: node/src/redis/keyspace/pubsub.rs
+file: node/src/redis/executor/keyspace/pubsub.rs
 find: "if channel.starts_with(CHANNEL_PREFIX)"
 replace: "if channel.ends_with(CHANNEL_PREFIX)"
 prepare: [[make, programs]]
@@ -24,7 +24,7 @@ check: [dev/pytest, tests/redis/test_notifications.py, -k, prefix_credential]
 ---
 name: prefix-credential-sets-notifications
 proves: the setting needs write access to all keys
-file: node/src/redis/keyspace/notify.rs
+file: node/src/redis/executor/keyspace/notify.rs
 find: "self.admit(Keys::None)?;"
 replace: "self.admit(Keys::InBody)?;"
 prepare: [[make, programs]]
@@ -32,7 +32,7 @@ check: [dev/pytest, tests/redis/test_notifications.py, -k, prefix_credential]
 ---
 name: pubsub-lists-every-name
 proves: PUBSUB reveals no name outside the prefix
-file: node/src/redis/keyspace/pubsub.rs
+file: node/src/redis/executor/keyspace/pubsub.rs
 find: "problem.code == Code::ScopeMissing => {}"
 replace: "problem.code == Code::ScopeMissing => names.push(name.clone()),"
 prepare: [[make, programs]]
@@ -40,7 +40,7 @@ check: [dev/pytest, tests/redis/test_pubsub.py, -k, shows_no_name]
 ---
 name: failed-unit-keeps-its-notification-setting
 proves: a transaction that fails changes no setting
-file: node/src/redis/round.rs
+file: node/src/redis/executor/round.rs
 find: "round.events.flags = flags;"
 replace: "let _ = flags;"
 prepare: [[make, programs]]
@@ -48,7 +48,7 @@ check: [dev/pytest, tests/redis/test_notifications.py, -k, discarded_work]
 ---
 name: own-write-notifies-twice
 proves: a command does not also send the events of a REST write
-file: node/src/redis/notifier.rs
+file: node/src/redis/executor/notifier.rs
 find: "_ if self.revisions.contains(&change.revision) => {}"
 replace: "_ if self.revisions.contains(&0) => {}"
 prepare: [[make, programs]]
@@ -64,7 +64,7 @@ check: [dev/pytest, tests/redis/test_notifications.py, -k, expired_precedes]
 ---
 name: expired-follows-the-new-key
 proves: a round sweeps the expired keys that it has accessed
-file: node/src/redis/notifier.rs
+file: node/src/redis/executor/notifier.rs
 find: "if round.events.unswept.is_empty() {"
 replace: "if !round.events.unswept.is_empty() {"
 prepare: [[make, programs]]
@@ -72,7 +72,7 @@ check: [dev/pytest, tests/redis/test_notifications.py, -k, expired_precedes]
 ---
 name: evicted-follows-its-write
 proves: queued changes precede the events of the round
-file: node/src/redis/notifier.rs
+file: node/src/redis/executor/notifier.rs
 find: "earlier.chain(later)"
 replace: "later.into_iter().chain(earlier)"
 prepare: [[make, programs]]
@@ -80,7 +80,7 @@ check: [dev/pytest, tests/redis/test_notifications.py, -k, evicted_precedes]
 ---
 name: message-overtakes-events
 proves: events, messages and replies keep their order
-file: node/src/redis/notifier/fanout.rs
+file: node/src/redis/executor/notifier/fanout.rs
 find: "!matches!(effect, Effect::Notify(_)) || "
 replace: ""
 prepare: [[make, programs]]
@@ -96,7 +96,7 @@ check: [dev/pytest, tests/redis/test_notifications.py, -k, flushes_and_pages]
 ---
 name: stalled-subscriber-keeps-its-events
 proves: a stalled subscriber cannot disconnect the others
-file: node/src/redis/channels.rs
+file: node/src/redis/pubsub/channels.rs
 find: "self.events.lock().clear();"
 replace: ""
 prepare: [[make, programs]]
@@ -104,7 +104,7 @@ check: [dev/pytest, tests/redis/test_notifications.py, -k, only_the_stalled]
 ---
 name: unknown-outcome-keeps-event-subscribers
 proves: a subscriber that may have missed an event is disconnected
-file: node/src/redis/executor.rs
+file: node/src/redis/executor/task.rs
 find: "self.notifier.after_unknown_outcome(&round);"
 replace: ""
 prepare: [[make, programs]]

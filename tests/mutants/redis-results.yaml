@@ -24,7 +24,7 @@ check: [dev/pytest, tests/redis/test_large_results.py, -x, -k, quota_counts]
 ---
 name: random-key-ignores-rules
 proves: RANDOMKEY needs all keys
-file: node/src/redis/keyspace.rs
+file: node/src/redis/executor/keyspace.rs
 find: "self.admit(Keys::Prefix(&record_prefix(self.database, b\"\")))?;\n        Ok(self.overlay.random_key"
 replace: "Ok(self.overlay.random_key"
 prepare: [[dev/cargo, build, --bin, kvnode]]

@@ -1,20 +1,20 @@
 name: a-scan-commits-without-a-barrier
 proves: a write checks no range, so a round that scans needs a barrier
-file: node/src/redis/decision.rs
+file: node/src/redis/executor/decision.rs
 find: "run.has_changes && !run.has_scanned"
 replace: "run.has_changes || run.has_scanned"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "redis::decision"]
 ---
 name: a-round-reports-an-unrecorded-expiry
 proves: a key that a command has seen expired never returns
-file: node/src/redis/decision.rs
+file: node/src/redis/executor/decision.rs
 find: "if run.has_unrecorded_expiry"
 replace: "if run.has_unrecorded_expiry && is_checked"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "redis::decision"]
 ---
 name: a-deposed-leader-publishes
 proves: a result that depends on the executor's memory comes only from the leader
-file: node/src/redis/decision.rs
+file: node/src/redis/executor/decision.rs
 find: "Some(term) != own_term"
 replace: "Some(term) < own_term"
 prepare: [[dev/cargo, build, --bin, kvnode]]
@@ -22,7 +22,7 @@ check: [dev/pytest, tests/redis, -x, -k, a_leader_change]
 ---
 name: a-deposed-leader-answers-a-subscriber
 proves: a reply to a subscriber is confirmed by a quorum
-file: node/src/redis/session/subscriptions.rs
+file: node/src/redis/connection/session/subscriptions.rs
 find: "app.read_barrier(app.deadline(None).ok()?).await.ok()?;"
 replace: ""
 prepare: [[dev/cargo, build, --bin, kvnode]]
@@ -30,7 +30,7 @@ check: [dev/pytest, tests/redis, -x, -k, a_leader_change]
 ---
 name: a-deposed-leader-ends-a-pop
 proves: the timeout of a pop is confirmed by a quorum
-file: node/src/redis/blocked.rs
+file: node/src/redis/executor/blocked.rs
 find: "Unit::Confirm(unit.name(), Reply::NilArray)"
 replace: "Unit::Done(unit.name(), Ok(Reply::NilArray))"
 prepare: [[dev/cargo, build, --bin, kvnode]]
@@ -45,7 +45,7 @@ check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "write_for_anot
 ---
 name: a-command-overtakes-a-blocked-pop
 proves: blocked pops are served after each unit
-file: node/src/redis/round.rs
+file: node/src/redis/executor/round.rs
 find: "                self.serve_ready_keys();\n"
 replace: ""
 prepare: [[dev/cargo, build, --bin, kvnode]]
@@ -53,7 +53,7 @@ check: [dev/pytest, tests/redis, -x, -k, cannot_take_the_element]
 ---
 name: a-command-takes-a-rest-push
 proves: blocked pops get an element from REST before any command
-file: node/src/redis/round.rs
+file: node/src/redis/executor/round.rs
 find: "if !overtaken.is_empty()"
 replace: "if overtaken.len() > 9"
 prepare: [[dev/cargo, build, --bin, kvnode]]
@@ -61,7 +61,7 @@ check: [dev/pytest, tests/redis, -x, -k, cannot_take_the_element]
 ---
 name: a-served-pop-takes-from-another-list
 proves: a blocked pop takes only from the list that is being served
-file: node/src/redis/round/serve.rs
+file: node/src/redis/executor/round/serve.rs
 find: "narrowed.as_ref().unwrap_or(unit)"
 replace: "narrowed.map_or(unit, |_| unit)"
 prepare: [[dev/cargo, build, --bin, kvnode]]
@@ -69,7 +69,7 @@ check: [dev/pytest, tests/redis, -x, -k, order_of_their_creation]
 ---
 name: a-reply-overtakes-a-message
 proves: a subscriber's replies keep their place among its messages
-file: node/src/redis/round.rs
+file: node/src/redis/executor/round.rs
 find: "self.round.effects.extend(job.mailbox.clone().map(Effect::MarkReply));"
 replace: "self.round.effects.splice(..0, job.mailbox.clone().map(Effect::MarkReply));"
 prepare: [[dev/cargo, build, --bin, kvnode]]
@@ -77,7 +77,7 @@ check: [dev/pytest, tests/redis, -x, -k, "every_reply and kvnode"]
 ---
 name: scripts-share-a-microsecond
 proves: each reading of the clock is later than the previous one
-file: node/src/redis/keyspace.rs
+file: node/src/redis/executor/keyspace.rs
 find: "self.overlay.clock_us().max(self.state.last_clock_us + 1)"
 replace: "self.overlay.clock_us().min(self.overlay.now_ms * 1_000)"
 prepare: [[dev/cargo, build, --bin, kvnode]]
@@ -85,7 +85,7 @@ check: [dev/pytest, tests/redis, -x, -k, sliding_window]
 ---
 name: a-key-outlives-the-clock
 proves: a round ends before TIME passes the expiry of one of its keys
-file: node/src/redis/overlay.rs
+file: node/src/redis/executor/overlay.rs
 find: " && at_ms < self.next_expiry_ms"
 replace: ""
 prepare: [[dev/cargo, build, --bin, kvnode]]
@@ -93,7 +93,7 @@ check: [dev/pytest, tests/redis, -x, -k, once_time_has_passed]
 ---
 name: a-get-sees-half-a-flush
 proves: no GET bypasses the executor during a flush
-file: node/src/redis/executor.rs
+file: node/src/redis/executor/task.rs
 find: "let _closed = self.shared.direct_reads.close();"
 replace: ""
 prepare: [[dev/cargo, build, --bin, kvnode]]
@@ -101,7 +101,7 @@ check: [dev/pytest, tests/redis, -x, -k, part_of_a_flush]
 ---
 name: a-loaded-script-is-evicted
 proves: EVAL evicts no loaded script
-file: node/src/redis/scripts.rs
+file: node/src/redis/scripting/scripts.rs
 find: "if let Some(reservation) = reservation"
 replace: "if let Some(reservation) = reservation.filter(|_| sha.is_empty())"
 prepare: [[dev/cargo, build, --bin, kvnode]]
@@ -109,7 +109,7 @@ check: [dev/pytest, tests/redis, -x, -k, no_loaded_script]
 ---
 name: a-long-key-aliases-its-start
 proves: a key that is too long names no stored key
-file: node/src/redis/keyspace.rs
+file: node/src/redis/executor/keyspace.rs
 find: "..=bounds::LONG_KEY"
 replace: "..bounds::LONG_KEY"
 prepare: [[dev/cargo, build, --bin, kvnode]]
@@ -125,7 +125,7 @@ check: [dev/pytest, tests/redis, -x, -k, long_key_waits]
 ---
 name: a-subscription-changes-during-a-commit
 proves: the recipients that a round has chosen are those at its commit
-file: node/src/redis/channels.rs
+file: node/src/redis/pubsub/channels.rs
 find: "self.publishing.lock().get_or_insert_default().written_keys = None;"
 replace: ""
 prepare: [[dev/cargo, build, --bin, kvnode]]
@@ -133,7 +133,7 @@ check: [dev/pytest, tests/redis, -x, -k, "every_reply and kvnode"]
 ---
 name: a-get-overtakes-a-message
 proves: a client that subscribes and then reads gets the value or the message
-file: node/src/redis/shared.rs
+file: node/src/redis/executor/shared.rs
 find: "!self.channels.is_announced(key)"
 replace: "!self.channels.is_announced(key) || !key.is_empty()"
 prepare: [[dev/cargo, build, --bin, kvnode]]
@@ -142,7 +142,7 @@ minutes: 15
 ---
 name: an-unknown-write-drops-its-message
 proves: a subscriber that may have missed a message is disconnected
-file: node/src/redis/executor.rs
+file: node/src/redis/executor/task.rs
 find: "round.effects.iter().for_each"
 replace: "round.effects.iter().take(0).for_each"
 prepare: [[dev/cargo, build, --bin, kvnode]]

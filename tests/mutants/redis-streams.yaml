@@ -40,7 +40,7 @@ check: [dev/pytest, tests/redis, -k, read_only_credential_waits]
 ---
 name: client-list-ignores-rules
 proves: only a reader of all keys sees other connections
-file: node/src/redis/session/client.rs
+file: node/src/redis/connection/session/client.rs
 find: "TO_SEE: &[Verb] = &[Verb::Get]"
 replace: "TO_SEE: &[Verb] = &[]"
 prepare: [[make, programs]]

@@ -1,6 +1,6 @@
 name: limited-credential-sees-activity
 proves: INFO shows the activity of a tenant only to a reader of all keys
-file: node/src/redis/info.rs
+file: node/src/redis/executor/info.rs
 find: "if reads_all_keys {"
 replace: "if reads_all_keys || true {"
 prepare: [[make, programs]]
@@ -8,7 +8,7 @@ check: [dev/pytest, tests/redis, -k, learns_only_the_usage]
 ---
 name: memory-usage-ignores-rules
 proves: MEMORY USAGE and OBJECT authorise their key
-file: node/src/redis/keyspace.rs
+file: node/src/redis/executor/keyspace.rs
 find: "u64)>, Error> {\n        let key = self.key(key)?;"
 replace: "u64)>, Error> {\n        let key = lookup_key(self.database, key);"
 prepare: [[make, programs]]
@@ -16,7 +16,7 @@ check: [dev/pytest, tests/redis, -k, learns_only_the_usage]
 ---
 name: reader-interrupts-connections
 proves: CLIENT KILL and UNBLOCK of another credential need the write scope
-file: node/src/redis/session/client.rs
+file: node/src/redis/connection/session/client.rs
 find: "&[Verb::Get, Verb::Put]"
 replace: "&[Verb::Get]"
 prepare: [[make, programs]]
@@ -24,7 +24,7 @@ check: [dev/pytest, tests/redis, -k, full_access_interrupts]
 ---
 name: script-kill-ignores-rules
 proves: a limited credential cannot end the script of another
-file: node/src/redis/running_script.rs
+file: node/src/redis/scripting/running_script.rs
 find: "reach.covers(&run.owner)"
 replace: "reach.covers(&run.owner) || true"
 prepare: [[make, programs]]
@@ -32,7 +32,7 @@ check: [dev/pytest, tests/redis, -k, spares_the_scripts_of_others]
 ---
 name: client-announces-its-address
 proves: only a member can set the address of a connection
-file: node/src/redis/login.rs
+file: node/src/redis/connection/login.rs
 find: "may_announce = origin.is_member()"
 replace: "may_announce = true"
 prepare: [[make, programs]]
@@ -40,7 +40,7 @@ check: [dev/pytest, tests/redis, -k, on_every_route]
 ---
 name: wait-counts-lagging-followers
 proves: WAIT counts only followers that have the writes
-file: node/src/redis/replication.rs
+file: node/src/redis/executor/replication.rs
 find: "followers_with(self.index)"
 replace: "followers_with(self.index.min(1))"
 prepare: [[make, programs]]
@@ -48,7 +48,7 @@ check: [dev/pytest, tests/redis, -k, stopped_follower]
 ---
 name: read-only-eval-writes
 proves: EVAL_RO cannot write
-file: node/src/redis/eval.rs
+file: node/src/redis/executor/eval.rs
 find: "_ => Access::Read,"
 replace: "_ => Access::Modify,"
 prepare: [[make, programs]]
@@ -56,7 +56,7 @@ check: [dev/pytest, tests/redis, -k, same_bytes]
 ---
 name: discarded-round-is-counted
 proves: INFO counts a command once
-file: node/src/redis/info.rs
+file: node/src/redis/executor/info.rs
 find: "self.round = RoundCounts::default();"
 replace: ""
 prepare: [[make, programs]]

@@ -1,9 +1,8 @@
 //! Output-only JSON form of an account command for `dump-log`. It has no field for a password hash, a token hash or a salt.
 
 use kvfleet_api::access::Permissions;
+use kvfleet_node_state::state::accounts::{AccountChange, AccountCommand, format_id};
 use serde::Serialize;
-
-use crate::state::accounts::{AccountChange, AccountCommand, format_id};
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -120,12 +119,10 @@ impl From<AccountChange> for ReadableChange {
 mod tests {
     use serde_json::json;
 
-    use crate::{
-        dump_log::command::ReadableCommand,
-        state::{
-            TenantId,
-            accounts::{Proof, samples},
-        },
+    use crate::dump_log::command::ReadableCommand;
+    use kvfleet_node_state::state::{
+        TenantId,
+        accounts::{Proof, samples},
     };
 
     #[test]

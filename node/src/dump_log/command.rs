@@ -6,13 +6,13 @@ use kvfleet_api::{
     admin::Settings,
     tenant::{TenantConfig, Weight},
 };
-use serde::Serialize;
-
-use super::{account::ReadableAccount, transfer::ReadableTransfer};
-use crate::state::{
+use kvfleet_node_state::state::{
     Add, Check, Command, Condition, Delete, Exemption, Level, ListEnd, Operation, PageWrite, Pop, Push, Put, PutPaged, TenantId, Timed,
     Ttl, UnownedPages, Update, WorkLimit, Write,
 };
+use serde::Serialize;
+
+use super::{account::ReadableAccount, transfer::ReadableTransfer};
 
 #[derive(Serialize)]
 #[serde(tag = "op", rename_all = "camelCase", rename_all_fields = "camelCase")]

@@ -6,9 +6,8 @@ use kvfleet_api::{
     moves::MoveStep,
     tenant::{TenantConfig, Weight},
 };
+use kvfleet_node_state::state::transfers::{LoadedRow, Target, TransferCommand};
 use serde::Serialize;
-
-use crate::state::transfers::{LoadedRow, Target, TransferCommand};
 
 #[derive(Serialize)]
 #[serde(tag = "op", rename_all = "camelCase", rename_all_fields = "camelCase")]
@@ -218,13 +217,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::{
-        dump_log::command::ReadableCommand,
-        state::{
-            TenantId,
-            accounts::{AccountChange, samples::create_user},
-            transfers::{NewTenant, samples::*},
-        },
+    use crate::dump_log::command::ReadableCommand;
+    use kvfleet_node_state::state::{
+        TenantId,
+        accounts::{AccountChange, samples::create_user},
+        transfers::{NewTenant, samples::*},
     };
 
     #[test]
@@ -247,7 +244,7 @@ mod tests {
             limits: Default::default(),
         };
         let (access, users, weight) = (Default::default(), vec![user], Weight::MAX);
-        let put = crate::state::Command::put_tenant("acme".to_owned(), config.clone(), &TenantAccess::default(), weight);
+        let put = kvfleet_node_state::state::Command::put_tenant("acme".to_owned(), config.clone(), &TenantAccess::default(), weight);
         assert_eq!(serde_json::to_value(ReadableCommand::new(put, true)).unwrap()["weight"], 100);
         let target = Target::Missing(Box::new(NewTenant {
             config,

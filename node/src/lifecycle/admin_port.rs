@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use axum::Router;
+use kvfleet_node_core::{admin, net::tls::TlsDirectory};
 use tokio::{sync::oneshot, task::JoinHandle};
 
 use super::ports::{Port, PortError};
-use crate::{admin, net::tls::TlsDirectory};
 
 /// Handle to the admin server, which stops when this is dropped.
 pub(super) struct AdminPort {

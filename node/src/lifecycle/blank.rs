@@ -2,9 +2,9 @@
 //! its own, or the process with `--bootstrap` forms it.
 
 use kvfleet_api::admin::MemberState;
+use kvfleet_node_core::{config::Mode, standalone::formation};
 
 use super::{error::LifecycleError, open_member::OpenMember, signals::Signals};
-use crate::{config::Mode, standalone::formation};
 
 pub(super) enum Exit {
     /// The member belongs to a group.

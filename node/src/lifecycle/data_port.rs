@@ -4,9 +4,7 @@ use std::{path::Path, sync::Arc};
 
 use axum::http::HeaderValue;
 use kvfleet_identity::ClusterId;
-
-use super::{error::LifecycleError, process::Process};
-use crate::{
+use kvfleet_node_core::{
     admin::AdminContext,
     app::App,
     auth::Authenticator,
@@ -17,9 +15,11 @@ use crate::{
         relay::{self, Relay},
     },
     net::data_tls::DataTls,
-    redis::{self, RedisServer},
     runtime::descriptors::FdBudget,
 };
+
+use super::{error::LifecycleError, process::Process};
+use crate::redis::{self, RedisServer};
 
 /// Loads the files that control access to the data port. The tenant runtime keeps reloading them.
 pub(super) fn load_access(

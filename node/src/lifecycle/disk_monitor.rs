@@ -14,16 +14,15 @@ use std::{
 };
 
 use kvfleet_api::admin::MIN_FILE_SYSTEM_BYTES;
-
-use crate::{
+use kvfleet_node_core::{
     changefeed::Feeds,
     http::ServerAborter,
     logging,
     peer::Transport,
     raft::{Group, Stall},
-    storage::{self, FileReleaser, FsSpace, Maintenance, VolumeBudget},
     telemetry::metrics::{MetricSample, components},
 };
+use kvfleet_node_state::storage::{self, FileReleaser, FsSpace, Maintenance, VolumeBudget};
 
 const SPACE_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Poll interval while less than [`LOW_SPACE_BYTES`] is available and the free space is changing.

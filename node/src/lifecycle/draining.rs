@@ -13,10 +13,11 @@ use std::time::Duration;
 
 use futures::future::{OptionFuture, join};
 use kvfleet_api::admin::Role;
+use kvfleet_node_core::data_dir::DirLock;
 use tokio::time::Instant;
 
 use super::{error::LifecycleError, open_member::OpenMember, signals::Signals};
-use crate::{data_dir::DirLock, redis::RedisServer};
+use crate::redis::RedisServer;
 
 /// A transfer to a healthy target takes milliseconds. A failed one costs an election, and a retry is no more likely to succeed.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use crate::log::Wal;
+use kvfleet_node_core::log::Wal;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Smaller amounts flush quickly enough without help.

@@ -2,19 +2,20 @@
 
 use std::error::Error;
 
-use super::ports::PortError;
-use crate::{
+use kvfleet_node_core::{
     auth::KeysError,
     data_dir::DataDirError,
     log::OpenError,
-    migration::MigrationError,
     net::tls::TlsError,
     peer::TransportError,
     raft::StartError,
     runtime::descriptors::TooFewDescriptors,
     standalone::{certificates::CertificatesError, signing::SigningKeyError, tenants::TenantsFileError},
-    storage::StoreError,
 };
+use kvfleet_node_state::storage::StoreError;
+
+use super::ports::PortError;
+use crate::migration::MigrationError;
 
 /// An error that stops a member, at startup or later. It is logged last, followed by its sources.
 #[derive(Debug, thiserror::Error)]

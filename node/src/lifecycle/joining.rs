@@ -6,15 +6,14 @@
 use std::{path::PathBuf, time::Duration};
 
 use kvfleet_api::admin::{MemberAddress, MemberState};
-use tokio::time::Instant;
-
-use crate::{
+use kvfleet_node_core::{
     config::{Config, JoinToken, Mode},
     data_dir::{self, DataDir, MemberIdentity},
     peer::Transport,
     raft::{self, Group, GroupStatus, JoinCredential, JoinRequest, JoinResponse, ReleaseRequest, ReleaseResponse},
     standalone::discovery,
 };
+use tokio::time::Instant;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout of one join request. The leader catches the new member up in that time; if it needs longer, the request is retried.

@@ -8,15 +8,12 @@ use std::{
     time::Duration,
 };
 
-use kvfleet_units::quantity::format;
-
-use crate::{
-    runtime::{
-        cgroup::SystemMemory,
-        memory::{self, DEFAULT_LIMIT, MIN_LIMIT, MemoryBudget},
-    },
-    storage,
+use kvfleet_node_core::runtime::{
+    cgroup::SystemMemory,
+    memory::{self, DEFAULT_LIMIT, MIN_LIMIT, MemoryBudget},
 };
+use kvfleet_node_state::storage;
+use kvfleet_units::quantity::format;
 
 /// A cgroup of version 1 sends no notification when its limit changes.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -10,16 +10,17 @@ use std::{
     time::Duration,
 };
 
-use super::disk_monitor::DiskSpace;
-use crate::{
+use kvfleet_node_core::{
     admin::AdminContext,
     data_dir::DataDir,
     ingress::{PortTls, relay::Relay},
     peer::Transport,
     runtime::memory,
-    storage::FlushMonitor,
     telemetry::metrics::{MemberMetrics, MetricSample, components},
 };
+use kvfleet_node_state::storage::FlushMonitor;
+
+use super::disk_monitor::DiskSpace;
 
 /// Returns the source of an open member's metrics.
 pub(super) fn source(

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use kvfleet_api::admin::MemberAddress;
+use kvfleet_node_core::{admin::AdminContext, changefeed::Feeds, data_dir::DataDir, http::Server, ingress::relay::Relay, peer::Transport};
+use kvfleet_node_state::storage::{FlushMonitorGuard, MaintenanceGuard};
 use tokio::{
     sync::{Mutex, mpsc},
     task::JoinSet,
@@ -12,16 +14,7 @@ use super::{
     admin_port::AdminPort, disk_monitor::DiskMonitor, error::LifecycleError, process::Process, provisioning::Provisioning,
     temp_dir::TempDataDir,
 };
-use crate::{
-    admin::AdminContext,
-    changefeed::Feeds,
-    data_dir::DataDir,
-    http::Server,
-    ingress::relay::Relay,
-    peer::Transport,
-    redis::RedisServer,
-    storage::{FlushMonitorGuard, MaintenanceGuard},
-};
+use crate::redis::RedisServer;
 
 /// A member whose stores are open and whose ports are served.
 pub(super) struct OpenMember<'a> {

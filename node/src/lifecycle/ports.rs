@@ -3,13 +3,12 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
-use tokio::net::TcpListener;
-
-use crate::{
+use kvfleet_node_core::{
     config::Addresses,
     net::connections::{self, ConnectionLimiter},
     runtime::descriptors::FdBudget,
 };
+use tokio::net::TcpListener;
 
 #[derive(Debug, thiserror::Error)]
 #[error("{field}: cannot listen on {address}; is another process using it? choose another address for {field}")]

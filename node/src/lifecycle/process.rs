@@ -6,14 +6,7 @@ use axum::{Router, response::Response};
 use hyper::service::Service;
 use hyper_util::service::TowerToHyperService;
 use kvfleet_identity::ClusterId;
-use prometheus_client::registry::Registry;
-use tokio::runtime::Handle;
-
-use super::{
-    error::LifecycleError,
-    ports::{Port, PortError, Ports},
-};
-use crate::{
+use kvfleet_node_core::{
     config::Config,
     http,
     net::tls::TlsDirectory,
@@ -24,6 +17,13 @@ use crate::{
         metrics::{self, MemberMetrics, MetricSources, RequestMetrics},
         otlp::{self, SpanSender},
     },
+};
+use prometheus_client::registry::Registry;
+use tokio::runtime::Handle;
+
+use super::{
+    error::LifecycleError,
+    ports::{Port, PortError, Ports},
 };
 
 /// A process with bound sockets, which already serves the health and metrics ports.

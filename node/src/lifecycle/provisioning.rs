@@ -4,9 +4,7 @@ use std::path::PathBuf;
 
 use kvfleet_api::tenant::TenantLimits;
 use kvfleet_identity::Signer;
-
-use super::error::LifecycleError;
-use crate::{
+use kvfleet_node_core::{
     config::{Addresses, Mode},
     data_dir::DataDir,
     standalone::{
@@ -14,6 +12,8 @@ use crate::{
         tenants::{self, TenantSpec},
     },
 };
+
+use super::error::LifecycleError;
 
 /// Tenants to configure, and the means to issue their tokens.
 pub(super) struct Provisioning {

@@ -9,16 +9,7 @@ use std::{sync::Arc, time::Duration};
 use axum::response::{IntoResponse, Response};
 use kvfleet_api::{Code, error::Outcome};
 use kvfleet_identity::ClusterId;
-use tokio::{sync::mpsc, time::Instant};
-
-use super::{
-    admin_port,
-    error::{LifecycleError, with_sources},
-    metrics::{self, DiskUsage},
-    process::Process,
-    signals::Signals,
-};
-use crate::{
+use kvfleet_node_core::{
     admin,
     config::Mode,
     data_dir::{self, AsideReason, DataDir, DirLock, Successor},
@@ -28,6 +19,15 @@ use crate::{
     protocol::problem::Failure,
     raft::{self, ReleaseRequest, ReleaseResponse},
     standalone::discovery,
+};
+use tokio::{sync::mpsc, time::Instant};
+
+use super::{
+    admin_port,
+    error::{LifecycleError, with_sources},
+    metrics::{self, DiskUsage},
+    process::Process,
+    signals::Signals,
 };
 
 /// Interval between release requests to the leader.

@@ -4,15 +4,15 @@
 use std::{io::ErrorKind, path::Path};
 
 use kvfleet_api::admin::{MemberAddress, Rebuild};
-use tokio::task::block_in_place;
-
-use super::error::LifecycleError;
-use crate::{
+use kvfleet_node_core::{
     data_dir::{DataDir, PendingRebuild, load_members},
     log::{LogId, Wal},
     raft,
-    state::Views,
 };
+use kvfleet_node_state::state::Views;
+use tokio::task::block_in_place;
+
+use super::error::LifecycleError;
 
 /// Applies the pending rebuild in the data directory, if there is one.
 pub(super) async fn apply_pending(

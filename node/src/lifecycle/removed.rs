@@ -4,13 +4,14 @@
 
 use std::time::Duration;
 
-use super::{draining, error::LifecycleError, open_member::OpenMember, signals::Signals};
-use crate::{
+use kvfleet_node_core::{
     config::Mode,
     data_dir::{self, AsideReason, Successor},
     raft::{self, ReleaseRequest, ReleaseResponse},
     standalone::discovery,
 };
+
+use super::{draining, error::LifecycleError, open_member::OpenMember, signals::Signals};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// Polling starts only this long after the last heartbeat. On Kubernetes, the pod of a removed member is deleted sooner.

@@ -2,12 +2,8 @@
 
 use std::time::Duration;
 
-use tokio::sync::watch;
-
 use kvfleet_api::access::Holder;
-
-use super::{error::LifecycleError, open_member::OpenMember, removed, signals::Signals};
-use crate::{
+use kvfleet_node_core::{
     config::{LogLevel, Mode},
     logging::LevelHandle,
     standalone::{
@@ -16,8 +12,11 @@ use crate::{
         provision::{self, Credential},
         tenants::TenantSpec,
     },
-    state::{Level, Views},
 };
+use kvfleet_node_state::state::{Level, Views};
+use tokio::sync::watch;
+
+use super::{error::LifecycleError, open_member::OpenMember, removed, signals::Signals};
 
 /// Maximum wait for this member to apply the tenant configurations that it proposed.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);

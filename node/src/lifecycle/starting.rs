@@ -5,6 +5,15 @@ use std::{sync::Arc, time::Duration};
 
 use kvfleet_api::admin::MemberAddress;
 use kvfleet_identity::ClusterId;
+use kvfleet_node_core::{
+    admin,
+    config::{DataLocation, Mode},
+    data_dir::{self, DataDir},
+    net::tls::TlsDirectory,
+    raft::{Group, GroupSettings},
+    telemetry::health::Health,
+};
+use kvfleet_node_state::storage::{self, FileReleaser, Maintenance};
 use tokio::{sync::Mutex, task::JoinSet};
 
 use super::{
@@ -22,16 +31,7 @@ use super::{
     rebuild, stores,
     temp_dir::TempDataDir,
 };
-use crate::{
-    admin,
-    config::{DataLocation, Mode},
-    data_dir::{self, DataDir},
-    migration::{self, MigrationStep},
-    net::tls::TlsDirectory,
-    raft::{Group, GroupSettings},
-    storage::{self, FileReleaser, Maintenance},
-    telemetry::health::Health,
-};
+use crate::migration::{self, MigrationStep};
 
 /// Maximum wait for another process to release the data directory. Exceeds the default grace period, because the successor of a
 /// force-deleted pod starts while that pod still runs.
@@ -135,7 +135,7 @@ async fn open_locked(
         }
     };
 
-    group.set_fenced(crate::data_dir::load_fenced(data_dir.path()));
+    group.set_fenced(kvfleet_node_core::data_dir::load_fenced(data_dir.path()));
     let member = admin::AdminContext {
         group: group.clone(),
         views,

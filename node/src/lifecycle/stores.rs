@@ -6,18 +6,20 @@ use std::{
     time::Duration,
 };
 
-use tokio::sync::mpsc;
-
-use super::error::LifecycleError;
-use crate::{
+use kvfleet_node_core::{
     changefeed::{self, Feeds},
     config,
     data_dir::{self, DataDir},
     log::{self, Wal},
-    panics,
+};
+use kvfleet_node_state::{
     state::{Level, Machine, Views},
     storage::{self, FjallStore, FjallStoreManager, FlushMonitor, VolumeBudget},
 };
+use tokio::sync::mpsc;
+
+use super::error::LifecycleError;
+use crate::panics;
 
 const DISK_FULL_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::storage;
+use kvfleet_node_state::storage;
 
 /// Linux's in-memory file system.
 const SHM_PATH: &str = "/dev/shm";
@@ -35,7 +35,7 @@ impl TempDataDir {
 
     fn create_in(parent: &Path) -> std::io::Result<TempDataDir> {
         use std::os::unix::fs::DirBuilderExt;
-        let path = parent.join(format!("kvnode-{}", crate::protocol::trace_id::new_trace_id()));
+        let path = parent.join(format!("kvnode-{}", kvfleet_node_core::protocol::trace_id::new_trace_id()));
         // Owner-only: the directory will hold private keys, and its parent is world-writable.
         std::fs::DirBuilder::new().mode(0o700).create(&path)?;
         Ok(TempDataDir(path))

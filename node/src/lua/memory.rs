@@ -2,11 +2,10 @@
 
 use std::sync::{Arc, LazyLock};
 
+use kvfleet_node_core::limits::fair_share::{Share, SharePool};
+use kvfleet_node_state::state::TenantId;
+
 use super::process::ChildProcess;
-use crate::{
-    limits::fair_share::{Share, SharePool},
-    state::TenantId,
-};
 
 /// A child that takes more needs a slot.
 const SMALL_BYTES: u64 = 8 << 20;

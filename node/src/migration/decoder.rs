@@ -5,8 +5,7 @@ use kvfleet_api::{
     admin::Settings,
     tenant::{Access, Eviction, RateLimit, TenantConfig, TenantLimits, bounds},
 };
-
-use crate::state::{DecodeError, Kind};
+use kvfleet_node_state::state::{DecodeError, Kind};
 
 /// First byte of a proposal or a row.
 pub(super) const FORMAT: u8 = 1;

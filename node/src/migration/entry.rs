@@ -2,12 +2,10 @@
 
 use bytes::Bytes;
 use kvfleet_api::admin::MemberAddress;
+use kvfleet_node_core::raft;
+use kvfleet_node_state::state::{Command, Condition, DecodeError, Delete, Operation, Proposal, Put, TenantId, Ttl, WorkLimit};
 
 use super::decoder::{Decoded, Decoder, FORMAT, unknown};
-use crate::{
-    raft,
-    state::{Command, Condition, DecodeError, Delete, Operation, Proposal, Put, TenantId, Ttl, WorkLimit},
-};
 
 /// First byte of a membership of format 1.
 const MEMBERSHIP: u8 = 0x81;

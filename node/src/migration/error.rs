@@ -5,8 +5,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::{
-    log::OpenError,
+use kvfleet_node_core::log::OpenError;
+use kvfleet_node_state::{
     state::DecodeError,
     storage::{self, StoreError},
 };

@@ -13,12 +13,13 @@ use std::{
     time::Duration,
 };
 
-use super::{entry, error::MigrationCause, step::MigrationStep};
-use crate::{
+use kvfleet_node_core::{
     data_dir::DataDir,
     log::{self, Entry, ReadOnlyLog, Wal, WriteCallback},
-    storage::{FjallStoreManager, VolumeBudget},
 };
+use kvfleet_node_state::storage::{FjallStoreManager, VolumeBudget};
+
+use super::{entry, error::MigrationCause, step::MigrationStep};
 
 /// Target size of one append. The last entry of a batch may exceed it.
 const BATCH_BYTES: usize = 1 << 20;
@@ -30,7 +31,7 @@ fn options(budget: VolumeBudget) -> log::WalOptions {
     log::WalOptions {
         segment_bytes: budget.segment_bytes(),
         first_segment_bytes: defaults.first_segment_bytes.min(budget.segment_bytes()),
-        cache_bytes: crate::runtime::memory::Capacity::Fixed(0),
+        cache_bytes: kvfleet_node_core::runtime::memory::Capacity::Fixed(0),
         ..defaults
     }
 }

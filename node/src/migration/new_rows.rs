@@ -1,14 +1,15 @@
 //! Streams the converted rows into a new database. A read-only first pass verifies the old digest, and computes the new digest and the
 //! size.
 
+use kvfleet_node_state::{
+    state::{Digest, MAX_INLINE_BYTES, Machine},
+    storage::{BulkLoader, FjallStoreManager, Keyspace, Row, StoreError, StoreManager as _},
+};
+
 use super::{
     error::MigrationCause,
     old_rows::{KEYSPACES, OldRows},
     row,
-};
-use crate::{
-    state::{Digest, MAX_INLINE_BYTES, Machine},
-    storage::{BulkLoader, FjallStoreManager, Keyspace, Row, StoreError, StoreManager as _},
 };
 
 /// Target size of one batch, which its last row may exceed. At most four batches are in memory.

@@ -5,13 +5,13 @@ use std::path::Path;
 
 use bytes::Bytes;
 use fjall::{Database, KeyspaceCreateOptions};
-
-use super::row;
-use crate::{
-    runtime::descriptors::FdBudget,
+use kvfleet_node_core::runtime::descriptors::FdBudget;
+use kvfleet_node_state::{
     state::rows::keys,
     storage::{FjallStoreManager, Keyspace, Row, StoreError},
 };
+
+use super::row;
 
 /// The row format of release 0.1.0.
 pub(super) const FORMAT: u64 = 1;

@@ -2,12 +2,7 @@
 
 use bytes::Bytes;
 use kvfleet_api::{admin::SettingsStatus, tenant::TenantState};
-
-use super::{
-    decoder::{Decoded, Decoder, FORMAT, unknown},
-    entry,
-};
-use crate::{
+use kvfleet_node_state::{
     state::{
         DecodeError, Digest, EntryId, Header, Record, Tenant, TenantId, ValueLocation,
         access::TenantAccess,
@@ -18,6 +13,11 @@ use crate::{
         },
     },
     storage::{self, Keyspace, StoreError},
+};
+
+use super::{
+    decoder::{Decoded, Decoder, FORMAT, unknown},
+    entry,
 };
 
 /// Converts the value of a row. A record is reduced to its header. The stored digest is replaced by `digest`, which must cover the

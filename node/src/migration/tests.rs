@@ -10,13 +10,16 @@ use std::{
     time::Duration,
 };
 
-use super::{MigrationError, MigrationStep, old_rows::OldRows};
-use crate::{
+use kvfleet_node_core::{
     data_dir::{self, DataDir},
     log::{Entry, LogId, ReadOnlyLog, Vote},
+};
+use kvfleet_node_state::{
     state::Machine,
     storage::{FjallStoreManager, FsSpace, Keyspace, Row},
 };
+
+use super::{MigrationError, MigrationStep, old_rows::OldRows};
 
 /// A data directory in a temporary folder.
 struct TestDir(tempfile::TempDir);
@@ -105,14 +108,14 @@ impl TestDir {
     }
 
     /// Opens the log, applies `edit` and closes the log.
-    fn edit_log(&self, edit: impl FnOnce(&crate::log::Wal)) {
-        let wal = crate::log::Wal::open(&self.path("raft"), crate::log::WalOptions::default()).unwrap();
+    fn edit_log(&self, edit: impl FnOnce(&kvfleet_node_core::log::Wal)) {
+        let wal = kvfleet_node_core::log::Wal::open(&self.path("raft"), kvfleet_node_core::log::WalOptions::default()).unwrap();
         edit(&wal);
         wal.close().unwrap();
     }
 }
 
-fn must_succeed() -> crate::log::WriteCallback {
+fn must_succeed() -> kvfleet_node_core::log::WriteCallback {
     Box::new(Result::unwrap)
 }
 

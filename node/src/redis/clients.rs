@@ -7,13 +7,13 @@ use kvfleet_redis::{
     command::{Command, Subcommand},
     reply::{Protocol, Reply},
 };
+use kvfleet_sync::locked::Locked;
 use tokio::{
     sync::{Notify, oneshot},
     time::Instant,
 };
 
 use super::addresses::Addresses;
-use crate::locked::Locked;
 
 #[derive(Default)]
 pub(super) struct ClientRegistry(Locked<BTreeMap<u64, Arc<Connection>>>);

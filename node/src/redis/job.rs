@@ -4,20 +4,21 @@ use std::{collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
 use kvfleet_api::Problem;
+use kvfleet_node_core::{app::Principal, limits::fair_share::Share};
 use kvfleet_redis::{
     command::{Access, Blocking, Command, Handler, Server},
     escape::record_key,
     reply::Reply,
 };
+use kvfleet_sync::locked::Locked;
 use tokio::{sync::oneshot, time::Instant};
 
 use super::{
-    channels::Mailbox,
     clients::Connection,
     outcome::{Outcome, failed, is_unknown, partly_applied},
+    pubsub::channels::Mailbox,
     watches::Watch,
 };
-use crate::{app::Principal, limits::fair_share::Share, locked::Locked};
 
 /// A known command with a valid number of arguments.
 #[derive(Clone)]

@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use kvfleet_api::{Code, Problem, error::Outcome as WriteOutcome, tenant::bounds};
+use kvfleet_node_core::protocol::problem::Failure;
 use kvfleet_redis::{keyspace::Error, reply::Reply};
-
-use crate::protocol::problem::Failure;
 
 /// An error of the command itself, such as `WRONGTYPE`, is a reply. One failure may end many commands.
 pub(super) type Outcome = Result<Reply, Arc<Problem>>;

@@ -7,10 +7,8 @@ use std::{
     sync::Arc,
 };
 
-use crate::{
-    limits::fair_share::{Share, SharePool},
-    state::TenantId,
-};
+use kvfleet_node_core::limits::fair_share::{Share, SharePool};
+use kvfleet_node_state::state::TenantId;
 
 /// Above this number of entries, a demoted one is evicted for each new one.
 pub(super) const USUAL_ENTRIES: usize = 1_024;

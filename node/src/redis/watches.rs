@@ -9,7 +9,7 @@ use std::{
     },
 };
 
-use crate::state::KeyWatch;
+use kvfleet_node_state::state::KeyWatch;
 
 pub(super) struct Watch {
     pub(super) key: String,

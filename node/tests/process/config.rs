@@ -209,7 +209,7 @@ fn unreadable_config_file_is_named_in_error() {
 #[test]
 fn flag_reference_is_up_to_date() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/node-flags.md");
-    let page = kvfleet_node::config::markdown();
+    let page = kvfleet_node_core::config::markdown();
     if std::env::var_os("KVNODE_BLESS").is_some() {
         std::fs::write(path, &page).expect("written");
     }

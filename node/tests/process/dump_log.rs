@@ -7,10 +7,10 @@ use kvfleet_api::{
     admin::Settings,
     tenant::{TenantConfig, TenantLimits},
 };
-use kvfleet_node::{
-    dump_log::{self, DumpError},
-    log::{Entry, LogId, OpenError, Vote, Wal, WalOptions, WriteCallback},
-    state::{Check, Command, Condition, Delete, Exemption, Kind, Operation, Proposal, Put, TenantId, Ttl, WorkLimit, Write},
+use kvfleet_node::dump_log::{self, DumpError};
+use kvfleet_node_core::log::{Entry, LogId, OpenError, Vote, Wal, WalOptions, WriteCallback};
+use kvfleet_node_state::state::{
+    Check, Command, Condition, Delete, Exemption, Kind, Operation, Proposal, Put, TenantId, Ttl, WorkLimit, Write,
 };
 
 fn wait(request: impl FnOnce(WriteCallback)) {

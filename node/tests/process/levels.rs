@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use kvfleet_node::storage::{Direction, FjallStoreManager, KeyRange, Keyspace, Store};
+use kvfleet_node_state::storage::{Direction, FjallStoreManager, KeyRange, Keyspace, Store};
 
 use crate::{
     harness::{Cluster, Port, builder},

@@ -13,7 +13,7 @@ use std::{
 };
 
 use kvfleet_local_cluster::{process::command, wait};
-use kvfleet_node::runtime::descriptors;
+use kvfleet_node_core::runtime::descriptors;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, connect, socket_with, sockopt};
 
 use crate::{

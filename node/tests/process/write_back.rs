@@ -1,6 +1,6 @@
 //! Kills a member after it has acknowledged writes and before its store has committed them.
 
-use kvfleet_node::{state::Machine, storage::FjallStoreManager};
+use kvfleet_node_state::{state::Machine, storage::FjallStoreManager};
 
 use crate::{
     harness::{Cluster, Port, builder},

@@ -4,18 +4,20 @@ use std::fs;
 
 use bytes::Bytes;
 use kvfleet_api::tenant::{Access, RateLimit};
-
-use super::{TestDir, must_succeed};
-use crate::{
+use kvfleet_node_core::{
     log::{Entry, LogId, ReadOnlyLog},
-    migration::{entry, new_rows::RowScan, old_rows::OldRows, row},
     raft::LoggedEntry,
+};
+use kvfleet_node_state::{
     state::{
         Command, CommittedEntry, Condition, Digest, EntryBody, EntryId, Kind, Machine, Operation, Proposal, Put, TenantId, Ttl, WorkLimit,
         rows::keys,
     },
     storage::{FjallStore, Keyspace, Row},
 };
+
+use super::{TestDir, must_succeed};
+use crate::migration::{entry, new_rows::RowScan, old_rows::OldRows, row};
 
 /// The bytes with which fjall ends each batch in its journal.
 const BATCH_END: &[u8] = b"FJL\x03";
@@ -46,7 +48,7 @@ fn input(Entry { id, payload }: Entry) -> CommittedEntry {
 }
 
 /// `ttl_cursor` is only a lower bound for the next sweep. It is in no digest, and may differ between members.
-fn comparable(rows: impl Iterator<Item = Result<Row, crate::storage::StoreError>>) -> Vec<Row> {
+fn comparable(rows: impl Iterator<Item = Result<Row, kvfleet_node_state::storage::StoreError>>) -> Vec<Row> {
     rows.map(Result::unwrap).filter(|(key, _)| key != keys::TTL_CURSOR).collect()
 }
 

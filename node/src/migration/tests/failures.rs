@@ -4,13 +4,13 @@
 use std::{fs, process::Command};
 
 use bytes::Bytes;
+use kvfleet_node_core::log::{Entry, LogId};
+use kvfleet_node_state::storage::{FsSpace, Keyspace};
 
 use super::{MigrationError, MigrationStep, TestDir, list_sorted, must_succeed, run_ok, small_volume};
 use crate::{
     lifecycle::with_sources,
-    log::{Entry, LogId},
     migration::{self, entry},
-    storage::{FsSpace, Keyspace},
 };
 
 fn assert_damaged(directory: &TestDir, cause: &str) {

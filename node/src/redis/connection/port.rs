@@ -1,0 +1,168 @@
+//! The state that the connections of the Redis port share, and the executors of their tenants.
+
+use std::{collections::HashMap, sync::Arc, time::Duration};
+
+use kvfleet_api::{Code, access::TlsMode};
+use kvfleet_node_core::{app::is_moving, ingress::DataPort, limits::fair_share::SharePool, telemetry::metrics::Observation};
+use kvfleet_node_state::state::TenantId;
+use kvfleet_redis::reply::Reply;
+use kvfleet_sync::locked::Locked;
+use tokio::sync::{mpsc, watch};
+
+use crate::{
+    lua::Sandboxes,
+    redis::{
+        executor::{
+            cursors::Cursors,
+            info::ServerInfo,
+            keyspace::TenantState,
+            shared::TenantShared,
+            task::{Executor, RoundPools},
+        },
+        job::Queued,
+        outcome::{Outcome, error_reply},
+        retained::{Retained, USUAL_ENTRIES},
+        scripting::scripts::Scripts,
+        watches::Watches,
+    },
+};
+
+/// Limit on the rounds that run at once. Most of their threads wait for the disk or for a script.
+const MAX_RUNNING_ROUNDS: u64 = 32;
+
+pub(super) struct RedisPort {
+    pub(super) data: Arc<DataPort>,
+    sandboxes: Option<Arc<Sandboxes>>,
+    page_above: Option<u64>,
+    rounds: RoundPools,
+    /// The memory of commands that are read or parsed ahead.
+    pub(super) pipelines: Arc<SharePool>,
+    collections: Arc<SharePool>,
+    scripts: Arc<SharePool>,
+    cursors: Arc<SharePool>,
+    /// By permanent id.
+    tenants: Locked<HashMap<TenantId, Arc<TenantHandle>>>,
+}
+
+/// A connection's access to its tenant's executor.
+pub(super) struct TenantHandle {
+    pub(super) jobs: mpsc::UnboundedSender<Queued>,
+    pub(super) shared: Arc<TenantShared>,
+    /// Closed when the tenant has left the shard.
+    present: watch::Receiver<()>,
+}
+
+impl TenantHandle {
+    /// Resolves when the tenant has left the shard.
+    pub(super) fn moved(&self) -> impl Future<Output = ()> + Send + use<> {
+        let mut present = self.present.clone();
+        async move { while present.changed().await.is_ok() {} }
+    }
+}
+
+/// The way that a connection has arrived.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    PlainClient,
+    TlsClient,
+    OtherShard,
+    Follower,
+}
+
+impl Origin {
+    pub(super) fn is_member(self) -> bool {
+        matches!(self, Origin::OtherShard | Origin::Follower)
+    }
+}
+
+impl RedisPort {
+    pub(super) fn new(data: Arc<DataPort>, scripts: bool, page_above: Option<u64>) -> Arc<Self> {
+        Arc::new(RedisPort {
+            data,
+            sandboxes: scripts.then(Arc::default),
+            page_above,
+            rounds: RoundPools {
+                threads: SharePool::new(MAX_RUNNING_ROUNDS),
+                events: SharePool::budgeted(|budget| budget.requests / 4),
+                memory: SharePool::budgeted(|budget| budget.requests / 2),
+            },
+            pipelines: SharePool::budgeted(|budget| budget.requests / 4),
+            collections: SharePool::budgeted(|budget| budget.requests / 4),
+            scripts: SharePool::budgeted(|budget| budget.requests / 16),
+            cursors: SharePool::budgeted(|budget| budget.requests / 32),
+            tenants: Locked::default(),
+        })
+    }
+
+    /// Returns the tenant's executor, which is started if necessary.
+    pub(super) fn tenant(self: &Arc<Self>, tenant: TenantId) -> Arc<TenantHandle> {
+        Arc::clone(self.tenants.lock().entry(tenant).or_insert_with(|| self.start_executor(tenant)))
+    }
+
+    fn start_executor(self: &Arc<Self>, tenant: TenantId) -> Arc<TenantHandle> {
+        let (jobs, inbox) = mpsc::unbounded_channel();
+        let shared = Arc::<TenantShared>::default();
+        let port = Arc::downgrade(self);
+        let state = TenantState {
+            app: self.data.app.clone(),
+            sandboxes: self.sandboxes.clone(),
+            page_above: self.page_above,
+            shared: Arc::clone(&shared),
+            collections: Retained::new(&self.collections, tenant, USUAL_ENTRIES),
+            cursors: Cursors::new(&self.cursors, tenant),
+            scripts: Scripts::new(&self.scripts, tenant),
+            info: ServerInfo::new(),
+            last_clock_us: 0,
+            watches: Watches::default(),
+        };
+        let remove_if_unused = move || {
+            let Some(port) = port.upgrade() else { return };
+            let mut tenants = port.tenants.lock();
+            if tenants.get(&tenant).is_some_and(|handle| Arc::strong_count(handle) == 1) {
+                tenants.remove(&tenant);
+            }
+        };
+        tokio::spawn(Executor::new(tenant, self.rounds.clone(), state).run(inbox, remove_if_unused));
+        let (app, (presence, present)) = (self.data.app.clone(), watch::channel(()));
+        tokio::spawn(async move {
+            tokio::select! {
+                () = app.moved(tenant) => {}
+                () = presence.closed() => {}
+            }
+        });
+        Arc::new(TenantHandle { jobs, shared, present })
+    }
+
+    pub(super) fn lacks_tls(&self, origin: Origin) -> bool {
+        origin == Origin::PlainClient && self.data.auth.tls_mode() == TlsMode::Required
+    }
+
+    /// Counts and logs a finished command, and returns its reply.
+    pub(super) fn observe(&self, tenant: Option<&str>, method: &'static str, outcome: Outcome, elapsed: Duration) -> Reply {
+        let metrics = &self.data.metrics;
+        let (status, code) = match &outcome {
+            Ok(Reply::Error(_)) => (400, Some(Code::InvalidParameter)),
+            Ok(_) => (200, None),
+            Err(problem) => (problem.status, Some(problem.code)),
+        };
+        let observation = Observation {
+            route: "redis",
+            method,
+            status,
+            code,
+            elapsed,
+        };
+        metrics.observe(observation);
+        let is_served = || status != 401 && !outcome.as_ref().is_err_and(|problem| is_moving(problem));
+        metrics.tenants().observe(observation, || tenant.filter(|_| is_served()));
+        outcome.unwrap_or_else(|problem| {
+            let (code, route) = (problem.code.as_str(), observation.route);
+            match metrics.sample_log(problem.code) {
+                Some(left_out) if status >= 500 => tracing::warn!(tenant, code, method, route, status, left_out, "request failed"),
+                Some(left_out) => tracing::info!(tenant, code, method, route, status, left_out, "request refused"),
+                None => {}
+            }
+            error_reply(&problem)
+        })
+    }
+}

@@ -1,0 +1,231 @@
+//! Passes the pending units of a connection to the executor, and sends their replies.
+
+use std::{
+    io,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
+
+use futures::{FutureExt, future::FusedFuture};
+use kvfleet_api::{Code, Problem};
+use kvfleet_node_core::{
+    app::{self, Action, App, Keys, Principal, ReadOptions, SELF_ALIAS, Verb},
+    limits::fair_share::Share,
+    protocol::problem::Failure,
+};
+use kvfleet_redis::{event::Class, reply::Reply, value::Type};
+use tokio::{sync::oneshot, time::Instant};
+
+use super::{ReplyMode, Session, Standing, subscriptions::Subscriptions};
+use crate::redis::{
+    connection::login::RECHECK_INTERVAL,
+    executor::{keyspace::lookup_key, overlay::type_of},
+    job::{Job, Queued, Unit},
+    outcome::failed,
+};
+
+impl Session<'_> {
+    /// Runs the pending units and queues their replies.
+    pub(super) async fn run_pending(&mut self) -> io::Result<()> {
+        while !self.pending.is_empty() {
+            if self.reply_mode == ReplyMode::On && self.try_direct_get().await? {
+                return Ok(());
+            }
+            let job = self.submit().await?;
+            if let Some((_, Err(problem))) = job.finished.last() {
+                self.close_if_misplaced(problem)?;
+            }
+            if self.pending.is_empty() {
+                self.pending.shrink_to(16);
+                self.release_memory();
+            }
+            let (tenant, elapsed) = (Some(self.principal.claimed_name()), job.queued_at.elapsed());
+            let observe = |(name, outcome)| self.port.observe(tenant, name, outcome, elapsed);
+            let replies: Vec<_> = job.finished.into_iter().map(observe).collect();
+            if self.subscriptions.is_none() {
+                self.send_replies(&replies).await?;
+            } else {
+                for reply in replies.chunks(1) {
+                    Box::pin(self.send_earlier_messages()).await?;
+                    self.send_replies(reply).await?;
+                }
+            }
+            if job.is_unconfirmed {
+                return Err(io::ErrorKind::ConnectionAborted.into());
+            }
+            if replies.is_empty() {
+                self.check_serving()?;
+            }
+        }
+        (self.pending_bytes, self.pending_memory) = (0, None);
+        self.account_memory().await
+    }
+
+    async fn send_replies(&mut self, replies: &[Reply]) -> io::Result<()> {
+        if self.reply_mode == ReplyMode::On {
+            self.send(replies).await?;
+        }
+        Ok(())
+    }
+
+    /// Serves a single GET beside the executor, so that it waits for no round. A subscriber's reply must be ordered with its messages.
+    async fn try_direct_get(&mut self) -> io::Result<bool> {
+        let shared = &self.executor.shared;
+        if let (Some(Unit::Call(call)), 1) = (self.pending.front(), self.pending.len())
+            && let ("GET", [key]) = (call.command.name, call.arguments())
+            && let (Standing::Admitted(tenant), None) = (&self.standing, &self.subscriptions)
+            && !tenant.notifications.sends(Class::KeyMiss)
+            && let key = lookup_key(self.database, key)
+            && let Some(opening) = shared.opening_for(&key)
+        {
+            let started = Instant::now();
+            let found = self.wire.output.during(get(self.app, &self.principal, &key)).await?;
+            if shared.opening_for(&key) != Some(opening) {
+                return Ok(false);
+            }
+            let elapsed = started.elapsed();
+            shared.statistics.add_time(call.command, elapsed);
+            if let Ok((reply, _)) = &found {
+                let counter = if matches!(reply, Reply::Nil) {
+                    &shared.statistics.misses
+                } else {
+                    &shared.statistics.hits
+                };
+                counter.fetch_add(1, Relaxed);
+            }
+            self.pending.clear();
+            if let Err(Failure(problem)) = &found {
+                self.close_if_misplaced(problem)?;
+            }
+            let (outcome, share) = found.map_or_else(|failure| (failed(failure), None), |(reply, share)| (Ok(reply), share));
+            let tenant = Some(self.principal.claimed_name());
+            let reply = [self.port.observe(tenant, "GET", outcome, elapsed)];
+            self.charge_sent(&reply);
+            self.wire.output.send(&reply, self.tenant_memory(), share).await?;
+            return Ok(true);
+        }
+        Ok(false)
+    }
+
+    /// Closes the connection instead of replying that the tenant has left or that another member leads. Most clients reconnect and send
+    /// their commands again, so none of them may have changed anything.
+    fn close_if_misplaced(&self, problem: &Problem) -> io::Result<()> {
+        let must_close = match app::is_moving(problem) {
+            true => self.has_moved() && !self.is_pipelining(),
+            false => problem.code == Code::NoLeader && !self.pipeline.has_written && self.app.leader().own_term() != Some(self.peer.term),
+        };
+        if must_close {
+            return Err(io::ErrorKind::ConnectionAborted.into());
+        }
+        Ok(())
+    }
+
+    /// Lets the executor run some of the pending units.
+    async fn submit(&mut self) -> io::Result<Job> {
+        self.send_confirmations().await?;
+        let wait_slot = |_| if self.has_moved() { Err(app::moving()) } else { self.wait_slot() };
+        let slot = self.pending.front().and_then(Unit::blocking).map(wait_slot).transpose();
+        let mailbox = self.subscriptions.as_ref().map(|subscriptions| Arc::clone(&subscriptions.mailbox));
+        let mut job = Job::new(Arc::clone(&self.client), self.database, std::mem::take(&mut self.pending), mailbox);
+        match (slot, &self.standing) {
+            (Err(Failure(problem)), _) => job.fail(1, &problem.into()),
+            (_, Standing::Denied(problem, _)) => job.fail(1, problem),
+            _ if job.units.iter().all(|unit| matches!(unit, Unit::Done(..))) => {
+                while let Some(Unit::Done(_, outcome)) = job.units.front() {
+                    job.finish_unit(outcome.clone());
+                }
+            }
+            (Ok(None), _) => {
+                let returned = self.enqueue(job, None)?;
+                job = self.wire.output.during(returned).await?.map_err(io::Error::other)?;
+            }
+            (Ok(Some(_slot)), _) => job = Box::pin(self.wait_for_pop(job)).await?,
+        }
+        (self.pending, self.database) = (std::mem::take(&mut job.units), job.database);
+        self.watches.append(&mut job.watches);
+        self.pipeline.has_written |= job.has_written;
+        Ok(job)
+    }
+
+    fn enqueue(&self, job: Job, interest: Option<oneshot::Sender<()>>) -> io::Result<oneshot::Receiver<Job>> {
+        let (connection, returned) = oneshot::channel();
+        let sent = self.executor.jobs.send(Queued { job, connection, interest });
+        sent.map(|()| returned).map_err(|_| io::ErrorKind::BrokenPipe.into())
+    }
+
+    /// Sends messages and checks the credential while a pop may be blocked. If the pop has lost its access, the job returns unfinished,
+    /// and its next run reports the error.
+    async fn wait_for_pop(&mut self, job: Job) -> io::Result<Job> {
+        let keys = job.awaited_keys();
+        let verbs: &[Verb] = if job.units.front().is_some_and(Unit::may_write) {
+            &[Verb::Get, Verb::Put]
+        } else {
+            &[Verb::Get]
+        };
+        self.update_registration();
+        let mut unblocked = self.client.connection.allow_unblock().fuse();
+        let mut unblock = None;
+        let (interest, is_interested) = oneshot::channel();
+        let mut returned = self.enqueue(job, Some(interest))?;
+        let mut checks = tokio::time::interval_at(Instant::now() + RECHECK_INTERVAL, RECHECK_INTERVAL);
+        let mut is_flushed = false;
+        let mut must_close = false;
+        while !must_close && unblock.is_none() && !self.peer.ended.is_terminated() {
+            let may_send_more = self.wire.output.is_empty();
+            tokio::select! {
+                biased;
+                flushed = self.wire.output.flush(), if !is_flushed => is_flushed = flushed.map(|()| true)?,
+                job = &mut returned => return job.map_err(io::Error::other),
+                () = &mut self.peer.ended => {}
+                Ok(request) = &mut unblocked => unblock = Some(request),
+                _ = self.wire.input.closed() => must_close = true,
+                _ = checks.tick() => {
+                    must_close = !self.may_stay().await;
+                    if self.admit_pop(&keys, verbs).await.is_err_and(|Failure(problem)| problem.status < 500) {
+                        break;
+                    }
+                }
+                messages = Subscriptions::receive(&mut self.subscriptions), if may_send_more => {
+                    self.send(&messages?).await?;
+                    is_flushed = false;
+                }
+            }
+        }
+        drop(is_interested);
+        // A member that shuts down still forwards replies, and the pop may have taken its element already.
+        let job = returned.await.ok().filter(|job| !must_close || !job.finished.is_empty());
+        let mut job = job.ok_or(io::ErrorKind::ConnectionAborted)?;
+        if let Some(request) = unblock.filter(|_| job.finished.is_empty())
+            && let Some(unit @ Unit::Call(_)) = job.units.front_mut()
+        {
+            *unit = Unit::Confirm(unit.name(), request.accept(Reply::NilArray));
+        }
+        Ok(job)
+    }
+
+    async fn admit_pop(&mut self, keys: &[String], verbs: &[Verb]) -> Result<(), Failure> {
+        for key in keys {
+            for &verb in verbs {
+                let action = Action::new(SELF_ALIAS, verb, Keys::One(key), 0);
+                self.app.admit_part(&self.principal, action, self.app.deadline(None)?).await?;
+            }
+            tokio::task::consume_budget().await;
+        }
+        Ok(())
+    }
+}
+
+/// Reads a key as REST does. Returns the memory of a large reply.
+async fn get(app: &App, principal: &Principal, key: &str) -> Result<(Reply, Option<Share>), Failure> {
+    let deadline = app.deadline(None)?;
+    let found = app
+        .get(principal, SELF_ALIAS, key, ReadOptions::default(), deadline, |record, _| {
+            record.value.len() as u64
+        })
+        .await?;
+    let reply = match found.record.map(|record| (type_of(&record), record.value)) {
+        Some((Some(Type::String), value)) => Reply::Bulk(value),
+        Some((Some(_), _)) => Reply::error("WRONGTYPE Operation against a key holding the wrong kind of value"),
+        _ => Reply::Nil,
+    };
+    Ok((reply, found.share))
+}

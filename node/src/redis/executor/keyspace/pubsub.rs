@@ -1,0 +1,87 @@
+//! Publishes messages and lists subscriptions within a round.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kvfleet_api::Code;
+use kvfleet_node_core::app::Keys;
+use kvfleet_redis::{event::CHANNEL_PREFIX, keyspace::Error, pubsub::TopicKind};
+use kvfleet_sync::locked::Locked;
+
+use super::{Context, Effect, lookup_key};
+use crate::redis::{
+    outcome::out_of_memory,
+    pubsub::{
+        channels::{ENTRY_BYTES, MAX_CHANNEL_BYTES, MAX_PATTERN_BYTES, Message},
+        topic::Topic,
+    },
+};
+
+impl Context<'_> {
+    pub(super) fn send_message(&mut self, topic: &Topic, payload: &Bytes) -> Result<usize, Error> {
+        let channel = &topic.name;
+        // Channels belong to no database.
+        let key = lookup_key(0, channel);
+        self.admit(Keys::One(&key))?;
+        if channel.len() > MAX_CHANNEL_BYTES {
+            return Err(Error::new(format_args!(
+                "a channel name may have at most {MAX_CHANNEL_BYTES} bytes"
+            )));
+        }
+        self.check_size("", payload.len())?;
+        self.overlay.needs_leader = true;
+        let mut recipients = Arc::clone(&self.state.shared.channels).recipients(topic, |pattern| self.matches(pattern, channel))?;
+        // A subscription to notifications needs no access to the channel itself.
+        if channel.starts_with(CHANNEL_PREFIX) {
+            recipients.retain(|(_, mailbox)| mailbox.may_read(&self.overlay.view, Keys::One(&key)));
+        }
+        let count = recipients.len();
+        if count > 0 {
+            let memory = self.state.app.tenant_memory(self.overlay.tenant.id);
+            let share = memory.try_acquire((channel.len() + payload.len() + count * ENTRY_BYTES) as u64);
+            let message = Message {
+                channel: channel.clone(),
+                payload: payload.clone(),
+                memory: Locked::new(share.ok_or_else(out_of_memory)?),
+            };
+            self.effects.push(Effect::Publish(Arc::new(message), recipients));
+        }
+        Ok(count)
+    }
+
+    pub(super) fn visible_topics(&mut self, kind: TopicKind, pattern: &[u8]) -> Result<Vec<Bytes>, Error> {
+        self.admit(Keys::InBody)?;
+        if pattern.len() > MAX_PATTERN_BYTES {
+            return Err(Error::new(format_args!("a pattern may have at most {MAX_PATTERN_BYTES} bytes")));
+        }
+        self.overlay.needs_leader = true;
+        let mut names = Vec::new();
+        for name in self.state.shared.channels.subscribers(kind).keys() {
+            if self.matches(pattern, name)? {
+                match self.admit_name(&Topic::new(kind, name)) {
+                    Err(Error::Aborted(problem)) if problem.code == Code::ScopeMissing => {}
+                    admitted => names.push(admitted.map(|()| name.clone())?),
+                }
+            }
+        }
+        Ok(names)
+    }
+
+    pub(super) fn count_subscribers(&mut self, topic: &Topic) -> Result<usize, Error> {
+        self.overlay.checkpoint()?;
+        self.admit_name(topic)?;
+        self.overlay.needs_leader = true;
+        Ok(self
+            .state
+            .shared
+            .channels
+            .subscribers(topic.kind)
+            .get(&topic.name)
+            .map_or(0, Vec::len))
+    }
+
+    /// The name of a keyspace channel reveals a key, so it is authorised as that key.
+    fn admit_name(&mut self, topic: &Topic) -> Result<(), Error> {
+        self.admit(Keys::One(&topic.watched_key().unwrap_or_else(|| topic.key_prefix())))
+    }
+}

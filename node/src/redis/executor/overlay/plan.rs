@@ -1,0 +1,308 @@
+//! Turns an overlay into one atomic write: a check of each revision that was read, and the final state of each changed key.
+
+use std::collections::HashMap;
+
+use kvfleet_api::{Code, record::Kind, tenant::TenantLimits};
+use kvfleet_node_core::{app, protocol::problem::Failure};
+use kvfleet_node_state::state::{
+    Check, Condition, Delete, Level, MAX_INLINE_BYTES, OpOutcome, Operation, PageWrite, Paged, Put, PutPaged, Refusal, TenantId, Ttl,
+    Update, View, Write,
+};
+use kvfleet_redis::{
+    collection::{Changes, Collection},
+    keyspace::Error,
+    tree::damaged,
+    value::{Encoded, Type, Value},
+};
+
+use super::{Collections, DecodedCollection, Entry, Overlay, budget::check_pages, decoded_bytes};
+
+/// Limit on the elements of a flat collection, so that the largest one can be decoded within the memory of a round.
+const MAX_FLAT_ELEMENTS: u64 = 100_000;
+const MAX_FLAT_STREAM_BYTES: u64 = 16 << 10;
+
+/// Decides how collections are stored.
+#[derive(Clone, Copy)]
+struct Paging<'a> {
+    limits: &'a TenantLimits,
+    level: Level,
+    /// The threshold of hashes, sets and sorted sets.
+    page_above: Option<u64>,
+}
+
+impl Paging<'_> {
+    fn is_needed(self, collection: &Collection) -> Result<bool, Failure> {
+        let (max_bytes, max_elements) = match collection.value_type() {
+            Type::List => (MAX_INLINE_BYTES as u64, self.limits.max_list_length),
+            Type::Stream => (MAX_FLAT_STREAM_BYTES, MAX_FLAT_ELEMENTS),
+            _ => (self.page_above.unwrap_or(u64::MAX), MAX_FLAT_ELEMENTS),
+        };
+        let count = collection.len() as u64;
+        match self.level >= Level::PAGES {
+            true => Ok(collection.is_paged() || count > max_elements || collection.bytes() > max_bytes.min(self.limits.max_value_size)),
+            false if count > MAX_FLAT_ELEMENTS => Err(too_large(format!("{MAX_FLAT_ELEMENTS} elements"))),
+            false => Ok(false),
+        }
+    }
+}
+
+impl Overlay {
+    /// Builds the write. It has no operations if nothing has changed. Fails if it exceeds a limit.
+    pub(crate) fn plan(&mut self, page_above: Option<u64>) -> Result<Write, Failure> {
+        let limits = &self.tenant.config.limits;
+        let mut write = Write {
+            all_or_nothing: true,
+            ..Write::new(self.tenant.id, Vec::new())
+        };
+        let mut changes = Vec::new();
+        let mut added_bytes = 0;
+        let mut grown_keys = 0;
+        let level = self.view.level();
+        let paging = Paging { limits, level, page_above };
+        for (key, slot) in &mut self.slots {
+            slot.entry.take_if(|entry| entry.is_empty());
+            // Unless an operation takes the condition, it becomes a check.
+            let mut condition = slot.revision.map(|revision| {
+                if revision == 0 {
+                    Condition::Absent
+                } else {
+                    Condition::Revision(revision)
+                }
+            });
+            let mut take_condition = || condition.take().unwrap_or(Condition::None);
+            match &mut slot.entry {
+                _ if slot.writer.is_none() => {}
+                None if slot.revision == Some(0) => {}
+                None => write.operations.push(Operation::Delete(Delete {
+                    key: key.clone(),
+                    condition: take_condition(),
+                })),
+                Some(entry) => {
+                    let change = entry.plan(key, paging, &mut take_condition).map_err(failure)?;
+                    if let (Some(Operation::PutPaged(put)), Some(stored)) = (&change, &entry.paged) {
+                        check_header(&self.view, self.tenant.id, stored, put)?;
+                    }
+                    let growth = change.as_ref().map_or(0, |change| entry.added_bytes(change));
+                    added_bytes += growth;
+                    grown_keys += usize::from(growth > 0);
+                    changes.extend(change);
+                }
+            }
+            slot.is_unchanged = condition.is_some();
+            // Such a write may leave no revision, so only this executor's watches notice it.
+            self.needs_leader |= slot.writer.is_some() && (slot.is_unchanged || (slot.entry.is_none() && slot.revision.is_none()));
+            write.checks.extend(condition.map(|condition| Check {
+                key: key.clone(),
+                condition,
+            }));
+        }
+        if grown_keys > 1 && added_bytes > limits.max_batch_size {
+            return Err(app::batch_too_large(
+                "bytes of new values and elements (spec.limits.maxBatchSize)",
+                limits.max_batch_size,
+            ));
+        }
+        let changed_pages = changes.iter().map(|change| match change {
+            Operation::PutPaged(put) if put.paged.id != 0 => put.pages.len(),
+            _ => 0,
+        });
+        check_pages(changed_pages.sum())?;
+        // Deletes come first, because they free quota.
+        write.operations.append(&mut changes);
+        if !write.operations.is_empty() && write.checks.len() + write.operations.len() > Write::MAX_PARTS {
+            return Err(app::batch_too_large("keys that it reads or changes", Write::MAX_PARTS as u64));
+        }
+        write.find_oversized(limits).map_or(Ok(write), |(_, refusal)| Err(refused(refusal)))
+    }
+
+    /// Whether a planned write leaves the tenant with no more keys and no more bytes.
+    pub(crate) fn adds_nothing(&self, write: &Write) -> bool {
+        let (mut keys, mut bytes) = (0, 0);
+        for operation in &write.operations {
+            let before = self.slots.get(operation.key()).map_or(0, |slot| slot.read_bytes);
+            let after = record_bytes(operation).unwrap_or(before);
+            keys += i64::from(after > 0) - i64::from(before > 0);
+            bytes += after as i64 - before as i64;
+        }
+        keys <= 0 && bytes <= 0
+    }
+
+    pub(crate) fn written(&self) -> impl Iterator<Item = &str> {
+        self.slots
+            .iter()
+            .filter(|(_, slot)| slot.writer.is_some())
+            .map(|(key, _)| key.as_str())
+    }
+
+    /// Returns the keys whose values were only read.
+    pub(crate) fn used(&self) -> impl Iterator<Item = &str> {
+        let used = self.slots.iter().filter(|(_, slot)| slot.writer.is_none() && slot.entry.is_some());
+        used.map(|(key, _)| key.as_str())
+    }
+
+    /// Moves the large flat collections to `cache`: the unchanged ones, and those that `operations` have written with these results.
+    pub(crate) fn retain(self, cache: &mut Collections, operations: &[Operation], results: &[OpOutcome]) {
+        let mut revisions = None;
+        let list_revisions = || -> HashMap<&str, u64> {
+            let done = operations.iter().zip(results);
+            done.filter(|(operation, _)| !matches!(operation, Operation::PutPaged(_)))
+                .filter_map(|(operation, result)| Some((operation.key(), result.as_ref().ok()?.revision()?)))
+                .collect()
+        };
+        for (key, slot) in self.slots {
+            let Some(Entry {
+                value: Some(Value::Collection(collection)),
+                paged: None,
+                ..
+            }) = slot.entry
+            else {
+                continue;
+            };
+            if collection.bytes() <= MAX_INLINE_BYTES as u64 {
+                continue;
+            }
+            let revision = match slot.writer.is_none() || slot.is_unchanged {
+                true => slot.revision,
+                false => revisions.get_or_insert_with(list_revisions).get(key.as_str()).copied(),
+            };
+            if let Some(revision) = revision {
+                let bytes = decoded_bytes(&collection) + 2 * key.len() as u64;
+                let version = (self.tenant.id, revision);
+                let value = Value::Collection(collection);
+                cache.insert(key, DecodedCollection { version, value }, bytes);
+            }
+        }
+    }
+}
+
+/// Refuses a change that shows the `stored` header to be wrong, and that would make more of the collection unreadable.
+///
+/// Apply checks for reused pages too, but not at every feature level, and not if the same write renames the key.
+fn check_header(view: &View, tenant: TenantId, stored: &Paged, put: &PutPaged) -> Result<(), Failure> {
+    if put.paged.id != stored.id || put.pages.is_empty() {
+        return Ok(());
+    }
+    if put.paged.bytes < put.paged.count {
+        return Err(failure(damaged("its pages are larger than its record states")));
+    }
+    for number in stored.unused_among(&put.pages) {
+        if view.page(tenant, stored.id, number)?.is_some() {
+            return Err(failure(damaged(format_args!("page {number} is newer than its record"))));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the size of the key and the value that an operation leaves, or `None` if it keeps the value.
+fn record_bytes(operation: &Operation) -> Option<u64> {
+    match operation {
+        Operation::Put(put) => Some((put.key.len() + put.value.len()) as u64),
+        Operation::PutPaged(put) => Some(put.key.len() as u64 + put.paged.bytes),
+        Operation::Delete(_) => Some(0),
+        _ => None,
+    }
+}
+
+impl Entry {
+    fn added_bytes(&self, change: &Operation) -> u64 {
+        let before = self.read_bytes.max(change.key().len() as u64);
+        record_bytes(change).map_or(0, |after| after.saturating_sub(before))
+    }
+
+    /// Keeps the record's media type, if its kind can hold the new value.
+    fn record_type(&mut self, new: (Kind, Option<String>)) -> (Kind, Option<String>) {
+        match self.attributes.content_type.take() {
+            Some((kind, media)) if kind == new.0 || (kind, new.0) == (Kind::Bytes, Kind::String) => (kind, Some(media)),
+            _ => new,
+        }
+    }
+
+    /// Returns the header and the changed pages, or `None` if the value is flat.
+    fn pages(&self, paging: Paging) -> Result<Option<(Paged, Vec<PageWrite>)>, Error> {
+        let Some(collection) = self.value.as_ref().and_then(Value::collection).filter(|_| self.is_modified) else {
+            return Ok(self.paged.map(|paged| (paged, Vec::new())));
+        };
+        if !paging.is_needed(collection)? {
+            return Ok(None);
+        }
+        let Changes { summary, is_new, pages } = collection.changes()?;
+        let paged = Paged::new(self.paged.filter(|_| !is_new).map_or(0, |stored| stored.id), summary);
+        Ok(Some((
+            paged,
+            pages.into_iter().map(|(number, value)| PageWrite { number, value }).collect(),
+        )))
+    }
+
+    fn plan(&mut self, key: &str, paging: Paging, condition: &mut dyn FnMut() -> Condition) -> Result<Option<Operation>, Error> {
+        let key = key.to_owned();
+        let ttl = match self.info.expires_at_ms {
+            Some(at_ms) => Ttl::At(at_ms),
+            // The record is older than the tenant's maximum TTL, which applies to it from now on.
+            None if paging.limits.ttl_max_ms.is_some() => Ttl::Default,
+            None => Ttl::Never,
+        };
+        if let Some(stored) = self.stored.as_ref().filter(|_| !self.is_modified) {
+            let update = || Update {
+                key,
+                value: None,
+                metadata: Vec::new(),
+                ttl,
+                condition: condition(),
+            };
+            return Ok((stored.expires_at_ms != self.info.expires_at_ms)
+                .then(update)
+                .map(Operation::Update));
+        }
+        let metadata = std::mem::take(&mut self.attributes.metadata);
+        if let Some((paged, pages)) = self.pages(paging)? {
+            let (kind, content_type) = self.record_type(self.info.value_type.record_type());
+            return Ok(Some(Operation::PutPaged(Box::new(PutPaged {
+                growth: (key.len() as u64 + paged.bytes).saturating_sub(self.read_bytes),
+                key,
+                kind,
+                content_type,
+                metadata,
+                ttl,
+                condition: condition(),
+                paged,
+                pages,
+            }))));
+        }
+        let encoded = self.moved.take().map(Ok).or_else(|| self.value.as_ref().map(Value::encode));
+        let Some(Encoded { kind, content_type, value }) = encoded.transpose()? else {
+            return Ok(None);
+        };
+        let (kind, content_type) = self.record_type((kind, content_type));
+        Ok(Some(Operation::Put(Put {
+            key,
+            value,
+            kind,
+            content_type,
+            metadata,
+            ttl,
+            condition: condition(),
+        })))
+    }
+}
+
+fn failure(error: Error) -> Failure {
+    match error {
+        Error::Aborted(problem) => Failure(problem),
+        Error::Reply(text) => Failure::new(Code::Internal, text),
+    }
+}
+
+/// Converts the refusal of a round's write. Strings were checked when they were set, so a value that is too large is a flat
+/// collection.
+pub(crate) fn refused(refusal: Refusal) -> Failure {
+    match refusal {
+        Refusal::ValueTooLarge { limit } => too_large(format!("{limit} bytes (spec.limits.maxValueSize)")),
+        Refusal::ListTooLong { limit } => too_large(format!("{limit} elements (spec.limits.maxListLength)")),
+        other => app::refused(other),
+    }
+}
+
+fn too_large(limit: String) -> Failure {
+    let detail = format!("the collection would exceed {limit}; larger ones need feature level 8, so finish the upgrade or remove elements");
+    Failure::new(Code::StorageQuotaExceeded, detail)
+}

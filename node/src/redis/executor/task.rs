@@ -1,0 +1,481 @@
+//! The task in which all connections of a tenant meet. It runs one round at a time, and replies only after the round is committed, or,
+//! if it changed nothing, after it has run behind a read barrier. `decision` has the rules.
+
+use std::{
+    pin::pin,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
+
+use kvfleet_api::{Code, Problem};
+use kvfleet_node_core::{
+    app::{self, App, WriteOutcome},
+    limits::{fair_share::SharePool, scheduler},
+    protocol::problem::Failure,
+    raft::ReadPoint,
+};
+use kvfleet_node_state::state::{Exemption, Level, OpOutcome, Refusal, TenantId, WorkLimit, Write};
+use kvfleet_redis::reply::Reply;
+use kvfleet_sync::locked::Locked;
+use tokio::{
+    sync::mpsc,
+    time::{Instant, sleep, sleep_until},
+};
+
+use super::{
+    backlog::Backlog,
+    decision::{Basis, Step, next_step},
+    flush::flush,
+    keyspace::{Effect, TenantState},
+    notifier::Notifier,
+    overlay::{self, Overlay, can_be_awaited, type_of},
+    rewrites::Rewrites,
+    round::{Round, RoundLimits, Spoiled},
+    shared::{ClosedGate, TenantShared},
+};
+use crate::redis::{
+    job::{Call, Job, Queued, Unit},
+    outcome::{deposed, failed, is_unknown},
+};
+
+/// The state machine gives a record at least 1 ms, and the shard's clock may lag by another.
+const MIN_LIFETIME: Duration = Duration::from_millis(2);
+const MAX_UNITS: usize = 4_096;
+/// Interval at which blocked pops look for pushes through REST, and for their timeouts.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const MEMORY_RETRY_DELAY: Duration = Duration::from_millis(2);
+/// Interval at which decoded collections are dropped, so that their memory is divided among tenants again.
+const TRIM_INTERVAL: Duration = Duration::from_secs(30);
+/// Scripts and cursors outlive a tenant's last command and connection by this time.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// The resources that the executors of a member share.
+#[derive(Clone)]
+pub(crate) struct RoundPools {
+    pub(crate) threads: Arc<SharePool>,
+    pub(crate) memory: Arc<SharePool>,
+    /// The memory of unread keyspace notifications. It is separate, so that a slow subscriber cannot fail a write.
+    pub(crate) events: Arc<SharePool>,
+}
+
+pub(crate) struct Executor {
+    app: App,
+    /// The permanent id.
+    tenant: TenantId,
+    pools: RoundPools,
+    /// Never contended: the task waits while a round holds it on a blocking thread.
+    state: Arc<Locked<TenantState>>,
+    shared: Arc<TenantShared>,
+    notifier: Notifier,
+    backlog: Backlog,
+    /// Set while a push is committed but its blocked pops are not served yet, which no GET may see.
+    unserved_push: Option<ClosedGate>,
+    /// The time of the last pop from a list.
+    last_pop: Option<std::time::Instant>,
+    rewrites: Rewrites,
+    /// Halved when a round is refused, until the unit at fault runs alone. Doubled when a round succeeds.
+    max_units: usize,
+    /// Whether the latest view has proved to be outdated.
+    had_conflict: bool,
+}
+
+impl Executor {
+    pub(crate) fn new(tenant: TenantId, pools: RoundPools, state: TenantState) -> Self {
+        Executor {
+            app: state.app.clone(),
+            shared: Arc::clone(&state.shared),
+            notifier: Notifier::new(&state, tenant, &pools.threads, &pools.events),
+            tenant,
+            pools,
+            state: Arc::new(Locked::new(state)),
+            backlog: Backlog::default(),
+            unserved_push: None,
+            last_pop: None,
+            rewrites: Rewrites::default(),
+            max_units: MAX_UNITS,
+            had_conflict: false,
+        }
+    }
+
+    /// Runs until `inbox` is closed. `on_idle` may close it.
+    pub(crate) async fn run(mut self, mut inbox: mpsc::UnboundedReceiver<Queued>, on_idle: impl Fn()) {
+        let (mut poll_at, mut last_round) = (Instant::now(), Instant::now());
+        let mut trim = tokio::time::interval_at(Instant::now() + TRIM_INTERVAL, TRIM_INTERVAL);
+        loop {
+            tokio::select! {
+                biased;
+                _ = trim.tick() => {
+                    let mut state = self.state.lock();
+                    state.collections.clear();
+                    state.watches.prune();
+                    if last_round.elapsed() >= IDLE_TIMEOUT {
+                        on_idle();
+                    }
+                }
+                () = sleep_until(poll_at), if self.backlog.blocked.count() > 0 => {
+                    let started = Instant::now();
+                    self.poll_blocked().await;
+                    // Polling takes at most a tenth of the time, however many keys there are.
+                    poll_at = Instant::now() + POLL_INTERVAL.max(9 * started.elapsed()).min(20 * POLL_INTERVAL);
+                }
+                () = std::future::ready(()), if self.backlog.runnable().is_some() => {}
+                received = inbox.recv() => match received {
+                    Some(queued) => self.backlog.queue.push_back(queued),
+                    None => break,
+                },
+                () = self.notifier.pending() => {}
+            }
+            self.notifier.send_pending().await;
+            self.backlog.queue.extend(std::iter::from_fn(|| inbox.try_recv().ok()));
+            let timeout = Duration::from_millis(self.app.latest_view().settings().request_timeout_ms);
+            self.backlog.drop_late_jobs(timeout);
+            self.shared.blocked_pops.store(self.backlog.blocked.count(), Relaxed);
+            if let Some(first) = self.backlog.runnable() {
+                let mut work = self.app.begin_work(&first.job.principal());
+                let result = work.run(pin!(self.run_next())).await;
+                self.shared.channels.end_round();
+                if let Err(Failure(problem)) = result {
+                    self.backlog.fail_all(&problem.into());
+                }
+                last_round = Instant::now();
+            }
+            if !self.backlog.has_ready_pops() {
+                self.unserved_push = None;
+            }
+        }
+        if let Some(sandboxes) = &self.state.lock().sandboxes {
+            sandboxes.release(self.tenant.0.into());
+        }
+    }
+
+    /// Runs a round or a flush. Fails if no unit could run. No job joins the queue meanwhile, so a barrier is later than every command.
+    async fn run_next(&mut self) -> Result<(), Failure> {
+        let may_write = self.backlog.may_write(self.max_units);
+        if may_write && self.app.is_frozen(self.tenant) {
+            sleep(app::HOLD_INTERVAL).await;
+            return Ok(());
+        }
+        if !self.backlog.has_ready_pops()
+            && let Some(Queued { job, .. }) = self.backlog.queue.front()
+            && let Some(Unit::Flush(call)) = job.units.front()
+        {
+            let outcome = Box::pin(self.flush(job, call)).await.or_else(failed);
+            if let Some(mut queued) = self.backlog.queue.pop_front() {
+                queued.job.finish_unit(outcome);
+                queued.hand_back();
+            }
+            return Ok(());
+        }
+        let tenant = self.app.latest_view().storage_id(self.tenant);
+        let prefetch = self.app.prefetch(tenant, self.backlog.next_keys());
+        if let Some(prefetch) = prefetch {
+            prefetch.wait(self.app.deadline(None)?).await;
+        }
+        if std::mem::take(&mut self.had_conflict) || !may_write {
+            let point = self.barrier().await?;
+            return self.round(point, Basis::Barrier).await;
+        }
+        let point = ReadPoint {
+            view: self.app.latest_view(),
+            now_ms: self.app.now_ms(),
+            age: None,
+        };
+        self.round(point, Basis::LatestView).await
+    }
+
+    /// Runs and commits one round. It runs at most once on each basis.
+    async fn round(&mut self, mut point: ReadPoint, mut basis: Basis) -> Result<(), Failure> {
+        let mut run = self.execute(point.clone(), basis).await?;
+        while let Some((round, write)) = run.take() {
+            match next_step(round.summary(&write), basis, self.app.leader().own_term()) {
+                Step::Commit => self.commit(round, write).await?,
+                Step::RunAgain => self.prepare_rerun(round).await,
+                Step::Refuse => self.refuse(round, deposed()),
+                Step::Barrier => {
+                    point = self.barrier().await?;
+                    basis = Basis::Barrier;
+                    run = if point.view.applied() == round.overlay.view.applied() {
+                        Some((round, write))
+                    } else {
+                        self.discard(round);
+                        self.execute(point.clone(), basis).await?
+                    };
+                }
+                Step::RecordTime => {
+                    point.now_ms = point.now_ms.max(round.overlay.now_ms);
+                    self.discard(round);
+                    point = self.app.recorded_point(point, self.app.deadline(None)?).await?;
+                    basis = Basis::RecordedTime;
+                    run = self.execute(point.clone(), basis).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn prepare_rerun(&mut self, mut round: Round) {
+        let (spoiled, units) = (round.spoiled.take(), round.units);
+        self.discard(round);
+        match spoiled {
+            Some(Spoiled::Overtakes(keys)) => keys.into_iter().for_each(|key| self.backlog.blocked.ready.add(key)),
+            _ => self.max_units = units.max(1),
+        }
+        if units == 0 {
+            self.backlog.postpone_first();
+            sleep(MEMORY_RETRY_DELAY).await;
+        }
+    }
+
+    async fn flush(&self, job: &Job, call: &Call) -> Result<Reply, Failure> {
+        self.barrier().await?;
+        let tenant = self.app.storage_id(&job.principal());
+        self.state.lock().info.record_usage(&self.app.latest_view(), tenant);
+        if self.app.leader().own_term() != Some(job.client.term) {
+            return Err(deposed());
+        }
+        let _closed = self.shared.direct_reads.close();
+        let principal = job.principal();
+        let flushed = Box::pin(flush(&self.app, &principal, job.database, call));
+        self.notifier.during_flush(call, job.database, flushed).await
+    }
+
+    async fn barrier(&self) -> Result<ReadPoint, Failure> {
+        self.app.read_barrier(self.app.deadline(None)?).await
+    }
+
+    /// Runs the units, and plans their write. Returns `None` if a limit refuses it.
+    async fn execute(&mut self, point: ReadPoint, basis: Basis) -> Result<Option<(Round, Write)>, Failure> {
+        self.app.check_not_moved(&point.view, self.tenant)?;
+        let tenant = point.view.tenant_by_id(point.view.storage_id(self.tenant));
+        let tenant = tenant.ok_or_else(|| app::refused(Refusal::TenantUnknown))?;
+        let limits = &tenant.config.limits;
+        let slice = self.app.slice();
+        let size = WorkLimit {
+            rows: limits.max_batch_operations.min(slice.rows.into()) as u32,
+            bytes: slice.bytes.min(limits.max_batch_size / 4),
+        };
+        let slot = self.pools.threads.acquire(self.tenant, 1, self.app.deadline(None)?).await;
+        let _slot = slot.map_err(|_| {
+            Failure::new(
+                Code::Overloaded,
+                "the member is running the commands of too many tenants; try again",
+            )
+        })?;
+        let deadline = self.app.deadline(None)?.into_std();
+        let mut overlay = Overlay::new(point.view, tenant, point.now_ms, deadline, Arc::clone(&self.pools.memory));
+        if basis == Basis::RecordedTime {
+            overlay.fix_time();
+        }
+        let limits = RoundLimits {
+            units: self.max_units,
+            size,
+        };
+        let state = Arc::clone(&self.state);
+        let mut backlog = std::mem::take(&mut self.backlog);
+        let task = tokio::task::spawn_blocking(scheduler::charged(move || {
+            let mut state = state.lock();
+            let mut round = Round::run(&mut state, &mut backlog, overlay, limits);
+            let write = match round.spoiled {
+                Some(_) => Ok(Write::new(round.overlay.tenant.id, Vec::new())),
+                None => round.plan(state.page_above),
+            };
+            (backlog, round, write)
+        }));
+        let (backlog, round, write) = task
+            .await
+            .map_err(|_| Failure::new(Code::Draining, "the member is shutting down"))?;
+        self.backlog = backlog;
+        match write {
+            Ok(write) => {
+                self.shared.channels.begin_commit(round.overlay.written());
+                return Ok(Some((round, write)));
+            }
+            Err(failure) => self.refuse(round, failure),
+        }
+        Ok(None)
+    }
+
+    async fn commit(&mut self, mut round: Round, mut write: Write) -> Result<(), Failure> {
+        if round.ready.first().is_some() {
+            self.unserved_push = Some(self.shared.direct_reads.close());
+        }
+        self.notifier.before_commit(&round, &write).await;
+        if !write.has_changes() {
+            self.notifier.after_commit(&mut round, &[]).await;
+            self.finish(round, &write, &[]);
+            return Ok(());
+        }
+        let term = round.required_term();
+        let outcome = loop {
+            let outcome = self.app.commit(&round.overlay.tenant, &write, term, self.app.deadline(None)?).await;
+            match (write.exemption == Exemption::None && lacks_space(&outcome)).then(|| self.exemption(&round, &write)) {
+                None | Some(Exemption::None) => break outcome,
+                Some(exemption) => write.exemption = exemption,
+            }
+        };
+        match outcome {
+            Ok(WriteOutcome::Applied { results, .. }) => {
+                // No later command may see a key whose expiry passed during the round.
+                if round.overlay.next_expiry_ms <= self.app.latest_view().clock_ms() {
+                    sleep(MIN_LIFETIME).await;
+                }
+                self.notifier.after_commit(&mut round, &results).await;
+                self.finish(round, &write, &results);
+            }
+            Ok(WriteOutcome::Refused {
+                refusal: Refusal::PreconditionFailed { .. },
+                ..
+            }) => {
+                (self.had_conflict, self.max_units) = (true, round.units.div_ceil(2));
+                if round.units == 1 {
+                    // Other connections must not wait for a key that REST keeps writing.
+                    self.backlog.postpone_first();
+                }
+                self.discard(round);
+            }
+            Ok(WriteOutcome::Refused { refusal, .. }) => self.refuse(round, overlay::plan::refused(refusal)),
+            // The next round waits for the end of the freeze, or finds that the tenant has left.
+            Err(failure) if app::is_moving(&failure.0) => {
+                self.had_conflict = true;
+                self.discard(round);
+            }
+            Err(failure) if is_unknown(&failure.0) => {
+                round.effects.iter().for_each(Effect::disconnect_recipients);
+                self.notifier.after_unknown_outcome(&round);
+                self.fail(round, failure);
+            }
+            Err(_) if term.is_some() && term != self.app.leader().own_term() => self.refuse(round, deposed()),
+            Err(failure) if matches!(failure.0.code, Code::NoLeader | Code::DeadlineExceeded | Code::Draining) => self.fail(round, failure),
+            Err(failure) => self.refuse(round, failure),
+        }
+        Ok(())
+    }
+
+    /// Returns the exemption with which a write is sent again after a refusal for lack of space.
+    fn exemption(&self, round: &Round, write: &Write) -> Exemption {
+        if round.overlay.view.level() < Level::PAGES {
+            Exemption::None
+        } else if round.draining.has_changed_collection && round.overlay.adds_nothing(write) {
+            Exemption::Shrinks
+        } else if round.draining.has_only_consumers(self.last_pop) {
+            Exemption::Drains
+        } else {
+            Exemption::None
+        }
+    }
+
+    /// Runs half of a round next, because some of its units may succeed without the others. Fails a unit that has run alone.
+    fn refuse(&mut self, round: Round, failure: Failure) {
+        if round.units <= 1 {
+            return self.fail(round, failure);
+        }
+        self.max_units = round.units / 2;
+        self.discard(round);
+    }
+
+    /// Fails the units of a round. A blocking pop keeps waiting, unless it has caused the failure or may have taken an element.
+    fn fail(&mut self, round: Round, Failure(problem): Failure) {
+        let problem: Arc<Problem> = problem.into();
+        let at_least = usize::from(round.units == 1);
+        let counts: Vec<_> = round
+            .progress
+            .iter()
+            .map(|progress| (progress.outcomes.len() + usize::from(progress.has_step())).max(at_least))
+            .collect();
+        self.backlog.fail(&counts, &problem);
+        if round.units == 1 || is_unknown(&problem) {
+            for mut queued in round.served.keys().filter_map(|ticket| self.backlog.blocked.remove(*ticket)) {
+                queued.job.fail(1, &problem);
+                queued.hand_back();
+            }
+        } else {
+            self.backlog.blocked.leave_to_next_poll();
+        }
+        self.discard(round);
+    }
+
+    fn discard(&self, round: Round) {
+        round.overlay.retain(&mut self.state.lock().collections, &[], &[]);
+    }
+
+    /// Makes a committed round visible.
+    fn finish(&mut self, round: Round, write: &Write, results: &[OpOutcome]) {
+        let overlay = round.overlay;
+        if round.draining.has_popped_list {
+            self.last_pop = Some(std::time::Instant::now());
+        }
+        self.rewrites.record(&overlay.tenant.name, write);
+        let mut state = self.state.lock();
+        let Backlog { queue, blocked } = &mut self.backlog;
+        self.shared.statistics.add_round(&state.info.round);
+        self.max_units = (2 * self.max_units).min(MAX_UNITS);
+        round.effects.into_iter().for_each(|effect| state.apply(effect));
+        let memory = overlay.budget.take_memory().map(Arc::new);
+        blocked.ready = round.ready;
+        for (ticket, outcome) in round.served {
+            let Some(mut queued) = blocked.remove(ticket) else { continue };
+            queued.job.memory.clone_from(&memory);
+            queued.job.finish_marked(outcome);
+            queued.hand_back();
+        }
+        for (mut queued, progress) in queue.drain(..round.progress.len()).zip(round.progress) {
+            let must_wait = progress.outcomes.is_empty() && !progress.has_step();
+            let job = &mut queued.job;
+            job.has_written |= progress.has_step();
+            progress.outcomes.into_iter().for_each(|outcome| job.finish_marked(outcome));
+            if let (Some(unit), Some(next)) = (job.units.front_mut(), progress.next) {
+                *unit = next;
+            }
+            if must_wait {
+                blocked.add(queued);
+            } else {
+                (job.database, job.watches, job.memory) = (progress.database, progress.watches, memory.clone());
+                queued.hand_back();
+            }
+        }
+        overlay.written().for_each(|key| state.watches.record_write(key));
+        if overlay.tenant.config.limits.evicts() {
+            overlay
+                .used()
+                .for_each(|key| self.app.record_use(overlay.tenant.id, key, overlay.view.revision()));
+        }
+        overlay.retain(&mut state.collections, &write.operations, results);
+    }
+
+    async fn poll_blocked(&mut self) {
+        let view = self.app.latest_view();
+        let (tenant, revision) = (view.storage_id(self.tenant), view.revision());
+        let Backlog { queue, blocked } = &mut self.backlog;
+        if blocked.polled_revision != Some(revision) {
+            let keys = blocked.keys();
+            let with_revision = move |key: String| {
+                let header = view.header(tenant, &key).ok();
+                let awaited = header.map(|header| header.filter(|header| type_of(header).is_some_and(can_be_awaited)));
+                (key, awaited.map(|header| header.map_or(0, |header| header.revision)))
+            };
+            let read = move || Ok(keys.into_iter().map(with_revision).collect::<Vec<_>>());
+            // If no thread is free, the next poll tries again.
+            if let Ok(polled) = self.app.read_blocking(tenant, read).await {
+                blocked.polled_revision = Some(revision);
+                polled.into_iter().for_each(|(key, revision)| blocked.record_poll(key, revision));
+            }
+        }
+        blocked.expire(queue);
+    }
+}
+
+/// Whether a quota or a full disk has refused a write, which is then certainly not applied.
+fn lacks_space(outcome: &Result<WriteOutcome, Failure>) -> bool {
+    let is_full = |Failure(problem): &Failure| {
+        !is_unknown(problem)
+            && matches!(
+                problem.code,
+                Code::StorageQuotaExceeded | Code::KeyCountExceeded | Code::InsufficientStorage
+            )
+    };
+    match outcome {
+        Ok(WriteOutcome::Applied { .. }) => false,
+        Ok(WriteOutcome::Refused { refusal, .. }) => is_full(&app::refused(refusal.clone())),
+        Err(failure) => is_full(failure),
+    }
+}

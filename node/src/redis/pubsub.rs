@@ -1,0 +1,5 @@
+//! Subscriptions, and the messages and events on their way to subscribers.
+
+pub(super) mod channels;
+pub(super) mod event;
+pub(super) mod topic;

@@ -26,11 +26,9 @@ use super::{
     port::{Origin, RedisPort},
     wire::Wire,
 };
-use crate::redis::{
-    addresses::Addresses,
-    job::Call,
-    outcome::{excerpt, failed},
-};
+use crate::redis::addresses::Addresses;
+use crate::redis::job::Call;
+use crate::redis::outcome::{excerpt, failed};
 
 /// A connection without a valid credential is closed after this time.
 pub(super) const AUTH_TIMEOUT: Duration = Duration::from_secs(10);

@@ -27,7 +27,8 @@ use super::{
     session::{Peer, Session},
     wire::{Stream, Wire},
 };
-use crate::redis::{addresses::Addresses, outcome::failed};
+use crate::redis::addresses::Addresses;
+use crate::redis::outcome::failed;
 
 /// A running Redis port. Dropping it stops accepting and ends the connections, without waiting for them.
 pub struct RedisServer(watch::Sender<bool>);

@@ -41,12 +41,10 @@ use super::{
     port::{Origin, RedisPort, TenantHandle},
     wire::Wire,
 };
-use crate::redis::{
-    clients::{CommandName, Registration},
-    job::{Call, Client, Unit},
-    outcome::{Outcome, error_reply, out_of_memory},
-    watches::Watch,
-};
+use crate::redis::clients::{CommandName, Registration};
+use crate::redis::job::{Call, Client, Unit};
+use crate::redis::outcome::{Outcome, error_reply, out_of_memory};
+use crate::redis::watches::Watch;
 
 /// Limit on a command, and on the commands of a transaction together.
 const MAX_COMMAND_BYTES: usize = 16 << 20;

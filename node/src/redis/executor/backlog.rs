@@ -7,10 +7,8 @@ use kvfleet_node_core::protocol::problem::Failure;
 use kvfleet_redis::escape::record_key;
 
 use super::blocked::{BlockedPops, Ticket};
-use crate::redis::{
-    job::{Queued, Unit},
-    outcome::Outcome,
-};
+use crate::redis::job::{Queued, Unit};
+use crate::redis::outcome::Outcome;
 
 /// Limits of [`Backlog::next_keys`].
 const NEXT_CALLS: usize = 256;

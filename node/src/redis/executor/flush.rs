@@ -13,7 +13,8 @@ use super::{
     keyspace::lookup_key,
     overlay::scan::{database_of, page},
 };
-use crate::redis::{job::Call, outcome::partly_applied};
+use crate::redis::job::Call;
+use crate::redis::outcome::partly_applied;
 
 /// Checks the optional SYNC or ASYNC, which make no difference here.
 pub(crate) fn check_mode(arguments: &[Bytes]) -> Result<(), Reply> {

@@ -21,10 +21,8 @@ use super::{
     overlay::scan::database_of,
     round::Round,
 };
-use crate::redis::{
-    job::Call,
-    pubsub::{channels::Channels, event::Event},
-};
+use crate::redis::job::Call;
+use crate::redis::pubsub::{channels::Channels, event::Event};
 
 /// The keys of one log entry that sweeps for a round.
 const SWEEP_KEYS: usize = 128;

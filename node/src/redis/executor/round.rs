@@ -25,12 +25,10 @@ use super::{
     keyspace::{Context, Continuation, Effect, TenantState},
     overlay::Overlay,
 };
-use crate::redis::{
-    job::{Job, Unit},
-    outcome::Outcome,
-    pubsub::event::RoundEvents,
-    watches::Watch,
-};
+use crate::redis::job::{Job, Unit};
+use crate::redis::outcome::Outcome;
+use crate::redis::pubsub::event::RoundEvents;
+use crate::redis::watches::Watch;
 
 /// A round takes no more units after this time, so that a slow one does not delay the replies before it.
 const MAX_DURATION: Duration = Duration::from_millis(20);

@@ -6,7 +6,9 @@ use std::sync::{
 };
 
 use super::statistics::Statistics;
-use crate::redis::{clients::ClientRegistry, pubsub::channels::Channels, scripting::running_script::RunningScript};
+use crate::redis::clients::ClientRegistry;
+use crate::redis::pubsub::channels::Channels;
+use crate::redis::scripting::running_script::RunningScript;
 
 #[derive(Default)]
 pub(crate) struct TenantShared {

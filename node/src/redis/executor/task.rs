@@ -33,10 +33,8 @@ use super::{
     round::{Round, RoundLimits, Spoiled},
     shared::{ClosedGate, TenantShared},
 };
-use crate::redis::{
-    job::{Call, Job, Queued, Unit},
-    outcome::{deposed, failed, is_unknown},
-};
+use crate::redis::job::{Call, Job, Queued, Unit};
+use crate::redis::outcome::{deposed, failed, is_unknown};
 
 /// The state machine gives a record at least 1 ms, and the shard's clock may lag by another.
 const MIN_LIFETIME: Duration = Duration::from_millis(2);

@@ -18,10 +18,8 @@ use super::{
     keyspace::{Context, Continuation, lookup_key},
     replication::ReplicaWait,
 };
-use crate::redis::{
-    job::{Call, Unit},
-    watches::Watch,
-};
+use crate::redis::job::{Call, Unit};
+use crate::redis::watches::Watch;
 
 /// Ends a removal whose range other clients refill as fast as it proceeds.
 const MAX_REMOVED_IN_STEPS: i64 = 1 << 30;

@@ -17,12 +17,10 @@ use kvfleet_redis::{
 use tokio::time::Instant;
 
 use super::{ReplyMode, Session};
-use crate::redis::{
-    clients::{Connection, Reach},
-    connection::login::{DEFAULT_USER, client_name},
-    job::Call,
-    outcome::excerpt,
-};
+use crate::redis::clients::{Connection, Reach};
+use crate::redis::connection::login::{DEFAULT_USER, client_name};
+use crate::redis::job::Call;
+use crate::redis::outcome::excerpt;
 
 const MAX_LIST_BYTES: usize = 4 << 20;
 /// Libraries put keys into the names of connections, so only a credential that may read all keys sees those of others.

@@ -12,14 +12,12 @@ use kvfleet_redis::{
 use tokio::time::Instant;
 
 use super::{MAX_COMMAND_BYTES, ReplyMode, Session, Standing, Transaction};
-use crate::redis::{
-    clients::CommandName,
-    connection::login::{AUTH_TIMEOUT, Greeting, NO_AUTH, delay_refusal},
-    executor::{flush::check_mode, unit::select},
-    job::{Call, Unit},
-    outcome::{Outcome, error_reply, failed, rejected},
-    watches::Watch,
-};
+use crate::redis::clients::CommandName;
+use crate::redis::connection::login::{AUTH_TIMEOUT, Greeting, NO_AUTH, delay_refusal};
+use crate::redis::executor::{flush::check_mode, unit::select};
+use crate::redis::job::{Call, Unit};
+use crate::redis::outcome::{Outcome, error_reply, failed, rejected};
+use crate::redis::watches::Watch;
 
 fn needs_executor(server: Server, call: &Call) -> bool {
     use Server::{Acl, Command, Config, Eval, EvalRo, EvalSha, EvalShaRo, Info, Script};

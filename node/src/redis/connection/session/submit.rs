@@ -16,12 +16,10 @@ use kvfleet_redis::{event::Class, reply::Reply, value::Type};
 use tokio::{sync::oneshot, time::Instant};
 
 use super::{ReplyMode, Session, Standing, subscriptions::Subscriptions};
-use crate::redis::{
-    connection::login::RECHECK_INTERVAL,
-    executor::{keyspace::lookup_key, overlay::type_of},
-    job::{Job, Queued, Unit},
-    outcome::failed,
-};
+use crate::redis::connection::login::RECHECK_INTERVAL;
+use crate::redis::executor::{keyspace::lookup_key, overlay::type_of};
+use crate::redis::job::{Job, Queued, Unit};
+use crate::redis::outcome::failed;
 
 impl Session<'_> {
     /// Runs the pending units and queues their replies.

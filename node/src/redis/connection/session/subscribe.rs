@@ -11,13 +11,11 @@ use super::{
     Session,
     subscriptions::{Subscriptions, admit},
 };
-use crate::redis::{
-    job::Call,
-    outcome::failed,
-    pubsub::{
-        channels::{MAX_CHANNEL_BYTES, MAX_PATTERN_BYTES, SubscriptionChange},
-        topic::Topic,
-    },
+use crate::redis::job::Call;
+use crate::redis::outcome::failed;
+use crate::redis::pubsub::{
+    channels::{MAX_CHANNEL_BYTES, MAX_PATTERN_BYTES, SubscriptionChange},
+    topic::Topic,
 };
 
 /// Above this size of unsent replies, a connection waits for them before it reads on.

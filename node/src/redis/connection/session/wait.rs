@@ -8,11 +8,9 @@ use kvfleet_redis::reply::Reply;
 use tokio::time::Instant;
 
 use super::{Session, subscriptions::Subscriptions};
-use crate::redis::{
-    connection::login::RECHECK_INTERVAL,
-    executor::replication::ReplicaWait,
-    outcome::{Outcome, failed, rejected},
-};
+use crate::redis::connection::login::RECHECK_INTERVAL;
+use crate::redis::executor::replication::ReplicaWait;
+use crate::redis::outcome::{Outcome, failed, rejected};
 
 impl Session<'_> {
     pub(super) async fn wait_for_replicas(&mut self, arguments: &[Bytes]) -> io::Result<Outcome> {

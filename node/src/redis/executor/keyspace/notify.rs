@@ -13,10 +13,8 @@ use kvfleet_redis::{
 };
 
 use super::{Context, Effect};
-use crate::redis::{
-    job::Call,
-    pubsub::event::{Event, Misses},
-};
+use crate::redis::job::Call;
+use crate::redis::pubsub::event::{Event, Misses};
 
 const INVALID_FLAGS: &str = "CONFIG SET failed (possibly related to argument 'notify-keyspace-events') - Invalid event class character. \
                              Use 'Ag$lshzxeKEtmdn'.";

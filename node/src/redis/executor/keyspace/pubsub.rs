@@ -9,12 +9,10 @@ use kvfleet_redis::{event::CHANNEL_PREFIX, keyspace::Error, pubsub::TopicKind};
 use kvfleet_sync::locked::Locked;
 
 use super::{Context, Effect, lookup_key};
-use crate::redis::{
-    outcome::out_of_memory,
-    pubsub::{
-        channels::{ENTRY_BYTES, MAX_CHANNEL_BYTES, MAX_PATTERN_BYTES, Message},
-        topic::Topic,
-    },
+use crate::redis::outcome::out_of_memory;
+use crate::redis::pubsub::{
+    channels::{ENTRY_BYTES, MAX_CHANNEL_BYTES, MAX_PATTERN_BYTES, Message},
+    topic::Topic,
 };
 
 impl Context<'_> {

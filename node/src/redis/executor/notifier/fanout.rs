@@ -18,12 +18,10 @@ use kvfleet_node_state::state::{TenantId, View};
 use kvfleet_redis::{escape::record_key, glob, pubsub::TopicKind};
 use kvfleet_sync::locked::Locked;
 
-use crate::redis::{
-    executor::keyspace::Effect,
-    pubsub::{
-        channels::{Channels, ENTRY_BYTES, Mailbox, Subscribers},
-        event::{Event, EventBatch, Notice, UnreadEvents},
-    },
+use crate::redis::executor::keyspace::Effect;
+use crate::redis::pubsub::{
+    channels::{Channels, ENTRY_BYTES, Mailbox, Subscribers},
+    event::{Event, EventBatch, Notice, UnreadEvents},
 };
 
 /// A batch ends with the event that brings it to this size. That keeps its number of events within 16 bits.

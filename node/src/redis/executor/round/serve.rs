@@ -5,11 +5,9 @@ use std::collections::HashSet;
 use kvfleet_redis::{reply::Reply, value::Type};
 
 use super::Runner;
-use crate::redis::{
-    executor::{backlog::UnitId, overlay::can_be_awaited},
-    job::{Job, Unit},
-    outcome::Outcome,
-};
+use crate::redis::executor::{backlog::UnitId, overlay::can_be_awaited};
+use crate::redis::job::{Job, Unit};
+use crate::redis::outcome::Outcome;
 
 impl Runner<'_> {
     /// Serves the keys in the order of their changes. A served BLMOVE may create another list.

@@ -83,6 +83,7 @@ file: operator/src/restore/consent.rs
 find: "observed.has_orphans || "
 replace: ""
 check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, returned_restore_overwrites]
+fails_with: a new Job
 ---
 name: an-old-confirmation-is-accepted
 proves: a confirmation fits one failure of one object

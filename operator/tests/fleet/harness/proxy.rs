@@ -118,6 +118,7 @@ impl FaultProxy {
                 let namespace = uri.split('/').skip_while(|part| *part != "namespaces").nth(1);
                 let gate = self.crash_points.gates.of(namespace.unwrap_or_default());
                 let _admitted = gate.enter().await?;
+                gate.check_owner(&body)?;
                 let response = self.crash_points.intercept(sender, target.clone(), &body, forward).await??;
                 if response.status().is_success() {
                     gate.record(&target, &body);

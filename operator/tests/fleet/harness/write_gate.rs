@@ -47,6 +47,8 @@ pub struct WriteGate {
     /// The content of the last server-side apply, by target.
     applied: Mutex<HashMap<String, String>>,
     armed: Mutex<Option<Armed>>,
+    /// The uids of the objects that restores have replaced.
+    replaced: Mutex<HashSet<String>>,
 }
 
 struct Armed {
@@ -75,6 +77,18 @@ impl WriteGate {
         let guard = self.in_flight.read().await;
         ensure!(self.is_open(), "the namespace is being deleted");
         Ok(guard)
+    }
+
+    pub fn mark_replaced(&self, uids: impl IntoIterator<Item = String>) {
+        self.replaced.lock().unwrap().extend(uids);
+    }
+
+    /// Fails a write of a reconcile that began before the restore. In another cluster, that reconcile would not exist.
+    pub fn check_owner(&self, body: &[u8]) -> Result<()> {
+        let object: Value = serde_json::from_slice(body).unwrap_or_default();
+        let owner = object["metadata"]["ownerReferences"][0]["uid"].as_str().unwrap_or_default();
+        ensure!(!self.replaced.lock().unwrap().contains(owner), "the owner was replaced");
+        Ok(())
     }
 
     /// Records a successful write, and closes the gate if it is a chosen step.

@@ -58,6 +58,7 @@ impl TestRun<'_> {
                 state.advance();
             });
             let mut backup = self.list_all().await?;
+            self.gate.mark_replaced(backup.iter().map(|saved| saved.object.uid().to_owned()));
             backup.retain(|saved| is_restored(&saved.object));
             edit(&mut backup);
             self.delete_all().await?;

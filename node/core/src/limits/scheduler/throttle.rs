@@ -7,12 +7,12 @@ use tokio::time::Instant;
 /// At level `n`, heavy work runs in slices of `1 / n` of the usual size, and pauses for `n` times its cost.
 pub const MAX_LEVEL: u32 = 16;
 /// The level rises while light requests together wait for more than one in this many parts of the time.
-const WAIT_DIVISOR: u32 = 5;
+const WAIT_DIVISOR: u32 = 10;
 /// Without waiting requests, the level falls by one in this time.
 const LEVEL_INTERVAL: Duration = Duration::from_millis(125);
 /// Heavy work may always cost this many times as much as light writes. Below that, light tenants mostly wait for each other.
 const MIN_HEAVY_FACTOR: u32 = 4;
-/// Delays and amounts of work below this are ignored. It is the resolution of timers.
+/// Pauses and amounts of work below this are ignored. It is the resolution of timers.
 pub const NEGLIGIBLE: Duration = Duration::from_millis(1);
 
 /// The step of a request whose latency is measured.
@@ -50,7 +50,7 @@ impl Throttle {
         // The floor falls at once, and rises over hundreds of requests.
         *floor = latency.min((*floor * 255 + latency) / 256);
         // On an idle shard too, a request may wait for the flush or the round trip in progress before its own.
-        let delay = latency.saturating_sub(2 * *floor + NEGLIGIBLE);
+        let delay = latency.saturating_sub(2 * *floor);
         let now = Instant::now();
         // A single request, such as one that meets a stalled disk, throttles nobody.
         let added = (delay * WAIT_DIVISOR).min(LEVEL_INTERVAL);

@@ -121,7 +121,10 @@ impl Proposer {
     fn entry_limit(&self, is_throttled: bool) -> EntryLimit {
         if !self.supports_batching() {
             EntryLimit::OneCommand
-        } else if is_throttled || self.queue.is_shared() {
+        } else if is_throttled {
+            // All clients of an entry send their next requests at once, and light reads wait behind those.
+            EntryLimit::Cost(RECORD_COST * self.core.scheduler.slice().rows / 2)
+        } else if self.queue.is_shared() {
             EntryLimit::Cost(RECORD_COST * self.core.scheduler.slice().rows)
         } else {
             EntryLimit::Full

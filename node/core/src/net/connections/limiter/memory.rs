@@ -14,14 +14,22 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 impl ConnectionLimiter {
     /// Runs until the limiter is dropped.
     pub async fn limit_memory(this: Weak<Self>) {
+        let mut interval = CHECK_INTERVAL;
         loop {
-            tokio::time::sleep(CHECK_INTERVAL).await;
+            tokio::time::sleep(interval).await;
             let Some(limiter) = this.upgrade() else { return };
-            limiter.shed_above(MemoryBudget::current().requests);
+            let budget = MemoryBudget::current().requests / 4 * 3;
+            // A fast network can add most of the budget within one usual interval.
+            interval = if limiter.shed_above(budget) > budget / 8 {
+                CHECK_INTERVAL / 5
+            } else {
+                CHECK_INTERVAL
+            };
         }
     }
 
-    fn shed_above(&self, budget: u64) {
+    /// Returns the bytes that the connections held.
+    fn shed_above(&self, budget: u64) -> u64 {
         let state = self.state();
         let connections = state
             .entries
@@ -29,9 +37,11 @@ impl ConnectionLimiter {
             .filter_map(|entry| Some((entry.activity.clone(), entry.task.clone()?)));
         let connections: Vec<_> = connections.collect();
         drop(state);
+        let mut total = 0;
         let measured = connections
             .iter()
-            .map(|connection| (connection.0.tenant(), connection.0.buffered_bytes(), connection));
+            .map(|connection| (connection.0.tenant(), connection.0.buffered_bytes(), connection))
+            .inspect(|(_, bytes, _)| total += bytes);
         for (activity, task) in excess(measured, budget) {
             activity.force_shed();
             task.abort();
@@ -45,6 +55,7 @@ impl ConnectionLimiter {
                 );
             }
         }
+        total
     }
 }
 

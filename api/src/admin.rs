@@ -213,7 +213,8 @@ pub struct MemberReport {
     /// The lifecycle state.
     #[serde(deserialize_with = "tolerant::deserialize")]
     pub state: MemberState,
-    /// The reason for a quarantine. In other states, it is absent or [`MemberReport::MEMORY_LIMIT_LOWERED`].
+    /// The reason for a quarantine. In other states, it is absent, [`MemberReport::MEMORY_LIMIT_LOWERED`] or
+    /// [`MemberReport::COLLECTIONS_REWRITTEN`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// The Raft role. `None` while the member is blank.
@@ -266,6 +267,16 @@ pub struct MemberReport {
 impl MemberReport {
     /// The `reason` of a member that needs a restart, because its block cache does not fit its memory limit any more.
     pub const MEMORY_LIMIT_LOWERED: &str = "MemoryLimitLowered";
+    /// The `reason` of a member whose Redis port has recently rewritten a large collection for each of many changes.
+    pub const COLLECTIONS_REWRITTEN: &str = "CollectionsRewritten";
+
+    /// Describes [`MemberReport::COLLECTIONS_REWRITTEN`], if that is the reason.
+    pub fn rewrite_warning(&self) -> Option<String> {
+        (self.reason.as_deref() == Some(Self::COLLECTIONS_REWRITTEN)).then(|| {
+            let name = &self.name;
+            format!("each change rewrites a large collection on {name}; set spec.redis.pageAbove, or --redis-page-above, to 16Ki")
+        })
+    }
 
     /// Whether the member works, but asks for a restart.
     pub fn needs_restart(&self) -> bool {

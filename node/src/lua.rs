@@ -1,8 +1,8 @@
 //! Runs the Lua scripts of the Redis port in sandboxed child processes.
 //!
 //! Lua 5.1 is not memory-safe and cannot be interrupted inside a pattern match, so the member treats each child as untrusted.
-//! `pool`, `sandbox`, `process`, `memory` and `affinity` run in the member, `frame`, `script` and `shebang` on both sides, and the rest
-//! in the child.
+//! `pool`, `sandbox`, `process`, `memory` and `affinity` run in the member, `frame`, `script`, `shebang` and `size` on both sides, and
+//! the rest in the child.
 
 mod affinity;
 mod collector;
@@ -18,6 +18,7 @@ mod process;
 mod sandbox;
 mod script;
 mod shebang;
+mod size;
 
 pub use interpreter::run_child;
 pub use pool::Sandboxes;

@@ -25,6 +25,18 @@ pub struct Redis {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = rules::quantity("redis.pageAbove", "1", "8Mi")))]
     pub page_above: Option<Quantity>,
+
+    /// Patterns of the keys in which a queue's workers record themselves and their jobs, such as `rq:worker*`. Default: those of Celery
+    /// and RQ.
+    ///
+    /// A command, transaction or script that changes such a key may exceed its tenant's quota by half, so that a full queue loses no job.
+    /// A list replaces the default. The field needs members of 0.6.0 or newer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 32), inner(length(max = 128)), extend("x-kubernetes-validations" = rules::rule(
+        "self.all(pattern, pattern.matches('^[!-~]+$') && !pattern.contains(','))",
+        "redis.workerKeys must hold one pattern per item, in ASCII without spaces or commas: write ? for any other byte",
+    )))]
+    pub worker_keys: Option<Vec<String>>,
 }
 
 impl Default for Redis {
@@ -33,6 +45,7 @@ impl Default for Redis {
             enabled: false,
             scripts: true,
             page_above: None,
+            worker_keys: None,
         }
     }
 }

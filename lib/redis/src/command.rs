@@ -38,7 +38,7 @@ mod unsupported;
 pub use self::blocking::Blocking;
 pub use self::copy::parse_database;
 pub use self::describe::describe;
-pub use self::spec::{Access, Command, Handler, Server};
+pub use self::spec::{Access, Command, Handler, QueueRole, Server};
 pub use self::subcommand::{Subcommand, help, wrong_options};
 pub use self::table::{commands, lookup};
 pub use self::unsupported::{omission, unknown_command};

@@ -12,6 +12,7 @@ mod draft;
 mod eviction;
 mod failure;
 mod feed;
+mod long_write;
 mod memory;
 mod moves;
 mod omission;
@@ -45,6 +46,7 @@ pub use failure::{
     sweep_incomplete, unauthenticated, unexpected, value_too_large,
 };
 pub use feed::{EventFormat, Feed, FeedEvent, FeedPage, FeedStart};
+pub use long_write::is_long_write;
 pub use memory::{TenantMemory, UNTRACKED_BYTES};
 pub use moves::HOLD_INTERVAL;
 pub use moves::{Presence, TenantRef};

@@ -7,8 +7,8 @@ use kvfleet_api::{
     tenant::{TenantConfig, Weight},
 };
 use kvfleet_node_state::state::{
-    Add, Check, Command, Condition, Delete, Exemption, Level, ListEnd, Operation, PageWrite, Pop, Push, Put, PutPaged, TenantId, Timed,
-    Ttl, UnownedPages, Update, WorkLimit, Write,
+    Add, Check, Command, Condition, Delete, Exemption, Level, ListEnd, LongWriteStep, Operation, PageWrite, Pop, Push, Put, PutPaged,
+    TenantId, Timed, Ttl, UnownedPages, Update, WorkLimit, Write,
 };
 use serde::Serialize;
 
@@ -80,6 +80,13 @@ pub(super) enum ReadableCommand {
         token: String,
         member: String,
         expires_at_ms: u64,
+    },
+    LongWrite {
+        tenant: u32,
+        id: u64,
+        step: &'static str,
+        /// The keys that a staged slice changes.
+        keys: Vec<String>,
     },
     CorrectDigest {
         drift: String,
@@ -423,6 +430,7 @@ impl ReadableCommand {
                         Exemption::Shrinks => Some("shrinks"),
                         Exemption::Drains => Some("drains"),
                         Exemption::Stages => Some("stages"),
+                        Exemption::Records => Some("records"),
                     },
                 }
             }
@@ -469,6 +477,22 @@ impl ReadableCommand {
                 member: member.to_string(),
                 expires_at_ms,
             },
+            Command::LongWrite {
+                tenant: TenantId(tenant),
+                id,
+                step,
+            } => {
+                let (step, keys) = match step {
+                    LongWriteStep::Begin => ("begin", Vec::new()),
+                    LongWriteStep::Stage { slice, .. } => {
+                        let keys = slice.operations.iter().map(|operation| operation.key().to_owned());
+                        ("stage", keys.chain(slice.pages.into_iter().map(|owned| owned.key)).collect())
+                    }
+                    LongWriteStep::Seal { .. } => ("seal", Vec::new()),
+                    LongWriteStep::Finish => ("finish", Vec::new()),
+                };
+                ReadableCommand::LongWrite { tenant, id, step, keys }
+            }
             Command::RaiseLevel { level: Level(level) } => ReadableCommand::RaiseLevel { level },
             Command::CorrectDigest { drift, previous_ms } => ReadableCommand::CorrectDigest {
                 drift: format!("{drift:032x}"),

@@ -68,9 +68,8 @@ pub(super) fn open(process: &Process, member: &AdminContext, feeds: Feeds) -> Re
     });
     let tls = PortTls::new(tls, data_tls);
     let redis = process.ports.redis.as_ref().map(|socket| {
-        let (tls, scripts) = ((member.tls.clone(), &*tls), process.config.redis_scripts);
-        let page_above = process.config.redis_page_above;
-        let server = redis::serve(socket.listen()?, Arc::clone(&limiter), Arc::clone(&port), tls, scripts, page_above);
+        let tls = (member.tls.clone(), &*tls);
+        let server = redis::serve(socket.listen()?, Arc::clone(&limiter), Arc::clone(&port), tls, &process.config);
         server.map_err(|error| LifecycleError::Failed(format!("cannot serve the Redis port: {error}")))
     });
     let (redis, handler) = (redis.transpose()?, port.handler());

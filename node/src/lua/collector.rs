@@ -2,7 +2,7 @@
 
 use mlua::{Lua, ObjectLike, Result};
 
-pub(super) const HEAP_BYTES: usize = 16 << 20;
+use super::size;
 
 /// The size of the heap at which a cycle starts, in percent of its size after the previous cycle.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -18,7 +18,7 @@ pub(super) fn reset(lua: &Lua) -> Result<()> {
 
 /// Collects more often for the rest of the script if half of the heap is in use. Call it after passing data to the script.
 pub(super) fn adapt(lua: &Lua) -> Result<()> {
-    if lua.used_memory() > HEAP_BYTES / 2 {
+    if lua.used_memory() > size::max_bytes() / 2 {
         set_pause(lua, Pause::Short)
     } else {
         Ok(())

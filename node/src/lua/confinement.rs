@@ -8,9 +8,9 @@ pub(super) fn confine() -> Result<(), Box<dyn Error>> {
     use rustix::process::{self, DumpableBehavior, Resource, Rlimit, Signal};
     use seccompiler::{BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter, SeccompRule};
 
-    /// Lua's heap, a frame in both its forms, and the allocator's overhead.
-    const DATA_BYTES: u64 = 160 << 20;
     const STACK_BYTES: u64 = 8 << 20;
+    // Lua's heap, a frame in both its forms, and the allocator's overhead.
+    let data_bytes = 3 * super::size::max_bytes() as u64 + (112 << 20);
 
     // If the member has died already, the first response fails, which is before any script runs.
     process::set_parent_process_death_signal(Some(Signal::KILL))?;
@@ -18,7 +18,7 @@ pub(super) fn confine() -> Result<(), Box<dyn Error>> {
     // Kubernetes kills the whole container instead, so `memory` bounds the children.
     let _ = std::fs::write("/proc/self/comm", "kvnode-lua");
     let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
-    for (resource, limit) in [(Resource::Core, 0), (Resource::Data, DATA_BYTES), (Resource::Stack, STACK_BYTES)] {
+    for (resource, limit) in [(Resource::Core, 0), (Resource::Data, data_bytes), (Resource::Stack, STACK_BYTES)] {
         let limit = Some(process::getrlimit(resource).maximum.unwrap_or(limit).min(limit));
         process::setrlimit(
             resource,

@@ -9,7 +9,8 @@ use mlua::{Error, Lua, LuaString, Result, Table, Value};
 
 use super::{
     collector,
-    frame::{Budget, MAX_DEPTH, TOO_LARGE},
+    frame::{Budget, MAX_DEPTH},
+    size,
 };
 
 /// Converts a reply for a script that has selected `protocol`.
@@ -175,5 +176,5 @@ fn copy(text: &LuaString, budget: &mut Budget) -> Result<Bytes> {
 
 /// A table can refer to one value many times, so the limit of Lua's heap does not bound its conversion.
 fn charge(budget: &mut Budget, bytes: usize) -> Result<()> {
-    budget.charge(bytes).ok_or_else(|| Error::runtime(TOO_LARGE))
+    budget.charge(bytes).ok_or_else(|| Error::runtime(size::frame_exceeded()))
 }

@@ -7,9 +7,8 @@ use std::io::{self, ErrorKind, Read, Write};
 use bytes::{Buf, BufMut, Bytes};
 use kvfleet_redis::reply::Reply;
 
-/// Limit of a frame, both encoded and decoded.
-pub(super) const MAX_BYTES: usize = 16 << 20;
-pub(super) const TOO_LARGE: &str = "a command or reply of the script exceeds 16 MiB: process less data in one script";
+use super::size::max_bytes;
+
 /// Limit of the nesting of a frame's value.
 pub(super) const MAX_DEPTH: usize = 100;
 
@@ -46,7 +45,7 @@ pub(super) struct Budget(usize);
 
 impl Budget {
     pub(super) fn new() -> Self {
-        Self(MAX_BYTES)
+        Self(max_bytes())
     }
 
     pub(super) fn charge(&mut self, bytes: usize) -> Option<()> {
@@ -62,7 +61,7 @@ pub(super) fn write(output: &mut dyn Write, kind: Kind, value: &Reply) -> io::Re
     frame.put_u8(kind as u8);
     encode(value, &mut frame);
     match frame.split_first_chunk_mut() {
-        Some((length, body)) if body.len() <= MAX_BYTES => *length = (body.len() as u32).to_be_bytes(),
+        Some((length, body)) if body.len() <= max_bytes() => *length = (body.len() as u32).to_be_bytes(),
         _ => return Err(ErrorKind::InvalidData.into()),
     }
     output.write_all(&frame)
@@ -73,7 +72,7 @@ pub(super) fn read(input: &mut dyn Read) -> io::Result<(Kind, Reply)> {
     let mut length = [0; 4];
     input.read_exact(&mut length)?;
     let length = u32::from_be_bytes(length) as usize;
-    if length > MAX_BYTES {
+    if length > max_bytes() {
         return Err(ErrorKind::InvalidData.into());
     }
     let mut body = vec![0; length];
@@ -199,14 +198,14 @@ mod tests {
     #[test]
     fn decoded_size_is_bounded() {
         let error = |count| decoded(&encoded(&Reply::Array(vec![Reply::Nil; count]))).err();
-        assert_eq!(error(MAX_BYTES / size_of::<Reply>() - 1), None);
-        assert_eq!(error(MAX_BYTES / size_of::<Reply>()), Some(ErrorKind::InvalidData));
+        assert_eq!(error(max_bytes() / size_of::<Reply>() - 1), None);
+        assert_eq!(error(max_bytes() / size_of::<Reply>()), Some(ErrorKind::InvalidData));
     }
 
     #[test]
     fn declared_length_is_bounded() {
-        assert_eq!(decoded(&(MAX_BYTES as u32).to_be_bytes()), Err(ErrorKind::UnexpectedEof));
-        assert_eq!(decoded(&(MAX_BYTES as u32 + 1).to_be_bytes()), Err(ErrorKind::InvalidData));
+        assert_eq!(decoded(&(max_bytes() as u32).to_be_bytes()), Err(ErrorKind::UnexpectedEof));
+        assert_eq!(decoded(&(max_bytes() as u32 + 1).to_be_bytes()), Err(ErrorKind::InvalidData));
     }
 
     #[test]

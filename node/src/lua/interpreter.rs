@@ -7,11 +7,10 @@ use kvfleet_redis::reply::{Protocol, Reply};
 use mlua::{Error, Function, Lua, LuaOptions, RegistryKey, Result, StdLib, Table, Value, chunk::ChunkMode};
 
 use super::{
-    collector::{self, HEAP_BYTES},
-    confinement, convert,
+    collector, confinement, convert,
     frame::Kind,
     library::{self, CHUNK_NAME, state::ScriptState},
-    parent, shebang,
+    parent, shebang, size,
 };
 
 /// The part of the heap that compiled scripts may keep. Garbage of earlier scripts may take as much again.
@@ -20,6 +19,7 @@ const CACHE_SCRIPTS: usize = 256;
 
 /// Serves the member on standard input and output until it closes them. Call it before any thread starts.
 pub fn run_child() -> ExitCode {
+    size::inherit();
     let Err(error) = Interpreter::new().and_then(Interpreter::serve);
     parent::exit(&error)
 }
@@ -47,7 +47,7 @@ impl Interpreter {
         collector::reset(&lua)?;
         // Lua's parser does not protect the chunk's name from the garbage collector.
         lua.set_named_registry_value(CHUNK_NAME, true)?;
-        lua.set_memory_limit(HEAP_BYTES)?;
+        lua.set_memory_limit(size::max_bytes())?;
         Ok(Self {
             lua,
             environment,

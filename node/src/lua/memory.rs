@@ -10,7 +10,7 @@ use super::process::ChildProcess;
 /// A child that takes more needs a slot.
 const SMALL_BYTES: u64 = 8 << 20;
 /// There is one slot, and one more for each multiple of this size in the memory for requests.
-const BYTES_PER_SLOT: u64 = 192 << 20;
+const BYTES_PER_SLOT: u64 = 352 << 20;
 
 static SLOTS: LazyLock<Arc<SharePool>> = LazyLock::new(|| SharePool::budgeted(|budget| 1 + budget.requests / BYTES_PER_SLOT));
 

@@ -8,7 +8,10 @@ use std::{
 use kvfleet_redis::reply::Reply;
 use mlua::Error;
 
-use super::frame::{self, Kind};
+use super::{
+    frame::{self, Kind},
+    size,
+};
 
 pub(super) fn send(kind: Kind, value: &Reply) {
     frame::write(&mut UnbufferedStdout, kind, value).unwrap_or_else(|error| exit_after(&error));
@@ -21,7 +24,7 @@ pub(super) fn receive() -> (Kind, Reply) {
 /// Reports the error to the member, which discards the script's writes, and exits.
 pub(super) fn exit(error: &Error) -> ! {
     let reason = match error {
-        Error::MemoryError(_) => "the script exceeded 16 MiB of memory: process less data in one script".to_owned(),
+        Error::MemoryError(_) => size::heap_exceeded(),
         Error::RuntimeError(reason) => reason.clone(),
         other => other.to_string(),
     };
@@ -32,7 +35,7 @@ pub(super) fn exit(error: &Error) -> ! {
 
 fn exit_after(error: &io::Error) -> ! {
     match error.kind() {
-        io::ErrorKind::InvalidData => exit(&Error::runtime(frame::TOO_LARGE)),
+        io::ErrorKind::InvalidData => exit(&Error::runtime(size::frame_exceeded())),
         _ => process::exit(0),
     }
 }

@@ -62,8 +62,8 @@ impl Sandboxes {
         cancellation: &Cancellation,
         call: &mut dyn FnMut(Vec<Bytes>) -> Option<Reply>,
     ) -> Result<Reply, ScriptError> {
-        self.with_sandbox(tenant, cancellation.deadline, |sandbox| {
-            sandbox.run(script, keys, arguments, &cancellation.is_killed, call)
+        self.with_sandbox(tenant, (cancellation.deadline)(), |sandbox| {
+            sandbox.run(script, keys, arguments, cancellation, call)
         })
     }
 

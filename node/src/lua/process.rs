@@ -15,6 +15,8 @@ use std::{
 use kvfleet_sync::locked::Locked;
 use rustix::process::{Pid, Signal, getpriority_process, kill_process, setpriority_process};
 
+use super::size;
+
 /// Added to the nice value of a slow script. Beside busy processes, an unoptimized build would miss its deadlines with more than 1.
 const NICE: i32 = if cfg!(debug_assertions) { 1 } else { 10 };
 
@@ -51,6 +53,7 @@ impl ChildProcess {
         command.arg0("kvnode").arg("lua").process_group(0).env_clear();
         // By default the allocator maps 1 GiB before `main`, which the child's data limit could not take back.
         command.env("MIMALLOC_ARENA_RESERVE", "64MiB");
+        command.env(size::VARIABLE, size::max_bytes().to_string());
         command
             .stdin(OwnedFd::from(input))
             .stdout(OwnedFd::from(output))

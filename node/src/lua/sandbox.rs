@@ -18,15 +18,15 @@ use super::{
     frame::{self, Kind},
     memory::ChildMemory,
     process::ChildProcess,
-    script::{Script, ScriptError},
+    script::{Cancellation, Script, ScriptError},
+    size,
 };
 
 /// CPU time after which a script is killed.
 const CPU_LIMIT: Duration = Duration::from_secs(1);
 /// Added to the limit for each command, because passing it to the member takes CPU time that the script would not use in Redis.
 const CPU_PER_COMMAND: Duration = Duration::from_micros(100);
-const MAX_CREDITED_COMMANDS: u32 = 20_000;
-/// CPU time after which a script runs at a lower priority.
+/// CPU time after which a script runs at a lower priority. Each command adds a fifth of its credit.
 const SLOW_SCRIPT: Duration = Duration::from_millis(5);
 /// Time between two readings of a child's CPU time. A script that ends sooner causes none.
 const CHECK_INTERVAL: Duration = Duration::from_millis(2);
@@ -90,18 +90,25 @@ impl Sandbox {
         script: &Script,
         keys: &[Bytes],
         arguments: &[Bytes],
-        is_killed: &Arc<AtomicBool>,
+        cancellation: &Cancellation,
         call: Call,
     ) -> Result<Reply, ScriptError> {
         let channel = self.channel.get_mut();
-        channel.is_killed = Some(Arc::clone(is_killed));
+        channel.is_killed = Some(Arc::clone(&cancellation.is_killed));
         channel.shared_cpu = SharedCpu::pin(channel.process.pid);
-        let result = self.serve(script, keys, arguments, call);
+        let result = self.serve(script, keys, arguments, cancellation, call);
         self.channel.get_mut().shared_cpu = None;
         result
     }
 
-    fn serve(&mut self, script: &Script, keys: &[Bytes], arguments: &[Bytes], call: Call) -> Result<Reply, ScriptError> {
+    fn serve(
+        &mut self,
+        script: &Script,
+        keys: &[Bytes],
+        arguments: &[Bytes],
+        cancellation: &Cancellation,
+        call: Call,
+    ) -> Result<Reply, ScriptError> {
         let list = |items: &[Bytes]| Reply::Array(items.iter().cloned().map(Reply::Bulk).collect());
         let request = Reply::Array(vec![Reply::bulk(script.sha.clone()), list(keys), list(arguments)]);
         let mut response = self.exchange(Kind::Run, &request)?;
@@ -119,8 +126,9 @@ impl Sandbox {
                 _ => return Err(unexpected_frame()),
             };
             let channel = self.channel.get_mut();
-            channel.commands = (channel.commands + 1).min(MAX_CREDITED_COMMANDS);
+            channel.commands += 1;
             let reply = call(command.collect::<Result<_, _>>()?).ok_or(ScriptError::Aborted)?;
+            channel.deadline = (cancellation.deadline)();
             response = self.exchange(Kind::Result, &reply)?;
         }
     }
@@ -135,7 +143,7 @@ impl Sandbox {
             Ok((Kind::Failure, Reply::Error(reason))) => String::from_utf8_lossy(reason.get(..512).unwrap_or(&reason)).into_owned(),
             Ok(response) => return Ok(response),
             Err(error) if error.kind() == ErrorKind::TimedOut => error.to_string(),
-            Err(error) if error.kind() == ErrorKind::InvalidData => frame::TOO_LARGE.to_owned(),
+            Err(error) if error.kind() == ErrorKind::InvalidData => size::frame_exceeded(),
             Err(_) => {
                 self.disconnected = true;
                 "the script's process crashed or was killed".to_owned()
@@ -161,7 +169,7 @@ struct Channel {
     checked: Instant,
     /// The child's CPU time at the first check of this script.
     cpu_baseline: Option<Duration>,
-    /// The commands of this script, up to [`MAX_CREDITED_COMMANDS`].
+    /// The commands of this script.
     commands: u32,
     low_priority: bool,
     /// Set while a script runs at the normal priority.
@@ -193,7 +201,7 @@ impl Channel {
         let exceeded = |limit| {
             Err(io::Error::new(
                 ErrorKind::TimedOut,
-                format!("the script exceeded {limit}: do less work in one script"),
+                format!("the script exceeded {limit}: do less work in one script, for example with the library's batch size"),
             ))
         };
         if self.is_killed.as_ref().is_some_and(|is_killed| is_killed.load(Relaxed)) {
@@ -213,7 +221,7 @@ impl Channel {
         self.memory.check(&self.process);
         let Some(total) = self.process.cpu_time() else { return Ok(()) };
         let used = total.saturating_sub(*self.cpu_baseline.get_or_insert(total));
-        if used >= SLOW_SCRIPT && !self.low_priority {
+        if used >= SLOW_SCRIPT + self.commands * CPU_PER_COMMAND / 5 && !self.low_priority {
             self.low_priority = true;
             // On a busy CPU, a child with a lower priority would hardly run.
             if let Some(shared) = self.shared_cpu.take() {

@@ -28,10 +28,9 @@ impl Script {
 }
 
 /// The conditions that end a script early.
-#[derive(Debug)]
-pub struct Cancellation {
-    /// The end of the request timeout.
-    pub deadline: Instant,
+pub struct Cancellation<'a> {
+    /// Returns the end of the request timeout, which a command of the script may postpone.
+    pub deadline: &'a dyn Fn() -> Instant,
     /// Another thread may set it. The script then fails within milliseconds.
     pub is_killed: Arc<AtomicBool>,
 }

@@ -27,7 +27,7 @@ pub(super) fn parse(source: &[u8]) -> Result<ParsedSource<'_>, Reply> {
     let mut line = BytesMut::from(line);
     line.extend_from_slice(b"\n");
     let words = Parser::default()
-        .next(&mut line, super::frame::MAX_BYTES)
+        .next(&mut line, super::size::max_bytes())
         .ok()
         .flatten()
         .unwrap_or_default();

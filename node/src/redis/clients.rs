@@ -160,7 +160,7 @@ impl Drop for Registration {
     }
 }
 
-/// A line of CLIENT LIST.
+/// A line of CLIENT LIST. Clients parse every field of Redis 7.0, so those of its descriptors and buffers are present as 0.
 impl fmt::Display for Connection {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.addresses {
@@ -175,8 +175,8 @@ impl fmt::Display for Connection {
         let command = state.last_command.map(|last| last.command.full_name(last.subcommand));
         writeln!(
             formatter,
-            " name={} age={} idle={} flags={} db={} sub={channels} psub={patterns} ssub={shard_channels} multi={} cmd={} user={} \
-             redir=-1 resp={}",
+            " fd=0 name={} age={} idle={} flags={} db={} sub={channels} psub={patterns} ssub={shard_channels} multi={} qbuf=0 qbuf-free=0 \
+             argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r cmd={} user={} redir=-1 resp={}",
             String::from_utf8_lossy(&state.name),
             self.opened_at.elapsed().as_secs(),
             state.active_at.unwrap_or(self.opened_at).elapsed().as_secs(),

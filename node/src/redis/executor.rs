@@ -5,7 +5,7 @@ mod blocked;
 mod config;
 pub(super) mod cursors;
 mod decision;
-mod draining;
+pub(super) mod draining;
 mod eval;
 pub(super) mod flush;
 pub(super) mod info;

@@ -57,6 +57,12 @@ pub(super) fn out_of_memory() -> Failure {
     Failure::new(Code::Overloaded, detail)
 }
 
+/// The user of a library cannot split its script, so `remedy` is another way.
+pub(super) fn over_limit(limit: u64, unit: &str, remedy: &str) -> Failure {
+    let detail = format!("one request may have at most {limit} {unit}; split it into several, or {remedy}");
+    Failure::new(Code::BatchTooLarge, detail).limit(limit)
+}
+
 pub(super) fn deposed() -> Failure {
     Failure::new(Code::NoLeader, "the leader has changed; connect again").outcome(WriteOutcome::NotApplied)
 }

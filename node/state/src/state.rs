@@ -19,6 +19,7 @@ mod entries;
 #[allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::type_complexity)]
 pub mod fuzzing;
 mod level;
+mod long_write;
 mod machine;
 mod maintenance;
 mod operation;
@@ -45,6 +46,7 @@ pub use entries::{
     write::{Check, Otherwise, Write},
 };
 pub use level::{Level, LevelSupport};
+pub use long_write::{commands::LongWriteStep, slice::Slice, table::LongWrite};
 pub use machine::Machine;
 pub use maintenance::WorkLimit;
 pub use operation::checks;

@@ -28,6 +28,7 @@ const SETTINGS: &[(&str, &str, Option<&str>)] = &[
     ("maxBatch", "128", Some("0")),
     ("compressAbove", "64Ki", Some("4KB")),
     ("redisPageAbove", "16Ki", Some("16Mi")),
+    ("redisWorkerKeys", "busy:*,unacked", Some("a b")),
     ("memoryLimit", "1.5 GiB", Some("100Mi")),
     ("diskReserve", "512Mi", Some("512 MB")),
     ("diskTimeout", "2m", Some("1s")),

@@ -12,11 +12,24 @@ pub struct Command {
     /// In upper case.
     pub name: &'static str,
     pub handler: Handler,
+    pub queue_role: QueueRole,
     /// The number of words, including the name. A negative number is a minimum.
     pub(super) arity: i8,
     pub(super) access: Access,
     /// The position of the first key, that of the last, and the step, as COMMAND reports them.
     pub(super) keys: [i8; 3],
+}
+
+/// The part that a command's change plays in a queue. It decides how far the change may exceed the quota.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum QueueRole {
+    Produces,
+    /// Removes an element from a list, which then only the client has.
+    Pops,
+    /// Takes, claims or acknowledges an element in another way.
+    Consumes,
+    /// May record a popped element as in progress.
+    Records,
 }
 
 /// Takes the arguments without the name. A blocking pop never waits: it replies with a nil, and the node runs it again after a push.
@@ -63,6 +76,10 @@ pub enum Server {
 }
 
 impl Command {
+    pub(super) const fn role(self, queue_role: QueueRole) -> Self {
+        Command { queue_role, ..self }
+    }
+
     /// Takes the arguments without the name.
     pub fn access(&self, arguments: &[Bytes]) -> Access {
         let returns_old_value = self.name == "SET" && arguments.iter().skip(2).any(|option| is(option, "GET"));

@@ -45,7 +45,7 @@ use super::{
 use crate::{
     protocol::{json, problem::Failure},
     raft::{ProposeError, ReadPoint},
-    state::{Level, TenantId},
+    state::{Level, Refusal, TenantId, View},
 };
 
 /// Maximum time for which entries are read from one view. A view keeps old rows on disk.
@@ -214,7 +214,14 @@ fn parse_margin(query: &str) -> Result<u64, Failure> {
 }
 
 async fn read_point(member: &AdminContext) -> Result<ReadPoint, Failure> {
-    let point = member.group.read_barrier(member.deadline()).await?;
+    let deadline = member.deadline();
+    let mut point = member.group.read_barrier(deadline).await?;
+    let is_whole = |view: &View| !view.long_write().is_some_and(|write| write.is_sealed());
+    if !is_whole(&point.view) {
+        let later = member.views.wait_until(is_whole, deadline).await;
+        point.view = later.ok_or_else(|| crate::app::refused(Refusal::TenantLocked))?;
+        point.now_ms = point.now_ms.max(point.view.clock_ms());
+    }
     let (needs, level) = (Level::BACKUP, point.view.level());
     if level < needs {
         return Err(ProposeError::NotYetSupported { needs, level }.into());

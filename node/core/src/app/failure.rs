@@ -203,6 +203,10 @@ pub fn refusal(refusal: Refusal) -> Failure {
             );
             not_applied(with_limit(Code::Overloaded, limit, detail))
         }
+        Refusal::TenantLocked => not_applied(Failure::new(
+            Code::Overloaded,
+            "the request has waited too long for a large Redis command, transaction or script; try again",
+        )),
         Refusal::DamagedCollection => {
             let detail =
                 "the stored collection is damaged: a page is missing or malformed; delete the key, or restore the tenant from a backup";

@@ -209,6 +209,12 @@ impl App {
     /// Moves an admitted read to a later point, whose time the log has recorded.
     async fn record_time(&self, admission: &Admission, point: ReadPoint, deadline: Instant) -> Result<ReadPoint, Failure> {
         let point = self.group.record_time(point, deadline).await?;
+        self.after_long_write(admission, point, deadline).await
+    }
+
+    /// Moves an admitted read behind its tenant's long write.
+    async fn after_long_write(&self, admission: &Admission, point: ReadPoint, deadline: Instant) -> Result<ReadPoint, Failure> {
+        let point = self.unlocked_point(point, admission.tenant().id, deadline).await?;
         self.check_storage_id(&point.view, admission.tenant())?;
         Ok(point)
     }
@@ -454,13 +460,13 @@ impl App {
             Consistency::Leader => Box::pin(self.group.read_barrier_for(payer, Barrier::Lease, deadline)).await,
             Consistency::Bounded(_) | Consistency::Any => self.group.local_read(),
         };
-        let point = point?;
+        let mut point = point?;
         if let Consistency::Bounded(bound) = consistency
             && point.age.is_none_or(|age| age > bound)
         {
             return Err(failure::too_stale(bound, point.age));
         }
-        if let Some(admission) = early.filter(|admission| admission.holds_in(&point.view)) {
+        if let Some(admission) = early.filter(|admission| admission.holds_in(&point.view) && !point.view.is_locked(admission.tenant().id)) {
             return Ok((admission, point));
         }
         let freshness = match consistency {
@@ -478,6 +484,9 @@ impl App {
         };
         if uncounted {
             self.count_request(&admission, scope)?;
+        }
+        if point.view.is_locked(admission.tenant().id) {
+            point = Box::pin(self.after_long_write(&admission, point, deadline)).await?;
         }
         Ok((admission, point))
     }

@@ -21,10 +21,10 @@ const MAX_SLICE: WorkLimit = WorkLimit {
 const DRAFT_GRACE_MS: u64 = 2_000;
 
 fn sizes(pages: &[PageWrite]) -> impl ExactSizeIterator<Item = u64> {
-    pages.iter().map(|page| page.value.as_ref().map_or(0, |value| value.len() as u64))
+    pages.iter().map(PageWrite::bytes)
 }
 
-fn is_large_and_new(put: &PutPaged) -> bool {
+pub(super) fn is_large_and_new(put: &PutPaged) -> bool {
     put.paged.id == 0 && put.growth > 0 && count_within(MAX_SLICE, sizes(&put.pages)) < put.pages.len()
 }
 

@@ -84,6 +84,9 @@ impl Sweeper {
         let ExpiredKeys { keys, complete } = {
             // The write was rejected by the latest state, so the search must see that state.
             let point = self.group.read_barrier(deadline).await?;
+            if point.view.is_locked(tenant) {
+                return Ok(SweepResult::Inconclusive);
+            }
             if point.view.hides_records(tenant) {
                 return self.reap_step(tenant, point.view, deadline).await;
             }

@@ -10,6 +10,8 @@ use super::{
     scalar::Scalar,
 };
 
+const WORKER_KEYS: &str = "*unacked, *unacked_mutex*, *_kombu.binding.*, rq:worker*, rq:wip:*, rq:clean_registries:*, rq:scheduler*";
+
 /// An unparsed value and its source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct RawValue {
@@ -114,6 +116,9 @@ settings! {
     redis_page_above: "redis-page-above", "KVNODE_REDIS_PAGE_ABOVE", "redisPageAbove", "BYTES", None, None,
         "Store a hash, set or sorted set in pages above this size, from 1 to 8Mi. 16Ki is recommended. Defaults to the tenant's \
          maxValueSize";
+    redis_worker_keys: "redis-worker-keys", "KVNODE_REDIS_WORKER_KEYS", "redisWorkerKeys", "PATTERN,…", Some(WORKER_KEYS), Some(WORKER_KEYS),
+        "Patterns of the keys in which a queue's workers record themselves and their jobs. Such writes may exceed the quota by half. The \
+         default covers Celery and RQ";
     health_listen: "health-listen", "KVNODE_HEALTH_LISTEN", "healthListen", "HOST:PORT", Some("[::]:8081"), Some("127.0.0.1:8081"),
         "Address of the health port, which serves /livez, /readyz and /startupz";
     metrics_listen: "metrics-listen", "KVNODE_METRICS_LISTEN", "metricsListen", "HOST:PORT", Some("[::]:9090"), Some("127.0.0.1:9090"),

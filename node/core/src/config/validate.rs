@@ -8,7 +8,7 @@ use kvfleet_api::access::TlsMode;
 
 use self::{
     network::{addresses, check_ports, otlp},
-    storage::{data_in_memory, is_memory, parse_memory_limit, parse_page_above, single_node_data},
+    storage::{data_in_memory, is_memory, parse_memory_limit, parse_page_above, parse_worker_keys, single_node_data},
     timing::{parse_disk_timeout, parse_drain_delay, parse_retention, raft_timing},
 };
 use super::{
@@ -38,6 +38,7 @@ pub(super) fn validate(merged: Merged, single_node: bool) -> Result<Config, Conf
         redis_listen,
         redis_scripts,
         redis_page_above,
+        redis_worker_keys,
         health_listen,
         metrics_listen,
         admin_listen,
@@ -167,6 +168,7 @@ pub(super) fn validate(merged: Merged, single_node: bool) -> Result<Config, Conf
         addresses: addresses(listeners, single_node, peer, redis),
         redis_scripts: defaulted("redisScripts", redis_scripts)?.parse(value::boolean)?,
         redis_page_above: redis_page_above.map(|raw| raw.parse(parse_page_above)).transpose()?,
+        redis_worker_keys: defaulted("redisWorkerKeys", redis_worker_keys)?.parse(parse_worker_keys)?,
         raft,
         compress_above,
         memory_limit: memory_limit.map(|raw| raw.parse(parse_memory_limit)).transpose()?,

@@ -21,6 +21,8 @@ pub struct Config {
     pub redis_scripts: bool,
     /// Size in bytes above which a hash, set or sorted set is paged. `None` uses the tenant's `maxValueSize`.
     pub redis_page_above: Option<u64>,
+    /// Glob patterns.
+    pub redis_worker_keys: Vec<String>,
     pub raft: RaftTiming,
     /// Minimum size in bytes at which peer messages are compressed. 0 disables compression.
     pub compress_above: u64,

@@ -16,7 +16,7 @@ use super::{
     },
     error::{InitializeError, MembershipError, NotFullyApplied, ProposeError, ReadError, StartError, TransferError},
     leadership::{disk_stall::Stall, early_election, heartbeats, status::GroupStatus, transfer::transfer},
-    maintenance::{purge_log::LogRetention, sweep::sweep},
+    maintenance::{finish_long_write, purge_log::LogRetention, sweep::sweep},
     membership::{finish::finish_changes, form::initialize, join::JoinTokenVerifier, removal::detect_removal, report},
     network::RaftNetwork,
     parts::GroupParts,
@@ -132,6 +132,7 @@ impl Group {
             runtime::spawn(Arc::clone(core).watch_recovery()),
             runtime::spawn(parts.writes.proposer()),
             runtime::spawn(sweep(Arc::clone(core), Arc::clone(&parts.writes), Arc::clone(&parts.evictor))),
+            runtime::spawn(finish_long_write::run(Arc::clone(core), Arc::clone(&parts.writes))),
             runtime::spawn(Arc::clone(&parts.level).run()),
             runtime::spawn(finish_changes(Arc::clone(&parts.changes))),
             runtime::spawn(detect_removal(Arc::clone(core), Arc::clone(&parts.status))),
@@ -289,6 +290,11 @@ impl Group {
     /// has too many bytes waiting there.
     pub async fn propose_with_cost(&self, command: Command, cost: ForwardCost, deadline: Instant) -> Result<Response, ProposeError> {
         self.parts.writes.propose(command, cost, deadline).await
+    }
+
+    /// Waits until the shard has no long write. The caller may then begin one, which is ended for it once it drops the guard.
+    pub async fn long_write_turn(&self) -> Result<tokio::sync::MutexGuard<'_, ()>, ProposeError> {
+        finish_long_write::take_turn(&self.parts.core, &self.parts.writes).await
     }
 
     /// Waits until every voter has applied `revision`, so that local reads see it on all of them. The write stays committed if this times

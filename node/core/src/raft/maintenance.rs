@@ -2,6 +2,7 @@
 
 pub(super) mod compare_digests;
 mod drift;
+pub(super) mod finish_long_write;
 pub(super) mod purge_log;
 pub(super) mod raise_level;
 pub(super) mod scrub;

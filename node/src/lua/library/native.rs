@@ -2,7 +2,7 @@
 
 use mlua::{Error, IntoLuaMulti, Lua, LuaString, Result, Table, Value, Variadic};
 
-use crate::{lua::convert, lua::frame::MAX_BYTES};
+use crate::{lua::convert, lua::size::max_bytes};
 
 /// Limit of the results of one call. Rust can hold 8,000 references in all.
 pub(super) const MAX_RESULTS: usize = 7900;
@@ -110,7 +110,7 @@ pub(super) fn truncate(number: f64) -> i64 {
 
 /// Appends to the output of an encoder, which the limit of Lua's heap does not cover.
 pub(super) fn append(out: &mut Vec<u8>, bytes: &[u8]) -> Result<()> {
-    if out.len() + bytes.len() > MAX_BYTES {
+    if out.len() + bytes.len() > max_bytes() {
         return Err(Error::MemoryError(String::new()));
     }
     out.extend_from_slice(bytes);

@@ -3,8 +3,10 @@
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use kvfleet_api::{Code, access::TlsMode};
-use kvfleet_node_core::{app::is_moving, ingress::DataPort, limits::fair_share::SharePool, telemetry::metrics::Observation};
-use kvfleet_node_state::state::TenantId;
+use kvfleet_node_core::{
+    app::is_moving, config::Config, ingress::DataPort, limits::fair_share::SharePool, telemetry::metrics::Observation,
+};
+use kvfleet_node_state::{resources::memory::MemoryBudget, state::TenantId};
 use kvfleet_redis::reply::Reply;
 use kvfleet_sync::locked::Locked;
 use tokio::sync::{mpsc, watch};
@@ -14,6 +16,7 @@ use crate::{
     redis::{
         executor::{
             cursors::Cursors,
+            draining::QueueHistory,
             info::ServerInfo,
             keyspace::TenantState,
             shared::TenantShared,
@@ -34,6 +37,7 @@ pub(super) struct RedisPort {
     pub(super) data: Arc<DataPort>,
     sandboxes: Option<Arc<Sandboxes>>,
     page_above: Option<u64>,
+    worker_keys: Arc<[String]>,
     rounds: RoundPools,
     /// The memory of commands that are read or parsed ahead.
     pub(super) pipelines: Arc<SharePool>,
@@ -76,15 +80,16 @@ impl Origin {
 }
 
 impl RedisPort {
-    pub(super) fn new(data: Arc<DataPort>, scripts: bool, page_above: Option<u64>) -> Arc<Self> {
+    pub(super) fn new(data: Arc<DataPort>, config: &Config) -> Arc<Self> {
         Arc::new(RedisPort {
             data,
-            sandboxes: scripts.then(Arc::default),
-            page_above,
+            sandboxes: config.redis_scripts.then(Arc::default),
+            page_above: config.redis_page_above,
+            worker_keys: config.redis_worker_keys.as_slice().into(),
             rounds: RoundPools {
                 threads: SharePool::new(MAX_RUNNING_ROUNDS),
                 events: SharePool::budgeted(|budget| budget.requests / 4),
-                memory: SharePool::budgeted(|budget| budget.requests / 2),
+                memory: SharePool::budgeted(MemoryBudget::redis_rounds),
             },
             pipelines: SharePool::budgeted(|budget| budget.requests / 4),
             collections: SharePool::budgeted(|budget| budget.requests / 4),
@@ -107,6 +112,8 @@ impl RedisPort {
             app: self.data.app.clone(),
             sandboxes: self.sandboxes.clone(),
             page_above: self.page_above,
+            worker_keys: Arc::clone(&self.worker_keys),
+            queues: QueueHistory::default(),
             shared: Arc::clone(&shared),
             collections: Retained::new(&self.collections, tenant, USUAL_ENTRIES),
             cursors: Cursors::new(&self.cursors, tenant),
@@ -159,6 +166,19 @@ impl RedisPort {
             let (code, route) = (problem.code.as_str(), observation.route);
             match metrics.sample_log(problem.code) {
                 Some(left_out) if status >= 500 => tracing::warn!(tenant, code, method, route, status, left_out, "request failed"),
+                // Many libraries hide this error, and retry forever.
+                Some(left_out) if problem.code == Code::BatchTooLarge => {
+                    tracing::warn!(
+                        tenant,
+                        code,
+                        method,
+                        route,
+                        status,
+                        left_out,
+                        detail = problem.detail,
+                        "request refused"
+                    );
+                }
                 Some(left_out) => tracing::info!(tenant, code, method, route, status, left_out, "request refused"),
                 None => {}
             }

@@ -5,6 +5,7 @@ use std::{io, sync::Arc, time::Duration};
 use futures::FutureExt;
 use kvfleet_node_core::{
     app,
+    config::Config,
     ingress::{Caller, DataPort, PortTls, starts_with_tls},
     net::{
         connections::{Allowance, ConnectionLimiter, ConnectionSlot, TrackedStream, watchdog},
@@ -47,14 +48,13 @@ pub fn serve(
     limiter: Arc<ConnectionLimiter>,
     data: Arc<DataPort>,
     (members, clients): (TlsDirectory, &PortTls),
-    scripts: bool,
-    page_above: Option<u64>,
+    config: &Config,
 ) -> io::Result<RedisServer> {
     let (own_port, (stop, stopping)) = (listener.local_addr()?.port(), watch::channel(false));
     data.app.leader().set_redis_port(own_port);
     let tls = clients.with_members(members.clone());
     let forwarder = Arc::new(Forwarder {
-        port: RedisPort::new(data, scripts, page_above),
+        port: RedisPort::new(data, config),
         tls: members,
         limiter,
         own_port,

@@ -5,6 +5,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 use kvfleet_api::{Code, Problem};
 use kvfleet_node_core::protocol::problem::Failure;
 use kvfleet_redis::escape::record_key;
+use tokio::time::Instant;
 
 use super::blocked::{BlockedPops, Ticket};
 use crate::redis::job::{Queued, Unit};
@@ -19,6 +20,8 @@ const MAX_NEXT_KEY_BYTES: usize = 1_024;
 pub(crate) struct Backlog {
     pub(crate) queue: VecDeque<Queued>,
     pub(crate) blocked: BlockedPops,
+    /// The end of the last long write. The time before it does not count towards a timeout.
+    pub(crate) resumed_at: Option<Instant>,
 }
 
 /// The position of a unit in the backlog.
@@ -92,7 +95,8 @@ impl Backlog {
         {
             abandoned.hand_back();
         }
-        while self.queue.front().is_some_and(|first| first.job.queued_at.elapsed() > timeout) {
+        let may_be_late = self.resumed_at.is_none_or(|at| at.elapsed() > timeout);
+        while may_be_late && self.queue.front().is_some_and(|first| first.job.queued_at.elapsed() > timeout) {
             let detail = "the command timed out waiting for other commands, for memory or for conflicting REST writes; try again";
             self.fail(&[1], &Failure::new(Code::DeadlineExceeded, detail).0.into());
         }

@@ -94,7 +94,7 @@ impl Context<'_> {
             sha,
             source: source.clone(),
         });
-        self.in_sandbox(|this, sandboxes, tenant| sandboxes.compile(tenant, &script, this.overlay.budget.deadline))?;
+        self.in_sandbox(|this, sandboxes, tenant| sandboxes.compile(tenant, &script, this.overlay.budget.deadline()))?;
         self.effects.push(Effect::LoadScript(Arc::clone(&script), None));
         Ok(script)
     }
@@ -134,8 +134,9 @@ impl Context<'_> {
 
     fn run_script(&mut self, script: &Script, keys: &[Bytes], arguments: &[Bytes], access: Access) -> Result<Reply, Error> {
         let database = self.database;
+        let budget = Arc::clone(&self.overlay.budget);
         let cancellation = Cancellation {
-            deadline: self.overlay.budget.deadline,
+            deadline: &|| budget.deadline(),
             is_killed: self.state.shared.running_script.begin(&self.client.connection),
         };
         let mut abort = None;
@@ -199,7 +200,7 @@ impl Context<'_> {
             // The caller has the failure of the command.
             Err(ScriptError::Aborted) => return Err(Error::new("a command of the script has failed")),
             Err(ScriptError::Busy) => Failure::new(Code::Overloaded, "the member is running too many scripts; try again"),
-            Err(ScriptError::Failed(reason)) => Failure::new(Code::InvalidBody, reason),
+            Err(ScriptError::Failed(reason)) => Failure::new(Code::BatchTooLarge, reason),
         };
         Err(failure.into())
     }

@@ -27,7 +27,7 @@ use kvfleet_redis::{
 
 use super::{
     cursors::Cursors,
-    draining::Draining,
+    draining::{Draining, QueueHistory},
     info::ServerInfo,
     overlay::{Attributes, Collections, Entry, Overlay},
     shared::TenantShared,
@@ -54,6 +54,9 @@ pub(crate) struct TenantState {
     pub(crate) sandboxes: Option<Arc<Sandboxes>>,
     /// Size in bytes above which a hash, set or sorted set is paged. `None` uses the tenant's `maxValueSize`.
     pub(crate) page_above: Option<u64>,
+    /// Patterns of the keys in which workers record themselves and their jobs.
+    pub(crate) worker_keys: Arc<[String]>,
+    pub(crate) queues: QueueHistory,
     pub(crate) shared: Arc<TenantShared>,
     pub(crate) collections: Collections,
     pub(crate) cursors: Cursors,

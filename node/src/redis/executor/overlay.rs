@@ -9,8 +9,8 @@ pub(crate) mod scan;
 
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
-use kvfleet_node_core::{app, limits::fair_share::SharePool, protocol::problem::Failure};
-use kvfleet_node_state::state::{Paged, Tenant, TenantId, View};
+use kvfleet_node_core::{limits::fair_share::SharePool, protocol::problem::Failure};
+use kvfleet_node_state::state::{Paged, Tenant, TenantId, View, Write};
 use kvfleet_redis::{
     collection::Collection,
     keyspace::Error,
@@ -18,12 +18,14 @@ use kvfleet_redis::{
 };
 
 use self::{budget::Budget, pages::RoundPages};
+use crate::redis::outcome::over_limit;
 use crate::redis::retained::Retained;
 
 pub(crate) use self::entry::{Attributes, Entry, type_of};
 
-/// Approximate memory of a key in the overlay, and of a decoded string, without their contents.
-const SLOT_BYTES: u64 = 512;
+/// Approximate memory of a key in the overlay and in the write, of its entry, and of a decoded string, without their contents.
+const SLOT_BYTES: u64 = 160;
+const ENTRY_BYTES: u64 = size_of::<Entry>() as u64;
 const STRING_BYTES: u64 = 64;
 
 pub(crate) type Collections = Retained<String, DecodedCollection>;
@@ -61,6 +63,8 @@ pub(crate) struct Overlay {
     /// The number of the running unit.
     unit: usize,
     unit_written_keys: u64,
+    /// Those of them that count against no limit.
+    unit_deleted_keys: u64,
     /// Set by each change, and cleared by the caller.
     pub(crate) has_new_write: bool,
 }
@@ -72,7 +76,9 @@ struct Slot {
     /// The size of the key and the value that were read.
     read_bytes: u64,
     /// `None` if the key is absent.
-    entry: Option<Entry>,
+    entry: Option<Box<Entry>>,
+    /// The charge for the stored entry and its flat value, which a deletion frees.
+    held_bytes: u64,
     /// The last unit that wrote the key.
     writer: Option<usize>,
     /// Whether the writes have cancelled each other out.
@@ -99,6 +105,7 @@ impl Overlay {
             signalled_keys: Vec::new(),
             unit: 0,
             unit_written_keys: 0,
+            unit_deleted_keys: 0,
             has_new_write: false,
         }
     }
@@ -126,7 +133,7 @@ impl Overlay {
 
     pub(crate) fn begin_unit(&mut self) {
         self.unit += 1;
-        self.unit_written_keys = 0;
+        (self.unit_written_keys, self.unit_deleted_keys) = (0, 0);
     }
 
     pub(crate) fn has_unit_written(&self) -> bool {
@@ -159,13 +166,13 @@ impl Overlay {
 
     fn read(&mut self, key: &str) -> Result<&mut Slot, Failure> {
         if !self.slots.contains_key(key) {
-            self.checkpoint()?;
+            self.budget.count_read()?;
             let mut header = self.view.header(self.tenant.id, key)?;
             self.has_unrecorded_expiry |= header.take_if(|header| header.is_expired(self.now_ms)).is_some();
-            let attributes = header
-                .as_ref()
-                .map_or(0, |header| header.charge("").saturating_sub(header.value_length()));
-            self.charge(SLOT_BYTES + key.len() as u64 + 2 * attributes)?;
+            let held_bytes = header.as_ref().map_or(0, |header| {
+                ENTRY_BYTES + 2 * header.charge("").saturating_sub(header.value_length())
+            });
+            self.charge(SLOT_BYTES + 2 * key.len() as u64 + held_bytes)?;
             let revision = Some(header.as_ref().map_or(0, |header| header.revision));
             let entry = header.and_then(|header| Entry::of(key, header));
             if let Some(Entry { info, .. }) = &entry {
@@ -178,7 +185,8 @@ impl Overlay {
                 Box::new(Slot {
                     revision,
                     read_bytes: entry.as_ref().map_or(0, |entry| entry.read_bytes),
-                    entry,
+                    entry: entry.map(Box::new),
+                    held_bytes,
                     ..Slot::default()
                 }),
             );
@@ -190,15 +198,20 @@ impl Overlay {
 
     fn write(&mut self, key: &str) -> Result<&mut Slot, Failure> {
         if !self.slots.contains_key(key) {
-            self.charge(SLOT_BYTES + key.len() as u64)?;
+            self.charge(SLOT_BYTES + 2 * key.len() as u64)?;
         }
         let slot = self.slots.entry(key.to_owned()).or_default();
         self.has_new_write = true;
         let is_first_write = slot.writer.replace(self.unit) != Some(self.unit);
         self.unit_written_keys += u64::from(is_first_write);
         let limit = self.tenant.config.limits.max_batch_operations;
-        if self.unit_written_keys > limit {
-            return Err(app::batch_too_large("changed keys (spec.limits.maxBatchOperations)", limit));
+        if self.unit_written_keys - self.unit_deleted_keys > limit {
+            let remedy = if limit < Write::MAX_PARTS as u64 {
+                "raise that limit"
+            } else {
+                "lower the library's batch size"
+            };
+            return Err(over_limit(limit, "changed keys (spec.limits.maxBatchOperations)", remedy));
         }
         let is_stream = slot.entry.as_ref().is_some_and(|entry| entry.info.value_type == Type::Stream);
         if is_stream && is_first_write {
@@ -209,7 +222,7 @@ impl Overlay {
     }
 
     pub(crate) fn entry(&mut self, key: &str) -> Result<Option<&Entry>, Failure> {
-        Ok(self.read(key)?.entry.as_ref())
+        Ok(self.read(key)?.entry.as_deref())
     }
 
     /// Returns the stored revision, or `None` if the round has written the key.
@@ -225,8 +238,9 @@ impl Overlay {
             return Ok(());
         };
         let version = entry.stored.as_ref().map(|header| (tenant, header.revision));
-        let value_type = entry.info.value_type;
-        let value = if let Some(paged) = entry.paged {
+        let (value_type, paged) = (entry.info.value_type, entry.paged);
+        let charged = self.budget.bytes();
+        let value = if let Some(paged) = paged {
             self.open(value_type, paged)?
         } else if let Some(cached) = cache.remove(key).filter(|cached| Some(cached.version) == version) {
             self.charge(cached.value.collection().map_or(0, decoded_bytes))?;
@@ -239,7 +253,15 @@ impl Overlay {
             let decoded = Value::decode(kind, content_type.as_deref(), &value);
             decoded.filter(|value| !value.is_absent()).ok_or_else(Error::wrong_type)?
         };
-        if let Some(entry) = &mut self.read(key)?.entry {
+        // A string may live on in another key or in a message.
+        let held_bytes = if paged.is_none() && value_type != Type::String {
+            self.budget.bytes() - charged
+        } else {
+            0
+        };
+        let slot = self.read(key)?;
+        slot.held_bytes += held_bytes;
+        if let Some(entry) = &mut slot.entry {
             entry.value = Some(value);
         }
         Ok(())
@@ -292,7 +314,10 @@ impl Overlay {
     /// Replaces or deletes a key without reading it.
     pub(crate) fn replace(&mut self, key: &str, entry: Option<Entry>) -> Result<(), Failure> {
         let info = entry.as_ref().map(|entry| entry.info);
-        self.write(key)?.entry = entry;
+        let slot = self.write(key)?;
+        let is_new = entry.is_some() && slot.entry.is_none();
+        slot.entry = entry.map(Box::new);
+        self.charge(if is_new { ENTRY_BYTES } else { 0 })?;
         self.track_expiry(info.and_then(|info| info.expires_at_ms));
         if info.is_some_and(|info| can_be_awaited(info.value_type)) {
             self.signalled_keys.push(key.to_owned());
@@ -303,9 +328,15 @@ impl Overlay {
 
     /// Returns whether the key existed. The record of an empty collection is deleted too.
     pub(crate) fn delete(&mut self, key: &str) -> Result<bool, Failure> {
+        // A tenant with the highest limit may delete any number of keys, because a library's script must be able to clear a backlog.
+        let is_free = self.tenant.config.limits.max_batch_operations >= Write::MAX_PARTS as u64;
+        let unit = self.unit;
         let slot = self.read(key)?;
         let existed = slot.entry.is_some();
         if existed || (slot.writer.is_none() && slot.revision != Some(0)) {
+            let freed = std::mem::take(&mut slot.held_bytes);
+            self.unit_deleted_keys += u64::from(is_free && slot.writer != Some(unit));
+            self.budget.refund(freed);
             self.replace(key, None)?;
         }
         Ok(existed)
@@ -337,13 +368,15 @@ impl Overlay {
 
     pub(crate) fn rename(&mut self, from: &str, to: &str) -> Result<(), Failure> {
         let moved = self.record(from)?;
-        let entry = self.write(from)?.entry.take();
+        let slot = self.write(from)?;
+        slot.held_bytes = 0;
+        let entry = slot.entry.take();
         self.replace(
             to,
             entry.map(|entry| Entry {
                 stored: None,
                 moved,
-                ..entry
+                ..*entry
             }),
         )
     }

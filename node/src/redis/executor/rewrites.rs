@@ -1,7 +1,8 @@
 //! Warns of a tenant that keeps rewriting large flat collections.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
+use kvfleet_node_core::telemetry::rewrites::{PERIOD, record_warning};
 use kvfleet_node_state::state::{Operation, Write};
 use kvfleet_redis::value::Type;
 
@@ -9,7 +10,6 @@ use kvfleet_redis::value::Type;
 const MIN_VALUE_BYTES: usize = 64 << 10;
 /// One warning is logged for each period in which a tenant has this many rewrites.
 const REWRITES: u64 = 100;
-const PERIOD: Duration = Duration::from_secs(600);
 
 #[derive(Default)]
 pub(crate) struct Rewrites {
@@ -33,6 +33,7 @@ impl Rewrites {
                 }
                 self.count += 1;
                 if self.count == REWRITES {
+                    record_warning();
                     let remedy = "set spec.redis.pageAbove of the KvCluster, or --redis-page-above, to 16Ki";
                     tracing::warn!(tenant, bytes = put.value.len(), remedy, "each change rewrites a large collection");
                 }

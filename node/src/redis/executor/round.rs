@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use kvfleet_api::{Code, Problem};
+use kvfleet_api::{Code, Problem, usage::Used};
 use kvfleet_node_core::{app::Principal, protocol::problem::Failure};
 use kvfleet_node_state::state::{WorkLimit, Write};
 use kvfleet_redis::{
@@ -100,8 +100,11 @@ impl Round {
     /// Changes the backlog only by settling the units that have failed. Blocks.
     pub(crate) fn run(state: &mut TenantState, backlog: &mut Backlog, overlay: Overlay, limits: RoundLimits) -> Round {
         state.info.begin_round(&overlay);
+        let (storage, keys) = overlay.view.stored_size(overlay.tenant.id);
+        let used = Used { storage, keys };
         let round = Round {
             events: RoundEvents::new(overlay.tenant.notifications),
+            draining: Draining::new(state.queues, &state.worker_keys, &overlay.tenant.config.limits, used),
             overlay,
             effects: Vec::new(),
             progress: Vec::new(),
@@ -109,7 +112,6 @@ impl Round {
             ready: backlog.blocked.ready.clone(),
             units: 0,
             spoiled: None,
-            draining: Draining::default(),
             term: u64::MAX,
         };
         let mut runner = Runner {
@@ -124,6 +126,7 @@ impl Round {
         runner.serve_ready_keys();
         runner.run_queue();
         let Runner { round, failures, .. } = runner;
+        state.queues = round.draining.history;
         failures.into_iter().for_each(|(id, outcome)| backlog.settle(id, outcome));
         round
     }
@@ -285,8 +288,10 @@ impl Runner<'_> {
             (Unit::Call(call) | Unit::Flush(call) | Unit::Rest(call, _), _) => context.call(call),
             (Unit::Exec(calls, watches), _) => context.exec(calls, watches),
         };
-        context.draining.end_unit();
-        match result {
+        let admitted = context
+            .draining
+            .end_unit(if let Unit::Call(call) = unit { Some(call) } else { None });
+        match admitted.map_err(Error::from).and(result) {
             Ok(reply) => {
                 progress.into_iter().for_each(|progress| progress.database = context.database);
                 Some(Ok(reply))
@@ -302,7 +307,7 @@ impl Runner<'_> {
 
     fn abort(&mut self, id: UnitId, problem: Box<Problem>) -> Option<Outcome> {
         let round = &mut self.round;
-        if problem.code == Code::Overloaded || (problem.code == Code::BatchTooLarge && round.units > 1) {
+        if problem.code == Code::Overloaded || (problem.code == Code::BatchTooLarge && problem.limit.is_some() && round.units > 1) {
             round.spoiled = Some(Spoiled::LacksMemory);
             round.units -= 1;
             return None;

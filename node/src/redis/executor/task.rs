@@ -68,8 +68,6 @@ pub(crate) struct Executor {
     backlog: Backlog,
     /// Set while a push is committed but its blocked pops are not served yet, which no GET may see.
     unserved_push: Option<ClosedGate>,
-    /// The time of the last pop from a list.
-    last_pop: Option<std::time::Instant>,
     rewrites: Rewrites,
     /// Halved when a round is refused, until the unit at fault runs alone. Doubled when a round succeeds.
     max_units: usize,
@@ -88,7 +86,6 @@ impl Executor {
             state: Arc::new(Locked::new(state)),
             backlog: Backlog::default(),
             unserved_push: None,
-            last_pop: None,
             rewrites: Rewrites::default(),
             max_units: MAX_UNITS,
             had_conflict: false,
@@ -238,14 +235,22 @@ impl Executor {
     }
 
     async fn barrier(&self) -> Result<ReadPoint, Failure> {
-        self.app.read_barrier(self.app.deadline(None)?).await
+        let deadline = self.app.deadline(None)?;
+        let point = self.app.read_barrier(deadline).await?;
+        let tenant = point.view.storage_id(self.tenant);
+        self.app.unlocked_point(point, tenant, deadline).await
     }
 
-    /// Runs the units, and plans their write. Returns `None` if a limit refuses it.
+    /// Runs the units, and plans their write. Returns `None` if a limit refuses it, or if they must run later.
     async fn execute(&mut self, point: ReadPoint, basis: Basis) -> Result<Option<(Round, Write)>, Failure> {
         self.app.check_not_moved(&point.view, self.tenant)?;
         let tenant = point.view.tenant_by_id(point.view.storage_id(self.tenant));
         let tenant = tenant.ok_or_else(|| app::refused(Refusal::TenantUnknown))?;
+        // The long write of an earlier leader or of a failed round has not ended yet.
+        if point.view.is_locked(tenant.id) {
+            self.had_conflict = true;
+            return Ok(None);
+        }
         let limits = &tenant.config.limits;
         let slice = self.app.slice();
         let size = WorkLimit {
@@ -293,7 +298,7 @@ impl Executor {
         Ok(None)
     }
 
-    async fn commit(&mut self, mut round: Round, mut write: Write) -> Result<(), Failure> {
+    async fn commit(&mut self, mut round: Round, write: Write) -> Result<(), Failure> {
         if round.ready.first().is_some() {
             self.unserved_push = Some(self.shared.direct_reads.close());
         }
@@ -304,11 +309,16 @@ impl Executor {
             return Ok(());
         }
         let term = round.required_term();
+        let mut write = Arc::new(write);
         let outcome = loop {
-            let outcome = self.app.commit(&round.overlay.tenant, &write, term, self.app.deadline(None)?).await;
-            match (write.exemption == Exemption::None && lacks_space(&outcome)).then(|| self.exemption(&round, &write)) {
+            let outcome = if round.overlay.view.level() >= Level::LONG_WRITES && app::is_long_write(&write) {
+                Box::pin(self.commit_long(&write, term)).await
+            } else {
+                self.app.commit(&round.overlay.tenant, &write, term, self.app.deadline(None)?).await
+            };
+            match (write.exemption == Exemption::None && lacks_space(&outcome)).then(|| Self::exemption(&round, &write)) {
                 None | Some(Exemption::None) => break outcome,
-                Some(exemption) => write.exemption = exemption,
+                Some(exemption) => Arc::make_mut(&mut write).exemption = exemption,
             }
         };
         match outcome {
@@ -349,16 +359,26 @@ impl Executor {
         Ok(())
     }
 
+    /// The tenant's other commands wait for it without timing out, as they do in Redis.
+    async fn commit_long(&mut self, write: &Arc<Write>, term: Option<u64>) -> Result<WriteOutcome, Failure> {
+        let _closed = self.shared.direct_reads.close();
+        let outcome = self.app.commit_long(write, term).await;
+        if matches!(outcome, Ok(WriteOutcome::Applied { .. })) {
+            self.backlog.resumed_at = Some(Instant::now());
+        }
+        outcome
+    }
+
     /// Returns the exemption with which a write is sent again after a refusal for lack of space.
-    fn exemption(&self, round: &Round, write: &Write) -> Exemption {
+    fn exemption(round: &Round, write: &Write) -> Exemption {
         if round.overlay.view.level() < Level::PAGES {
             Exemption::None
         } else if round.draining.has_changed_collection && round.overlay.adds_nothing(write) {
             Exemption::Shrinks
-        } else if round.draining.has_only_consumers(self.last_pop) {
+        } else if round.draining.exemption() == Exemption::Records && round.overlay.view.level() < Level::LONG_WRITES {
             Exemption::Drains
         } else {
-            Exemption::None
+            round.draining.exemption()
         }
     }
 
@@ -399,12 +419,9 @@ impl Executor {
     /// Makes a committed round visible.
     fn finish(&mut self, round: Round, write: &Write, results: &[OpOutcome]) {
         let overlay = round.overlay;
-        if round.draining.has_popped_list {
-            self.last_pop = Some(std::time::Instant::now());
-        }
         self.rewrites.record(&overlay.tenant.name, write);
         let mut state = self.state.lock();
-        let Backlog { queue, blocked } = &mut self.backlog;
+        let Backlog { queue, blocked, .. } = &mut self.backlog;
         self.shared.statistics.add_round(&state.info.round);
         self.max_units = (2 * self.max_units).min(MAX_UNITS);
         round.effects.into_iter().for_each(|effect| state.apply(effect));
@@ -443,7 +460,7 @@ impl Executor {
     async fn poll_blocked(&mut self) {
         let view = self.app.latest_view();
         let (tenant, revision) = (view.storage_id(self.tenant), view.revision());
-        let Backlog { queue, blocked } = &mut self.backlog;
+        let Backlog { queue, blocked, .. } = &mut self.backlog;
         if blocked.polled_revision != Some(revision) {
             let keys = blocked.keys();
             let with_revision = move |key: String| {

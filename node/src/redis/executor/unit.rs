@@ -94,7 +94,8 @@ impl Context<'_> {
         let arguments = call.arguments();
         self.access = call.command.access(arguments);
         self.overlay.checkpoint()?;
-        if matches!(self.access, Access::Write | Access::Modify) {
+        // The arguments of other writes may stay in the overlay.
+        if matches!(self.access, Access::Write | Access::Modify) && !matches!(call.command.name, "DEL" | "UNLINK") {
             self.overlay.charge(request::size(arguments) as u64)?;
         }
         self.begin_command(call);

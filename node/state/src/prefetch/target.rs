@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::state::{
-    Command, Operation, Proposal, TenantId, View,
+    Command, LongWriteStep, Operation, Proposal, TenantId, View,
     codec::entry::{self, Proposals},
     rows::keys,
     transfers::TransferCommand,
@@ -16,6 +16,8 @@ pub(super) enum Target {
     Expired { now_ms: u64, rows: usize },
     /// The records that the next queued load of this stage replaces.
     Queued(TenantId),
+    /// The records that the next slice of this tenant's long write replaces.
+    Slice(TenantId),
     /// The records of an encoded log entry.
     Entry(Bytes),
 }
@@ -26,7 +28,7 @@ impl Target {
         size_of::<Self>()
             + match self {
                 Target::Record(row) => row.len(),
-                Target::Expired { .. } | Target::Queued(_) => 0,
+                Target::Expired { .. } | Target::Queued(_) | Target::Slice(_) => 0,
                 Target::Entry(entry) => entry.len(),
             }
     }
@@ -41,6 +43,7 @@ impl Target {
             }
             Target::Expired { now_ms, rows } => uncached(view, view.expired_rows(now_ms).take(rows).map_while(Result::ok)),
             Target::Queued(stage) => missing(view, stage, view.next_queued_load(stage).iter().flatten().map(|entry| &entry.key)),
+            Target::Slice(tenant) => missing(view, tenant, view.next_slice_keys().iter().flatten()),
             Target::Entry(entry) => match entry::decode(&entry) {
                 Ok(Proposals::One(proposal)) => of_proposal(&proposal),
                 Ok(Proposals::Many(proposals)) => proposals.iter().flat_map(of_proposal).collect(),
@@ -67,6 +70,11 @@ pub(super) fn of_command(view: &View, command: &Command, now_ms: impl FnOnce() -
         Command::Transfer(TransferCommand::Replace { storage_id, entries, .. }) if !view.is_new_in_stage(*storage_id, entries) => {
             missing(view, *storage_id, entries.iter().map(|entry| &entry.key))
         }
+        Command::LongWrite {
+            tenant,
+            step: LongWriteStep::Finish,
+            ..
+        } => vec![Target::Slice(*tenant)],
         Command::SweepTenant { tenant, keys, .. } => missing(view, *tenant, keys.iter()),
         Command::Sweep { limit } if limit.rows > 0 => vec![Target::Expired {
             now_ms: now_ms(),

@@ -107,6 +107,11 @@ impl MemoryBudget {
         }
     }
 
+    /// The memory of running Redis commands. Only a rare large command takes more than a little, so it is not reserved.
+    pub fn redis_rounds(self) -> u64 {
+        self.requests / 2 + 5 * self.requests.clamp(128 * MIB, 256 * MIB) - 5 * 128 * MIB
+    }
+
     /// Returns the sizes for the limit of this process.
     pub fn current() -> Self {
         let (initial, index_bytes) = (INITIAL_LIMIT.load(Ordering::Relaxed), INDEX_BYTES.load(Ordering::Relaxed));

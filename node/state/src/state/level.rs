@@ -64,6 +64,8 @@ impl Level {
     pub const CHECKED_PAGES: Level = Level(9);
     /// `Command::CorrectDigest`.
     pub const DIGEST_CORRECTION: Level = Level(9);
+    /// `Command::LongWrite`, and `Exemption::Records`.
+    pub const LONG_WRITES: Level = Level(9);
     /// The highest level that this binary supports.
     pub const NEWEST: Level = Level(9);
 

@@ -4,11 +4,14 @@ mod key_watches;
 mod tenant_watches;
 mod waiters;
 
-use std::{ops::Deref, sync::Arc};
+use std::{ops::Deref, sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
-use tokio::sync::{Notify, watch};
+use tokio::{
+    sync::{Notify, watch},
+    time::{Instant, sleep},
+};
 
 use super::{batch::FinishedBatch, tenants::TenantId, view::View};
 use crate::storage::{Direction, KeyRange, Keyspace, Reader, Rows, StoreError};
@@ -19,6 +22,8 @@ use tenant_watches::TenantWatches;
 pub use tenant_watches::{KeyChange, TenantWatch, WrittenKey};
 pub use waiters::Stopped;
 use waiters::Waiters;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A reader's handle to the published views.
 #[derive(Clone)]
@@ -60,6 +65,18 @@ impl Views {
     pub async fn wait_revision(&self, revision: u64) -> Result<(), Stopped> {
         let reached = || self.latest.load().revision() >= revision;
         self.waiters.revision.wait(revision, reached).await
+    }
+
+    /// Returns the first view that is found to satisfy `is_ready`, or `None` at the deadline. It polls, because a subscription would wake
+    /// every waiter for each write of the shard.
+    pub async fn wait_until(&self, is_ready: impl Fn(&View) -> bool, deadline: Instant) -> Option<Arc<View>> {
+        while Instant::now() + POLL_INTERVAL < deadline {
+            sleep(POLL_INTERVAL).await;
+            if let Some(view) = Some(self.latest()).filter(|view| is_ready(view)) {
+                return Some(view);
+            }
+        }
+        None
     }
 
     /// Watches a key under a storage id.

@@ -16,6 +16,7 @@ use super::{
     codec::fields,
     entries::refusal::Refusal,
     level::Level,
+    long_write::table::LongWrite,
     rows::{
         digest::{CHECKPOINT_INTERVAL, Checkpoint, Checkpoints, Digest},
         keys::{self, TenantRow},
@@ -51,6 +52,7 @@ pub(super) struct Tables {
     /// Pending range deletes.
     pub(super) ranges: Arc<RangeDeletes>,
     pub(super) transfers: Transfers,
+    pub(super) long_write: Option<LongWrite>,
     pub(super) usage: UsageTable,
     pub(super) accounts: AccountTable,
     /// No row of keyspace `ttl` precedes this key.
@@ -101,6 +103,7 @@ impl Tables {
             tenants: Arc::default(),
             ranges: Arc::default(),
             transfers: Transfers::default(),
+            long_write: load(reader, keys::LONG_WRITE, "a long write")?,
             usage: UsageTable::default(),
             accounts: AccountTable::load(reader)?,
             ttl_cursor: reader.get(Keyspace::Meta, keys::TTL_CURSOR)?.unwrap_or_default().to_vec(),
@@ -238,8 +241,20 @@ impl Tables {
         self.tenants.by_id(storage_id).is_some() || self.transfers.staged.contains_key(&storage_id)
     }
 
+    /// Returns the time at which a long write has locked the tenant.
+    pub(super) fn locked_since(&self, storage_id: TenantId) -> Option<u64> {
+        self.long_write.filter(|write| write.tenant == storage_id).map(|write| write.at_ms)
+    }
+
     /// Looks up the tenant of a write.
     pub(super) fn write_target(&self, storage_id: TenantId) -> Result<&Arc<Tenant>, Refusal> {
+        if self.locked_since(storage_id).is_some() {
+            return Err(Refusal::TenantLocked);
+        }
+        self.unfrozen_tenant(storage_id)
+    }
+
+    pub(super) fn unfrozen_tenant(&self, storage_id: TenantId) -> Result<&Arc<Tenant>, Refusal> {
         match self.tenants.by_id(storage_id) {
             Some(tenant) if tenant.refuses_changes(self.clock_ms) => Err(Refusal::TenantMoving),
             Some(tenant) => Ok(tenant),
@@ -306,7 +321,8 @@ impl Tables {
     /// Whether the unowned pages under a storage id may be removed.
     pub(super) fn may_reap_pages(&self, storage_id: TenantId) -> bool {
         match self.tenants.by_id(storage_id) {
-            Some(tenant) => !tenant.refuses_changes(self.clock_ms),
+            // A long write can delete an owner in one slice, and give its pages another in a later one.
+            Some(tenant) => !tenant.refuses_changes(self.clock_ms) && self.locked_since(storage_id).is_none(),
             // A later load can bring the owner without its unchanged pages.
             None => !self.transfers.staged.contains_key(&storage_id),
         }

@@ -10,6 +10,7 @@ pub(super) mod copy;
 pub(super) mod eviction;
 pub(super) mod expired;
 pub(super) mod expiry_index;
+mod long_write;
 mod pages;
 mod prefetch;
 pub(super) mod ranges;

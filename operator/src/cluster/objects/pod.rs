@@ -113,6 +113,10 @@ fn environment(validated: &Validated) -> Vec<EnvVar> {
         if let Some(size) = &redis.page_above {
             variables.push(variable("KVNODE_REDIS_PAGE_ABOVE", size.as_str().to_owned()));
         }
+        if let Some(patterns) = &redis.worker_keys {
+            // Kubernetes expands `$(NAME)`, and an empty variable would select the default.
+            variables.push(variable("KVNODE_REDIS_WORKER_KEYS", patterns.join(",").replace('$', "$$") + ","));
+        }
     }
     variables
 }

@@ -136,7 +136,8 @@ impl<F: EventFormat> PageBuilder<F> {
                 && let Some(written) = change.fillable_header()
             {
                 let fits = filled == 0 || bytes + written.value_length() <= self.limits.bytes;
-                let (view, tenant, key) = (app.latest_view(), change.tenant, Arc::clone(&change.key));
+                let (tenant, key) = (change.tenant, Arc::clone(&change.key));
+                let view = app.unlocked_view(app.latest_view(), tenant, Instant::now() + timeout).await?;
                 let read = move || match view.header(tenant, &key)?.filter(|current| current.has_value_of(&written)) {
                     None => Ok(ControlFlow::Continue(None)),
                     Some(current) if fits => Ok(ControlFlow::Continue(Some(view.with_value(tenant, &key, current)?))),

@@ -66,6 +66,23 @@ fn as_quantity(text: &str) -> String {
     format!("{}{unit}", number.trim_end())
 }
 
+pub(super) fn parse_worker_keys(text: &str) -> Result<Vec<String>, String> {
+    let patterns: Vec<_> = text
+        .split(',')
+        .map(str::trim)
+        .filter(|pattern| !pattern.is_empty())
+        .map(str::to_owned)
+        .collect();
+    if patterns.len() > 32
+        || patterns
+            .iter()
+            .any(|pattern| pattern.len() > 128 || pattern.contains(char::is_whitespace))
+    {
+        return Err("give at most 32 patterns of at most 128 bytes without spaces, and separate them with commas".to_owned());
+    }
+    Ok(patterns)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

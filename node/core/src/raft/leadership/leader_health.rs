@@ -33,7 +33,7 @@ use crate::{
         engine::{encoding::ProposeAttempt, state_machine::progress::ApplyProgress},
         error::ProposeError,
     },
-    state::{Command, View, accounts::AccountChange, transfers::TransferCommand},
+    state::{Command, LongWriteStep, View, accounts::AccountChange, transfers::TransferCommand},
 };
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -306,6 +306,7 @@ impl LeaderHealth {
 fn grows(command: &Command, view: &View) -> bool {
     match command {
         Command::Write(write) => write.may_grow(),
+        Command::LongWrite { step, .. } => matches!(step, LongWriteStep::Stage { may_grow: true, .. }),
         Command::PutTenant { name, .. } | Command::PutTenantAccess { name, .. } => view.tenant(name).is_none(),
         // Sessions are bounded per user, and a user needs one to revoke a credential or to delete records.
         Command::Account(account) => matches!(account.change, AccountChange::CreateToken(_) | AccountChange::CreateUser(_)),

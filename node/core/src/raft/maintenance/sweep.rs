@@ -270,13 +270,17 @@ pub(crate) async fn sweep(core: Arc<Core>, writes: Arc<WriteRouter>, evictor: Ar
             Some((task, command)) => {
                 let started = Instant::now();
                 match writes.propose_background(command, started + COMMAND_TIMEOUT).await {
-                    Ok(Response::Swept { more: true, .. } | Response::RangeDeleted(RangeProgress { more: true, .. })) => {
+                    Ok(response @ (Response::Swept { more: true, .. } | Response::RangeDeleted(RangeProgress { more: true, .. }))) => {
                         scheduler.done(task, true);
                         if task == Task::Sweep {
                             // After a failure the search starts again, and the next sweep reports a cause that lasts.
                             turns = take_turn(&core, &writes, turns, now_ms).await.unwrap_or_default();
                         }
-                        core.scheduler.charge_background(RECORD_COST * limit.rows)
+                        match (task, response) {
+                            // The sweep has stopped at a locked tenant.
+                            (Task::Sweep, Response::Swept { removed: 0, .. }) => MIN_INTERVAL,
+                            _ => core.scheduler.charge_background(RECORD_COST * limit.rows),
+                        }
                     }
                     Ok(_) => {
                         scheduler.done(task, false);

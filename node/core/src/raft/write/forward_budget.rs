@@ -80,6 +80,7 @@ pub(super) fn payer(command: &Command) -> Option<TenantId> {
         Command::Write(write) => Some(write.tenant),
         Command::SweepTenant { tenant, .. }
         | Command::DeleteRange { tenant, .. }
+        | Command::LongWrite { tenant, .. }
         | Command::ReapRange { tenant, .. }
         | Command::ReapPages { tenant, .. } => Some(*tenant),
         Command::Sweep { .. }

@@ -100,7 +100,7 @@ fn kind(command: &Command) -> Kind {
         Command::Write(write) => Kind::Bounded {
             records: (write.checks.len() + write.all_operations().map(Operation::rows).sum::<usize>() + write.victims.len()).max(1),
         },
-        Command::DeleteRange { .. } => Kind::Exclusive,
+        Command::DeleteRange { .. } | Command::LongWrite { .. } => Kind::Exclusive,
         Command::Transfer(command) if command.is_load() => Kind::Exclusive,
         _ => Kind::Other,
     }

@@ -25,7 +25,7 @@ use crate::{
         error::{MAX_COMMAND_BYTES, ProposeError},
         leadership::leader_health::LeaderHealth,
     },
-    state::{Command, Level, Response},
+    state::{Command, Level, Refusal, Response},
 };
 
 pub(crate) struct WriteRouter {
@@ -33,6 +33,8 @@ pub(crate) struct WriteRouter {
     health: Arc<LeaderHealth>,
     queue: Arc<ProposalQueue>,
     budget: ForwardBudget,
+    /// Held while a long write is driven or ended.
+    pub(crate) long_write_turn: tokio::sync::Mutex<()>,
 }
 
 impl WriteRouter {
@@ -42,6 +44,7 @@ impl WriteRouter {
             health,
             queue: Arc::new(ProposalQueue::new()),
             budget: ForwardBudget::default(),
+            long_write_turn: tokio::sync::Mutex::default(),
         }
     }
 
@@ -105,6 +108,12 @@ impl WriteRouter {
                 if let (Err(ProposeError::RateLimited(over)), Some(tenant)) = (&result, payer(&command)) {
                     sync_rate_limit(&self.core, tenant, *over);
                 }
+                if matches!(result, Ok(Response::Refused(Refusal::TenantLocked)))
+                    && Box::pin(self.wait_for_unlock(&command, deadline)).await
+                {
+                    cost.requests = 0;
+                    continue;
+                }
                 return result;
             }
             // A retry is not charged as another request.
@@ -117,6 +126,14 @@ impl WriteRouter {
                     ProposeError::Deadline { outcome }
                 });
             }
+        }
+    }
+
+    /// Returns whether the long write that has refused a command has ended in time.
+    async fn wait_for_unlock(&self, command: &Command, deadline: Instant) -> bool {
+        match payer(command).filter(|_| !matches!(command, Command::LongWrite { .. })) {
+            Some(tenant) => self.core.views.wait_until(|view| !view.is_locked(tenant), deadline).await.is_some(),
+            None => false,
         }
     }
 

@@ -8,7 +8,7 @@ use kvfleet_node_core::protocol::problem::Failure;
 use kvfleet_redis::{command::Server, pubsub::TopicKind, reply::Reply};
 
 use super::{
-    Session,
+    ReplyMode, Session,
     subscriptions::{Subscriptions, admit},
 };
 use crate::redis::job::Call;
@@ -117,6 +117,9 @@ impl Session<'_> {
         let reply = self
             .port
             .observe(Some(self.principal.claimed_name()), "PING", Ok(reply), Duration::ZERO);
+        if self.reply_mode != ReplyMode::On {
+            return Ok(());
+        }
         self.change_subscriptions(SubscriptionChange::None, vec![reply]).await
     }
 

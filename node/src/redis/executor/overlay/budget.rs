@@ -5,31 +5,34 @@ use std::{
         Arc,
         atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
     },
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use kvfleet_api::Code;
 use kvfleet_node_core::{
-    app,
     limits::{
         fair_share::{Share, SharePool},
         scheduler,
     },
     protocol::problem::Failure,
 };
-use kvfleet_node_state::state::{TenantId, Write};
+use kvfleet_node_state::{resources::memory::MemoryBudget, state::TenantId};
 use kvfleet_sync::locked::Locked;
 
-use crate::redis::outcome::out_of_memory;
+use crate::redis::outcome::{out_of_memory, over_limit};
 
 /// A round takes a share of memory only beyond this size, and in steps of it.
 const UNTRACKED_BYTES: u64 = 128 << 10;
-/// Limit on the memory of a round: its values, pages, arguments and replies.
-const MAX_BYTES: u64 = 48 << 20;
+/// A round may always have this much memory for its values, pages, arguments and replies.
+const MIN_LIMIT_BYTES: u64 = 48 << 20;
+/// Each key and each page that a round reads postpones its deadline. A loop that only repeats itself gains nothing.
+const TIME_PER_ROW: Duration = Duration::from_millis(1);
+const MAX_TIMED_ROWS: u64 = 55_000;
 
 /// Only the round's thread uses it.
 pub(crate) struct Budget {
-    pub(crate) deadline: Instant,
+    deadline: Instant,
+    read_rows: AtomicU64,
     /// The permanent id.
     tenant: TenantId,
     pool: Arc<SharePool>,
@@ -44,6 +47,7 @@ impl Budget {
     pub(super) fn new(deadline: Instant, tenant: TenantId, pool: Arc<SharePool>) -> Self {
         Budget {
             deadline,
+            read_rows: AtomicU64::new(0),
             tenant,
             pool,
             memory: Locked::default(),
@@ -53,12 +57,22 @@ impl Budget {
         }
     }
 
+    pub(crate) fn deadline(&self) -> Instant {
+        self.deadline + TIME_PER_ROW * self.read_rows.load(Relaxed).min(MAX_TIMED_ROWS) as u32
+    }
+
+    /// Like [`Budget::checkpoint`], before a row is read.
+    pub(super) fn count_read(&self) -> Result<(), Failure> {
+        self.read_rows.fetch_add(1, Relaxed);
+        self.checkpoint()
+    }
+
     /// The size at which a round ends. A page counts with about its stored size, which is a quarter of its memory.
     pub(crate) fn work_bytes(&self) -> u64 {
         self.bytes() - self.page_bytes.load(Relaxed) / 4 * 3
     }
 
-    fn bytes(&self) -> u64 {
+    pub(super) fn bytes(&self) -> u64 {
         self.bytes.load(Relaxed)
     }
 
@@ -72,10 +86,12 @@ impl Budget {
 
     pub(super) fn charge(&self, bytes: u64) -> Result<(), Failure> {
         let total = self.bytes() + bytes;
-        if total > MAX_BYTES {
-            return Err(app::batch_too_large("bytes of values and replies in memory", MAX_BYTES));
-        }
         if total > self.bytes().max(1).next_multiple_of(UNTRACKED_BYTES) {
+            let limit = (MemoryBudget::current().redis_rounds() / 4 * 3).max(MIN_LIMIT_BYTES);
+            if total > limit {
+                let remedy = "give the members more memory (spec.resources of the KvCluster)";
+                return Err(over_limit(limit, "bytes of values and replies in memory", remedy));
+            }
             let mut memory = self.memory.lock();
             if memory.is_none() {
                 *memory = self.pool.try_acquire(self.tenant, UNTRACKED_BYTES);
@@ -91,32 +107,27 @@ impl Budget {
         Ok(())
     }
 
+    /// Takes back a charge for memory that was freed.
+    pub(super) fn refund(&self, bytes: u64) {
+        self.bytes.fetch_sub(bytes, Relaxed);
+    }
+
     pub(super) fn charge_pages(&self, bytes: u64) -> Result<(), Failure> {
         self.charge(bytes)?;
         self.page_bytes.fetch_add(bytes, Relaxed);
         Ok(())
     }
 
-    pub(super) fn count_page(&self) -> Result<(), Failure> {
-        check_pages(self.changed_pages.fetch_add(1, Relaxed) + 1)
+    pub(super) fn count_page(&self) {
+        self.changed_pages.fetch_add(1, Relaxed);
     }
 
     pub(super) fn checkpoint(&self) -> Result<(), Failure> {
         scheduler::checkpoint();
-        if Instant::now() >= self.deadline {
+        if Instant::now() >= self.deadline() {
             let detail = "the command did not finish within the request timeout, and changed nothing; split it, or use SCAN";
             return Err(Failure::new(Code::DeadlineExceeded, detail));
         }
         Ok(())
     }
-}
-
-pub(super) fn check_pages(changed: usize) -> Result<(), Failure> {
-    if changed > Write::MAX_PAGES {
-        return Err(app::batch_too_large(
-            "changed pages of collections (enough for 1,000 elements)",
-            Write::MAX_PAGES as u64,
-        ));
-    }
-    Ok(())
 }

@@ -19,7 +19,7 @@ pub(super) struct RoundPages {
 
 impl PageSource for RoundPages {
     fn read(&self, number: u64) -> Result<Option<Bytes>, Error> {
-        self.budget.checkpoint()?;
+        self.budget.count_read()?;
         Ok(self.view.page(self.tenant, self.id, number).map_err(Failure::from)?)
     }
 
@@ -28,6 +28,7 @@ impl PageSource for RoundPages {
     }
 
     fn count_change(&self) -> Result<(), Error> {
-        Ok(self.budget.count_page()?)
+        self.budget.count_page();
+        Ok(())
     }
 }

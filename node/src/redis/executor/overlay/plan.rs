@@ -15,7 +15,8 @@ use kvfleet_redis::{
     value::{Encoded, Type, Value},
 };
 
-use super::{Collections, DecodedCollection, Entry, Overlay, budget::check_pages, decoded_bytes};
+use super::{Collections, DecodedCollection, Entry, Overlay, decoded_bytes};
+use crate::redis::outcome::over_limit;
 
 /// Limit on the elements of a flat collection, so that the largest one can be decoded within the memory of a round.
 const MAX_FLAT_ELEMENTS: u64 = 100_000;
@@ -55,8 +56,7 @@ impl Overlay {
             ..Write::new(self.tenant.id, Vec::new())
         };
         let mut changes = Vec::new();
-        let mut added_bytes = 0;
-        let mut grown_keys = 0;
+        let (mut added_bytes, mut grown_keys) = (0, 0);
         let level = self.view.level();
         let paging = Paging { limits, level, page_above };
         for (key, slot) in &mut self.slots {
@@ -96,27 +96,26 @@ impl Overlay {
                 condition,
             }));
         }
-        if grown_keys > 1 && added_bytes > limits.max_batch_size {
-            return Err(app::batch_too_large(
-                "bytes of new values and elements (spec.limits.maxBatchSize)",
-                limits.max_batch_size,
-            ));
-        }
-        let changed_pages = changes.iter().map(|change| match change {
-            Operation::PutPaged(put) if put.paged.id != 0 => put.pages.len(),
-            _ => 0,
-        });
-        check_pages(changed_pages.sum())?;
         // Deletes come first, because they free quota.
         write.operations.append(&mut changes);
-        if !write.operations.is_empty() && write.checks.len() + write.operations.len() > Write::MAX_PARTS {
-            return Err(app::batch_too_large("keys that it reads or changes", Write::MAX_PARTS as u64));
+        // Bytes that only move from one key to another do not count.
+        if grown_keys > 1 && added_bytes > limits.max_batch_size && self.growth(&write).1 > limits.max_batch_size.cast_signed() {
+            let unit = "bytes of new values and elements (spec.limits.maxBatchSize)";
+            return Err(over_limit(limits.max_batch_size, unit, "raise that limit"));
+        }
+        if level < Level::LONG_WRITES {
+            check_one_entry(&write)?;
         }
         write.find_oversized(limits).map_or(Ok(write), |(_, refusal)| Err(refused(refusal)))
     }
 
     /// Whether a planned write leaves the tenant with no more keys and no more bytes.
     pub(crate) fn adds_nothing(&self, write: &Write) -> bool {
+        matches!(self.growth(write), (..=0, ..=0))
+    }
+
+    /// Returns the keys and the bytes of their names and values that a planned write adds, less those that it removes.
+    fn growth(&self, write: &Write) -> (i64, i64) {
         let (mut keys, mut bytes) = (0, 0);
         for operation in &write.operations {
             let before = self.slots.get(operation.key()).map_or(0, |slot| slot.read_bytes);
@@ -124,7 +123,7 @@ impl Overlay {
             keys += i64::from(after > 0) - i64::from(before > 0);
             bytes += after as i64 - before as i64;
         }
-        keys <= 0 && bytes <= 0
+        (keys, bytes)
     }
 
     pub(crate) fn written(&self) -> impl Iterator<Item = &str> {
@@ -154,7 +153,7 @@ impl Overlay {
                 value: Some(Value::Collection(collection)),
                 paged: None,
                 ..
-            }) = slot.entry
+            }) = slot.entry.map(|entry| *entry)
             else {
                 continue;
             };
@@ -173,6 +172,22 @@ impl Overlay {
             }
         }
     }
+}
+
+/// Refuses a write that exceeds the limits of one log entry.
+fn check_one_entry(write: &Write) -> Result<(), Failure> {
+    const REMEDY: &str = "finish the upgrade of the cluster to feature level 9";
+    let changed_pages = write.operations.iter().map(|change| match change {
+        Operation::PutPaged(put) if put.paged.id != 0 => put.pages.len(),
+        _ => 0,
+    });
+    if changed_pages.sum::<usize>() > Write::MAX_PAGES {
+        return Err(over_limit(Write::MAX_PAGES as u64, "changed pages of collections", REMEDY));
+    }
+    if !write.operations.is_empty() && write.checks.len() + write.operations.len() > Write::MAX_PARTS {
+        return Err(over_limit(Write::MAX_PARTS as u64, "keys that it reads or changes", REMEDY));
+    }
+    Ok(())
 }
 
 /// Refuses a change that shows the `stored` header to be wrong, and that would make more of the collection unreadable.

@@ -34,8 +34,12 @@ impl Batch {
         self.owner_changes.push(OwnerChange { tenant, id, added: 0 });
     }
 
-    /// Whether the collection may get another owner. It must have had one when the current command began.
+    /// Whether the collection may get another owner. It must have had one when the current command or long write began.
     pub(crate) fn may_adopt(&mut self, tenant: TenantId, id: u64) -> Result<bool, StoreError> {
+        // A long write has a condition on the previous owner, and no page is reaped before its end.
+        if self.tables.locked_since(tenant).is_some() {
+            return Ok(true);
+        }
         // A range delete of all keys also hides the pages from backups.
         let is_deleted = self.tables.ranges.hiding(tenant, &page_key(id, 0), id).is_some();
         Ok(!is_deleted && self.read_number(&keys::owners(tenant, id))?.is_some())

@@ -1,4 +1,5 @@
-//! Stores the queued loads of a standby's stage. Each is a page under the queue's storage id, so digests, snapshots and `Reap` cover it.
+//! Stores the queued loads of a standby's stage, and the slices of a long write. Each is a page under the queue's storage id, so digests,
+//! snapshots and `Reap` cover it.
 
 use bytes::Bytes;
 

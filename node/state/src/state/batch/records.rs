@@ -111,7 +111,7 @@ impl Batch {
             revision: new.revision,
             header,
             value,
-            replaces_expired: old.is_some_and(|old| old.is_expired(self.tables.clock_ms)),
+            replaces_expired: old.is_some_and(|old| old.is_expired(self.tables.locked_since(tenant).unwrap_or(self.tables.clock_ms))),
             ..self.new_change(tenant, key, ChangeKind::Put)
         });
     }

@@ -21,6 +21,7 @@ use crate::{
             numbered::{choice, message},
         },
         level::Level,
+        long_write::commands::{self as long_write, LongWriteStep},
         maintenance::{self, WorkLimit},
         operation::Operation,
         rows::pages::UnownedPages,
@@ -134,6 +135,8 @@ pub enum Command {
         /// The time of the last correction before the leader's scrub. After another correction, the command changes nothing.
         previous_ms: u64,
     },
+    /// A step of a write that is too large for one entry.
+    LongWrite { tenant: TenantId, id: u64, step: LongWriteStep },
 }
 
 impl Command {
@@ -142,6 +145,7 @@ impl Command {
         match self {
             Command::Write(write) => write.level(),
             Command::ReapPages { .. } => Level::PAGES,
+            Command::LongWrite { .. } => Level::LONG_WRITES,
             Command::CorrectDigest { .. } => Level::DIGEST_CORRECTION,
             Command::Transfer(TransferCommand::ApplyQueued { .. }) => Level::QUEUED_ROUNDS,
             Command::Transfer(TransferCommand::Note(_)) => Level::RESTORE_NOTES,
@@ -194,6 +198,7 @@ choice!("command", Command {
     18 = Transfer(command),
     19 = ReapPages { 1 = tenant, 2 = sets },
     20 = CorrectDigest { 1 = drift, 2 = previous_ms },
+    21 = LongWrite { 1 = tenant, 2 = id, 3 = step },
 });
 
 impl Command {
@@ -247,6 +252,7 @@ impl Command {
     fn run(self, batch: &mut Batch, now_ms: u64) -> Result<Response, ApplyError> {
         Ok(match self {
             Command::Write(write) => write.apply(batch, now_ms)?,
+            Command::LongWrite { tenant, id, step } => long_write::apply(batch, tenant, id, step)?,
             Command::Sweep { limit } => maintenance::expiry::sweep(batch, now_ms, limit)?,
             Command::SweepTenant { tenant, keys, bytes } => maintenance::expiry::sweep_tenant(batch, now_ms, tenant, keys, bytes)?,
             Command::Reap { limit } => maintenance::reap::reap(batch, limit)?,

@@ -19,17 +19,20 @@ pub enum Exemption {
     Drains,
     /// The write adds pages to a draft, which is charged when it gets its name. No quota refuses it, but a full disk does.
     Stages,
+    /// The write records an element that a worker has already taken. Both quotas count as one half higher.
+    Records,
 }
 
-choice!("exemption", Exemption or None { 1 = Shrinks, 2 = Drains, 3 = Stages });
+choice!("exemption", Exemption or None { 1 = Shrinks, 2 = Drains, 3 = Stages, 4 = Records });
 
 impl Exemption {
     /// Returns the limits that apply to the write, or `None` if they are the tenant's.
-    pub(crate) fn raise(self, limits: &TenantLimits) -> Option<TenantLimits> {
+    pub fn raise(self, limits: &TenantLimits) -> Option<TenantLimits> {
         let raise = |quota: u64, at_least: u64| match self {
             Exemption::None => None,
             Exemption::Shrinks | Exemption::Stages => Some(u64::MAX),
             Exemption::Drains => Some(quota.saturating_add((quota / HEADROOM_DIVISOR).max(at_least))),
+            Exemption::Records => Some(quota.saturating_add(4 * (quota / HEADROOM_DIVISOR).max(at_least))),
         };
         Some(TenantLimits {
             quota_storage: raise(limits.quota_storage, MIN_HEADROOM_BYTES)?,

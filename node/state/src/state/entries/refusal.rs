@@ -139,6 +139,8 @@ pub enum Refusal {
     Transfer(TransferRefusal),
     /// A move has frozen the tenant, taken it to another shard, or reserved its name.
     TenantMoving,
+    /// A long write of the tenant is in progress. For a step of a long write: another one is, or its own has ended.
+    TenantLocked,
     /// A page of the collection is missing or malformed.
     DamagedCollection,
     /// The write changes too many pages of existing collections.
@@ -198,6 +200,7 @@ choice!("refusal", Refusal {
     33 = TenantMoving,
     34 = DamagedCollection,
     35 = TooManyPages { 1 = limit },
+    36 = TenantLocked,
 });
 
 /// An error that aborts a command.

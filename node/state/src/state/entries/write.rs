@@ -154,7 +154,9 @@ impl Write {
     /// Returns the required feature level.
     pub fn level(&self) -> Level {
         let required = self.operations.iter().map(Operation::level).max().unwrap_or(Level::FIRST);
-        if self.exemption != Exemption::None {
+        if self.exemption == Exemption::Records {
+            Level::LONG_WRITES
+        } else if self.exemption != Exemption::None {
             required.max(Level::PAGES)
         } else if self.notifications.is_some() {
             required.max(Level::NOTIFICATIONS)

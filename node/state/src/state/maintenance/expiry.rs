@@ -29,11 +29,12 @@ pub(crate) fn sweep(batch: &mut Batch, now_ms: u64, limit: WorkLimit) -> Result<
     let (mut removed, mut bytes) = (0, 0);
     let mut last = None;
     for (row, revision) in due {
-        if bytes >= limit.bytes {
+        let (_, tenant, key) = keys::parse_ttl(&row)?;
+        // A long write may still need the record. Meanwhile the leader sweeps the other tenants one by one.
+        if bytes >= limit.bytes || batch.tables.locked_since(tenant).is_some() {
             more = true;
             break;
         }
-        let (_, tenant, key) = keys::parse_ttl(&row)?;
         let Some(record) = batch.raw_record(tenant, key)?.filter(|record| record.revision == revision) else {
             // Every other code path removes the `ttl` row together with its record, so this is corruption on disk.
             let reason = "the row's revision does not match its record";
@@ -62,7 +63,7 @@ pub(crate) fn sweep_tenant(
 ) -> Result<Response, StoreError> {
     let (mut removed, mut bytes) = (0, 0);
     // The rows of a deleted tenant are left to `Reap`.
-    if batch.tables.tenants.by_id(tenant).is_none() {
+    if batch.tables.tenants.by_id(tenant).is_none() || batch.tables.locked_since(tenant).is_some() {
         return Ok(Response::Swept { removed, more: false });
     }
     for key in keys {

@@ -38,6 +38,8 @@ pub(super) struct KeySlot<'t> {
     tenant: &'t Tenant,
     key: String,
     time: OpTime,
+    /// A record that has expired by this time counts as absent.
+    live_at_ms: u64,
     stored: Option<StoredHeader>,
     /// Set only if the key has no record.
     tombstone: Option<Tombstone>,
@@ -86,6 +88,7 @@ impl<'t> KeySlot<'t> {
             tenant,
             key,
             time,
+            live_at_ms: batch.tables.locked_since(tenant.id).unwrap_or(time.now_ms),
             stored,
             tombstone,
         })
@@ -93,7 +96,7 @@ impl<'t> KeySlot<'t> {
 
     /// Returns the record unless it has expired.
     pub(super) fn live(&self) -> Option<&StoredHeader> {
-        self.stored.as_ref().filter(|record| !record.is_expired(self.time.now_ms))
+        self.stored.as_ref().filter(|record| !record.is_expired(self.live_at_ms))
     }
 
     /// Checks the precondition, and that the stored record or tombstone is not newer than the operation.

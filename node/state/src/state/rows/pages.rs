@@ -65,6 +65,12 @@ pub struct PageWrite {
 
 message!(PageWrite { 1 = number, 2 = value });
 
+impl PageWrite {
+    pub fn bytes(&self) -> u64 {
+        self.value.as_ref().map_or(0, |value| value.len() as u64)
+    }
+}
+
 /// Pages of one collection that has no owner.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnownedPages {

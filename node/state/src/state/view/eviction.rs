@@ -64,7 +64,7 @@ impl View {
                 && checks::writable(tenant).is_ok()
                 && usage.exceeds(limits)
                 && !usage.has_hidden
-                && !tenant.refuses_changes(self.clock_ms())
+                && self.tables.write_target(tenant.id).is_ok()
         };
         let due = self.tables.tenants.iter().filter(|tenant| is_due(tenant)).map(|tenant| tenant.id);
         due.min_by_key(|tenant| (Some(*tenant) <= last, *tenant))

@@ -188,3 +188,14 @@ tests:
     eval_time: 25h
     exp_samples:
     - {labels: '{name="wrong"}', value: 1}
+
+- name: only repeated refusals of Redis commands alert
+  interval: 1m
+  input_series:
+  - {series: 'kvfleet_http_requests_total{namespace="a", pod="stuck-s0-0", route="redis", code="batch-too-large"}', values: 1+1x30}
+  - {series: 'kvfleet_http_requests_total{namespace="a", pod="once-s0-0", route="redis", code="batch-too-large"}', values: 1x9 2x20}
+  promql_expr_test:
+  - expr: count by (name) (ALERTS{alertstate="firing", alertname="KvfleetRedisWritesRefused"})
+    eval_time: 20m
+    exp_samples:
+    - {labels: '{name="stuck"}', value: 1}

@@ -79,15 +79,15 @@ name: an-encoder-has-no-output-limit
 proves: repeated references to one string cannot exhaust the memory of the child
 file: node/src/lua/library/native.rs
 rebuild: true
-find: '> MAX_BYTES'
-replace: '> 100 * MAX_BYTES'
+find: "> max_bytes()"
+replace: "> 100 * max_bytes()"
 prepare: [[make, programs]]
-check: [dev/pytest, tests/redis/test_lua.py, -k, "output_is_bounded"]
+check: [dev/pytest, tests/redis/test_lua.py, -k, output_is_bounded]
 ---
 name: commands-extend-the-cpu-limit-forever
 proves: an endless loop of commands is ended before the request timeout
 file: node/src/lua/sandbox.rs
-find: '(channel.commands + 1).min(MAX_CREDITED_COMMANDS)'
-replace: 'channel.commands.saturating_add(100)'
+find: "(channel.commands + 1).min(CREDITED_COMMANDS + 10 * postponed_ms)"
+replace: "channel.commands.saturating_add(100)"
 prepare: [[make, programs]]
-check: [dev/pytest, tests/redis/test_lua.py, -k, "endless_calls"]
+check: [dev/pytest, tests/redis/test_lua.py, -k, endless_calls]

@@ -15,9 +15,9 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "lua::frame::tests::
 name: a-frame-declares-any-length
 proves: a child cannot make the member allocate more than a frame's limit
 file: node/src/lua/frame.rs
-find: 'if length > MAX_BYTES {'
-replace: 'if length > 2 * MAX_BYTES {'
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "lua::frame::tests::declared_length"]
+find: "if length > max_bytes() {"
+replace: "if length > 2 * max_bytes() {"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, 'lua::frame::tests::declared_length']
 ---
 name: the-last-waiter-gets-a-child
 proves: tenants get a child in order of arrival
@@ -53,10 +53,10 @@ check: [dev/pytest, tests/redis/test_scripts.py, -k, "over_a_limit"]
 name: a-script-has-a-larger-heap
 proves: a script cannot use more than 16 MiB
 file: node/src/lua/interpreter.rs
-find: 'limit(HEAP_BYTES)'
-replace: 'limit(4 * HEAP_BYTES)'
+find: "limit(size::max_bytes())"
+replace: "limit(4 * size::max_bytes())"
 prepare: [[make, programs]]
-check: [dev/pytest, tests/redis/test_scripts.py, -k, "memory"]
+check: [dev/pytest, tests/redis/test_scripts.py, -k, memory]
 ---
 name: a-script-may-be-bytecode
 proves: bytecode, which Lua does not verify, is refused

@@ -313,9 +313,9 @@ check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "protocol::prob
 name: an-overwritten-expiry-is-not-reported
 proves: the feed reports the expiry of a record that is overwritten before it is swept
 file: node/state/src/state/batch/records.rs
-find: "old.is_expired(self.tables.clock_ms)"
+find: "old.is_expired(self.tables.locked_since(tenant).unwrap_or(self.tables.clock_ms))"
 replace: "old.is_expired(0)"
-check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests::ttl::write_over_an_unswept_record"]
+check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, 'state::tests::ttl::write_over_an_unswept_record']
 ---
 name: an-unsupported-level-is-applied
 proves: a member applies no entry that raises the feature level above what its binary supports

@@ -45,8 +45,8 @@ check: [dev/pytest, tests/redis/test_collections.py, -x, -k, below_the_feature_l
 name: a-producer-exceeds-the-quota
 proves: only consumers may use the margin above the quota
 file: node/src/redis/executor/draining.rs
-find: "!self.has_producer && ("
-replace: "("
+find: "(self.has_producer, self.has_consumer)"
+replace: "(false, self.has_consumer)"
 prepare: [[dev/cargo, build, --bin, kvnode]]
 check: [dev/pytest, tests/redis/test_collections.py, -x, -k, by_a_margin]
 ---

@@ -1,7 +1,7 @@
 name: a-slow-disk-throttles-writers
 proves: time in the disk does not count as a wait
 file: node/core/src/limits/scheduler/throttle.rs
-find: "2 * *floor + NEGLIGIBLE"
+find: "2 * *floor"
 replace: "NEGLIGIBLE"
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, 'scheduler::throttle']
 ---
@@ -38,8 +38,8 @@ check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, tenant_with_mos
 name: socket-buffers-have-no-budget
 proves: unread input is bounded for all connections together
 file: node/core/src/net/connections/limiter/memory.rs
-find: "limiter.shed_above(MemoryBudget::current().requests);"
-replace: "limiter.shed_above(100 * MemoryBudget::current().requests);"
+find: "requests / 4 * 3"
+replace: "requests * 100"
 prepare: [[dev/cargo, build, --bin, kvnode]]
 check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, careless]
 minutes: 10

@@ -102,6 +102,18 @@ def test_only_the_same_token_or_full_access_interrupts_a_connection(group, tenan
     assert [Wire(tenant)(f"CLIENT KILL ID {number}"), wire.read()] == [":1", ""]
 
 
+def test_client_info_has_the_fields_that_libraries_parse(tenant):
+    assert tenant.client().client_info().keys() >= {"fd", "qbuf", "qbuf-free", "obl", "oll", "omem", "argv-mem", "tot-mem", "events"}
+
+
+def test_subscriber_gets_no_pong_while_replies_are_off(tenant):
+    wire = Wire(tenant)
+    wire.send("HELLO 3", "SUBSCRIBE a", "CLIENT REPLY OFF", "SET off 1")
+    wait_for("the write", lambda: tenant.client().get("off"))
+    wire.send("PING", "CLIENT REPLY ON", "QUIT")
+    assert wire.file.read().endswith(b"a\r\n:1\r\n+OK\r\n+OK\r\n")
+
+
 def test_client_reply_drops_replies(tenant):
     wire = Wire(tenant)
     wire.send("INCR n", "CLIENT REPLY SKIP", "CLIENT REPLY SKIP", "INCR n", "INCR n", "CLIENT REPLY OFF", "GET n", "CLIENT REPLY SKIP")

@@ -65,17 +65,15 @@ def test_paged_keys_keep_their_elements_through_renames(paging):
     assert paging.used(tenant)["storage"] == 2 + 5 * 603
 
 
-def test_long_removal_takes_several_writes_unless_it_must_be_atomic(paging):
+def test_long_removal_works_alone_and_in_a_transaction(paging):
     tenant = paging.new_tenant()
     client, wire = tenant.client(), Wire(tenant)
     # Each member has its own page in both trees.
-    members = [b"%05d" % number + b"m" * 520 for number in range(10_400)]
+    members = [b"%05d" % number + b"m" * 520 for number in range(15_600)]
     for start in range(0, len(members), 2600):
         client.zadd("set", {member: int(member[:5]) for member in members[start : start + 2600]})
-    refused = wire.pipeline("MULTI", "SET a 1", "ZREMRANGEBYSCORE set 100 (5200", "EXEC")[-1]
-    assert refused.startswith("-ERR")
-    assert "10000 changed pages" in refused
-    assert wire.pipeline("EXISTS a", "ZCARD set", "ZREMRANGEBYSCORE set 100 (5200", "ZCARD set") == [":0", ":10400", ":5100", ":5300"]
+    assert wire.pipeline("MULTI", "SET a 1", "ZREMRANGEBYSCORE set 10399 (15599", "EXEC")[-1] == ["+OK", ":5200"]
+    assert wire.pipeline("EXISTS a", "ZCARD set", "ZREMRANGEBYSCORE set 100 (5200", "ZCARD set") == [":1", ":10400", ":5100", ":5300"]
     assert (client.zrange("set", 99, 100), client.zrank("set", members[5199])) == ([members[99], members[5200]], None)
     assert wire.pipeline("MULTI", "ZREMRANGEBYRANK set 1 -2", "EXEC")[-1] == [":5298"]
     assert client.zrange("set", 0, -1) == [members[0], members[-1]]
@@ -107,11 +105,22 @@ def test_consumers_may_exceed_the_quota_by_a_margin_and_producers_may_not(paging
     wire, task = Wire(tenant), b"t" * 100
     wire.pipeline(["RPUSH", "queue", *[task] * 50], "XADD log 1 f v", "XGROUP CREATE log g 0")
     paging.set_limits(tenant.name, quotaStorage=paging.used(tenant)["storage"], quotaKeys=2)
-    assert kinds(wire.pipeline("RPUSH queue x", "XADD log 2 f v", "HSET unacked a b")) == ["-OOM"] * 3
+    assert kinds(wire.pipeline("RPUSH queue x", "XADD log 2 f v", "HSET taken a b")) == ["-OOM"] * 3
     replies = wire.pipeline("LMOVE queue working LEFT LEFT", "RPUSH queue x", "XREADGROUP GROUP g c STREAMS log >", "XACK log g 1")
     assert kinds(replies) == [task, "-OOM", [[b"log", [[b"1-0", [b"f", b"v"]]]]], ":1"]
     assert wire("BRPOP queue 1") == [b"queue", task]
-    assert kinds(wire.pipeline(["HSET", "unacked", 1, task * 2], "SET a 1", ["HSET", "unacked", 2, task * 700])) == [":1", "-OOM", "-OOM"]
+    assert kinds(wire.pipeline(["HSET", "taken", 1, task * 2], "SET a 1", ["HSET", "taken", 2, task * 700])) == [":1", "-OOM", "-OOM"]
+
+
+def test_pop_is_refused_before_its_record_would_be(paging):
+    tenant = paging.new_tenant()
+    wire, task, taken = Wire(tenant), b"t" * 10_000, 0
+    wire("RPUSH", "queue", *[task] * 50)
+    paging.set_limits(tenant.name, quotaStorage=paging.used(tenant)["storage"])
+    while (popped := wire("BRPOP queue 1")) == [b"queue", task]:
+        assert wire("HSET", "unacked", taken := taken + 1, task * 2) == ":1"
+    assert (kinds([popped]), wire("LLEN queue")) == (["-OOM"], f":{50 - taken}")
+    assert [wire("HDEL unacked 1"), wire("RPOP queue")] == [":1", task]
 
 
 def test_queue_drains_far_above_a_lowered_quota(paging):
@@ -147,3 +156,4 @@ def test_nothing_is_paged_below_the_feature_level_and_rewrites_are_reported(tmp_
         wire("HSET", "hash", "large", "v" * 70_000)
         assert [wire("HINCRBY hash n 1") for _ in range(100)][-1] == ":100"
         wait_for("the warning", lambda: "spec.redis.pageAbove" in group.members[0].log_tail())
+        assert group.admin("GET", "members").json()["reason"] == "CollectionsRewritten"

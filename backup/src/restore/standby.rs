@@ -18,6 +18,8 @@ mod source;
 mod stage;
 mod state;
 mod target;
+#[cfg(test)]
+mod tests;
 mod verify;
 mod warnings;
 

@@ -1,4 +1,4 @@
-# Prometheus rules. KvfleetDigestMismatch uses the members' metrics, and all others the operator's.
+# Prometheus rules. KvfleetDigestMismatch and KvfleetRedisWritesRefused use the members' metrics, and all others the operator's.
 # In the first rule, the chart replaces the name `kvfleet` with that of the release's Lease.
 # No alert fires for an intended state: hibernation, a pause, a fenced member, a full cache, a suspended backup or a standby's wait.
 # dev/release/chart, or the value prometheusRule.runbookUrl, turns the path of each runbook into a URL.
@@ -56,6 +56,17 @@ groups:
       summary: A scrub has found that rows of KvCluster {{ $labels.namespace }}/{{ $labels.name }} did not match their digest.
       description: The shard keeps serving, but some records may be damaged. The alert ends one day after the digest is corrected.
       runbook_url: docs/operations/alerts.md#kvfleetdigestmismatch
+  - alert: KvfleetRedisWritesRefused
+    expr: >-
+      sum by (namespace, name) (label_replace(
+      increase(kvfleet_http_requests_total{route="redis", code="batch-too-large"}[15m]),
+      "name", "$1", "pod", "(.+)-s[0-9]+-[0-9]+")) >= 3
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: KvCluster {{ $labels.namespace }}/{{ $labels.name }} keeps refusing Redis commands or scripts that exceed a limit.
+      description: A library may be retrying without reporting it, and its queue may have stopped. The primary's log names the tenant.
+      runbook_url: docs/operations/alerts.md#kvfleetrediswritesrefused
   - alert: KvfleetMoveBlocked
     expr: >-
       max by (namespace, name) (max_over_time(kvfleet_cluster_condition{type="Degraded", reason="MoveBlocked"}[2m])) == 1

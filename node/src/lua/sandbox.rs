@@ -26,6 +26,8 @@ use super::{
 const CPU_LIMIT: Duration = Duration::from_secs(1);
 /// Added to the limit for each command, because passing it to the member takes CPU time that the script would not use in Redis.
 const CPU_PER_COMMAND: Duration = Duration::from_micros(100);
+/// Further commands get that credit only if the script reads new rows, which also postpones its deadline.
+const CREDITED_COMMANDS: u32 = 20_000;
 /// CPU time after which a script runs at a lower priority. Each command adds a fifth of its credit.
 const SLOW_SCRIPT: Duration = Duration::from_millis(5);
 /// Time between two readings of a child's CPU time. A script that ends sooner causes none.
@@ -116,6 +118,7 @@ impl Sandbox {
             self.compile(script)?;
             response = self.exchange(Kind::Run, &request)?;
         }
+        let first_deadline = self.channel.get_ref().deadline;
         loop {
             let command = match response {
                 (Kind::Result, reply) => return Ok(reply),
@@ -126,7 +129,8 @@ impl Sandbox {
                 _ => return Err(unexpected_frame()),
             };
             let channel = self.channel.get_mut();
-            channel.commands += 1;
+            let postponed_ms = channel.deadline.saturating_duration_since(first_deadline).as_millis() as u32;
+            channel.commands = (channel.commands + 1).min(CREDITED_COMMANDS + 10 * postponed_ms);
             let reply = call(command.collect::<Result<_, _>>()?).ok_or(ScriptError::Aborted)?;
             channel.deadline = (cancellation.deadline)();
             response = self.exchange(Kind::Result, &reply)?;
@@ -169,7 +173,7 @@ struct Channel {
     checked: Instant,
     /// The child's CPU time at the first check of this script.
     cpu_baseline: Option<Duration>,
-    /// The commands of this script.
+    /// The credited commands of this script.
     commands: u32,
     low_priority: bool,
     /// Set while a script runs at the normal priority.

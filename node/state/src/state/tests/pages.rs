@@ -1,6 +1,7 @@
 //! Tests of paged collections: their writes, owners and reads.
 
 mod lists;
+mod long_write;
 mod quota;
 mod reaping;
 

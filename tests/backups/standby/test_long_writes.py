@@ -27,8 +27,8 @@ def generation(exported):
     return next(iter(counts))
 
 
-def changes(tenant, since, limit=1_000):
-    return checked(tenant.call("GET", "changes", params={"since": since, "limit": limit, "prefix": "k"}))["changes"]
+def changes(tenant, since):
+    return checked(tenant.call("GET", "changes", params={"since": since, "limit": 1_000, "prefix": "k", "timeout": "0s"}))["changes"]
 
 
 def test_killed_leader_leaves_all_or_nothing(regions):
@@ -57,7 +57,7 @@ def test_killed_leader_leaves_all_or_nothing(regions):
         assert found == new or (found == current and not is_acknowledged)
         events = Counter()
         while page := changes(survivor, since):
-            events.update(event["value"] for event in page)
+            events.update(event["item"]["value"] for event in page)
             since = page[-1]["revision"]
         assert events == ({new: KEYS} if found == new else {})
         outcomes[found == new, is_acknowledged] += 1

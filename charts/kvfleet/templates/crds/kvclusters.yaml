@@ -1649,6 +1649,19 @@ spec:
                     default: true
                     description: Whether Redis clients may run Lua scripts, which most libraries for locks and rate limits need. Default true.
                     type: boolean
+                  workerKeys:
+                    description: |-
+                      Patterns of the keys in which a queue's workers record themselves and their jobs, such as `rq:worker*`. Default: those of Celery and RQ.
+
+                      A command, transaction or script that changes such a key may exceed its tenant's quota by half, so that a full queue loses no job. A list replaces the default. The field needs members of 0.6.0 or newer.
+                    items:
+                      maxLength: 128
+                      type: string
+                    maxItems: 32
+                    type: array
+                    x-kubernetes-validations:
+                    - message: 'redis.workerKeys must hold one pattern per item, in ASCII without spaces or commas: write ? for any other byte'
+                      rule: self.all(pattern, pattern.matches('^[!-~]+$') && !pattern.contains(','))
                 type: object
               replicas:
                 default: 3

@@ -64,7 +64,7 @@ pub(crate) struct Overlay {
     unit: usize,
     unit_written_keys: u64,
     /// Those of them that count against no limit.
-    unit_deleted_keys: u64,
+    unit_exempt_keys: u64,
     /// Set by each change, and cleared by the caller.
     pub(crate) has_new_write: bool,
 }
@@ -105,7 +105,7 @@ impl Overlay {
             signalled_keys: Vec::new(),
             unit: 0,
             unit_written_keys: 0,
-            unit_deleted_keys: 0,
+            unit_exempt_keys: 0,
             has_new_write: false,
         }
     }
@@ -133,7 +133,7 @@ impl Overlay {
 
     pub(crate) fn begin_unit(&mut self) {
         self.unit += 1;
-        (self.unit_written_keys, self.unit_deleted_keys) = (0, 0);
+        (self.unit_written_keys, self.unit_exempt_keys) = (0, 0);
     }
 
     pub(crate) fn has_unit_written(&self) -> bool {
@@ -205,7 +205,9 @@ impl Overlay {
         let is_first_write = slot.writer.replace(self.unit) != Some(self.unit);
         self.unit_written_keys += u64::from(is_first_write);
         let limit = self.tenant.config.limits.max_batch_operations;
-        if self.unit_written_keys - self.unit_deleted_keys > limit {
+        // With the highest limit, only memory bounds the changes to stored keys, because a library's script must get through its backlog.
+        self.unit_exempt_keys += u64::from(is_first_write && slot.revision > Some(0) && limit >= Write::MAX_PARTS as u64);
+        if self.unit_written_keys - self.unit_exempt_keys > limit {
             let remedy = if limit < Write::MAX_PARTS as u64 {
                 "raise that limit"
             } else {
@@ -328,14 +330,10 @@ impl Overlay {
 
     /// Returns whether the key existed. The record of an empty collection is deleted too.
     pub(crate) fn delete(&mut self, key: &str) -> Result<bool, Failure> {
-        // A tenant with the highest limit may delete any number of keys, because a library's script must be able to clear a backlog.
-        let is_free = self.tenant.config.limits.max_batch_operations >= Write::MAX_PARTS as u64;
-        let unit = self.unit;
         let slot = self.read(key)?;
         let existed = slot.entry.is_some();
         if existed || (slot.writer.is_none() && slot.revision != Some(0)) {
             let freed = std::mem::take(&mut slot.held_bytes);
-            self.unit_deleted_keys += u64::from(is_free && slot.writer != Some(unit));
             self.budget.refund(freed);
             self.replace(key, None)?;
         }

@@ -15,6 +15,13 @@ def paging_group(tmp_path_factory):
 
 
 @pytest.fixture
+def single_member(tmp_path):
+    """A group of one member with 1Gi, for a test that sends many writes."""
+    with RedisGroup(tmp_path, size=1, flags=["--memory-limit=1Gi", PAGE_EARLY]) as started:
+        yield started
+
+
+@pytest.fixture
 def reference(tmp_path):
     # Without the flag, Redis refuses a client that sends a password and no user name.
     with redis_server(tmp_path, "--requirepass", "any") as started:

@@ -18,7 +18,7 @@ INSTALL = {
     "go": [["go", "build", "-buildvcs=false", "-o", "jobs"]],
     "java": [
         ["mvn", "--batch-mode", "--quiet", "dependency:copy-dependencies", "-DoutputDirectory=lib"],
-        ["javac", "-encoding", "UTF-8", "-cp", ".:lib/*", "Jobs.java"],
+        ["javac", "-encoding", "UTF-8", "-cp", ".:lib/*", "Jobs.java", "Backlogs.java"],
     ],
     "php": [["./install"]],
     "rails": [["./unpack-debian", "puma", "ruby-actioncable", "ruby-redis"]],

@@ -22,6 +22,7 @@ def enqueue(jobs):
         waiting = []
         for name, delay, failures in jobs:
             options = {"args": (name, failures, PAYLOAD), "job_id": name, "retry": rq.Retry(1, interval=1)}
+            options |= SETTINGS.get("job_options", {})
             if delay:
                 queue.enqueue_in(timedelta(seconds=delay), "rq_app.job", pipeline=pipeline, **options)
             else:

@@ -64,5 +64,12 @@ func write() {
 }
 
 func main() {
-	map[string]func(){"asynq": asynqTasks, "redsync": lock, "write": write}[os.Args[1]]()
+	map[string]func(){
+		"asynq":              asynqTasks,
+		"asynq-run-all":      asynqRunAll,
+		"asynq-archive-all":  asynqArchiveAll,
+		"asynq-delete-queue": asynqDeleteQueue,
+		"redsync":            lock,
+		"write":              write,
+	}[os.Args[1]]()
 }

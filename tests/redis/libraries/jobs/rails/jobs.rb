@@ -16,10 +16,26 @@ def equal(found, expected)
   raise "found #{found.inspect}, expected #{expected.inspect}" unless found == expected
 end
 
-def cache_store
+def open_stores
   # By default, the store treats an error as a miss.
   options = REDIS.merge(error_handler: ->(exception:, **) { raise exception })
-  cache, other = %w[cache other].map { |namespace| ActiveSupport::Cache.lookup_store(:redis_cache_store, namespace: namespace, **options) }
+  %w[cache other].map { |namespace| ActiveSupport::Cache.lookup_store(:redis_cache_store, namespace: namespace, **options) }
+end
+
+def cache_backlog
+  cache, other = open_stores
+  other.write("kept", "é")
+  keys = Array.new(Integer(ENV.fetch("BACKLOG"))) { |number| "page/#{number}" }
+  [-> { cache.delete_multi(keys.dup) }, -> { cache.clear }].each do |purge|
+    keys.each_slice(1000) { |batch| cache.write_multi(batch.index_with("x" * 100)) }
+    equal(cache.redis.dbsize, keys.size + 1)
+    purge.call
+    equal([cache.redis.dbsize, other.read("kept")], [1, "é"])
+  end
+end
+
+def cache_store
+  cache, other = open_stores
   other.write("kept", "é")
   equal([1, 2].map { |number| cache.fetch("book", expires_in: 1.hour) { { id: number } } }, [{ id: 1 }] * 2)
   equal(%w[book new].map { |key| cache.write(key, 9, unless_exist: true) }, [false, true])
@@ -84,4 +100,4 @@ def action_cable
   equal(outsider.receive["message"], { "text" => "é" })
 end
 
-send({ "cache-store" => :cache_store, "action-cable" => :action_cable }.fetch(ARGV.first))
+send({ "cache-store" => :cache_store, "cache-backlog" => :cache_backlog, "action-cable" => :action_cable }.fetch(ARGV.first))

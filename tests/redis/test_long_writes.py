@@ -67,6 +67,14 @@ def test_deleted_keys_and_moved_bytes_count_against_no_default_limit(node):
     assert wire.pipeline("DBSIZE", "LRANGE b 0 -1") == [":2", [b"v" * 200] * 4_000]
 
 
+def test_cache_renames_many_keys_but_refuses_more_than_its_quota(node):
+    wire = Wire(node.new_tenant(quotaStorage=1 << 20, eviction="LeastRecentlyUsed"))
+    wire.pipeline(*(["MSET", *(word for key in range(start, 10_001, 2) for word in (key, "v" * 60))] for start in range(2)))
+    assert wire("EVAL", "for i = 0, 10000 do redis.call('RENAME', i, 'k' .. i) end", 0) == "$-1"
+    assert wire("EVAL", "for i = 0, 10000 do redis.call('APPEND', 'k' .. i, ARGV[1]) end", 0, "v" * 60).startswith("-OOM")
+    assert wire.pipeline("DBSIZE", "GET k0") == [":10001", b"v" * 60]
+
+
 def test_write_waits_for_the_feature_level(tmp_path):
     with RedisGroup(tmp_path, size=1, flags=["--max-level=8"]) as group:
         group.use_longest_timeout()

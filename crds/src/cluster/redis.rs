@@ -33,8 +33,8 @@ pub struct Redis {
     /// A list replaces the default. The field needs members of 0.6.0 or newer.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32), inner(length(max = 128)), extend("x-kubernetes-validations" = rules::rule(
-        "self.all(pattern, pattern.matches('^[!-~]+$') && !pattern.contains(','))",
-        "redis.workerKeys must hold one pattern per item, in ASCII without spaces or commas: write ? for any other byte",
+        "self.all(pattern, pattern.matches('^[-!#-&(-+.-:<-~]+$'))",
+        "redis.workerKeys must hold one pattern per item, in ASCII without spaces, commas, quotes or semicolons: write ? for those",
     )))]
     pub worker_keys: Option<Vec<String>>,
 }

@@ -34,7 +34,7 @@ pub(super) fn frame_exceeded() -> String {
 
 fn remedy() -> &'static str {
     if (max_bytes() as u64) < MAX_MIB << 20 {
-        "process less data in one script, or give the members 1Gi of memory (spec.resources)"
+        "process less data in one script, or give the members 1Gi of memory (spec.resources, or --memory-limit)"
     } else {
         "process less data in one script, for example with the library's batch size"
     }

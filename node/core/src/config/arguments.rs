@@ -118,7 +118,7 @@ settings! {
          maxValueSize";
     redis_worker_keys: "redis-worker-keys", "KVNODE_REDIS_WORKER_KEYS", "redisWorkerKeys", "PATTERN,…", Some(WORKER_KEYS), Some(WORKER_KEYS),
         "Patterns of the keys in which a queue's workers record themselves and their jobs. Such writes may exceed the quota by half. The \
-         default covers Celery and RQ";
+         default covers Celery and RQ. The syntax is that of KEYS. In a file, write the patterns as one quoted text";
     health_listen: "health-listen", "KVNODE_HEALTH_LISTEN", "healthListen", "HOST:PORT", Some("[::]:8081"), Some("127.0.0.1:8081"),
         "Address of the health port, which serves /livez, /readyz and /startupz";
     metrics_listen: "metrics-listen", "KVNODE_METRICS_LISTEN", "metricsListen", "HOST:PORT", Some("[::]:9090"), Some("127.0.0.1:9090"),

@@ -207,7 +207,7 @@ impl Overlay {
         let limit = self.tenant.config.limits.max_batch_operations;
         // With the highest limit, only memory bounds the changes to stored keys, because a library's script must get through its backlog.
         self.unit_exempt_keys += u64::from(is_first_write && slot.revision > Some(0) && limit >= Write::MAX_PARTS as u64);
-        if self.unit_written_keys - self.unit_exempt_keys > limit {
+        if self.unit_written_keys.saturating_sub(self.unit_exempt_keys) > limit {
             let remedy = if limit < Write::MAX_PARTS as u64 {
                 "raise that limit"
             } else {
@@ -366,9 +366,12 @@ impl Overlay {
 
     pub(crate) fn rename(&mut self, from: &str, to: &str) -> Result<(), Failure> {
         let moved = self.record(from)?;
+        let exempt = self.unit_exempt_keys;
         let slot = self.write(from)?;
         slot.held_bytes = 0;
         let entry = slot.entry.take();
+        // The new name of an exempt key is exempt too.
+        self.unit_exempt_keys += self.unit_exempt_keys - exempt;
         self.replace(
             to,
             entry.map(|entry| Entry {

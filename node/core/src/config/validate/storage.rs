@@ -76,9 +76,9 @@ pub(super) fn parse_worker_keys(text: &str) -> Result<Vec<String>, String> {
     if patterns.len() > 32
         || patterns
             .iter()
-            .any(|pattern| pattern.len() > 128 || pattern.contains(char::is_whitespace))
+            .any(|pattern| pattern.len() > 128 || pattern.contains([' ', '\t', '\n', '"', '\'', ';']))
     {
-        return Err("give at most 32 patterns of at most 128 bytes without spaces, and separate them with commas".to_owned());
+        return Err("write a*,b*: at most 32 patterns of at most 128 bytes, without spaces, quotes or semicolons".to_owned());
     }
     Ok(patterns)
 }

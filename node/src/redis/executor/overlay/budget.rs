@@ -89,7 +89,7 @@ impl Budget {
         if total > self.bytes().max(1).next_multiple_of(UNTRACKED_BYTES) {
             let limit = (MemoryBudget::current().redis_rounds() / 4 * 3).max(MIN_LIMIT_BYTES);
             if total > limit {
-                let remedy = "give the members more memory (spec.resources of the KvCluster)";
+                let remedy = "give the members more memory (spec.resources of the KvCluster, or --memory-limit)";
                 return Err(over_limit(limit, "bytes of values and replies in memory", remedy));
             }
             let mut memory = self.memory.lock();

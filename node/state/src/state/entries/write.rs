@@ -13,16 +13,14 @@ use super::{
     request_id::RequestId,
     response::{Response, WritePart},
 };
-use crate::state::{
-    batch::Batch,
-    codec::numbered::message,
-    level::Level,
-    operation::{
-        Operation,
-        checks::{self, Condition},
-    },
-    tenants::{Tenant, TenantId},
+use crate::state::batch::Batch;
+use crate::state::codec::numbered::message;
+use crate::state::level::Level;
+use crate::state::operation::{
+    Operation,
+    checks::{self, Condition},
 };
+use crate::state::tenants::{Tenant, TenantId};
 
 /// Operations on the records of one tenant, applied in order. Each gets its own revision.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,9 +1,7 @@
 //! The stored progress of a long write.
 
-use crate::state::{
-    codec::numbered::{choice, message},
-    tenants::TenantId,
-};
+use crate::state::codec::numbered::{choice, message};
+use crate::state::tenants::TenantId;
 
 /// The storage id of the journal's rows. No tenant has it.
 pub(crate) const JOURNAL: TenantId = TenantId(0);

@@ -5,16 +5,14 @@ use kvfleet_api::{Code, tenant::bounds};
 use kvfleet_collections::{Error, collection::End, tree::Item};
 
 use super::key_slot::PagedEdit;
-use crate::state::{
-    batch::Batch,
-    collection::BorrowedCollection,
-    entries::refusal::{ApplyError, Refusal},
-    rows::{
-        list::{self, ListEnd},
-        pages::{PageWrite, Paged},
-    },
-    tenants::Tenant,
+use crate::state::batch::Batch;
+use crate::state::collection::BorrowedCollection;
+use crate::state::entries::refusal::{ApplyError, Refusal};
+use crate::state::rows::{
+    list::{self, ListEnd},
+    pages::{PageWrite, Paged},
 };
+use crate::state::tenants::Tenant;
 
 /// Each pushed element rebuilds a leaf. Counting it as a read of this size limits a write to about 130,000 of them.
 const PUSH_COST_BYTES: u64 = 256;

@@ -12,13 +12,11 @@ use super::{
     table::{CommittedTransfer, StagedTransfer},
     types::{Commit, MAX_SOURCE_REVISION, NewTenant, Target, TransferRefusal},
 };
-use crate::state::{
-    access::TenantAccess,
-    accounts,
-    batch::Batch,
-    entries::refusal::ApplyError,
-    tenants::{Restored, Tenant},
-};
+use crate::state::access::TenantAccess;
+use crate::state::accounts;
+use crate::state::batch::Batch;
+use crate::state::entries::refusal::ApplyError;
+use crate::state::tenants::{Restored, Tenant};
 
 /// The tenant of a commit that has passed its checks.
 enum Destination {

@@ -9,14 +9,12 @@ use kvfleet_api::{
 use kvfleet_collections::event::EventFlags;
 
 use super::{carried::CarriedRows, note::RestoreNote};
-use crate::state::{
-    access::TenantAccess,
-    accounts::User,
-    codec::numbered::{choice, message},
-    maintenance::WorkLimit,
-    rows::{pages::is_internal_key, record::Header},
-    tenants::TenantId,
-};
+use crate::state::access::TenantAccess;
+use crate::state::accounts::User;
+use crate::state::codec::numbered::{choice, message};
+use crate::state::maintenance::WorkLimit;
+use crate::state::rows::{pages::is_internal_key, record::Header};
+use crate::state::tenants::TenantId;
 
 pub use super::name::TransferName;
 

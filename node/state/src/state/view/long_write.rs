@@ -1,6 +1,6 @@
 //! Reads the state of a long write, and checks one as apply checks a write of one entry.
 
-use super::View;
+use super::{View, eviction::Capacity};
 use crate::{
     state::{
         entries::{
@@ -45,7 +45,7 @@ impl View {
         for read in &write.checks {
             check(&read.key, read.condition)?;
         }
-        let (mut keys, mut bytes) = (0, 0);
+        let (mut old, mut new) = (Capacity::default(), Capacity::default());
         for operation in &write.operations {
             let (before, after) = match operation {
                 Operation::Put(put) => (check(&put.key, put.condition)?, Some(put.charge())),
@@ -66,19 +66,22 @@ impl View {
                     .into());
                 }
             };
-            keys += i64::from(after.is_some()) - i64::from(before.is_some());
-            bytes += after.unwrap_or(0).cast_signed() - before.unwrap_or(0).cast_signed();
+            for (total, charge) in [(&mut old, before), (&mut new, after)] {
+                total.records += u64::from(charge.is_some());
+                total.bytes += charge.unwrap_or(0);
+            }
         }
-        Ok(self.check_growth(write, keys.max(0).cast_unsigned(), bytes.max(0).cast_unsigned())?)
+        Ok(self.check_growth(write, old, new)?)
     }
 
-    fn check_growth(&self, write: &Write, keys: u64, bytes: u64) -> Result<(), Refusal> {
+    fn check_growth(&self, write: &Write, old: Capacity, new: Capacity) -> Result<(), Refusal> {
+        let (keys, bytes) = (new.records.saturating_sub(old.records), new.bytes.saturating_sub(old.bytes));
         let own = &self.tables.unfrozen_tenant(write.tenant)?.config.limits;
         let limits = write.exemption.raise(own).unwrap_or_else(|| own.clone());
         let usage = self.quota_usage(write.tenant);
-        // The leader shrinks a cache to its quota afterwards.
+        // The leader shrinks a cache to its quota afterwards, so only the write's own records must fit.
         let (used_keys, used) = if own.evicts() && !usage.exceeds(own) {
-            (0, 0)
+            (old.records, old.bytes)
         } else {
             (usage.keys, usage.bytes)
         };

@@ -8,10 +8,8 @@ use kvfleet_api::{
 };
 
 use super::View;
-use crate::state::{
-    tenants::TenantId,
-    transfers::{LoadEntry, TransferName},
-};
+use crate::state::tenants::TenantId;
+use crate::state::transfers::{LoadEntry, TransferName};
 
 impl View {
     /// Returns the committed and then the staged transfers with this id, or only the one to `tenant`.

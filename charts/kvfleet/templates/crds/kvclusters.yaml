@@ -1660,8 +1660,8 @@ spec:
                     maxItems: 32
                     type: array
                     x-kubernetes-validations:
-                    - message: 'redis.workerKeys must hold one pattern per item, in ASCII without spaces or commas: write ? for any other byte'
-                      rule: self.all(pattern, pattern.matches('^[!-~]+$') && !pattern.contains(','))
+                    - message: 'redis.workerKeys must hold one pattern per item, in ASCII without spaces, commas, quotes or semicolons: write ? for those'
+                      rule: self.all(pattern, pattern.matches('^[-!#-&(-+.-:<-~]+$'))
                 type: object
               replicas:
                 default: 3

@@ -295,7 +295,7 @@ def test_child_is_confined(node, client):
     assert (child / "environ").stat().st_uid == 0, "root owns the files of a process that cannot dump core"
     with contextlib.suppress(PermissionError):
         assert sorted(os.listdir(child / "fd")) == ["0", "1", "2"]
-        assert (child / "environ").read_text() == "MIMALLOC_ARENA_RESERVE=64MiB\0"
+        assert (child / "environ").read_text() == f"MIMALLOC_ARENA_RESERVE=64MiB\0SCRIPT_BYTES={16 << 20}\0"
 
 
 def test_unsafe_and_unsupported_features_are_refused(client):

@@ -27,6 +27,9 @@ def test_workers_drain_a_full_tenant_without_losing_a_job(paging_group, library,
         # This removes the gap that was too small for another job.
         paging_group.set_limits(tenant.name, quotaStorage=min(used_bytes(tenant), QUOTA_BYTES))
 
+        if library == "rq":
+            # A starting worker writes this only if another one has just taken a job.
+            assert tenant.client().set("rq:queue:default:intermediate:first_seen:job", 1, nx=True, ex=60)
         app.start_workers(tenant, tenant)
         app.wait_for_jobs(len(accepted))
         app.enqueue([Job("afterwards")])

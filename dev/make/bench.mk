@@ -48,8 +48,8 @@ benchmark-isolation: kvbench ## measure a light tenant's latency beside each kin
 	$(BUILT)/release/kvbench isolation $(ARGS)
 benchmark-neighbours: kvbench ## measure a hot key, mass expiry, and export and import beside other load
 	$(BUILT)/release/kvbench neighbours $(ARGS)
-benchmark-redis: kvbench ## compare the Redis port with Redis and with REST (ARGS='--only set,incr --seconds 5')
-	@dev/tool redis-server > /dev/null
+benchmark-redis: kvbench ## compare the Redis port with Redis, Kvrocks and REST (ARGS='--only set,incr --seconds 5')
+	@dev/tool redis-server redis-benchmark kvrocks > /dev/null
 	$(BUILT)/release/kvbench redis $(ARGS)
 benchmark-collections: kvbench ## compare large Redis collections with small ones (ARGS='--only log,latency --elements 100000')
 	$(BUILT)/release/kvbench collections $(ARGS)

@@ -112,6 +112,15 @@ impl Call {
         Some(self.with_arguments(self.command.narrowed(self.arguments(), index)?))
     }
 
+    /// Whether the command needs neither a script's process, nor channels, nor the server's state.
+    pub(super) fn uses_only_keys(&self) -> bool {
+        self.server().is_none() && !self.command.uses_channels
+    }
+
+    fn is_read(&self) -> bool {
+        self.command.access(self.arguments()) == Access::Read && self.uses_only_keys() && self.command.blocking(self.arguments()).is_none()
+    }
+
     fn may_write(&self) -> bool {
         let is_script = matches!(self.server(), Some(Server::Eval | Server::EvalSha));
         let is_setting = self.server() == Some(Server::Config) && self.subcommand().0 == "SET";
@@ -142,6 +151,16 @@ impl Unit {
             Unit::Call(call) | Unit::Flush(call) | Unit::Rest(call, _) => call.may_write(),
             Unit::Exec(calls, _) => calls.iter().any(Call::may_write),
             Unit::Done(..) | Unit::Confirm(..) => false,
+        }
+    }
+
+    /// Whether the unit can run on a view, beside the executor.
+    pub(super) fn is_read(&self) -> bool {
+        match self {
+            Unit::Call(call) => call.is_read(),
+            Unit::Exec(calls, watches) => watches.is_empty() && calls.iter().all(Call::is_read),
+            Unit::Done(..) => true,
+            Unit::Flush(_) | Unit::Rest(..) | Unit::Confirm(..) => false,
         }
     }
 

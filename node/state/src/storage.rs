@@ -40,6 +40,8 @@ pub(crate) use merge::merge_rows;
 pub use open_keyspaces::{FORMAT, FORMAT_KEY, check_format};
 pub use pacing::FileReleaser;
 pub(crate) use store::TrackedReader;
-pub use store::{BulkLoader, Direction, FlushRequest, KeyRange, Reader, ReopeningReader, Row, RowWrite, Rows, Store, StoreManager, Warmth};
+pub use store::{
+    BulkLoader, CacheReader, Direction, FlushRequest, KeyRange, Reader, ReopeningReader, Row, RowWrite, Rows, Store, StoreManager, Warmth,
+};
 #[cfg(any(test, feature = "testing"))]
 pub use write_back::CommitStage;

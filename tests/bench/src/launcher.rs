@@ -41,7 +41,7 @@ impl Launcher {
         match system {
             System::Kvfleet => Ok(self.start_kvfleet(members, TenantKind::Store, "")?.0),
             System::Etcd => self.start_etcd(members, &[]),
-            System::Redis => redis::start(&binary(&self.redis, redis::default_binary(&tool_cache())), &directory, members),
+            System::Redis => redis::start(&binary(&self.redis, find_tool("redis-server")), &directory, members),
             System::Bare => bare::start(&directory),
         }
     }
@@ -77,6 +77,15 @@ impl Launcher {
     pub(crate) fn directory(&self) -> Result<PathBuf> {
         self.directory.clone().map_or_else(exe_dir, Ok)
     }
+}
+
+/// Returns the program on `PATH`, or else the path at which `dev/tool` installs it.
+pub(crate) fn find_tool(name: &str) -> PathBuf {
+    let path = env::var_os("PATH").unwrap_or_default();
+    let on_path = env::split_paths(&path)
+        .map(|directory| directory.join(name))
+        .find(|program| program.is_file());
+    on_path.unwrap_or_else(|| tool_cache().join("bin").join(name))
 }
 
 /// Returns the directory into which the scripts in `dev` install programs.

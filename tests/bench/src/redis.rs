@@ -1,10 +1,6 @@
 //! Starts Redis as one primary and its replicas, each of which flushes its append-only file before it replies.
 
-use std::{
-    env, fs,
-    path::{Path, PathBuf},
-    process::Command,
-};
+use std::{fs, path::Path, process::Command};
 
 use anyhow::{Result, bail, ensure};
 use kvfleet_local_cluster::{ports, process::Process};
@@ -15,15 +11,6 @@ use super::{
 };
 
 const PROGRAM: &str = "redis-server";
-
-/// Returns the server on `PATH`, or else the path at which `dev/tool redis-server` installs it.
-pub fn default_binary(tool_cache: &Path) -> PathBuf {
-    let path = env::var_os("PATH").unwrap_or_default();
-    let on_path = env::split_paths(&path)
-        .map(|directory| directory.join(PROGRAM))
-        .find(|program| program.is_file());
-    on_path.unwrap_or_else(|| tool_cache.join("bin").join(PROGRAM))
-}
 
 /// Starts the members, and waits until all replicas are online and the primary accepts a write.
 pub fn start(binary: &Path, parent: &Path, members: usize) -> Result<Cluster> {

@@ -2,7 +2,7 @@
 
 use std::{
     io::{Read, Write},
-    net::TcpStream,
+    net::{SocketAddr, TcpStream},
 };
 
 use anyhow::{Context, Result, bail, ensure};
@@ -25,13 +25,18 @@ impl RedisClient {
     }
 
     pub fn connect_with(cluster: &Cluster, token: &str) -> Result<Self> {
-        let stream = TcpStream::connect(kvfleet::leader_address(cluster, Port::Redis))?;
+        let mut client = Self::open(kvfleet::leader_address(cluster, Port::Redis))?;
+        client.expect(&format!("AUTH {token}"), "OK")?;
+        Ok(client)
+    }
+
+    /// Connects without a login.
+    pub fn open(address: SocketAddr) -> Result<Self> {
+        let stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(wait::TIMEOUT))?;
         stream.set_write_timeout(Some(wait::TIMEOUT))?;
-        let mut client = RedisClient(stream);
-        client.expect(&format!("AUTH {token}"), "OK")?;
-        Ok(client)
+        Ok(RedisClient(stream))
     }
 
     /// Sends a command, and fails unless the words of its reply are `expected`.

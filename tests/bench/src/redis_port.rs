@@ -2,6 +2,9 @@
 //!
 //! A round runs each load once, and every other round reverses their order. As in [`crate::compare`], each round yields one ratio.
 
+mod reads;
+mod server;
+mod servers;
 mod targets;
 mod testbed;
 
@@ -11,7 +14,7 @@ use anyhow::{Context, Result};
 use clap::{builder::RangedU64ValueParser, value_parser};
 
 use self::{
-    targets::{Group, ROWS},
+    targets::{Group, ROWS, Row},
     testbed::Testbed,
 };
 use crate::{launcher::Launcher, target::HEADER};
@@ -30,6 +33,12 @@ pub struct RedisOptions {
     /// Number of distinct keys.
     #[arg(long, default_value_t = 100_000, value_parser = RangedU64ValueParser::<usize>::new().range(100..=10_000_000))]
     keys: usize,
+    /// For `servers`: run only the loads whose title contains this text.
+    #[arg(long, default_value = "")]
+    load: String,
+    /// For `servers`: add a second tenant that sends one GET per second.
+    #[arg(long)]
+    quiet_tenant: bool,
 }
 
 fn parse_seconds(text: &str) -> Result<Duration, &'static str> {
@@ -39,9 +48,29 @@ fn parse_seconds(text: &str) -> Result<Duration, &'static str> {
 
 /// Prints each measurement to stderr, and the table to stdout. Fails if a request fails, but not if a target is missed.
 pub fn run(launcher: &Launcher, options: &RedisOptions) -> Result<()> {
-    let rows = ROWS
-        .iter()
-        .filter(|row| options.only.is_empty() || options.only.contains(&row.group));
+    let is_selected = |group| options.only.is_empty() || options.only.contains(&group);
+    let mut lines = vec![HEADER.to_owned()];
+    let rows = ROWS.iter().filter(|row| is_selected(row.group));
+    if rows.clone().next().is_some() {
+        lines.extend(compare_replicated(launcher, options, rows)?);
+    }
+    if is_selected(Group::Servers) {
+        lines.extend(servers::compare(
+            launcher,
+            options.rounds,
+            options.seconds,
+            &options.load,
+            options.quiet_tenant,
+        )?);
+    }
+    if is_selected(Group::Reads) {
+        lines.extend(reads::compare(launcher, options.rounds)?);
+    }
+    println!("{}", lines.join("\n"));
+    Ok(())
+}
+
+fn compare_replicated<'a>(launcher: &Launcher, options: &RedisOptions, rows: impl Iterator<Item = &'a Row> + Clone) -> Result<Vec<String>> {
     let cases = rows.clone().flat_map(|row| [row.case, row.baseline]);
     let mut samples: BTreeMap<_, _> = cases.map(|case| (case, Vec::new())).collect();
     let mut order: Vec<_> = samples.keys().copied().collect();
@@ -54,9 +83,5 @@ pub fn run(launcher: &Launcher, options: &RedisOptions) -> Result<()> {
         }
         order.reverse();
     }
-    println!("{HEADER}");
-    for row in rows {
-        println!("{}", row.render(&samples)?);
-    }
-    Ok(())
+    rows.map(|row| row.render(&samples)).collect()
 }

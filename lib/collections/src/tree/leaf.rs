@@ -91,8 +91,26 @@ impl Leaf {
 
     /// Replaces a range with at most one item.
     pub(super) fn splice(&mut self, range: Range<usize>, item: Option<&Item>) {
-        let before = self.items(0..range.start).chain(item.map(Item::borrowed));
-        *self = Leaf::of(before.chain(self.items(range.end..self.len())));
+        let start_of = |index| {
+            self.spans
+                .get(index)
+                .map_or(self.weight(), |span: &Item<[u32; 2]>| span.json[0] as usize)
+        };
+        let range = range.start.min(self.len())..range.end.min(self.len());
+        let (start, end, added) = (start_of(range.start), start_of(range.end), item.map_or(0, Item::weight));
+        let before = start.checked_sub(1).and_then(|comma| self.text.get(..comma));
+        let after = self.text.get(end..).filter(|after| !after.is_empty());
+        let mut text = Vec::with_capacity((self.weight() + added + start - end).saturating_sub(1));
+        for part in [before, item.map(Item::json), after].into_iter().flatten() {
+            text.extend((!text.is_empty()).then_some(b','));
+            text.extend_from_slice(part);
+        }
+        for span in self.spans.iter_mut().skip(range.end) {
+            span.json = span.json.map(|offset| (offset as usize + added + start - end) as u32);
+        }
+        let span = item.map(|item| item.with_json([start as u32, (start + added - 1) as u32]));
+        self.spans.splice(range, span);
+        self.text = text.into();
     }
 }
 

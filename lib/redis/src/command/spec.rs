@@ -13,6 +13,8 @@ pub struct Command {
     pub name: &'static str,
     pub handler: Handler,
     pub queue_role: QueueRole,
+    /// Whether the command reads or changes subscriptions instead of keys.
+    pub uses_channels: bool,
     /// The number of words, including the name. A negative number is a minimum.
     pub(super) arity: i8,
     pub(super) access: Access,
@@ -78,6 +80,13 @@ pub enum Server {
 impl Command {
     pub(super) const fn role(self, queue_role: QueueRole) -> Self {
         Command { queue_role, ..self }
+    }
+
+    pub(super) const fn with_channels(self) -> Self {
+        Command {
+            uses_channels: true,
+            ..self
+        }
     }
 
     /// Takes the arguments without the name.

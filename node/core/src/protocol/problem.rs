@@ -106,6 +106,7 @@ impl From<&StoreError> for Failure {
     fn from(error: &StoreError) -> Self {
         match error {
             StoreError::Closed => Failure::new(Code::Draining, "the member is shutting down; try another one"),
+            StoreError::NotCached => Failure::new(Code::Overloaded, error.to_string()),
             StoreError::Reopening => Failure::new(Code::NoLeader, error.to_string()),
             _ => {
                 // Log the cause for administrators. A tenant can only retry.

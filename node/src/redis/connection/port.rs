@@ -16,21 +16,19 @@ use crate::{
     redis::{
         executor::{
             cursors::Cursors,
-            draining::QueueHistory,
             info::ServerInfo,
-            keyspace::TenantState,
             shared::TenantShared,
-            task::{Executor, RoundPools},
+            state::{RoundPools, TenantState},
+            task::Executor,
         },
         job::Queued,
         outcome::{Outcome, error_reply},
         retained::{Retained, USUAL_ENTRIES},
         scripting::scripts::Scripts,
-        watches::Watches,
     },
 };
 
-/// Limit on the rounds that run at once. Most of their threads wait for the disk or for a script.
+/// Limit on the rounds that run at once, and on the reads. Most of their threads wait for the disk or for a script.
 const MAX_RUNNING_ROUNDS: u64 = 32;
 
 pub(super) struct RedisPort {
@@ -51,6 +49,7 @@ pub(super) struct RedisPort {
 /// A connection's access to its tenant's executor.
 pub(super) struct TenantHandle {
     pub(super) jobs: mpsc::UnboundedSender<Queued>,
+    pub(super) state: Arc<TenantState>,
     pub(super) shared: Arc<TenantShared>,
     /// Closed when the tenant has left the shard.
     present: watch::Receiver<()>,
@@ -88,6 +87,7 @@ impl RedisPort {
             worker_keys: config.redis_worker_keys.as_slice().into(),
             rounds: RoundPools {
                 threads: SharePool::new(MAX_RUNNING_ROUNDS),
+                readers: SharePool::new(MAX_RUNNING_ROUNDS),
                 events: SharePool::budgeted(|budget| budget.requests / 4),
                 memory: SharePool::budgeted(MemoryBudget::redis_rounds),
             },
@@ -108,20 +108,22 @@ impl RedisPort {
         let (jobs, inbox) = mpsc::unbounded_channel();
         let shared = Arc::<TenantShared>::default();
         let port = Arc::downgrade(self);
-        let state = TenantState {
+        let state = Arc::new(TenantState {
             app: self.data.app.clone(),
+            tenant,
+            pools: self.rounds.clone(),
             sandboxes: self.sandboxes.clone(),
             page_above: self.page_above,
             worker_keys: Arc::clone(&self.worker_keys),
-            queues: QueueHistory::default(),
+            queues: Locked::default(),
             shared: Arc::clone(&shared),
-            collections: Retained::new(&self.collections, tenant, USUAL_ENTRIES),
-            cursors: Cursors::new(&self.cursors, tenant),
-            scripts: Scripts::new(&self.scripts, tenant),
-            info: ServerInfo::new(),
-            last_clock_us: 0,
-            watches: Watches::default(),
-        };
+            collections: Locked::new(Retained::new(&self.collections, tenant, USUAL_ENTRIES)),
+            cursors: Locked::new(Cursors::new(&self.cursors, tenant)),
+            scripts: Locked::new(Scripts::new(&self.scripts, tenant)),
+            info: Locked::new(ServerInfo::new()),
+            last_clock_us: 0.into(),
+            watches: Locked::default(),
+        });
         let remove_if_unused = move || {
             let Some(port) = port.upgrade() else { return };
             let mut tenants = port.tenants.lock();
@@ -129,7 +131,7 @@ impl RedisPort {
                 tenants.remove(&tenant);
             }
         };
-        tokio::spawn(Executor::new(tenant, self.rounds.clone(), state).run(inbox, remove_if_unused));
+        tokio::spawn(Executor::new(Arc::clone(&state)).run(inbox, remove_if_unused));
         let (app, (presence, present)) = (self.data.app.clone(), watch::channel(()));
         tokio::spawn(async move {
             tokio::select! {
@@ -137,11 +139,44 @@ impl RedisPort {
                 () = presence.closed() => {}
             }
         });
-        Arc::new(TenantHandle { jobs, shared, present })
+        Arc::new(TenantHandle {
+            jobs,
+            state,
+            shared,
+            present,
+        })
     }
 
     pub(super) fn lacks_tls(&self, origin: Origin) -> bool {
         origin == Origin::PlainClient && self.data.auth.tls_mode() == TlsMode::Required
+    }
+
+    /// Like [`RedisPort::observe`]. Successive successes of one command are counted together.
+    pub(super) fn observe_all(&self, tenant: &str, finished: Vec<(&'static str, Outcome)>, elapsed: Duration) -> Vec<Reply> {
+        let is_success = |outcome: &Outcome| !matches!(outcome, Err(_) | Ok(Reply::Error(_)));
+        let mut replies = Vec::with_capacity(finished.len());
+        let mut finished = finished.into_iter().peekable();
+        while let Some((method, outcome)) = finished.next() {
+            if !is_success(&outcome) {
+                replies.push(self.observe(Some(tenant), method, outcome, elapsed));
+                continue;
+            }
+            let first = replies.len();
+            replies.extend(outcome);
+            while let Some((_, outcome)) = finished.next_if(|(name, outcome)| *name == method && is_success(outcome)) {
+                replies.extend(outcome);
+            }
+            let observation = Observation {
+                route: "redis",
+                method,
+                status: 200,
+                code: None,
+                elapsed,
+            };
+            self.data.metrics.observe_many(observation, (replies.len() - first) as u64);
+            (first..replies.len()).for_each(|_| self.data.metrics.tenants().observe(observation, || Some(tenant)));
+        }
+        replies
     }
 
     /// Counts and logs a finished command, and returns its reply.

@@ -464,7 +464,7 @@ impl<'a> Session<'a> {
 
     async fn send(&mut self, replies: &[Reply]) -> io::Result<()> {
         self.charge_sent(replies);
-        self.wire.output.send(replies, self.tenant_memory(), None).await
+        self.wire.output.send(replies, self.tenant_memory()).await
     }
 
     fn charge_sent(&self, replies: &[Reply]) {

@@ -141,7 +141,7 @@ impl Input {
 
     /// Reads ahead until the client closes the connection, or has sent too much to keep.
     pub(super) async fn closed(&mut self) -> io::Error {
-        while self.buffer.len() < MAX_READ_BYTES {
+        while self.buffer.len() < MIN_READ_BYTES || (self.buffer.len() < MAX_READ_BYTES && self.may_read_ahead()) {
             if let Err(error) = self.read().await {
                 return error;
             }
@@ -160,10 +160,11 @@ impl Output {
         self.append(std::slice::from_ref(reply), reply.size(), None);
     }
 
-    /// Queues replies within the tenant's memory, unless `share` covers them. Fails if the client reads too slowly to free any.
-    pub(super) async fn send(&mut self, replies: &[Reply], memory: TenantMemory<'_>, mut share: Option<Share>) -> io::Result<()> {
+    /// Queues replies within the tenant's memory. Fails if the client reads too slowly to free any.
+    pub(super) async fn send(&mut self, replies: &[Reply], memory: TenantMemory<'_>) -> io::Result<()> {
+        let mut share = None;
         let size = replies.iter().map(Reply::size).sum::<usize>();
-        if share.is_none() && (self.bytes + size) as u64 > UNTRACKED_BYTES {
+        if (self.bytes + size) as u64 > UNTRACKED_BYTES {
             let reserved = self.during(Box::pin(memory.reserve(&mut share, size as u64))).await?;
             reserved.map_err(|_| io::ErrorKind::OutOfMemory)?;
         }

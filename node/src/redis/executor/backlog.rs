@@ -8,10 +8,11 @@ use kvfleet_redis::escape::record_key;
 use tokio::time::Instant;
 
 use super::blocked::{BlockedPops, Ticket};
-use crate::redis::job::{Queued, Unit};
+use crate::redis::job::{Call, Job, Queued, Unit};
 use crate::redis::outcome::Outcome;
 
-/// Limits of [`Backlog::next_keys`].
+const SHORT_CALLS: usize = 64;
+/// Limits of [`next_keys`].
 const NEXT_CALLS: usize = 256;
 const NEXT_KEYS: usize = 1_024;
 const MAX_NEXT_KEY_BYTES: usize = 1_024;
@@ -31,6 +32,17 @@ pub(crate) enum UnitId {
     Blocked(Ticket),
 }
 
+/// Iterates over the record keys that the next commands name. They are a hint: a SELECT among the commands is ignored.
+pub(crate) fn next_keys<'a>(jobs: impl Iterator<Item = &'a Job>) -> impl Iterator<Item = String> {
+    let calls = jobs.flat_map(|job| job.units.iter().flat_map(Unit::calls).map(|call| (job.database, call)));
+    let keys = calls.take(NEXT_CALLS).flat_map(|(database, call)| {
+        let keys = call.command.find_keys(&call.words).into_iter().flatten();
+        let keys = keys.filter(|key| key.len() <= MAX_NEXT_KEY_BYTES);
+        keys.map(move |key| record_key(database, key))
+    });
+    keys.take(NEXT_KEYS)
+}
+
 impl Backlog {
     /// Returns a job if there is work for a round.
     pub(crate) fn runnable(&self) -> Option<&Queued> {
@@ -46,16 +58,10 @@ impl Backlog {
         self.has_ready_pops() || units.take(max_units).any(Unit::may_write)
     }
 
-    /// Iterates over the record keys that the next commands name. They are a hint: a SELECT among the commands is ignored.
-    pub(crate) fn next_keys(&self) -> impl Iterator<Item = String> {
-        let jobs = self.queue.iter().map(|queued| &queued.job);
-        let calls = jobs.flat_map(|job| job.units.iter().flat_map(Unit::calls).map(|call| (job.database, call)));
-        let keys = calls.take(NEXT_CALLS).flat_map(|(database, call)| {
-            let keys = call.command.find_keys(&call.words).into_iter().flatten();
-            let keys = keys.filter(|key| key.len() <= MAX_NEXT_KEY_BYTES);
-            keys.map(move |key| record_key(database, key))
-        });
-        keys.take(NEXT_KEYS)
+    /// Whether the next round is likely to fit into the budget of a task.
+    pub(crate) fn is_short(&self) -> bool {
+        let mut calls = self.queue.iter().flat_map(|queued| &queued.job.units).flat_map(Unit::calls);
+        calls.by_ref().take(SHORT_CALLS).all(Call::uses_only_keys) && calls.next().is_none()
     }
 
     pub(crate) fn get(&self, id: UnitId) -> Option<(&Queued, &Unit)> {

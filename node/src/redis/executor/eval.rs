@@ -54,7 +54,7 @@ impl Context<'_> {
             Effect::FlushScripts => Some(None),
             _ => None,
         });
-        Ok(pending.unwrap_or_else(|| self.state.scripts.get(&sha)))
+        Ok(pending.unwrap_or_else(|| self.state.scripts.lock().get(&sha)))
     }
 
     fn load_script(&mut self, source: &Bytes) -> Result<Reply, Error> {
@@ -67,10 +67,10 @@ impl Context<'_> {
             Effect::FlushScripts => Some(false),
             _ => None,
         });
-        if !pending.unwrap_or_else(|| self.state.scripts.is_loaded(&script.sha)) {
+        if !pending.unwrap_or_else(|| self.state.scripts.lock().is_loaded(&script.sha)) {
             // Limits the scripts of one round, which cannot be evicted yet.
             self.overlay.charge(source.len() as u64)?;
-            let Some(reservation) = self.state.scripts.reserve(&script, self.client) else {
+            let Some(reservation) = self.state.scripts.lock().reserve(&script, self.client) else {
                 return Ok(Reply::error(
                     "OOM the tenant's share of the memory for scripts is too small for this one; use EVAL",
                 ));
@@ -179,7 +179,7 @@ impl Context<'_> {
                 if is_write {
                     self.state.shared.running_script.record_write();
                 }
-                self.state.info.round.add_call(call.command);
+                self.overlay.counts.add_call(call.command);
                 self.dispatch(&call)
             }
             _ => Ok(Reply::error("ERR This Redis command is not allowed from script")),

@@ -13,7 +13,7 @@ use kvfleet_node_state::state::{Tenant, TenantId, View};
 use kvfleet_redis::{pubsub::TopicKind, reply::Reply};
 
 use self::key_counts::KeyCounts;
-use super::{overlay::Overlay, shared::TenantShared, statistics::RoundCounts};
+use super::{overlay::Overlay, shared::TenantShared};
 
 /// Without this field, Redisson assumes the integer sizes of Windows in scripts, and its listeners miss all events.
 const OS: &str = if cfg!(target_os = "linux") { "Linux" } else { std::env::consts::OS };
@@ -34,7 +34,6 @@ pub(crate) struct ServerInfo {
     /// The highest usage at the start of a round or a flush.
     peak_bytes: u64,
     key_counts: KeyCounts,
-    pub(crate) round: RoundCounts,
 }
 
 impl ServerInfo {
@@ -43,13 +42,7 @@ impl ServerInfo {
             started: Instant::now(),
             peak_bytes: 0,
             key_counts: KeyCounts::default(),
-            round: RoundCounts::default(),
         }
-    }
-
-    pub(crate) fn begin_round(&mut self, overlay: &Overlay) {
-        self.round = RoundCounts::default();
-        self.record_usage(&overlay.view, overlay.tenant.id);
     }
 
     pub(crate) fn record_usage(&mut self, view: &View, tenant: TenantId) {

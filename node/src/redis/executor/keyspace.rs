@@ -5,13 +5,13 @@ mod pubsub;
 
 use std::{
     hash::{BuildHasher, RandomState},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering::Relaxed},
 };
 
 use bytes::Bytes;
 use kvfleet_api::{Code, tenant::bounds};
 use kvfleet_node_core::{
-    app::{self, Action, App, Keys, Principal, SELF_ALIAS, Verb},
+    app::{self, Action, Keys, Principal, SELF_ALIAS, Verb},
     protocol::problem::Failure,
 };
 use kvfleet_node_state::state::{Level, Ttl, checks};
@@ -26,46 +26,23 @@ use kvfleet_redis::{
 };
 
 use super::{
-    cursors::Cursors,
-    draining::{Draining, QueueHistory},
-    info::ServerInfo,
-    overlay::{Attributes, Collections, Entry, Overlay},
-    shared::TenantShared,
+    draining::Draining,
+    overlay::{Attributes, Entry, Overlay},
+    state::TenantState,
 };
 use crate::{
-    lua::{Sandboxes, Script},
+    lua::Script,
     redis::{
-        job::Client,
+        job::{Client, Job},
         outcome::out_of_memory,
         pubsub::{
             channels::{Mailbox, Message},
             event::{Event, RoundEvents},
             topic::Topic,
         },
-        scripting::scripts::{Reservation, Scripts},
-        watches::Watches,
+        scripting::scripts::Reservation,
     },
 };
-
-/// The memory of a tenant's executor, which a change of leader loses.
-pub(crate) struct TenantState {
-    pub(crate) app: App,
-    /// `None` if scripts are disabled.
-    pub(crate) sandboxes: Option<Arc<Sandboxes>>,
-    /// Size in bytes above which a hash, set or sorted set is paged. `None` uses the tenant's `maxValueSize`.
-    pub(crate) page_above: Option<u64>,
-    /// Patterns of the keys in which workers record themselves and their jobs.
-    pub(crate) worker_keys: Arc<[String]>,
-    pub(crate) queues: QueueHistory,
-    pub(crate) shared: Arc<TenantShared>,
-    pub(crate) collections: Collections,
-    pub(crate) cursors: Cursors,
-    pub(crate) scripts: Scripts,
-    pub(crate) info: ServerInfo,
-    /// The last reply of TIME.
-    pub(crate) last_clock_us: u64,
-    pub(crate) watches: Watches,
-}
 
 /// An action that waits for the commit, because its round may run again.
 pub(crate) enum Effect {
@@ -80,7 +57,7 @@ pub(crate) enum Effect {
 }
 
 pub(crate) struct Context<'a> {
-    pub(crate) state: &'a mut TenantState,
+    pub(crate) state: &'a TenantState,
     pub(crate) overlay: &'a mut Overlay,
     pub(crate) effects: &'a mut Vec<Effect>,
     pub(crate) events: &'a mut RoundEvents,
@@ -89,6 +66,9 @@ pub(crate) struct Context<'a> {
     pub(crate) database: u8,
     /// The access that the running command needs to each of its keys.
     pub(crate) access: Access,
+    /// Whether the principal may read, and write, every key. Each is decided once, because the view does not change.
+    reads_all: Option<bool>,
+    writes_all: Option<bool>,
     pub(crate) has_changed_collection: bool,
     pub(crate) draining: &'a mut Draining,
     pub(crate) continuation: Continuation,
@@ -112,15 +92,26 @@ impl Effect {
 }
 
 impl TenantState {
-    pub(crate) fn apply(&mut self, effect: Effect) {
+    /// Records commands whose replies are about to be sent.
+    pub(crate) fn finish(&self, overlay: &Overlay, effects: Vec<Effect>) {
+        self.shared.statistics.add_round(&overlay.counts);
+        effects.into_iter().for_each(|effect| self.apply(effect));
+        if overlay.tenant.config.limits.evicts() {
+            overlay
+                .used()
+                .for_each(|key| self.app.record_use(overlay.tenant.id, key, overlay.view.revision()));
+        }
+    }
+
+    fn apply(&self, effect: Effect) {
         match effect {
             Effect::Publish(message, recipients) => message.deliver(recipients),
             // The notifier has taken the events that have a recipient.
             Effect::Notify(_) => {}
             Effect::MarkReply(mailbox) => mailbox.mark_reply(),
-            Effect::LoadScript(script, reservation) => self.scripts.insert(script, reservation),
-            Effect::FlushScripts => self.scripts.clear(),
-            Effect::FinishCursor(cursor) => self.cursors.finish(cursor),
+            Effect::LoadScript(script, reservation) => self.scripts.lock().insert(script, reservation),
+            Effect::FlushScripts => self.scripts.lock().clear(),
+            Effect::FinishCursor(cursor) => self.cursors.lock().finish(cursor),
         }
     }
 }
@@ -131,7 +122,33 @@ pub(crate) fn lookup_key(database: u8, key: &[u8]) -> String {
     record_key(database, key.get(..=bounds::LONG_KEY_LENGTH_MAX as usize).unwrap_or(key))
 }
 
-impl Context<'_> {
+impl<'a> Context<'a> {
+    pub(crate) fn new(
+        state: &'a TenantState,
+        overlay: &'a mut Overlay,
+        effects: &'a mut Vec<Effect>,
+        events: &'a mut RoundEvents,
+        draining: &'a mut Draining,
+        job: &'a Job,
+        principal: &'a Principal,
+    ) -> Self {
+        Context {
+            state,
+            overlay,
+            effects,
+            events,
+            client: &job.client,
+            principal,
+            database: job.database,
+            access: Access::None,
+            reads_all: None,
+            writes_all: None,
+            has_changed_collection: false,
+            draining,
+            continuation: Continuation::Forbidden,
+        }
+    }
+
     pub(crate) fn admit(&mut self, keys: Keys<'_>) -> Result<(), Error> {
         // `Verb::Modify` would not do: it lets a tenant's own token read with the scope `write` alone.
         let verbs: &[Verb] = match self.access {
@@ -139,9 +156,18 @@ impl Context<'_> {
             Access::Write => &[Verb::Put],
             Access::Modify | Access::None => &[Verb::Get, Verb::Put],
         };
-        let admit =
-            |verb: &Verb| app::admit_blocking(&self.overlay.view, self.principal, &Action::new(SELF_ALIAS, *verb, keys, 0)).map(drop);
-        Ok(verbs.iter().try_for_each(admit)?)
+        for &verb in verbs {
+            let admit = |keys| app::admit_blocking(&self.overlay.view, self.principal, &Action::new(SELF_ALIAS, verb, keys, 0));
+            let allows_all = if verb == Verb::Get {
+                &mut self.reads_all
+            } else {
+                &mut self.writes_all
+            };
+            if !*allows_all.get_or_insert_with(|| admit(Keys::Prefix("")).is_ok()) {
+                admit(keys)?;
+            }
+        }
+        Ok(())
     }
 
     /// Authorises a key, and returns that of its record.
@@ -158,7 +184,7 @@ impl Context<'_> {
 
     fn loaded_key(&mut self, key: &[u8]) -> Result<String, Error> {
         let key = self.key(key)?;
-        self.overlay.load(&key, &mut self.state.collections).map(|()| key)
+        self.overlay.load(&key, &self.state.collections).map(|()| key)
     }
 
     /// Refuses a stream while the shard can still return to a release that has none.
@@ -173,7 +199,12 @@ impl Context<'_> {
     }
 
     fn cursor_position(&mut self, cursor: u64) -> Result<String, Error> {
-        let position = self.state.cursors.position(cursor).ok_or_else(|| Error::new("invalid cursor"))?;
+        let position = self
+            .state
+            .cursors
+            .lock()
+            .position(cursor)
+            .ok_or_else(|| Error::new("invalid cursor"))?;
         self.effects.push(Effect::FinishCursor(cursor));
         Ok(position)
     }
@@ -181,7 +212,7 @@ impl Context<'_> {
     fn new_cursor(&mut self, position: String) -> Result<u64, Error> {
         // JavaScript and Lua hold cursors in doubles.
         let cursor = self.random() >> 11 | 1;
-        let is_stored = self.state.cursors.open(cursor, position, &mut self.client.cursors.lock());
+        let is_stored = self.state.cursors.lock().open(cursor, position, &mut self.client.cursors.lock());
         Ok(is_stored.then_some(cursor).ok_or_else(out_of_memory)?)
     }
 
@@ -217,8 +248,9 @@ impl Keyspace for Context<'_> {
 
     fn read_clock_us(&mut self) -> u64 {
         self.overlay.needs_leader = true;
-        self.state.last_clock_us = self.overlay.clock_us().max(self.state.last_clock_us + 1);
-        self.state.last_clock_us
+        let now_us = self.overlay.clock_us().max(self.state.last_clock_us.load(Relaxed) + 1);
+        self.state.last_clock_us.store(now_us, Relaxed);
+        now_us
     }
 
     fn random(&mut self) -> u64 {
@@ -397,7 +429,7 @@ impl Keyspace for Context<'_> {
         self.add_event(self.database, class, event, key)
     }
 
-    fn spend(&mut self, _elements: usize) -> Result<(), Error> {
-        Ok(self.overlay.checkpoint()?)
+    fn spend(&mut self, elements: usize) -> Result<(), Error> {
+        Ok(self.overlay.budget.spend(elements)?)
     }
 }

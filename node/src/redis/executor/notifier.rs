@@ -16,11 +16,7 @@ use kvfleet_sync::locked::Locked;
 use tokio::time::Instant;
 
 use self::fanout::{EventMemory, Fanout};
-use super::{
-    keyspace::{Effect, TenantState},
-    overlay::scan::database_of,
-    round::Round,
-};
+use super::{keyspace::Effect, overlay::scan::database_of, round::Round, state::TenantState};
 use crate::redis::job::Call;
 use crate::redis::pubsub::{channels::Channels, event::Event};
 
@@ -95,14 +91,15 @@ impl OwnChanges {
 }
 
 impl Notifier {
-    pub(crate) fn new(state: &TenantState, tenant: TenantId, threads: &Arc<SharePool>, memory: &Arc<SharePool>) -> Self {
+    pub(crate) fn new(state: &TenantState) -> Self {
+        let tenant = state.tenant;
         Notifier {
             app: state.app.clone(),
             tenant,
             watch: state.app.watch_tenant(tenant),
             channels: Arc::clone(&state.shared.channels),
-            threads: Arc::clone(threads),
-            memory: Arc::new(EventMemory::new(memory, tenant)),
+            threads: Arc::clone(&state.pools.threads),
+            memory: Arc::new(EventMemory::new(&state.pools.events, tenant)),
             flushes: Locked::default(),
         }
     }

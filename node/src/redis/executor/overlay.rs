@@ -7,20 +7,27 @@ pub(crate) mod plan;
 mod random;
 pub(crate) mod scan;
 
-use std::{collections::BTreeMap, sync::Arc, time::Instant};
+use std::{
+    collections::{BTreeMap, HashSet},
+    sync::Arc,
+    time::Instant,
+};
 
-use kvfleet_node_core::{limits::fair_share::SharePool, protocol::problem::Failure};
-use kvfleet_node_state::state::{Paged, Tenant, TenantId, View, Write};
+use kvfleet_node_core::{limits::fair_share::SharePool, protocol::problem::Failure, raft::ReadPoint};
+use kvfleet_node_state::state::{MAX_INLINE_BYTES, Paged, Tenant, TenantId, View, Write};
 use kvfleet_redis::{
     collection::Collection,
     keyspace::Error,
     value::{Encoded, Type, Value},
 };
+use kvfleet_sync::locked::Locked;
 
 use self::{budget::Budget, pages::RoundPages};
+use super::statistics::RoundCounts;
 use crate::redis::outcome::over_limit;
 use crate::redis::retained::Retained;
 
+pub(crate) use self::budget::Place;
 pub(crate) use self::entry::{Attributes, Entry, type_of};
 
 /// Approximate memory of a key in the overlay and in the write, of its entry, and of a decoded string, without their contents.
@@ -28,7 +35,7 @@ const SLOT_BYTES: u64 = 160;
 const ENTRY_BYTES: u64 = size_of::<Entry>() as u64;
 const STRING_BYTES: u64 = 64;
 
-pub(crate) type Collections = Retained<String, DecodedCollection>;
+pub(crate) type Collections = Locked<Retained<String, DecodedCollection>>;
 
 /// A large flat collection.
 pub(crate) struct DecodedCollection {
@@ -49,6 +56,7 @@ pub(crate) struct Overlay {
     /// The earliest expiry of the keys that were read or written.
     pub(crate) next_expiry_ms: u64,
     pub(crate) budget: Arc<Budget>,
+    pub(crate) counts: RoundCounts,
     slots: BTreeMap<String, Box<Slot>>,
     /// Whether a read has skipped a record whose expiry the log has not recorded.
     pub(crate) has_unrecorded_expiry: bool,
@@ -86,17 +94,19 @@ struct Slot {
 }
 
 impl Overlay {
-    pub(crate) fn new(view: Arc<View>, tenant: Arc<Tenant>, now_ms: u64, deadline: Instant, pool: Arc<SharePool>) -> Self {
-        let now_ms = now_ms.max(view.clock_ms());
+    pub(crate) fn new(point: &ReadPoint, tenant: Arc<Tenant>, deadline: Instant, place: Place, pool: Arc<SharePool>) -> Self {
+        let view = Arc::clone(if place == Place::Task { point.view.cached() } else { &point.view });
+        let now_ms = point.now_ms.max(view.clock_ms());
         Overlay {
             now_ms,
             start_ms: now_ms,
             started: Instant::now(),
             is_time_fixed: false,
             next_expiry_ms: u64::MAX,
-            budget: Arc::new(Budget::new(deadline, tenant.permanent_id(), pool)),
+            budget: Arc::new(Budget::new(deadline, place, tenant.permanent_id(), pool)),
             view,
             tenant,
+            counts: RoundCounts::default(),
             slots: BTreeMap::new(),
             has_unrecorded_expiry: false,
             has_scanned: false,
@@ -150,6 +160,10 @@ impl Overlay {
         Some(self.slots.get(key)?.entry.is_some())
     }
 
+    pub(crate) fn has_read_any(&self, keys: &HashSet<String>) -> bool {
+        (self.has_scanned && !keys.is_empty()) || self.slots.keys().any(|key| keys.contains(key))
+    }
+
     pub(crate) fn is_written(&self, key: &str) -> bool {
         self.slots.get(key).is_some_and(|slot| slot.writer.is_some())
     }
@@ -161,7 +175,7 @@ impl Overlay {
 
     /// Lets other tenants run, and fails after the deadline.
     pub(crate) fn checkpoint(&self) -> Result<(), Failure> {
-        self.budget.checkpoint()
+        self.budget.spend(1)
     }
 
     fn read(&mut self, key: &str) -> Result<&mut Slot, Failure> {
@@ -234,19 +248,30 @@ impl Overlay {
     }
 
     /// Decodes or opens the key's value, if it has one. Fails with `WRONGTYPE` if its record is malformed.
-    pub(crate) fn load(&mut self, key: &str, cache: &mut Collections) -> Result<(), Error> {
+    pub(crate) fn load(&mut self, key: &str, cache: &Collections) -> Result<(), Error> {
         let tenant = self.tenant.id;
         let Some(entry) = self.entry(key)?.filter(|entry| entry.value.is_none()) else {
             return Ok(());
         };
         let version = entry.stored.as_ref().map(|header| (tenant, header.revision));
         let (value_type, paged) = (entry.info.value_type, entry.paged);
+        let is_large = value_type != Type::String && entry.bytes() > MAX_INLINE_BYTES as u64;
+        let cached = || {
+            Some(
+                cache
+                    .lock()
+                    .get(key)
+                    .filter(|cached| Some(cached.version) == version)?
+                    .value
+                    .clone(),
+            )
+        };
         let charged = self.budget.bytes();
         let value = if let Some(paged) = paged {
             self.open(value_type, paged)?
-        } else if let Some(cached) = cache.remove(key).filter(|cached| Some(cached.version) == version) {
-            self.charge(cached.value.collection().map_or(0, decoded_bytes))?;
-            cached.value
+        } else if let Some(cached) = is_large.then(cached).flatten() {
+            self.charge(cached.collection().map_or(0, decoded_bytes))?;
+            cached
         } else {
             let Encoded { kind, content_type, value } = self.record(key)?.ok_or_else(Error::wrong_type)?;
             if value_type != Type::String {

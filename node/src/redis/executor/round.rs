@@ -10,20 +10,16 @@ use std::{
 use kvfleet_api::{Code, Problem, usage::Used};
 use kvfleet_node_core::{app::Principal, protocol::problem::Failure};
 use kvfleet_node_state::state::{WorkLimit, Write};
-use kvfleet_redis::{
-    command::{Access, Server},
-    escape::record_key,
-    keyspace::Error,
-    reply::Reply,
-};
+use kvfleet_redis::{command::Server, escape::record_key, keyspace::Error, reply::Reply};
 
 use super::{
     backlog::{Backlog, UnitId},
     blocked::{ReadyKeys, Ticket},
     decision::RunSummary,
     draining::Draining,
-    keyspace::{Context, Continuation, Effect, TenantState},
-    overlay::Overlay,
+    keyspace::{Context, Effect},
+    overlay::{Overlay, Place},
+    state::TenantState,
 };
 use crate::redis::job::{Job, Unit};
 use crate::redis::outcome::Outcome;
@@ -31,7 +27,7 @@ use crate::redis::pubsub::event::RoundEvents;
 use crate::redis::watches::Watch;
 
 /// A round takes no more units after this time, so that a slow one does not delay the replies before it.
-const MAX_DURATION: Duration = Duration::from_millis(20);
+pub(crate) const MAX_DURATION: Duration = Duration::from_millis(20);
 
 pub(crate) struct Round {
     pub(crate) overlay: Overlay,
@@ -56,7 +52,7 @@ pub(crate) struct Round {
 pub(crate) enum Spoiled {
     /// It has failed after a change.
     Failed,
-    /// The units before it, or other requests, have used up the memory.
+    /// The units before it, or other requests, have used up the memory. In a task, every failure counts as this.
     LacksMemory,
     /// It has read lists or sorted sets that blocked pops must get first. REST has written them.
     Overtakes(Vec<String>),
@@ -88,7 +84,7 @@ pub(crate) struct RoundLimits {
 
 struct Runner<'a> {
     round: Round,
-    state: &'a mut TenantState,
+    state: &'a TenantState,
     backlog: &'a Backlog,
     limits: RoundLimits,
     /// The queued jobs that have blocked in this round, by key and in order.
@@ -98,13 +94,13 @@ struct Runner<'a> {
 
 impl Round {
     /// Changes the backlog only by settling the units that have failed. Blocks.
-    pub(crate) fn run(state: &mut TenantState, backlog: &mut Backlog, overlay: Overlay, limits: RoundLimits) -> Round {
-        state.info.begin_round(&overlay);
+    pub(crate) fn run(state: &TenantState, backlog: &mut Backlog, overlay: Overlay, limits: RoundLimits) -> Round {
+        state.info.lock().record_usage(&overlay.view, overlay.tenant.id);
         let (storage, keys) = overlay.view.stored_size(overlay.tenant.id);
         let used = Used { storage, keys };
         let round = Round {
             events: RoundEvents::new(overlay.tenant.notifications),
-            draining: Draining::new(state.queues, &state.worker_keys, &overlay.tenant.config.limits, used),
+            draining: Draining::new(*state.queues.lock(), &state.worker_keys, &overlay.tenant.config.limits, used),
             overlay,
             effects: Vec::new(),
             progress: Vec::new(),
@@ -122,11 +118,10 @@ impl Round {
             newly_blocked: HashMap::new(),
             failures: Vec::new(),
         };
-        runner.round.overlay.advance_time(runner.state.last_clock_us / 1_000);
         runner.serve_ready_keys();
         runner.run_queue();
         let Runner { round, failures, .. } = runner;
-        state.queues = round.draining.history;
+        *state.queues.lock() = round.draining.history;
         failures.into_iter().for_each(|(id, outcome)| backlog.settle(id, outcome));
         round
     }
@@ -206,7 +201,7 @@ impl Runner<'_> {
         match unit {
             Unit::Flush(_) => true,
             _ if self.round.units == 0 => false,
-            _ if !overlay.advance_time(self.state.last_clock_us / 1_000) => true,
+            _ if !overlay.advance_time(self.state.last_clock_ms()) => true,
             // Only the commit assigns the revisions to watch.
             Unit::Call(call) if call.server() == Some(Server::Watch) => {
                 call.arguments().iter().any(|key| overlay.is_written(&record_key(database, key)))
@@ -257,19 +252,16 @@ impl Runner<'_> {
             UnitId::Queued { job, .. } => round.progress.get_mut(job),
             UnitId::Blocked(_) => None,
         };
-        let mut context = Context {
-            state: self.state,
-            overlay: &mut round.overlay,
-            effects: &mut round.effects,
-            events: &mut round.events,
-            client: &job.client,
+        let mut context = Context::new(
+            self.state,
+            &mut round.overlay,
+            &mut round.effects,
+            &mut round.events,
+            &mut round.draining,
+            job,
             principal,
-            database: progress.as_ref().map_or(job.database, |progress| progress.database),
-            access: Access::None,
-            has_changed_collection: false,
-            draining: &mut round.draining,
-            continuation: Continuation::Forbidden,
-        };
+        );
+        context.database = progress.as_ref().map_or(job.database, |progress| progress.database);
         let result = match (unit, &mut progress) {
             (Unit::Done(_, outcome), _) => return Some(outcome.clone()),
             (Unit::Confirm(_, reply), _) => Ok(reply.clone()),
@@ -307,7 +299,8 @@ impl Runner<'_> {
 
     fn abort(&mut self, id: UnitId, problem: Box<Problem>) -> Option<Outcome> {
         let round = &mut self.round;
-        if problem.code == Code::Overloaded || (problem.code == Code::BatchTooLarge && problem.limit.is_some() && round.units > 1) {
+        let is_crowded = problem.code == Code::BatchTooLarge && problem.limit.is_some() && round.units > 1;
+        if problem.code == Code::Overloaded || is_crowded || round.overlay.budget.place == Place::Task {
             round.spoiled = Some(Spoiled::LacksMemory);
             round.units -= 1;
             return None;

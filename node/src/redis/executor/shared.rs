@@ -1,5 +1,6 @@
 //! The state of a tenant that both its executor and its connections access.
 
+use std::collections::HashSet;
 use std::sync::{
     Arc,
     atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst},
@@ -7,7 +8,7 @@ use std::sync::{
 
 use super::statistics::Statistics;
 use crate::redis::clients::ClientRegistry;
-use crate::redis::pubsub::channels::Channels;
+use crate::redis::pubsub::channels::{AnnouncedKeys, Channels};
 use crate::redis::scripting::running_script::RunningScript;
 
 #[derive(Default)]
@@ -33,13 +34,29 @@ impl TenantShared {
         self.blocked_pops.load(SeqCst) + Arc::strong_count(&self.replica_waits) - 1
     }
 
-    /// Returns `None` if a GET of this key must go through the executor. A direct read is valid if it gets the same number before and after.
-    pub(crate) fn opening_for(&self, key: &str) -> Option<u64> {
-        self.direct_reads.opening().filter(|_| !self.channels.is_announced(key))
+    /// Returns `None` if every read must go through the executor.
+    pub(crate) fn opening(&self) -> Option<Opening> {
+        Some(Opening {
+            number: self.direct_reads.opening()?,
+            announced: self.channels.announced()?,
+        })
+    }
+
+    /// Whether a read that has begun at `before` is valid.
+    pub(crate) fn is_still_open(&self, before: &Opening, has_read_any: impl Fn(&HashSet<String>) -> bool) -> bool {
+        let is_announced = |opening: &Opening| opening.announced.as_deref().is_some_and(&has_read_any);
+        self.opening()
+            .is_some_and(|after| after.number == before.number && ![before, &after].into_iter().any(is_announced))
     }
 }
 
-/// Sends every GET through the executor while it is closed.
+/// A moment at which reads may run beside the executor.
+pub(crate) struct Opening {
+    number: u64,
+    announced: AnnouncedKeys,
+}
+
+/// Sends every read through the executor while it is closed.
 #[derive(Default)]
 pub(crate) struct ReadGate {
     closed: AtomicU64,

@@ -10,28 +10,27 @@ use std::{
 use kvfleet_api::{Code, Problem};
 use kvfleet_node_core::{
     app::{self, App, WriteOutcome},
-    limits::{fair_share::SharePool, scheduler},
     protocol::problem::Failure,
     raft::ReadPoint,
 };
 use kvfleet_node_state::state::{Exemption, Level, OpOutcome, Refusal, TenantId, WorkLimit, Write};
 use kvfleet_redis::reply::Reply;
-use kvfleet_sync::locked::Locked;
 use tokio::{
     sync::mpsc,
     time::{Instant, sleep, sleep_until},
 };
 
 use super::{
-    backlog::Backlog,
+    backlog::{Backlog, next_keys},
     decision::{Basis, Step, next_step},
     flush::flush,
-    keyspace::{Effect, TenantState},
+    keyspace::Effect,
     notifier::Notifier,
-    overlay::{self, Overlay, can_be_awaited, type_of},
+    overlay::{self, Place, can_be_awaited, type_of},
     rewrites::Rewrites,
     round::{Round, RoundLimits, Spoiled},
     shared::{ClosedGate, TenantShared},
+    state::{TenantState, on_thread},
 };
 use crate::redis::job::{Call, Job, Queued, Unit};
 use crate::redis::outcome::{deposed, failed, is_unknown};
@@ -39,6 +38,8 @@ use crate::redis::outcome::{deposed, failed, is_unknown};
 /// The state machine gives a record at least 1 ms, and the shard's clock may lag by another.
 const MIN_LIFETIME: Duration = Duration::from_millis(2);
 const MAX_UNITS: usize = 4_096;
+/// After a round has needed a thread, this many get one at once, so that few run twice.
+const THREAD_ROUNDS: u32 = 8;
 /// Interval at which blocked pops look for pushes through REST, and for their timeouts.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const MEMORY_RETRY_DELAY: Duration = Duration::from_millis(2);
@@ -47,43 +48,34 @@ const TRIM_INTERVAL: Duration = Duration::from_secs(30);
 /// Scripts and cursors outlive a tenant's last command and connection by this time.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// The resources that the executors of a member share.
-#[derive(Clone)]
-pub(crate) struct RoundPools {
-    pub(crate) threads: Arc<SharePool>,
-    pub(crate) memory: Arc<SharePool>,
-    /// The memory of unread keyspace notifications. It is separate, so that a slow subscriber cannot fail a write.
-    pub(crate) events: Arc<SharePool>,
-}
-
 pub(crate) struct Executor {
     app: App,
     /// The permanent id.
     tenant: TenantId,
-    pools: RoundPools,
-    /// Never contended: the task waits while a round holds it on a blocking thread.
-    state: Arc<Locked<TenantState>>,
+    state: Arc<TenantState>,
     shared: Arc<TenantShared>,
     notifier: Notifier,
     backlog: Backlog,
-    /// Set while a push is committed but its blocked pops are not served yet, which no GET may see.
+    /// Set while a push is committed but its blocked pops are not served yet, which no read may see.
     unserved_push: Option<ClosedGate>,
     rewrites: Rewrites,
     /// Halved when a round is refused, until the unit at fault runs alone. Doubled when a round succeeds.
     max_units: usize,
     /// Whether the latest view has proved to be outdated.
     had_conflict: bool,
+    /// Counts down from [`THREAD_ROUNDS`].
+    thread_rounds: u32,
 }
 
 impl Executor {
-    pub(crate) fn new(tenant: TenantId, pools: RoundPools, state: TenantState) -> Self {
+    pub(crate) fn new(state: Arc<TenantState>) -> Self {
         Executor {
             app: state.app.clone(),
             shared: Arc::clone(&state.shared),
-            notifier: Notifier::new(&state, tenant, &pools.threads, &pools.events),
-            tenant,
-            pools,
-            state: Arc::new(Locked::new(state)),
+            notifier: Notifier::new(&state),
+            tenant: state.tenant,
+            state,
+            thread_rounds: 0,
             backlog: Backlog::default(),
             unserved_push: None,
             rewrites: Rewrites::default(),
@@ -100,9 +92,8 @@ impl Executor {
             tokio::select! {
                 biased;
                 _ = trim.tick() => {
-                    let mut state = self.state.lock();
-                    state.collections.clear();
-                    state.watches.prune();
+                    self.state.collections.lock().clear();
+                    self.state.watches.lock().prune();
                     if last_round.elapsed() >= IDLE_TIMEOUT {
                         on_idle();
                     }
@@ -138,7 +129,7 @@ impl Executor {
                 self.unserved_push = None;
             }
         }
-        if let Some(sandboxes) = &self.state.lock().sandboxes {
+        if let Some(sandboxes) = &self.state.sandboxes {
             sandboxes.release(self.tenant.0.into());
         }
     }
@@ -162,7 +153,9 @@ impl Executor {
             return Ok(());
         }
         let tenant = self.app.latest_view().storage_id(self.tenant);
-        let prefetch = self.app.prefetch(tenant, self.backlog.next_keys());
+        let prefetch = self
+            .app
+            .prefetch(tenant, next_keys(self.backlog.queue.iter().map(|queued| &queued.job)));
         if let Some(prefetch) = prefetch {
             prefetch.wait(self.app.deadline(None)?).await;
         }
@@ -224,7 +217,7 @@ impl Executor {
     async fn flush(&self, job: &Job, call: &Call) -> Result<Reply, Failure> {
         self.barrier().await?;
         let tenant = self.app.storage_id(&job.principal());
-        self.state.lock().info.record_usage(&self.app.latest_view(), tenant);
+        self.state.info.lock().record_usage(&self.app.latest_view(), tenant);
         if self.app.leader().own_term() != Some(job.client.term) {
             return Err(deposed());
         }
@@ -243,51 +236,47 @@ impl Executor {
 
     /// Runs the units, and plans their write. Returns `None` if a limit refuses it, or if they must run later.
     async fn execute(&mut self, point: ReadPoint, basis: Basis) -> Result<Option<(Round, Write)>, Failure> {
-        self.app.check_not_moved(&point.view, self.tenant)?;
-        let tenant = point.view.tenant_by_id(point.view.storage_id(self.tenant));
-        let tenant = tenant.ok_or_else(|| app::refused(Refusal::TenantUnknown))?;
-        // The long write of an earlier leader or of a failed round has not ended yet.
-        if point.view.is_locked(tenant.id) {
-            self.had_conflict = true;
-            return Ok(None);
-        }
-        let limits = &tenant.config.limits;
-        let slice = self.app.slice();
-        let size = WorkLimit {
-            rows: limits.max_batch_operations.min(slice.rows.into()) as u32,
-            bytes: slice.bytes.min(limits.max_batch_size / 4),
+        let (state, deadline) = (Arc::clone(&self.state), self.app.deadline(None)?);
+        self.thread_rounds = self.thread_rounds.saturating_sub(1);
+        let mut place = if self.thread_rounds == 0 && self.backlog.is_short() {
+            Place::Task
+        } else {
+            Place::Thread
         };
-        let slot = self.pools.threads.acquire(self.tenant, 1, self.app.deadline(None)?).await;
-        let _slot = slot.map_err(|_| {
-            Failure::new(
-                Code::Overloaded,
-                "the member is running the commands of too many tenants; try again",
-            )
-        })?;
-        let deadline = self.app.deadline(None)?.into_std();
-        let mut overlay = Overlay::new(point.view, tenant, point.now_ms, deadline, Arc::clone(&self.pools.memory));
-        if basis == Basis::RecordedTime {
-            overlay.fix_time();
-        }
-        let limits = RoundLimits {
-            units: self.max_units,
-            size,
-        };
-        let state = Arc::clone(&self.state);
-        let mut backlog = std::mem::take(&mut self.backlog);
-        let task = tokio::task::spawn_blocking(scheduler::charged(move || {
-            let mut state = state.lock();
-            let mut round = Round::run(&mut state, &mut backlog, overlay, limits);
-            let write = match round.spoiled {
-                Some(_) => Ok(Write::new(round.overlay.tenant.id, Vec::new())),
-                None => round.plan(state.page_above),
+        let (round, write) = loop {
+            // The long write of an earlier leader or of a failed round may not have ended yet.
+            let Some(overlay) = state.overlay(&point, deadline, place, basis == Basis::RecordedTime)? else {
+                self.had_conflict = true;
+                return Ok(None);
             };
-            (backlog, round, write)
-        }));
-        let (backlog, round, write) = task
-            .await
-            .map_err(|_| Failure::new(Code::Draining, "the member is shutting down"))?;
-        self.backlog = backlog;
+            let (limits, slice) = (&overlay.tenant.config.limits, self.app.slice());
+            let limits = RoundLimits {
+                units: self.max_units,
+                size: WorkLimit {
+                    rows: limits.max_batch_operations.min(slice.rows.into()) as u32,
+                    bytes: slice.bytes.min(limits.max_batch_size / 4),
+                },
+            };
+            let run = move |state: &TenantState, backlog: &mut Backlog| {
+                let mut round = Round::run(state, backlog, overlay, limits);
+                let write = match round.spoiled {
+                    Some(_) => Ok(Write::new(round.overlay.tenant.id, Vec::new())),
+                    None => round.plan(state.page_above),
+                };
+                (round, write)
+            };
+            if place == Place::Thread {
+                let slot = state.thread(&state.pools.threads, deadline).await?;
+                let mut backlog = std::mem::take(&mut self.backlog);
+                let (ran, backlog) = on_thread(slot, move || (run(&state, &mut backlog), backlog)).await?;
+                self.backlog = backlog;
+                break ran;
+            }
+            match run(&state, &mut self.backlog) {
+                (round, Ok(write)) if round.spoiled.is_none() => break (round, Ok(write)),
+                _ => (place, self.thread_rounds) = (Place::Thread, THREAD_ROUNDS),
+            }
+        };
         match write {
             Ok(write) => {
                 self.shared.channels.begin_commit(round.overlay.written());
@@ -413,18 +402,17 @@ impl Executor {
     }
 
     fn discard(&self, round: Round) {
-        round.overlay.retain(&mut self.state.lock().collections, &[], &[]);
+        round.overlay.retain(&self.state.collections, &[], &[]);
     }
 
     /// Makes a committed round visible.
     fn finish(&mut self, round: Round, write: &Write, results: &[OpOutcome]) {
         let overlay = round.overlay;
         self.rewrites.record(&overlay.tenant.name, write);
-        let mut state = self.state.lock();
+        overlay.retain(&self.state.collections, &write.operations, results);
         let Backlog { queue, blocked, .. } = &mut self.backlog;
-        self.shared.statistics.add_round(&state.info.round);
         self.max_units = (2 * self.max_units).min(MAX_UNITS);
-        round.effects.into_iter().for_each(|effect| state.apply(effect));
+        self.state.finish(&overlay, round.effects);
         let memory = overlay.budget.take_memory().map(Arc::new);
         blocked.ready = round.ready;
         for (ticket, outcome) in round.served {
@@ -448,13 +436,8 @@ impl Executor {
                 queued.hand_back();
             }
         }
-        overlay.written().for_each(|key| state.watches.record_write(key));
-        if overlay.tenant.config.limits.evicts() {
-            overlay
-                .used()
-                .for_each(|key| self.app.record_use(overlay.tenant.id, key, overlay.view.revision()));
-        }
-        overlay.retain(&mut state.collections, &write.operations, results);
+        let mut watches = self.state.watches.lock();
+        overlay.written().for_each(|key| watches.record_write(key));
     }
 
     async fn poll_blocked(&mut self) {

@@ -74,7 +74,7 @@ impl Context<'_> {
                 return Ok(Reply::NilArray);
             }
         }
-        calls.iter().for_each(|call| self.state.info.round.add_call(call.command));
+        calls.iter().for_each(|call| self.overlay.counts.add_call(call.command));
         calls.iter().map(|call| self.call(call)).collect::<Result<_, _>>().map(Reply::Array)
     }
 
@@ -85,7 +85,7 @@ impl Context<'_> {
             let key = self.key(key)?;
             let revision = self.overlay.revision(&key)?;
             let applied = (revision == Some(0)).then(|| self.state.app.watch_key(self.overlay.tenant.id, &key));
-            Ok(self.state.watches.add(key, revision.unwrap_or(u64::MAX), applied))
+            Ok(self.state.watches.lock().add(key, revision.unwrap_or(u64::MAX), applied))
         };
         keys.iter().map(watch).collect()
     }
@@ -93,7 +93,7 @@ impl Context<'_> {
     pub(crate) fn dispatch(&mut self, call: &Call) -> Result<Reply, Error> {
         let arguments = call.arguments();
         self.access = call.command.access(arguments);
-        self.overlay.checkpoint()?;
+        self.overlay.budget.spend(call.words.len())?;
         // The arguments of other writes may stay in the overlay.
         if matches!(self.access, Access::Write | Access::Modify) && !matches!(call.command.name, "DEL" | "UNLINK") {
             self.overlay.charge(request::size(arguments) as u64)?;
@@ -128,10 +128,13 @@ impl Context<'_> {
         match server {
             Server::Select => select(&mut self.database, arguments),
             Server::Unwatch => Ok(Reply::OK),
-            Server::Info => Ok(self
-                .state
-                .info
-                .reply(&self.state.app, self.overlay, &self.state.shared, self.principal, arguments)?),
+            Server::Info => {
+                Ok(self
+                    .state
+                    .info
+                    .lock()
+                    .reply(&self.state.app, self.overlay, &self.state.shared, self.principal, arguments)?)
+            }
             Server::Command => command::describe(self, arguments),
             Server::Config => self.config(call),
             Server::Acl if call.subcommand().0 == "WHOAMI" => Ok(Reply::bulk(self.client.connection.state.lock().user.clone())),
@@ -149,15 +152,15 @@ impl Context<'_> {
     /// Counts the keys of a finished read as hits or misses.
     fn count_lookups(&mut self, call: &Call, reply: &Reply) {
         match (call.command.name, reply) {
-            ("GET" | "GETEX" | "GETDEL" | "GETSET", Reply::Nil) => self.state.info.round.misses += 1,
-            ("GET" | "GETEX" | "GETDEL" | "GETSET", _) => self.state.info.round.hits += 1,
+            ("GET" | "GETEX" | "GETDEL" | "GETSET", Reply::Nil) => self.overlay.counts.misses += 1,
+            ("GET" | "GETEX" | "GETDEL" | "GETSET", _) => self.overlay.counts.hits += 1,
             // A blocked XREAD runs many times.
             ("MEMORY", _) | ("XREAD", Reply::NilArray) => {}
             _ if call.command.access(call.arguments()) == Access::Read => {
                 for key in call.command.find_keys(&call.words).into_iter().flatten() {
                     match self.overlay.has_found(&lookup_key(self.database, key)) {
-                        Some(true) => self.state.info.round.hits += 1,
-                        Some(false) => self.state.info.round.misses += 1,
+                        Some(true) => self.overlay.counts.hits += 1,
+                        Some(false) => self.overlay.counts.misses += 1,
                         None => {}
                     }
                 }

@@ -74,11 +74,14 @@ pub(crate) struct Mailbox {
 
 pub(crate) type Subscribers = HashMap<Bytes, Vec<Arc<Mailbox>>>;
 
+/// The keys that the current round writes, if it publishes.
+pub(crate) type AnnouncedKeys = Option<Arc<HashSet<String>>>;
+
 /// A round that has chosen recipients.
 #[derive(Default)]
 struct Publishing {
     /// `None` while the round runs.
-    written_keys: Option<HashSet<String>>,
+    written_keys: Option<Arc<HashSet<String>>>,
     /// Each connection accounts for its own.
     deferred: Vec<(SubscriptionChange, Arc<Mailbox>)>,
 }
@@ -211,7 +214,7 @@ impl Channels {
 
     pub(crate) fn begin_commit<'a>(&self, written_keys: impl Iterator<Item = &'a str>) {
         if let Some(publishing) = &mut *self.publishing.lock() {
-            publishing.written_keys = Some(written_keys.map(str::to_owned).collect());
+            publishing.written_keys = Some(Arc::new(written_keys.map(str::to_owned).collect()));
         }
     }
 
@@ -222,11 +225,13 @@ impl Channels {
         }
     }
 
-    /// Whether a round that publishes may write the key. Celery sends SUBSCRIBE and then GET on another connection without waiting for the
-    /// confirmation, so a GET that overtook that round would miss both the value and its message.
-    pub(crate) fn is_announced(&self, key: &str) -> bool {
-        let may_write = |publishing: &Publishing| publishing.written_keys.as_ref().is_none_or(|keys| keys.contains(key));
-        self.publishing.lock().as_ref().is_some_and(may_write)
+    /// Returns `None` while a round that publishes may still write any key. Celery sends SUBSCRIBE and then GET on another connection
+    /// without waiting for the confirmation, so a GET that overtook that round would miss both the value and its message.
+    pub(crate) fn announced(&self) -> Option<AnnouncedKeys> {
+        self.publishing
+            .lock()
+            .as_ref()
+            .map_or(Some(None), |publishing| publishing.written_keys.clone().map(Some))
     }
 
     fn apply(&self, change: SubscriptionChange, mailbox: &Arc<Mailbox>) {
@@ -279,7 +284,7 @@ impl Channels {
     /// Returns the subscribers by name. They stay until [`Channels::end_round`].
     pub(crate) fn subscribers(&self, kind: TopicKind) -> Arc<Subscribers> {
         self.publishing.lock().get_or_insert_with(|| Publishing {
-            written_keys: Some(HashSet::new()),
+            written_keys: Some(Arc::default()),
             deferred: Vec::new(),
         });
         Arc::clone(&self.table(kind).lock())

@@ -190,6 +190,7 @@ impl<S: Store> Machine<S> {
             self.store.commit();
         }
         self.publish(View {
+            cached: std::sync::OnceLock::new(),
             applied,
             membership: membership.or_else(|| self.view.membership()),
             tables: finished.tables,

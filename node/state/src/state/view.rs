@@ -19,7 +19,7 @@ pub(super) mod scan;
 mod transfers;
 mod unowned;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use kvfleet_api::{
@@ -44,7 +44,7 @@ use super::{
     tables::Tables,
     tenants::{Tenant, TenantId},
 };
-use crate::storage::{Direction, Keyspace, Reader, Rows, StoreError};
+use crate::storage::{CacheReader, Direction, Keyspace, Reader, Rows, StoreError};
 
 /// The state after one batch.
 #[derive(Clone)]
@@ -53,6 +53,7 @@ pub struct View {
     pub(super) membership: Option<(EntryId, Bytes)>,
     pub(super) tables: Tables,
     pub(super) reader: Arc<dyn Reader>,
+    pub(super) cached: OnceLock<Arc<View>>,
 }
 
 impl View {
@@ -63,6 +64,7 @@ impl View {
             applied: meta::load(reader.as_ref(), keys::APPLIED, "a log entry id")?,
             membership: meta::load(reader.as_ref(), keys::MEMBERSHIP, "a membership")?,
             reader,
+            cached: OnceLock::new(),
         })
     }
 
@@ -70,7 +72,14 @@ impl View {
     pub(super) fn with_reader(&self, reader: impl FnOnce(Arc<dyn Reader>) -> Arc<dyn Reader>) -> Self {
         let mut view = self.clone();
         view.reader = reader(view.reader);
+        view.cached = OnceLock::new();
         view
+    }
+
+    /// Returns a copy that never blocks. Its reads fail with [`StoreError::NotCached`] instead.
+    pub fn cached(&self) -> &Arc<View> {
+        self.cached
+            .get_or_init(|| Arc::new(self.with_reader(|reader| Arc::new(CacheReader(reader)))))
     }
 
     /// Returns the last applied entry.

@@ -66,6 +66,9 @@ pub enum StoreError {
     /// The store is being reopened after the disk was full.
     #[error("the state store is being reopened after the disk was full: try again in a moment")]
     Reopening,
+    /// The caller must read again where it may block.
+    #[error("the row is not cached")]
+    NotCached,
 }
 
 /// Whether the error or one of its sources means that disk space, the disk quota or file descriptors are exhausted.

@@ -98,6 +98,19 @@ pub trait Reader: Send + Sync + 'static {
     }
 }
 
+/// Reads only the row cache, so it never blocks.
+pub struct CacheReader(pub Arc<dyn Reader>);
+
+impl Reader for CacheReader {
+    fn get(&self, keyspace: Keyspace, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        self.0.get_cached(keyspace, key).ok_or(StoreError::NotCached)
+    }
+
+    fn range(&self, _: Keyspace, _: KeyRange, _: Direction) -> Rows {
+        Box::new(std::iter::once(Err(StoreError::NotCached)))
+    }
+}
+
 /// Placeholder that fails every read while the store is being reopened.
 pub struct ReopeningReader;
 

@@ -86,7 +86,7 @@ enum Command {
     Migration(migration::MigrationOptions),
     /// Compare kvfleet with etcd, Redis and a bare HTTP handler, and the ratios with their targets.
     Compare(WithLauncher<PeerOptions>),
-    /// Compare kvfleet's Redis port with Redis and with REST, and the ratios with their targets.
+    /// Compare kvfleet's Redis port with Redis, Kvrocks and REST, and the ratios with their targets.
     Redis(WithLauncher<redis_port::RedisOptions>),
     /// Compare large Redis collections with small ones and with strings, and the ratios with their targets.
     Collections(WithLauncher<collections::CollectionOptions>),

@@ -39,6 +39,10 @@ pub enum Group {
     Latency,
     Follower,
     Neighbour,
+    /// One member, one Redis and one Kvrocks under `redis-benchmark`.
+    Servers,
+    /// The latency of reads beside writers of the same tenant.
+    Reads,
 }
 
 #[derive(Clone, Copy)]

@@ -24,7 +24,7 @@ const CLIENTS: usize = 64;
 const SET: &[&[u8]] = &[b"SET", KEY_PLACEHOLDER, VALUE_PLACEHOLDER];
 const INCR: &[&[u8]] = &[b"INCR", b"counter"];
 /// A fixed-window rate limiter.
-const LIMITER: &[u8] = b"local hits = redis.call('INCR', KEYS[1])
+pub const LIMITER: &str = "local hits = redis.call('INCR', KEYS[1])
 if redis.call('PTTL', KEYS[1]) < 0 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
 return hits";
 
@@ -147,7 +147,7 @@ impl Testbed {
                 ..self.port_load(pipeline(SET, 1), CLIENTS)?
             },
             Case::Limiter => {
-                let sha = self.call(&[b"SCRIPT", b"LOAD", LIMITER])?;
+                let sha = self.call(&[b"SCRIPT", b"LOAD", LIMITER.as_bytes()])?;
                 self.port_load(pipeline(&[b"EVALSHA", sha.as_bytes(), b"1", b"limiter", b"60000"], 1), CLIENTS)?
             }
             Case::Alone => return run_light(self.light_tenant()?),

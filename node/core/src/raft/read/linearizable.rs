@@ -29,7 +29,7 @@ use tokio::{
 
 use super::{
     point::{ReadPoint, check_reads},
-    term_check::TermCheck,
+    term_check::{TermCheck, term_if_alone},
 };
 use crate::{
     limits::{
@@ -90,6 +90,11 @@ impl ReadQueues {
         // Retries are not charged again.
         let counted = AtomicBool::new(false);
         let get_index = || async {
+            // The only voter has no round trip to share.
+            if let Some(index) = term_if_alone(&self.core).and_then(|term| self.core.commits.read_index(term)) {
+                let stamp_ms = self.core.transport.clock().timestamp();
+                return Ok(ReadIndex::At { index, stamp_ms });
+            }
             let (sender, result) = oneshot::channel();
             let payer = payer.filter(|_| !counted.swap(true, Relaxed));
             // If the queue has closed with the group, the reply channel is dropped too.

@@ -43,6 +43,14 @@ pub(crate) fn own_term(core: &Core) -> u64 {
     core.wal.vote().map_or(0, |vote| vote.term)
 }
 
+/// Returns the term in which this member leads, if it is the only voter.
+pub(crate) fn term_if_alone(core: &Core) -> Option<u64> {
+    let metrics = core.raft.metrics();
+    let is_alone = |metrics: &&RaftMetrics<Types>| matches!(metrics.membership_config.membership().get_joint_config().as_slice(), [voters] if voters.len() == 1);
+    let (term, _) = Some(&*metrics.borrow_watched()).filter(is_alone).and_then(other_voters)?;
+    (own_term(core) == term).then_some(term)
+}
+
 impl TermCheck {
     /// Returns the term in which this member was still the leader at the time of the call, or `None` if the check cannot tell.
     pub(crate) async fn confirm(&self, core: &Core) -> Option<u64> {

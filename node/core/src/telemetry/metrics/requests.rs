@@ -84,6 +84,11 @@ impl RequestMetrics {
 
     /// Records one request.
     pub fn observe(&self, observation: Observation) {
+        self.observe_many(observation, 1);
+    }
+
+    /// Records several requests with the same outcome, such as those of a pipeline.
+    pub fn observe_many(&self, observation: Observation, count: u64) {
         let Observation { route, method, .. } = observation;
         let labels = CountLabels {
             route,
@@ -101,13 +106,13 @@ impl RequestMetrics {
             Some((_, series)) => series.get_or_init(look_up),
             None => &look_up(),
         };
-        total.inc();
-        latency.observe(elapsed);
+        total.inc_by(count);
+        (0..count).for_each(|_| latency.observe(elapsed));
         if let Some(otlp) = &self.otlp {
             let (route, method) = (KeyValue::new("route", route), KeyValue::new("method", method));
-            otlp.latency.record(elapsed, &[route.clone(), method.clone()]);
+            (0..count).for_each(|_| otlp.latency.record(elapsed, &[route.clone(), method.clone()]));
             let status = KeyValue::new("status", labels.status.to_string());
-            otlp.total.add(1, &[route, method, status, KeyValue::new("code", labels.code)]);
+            otlp.total.add(count, &[route, method, status, KeyValue::new("code", labels.code)]);
         }
     }
 

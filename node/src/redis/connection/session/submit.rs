@@ -1,33 +1,25 @@
 //! Passes the pending units of a connection to the executor, and sends their replies.
 
-use std::{
-    io,
-    sync::{Arc, atomic::Ordering::Relaxed},
-};
+use std::{io, sync::Arc};
 
 use futures::{FutureExt, future::FusedFuture};
 use kvfleet_api::{Code, Problem};
 use kvfleet_node_core::{
-    app::{self, Action, App, Keys, Principal, ReadOptions, SELF_ALIAS, Verb},
-    limits::fair_share::Share,
+    app::{self, Action, Keys, SELF_ALIAS, Verb},
     protocol::problem::Failure,
 };
-use kvfleet_redis::{event::Class, reply::Reply, value::Type};
+use kvfleet_redis::reply::Reply;
 use tokio::{sync::oneshot, time::Instant};
 
 use super::{ReplyMode, Session, Standing, subscriptions::Subscriptions};
 use crate::redis::connection::login::RECHECK_INTERVAL;
-use crate::redis::executor::{keyspace::lookup_key, overlay::type_of};
+use crate::redis::executor::reads;
 use crate::redis::job::{Job, Queued, Unit};
-use crate::redis::outcome::failed;
 
 impl Session<'_> {
     /// Runs the pending units and queues their replies.
     pub(super) async fn run_pending(&mut self) -> io::Result<()> {
         while !self.pending.is_empty() {
-            if self.reply_mode == ReplyMode::On && self.try_direct_get().await? {
-                return Ok(());
-            }
             let job = self.submit().await?;
             if let Some((_, Err(problem))) = job.finished.last() {
                 self.close_if_misplaced(problem)?;
@@ -36,9 +28,9 @@ impl Session<'_> {
                 self.pending.shrink_to(16);
                 self.release_memory();
             }
-            let (tenant, elapsed) = (Some(self.principal.claimed_name()), job.queued_at.elapsed());
-            let observe = |(name, outcome)| self.port.observe(tenant, name, outcome, elapsed);
-            let replies: Vec<_> = job.finished.into_iter().map(observe).collect();
+            let replies = self
+                .port
+                .observe_all(self.principal.claimed_name(), job.finished, job.queued_at.elapsed());
             if self.subscriptions.is_none() {
                 self.send_replies(&replies).await?;
             } else {
@@ -65,45 +57,6 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// Serves a single GET beside the executor, so that it waits for no round. A subscriber's reply must be ordered with its messages.
-    async fn try_direct_get(&mut self) -> io::Result<bool> {
-        let shared = &self.executor.shared;
-        if let (Some(Unit::Call(call)), 1) = (self.pending.front(), self.pending.len())
-            && let ("GET", [key]) = (call.command.name, call.arguments())
-            && let (Standing::Admitted(tenant), None) = (&self.standing, &self.subscriptions)
-            && !tenant.notifications.sends(Class::KeyMiss)
-            && let key = lookup_key(self.database, key)
-            && let Some(opening) = shared.opening_for(&key)
-        {
-            let started = Instant::now();
-            let found = self.wire.output.during(get(self.app, &self.principal, &key)).await?;
-            if shared.opening_for(&key) != Some(opening) {
-                return Ok(false);
-            }
-            let elapsed = started.elapsed();
-            shared.statistics.add_time(call.command, elapsed);
-            if let Ok((reply, _)) = &found {
-                let counter = if matches!(reply, Reply::Nil) {
-                    &shared.statistics.misses
-                } else {
-                    &shared.statistics.hits
-                };
-                counter.fetch_add(1, Relaxed);
-            }
-            self.pending.clear();
-            if let Err(Failure(problem)) = &found {
-                self.close_if_misplaced(problem)?;
-            }
-            let (outcome, share) = found.map_or_else(|failure| (failed(failure), None), |(reply, share)| (Ok(reply), share));
-            let tenant = Some(self.principal.claimed_name());
-            let reply = [self.port.observe(tenant, "GET", outcome, elapsed)];
-            self.charge_sent(&reply);
-            self.wire.output.send(&reply, self.tenant_memory(), share).await?;
-            return Ok(true);
-        }
-        Ok(false)
-    }
-
     /// Closes the connection instead of replying that the tenant has left or that another member leads. Most clients reconnect and send
     /// their commands again, so none of them may have changed anything.
     fn close_if_misplaced(&self, problem: &Problem) -> io::Result<()> {
@@ -117,7 +70,7 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// Lets the executor run some of the pending units.
+    /// Runs some of the pending units.
     async fn submit(&mut self) -> io::Result<Job> {
         self.send_confirmations().await?;
         let wait_slot = |_| if self.has_moved() { Err(app::moving()) } else { self.wait_slot() };
@@ -133,8 +86,21 @@ impl Session<'_> {
                 }
             }
             (Ok(None), _) => {
-                let returned = self.enqueue(job, None)?;
-                job = self.wire.output.during(returned).await?.map_err(io::Error::other)?;
+                // A subscriber's reply must be ordered with its messages.
+                if job.mailbox.is_none()
+                    && job.units.iter().all(Unit::is_read)
+                    && let Err(Failure(problem)) = self
+                        .wire
+                        .output
+                        .during(Box::pin(reads::run(&self.executor.state, &mut job)))
+                        .await?
+                {
+                    job.fail(usize::MAX, &problem.into());
+                }
+                if job.finished.is_empty() && !job.is_unconfirmed {
+                    let returned = self.enqueue(job, None)?;
+                    job = self.wire.output.during(returned).await?.map_err(io::Error::other)?;
+                }
             }
             (Ok(Some(_slot)), _) => job = Box::pin(self.wait_for_pop(job)).await?,
         }
@@ -210,20 +176,4 @@ impl Session<'_> {
         }
         Ok(())
     }
-}
-
-/// Reads a key as REST does. Returns the memory of a large reply.
-async fn get(app: &App, principal: &Principal, key: &str) -> Result<(Reply, Option<Share>), Failure> {
-    let deadline = app.deadline(None)?;
-    let found = app
-        .get(principal, SELF_ALIAS, key, ReadOptions::default(), deadline, |record, _| {
-            record.value.len() as u64
-        })
-        .await?;
-    let reply = match found.record.map(|record| (type_of(&record), record.value)) {
-        Some((Some(Type::String), value)) => Reply::Bulk(value),
-        Some((Some(_), _)) => Reply::error("WRONGTYPE Operation against a key holding the wrong kind of value"),
-        _ => Reply::Nil,
-    };
-    Ok((reply, found.share))
 }

@@ -29,8 +29,22 @@ const MIN_LIMIT_BYTES: u64 = 48 << 20;
 const TIME_PER_ROW: Duration = Duration::from_millis(1);
 const MAX_TIMED_ROWS: u64 = 55_000;
 
+/// Limit on the rows, commands and elements that a task may visit.
+const MAX_TASK_STEPS: usize = 2_048;
+
+/// The place where commands run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Place {
+    /// The async task itself, which saves two thread switches. It reads only cached rows, and has a small budget. After any failure, the
+    /// commands run again on a thread.
+    Task,
+    Thread,
+}
+
 /// Only the round's thread uses it.
 pub(crate) struct Budget {
+    pub(crate) place: Place,
+    steps: AtomicUsize,
     deadline: Instant,
     read_rows: AtomicU64,
     /// The permanent id.
@@ -44,8 +58,10 @@ pub(crate) struct Budget {
 }
 
 impl Budget {
-    pub(super) fn new(deadline: Instant, tenant: TenantId, pool: Arc<SharePool>) -> Self {
+    pub(super) fn new(deadline: Instant, place: Place, tenant: TenantId, pool: Arc<SharePool>) -> Self {
         Budget {
+            place,
+            steps: AtomicUsize::new(0),
             deadline,
             read_rows: AtomicU64::new(0),
             tenant,
@@ -61,10 +77,10 @@ impl Budget {
         self.deadline + TIME_PER_ROW * self.read_rows.load(Relaxed).min(MAX_TIMED_ROWS) as u32
     }
 
-    /// Like [`Budget::checkpoint`], before a row is read.
+    /// Like [`Budget::spend`], before a row is read.
     pub(super) fn count_read(&self) -> Result<(), Failure> {
         self.read_rows.fetch_add(1, Relaxed);
-        self.checkpoint()
+        self.spend(1)
     }
 
     /// The size at which a round ends. A page counts with about its stored size, which is a quarter of its memory.
@@ -87,6 +103,9 @@ impl Budget {
     pub(super) fn charge(&self, bytes: u64) -> Result<(), Failure> {
         let total = self.bytes() + bytes;
         if total > self.bytes().max(1).next_multiple_of(UNTRACKED_BYTES) {
+            if self.place == Place::Task {
+                return Err(out_of_memory());
+            }
             let limit = (MemoryBudget::current().redis_rounds() / 4 * 3).max(MIN_LIMIT_BYTES);
             if total > limit {
                 let remedy = "give the members more memory (spec.resources of the KvCluster, or --memory-limit)";
@@ -122,7 +141,13 @@ impl Budget {
         self.changed_pages.fetch_add(1, Relaxed);
     }
 
-    pub(super) fn checkpoint(&self) -> Result<(), Failure> {
+    /// Precedes work of this many steps. Lets other tenants run, and fails after the deadline.
+    pub(crate) fn spend(&self, steps: usize) -> Result<(), Failure> {
+        if self.place == Place::Task {
+            let total = self.steps.load(Relaxed).saturating_add(steps);
+            self.steps.store(total, Relaxed);
+            return if total > MAX_TASK_STEPS { Err(out_of_memory()) } else { Ok(()) };
+        }
         scheduler::checkpoint();
         if Instant::now() >= self.deadline() {
             let detail = "the command did not finish within the request timeout, and changed nothing; split it, or use SCAN";

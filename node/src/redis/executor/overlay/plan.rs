@@ -139,8 +139,8 @@ impl Overlay {
         used.map(|(key, _)| key.as_str())
     }
 
-    /// Moves the large flat collections to `cache`: the unchanged ones, and those that `operations` have written with these results.
-    pub(crate) fn retain(self, cache: &mut Collections, operations: &[Operation], results: &[OpOutcome]) {
+    /// Shares the large flat collections with `cache`: the unchanged ones, and those that `operations` have written with these results.
+    pub(crate) fn retain(&self, cache: &Collections, operations: &[Operation], results: &[OpOutcome]) {
         let mut revisions = None;
         let list_revisions = || -> HashMap<&str, u64> {
             let done = operations.iter().zip(results);
@@ -148,12 +148,12 @@ impl Overlay {
                 .filter_map(|(operation, result)| Some((operation.key(), result.as_ref().ok()?.revision()?)))
                 .collect()
         };
-        for (key, slot) in self.slots {
+        for (key, slot) in &self.slots {
             let Some(Entry {
                 value: Some(Value::Collection(collection)),
                 paged: None,
                 ..
-            }) = slot.entry.map(|entry| *entry)
+            }) = slot.entry.as_deref()
             else {
                 continue;
             };
@@ -164,11 +164,18 @@ impl Overlay {
                 true => slot.revision,
                 false => revisions.get_or_insert_with(list_revisions).get(key.as_str()).copied(),
             };
-            if let Some(revision) = revision {
-                let bytes = decoded_bytes(&collection) + 2 * key.len() as u64;
-                let version = (self.tenant.id, revision);
-                let value = Value::Collection(collection);
-                cache.insert(key, DecodedCollection { version, value }, bytes);
+            let Some(version) = revision.map(|revision| (self.tenant.id, revision)) else {
+                continue;
+            };
+            let mut cache = cache.lock();
+            // A slow read must not replace the result of a later round.
+            if cache
+                .get(key)
+                .is_none_or(|cached| cached.version.0 != version.0 || cached.version.1 < version.1)
+            {
+                let bytes = decoded_bytes(collection) + 2 * key.len() as u64;
+                let value = Value::Collection(collection.clone());
+                cache.insert(key.clone(), DecodedCollection { version, value }, bytes);
             }
         }
     }

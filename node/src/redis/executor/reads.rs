@@ -1,0 +1,134 @@
+//! Runs read-only commands on a published view, beside the executor. They wait for no round, and those of several connections run in
+//! parallel. A connection has one job at a time, so the read barrier covers its own writes.
+
+use std::{sync::Arc, time::Instant};
+
+use kvfleet_api::Code;
+use kvfleet_node_core::{app::UNTRACKED_BYTES, protocol::problem::Failure, raft::ReadPoint};
+use kvfleet_redis::{keyspace::Error, reply::Reply};
+
+use super::{
+    backlog::next_keys,
+    draining::Draining,
+    keyspace::{Context, Effect},
+    overlay::{Overlay, Place},
+    round::MAX_DURATION,
+    state::{TenantState, on_thread},
+};
+use crate::redis::job::{Job, Unit};
+use crate::redis::outcome::{Outcome, rejected};
+use crate::redis::pubsub::event::RoundEvents;
+
+/// A run takes no more units once it holds this much memory.
+const MAX_BYTES: u64 = 1 << 20;
+
+/// The outcomes of the first units of a job.
+struct Run {
+    overlay: Overlay,
+    effects: Vec<Effect>,
+    events: RoundEvents,
+    outcomes: Vec<Outcome>,
+}
+
+/// Finishes some units of a job that only reads. It finishes none if they must be ordered with the executor's rounds.
+pub(crate) async fn run(state: &Arc<TenantState>, job: &mut Job) -> Result<(), Failure> {
+    let app = &state.app;
+    let Some(opening) = state.shared.opening() else { return Ok(()) };
+    let deadline = app.deadline(None)?;
+    let mut point = app.read_barrier(deadline).await?;
+    for is_time_recorded in [false, true] {
+        let overlay_at = |place| state.overlay(&point, deadline, place, is_time_recorded);
+        let Some(overlay) = overlay_at(Place::Task)? else { break };
+        let storage_id = overlay.tenant.id;
+        let mut run = Run::of(state, job, overlay);
+        if run.outcomes.len() < job.units.len() {
+            let Some(overlay) = overlay_at(Place::Thread)? else { break };
+            drop(run);
+            let prefetch = app.prefetch(storage_id, next_keys(std::iter::once(&*job)));
+            if let Some(prefetch) = prefetch {
+                prefetch.wait(deadline).await;
+            }
+            run = Box::pin(Run::on_thread(state, job, overlay, deadline)).await?;
+        }
+        if run.overlay.has_unrecorded_expiry && !is_time_recorded {
+            let now_ms = run.overlay.now_ms;
+            drop(run);
+            point = Box::pin(app.recorded_point(ReadPoint { now_ms, ..point }, deadline)).await?;
+            continue;
+        }
+        let is_deposed = run.overlay.needs_leader && app.leader().own_term() != Some(job.client.term);
+        if !is_deposed && !run.has_events() && state.shared.is_still_open(&opening, |keys| run.overlay.has_read_any(keys)) {
+            run.finish(state, job);
+        }
+        break;
+    }
+    Ok(())
+}
+
+impl Run {
+    async fn on_thread(state: &Arc<TenantState>, job: &mut Job, overlay: Overlay, deadline: tokio::time::Instant) -> Result<Run, Failure> {
+        let slot = state.thread(&state.pools.readers, deadline).await?;
+        let lent = Job::new(Arc::clone(&job.client), job.database, std::mem::take(&mut job.units), None);
+        let state = Arc::clone(state);
+        // Without its units, the job can only close the connection.
+        job.is_unconfirmed = true;
+        let (run, units) = on_thread(slot, move || (Run::of(&state, &lent, overlay), lent.units)).await?;
+        (job.units, job.is_unconfirmed) = (units, false);
+        Ok(run)
+    }
+
+    fn of(state: &TenantState, job: &Job, mut overlay: Overlay) -> Run {
+        let (mut effects, mut events, mut draining) = (Vec::new(), RoundEvents::new(overlay.tenant.notifications), Draining::default());
+        let started = (overlay.budget.place == Place::Thread).then(Instant::now);
+        let principal = job.principal();
+        let mut outcomes = Vec::with_capacity(job.units.len());
+        let mut context = Context::new(state, &mut overlay, &mut effects, &mut events, &mut draining, job, &principal);
+        for unit in &job.units {
+            let result = match unit {
+                Unit::Call(call) => context.call(call),
+                Unit::Exec(calls, watches) => context.exec(calls, watches),
+                Unit::Done(_, outcome) => {
+                    outcomes.push(outcome.clone());
+                    continue;
+                }
+                Unit::Flush(_) | Unit::Rest(..) | Unit::Confirm(..) => break,
+            };
+            // A unit fails only if it has had a thread and the whole budget. The executor waits for memory.
+            if let Err(Error::Aborted(problem)) = &result
+                && (started.is_none() || !outcomes.is_empty() || problem.code == Code::Overloaded)
+            {
+                break;
+            }
+            outcomes.push(result.or_else(rejected));
+            if started.is_some_and(|started| started.elapsed() >= MAX_DURATION) || context.overlay.budget.work_bytes() >= MAX_BYTES {
+                break;
+            }
+        }
+        overlay.retain(&state.collections, &[], &[]);
+        Run {
+            overlay,
+            effects,
+            events,
+            outcomes,
+        }
+    }
+
+    /// Only the executor sends keyspace notifications.
+    fn has_events(&self) -> bool {
+        !self.events.unswept.is_empty() || self.effects.iter().any(|effect| matches!(effect, Effect::Notify(_)))
+    }
+
+    fn finish(self, state: &TenantState, job: &mut Job) {
+        let bytes = self.outcomes.iter().flatten().map(Reply::size).sum::<usize>() as u64;
+        if bytes > UNTRACKED_BYTES {
+            let held = self.overlay.budget.take_memory();
+            let Some(memory) = held.or_else(|| state.pools.memory.try_acquire(state.tenant, bytes)) else {
+                return;
+            };
+            job.memory = Some(Arc::new(memory));
+        }
+        state.finish(&self.overlay, self.effects);
+        job.finished.reserve(self.outcomes.len());
+        self.outcomes.into_iter().for_each(|outcome| job.finish_marked(outcome));
+    }
+}

@@ -20,6 +20,7 @@ mod script;
 mod shebang;
 mod size;
 
+pub use affinity::release_cpu;
 pub use interpreter::run_child;
 pub use pool::Sandboxes;
 pub use script::{Cancellation, Script, ScriptError, sha1_hex};

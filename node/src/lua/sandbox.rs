@@ -14,7 +14,7 @@ use bytes::Bytes;
 use kvfleet_redis::reply::Reply;
 
 use super::{
-    affinity::SharedCpu,
+    affinity,
     frame::{self, Kind},
     memory::ChildMemory,
     process::ChildProcess,
@@ -97,20 +97,7 @@ impl Sandbox {
     ) -> Result<Reply, ScriptError> {
         let channel = self.channel.get_mut();
         channel.is_killed = Some(Arc::clone(&cancellation.is_killed));
-        channel.shared_cpu = SharedCpu::pin(channel.process.pid);
-        let result = self.serve(script, keys, arguments, cancellation, call);
-        self.channel.get_mut().shared_cpu = None;
-        result
-    }
-
-    fn serve(
-        &mut self,
-        script: &Script,
-        keys: &[Bytes],
-        arguments: &[Bytes],
-        cancellation: &Cancellation,
-        call: Call,
-    ) -> Result<Reply, ScriptError> {
+        affinity::share_cpu(channel.process.pid);
         let list = |items: &[Bytes]| Reply::Array(items.iter().cloned().map(Reply::Bulk).collect());
         let request = Reply::Array(vec![Reply::bulk(script.sha.clone()), list(keys), list(arguments)]);
         let mut response = self.exchange(Kind::Run, &request)?;
@@ -176,8 +163,6 @@ struct Channel {
     /// The credited commands of this script.
     commands: u32,
     low_priority: bool,
-    /// Set while a script runs at the normal priority.
-    shared_cpu: Option<SharedCpu>,
 }
 
 impl Channel {
@@ -197,7 +182,6 @@ impl Channel {
             cpu_baseline: None,
             commands: 0,
             low_priority: false,
-            shared_cpu: None,
         })
     }
 
@@ -228,9 +212,7 @@ impl Channel {
         if used >= SLOW_SCRIPT + self.commands * CPU_PER_COMMAND / 5 && !self.low_priority {
             self.low_priority = true;
             // On a busy CPU, a child with a lower priority would hardly run.
-            if let Some(shared) = self.shared_cpu.take() {
-                shared.release(self.process.pid);
-            }
+            affinity::release_both(self.process.pid);
             self.process.lower_priority();
         }
         if used >= CPU_LIMIT + self.commands * CPU_PER_COMMAND {

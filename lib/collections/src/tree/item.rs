@@ -145,12 +145,18 @@ pub fn quote(bytes: &[u8]) -> Vec<u8> {
 /// Reverses [`quote`] for a valid JSON value. Fails unless it is a string.
 pub fn unquote(json: &[u8]) -> Result<Cow<'_, [u8]>, Error> {
     match json {
-        [b'"', plain @ .., b'"'] if !plain.contains(&b'\\') && !plain.contains(&BLOCK_LEAD_BYTE) => Ok(plain.into()),
+        [b'"', plain @ .., b'"'] if !has_escape(plain) => Ok(plain.into()),
         _ => match serde_json::from_slice::<String>(json) {
             Ok(text) => Ok(unescape(&text).into_owned().into()),
             Err(_) => Err(damaged("an element is not a string")),
         },
     }
+}
+
+/// Without an early exit, the loop is vectorised.
+fn has_escape(text: &[u8]) -> bool {
+    text.iter()
+        .fold(false, |found, byte| found | (*byte == b'\\') | (*byte == BLOCK_LEAD_BYTE))
 }
 
 fn to_json(scalar: impl serde::Serialize, capacity: usize) -> Vec<u8> {

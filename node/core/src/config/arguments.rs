@@ -10,7 +10,8 @@ use super::{
     scalar::Scalar,
 };
 
-const WORKER_KEYS: &str = "*unacked, *unacked_mutex*, *_kombu.binding.*, rq:worker*, rq:wip:*, rq:clean_*, rq:*:first_seen:*, rq:scheduler*";
+const WORKER_KEYS: &str =
+    "*unacked, *unacked_mutex*, *_kombu.binding.*, rq:worker*, rq:wip:*, rq:clean_*, rq:*:first_seen:*, rq:scheduler*";
 
 /// An unparsed value and its source.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -102,7 +102,12 @@ impl ServerInfo {
             ),
             "Persistence" => "loading:0 async_loading:0 rdb_bgsave_in_progress:0 aof_rewrite_in_progress:0".to_owned(),
             "Stats" => format!("kvfleet_keys:{} kvfleet_max_keys:{}", used()?.keys, limits.quota_keys),
-            "Replication" => format!("role:master connected_slaves:{}", app.leader().followers_with(0)),
+            "Replication" => format!(
+                "role:master connected_slaves:{} master_replid:{}",
+                app.leader().followers_with(0),
+                // As in Redis, it changes when the data is replaced.
+                crate::lua::sha1_hex(format!("{} {}", tenant.config.uid, tenant.id.0).as_bytes())
+            ),
             "Cluster" => "cluster_enabled:0".to_owned(),
             _ => String::new(),
         })

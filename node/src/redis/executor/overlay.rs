@@ -6,12 +6,9 @@ mod pages;
 pub(crate) mod plan;
 mod random;
 pub(crate) mod scan;
+mod slots;
 
-use std::{
-    collections::{BTreeMap, HashSet},
-    sync::Arc,
-    time::Instant,
-};
+use std::{collections::HashSet, sync::Arc, time::Instant};
 
 use kvfleet_node_core::{limits::fair_share::SharePool, protocol::problem::Failure, raft::ReadPoint};
 use kvfleet_node_state::state::{MAX_INLINE_BYTES, Paged, Tenant, TenantId, View, Write};
@@ -22,7 +19,7 @@ use kvfleet_redis::{
 };
 use kvfleet_sync::locked::Locked;
 
-use self::{budget::Budget, pages::RoundPages};
+use self::{budget::Budget, pages::RoundPages, slots::Slots};
 use super::statistics::RoundCounts;
 use crate::redis::outcome::over_limit;
 use crate::redis::retained::Retained;
@@ -57,7 +54,7 @@ pub(crate) struct Overlay {
     pub(crate) next_expiry_ms: u64,
     pub(crate) budget: Arc<Budget>,
     pub(crate) counts: RoundCounts,
-    slots: BTreeMap<String, Box<Slot>>,
+    slots: Slots<Slot>,
     /// Whether a read has skipped a record whose expiry the log has not recorded.
     pub(crate) has_unrecorded_expiry: bool,
     /// Whether a range was read, which a write cannot check.
@@ -107,7 +104,7 @@ impl Overlay {
             view,
             tenant,
             counts: RoundCounts::default(),
-            slots: BTreeMap::new(),
+            slots: Slots::default(),
             has_unrecorded_expiry: false,
             has_scanned: false,
             needs_leader: false,
@@ -161,7 +158,7 @@ impl Overlay {
     }
 
     pub(crate) fn has_read_any(&self, keys: &HashSet<String>) -> bool {
-        (self.has_scanned && !keys.is_empty()) || self.slots.keys().any(|key| keys.contains(key))
+        (self.has_scanned && !keys.is_empty()) || self.slots.iter().any(|(key, _)| keys.contains(key))
     }
 
     pub(crate) fn is_written(&self, key: &str) -> bool {
@@ -179,7 +176,7 @@ impl Overlay {
     }
 
     fn read(&mut self, key: &str) -> Result<&mut Slot, Failure> {
-        if !self.slots.contains_key(key) {
+        if self.slots.get_mut(key).is_none() {
             self.budget.count_read()?;
             let mut header = self.view.header(self.tenant.id, key)?;
             self.has_unrecorded_expiry |= header.take_if(|header| header.is_expired(self.now_ms)).is_some();
@@ -195,14 +192,14 @@ impl Overlay {
                     .extend(matches!(info.value_type, Type::List | Type::SortedSet).then(|| key.to_owned()));
             }
             self.slots.insert(
-                key.to_owned(),
-                Box::new(Slot {
+                key,
+                Slot {
                     revision,
                     read_bytes: entry.as_ref().map_or(0, |entry| entry.read_bytes),
                     entry: entry.map(Box::new),
                     held_bytes,
                     ..Slot::default()
-                }),
+                },
             );
         }
         let slot = self.slots.get_mut(key).expect("the slot was just inserted");
@@ -211,10 +208,11 @@ impl Overlay {
     }
 
     fn write(&mut self, key: &str) -> Result<&mut Slot, Failure> {
-        if !self.slots.contains_key(key) {
+        if self.slots.get_mut(key).is_none() {
             self.charge(SLOT_BYTES + 2 * key.len() as u64)?;
+            self.slots.insert(key, Slot::default());
         }
-        let slot = self.slots.entry(key.to_owned()).or_default();
+        let slot = self.slots.get_mut(key).expect("the slot was just inserted");
         self.has_new_write = true;
         let is_first_write = slot.writer.replace(self.unit) != Some(self.unit);
         self.unit_written_keys += u64::from(is_first_write);

@@ -120,6 +120,7 @@ impl Round {
         };
         runner.serve_ready_keys();
         runner.run_queue();
+        crate::lua::release_cpu();
         let Runner { round, failures, .. } = runner;
         *state.queues.lock() = round.draining.history;
         failures.into_iter().for_each(|(id, outcome)| backlog.settle(id, outcome));

@@ -436,7 +436,7 @@ impl Executor {
                 queued.hand_back();
             }
         }
-        let mut watches = self.state.watches.lock();
+        let watches = self.state.watches.lock();
         overlay.written().for_each(|key| watches.record_write(key));
     }
 

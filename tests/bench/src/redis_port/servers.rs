@@ -120,7 +120,8 @@ pub fn compare(launcher: &Launcher, rounds: u32, duration: Duration, filter: &st
 }
 
 fn expand(command: &str, number: &str) -> String {
-    command.replace('#', number).replace('$', &"v".repeat(VALUE_BYTES))
+    // Kvrocks does not write a field whose value stays the same.
+    command.replace('#', number).replace('$', &format!("{number:v<VALUE_BYTES$}"))
 }
 
 impl Load {

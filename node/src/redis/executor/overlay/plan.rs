@@ -59,7 +59,7 @@ impl Overlay {
         let (mut added_bytes, mut grown_keys) = (0, 0);
         let level = self.view.level();
         let paging = Paging { limits, level, page_above };
-        for (key, slot) in &mut self.slots {
+        for (key, slot) in self.slots.sorted_mut() {
             slot.entry.take_if(|entry| entry.is_empty());
             // Unless an operation takes the condition, it becomes a check.
             let mut condition = slot.revision.map(|revision| {
@@ -74,7 +74,7 @@ impl Overlay {
                 _ if slot.writer.is_none() => {}
                 None if slot.revision == Some(0) => {}
                 None => write.operations.push(Operation::Delete(Delete {
-                    key: key.clone(),
+                    key: key.to_owned(),
                     condition: take_condition(),
                 })),
                 Some(entry) => {
@@ -92,7 +92,7 @@ impl Overlay {
             // Such a write may leave no revision, so only this executor's watches notice it.
             self.needs_leader |= slot.writer.is_some() && (slot.is_unchanged || (slot.entry.is_none() && slot.revision.is_none()));
             write.checks.extend(condition.map(|condition| Check {
-                key: key.clone(),
+                key: key.to_owned(),
                 condition,
             }));
         }
@@ -127,16 +127,13 @@ impl Overlay {
     }
 
     pub(crate) fn written(&self) -> impl Iterator<Item = &str> {
-        self.slots
-            .iter()
-            .filter(|(_, slot)| slot.writer.is_some())
-            .map(|(key, _)| key.as_str())
+        self.slots.iter().filter(|(_, slot)| slot.writer.is_some()).map(|(key, _)| key)
     }
 
     /// Returns the keys whose values were only read.
     pub(crate) fn used(&self) -> impl Iterator<Item = &str> {
         let used = self.slots.iter().filter(|(_, slot)| slot.writer.is_none() && slot.entry.is_some());
-        used.map(|(key, _)| key.as_str())
+        used.map(|(key, _)| key)
     }
 
     /// Shares the large flat collections with `cache`: the unchanged ones, and those that `operations` have written with these results.
@@ -148,7 +145,7 @@ impl Overlay {
                 .filter_map(|(operation, result)| Some((operation.key(), result.as_ref().ok()?.revision()?)))
                 .collect()
         };
-        for (key, slot) in &self.slots {
+        for (key, slot) in self.slots.iter() {
             let Some(Entry {
                 value: Some(Value::Collection(collection)),
                 paged: None,
@@ -162,7 +159,7 @@ impl Overlay {
             }
             let revision = match slot.writer.is_none() || slot.is_unchanged {
                 true => slot.revision,
-                false => revisions.get_or_insert_with(list_revisions).get(key.as_str()).copied(),
+                false => revisions.get_or_insert_with(list_revisions).get(key).copied(),
             };
             let Some(version) = revision.map(|revision| (self.tenant.id, revision)) else {
                 continue;
@@ -175,7 +172,7 @@ impl Overlay {
             {
                 let bytes = decoded_bytes(collection) + 2 * key.len() as u64;
                 let value = Value::Collection(collection.clone());
-                cache.insert(key.clone(), DecodedCollection { version, value }, bytes);
+                cache.insert(key.to_owned(), DecodedCollection { version, value }, bytes);
             }
         }
     }

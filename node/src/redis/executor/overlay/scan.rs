@@ -99,12 +99,12 @@ impl Overlay {
         let start = after
             .filter(|after| *after >= prefix)
             .map_or(Bound::Included(prefix), Bound::Excluded);
-        for (key, slot) in self.slots.range::<str, _>((start, Bound::Unbounded)) {
-            if !key.starts_with(prefix) || page.next.as_ref().is_some_and(|last| key > last) {
+        for (key, slot) in self.slots.sorted_from(start) {
+            if !key.starts_with(prefix) || page.next.as_deref().is_some_and(|last| key > last) {
                 break;
             }
             let entry = slot.entry.as_ref().filter(|entry| !entry.is_empty());
-            page.keys.insert(key.clone(), entry.map(|entry| entry.info.value_type));
+            page.keys.insert(key.to_owned(), entry.map(|entry| entry.info.value_type));
         }
         page.keys.retain(|key, _| database_of(key) == database);
         Ok(page)

@@ -304,6 +304,18 @@ def test_rest_of_a_redis_pipeline_gets_errors_before_the_close(shards, tenant):
     assert [wire.read().partition(" ")[0] for _ in range(1501)] == ["-TRYAGAIN"] * 1500 + [""]
 
 
+def test_redis_reads_do_not_wait_for_a_held_write(shards, tenant):
+    reader, writer = connect(tenant), connect(tenant)
+    assert reader.pipeline("HSET h f 1", "SET a 2") == [":1", "+OK"]
+    move = FrozenMove(tenant, shards[0], shards[1])
+    writer.send("SET a 3")
+    for _ in range(5):
+        replies = reader.pipeline("HGET h f", "MGET a", "EXISTS a absent", "KEYS h*", "MULTI", "HLEN h", "EXEC")
+        assert replies == [b"1", [b"2"], ":1", [b"h"], "+OK", "+QUEUED", [":1"]]
+    move.finish()
+    assert writer.read() == "", "the write has timed out before the reads"
+
+
 def test_clients_under_load_see_each_write_once(shards, tenant):
     def client(shard):
         through, values = tenant.through(shard), []

@@ -1,8 +1,8 @@
 name: a-redis-key-is-not-admitted
 proves: every key of a command or script passes the rules
 file: node/src/redis/executor/keyspace.rs
-find: "verbs.iter().try_for_each(admit)"
-replace: "verbs.iter().skip(2).try_for_each(admit)"
+find: "admit(Keys::Prefix(\"\")).is_ok()"
+replace: "true"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis, -k, rules_cover]
 ---

@@ -78,7 +78,7 @@ check: [dev/pytest, tests/redis, -x, -k, "every_reply and kvnode"]
 name: scripts-share-a-microsecond
 proves: each reading of the clock is later than the previous one
 file: node/src/redis/executor/keyspace.rs
-find: "self.overlay.clock_us().max(self.state.last_clock_us + 1)"
+find: "self.overlay.clock_us().max(self.state.last_clock_us.load(Relaxed) + 1)"
 replace: "self.overlay.clock_us().min(self.overlay.now_ms * 1_000)"
 prepare: [[dev/cargo, build, --bin, kvnode]]
 check: [dev/pytest, tests/redis, -x, -k, sliding_window]
@@ -134,8 +134,8 @@ check: [dev/pytest, tests/redis, -x, -k, "every_reply and kvnode"]
 name: a-get-overtakes-a-message
 proves: a client that subscribes and then reads gets the value or the message
 file: node/src/redis/executor/shared.rs
-find: "!self.channels.is_announced(key)"
-replace: "!self.channels.is_announced(key) || !key.is_empty()"
+find: "self.channels.announced()?"
+replace: "None"
 prepare: [[dev/cargo, build, --bin, kvnode]]
 check: [dev/pytest, tests/redis/libraries/test_celery_results.py, -x, -k, result]
 minutes: 15

@@ -56,8 +56,8 @@ check: [dev/pytest, tests/redis, -k, same_bytes]
 ---
 name: discarded-round-is-counted
 proves: INFO counts a command once
-file: node/src/redis/executor/info.rs
-find: "self.round = RoundCounts::default();"
-replace: ""
+file: node/src/redis/executor/task.rs
+find: "round.overlay.retain(&self.state.collections, &[], &[]);"
+replace: "self.shared.statistics.add_round(&round.overlay.counts);"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis, -k, each_command_once]

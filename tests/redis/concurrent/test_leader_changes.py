@@ -50,6 +50,7 @@ class Probes:
         subscriber.call(f"SUBSCRIBE {self.channel}")
         requests = [f"GET {self.key}", f"EVAL GET {self.key}", f"BLPOP {self.queue} 0.01", f"PUBLISH {self.channel} old", "TIME"]
         self.requests = {self.connect(): request for request in episode.rng.sample(requests, 3)}
+        self.requests[self.connect()] = episode.rng.choice([f"MGET {self.key}", f"LLEN {self.queue}", f"TYPE {self.key}"])
         self.requests[subscriber] = episode.rng.choice(["PING", f"SUBSCRIBE {self.channel}2", f"UNSUBSCRIBE {self.channel}"])
         self.late_subscriber = self.connect()
         self.requests[self.late_subscriber] = f"SUBSCRIBE {self.channel}"

@@ -124,7 +124,7 @@ impl ServerInfo {
             "Memory" => size_fields("used_memory_peak", self.peak_bytes),
             "Stats" => format!(
                 "total_connections_received:{} total_commands_processed:{} keyspace_hits:{} keyspace_misses:{} pubsub_channels:{} \
-                 pubsub_patterns:{} pubsubshard_channels:{}",
+                 pubsub_patterns:{} pubsubshard_channels:{} kvfleet_pending_prefix_deletes:{}",
                 shared.total_connections.load(Relaxed),
                 shared.statistics.total_calls(),
                 shared.statistics.hits.load(Relaxed),
@@ -132,6 +132,7 @@ impl ServerInfo {
                 shared.channels.count(TopicKind::Channel),
                 shared.channels.count(TopicKind::Pattern),
                 shared.channels.count(TopicKind::Shard),
+                overlay.view.pending_ranges(overlay.tenant.id).len(),
             ),
             "Commandstats" => shared.statistics.by_command(),
             "Keyspace" => self.key_counts.fields(overlay)?,

@@ -2,23 +2,26 @@
 //!
 //! A `pair` reads the same keys from both servers, and writes the `edit` that removes each difference. A `pass` does that for all keys,
 //! and `follow` for those in the source's `changes`. A key is done only when a later comparison finds it equal.
+//! `verdict` decides whether that proves the servers equal.
 
 mod changes;
 mod databases;
 mod edit;
 mod endpoint;
 mod follow;
+mod observation;
+mod overlap;
 mod pair;
 mod pass;
 mod read;
 mod report;
-mod statistics;
 mod stream;
 mod value;
+mod verdict;
 
 use std::{path::PathBuf, time::Duration};
 
-use self::{changes::Notifications, databases::Databases, endpoint::Endpoint, pair::Pair, pass::Side, report::Report};
+use self::{changes::Notifications, databases::Databases, endpoint::Endpoint, pair::Pair, report::Report, verdict::Side};
 use crate::{
     connect::redis::{Login, RedisServer, TlsFiles},
     context::Context,
@@ -30,7 +33,7 @@ use crate::{
 const SOURCE_LOGIN: Login = Login {
     password_variable: "REDISCLI_AUTH",
     flag_prefix: "--redis",
-    rights: "the rights `~* &* +@read +@transaction +select +info +time +ping +psubscribe +config|get`",
+    rights: "the rights `~* &* +@read +select +info +time +ping +psubscribe +config|get`",
     url_hint: "",
 };
 const TARGET_LOGIN: Login = Login {
@@ -101,6 +104,9 @@ pub async fn run(command: Command, context: &Context) -> Result<()> {
 
 fn sync(pair: &mut Pair<'_>, args: &SyncArgs, report: Report) -> Result<()> {
     pair.target.check_for_writes()?;
+    if matches!(pair.databases, Databases::All) {
+        refuse_missing_databases(pair)?;
+    }
     let notifications = if args.assume_notifications {
         Notifications::Assumed
     } else {
@@ -146,6 +152,17 @@ fn sync(pair: &mut Pair<'_>, args: &SyncArgs, report: Report) -> Result<()> {
             format!("{cause}. The target is incomplete. To continue, run the command again."),
         )
     })
+}
+
+fn refuse_missing_databases(pair: &mut Pair<'_>) -> Result<()> {
+    for database in pair.source.databases()? {
+        if database != 0 && pair.source.count_keys(database)? > 0 && !pair.target.has_database(database)? {
+            return Err(Error::other(format!(
+                "the source has keys in database {database}, which the target lacks; copy one database at a time, by naming one in both URLs"
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn refuse_other_databases(source: &mut Endpoint<'_>) -> Result<()> {

@@ -56,25 +56,25 @@ check: [dev/pytest, tests/redis/migration/test_conditions.py, -k, running_writer
 ---
 name: a-redis-sync-misses-a-flushed-target
 proves: a sync does not succeed after the target was flushed
-file: cli/src/migrate/follow.rs
-find: 'if has_same_sample &&'
-replace: 'if (has_same_sample || streams.is_empty()) &&'
+file: cli/src/migrate/verdict.rs
+find: "new.replacing != old.replacing"
+replace: "false"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis/migration/test_conditions.py, -k, flush_is_noticed]
 ---
 name: a-redis-sync-trusts-assumed-notifications
 proves: a hidden setting needs a full pass in the pause
 file: cli/src/migrate/changes.rs
-find: '=> Ok(self)'
-replace: '=> Ok(Notifications::Checked)'
+find: "=> Ok(self)"
+replace: "=> Ok(Notifications::Checked)"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis/migration/test_mistakes.py, -k, one_event]
 ---
 name: a-redis-sync-misses-a-reconfiguration
 proves: a setting that is lowered and restored is noticed
-file: cli/src/migrate/statistics.rs
-find: '"config|set"'
-replace: '"config|help"'
+file: cli/src/migrate/observation.rs
+find: "\"config|set\""
+replace: "\"config|help\""
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis/migration/test_mistakes.py, -k, briefly_lowered]
 ---

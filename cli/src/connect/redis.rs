@@ -1,9 +1,12 @@
-//! Reaches a server over the Redis protocol.
+//! Reaches a server over the Redis protocol, and reads its values for imports and migrations.
 
-mod replies;
+mod pager;
+mod requests;
 mod server;
+pub mod stream;
 
 pub use self::{
-    replies::{FIELD_TTL, Info, has_field_ttl, optional, parse_id, required},
+    pager::{Page, Pager},
+    requests::{Bytes, FIELD_TTL, NO_ARGUMENTS, command, field_ttls, has_field_ttl, parse_score, parse_type},
     server::{Login, RedisServer, Session, TlsFiles},
 };

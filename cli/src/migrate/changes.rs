@@ -14,13 +14,9 @@ use std::{
 
 use redis::{Value, cmd};
 
-use super::{
-    databases::Databases,
-    endpoint::{Bytes, Endpoint},
-    value::Key,
-};
+use super::{databases::Databases, endpoint::Endpoint, value::Key};
 use crate::{
-    connect::redis::{RedisServer, Session},
+    connect::redis::{Bytes, RedisServer, Session},
     error::{Error, Result},
 };
 
@@ -37,11 +33,13 @@ pub enum Notifications {
 }
 
 impl Notifications {
-    /// Returns `Checked` if the source has revealed the setting.
+    /// Returns `Checked` if the source shows that it reports all classes.
     pub fn check(self, source: &mut Endpoint<'_>) -> Result<Self> {
         let has_all = |flags: &str, letters: &str| letters.chars().all(|letter| flags.contains(letter));
         match source.setting("notify-keyspace-events")? {
-            Some(flags) if has_all(&flags, "EA") || has_all(&flags, "Eg$lshzxet") => Ok(Notifications::Checked),
+            Some(flags) if has_all(&flags, "EA") => Ok(Notifications::Checked),
+            // These are all classes of Redis 7.0. A newer server has more.
+            Some(flags) if has_all(&flags, "Eg$lshzxet") => Ok(Notifications::Assumed),
             Some(flags) => Err(source.unusable(&format!(
                 "it does not report all changes; run `CONFIG SET notify-keyspace-events '{flags}EA'` there"
             ))),

@@ -6,10 +6,11 @@ use kvfleet_redis::value::Type;
 use redis::Cmd;
 
 use super::{
-    endpoint::{Bytes, NO_ARGUMENTS, command},
+    overlap::overlap,
     stream,
     value::{Content, Entry},
 };
+use crate::connect::redis::{Bytes, NO_ARGUMENTS, command};
 
 /// These keep a command within the Redis port's limit of changed pages.
 const COMMAND_ELEMENTS: usize = 500;
@@ -22,7 +23,17 @@ pub fn edit(key: &[u8], source: Option<&Entry>, target: Option<&Entry>) -> Vec<C
         (Content::Unread | Content::Unsupported(_), _) => return Vec::new(),
         (Content::String(new), Some(Content::String(old))) if new == old => Vec::new(),
         (Content::String(new), _) => return vec![command("SET", key, (new, source.expires_at_ms.map(|at_ms| ("PXAT", at_ms))))],
-        (Content::List(new), Some(Content::List(old))) if new.starts_with(old) => push(key, new.split_at(old.len()).1),
+        (Content::List(new), Some(Content::List(old)))
+            if let (kept, start) = overlap(old, new)
+                && !kept.is_empty() =>
+        {
+            let trim = (kept.len() < old.len()).then(|| command("LTRIM", key, (kept.start, kept.end - 1)));
+            let head = chunked("LPUSH", key, new.iter().take(start).rev().map(|element| [element]));
+            trim.into_iter()
+                .chain(head)
+                .chain(push(key, new.split_at(start + kept.len()).1))
+                .collect()
+        }
         (Content::List(new), _) => delete.into_iter().chain(push(key, new)).collect(),
         (Content::Members(kind, new), Some(Content::Members(_, old))) => edit_members(key, *kind, new, old),
         (Content::Members(kind, new), _) => delete.into_iter().chain(edit_members(key, *kind, new, &BTreeMap::new())).collect(),

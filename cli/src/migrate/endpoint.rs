@@ -1,11 +1,12 @@
 //! The source or the target: a connection, and what its server supports.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use redis::{Cmd, FromRedisValue, Value, cmd};
 
+use super::observation::{Observation, OwnCalls};
 use crate::{
-    connect::redis::{RedisServer, Session},
+    connect::redis::{Bytes, NO_ARGUMENTS, Page, Pager, RedisServer, Session, command},
     error::{Error, ErrorKind, Result},
 };
 
@@ -17,21 +18,11 @@ const KVFLEET_COMMAND_BYTES: usize = 16 << 20;
 /// The size of a value if MEMORY is not allowed.
 const ASSUMED_BYTES: u64 = 64 << 10;
 const PIPELINE_COMMANDS: usize = 2_000;
-
-pub type Bytes = Vec<u8>;
-
-/// Starts a command such as `XINFO GROUPS key`.
-pub fn command(words: &str, key: &[u8], arguments: impl redis::ToRedisArgs) -> Cmd {
-    let mut command = Cmd::new();
-    for word in words.split(' ') {
-        command.arg(word);
-    }
-    command.arg(key).arg(arguments);
-    command
-}
-
-/// The `arguments` of a [`command`] that has none.
-pub const NO_ARGUMENTS: Option<u8> = None;
+/// Higher databases are found only through INFO.
+const MAX_PROBED_DATABASES: i64 = 256;
+/// A duration is read again if the readings of the clock around it are further apart.
+const MAX_TIMING_GAP_MS: i64 = 500;
+const TIMING_ATTEMPTS: usize = 10;
 
 pub struct Endpoint<'a> {
     pub server: &'a RedisServer,
@@ -42,8 +33,7 @@ pub struct Endpoint<'a> {
     pub is_before_7: bool,
     /// Whether the last request failed in a way that a new connection may fix.
     pub is_broken: bool,
-    /// The number of CONFIG commands that the server has accepted from this endpoint.
-    pub config_calls: u64,
+    own_calls: OwnCalls,
     session: Session<'a>,
     database: i64,
 }
@@ -59,24 +49,44 @@ impl<'a> Endpoint<'a> {
             is_kvfleet: false,
             is_before_7: false,
             is_broken: false,
-            config_calls: 0,
+            own_calls: OwnCalls::default(),
             database: server.database(),
         };
-        let info = endpoint.info("default")?;
+        let info = endpoint.info(None)?;
         let field = |name: &str| info.get(name).map(String::as_str);
         if field("cluster_enabled") == Some("1") {
             return Err(
                 endpoint.unusable("a node of a Redis Cluster has only a part of the keys; use `kubectl kv import` for each primary")
             );
         }
-        if field("role") == Some("slave") {
-            return Err(endpoint.unusable("a replica may lack the last writes; use its primary"));
+        if field("redis_mode").or(field("server_mode")) == Some("sentinel") {
+            let cause = "a Sentinel holds no keys; use the primary that `SENTINEL GET-MASTER-ADDR-BY-NAME` returns";
+            return Err(Error::other(cause).context(&endpoint.label));
         }
+        endpoint.check_role(&info)?;
         endpoint.run_id = info.get("run_id").cloned();
         endpoint.is_kvfleet = field("kvfleet_version").is_some();
         let probe = endpoint.pipeline([command("PEXPIRETIME", b"key", NO_ARGUMENTS)])?.next();
         endpoint.is_before_7 = matches!(probe, Some(Value::ServerError(error)) if error.code() == "ERR");
         Ok(endpoint)
+    }
+
+    fn check_role(&self, info: &BTreeMap<String, String>) -> Result<()> {
+        match info.get("role").map(String::as_str) {
+            Some("slave" | "replica") => Err(self.unusable("it is a replica, which may lack the last writes; use its primary")),
+            _ => Ok(()),
+        }
+    }
+
+    /// Fails if the server has become a replica.
+    pub fn observe(&mut self) -> Result<Observation> {
+        let mut info = BTreeMap::new();
+        // Redis 6 takes one section at a time. A section that the server refuses counts as missing evidence.
+        for reply in self.pipeline(Observation::SECTIONS.map(|section| command("INFO", section.as_bytes(), NO_ARGUMENTS)))? {
+            info.extend(fields(&self.require::<String>(Some(reply)).unwrap_or_default()));
+        }
+        self.check_role(&info)?;
+        Ok(Observation::of(&info, self.own_calls))
     }
 
     pub fn has_field_expiry(&self) -> bool {
@@ -140,7 +150,6 @@ impl<'a> Endpoint<'a> {
     pub fn convert<T: FromRedisValue>(&self, reply: Option<Value>) -> Result<Option<T>> {
         match reply {
             Some(Value::Nil) => Ok(None),
-            Some(Value::ServerError(error)) if error.code() == "NOGROUP" || error.details() == Some("no such key") => Ok(None),
             reply => self.session.convert(reply).map_err(|error| error.context(&self.label)),
         }
     }
@@ -163,17 +172,31 @@ impl<'a> Endpoint<'a> {
 
     /// Returns each reply with the server's time in milliseconds, to which the durations in it refer.
     pub fn timed(&mut self, commands: impl Iterator<Item = Cmd>) -> Result<Vec<(i64, Option<Value>)>> {
+        // Some servers refuse every transaction while their memory is full.
+        let between_times = |command: &Cmd| [cmd("TIME"), command.clone(), cmd("TIME")];
+        let parse = |server: &Self, replies: &mut std::vec::IntoIter<Value>| {
+            let (start, reply) = (milliseconds(server.require(replies.next())?), replies.next());
+            let end = milliseconds(server.require(replies.next())?);
+            Ok::<_, Error>((end - start <= MAX_TIMING_GAP_MS).then_some((start.midpoint(end), reply)))
+        };
+        let commands = Vec::from_iter(commands);
+        let mut replies = self.pipeline(commands.iter().flat_map(between_times))?;
         let mut results = Vec::new();
-        for reply in self.pipeline(commands.flat_map(|command| [cmd("MULTI"), cmd("TIME"), command, cmd("EXEC")]))? {
-            match reply {
-                Value::Array(mut replies) => {
-                    let reply = replies.pop();
-                    results.push((milliseconds(self.require(replies.pop())?), reply));
+        for command in &commands {
+            let mut result = parse(self, &mut replies)?;
+            for _ in 1..TIMING_ATTEMPTS {
+                if result.is_none() {
+                    let mut again = self.pipeline(between_times(command))?;
+                    result = parse(self, &mut again)?;
                 }
-                status => drop(self.require::<String>(Some(status))?),
             }
+            results.push(result.ok_or_else(|| Error::unavailable("it is too busy to report exact times").context(&self.label))?);
         }
         Ok(results)
+    }
+
+    pub fn page(&self, pager: &mut Pager, reply: Value) -> Result<Option<Page>> {
+        pager.accept(&self.session, reply).map_err(|error| error.context(&self.label))
     }
 
     /// Estimates the bytes of each value.
@@ -191,17 +214,16 @@ impl<'a> Endpoint<'a> {
         self.query(&cmd("TIME")).map(milliseconds)
     }
 
-    pub fn info(&mut self, section: &str) -> Result<BTreeMap<String, String>> {
+    fn info(&mut self, section: Option<&str>) -> Result<BTreeMap<String, String>> {
         let text: String = self.query(cmd("INFO").arg(section))?;
-        let fields = text.lines().filter_map(|line| line.split_once(':'));
-        Ok(fields.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
+        Ok(fields(&text).collect())
     }
 
     /// Returns `None` if the server does not reveal the setting.
     pub fn setting(&mut self, name: &str) -> Result<Option<String>> {
         let reply = self.pipeline([command("CONFIG GET", name.as_bytes(), NO_ARGUMENTS)])?.next();
         let words = self.require::<Vec<String>>(reply).ok();
-        self.config_calls += u64::from(words.is_some());
+        self.own_calls.config += u64::from(words.is_some());
         Ok(words.and_then(|mut words| words.pop()))
     }
 
@@ -211,11 +233,29 @@ impl<'a> Endpoint<'a> {
         if self.is_kvfleet {
             return Ok((0..KVFLEET_DATABASES).collect());
         }
-        Ok(self
-            .info("keyspace")?
-            .keys()
-            .filter_map(|name| name.strip_prefix("db")?.parse().ok())
-            .collect())
+        let listed = self.info(Some("keyspace"))?;
+        let mut databases: BTreeSet<_> = listed.keys().filter_map(|name| name.strip_prefix("db")?.parse().ok()).collect();
+        // Some servers list none of their databases.
+        if databases.is_empty() && !self.has_database(i32::MAX.into())? {
+            for database in 1..MAX_PROBED_DATABASES {
+                if !self.has_database(database)? {
+                    break;
+                }
+                databases.extend((self.count_keys(database)? > 0).then_some(database));
+            }
+        }
+        databases.insert(0);
+        Ok(databases.into_iter().collect())
+    }
+
+    /// A server with a single database may accept every number.
+    pub fn has_database(&mut self, database: i64) -> Result<bool> {
+        match self.pipeline([cmd("SELECT").arg(database).clone()])?.next() {
+            Some(Value::ServerError(error)) if error.code() == "ERR" => return Ok(false),
+            reply => self.require::<()>(reply)?,
+        }
+        self.database = database;
+        Ok(true)
     }
 
     pub fn select(&mut self, database: i64) -> Result<()> {
@@ -231,7 +271,7 @@ impl<'a> Endpoint<'a> {
     pub fn count_keys(&mut self, database: i64) -> Result<u64> {
         // DBSIZE reads all keys of a tenant that has several databases. The counts of INFO may be estimates, but their sum is exact.
         if self.is_kvfleet
-            && let Some(line) = self.info("keyspace")?.get(&format!("db{database}"))
+            && let Some(line) = self.info(Some("keyspace"))?.get(&format!("db{database}"))
             && let Some(keys) = line.split(',').find_map(|field| field.strip_prefix("keys=")?.parse().ok())
         {
             return Ok(keys);
@@ -250,6 +290,7 @@ impl<'a> Endpoint<'a> {
         let fits = |command: &Cmd| !self.is_kvfleet || command.get_packed_command().len() <= KVFLEET_COMMAND_BYTES;
         let edits: Vec<_> = edits.into_iter().map(|edit| edit.iter().all(fits).then_some(edit)).collect();
         let lengths: Vec<_> = edits.iter().map(|edit| edit.as_ref().map(Vec::len)).collect();
+        self.own_calls.writes += lengths.iter().flatten().sum::<usize>() as u64;
         let mut replies = self.pipeline(edits.into_iter().flatten().flatten())?;
         let mut errors = Vec::new();
         for length in lengths {
@@ -269,6 +310,11 @@ impl<'a> Endpoint<'a> {
         }
         Ok(errors)
     }
+}
+
+fn fields(info: &str) -> impl Iterator<Item = (String, String)> {
+    let fields = info.lines().filter_map(|line| line.split_once(':'));
+    fields.map(|(name, value)| (name.to_owned(), value.to_owned()))
 }
 
 fn milliseconds((seconds, microseconds): (i64, i64)) -> i64 {

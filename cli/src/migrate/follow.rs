@@ -9,10 +9,10 @@ use std::{
 use super::{
     changes::{Notifications, Subscription},
     pair::{Mode, Pair},
-    pass::{self, Side},
+    pass,
     report::Report,
-    statistics::Statistics,
     value::{Difference, Key},
+    verdict::{Check, Doubt, Observations, Side, Verdict, doubts, verdict},
 };
 use crate::{
     error::{Error, Result},
@@ -32,14 +32,16 @@ pub fn run(pair: &mut Pair<'_>, notifications: Notifications, report: Report) ->
     let requests = read_requests(report);
     let mut follower = Follower {
         subscription: Subscription::start(&pair.source, pair.databases)?,
-        statistics: Statistics::read(&mut pair.source)?,
-        needs_final_pass: false,
+        observed: pair.observe()?,
+        doubt: None,
         unchecked: BTreeSet::new(),
         last_write: None,
         notifications,
         report,
     };
     pass::copy(pair, report, |pair| follower.limit_backlog(pair))?;
+    // The comparison covers whatever has happened during the copy.
+    follower.observed = pair.observe()?;
     let copied_at = Instant::now();
     follower.compare_all(pair)?;
     let pass_time = copied_at.elapsed();
@@ -47,7 +49,7 @@ pub fn run(pair: &mut Pair<'_>, notifications: Notifications, report: Report) ->
     loop {
         let started = Instant::now();
         let keys = follower.round(pair)?;
-        let final_pass = if follower.needs_final_pass { pass_time } else { Duration::ZERO };
+        let final_pass = if follower.doubt.is_some() { pass_time } else { Duration::ZERO };
         match refusal(pair) {
             Some(cause) => report.incomplete(&cause)?,
             None => report.following(keys, started.elapsed() * ROUNDS_PER_PAUSE + QUIET_PERIOD + final_pass)?,
@@ -94,9 +96,10 @@ struct Write {
 
 struct Follower {
     subscription: Subscription,
-    statistics: Statistics,
-    /// Whether some notifications may have been off, so that only a pass in the pause proves equality.
-    needs_final_pass: bool,
+    /// As of the start of the last round.
+    observed: Observations,
+    /// The reason why only a pass in the pause can prove equality.
+    doubt: Option<Doubt>,
     /// The keys that have changed, or that differed in their last comparison.
     unchecked: BTreeSet<Key>,
     last_write: Option<Write>,
@@ -145,59 +148,118 @@ impl Follower {
     }
 
     fn round(&mut self, pair: &mut Pair<'_>) -> Result<usize> {
-        // The statistics come first, so that they cover every change of the setting after its check.
-        let statistics = Statistics::read(&mut pair.source)?;
-        self.needs_final_pass |= self.notifications.check(&mut pair.source)? == Notifications::Assumed;
-        let previous = std::mem::replace(&mut self.statistics, statistics);
-        self.needs_final_pass |= self.statistics.config_calls != previous.config_calls;
-        if self.statistics.flushes > previous.flushes {
-            self.start_over(pair, "a database of the source was flushed or swapped")?;
-        } else if self.statistics.reconfigurations != previous.reconfigurations {
-            self.refuse_other_writer(pair, usize::MAX)?;
-            self.start_over(pair, "the source was reconfigured, so its notifications may have been off")?;
+        // The observation comes first, so that the next one covers every change of the setting after its check.
+        let previous = std::mem::replace(&mut self.observed, pair.observe()?);
+        let mut found = doubts(&previous, &self.observed, Check::Notifications, pair.scope());
+        if self.notifications.check(&mut pair.source)? == Notifications::Assumed {
+            found.push(Doubt::Unproven(
+                Side::Source,
+                "does not show EA in notify-keyspace-events".to_owned(),
+            ));
+        }
+        let (replaced, lasting): (Vec<_>, _) = found.into_iter().partition(|doubt| matches!(doubt, Doubt::Replaced(..)));
+        lasting.into_iter().for_each(|doubt| self.add_doubt(doubt));
+        if let Some(doubt) = replaced.first() {
+            self.refuse_counted_writer(pair)?;
+            self.report.comparing_again(doubt);
+            self.compare_all(pair)?;
         }
         self.refuse_other_writer(pair, 1)?;
         self.unchecked.extend(pair.changed_groups()?);
         self.repair_changes(pair)
     }
 
-    /// Fails if the first `pages` of a database of the target have a key that no deletion or flush in the source explains.
+    fn add_doubt(&mut self, doubt: Doubt) {
+        if self.doubt.is_none() {
+            self.report
+                .output
+                .note(format_args!("warning: {doubt}; the pause will include a comparison of all keys"));
+        }
+        if self.doubt.is_none() || doubt == Doubt::Written(Side::Target) {
+            self.doubt = Some(doubt);
+        }
+    }
+
+    /// Call it before a repair that no notification has asked for.
+    fn refuse_counted_writer(&self, pair: &mut Pair<'_>) -> Result<()> {
+        match self.doubt {
+            Some(Doubt::Written(Side::Target)) => self.stop_for_other_writer(pair, "another client has written to the target"),
+            _ => Ok(()),
+        }
+    }
+
+    /// Fails if the first `pages` of a database of the target have a key that neither a deletion nor replaced data explains.
     fn refuse_other_writer(&mut self, pair: &mut Pair<'_>, pages: usize) -> Result<()> {
         pass::visit_extra(pair, pages, |pair, keys| {
             let mut extra = pair.reconcile(keys, Mode::Compare)?;
             extra.retain(|(key, difference)| *difference == Difference::Extra && !pair.in_doubt.contains(key));
-            if extra.is_empty() || Statistics::read(&mut pair.source)?.flushes > self.statistics.flushes {
+            if extra.is_empty() {
+                return Ok(());
+            }
+            let now @ [source, _] = &pair.observe()?;
+            let found = doubts(&self.observed, now, Check::Notifications, pair.scope());
+            if source.has_pending_deletes || found.iter().any(|doubt| matches!(doubt, Doubt::Replaced(..))) {
                 return Ok(());
             }
             self.collect_changes()?;
-            let Some((key, _)) = extra.iter().find(|(key, _)| !self.unchecked.contains(key)) else {
-                return Ok(());
-            };
-            pair.has_other_writer = true;
-            self.report
-                .incomplete(&format!("only the target has {key}, and the source has reported no deletion"))?;
-            Err(Error::conflict(
-                "the application may already write to the target, and another sync would undo its writes; \
-                 list the differences with `kubectl kv redis compare`",
-            ))
+            match extra.iter().find(|(key, _)| !self.unchecked.contains(key)) {
+                Some((key, _)) => {
+                    self.stop_for_other_writer(pair, &format!("only the target has {key}, and the source has reported no deletion"))
+                }
+                None => Ok(()),
+            }
         })
     }
 
-    /// Compares all keys without a repair, and returns one that differs.
-    fn find_difference(&self, pair: &mut Pair<'_>) -> Result<Option<Key>> {
-        let mut found = None;
-        pass::visit_all(pair, self.report, "compared", |pair, keys| {
-            if let Some((key, _)) = pair.reconcile(keys, Mode::Compare)?.pop() {
-                found = Some(key);
-            }
-            Ok(())
-        })?;
-        Ok(found)
+    fn stop_for_other_writer(&self, pair: &mut Pair<'_>, cause: &str) -> Result<()> {
+        pair.has_other_writer = true;
+        self.report.incomplete(cause)?;
+        Err(Error::conflict(
+            "the application may already write to the target, and another sync would undo its writes; \
+             list the differences with `kubectl kv redis compare`",
+        ))
     }
 
-    fn start_over(&mut self, pair: &mut Pair<'_>, cause: &str) -> Result<()> {
-        self.report.output.note(format_args!("warning: {cause}; comparing all keys again"));
-        self.compare_all(pair)
+    /// Compares all keys in the pause, and repairs those that differ. Returns the first of them.
+    fn final_pass(&mut self, pair: &mut Pair<'_>) -> Result<Option<Key>> {
+        let mut first = None;
+        pass::visit_all(pair, self.report, "compared", |pair, keys| {
+            let different: BTreeSet<_> = pair.reconcile(keys, Mode::Compare)?.into_iter().map(|(key, _)| key).collect();
+            if first.is_none() && !different.is_empty() {
+                first = different.first().cloned();
+                self.refuse_other_writer(pair, usize::MAX)?;
+                self.refuse_counted_writer(pair)?;
+            }
+            self.repair(pair, &different)?;
+            self.limit_backlog(pair)
+        })?;
+        Ok(first)
+    }
+
+    /// Repeats `step` until no key is unchecked. Returns the cause if that fails.
+    fn settle(&mut self, pair: &mut Pair<'_>, step: fn(&mut Self, &mut Pair<'_>) -> Result<usize>) -> Result<Option<String>> {
+        let started = Instant::now();
+        for _ in 0..MAX_FINAL_ROUNDS {
+            step(self, pair)?;
+            if self.unchecked.is_empty() || !pair.refused.is_empty() {
+                return Ok(refusal(pair));
+            }
+        }
+        let is_written = self.last_write.as_ref().is_some_and(|write| write.noticed_at > started);
+        let cause = if is_written {
+            "is still being written"
+        } else {
+            "differs after each copy: a consumer still uses it, or the target cannot store it exactly"
+        };
+        Ok(self.unchecked.first().map(|key| format!("{key} {cause}")))
+    }
+
+    /// Returns a key that has changed after `since`.
+    fn find_writer(&mut self, pair: &mut Pair<'_>, since: Instant) -> Result<Option<Key>> {
+        let mut streams = pair.changed_groups()?;
+        self.collect_changes()?;
+        let write = self.last_write.as_ref().filter(|write| write.noticed_at > since);
+        Ok(write.map(|write| write.key.clone()).or_else(|| streams.pop_first()))
     }
 
     /// Returns `None` if the servers are equal and the writers have paused, and otherwise the cause.
@@ -205,53 +267,51 @@ impl Follower {
         let requested_at = Instant::now();
         self.collect_changes()?;
         self.unchecked.extend(pair.in_doubt.iter().cloned());
-        let mut cause = String::new();
-        for _ in 0..MAX_FINAL_ROUNDS {
-            self.round(pair)?;
-            let quiet_since = self
-                .last_write
-                .as_ref()
-                .map_or(requested_at, |write| write.noticed_at.max(requested_at));
-            if let Some(refusal) = refusal(pair) {
-                return Ok(Some(refusal));
-            }
-            if let Some(key) = self.unchecked.first() {
-                cause = format!("{key} is still being written");
-                continue;
-            }
-            std::thread::sleep(QUIET_PERIOD.saturating_sub(quiet_since.elapsed()));
-            if pass::count_keys(pair, Side::Target)? > pass::count_keys(pair, Side::Source)? {
-                self.refuse_other_writer(pair, usize::MAX)?;
-            }
-            let unreported = if self.needs_final_pass { self.find_difference(pair)? } else { None };
-            // This notices a flush of the target.
-            let sample = pass::sample(pair)?;
-            let has_same_sample = pair.has_same_keys(&sample)?;
-            let streams = pair.changed_groups()?;
-            self.collect_changes()?;
-            let write = self.last_write.as_ref().filter(|write| write.noticed_at > quiet_since);
-            if let Some(key) = write.map(|write| &write.key).or(streams.first()) {
+        if let Some(cause) = self.settle(pair, Self::round)? {
+            return Ok(Some(cause));
+        }
+        let quiet_since = self
+            .last_write
+            .as_ref()
+            .map_or(requested_at, |write| write.noticed_at.max(requested_at));
+        std::thread::sleep(QUIET_PERIOD.saturating_sub(quiet_since.elapsed()));
+        if pass::count_keys(pair, Side::Target)? > pass::count_keys(pair, Side::Source)? {
+            self.refuse_other_writer(pair, usize::MAX)?;
+        }
+        // No counter shows a deletion through REST.
+        let sample = pass::sample(pair)?;
+        let lacks_keys =
+            (!pair.has_same_keys(&sample)?).then(|| Doubt::Unproven(Side::Target, "has other keys than the source".to_owned()));
+        let (mut before, mut check, mut earlier) = (self.observed.clone(), Check::Notifications, self.doubt.clone().or(lacks_keys));
+        let mut repaired = None;
+        // At most one pass, because its verdict never asks for another.
+        loop {
+            if let Some(key) = self.find_writer(pair, quiet_since)? {
                 return Ok(Some(format!("{key} is still being written")));
             }
-            let mut statistics = Statistics::read(&mut pair.source)?;
-            if self.needs_final_pass {
-                // A monitor may call CONFIG GET during every pass.
-                statistics.config_calls = self.statistics.config_calls;
+            let now = pair.observe()?;
+            match (verdict(&before, &now, check, pair.scope(), earlier.take()), repaired) {
+                (Verdict::Equal, _) => return Ok(None),
+                (Verdict::Fail(doubt), None) => return Ok(Some(doubt.to_string())),
+                (Verdict::Fail(doubt), Some(key)) => return Ok(Some(format!("{key} changed without a notification, and {doubt}"))),
+                (Verdict::CompareAgain(doubt), _) => {
+                    self.report.comparing_again(&doubt);
+                    self.doubt.take_if(|_| doubt == Doubt::Written(Side::Target));
+                    self.doubt.get_or_insert(doubt);
+                }
             }
-            if statistics != self.statistics {
-                "the source is still being flushed or reconfigured".clone_into(&mut cause);
-                continue;
+            repaired = self.final_pass(pair)?;
+            if let Some(cause) = self.settle(pair, Self::repair_changes)? {
+                return Ok(Some(cause));
             }
-            if has_same_sample && unreported.is_none() {
-                return Ok(None);
-            }
-            self.refuse_other_writer(pair, usize::MAX)?;
-            cause = "keys changed without a notification".to_owned();
-            self.start_over(pair, &cause)?;
-            if let Some(key) = unreported {
-                return Ok(Some(format!("{key} changed without a notification; check notify-keyspace-events")));
-            }
+            (before, check) = (
+                now,
+                if repaired.is_some() {
+                    Check::RepairingPass
+                } else {
+                    Check::RepeatedPass
+                },
+            );
         }
-        Ok(Some(cause))
     }
 }

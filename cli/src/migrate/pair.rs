@@ -8,13 +8,17 @@ use std::{
 use super::{
     databases::Databases,
     edit::edit,
-    endpoint::{BATCH_KEYS, Bytes, Endpoint},
+    endpoint::{BATCH_KEYS, Endpoint},
     read,
     report::Report,
     stream::read_groups,
     value::{Comparison, Content, Difference, Key},
+    verdict::{Observations, Scope},
 };
-use crate::error::{Error, Result};
+use crate::{
+    connect::redis::Bytes,
+    error::{Error, Result},
+};
 
 /// The size in the source of the values that are read together. A larger value is read alone.
 const GROUP_BYTES: u64 = 4 << 20;
@@ -82,7 +86,7 @@ impl<'a> Pair<'a> {
         })
     }
 
-    /// Repeats `action` while a kvfleet target is unavailable. Another server may lose checked keys in a restart or failover.
+    /// Repeats `action` while a kvfleet target is unavailable. The next observation shows the outage.
     pub fn retrying<T>(&mut self, mut action: impl FnMut(&mut Self) -> Result<T>) -> Result<T> {
         let mut result = action(self);
         let failed_at = Instant::now();
@@ -99,6 +103,19 @@ impl<'a> Pair<'a> {
             }
         }
         result
+    }
+
+    pub fn observe(&mut self) -> Result<Observations> {
+        let mut target = self.retrying(|pair| pair.target.observe())?;
+        target.outages = self.outages;
+        Ok([self.source.observe()?, target])
+    }
+
+    pub fn scope(&self) -> Scope {
+        Scope {
+            is_one_database: matches!(self.databases, Databases::One { .. }),
+            is_source_kvfleet: self.source.is_kvfleet,
+        }
     }
 
     fn select(&mut self, database: i64) -> Result<()> {

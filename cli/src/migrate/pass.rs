@@ -4,12 +4,13 @@ use std::{collections::BTreeSet, time::Instant};
 
 use super::{
     databases::Databases,
-    endpoint::Bytes,
     pair::{Mode, Pair},
     report::Report,
     value::Key,
+    verdict::{Check, Side, Verdict, verdict},
 };
 use crate::{
+    connect::redis::Bytes,
     error::{Error, Result},
     output::count,
 };
@@ -22,8 +23,27 @@ pub fn copy(pair: &mut Pair<'_>, report: Report, mut after_batch: impl FnMut(&mu
     })
 }
 
-/// Lists the keys that differ, and fails if there are any.
+/// Succeeds only if the servers are equal. Makes at most two passes.
 pub fn compare(pair: &mut Pair<'_>, report: Report) -> Result<()> {
+    let mut check = Check::FirstPass;
+    loop {
+        let before = pair.observe()?;
+        list_differences(pair, report)?;
+        match verdict(&before, &pair.observe()?, check, pair.scope(), None) {
+            Verdict::Equal => return report.equal(pair.databases),
+            Verdict::CompareAgain(doubt) => report.comparing_again(&doubt),
+            Verdict::Fail(doubt) => {
+                return Err(Error::conflict(format!(
+                    "the servers may differ, because {doubt}; stop all writers"
+                )));
+            }
+        }
+        check = Check::RepeatedPass;
+    }
+}
+
+/// Fails if there are any.
+fn list_differences(pair: &mut Pair<'_>, report: Report) -> Result<()> {
     let mut differences = 0;
     visit_all(pair, report, "compared", |pair, keys| {
         for (key, difference) in pair.reconcile(keys, Mode::Compare)? {
@@ -35,7 +55,7 @@ pub fn compare(pair: &mut Pair<'_>, report: Report) -> Result<()> {
     if differences > 0 {
         return Err(Error::conflict(format!("the servers differ in {}", count(differences, "key"))));
     }
-    report.equal(pair.databases)
+    Ok(())
 }
 
 /// Visits the keys that only the target has, whose deletion frees its quota, and then those of the source.
@@ -103,12 +123,6 @@ fn first_keys(pair: &mut Pair<'_>, side: Side) -> Result<BTreeSet<Key>> {
         keys.extend(scan.keys(names));
     }
     Ok(keys)
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Side {
-    Source,
-    Target,
 }
 
 struct Scan {

@@ -68,6 +68,10 @@ impl Report {
         )
     }
 
+    pub fn comparing_again(self, cause: &impl fmt::Display) {
+        self.output.note(format_args!("warning: {cause}; comparing all keys again"));
+    }
+
     pub fn incomplete(self, cause: &str) -> Result<()> {
         self.line(&json!({"event": "incomplete", "cause": cause}), format_args!("incomplete: {cause}"))
     }

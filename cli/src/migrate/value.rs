@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use kvfleet_api::tenant::bounds::TTL_MAX_MS;
 use kvfleet_redis::value::Type;
 
-use super::{endpoint::Bytes, stream::Stream};
+use super::stream::Stream;
+use crate::connect::redis::Bytes;
 
 /// The Redis port shortens a TTL to ten years from its write. So all expiries beyond nine years count as equal.
 const FAR_TTL_MS: i64 = TTL_MAX_MS.cast_signed() / 10 * 9;

@@ -1,6 +1,5 @@
 """A sync with other servers, limits and failures."""
 
-import contextlib
 import random
 import re
 import time
@@ -11,25 +10,6 @@ from harness.programs import ROOT, free_ports, repeatedly, wait_for
 from harness.redis_group import RedisGroup, issue
 from harness.redis_migration import Migration, all_keys, assert_equal, connect, send
 from harness.redis_server import redis_server
-
-ALL_TYPES = (
-    "SET string 1 EX 9000; RPUSH list a b; HSET hash a 1; SADD set 1; ZADD zset 0.1 a 1e17 b inf c; PFADD hll a; GEOADD geo 8 47 a; "
-    "XADD s 1 a 1; XADD s 2 a 2; XGROUP CREATE s g 0; XREADGROUP GROUP g c STREAMS s >; XDEL s 2; XGROUP CREATE empty g 0 MKSTREAM"
-)
-
-
-@pytest.fixture
-def start(tmp_path, tenant):
-    """Starts a source with a key of each type. Returns the migration and a client of the source."""
-    with contextlib.ExitStack() as stack:
-
-        def started(*flags, target=tenant, program="redis-7.0"):
-            flags = ("--requirepass", "any", "--notify-keyspace-events", "EA", *flags)
-            source = stack.enter_context(redis_server(tmp_path, *flags, program=program))
-            send(connect(source), *ALL_TYPES.split("; "))
-            return Migration(tmp_path, source, target), connect(source)
-
-        yield started
 
 
 def finish(sync, migration):
@@ -79,10 +59,7 @@ def test_source_without_administration_commands(start, group, events):
     with migration.follow("--assume-notifications") as sync:
         sync.expect("following:")
         send(source, "INCR string")
-        if events:
-            finish(sync, migration)
-        else:
-            assert "string in database 0 changed without a notification" in sync.finish(code=4)
+        finish(sync, migration)
 
 
 def test_documented_rights_are_enough_for_one_database(start):
@@ -215,6 +192,7 @@ def test_unusable_targets_are_refused(start, group, new_tenant, tenant, tmp_path
     assert "TARGET_REDISCLI_AUTH" in migration.kv.with_env(TARGET_REDISCLI_AUTH=None)(*migration.arguments("sync"), code=5).stderr
     send(connect(migration.source, 16), "SET key 1")
     assert "database 16" in migration("sync", code=1).stderr
+    assert send(connect(migration.target), "DBSIZE") == [0]
 
 
 def test_replica_and_cluster_node_are_refused(tmp_path, tenant):

@@ -122,6 +122,8 @@ impl RedisServer {
                 let reply = connection.req_command(Cmd::new().arg(words));
                 reply.map(|reply| !matches!(reply, Value::ServerError(error) if error.code() == "ERR"))
             };
+            // Without it, an LRU cache takes every copied key for a hot one. It needs Redis 7.2, and the copy works without it.
+            supports(&["CLIENT", "NO-TOUCH", "ON"])?;
             Ok(Session {
                 server: self,
                 has_field_expiry: supports(&["HPTTL", "key", "FIELDS", "1", "field"])?,
@@ -219,13 +221,13 @@ impl Session<'_> {
         self.connection.recv_response().map_err(|error| self.server.describe(&error))
     }
 
-    /// Converts a reply. Returns `None` if the key has changed its type since it was examined.
+    /// Converts a reply. Returns `None` if the key has changed its type, or a stream or group is gone.
     pub fn convert<T: FromRedisValue>(&self, reply: Option<Value>) -> Result<Option<T>> {
         match reply.ok_or_else(|| Error::other("a reply is missing"))?.extract_error() {
             Ok(value) => T::from_redis_value(value)
                 .map(Some)
                 .map_err(|_| Error::other("a reply has an unexpected type")),
-            Err(error) if error.code() == Some("WRONGTYPE") => Ok(None),
+            Err(error) if matches!(error.code(), Some("WRONGTYPE" | "NOGROUP")) || error.detail() == Some("no such key") => Ok(None),
             Err(error) => Err(self.server.describe(&error)),
         }
     }

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use kvfleet_redis::stream::StreamId;
 use redis::Cmd;
 
-use super::model::{Delivery, Group, Stream};
-use crate::migrate::endpoint::{NO_ARGUMENTS, command};
+use super::model::{Group, Stream};
+use crate::connect::redis::{NO_ARGUMENTS, command, stream::Delivery};
 
 /// Changes `old` in place if possible, and otherwise replaces the key.
 pub fn edit(key: &[u8], new: &Stream, old: Option<&Stream>) -> Vec<Cmd> {

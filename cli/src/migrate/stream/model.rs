@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kvfleet_redis::stream::StreamId;
 
-use crate::migrate::endpoint::Bytes;
+use crate::connect::redis::{Bytes, stream::Delivery};
 
 /// XPENDING reports only an age, and XCLAIM limits a time to the target's clock.
 const DELIVERY_TOLERANCE_MS: u64 = 2_000;
@@ -29,10 +29,14 @@ pub struct Group {
     pub pending: BTreeMap<StreamId, Delivery>,
 }
 
-pub struct Delivery {
-    pub consumer: Bytes,
-    pub count: i64,
-    pub at_ms: i64,
+impl Stream {
+    /// A stream that Redis 6 has saved reports no deletions. Its copy must delete the entries that are only pending.
+    pub fn count_pending_deletions(&mut self) {
+        let Some(first) = self.entries.keys().next() else { return };
+        let pending = self.groups.values().flat_map(|group| group.pending.keys());
+        let deleted = pending.filter(|id| *id > first && !self.entries.contains_key(id));
+        self.max_deleted_id.0 = self.max_deleted_id.0.map(|reported| deleted.copied().fold(reported, StreamId::max));
+    }
 }
 
 impl PartialEq for Delivery {

@@ -2,14 +2,15 @@
 
 use kvfleet_redis::stream::StreamId;
 
-use super::model::{Delivery, Group, Groups, Reported, Stream};
+use super::model::{Group, Groups, Reported, Stream};
 use crate::{
-    connect::redis::{Info, optional, parse_id, required},
+    connect::redis::{
+        Bytes, NO_ARGUMENTS, command,
+        stream::{Info, parse_consumer, parse_group, parse_pending, parse_stream, request_pending},
+    },
     error::Result,
-    migrate::endpoint::{Bytes, Endpoint, NO_ARGUMENTS, command},
+    migrate::endpoint::Endpoint,
 };
-
-const PENDING_COUNT: usize = 1_000;
 
 /// Returns `None` for a key that is no longer a stream. The groups are read first, so that no pending entry is above the last id.
 pub fn read_states(server: &mut Endpoint<'_>, keys: &[&Bytes]) -> Result<Vec<Option<Stream>>> {
@@ -19,10 +20,11 @@ pub fn read_states(server: &mut Endpoint<'_>, keys: &[&Bytes]) -> Result<Vec<Opt
         let Some(info) = server.convert::<Info>(Some(reply))? else {
             return Ok(None);
         };
+        let info = parse_stream(&info)?;
         Ok(Some(Stream {
-            last_id: parse_id(required::<String>(&info, "last-generated-id")?)?,
-            entries_added: Reported(optional(&info, "entries-added")),
-            max_deleted_id: Reported(optional::<String>(&info, "max-deleted-entry-id").map(parse_id).transpose()?),
+            last_id: info.last_id,
+            entries_added: Reported(info.entries_added),
+            max_deleted_id: Reported(info.max_deleted_id),
             groups,
             ..Stream::default()
         }))
@@ -34,7 +36,7 @@ pub fn read_groups(server: &mut Endpoint<'_>, keys: &[&Bytes]) -> Result<Vec<Gro
     let mut streams = Vec::new();
     for reply in server.pipeline(keys.iter().map(|key| command("XINFO GROUPS", key, NO_ARGUMENTS)))? {
         let infos: Vec<Info> = server.convert(Some(reply))?.unwrap_or_default();
-        streams.push(infos.iter().map(parse_group).collect::<Result<Groups>>()?);
+        streams.push(infos.iter().map(new_group).collect::<Result<Groups>>()?);
     }
     let mut readers = Vec::new();
     for (key, groups) in keys.iter().zip(&mut streams) {
@@ -48,7 +50,7 @@ pub fn read_groups(server: &mut Endpoint<'_>, keys: &[&Bytes]) -> Result<Vec<Gro
     let mut replies = server.pipeline(readers.iter().map(|reader| command("XINFO CONSUMERS", reader.key, reader.name)))?;
     for reader in &mut readers {
         let infos: Vec<Info> = server.convert(replies.next())?.unwrap_or_default();
-        reader.group.consumers = infos.iter().map(|info| required(info, "name")).collect::<Result<_>>()?;
+        reader.group.consumers = infos.iter().map(|info| Ok(parse_consumer(info)?.0)).collect::<Result<_>>()?;
     }
     while !readers.is_empty() {
         read_pending(server, &mut readers)?;
@@ -57,13 +59,14 @@ pub fn read_groups(server: &mut Endpoint<'_>, keys: &[&Bytes]) -> Result<Vec<Gro
     Ok(streams)
 }
 
-fn parse_group(info: &Info) -> Result<(Bytes, Group)> {
+fn new_group(info: &Info) -> Result<(Bytes, Group)> {
+    let info = parse_group(info)?;
     let group = Group {
-        last_id: parse_id(required::<String>(info, "last-delivered-id")?)?,
-        entries_read: Reported(optional::<Option<i64>>(info, "entries-read").map(|count| count.unwrap_or(-1))),
+        last_id: info.last_id,
+        entries_read: Reported(info.entries_read),
         ..Group::default()
     };
-    Ok((required(info, "name")?, group))
+    Ok((info.name, group))
 }
 
 struct GroupReader<'a> {
@@ -76,19 +79,19 @@ struct GroupReader<'a> {
 
 /// Reads the next page of each group.
 fn read_pending(server: &mut Endpoint<'_>, readers: &mut [GroupReader<'_>]) -> Result<()> {
-    let replies = server.timed(readers.iter_mut().map(|reader| {
-        let start = reader.next_id.take().unwrap_or_default().to_string();
-        command("XPENDING", reader.key, (reader.name, start, "+", PENDING_COUNT))
-    }))?;
+    let replies = server.timed(
+        readers
+            .iter()
+            .map(|reader| request_pending(reader.key, reader.name, reader.next_id.unwrap_or_default())),
+    )?;
     for (reader, (now_ms, reply)) in readers.iter_mut().zip(replies) {
-        let rows: Vec<(String, Bytes, i64, i64)> = server.convert(reply)?.unwrap_or_default();
-        let is_full = rows.len() == PENDING_COUNT;
-        for (id, consumer, idle_ms, count) in rows {
-            let id = parse_id(id)?;
-            let at_ms = now_ms.saturating_sub(idle_ms).max(0);
-            reader.group.pending.insert(id, Delivery { consumer, count, at_ms });
-            reader.next_id = id.successor().filter(|_| is_full);
-        }
+        let page = parse_pending(server.convert(reply)?.unwrap_or_default(), now_ms)?;
+        reader
+            .group
+            .consumers
+            .extend(page.deliveries.iter().map(|(_, delivery)| delivery.consumer.clone()));
+        reader.group.pending.extend(page.deliveries);
+        reader.next_id = page.next;
     }
     Ok(())
 }

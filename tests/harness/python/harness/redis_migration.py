@@ -2,7 +2,7 @@
 
 import contextlib
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -31,6 +31,9 @@ def address(server: Tenant) -> str:
 def connect(server: Tenant, database: int = 0) -> redis.Redis:
     """Returns a client that leaves replies as they are."""
     client = server.client(db=database, protocol=2)
+    if server.name == "kvrocks":
+        # Its AUTH takes no user name.
+        client.connection_pool.connection_kwargs.pop("username")
     client.response_callbacks.clear()
     return client
 
@@ -70,6 +73,20 @@ def all_keys(client: redis.Redis) -> set[bytes]:
         cursor, page = client.execute_command("SCAN", cursor or 0, "COUNT", 1000)
         keys.update(page)
     return keys
+
+
+def contents(server: Tenant, databases: Iterable[int]) -> dict[tuple[int, bytes], Any]:
+    """Returns each key's type, its value, and whether it expires. Unlike `assert_equal`, it works with every kind of server."""
+    found = {}
+    for database in databases:
+        with connect(server, database) as client:
+            keys = sorted(all_keys(client))
+            kinds = send(client, *(("TYPE", key) for key in keys))
+            reads = [(READS | {b"stream": "XRANGE _ - +"})[kind].split() for kind in kinds]
+            values = send(client, *([name, key, *rest] for key, (name, _, *rest) in zip(keys, reads, strict=True)))
+            for key, kind, value, ttl in zip(keys, kinds, values, send(client, *(("TTL", key) for key in keys)), strict=True):
+                found[database, key] = kind, value if kind == b"stream" else normalize(kind, value), ttl > 0
+    return found
 
 
 def assert_equal(source: Tenant, target: Tenant) -> int:
@@ -135,9 +152,12 @@ class Migration:
     def __call__(self, action: str, *flags: str, **options: Any) -> Result:
         return self.kv(*self.arguments(action), *flags, **options)
 
+    def follow(self, *flags: str) -> contextlib.AbstractContextManager[RunningSync]:
+        return self.start("--follow", *flags)
+
     @contextlib.contextmanager
-    def follow(self, *flags: str) -> Iterator[RunningSync]:
+    def start(self, *flags: str) -> Iterator[RunningSync]:
         log = self.kv.home / "sync.log"
-        arguments = [*self.arguments("sync"), "--follow", *flags]
+        arguments = [*self.arguments("sync"), *flags]
         with log.open("w") as file, self.kv.background(*arguments, stdin=subprocess.PIPE, stdout=file, stderr=file) as process:
             yield RunningSync(process, log)

@@ -12,9 +12,9 @@ from harness.redis_group import Tenant
 def redis_server(directory: Path, *flags: str, port: int | None = None, program: str = "redis-7.0") -> Iterator[Tenant]:
     """Yields the server as a tenant. The user `default` may log in with any password."""
     port, log = port or free_ports(1)[0], directory / "redis.log"
-    log.unlink(missing_ok=True)
     # A high `hz` ends blocking pops on time.
-    command = [tool(program), "--bind", "127.0.0.1", "--port", str(port), "--save", "", "--hz", "500", "--logfile", log, *flags]
-    with background(command, cwd=directory):
-        wait_for("Redis", lambda: log.exists() and "Ready to accept connections" in log.read_text())
-        yield Tenant("default", "any", ("127.0.0.1", port))
+    own = ["--dir", directory, "--log-dir", "stdout"] if program == "kvrocks" else ["--save", "", "--hz", "500"]
+    command = [tool(program), "--bind", "127.0.0.1", "--port", str(port), *own, *flags]
+    with log.open("w") as file, background(command, cwd=directory, stdout=file):
+        wait_for("Redis", lambda: "Ready to accept connections" in log.read_text())
+        yield Tenant("kvrocks" if program == "kvrocks" else "default", "any", ("127.0.0.1", port))

@@ -1,7 +1,7 @@
 //! Collects the elements of one collection from many replies, and passes them to the sink in parts.
 
 use kvfleet_redis::{tree::Item, value::Type};
-use redis::{Cmd, FromRedisValue, Value};
+use redis::{Cmd, FromRedisValue};
 
 use super::key::{CHANGED, Key};
 use crate::{
@@ -10,9 +10,8 @@ use crate::{
     import::{record::Expiry, sink::Sink},
 };
 
-/// The size at which the elements are passed on, and the intended size of a reply.
+/// The size at which the elements are passed on.
 const BUFFER_BYTES: usize = 1 << 20;
-const MAX_REPLY_ELEMENTS: usize = 1_000;
 
 /// The reason why a key was not read to its end.
 pub enum Stop {
@@ -31,12 +30,8 @@ pub type Step<T = ()> = std::result::Result<T, Stop>;
 
 /// Sends a command about a key that may have been deleted or replaced.
 pub fn query<T: FromRedisValue>(session: &mut Session<'_>, command: &Cmd) -> Step<T> {
-    match session.pipeline([command.clone()])?.pop() {
-        Some(Value::ServerError(error)) if error.code() == "NOGROUP" || error.details() == Some("no such key") => {
-            Err(Stop::Refused(CHANGED))
-        }
-        reply => session.convert(reply)?.ok_or(Stop::Refused(CHANGED)),
-    }
+    let reply = session.pipeline([command.clone()])?.pop();
+    session.convert(reply)?.ok_or(Stop::Refused(CHANGED))
 }
 
 pub struct ElementBuffer<'a> {
@@ -47,7 +42,6 @@ pub struct ElementBuffer<'a> {
     state: Vec<Item>,
     bytes: usize,
     parts: u64,
-    reply_count: usize,
 }
 
 impl<'a> ElementBuffer<'a> {
@@ -60,13 +54,7 @@ impl<'a> ElementBuffer<'a> {
             state: Vec::new(),
             bytes: 0,
             parts: 0,
-            reply_count: 8,
         }
-    }
-
-    /// Returns the number of elements to request next, from the size of the last ones.
-    pub fn reply_count(&self) -> usize {
-        self.reply_count
     }
 
     pub fn is_empty(&self) -> bool {
@@ -75,8 +63,6 @@ impl<'a> ElementBuffer<'a> {
 
     /// Takes the elements of one reply.
     pub fn add(&mut self, items: Vec<Item>) -> Result<()> {
-        let largest = items.iter().map(|item| item.json().len()).max().unwrap_or(1);
-        self.reply_count = (BUFFER_BYTES / largest).clamp(1, MAX_REPLY_ELEMENTS.min(2 * self.reply_count));
         items
             .into_iter()
             .try_for_each(|item| self.reserve(&item).map(|()| self.elements.push(item)))

@@ -5,6 +5,7 @@ use kvfleet_redis::{collection::Collection, tree::Item, value::Type};
 use redis::Cmd;
 
 use crate::{
+    connect::redis::{NO_ARGUMENTS, command, field_ttls, parse_score},
     error::{Error, Result},
     import::{
         record::{Expiry, Invalid, Position, Record, Skip},
@@ -24,9 +25,7 @@ pub struct Key {
 
 impl Key {
     pub fn command(&self, words: &str) -> Cmd {
-        let mut command = Cmd::new();
-        command.arg(words.split(' ').collect::<Vec<_>>()).arg(&self.bytes);
-        command
+        command(words, &self.bytes, NO_ARGUMENTS)
     }
 
     pub fn refuse(&self, detail: impl std::fmt::Display, sink: &mut Sink) -> Result<()> {
@@ -35,8 +34,7 @@ impl Key {
 
     /// Asks for the TTLs of the fields among `words`.
     pub fn field_ttls(&self, words: &[Vec<u8>]) -> Cmd {
-        let fields: Vec<_> = words.iter().step_by(2).collect();
-        self.command("HPTTL").arg("FIELDS").arg(fields.len()).arg(fields).clone()
+        field_ttls(&self.bytes, &Vec::from_iter(words.iter().step_by(2)))
     }
 
     /// Builds the record that the Redis port reads as this collection. Only a stream has `state`.
@@ -67,11 +65,7 @@ pub fn items(kind: Type, words: &[Vec<u8>]) -> Result<Vec<Item>> {
     let pairs = words.as_chunks::<2>().0.iter();
     match kind {
         Type::Hash => Ok(pairs.map(|[field, value]| Item::field(field, value)).collect()),
-        Type::SortedSet => {
-            let parse = |score: &[u8]| str::from_utf8(score).ok()?.parse::<f64>().ok().filter(|score| !score.is_nan());
-            let members: Option<_> = pairs.map(|[member, score]| Some(Item::scored(member, parse(score)?))).collect();
-            members.ok_or_else(|| Error::other("a reply has a score that is not a number"))
-        }
+        Type::SortedSet => pairs.map(|[member, score]| Ok(Item::scored(member, parse_score(score)?))).collect(),
         _ => Ok(words.iter().map(|word| Item::element(word)).collect()),
     }
 }

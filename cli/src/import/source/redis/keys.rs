@@ -7,7 +7,7 @@ use super::{
     large,
 };
 use crate::{
-    connect::redis::{FIELD_TTL, Session, has_field_ttl},
+    connect::redis::{FIELD_TTL, Session, has_field_ttl, parse_type},
     error::Result,
     import::{
         record::{Record, Skip},
@@ -48,12 +48,7 @@ fn with_types(session: &mut Session<'_>, keys: Vec<Key>, sink: &mut Sink) -> Res
     let mut typed = Vec::new();
     for key in keys {
         match session.convert::<String>(replies.next())?.unwrap_or_default().as_str() {
-            "string" => typed.push((key, Type::String)),
-            "list" => typed.push((key, Type::List)),
-            "hash" => typed.push((key, Type::Hash)),
-            "set" => typed.push((key, Type::Set)),
-            "zset" => typed.push((key, Type::SortedSet)),
-            "stream" => typed.push((key, Type::Stream)),
+            name if let Some(kind) = parse_type(name) => typed.push((key, kind)),
             "none" => sink.skip(key.position, &key.name, Skip::Vanished)?,
             other => key.refuse(
                 format_args!("the Redis type {other} is not supported, only string, list, hash, set, zset and stream"),

@@ -1,28 +1,24 @@
 //! Reads a stream or a large collection with many commands, in bounded memory.
 
-use kvfleet_redis::value::Type;
+use kvfleet_redis::{
+    stream::{MAX_ENTRY_FIELDS, entry},
+    value::Type,
+};
 
 use super::{
-    elements::{ElementBuffer, Step, Stop, query},
+    elements::{ElementBuffer, Step, Stop},
     key::{CHANGED, Key, expiry, items},
     stream,
 };
 use crate::{
-    connect::redis::{FIELD_TTL, Session, has_field_ttl},
+    connect::redis::{FIELD_TTL, Page, Pager, Session, has_field_ttl},
     error::Result,
     import::sink::Sink,
 };
 
 pub fn read(session: &mut Session<'_>, key: &Key, kind: Type, sink: &mut Sink) -> Result<()> {
     let mut buffer = ElementBuffer::new(key, kind, sink);
-    let read = match kind {
-        Type::Stream => stream::read(session, key, &mut buffer),
-        Type::Hash => scan(session, key, kind, "HSCAN", &mut buffer),
-        Type::Set => scan(session, key, kind, "SSCAN", &mut buffer),
-        Type::SortedSet => scan(session, key, kind, "ZSCAN", &mut buffer),
-        Type::List | Type::String => read_list(session, key, &mut buffer),
-    };
-    let refusal = match read {
+    let refusal = match read_elements(session, key, kind, &mut buffer) {
         Ok(()) => buffer.is_empty().then_some(CHANGED),
         Err(Stop::Refused(detail)) => Some(detail),
         Err(Stop::Failed(error)) => return Err(error),
@@ -35,34 +31,24 @@ pub fn read(session: &mut Session<'_>, key: &Key, kind: Type, sink: &mut Sink) -
     sink.discard_parts()
 }
 
-/// A scan may return an element twice. The later one replaces the earlier.
-fn scan(session: &mut Session<'_>, key: &Key, kind: Type, command: &str, buffer: &mut ElementBuffer<'_>) -> Step {
-    let mut cursor = 0_u64;
-    loop {
-        let words: Vec<Vec<u8>>;
-        (cursor, words) = query(session, key.command(command).arg(cursor).arg("COUNT").arg(buffer.reply_count()))?;
+fn read_elements(session: &mut Session<'_>, key: &Key, kind: Type, buffer: &mut ElementBuffer<'_>) -> Step {
+    let last_id = (kind == Type::Stream)
+        .then(|| stream::read_state(session, key, buffer))
+        .transpose()?;
+    let mut pager = Pager::new(kind, last_id.unwrap_or_default());
+    while let Some(reply) = session.pipeline(pager.request(&key.bytes))?.pop() {
+        let page = pager.accept(session, reply)?.filter(|page| !page.is_shifted);
+        let Page { words, entries, .. } = page.ok_or(Stop::Refused(CHANGED))?;
         if kind == Type::Hash && session.has_field_expiry && has_field_ttl(session.pipeline([key.field_ttls(&words)])?.pop()) {
             return Err(Stop::Refused(FIELD_TTL));
         }
-        buffer.add(items(kind, &words)?)?;
-        if cursor == 0 {
-            return Ok(());
+        if entries.iter().any(|(_, words)| words.len() > 2 * MAX_ENTRY_FIELDS) {
+            return Err(Stop::Refused(
+                "an entry of the stream has more than 100,000 fields; remove it with XDEL",
+            ));
         }
-    }
-}
-
-/// A push or a pop at the head shifts all indexes, which would skip or repeat elements. So the ranges overlap by one, which must match.
-fn read_list(session: &mut Session<'_>, key: &Key, buffer: &mut ElementBuffer<'_>) -> Step {
-    let length: usize = query(session, &key.command("LLEN"))?;
-    let mut read = 0_usize;
-    let mut last: Option<Vec<u8>> = None;
-    while read < length {
-        let end = length.min(read + buffer.reply_count());
-        let mut words: Vec<Vec<u8>> = query(session, key.command("LRANGE").arg(read.saturating_sub(1)).arg(end - 1))?;
-        let added = words.strip_prefix(last.as_slice()).filter(|added| added.len() == end - read);
-        buffer.add(items(Type::List, added.ok_or(Stop::Refused(CHANGED))?)?)?;
-        read = end;
-        last = words.pop();
+        buffer.add(items(kind, &words)?)?;
+        buffer.add(entries.iter().map(|(id, words)| entry(*id, words)).collect())?;
     }
     Ok(())
 }

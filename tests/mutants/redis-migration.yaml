@@ -89,8 +89,8 @@ check: [dev/pytest, tests/redis/migration/test_mistakes.py, -k, early_switch]
 name: a-redis-sync-omits-databases
 proves: only the URL of the source can exclude its databases
 file: cli/src/migrate.rs
-find: 'database != 0 &&'
-replace: 'database < 0 &&'
+find: "database != 0 && source"
+replace: "database < 0 && source"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis/migration/test_mistakes.py, -k, not_omitted]
 ---

@@ -31,6 +31,7 @@ CASES = {
     "persistent": (f"SADD _ a; PEXPIREAT _ {LATER}", "PERSIST _", "expiry"),
     "expiring": ("SET _ 1", f"PEXPIREAT _ {LATER}", "expiry"),
     "entry": ("XADD _ 1 a 1", "DEL _; XADD _ 1 a 2", "value"),
+    "lost-entry": ("XADD _ 1 a 1; XADD _ 3 a 3", "DEL _; XADD _ 1 a 1; XADD _ 2 a 2", "value"),
     "last-id": (f"{STREAM}; XTRIM _ MAXLEN 0", "XSETID _ 9", "value"),
     "group": (STREAM, "XGROUP CREATE _ h 0", "value"),
     "position": (STREAM, "XGROUP SETID _ g 3 ENTRIESREAD 2", "value"),

@@ -55,10 +55,15 @@ pub fn run(pair: &mut Pair<'_>, notifications: Notifications, report: Report) ->
             None => report.following(keys, started.elapsed() * ROUNDS_PER_PAUSE + QUIET_PERIOD + final_pass)?,
         }
         match requests.recv_timeout(ROUND_INTERVAL.saturating_sub(started.elapsed())) {
-            Ok(()) => match follower.finish(pair)? {
-                None => return report.equal(pair.databases),
-                Some(cause) if requests.try_recv() == Err(TryRecvError::Disconnected) => return Err(Error::conflict(cause)),
-                Some(cause) => report.incomplete(&format!("{cause}. Fix that, and type `done` again"))?,
+            Ok(()) => loop {
+                match (follower.finish(pair)?, requests.try_recv()) {
+                    (None, _) => return report.equal(pair.databases),
+                    (Some(cause), Ok(())) => report.incomplete(&cause)?,
+                    (Some(cause), Err(TryRecvError::Disconnected)) => return Err(Error::conflict(cause)),
+                    (Some(cause), Err(TryRecvError::Empty)) => {
+                        break report.incomplete(&format!("{cause}. Fix that, and type `done` again"))?;
+                    }
+                }
             },
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return Err(Error::usage("stdin ended without `done`; keep it open for --follow")),

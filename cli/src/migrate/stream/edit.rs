@@ -27,8 +27,10 @@ pub fn edit(key: &[u8], new: &Stream, old: Option<&Stream>) -> Vec<Cmd> {
 
 /// Entries cannot be changed or inserted, and the ids of a stream cannot be lowered.
 fn can_extend(new: &Stream, old: &Stream) -> bool {
+    let needs_xdel = |id: &&StreamId| !new.entries.contains_key(id) && new.entries.range(..*id).next().is_some();
+    let max_deleted_id = old.entries.keys().rfind(needs_xdel).copied().max(old.max_deleted_id.0);
     old.last_id <= new.last_id
-        && new.max_deleted_id.0.is_none_or(|id| old.max_deleted_id.0 <= Some(id))
+        && new.max_deleted_id.0.is_none_or(|id| max_deleted_id <= Some(id))
         && added_ids(new, old).first().is_none_or(|id| *id > old.last_id)
         && old
             .entries

@@ -10,6 +10,8 @@
 //!   Nothing of a round is visible before its commit, so it can be discarded and run again.
 //! - A round is **spoiled** if its overlay holds the work of a unit that has failed or must run later. There is no undo log, so the round
 //!   runs again without that unit.
+//!
+//! `docs/internals/redis-command.md` follows a command from the socket to its reply.
 
 mod addresses;
 mod clients;

@@ -3,6 +3,8 @@
 //!
 //! `source` and `target` observe the backup and the shards. `plan` chooses each tenant's next step, and `schedule` starts it as a job of
 //! `load`, `round` or `commit`. All run in one task and share a `State`. Progress is stored only in the seals.
+//!
+//! `docs/internals/stages.md` explains rounds and promotions, with an example.
 
 mod commit;
 mod context;

@@ -1,4 +1,6 @@
 //! A counted B+tree of JSON items. It reads stored pages on demand, and keeps its changes in memory.
+//!
+//! `docs/internals/paged-collections.md` shows a search and a page split.
 
 mod edit;
 pub(crate) mod flat;

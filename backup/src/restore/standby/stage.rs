@@ -49,7 +49,13 @@ impl SourcePoint {
     }
 }
 
-/// A tombstone can be created without a revision, so the time counts too. Neither ever decreases.
+/// Numbers the round that leads to `position`. Every Job computes the same number without stored state.
+///
+/// The sum has no unit, and is only compared with other rounds of the same stage. A stage follows one timeline, in which neither field ever
+/// decreases. So a later position has a higher sum, and equal sums mean equal positions.
+///
+/// Neither field is enough alone. From revision 40 at 1,000 ms (round 1,040), a write in the same millisecond leads to round 1,041. A
+/// tombstone that is created 5 ms later without a revision leads to round 1,046.
 pub(super) fn round_of(position: Position) -> u64 {
     position.revision.saturating_add(position.time_ms)
 }

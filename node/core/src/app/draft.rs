@@ -71,6 +71,7 @@ impl<'a> Draft<'a> {
 
     /// Adds a piece. The first one replaces an earlier draft, and a repetition of the latest part has no effect.
     pub async fn append(&self, piece: &Piece) -> Result<(), Failure> {
+        // A piece usually needs one write. If it changes too many pages, `position` is the first element of the next write.
         let mut position = Some(0);
         while let Some(start) = position {
             let DraftState {
@@ -80,11 +81,13 @@ impl<'a> Draft<'a> {
                 deadline,
             } = self.read(&self.hidden_key).await?;
             check_sizes(admission.tenant(), &self.key, &[])?;
+            // The first piece ignores any stored draft. For a later one, the draft says which piece must come next.
             let header = header.filter(|_| piece.start != Progress::default());
             let next = header
                 .as_ref()
                 .and_then(|header| progress_of(header, piece.value_type))
                 .unwrap_or_default();
+            // The draft already has this piece, and nothing of a later part. The client is repeating its last line.
             if (piece.end..=Progress {
                 part: piece.start.part.saturating_add(1),
                 piece: 0,
@@ -93,10 +96,13 @@ impl<'a> Draft<'a> {
             {
                 return Ok(());
             }
+            // Any other mismatch means that a line is out of order, or that the draft has expired.
             if next != piece.start {
                 return Err(out_of_sequence(next));
             }
             let _share = self.app.memory(&admission).acquire(MAX_WRITE_BYTES as u64, deadline).await?;
+            // Compute the changed pages from the view. Only the piece's last write advances the progress, so a retry after a failure adds
+            // the whole piece again. That is safe: the piece of a list is never divided, and other types replace equal elements.
             let plan = PiecePlan {
                 key: self.key.clone(),
                 hidden_key: self.hidden_key.clone(),
@@ -116,6 +122,7 @@ impl<'a> Draft<'a> {
                 .into_single()?
             {
                 Ok(_) => position = rest,
+                // The write requires the revision that was read, so pages from an outdated view are never stored.
                 Err(Refusal::PreconditionFailed { .. }) => return Err(concurrent_change()),
                 Err(refusal) => return Err(failure::refusal(refusal)),
             }

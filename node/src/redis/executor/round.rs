@@ -239,9 +239,10 @@ impl Runner<'_> {
         false
     }
 
-    /// Returns `None` if the unit must run in a later round.
+    /// Runs one unit on the overlay. Returns `None` if the unit must run in a later round.
     fn execute(&mut self, id: UnitId, job: &Job, principal: &Principal, unit: &Unit) -> Option<Outcome> {
         let round = &mut self.round;
+        // Remember the state before the unit, so that an abort can remove its messages and notifications.
         let effects = round.effects.len();
         let flags = round.events.flags;
         round.units += 1;
@@ -249,6 +250,7 @@ impl Runner<'_> {
         round.overlay.begin_unit();
         // A reply tells a subscriber that it has all earlier messages.
         round.overlay.needs_leader |= job.mailbox.is_some() || matches!(unit, Unit::Confirm(..));
+        // A pop that blocked in an earlier round is not in the queue, so it has no progress.
         let mut progress = match id {
             UnitId::Queued { job, .. } => round.progress.get_mut(job),
             UnitId::Blocked(_) => None,
@@ -262,15 +264,18 @@ impl Runner<'_> {
             job,
             principal,
         );
+        // An earlier unit of this job may have selected another database. The job itself changes only after the commit.
         context.database = progress.as_ref().map_or(job.database, |progress| progress.database);
         let result = match (unit, &mut progress) {
+            // The outcome is already known, for example because the unit has failed in a discarded round.
             (Unit::Done(_, outcome), _) => return Some(outcome.clone()),
             (Unit::Confirm(_, reply), _) => Ok(reply.clone()),
             (Unit::Call(call), Some(progress)) if call.server() == Some(Server::Watch) => context.watch(call.arguments()).map(|watches| {
                 progress.watches.extend(watches);
                 Reply::OK
             }),
-            // A blocked command that runs again keeps its replacement.
+            // A command may leave a replacement in `next`, such as the rest of a long removal. A blocked command that runs again keeps
+            // its first replacement.
             (Unit::Call(call) | Unit::Rest(call, _), Some(progress)) if progress.next.is_none() => {
                 let removed = if let Unit::Rest(_, removed) = unit { *removed } else { 0 };
                 context.call_alone(call, removed).map(|(reply, next)| {
@@ -281,6 +286,7 @@ impl Runner<'_> {
             (Unit::Call(call) | Unit::Flush(call) | Unit::Rest(call, _), _) => context.call(call),
             (Unit::Exec(calls, watches), _) => context.exec(calls, watches),
         };
+        // Near the quota, a pop is refused if its worker might lack the space to record the job.
         let admitted = context
             .draining
             .end_unit(if let Unit::Call(call) = unit { Some(call) } else { None });
@@ -289,7 +295,9 @@ impl Runner<'_> {
                 progress.into_iter().for_each(|progress| progress.database = context.database);
                 Some(Ok(reply))
             }
+            // An error such as WRONGTYPE is an ordinary reply. As in Redis, earlier changes of the unit remain.
             Err(Error::Reply(text)) => Some(Ok(Reply::error(text))),
+            // The unit must have no effect. The overlay has no undo log, so `abort` spoils the round if the unit has written.
             Err(Error::Aborted(problem)) => {
                 round.effects.truncate(effects);
                 round.events.flags = flags;

@@ -287,18 +287,24 @@ impl Executor {
         Ok(None)
     }
 
+    /// Proposes the write of a round. The outcome decides whether its units get their replies, run again or fail.
     async fn commit(&mut self, mut round: Round, write: Write) -> Result<(), Failure> {
+        // The round has ended between a push and the pops that wait for it. Redis does both in one step, so reads must go through the
+        // executor until a later round has served those pops.
         if round.ready.first().is_some() {
             self.unserved_push = Some(self.shared.direct_reads.close());
         }
         self.notifier.before_commit(&round, &write).await;
         if !write.has_changes() {
+            // `next_step` has required a read barrier for this round, so it needs no log entry.
             self.notifier.after_commit(&mut round, &[]).await;
             self.finish(round, &write, &[]);
             return Ok(());
         }
         let term = round.required_term();
         let mut write = Arc::new(write);
+        // The write is proposed at most twice. If it is refused for lack of space, nothing was applied. It is then sent again if it
+        // qualifies for an exemption, so that consumers can drain a full queue.
         let outcome = loop {
             let outcome = if round.overlay.view.level() >= Level::LONG_WRITES && app::is_long_write(&write) {
                 Box::pin(self.commit_long(&write, term)).await
@@ -323,6 +329,8 @@ impl Executor {
                 refusal: Refusal::PreconditionFailed { .. },
                 ..
             }) => {
+                // A key has changed since the round read it, and nothing was applied. The units are still queued. Half of them run again
+                // after a read barrier.
                 (self.had_conflict, self.max_units) = (true, round.units.div_ceil(2));
                 if round.units == 1 {
                     // Other connections must not wait for a key that REST keeps writing.
@@ -330,18 +338,24 @@ impl Executor {
                 }
                 self.discard(round);
             }
+            // Nothing was applied. Shorter rounds find the unit that has caused the refusal, such as one above the quota.
             Ok(WriteOutcome::Refused { refusal, .. }) => self.refuse(round, overlay::plan::refused(refusal)),
             // The next round waits for the end of the freeze, or finds that the tenant has left.
             Err(failure) if app::is_moving(&failure.0) => {
                 self.had_conflict = true;
                 self.discard(round);
             }
+            // The write may still be applied, so its units must not run again. Subscribers are disconnected, because it is unknown whether
+            // they should get its messages.
             Err(failure) if is_unknown(&failure.0) => {
                 round.effects.iter().for_each(Effect::disconnect_recipients);
                 self.notifier.after_unknown_outcome(&round);
                 self.fail(round, failure);
             }
+            // In the remaining cases the write was not applied. A round that is bound to a lost term is divided, because some of its units
+            // may not depend on that term.
             Err(_) if term.is_some() && term != self.app.leader().own_term() => self.refuse(round, deposed()),
+            // A shorter round would fail for the same reason.
             Err(failure) if matches!(failure.0.code, Code::NoLeader | Code::DeadlineExceeded | Code::Draining) => self.fail(round, failure),
             Err(failure) => self.refuse(round, failure),
         }

@@ -3,6 +3,8 @@
 //! A stage allocates a storage id that no tenant has. Loads write rows under it, without change events. The commit switches the tenant to
 //! that id in one entry, and leaves its previous rows to `Reap`, like those of a deleted tenant. A move to another shard uses a stage
 //! too (docs/internals/adr/0064), and so does a standby (docs/internals/adr/0070).
+//!
+//! `docs/internals/stages.md` explains stages and seals, with an example.
 
 pub(super) mod carried;
 pub(super) mod commands;

@@ -5,6 +5,17 @@ on:
   workflow_dispatch:
 permissions: {contents: read}
 jobs:
+  advisories:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions: {contents: read}
+    steps:
+      - uses: actions/checkout@v5
+        with: {persist-credentials: false}
+      - uses: mamba-org/setup-micromamba@v2
+        with: {init-shell: none}
+      - run: '"$(dev/tool cargo-deny)" --locked check advisories'
+
   make:
     strategy:
       fail-fast: false

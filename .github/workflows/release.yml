@@ -17,6 +17,17 @@ concurrency:
 defaults:
   run: {shell: bash}
 jobs:
+  advisories:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions: {contents: read}
+    steps:
+      - uses: actions/checkout@v5
+        with: {persist-credentials: false}
+      - uses: mamba-org/setup-micromamba@v2
+        with: {init-shell: none}
+      - run: '"$(dev/tool cargo-deny)" --locked check advisories'
+
   chart:
     runs-on: ubuntu-24.04
     timeout-minutes: 10
@@ -41,7 +52,7 @@ jobs:
         with: {name: asset-chart, path: target/dist, if-no-files-found: error, overwrite: true}
 
   images:
-    needs: chart
+    needs: [advisories, chart]
     strategy:
       matrix:
         include:

@@ -52,6 +52,7 @@ demo-local: ## run three members without Kubernetes or root: write a key, kill t
 
 build: ## compile everything (dev profile)
 	dev/cargo build --all-targets
+	dev/cargo build --test '*'
 programs: ## build the four binaries (dev profile)
 	dev/cargo build --bin kvnode --bin kvfleet-operator --bin kvbackup --bin kubectl-kv
 run: ## run a single member with a demo tenant, and print a curl command to try
@@ -106,9 +107,7 @@ verify: ## check formatting, lints, imports, docs, generated files, packages, wo
 	$(LINT) actionlint .github/workflows/*.yml
 	dev/benchmark-charts --check
 	python3 dev/imports_test.py --quiet
-	python3 dev/messages_test.py --quiet
 	dev/imports $$(dev/crates | sed 's/.*/--most &=0,0,0/')
-	dev/messages > /dev/null
 	! gofmt -l dev/cluster/tools/coredns | grep .
 	$(GO_RUN) github.com/yuin/gopher-lua/cmd/glua@v1.1.1 examples/argocd/health_test.lua
 	dev/release/chart-defaults --check

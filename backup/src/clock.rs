@@ -25,32 +25,15 @@ pub fn describe_offset(offset_ms: i64) -> String {
     format!("{} s {direction} the agent's clock", (offset_ms.unsigned_abs() + 500) / 1_000)
 }
 
-/// Parses a time with any offset. Returns `None` if it is malformed or before 1970.
+/// Parses the RFC 3339 of a stored record. Returns `None` if it is malformed or before 1970.
 pub fn parse(text: &str) -> Option<u64> {
     let time = OffsetDateTime::parse(text, &Rfc3339).ok()?;
     u64::try_from(time.unix_timestamp_nanos().div_euclid(1_000_000)).ok()
 }
 
-/// Like [`parse`], and also accepts the other usual forms that name their zone, and Unix seconds or milliseconds.
+/// Parses a time with its zone, or Unix seconds or milliseconds.
 pub fn parse_typed(text: &str) -> Option<u64> {
-    if let Ok(number) = text.strip_prefix('@').unwrap_or(text).parse::<u64>() {
-        return match number.checked_ilog10()? + 1 {
-            10 => Some(number * 1_000),
-            13 => Some(number),
-            _ => None,
-        };
-    }
-    let text = text.to_ascii_uppercase().replace("UTC", "Z");
-    let (date, rest) = text.split_once(['T', ' '])?;
-    let (time, zone) = rest.split_at(rest.find(['Z', '+', '-'])?);
-    let (time, zone) = (time.trim(), zone.replace(':', ""));
-    let seconds = if time.len() == "09:30".len() { ":00" } else { "" };
-    let zone = match zone.split_at_checked(3) {
-        Some((hours, "")) => format!("{hours}:00"),
-        Some((hours, minutes)) => format!("{hours}:{minutes}"),
-        None => zone,
-    };
-    parse(&format!("{date}T{time}{seconds}{zone}"))
+    kvfleet_units::time::parse_or_unix(text)?.try_into().ok()
 }
 
 #[cfg(test)]

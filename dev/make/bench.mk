@@ -65,7 +65,7 @@ benchmark-failover: ## measure the gap in writes when the primary's pod is delet
 	@dev/cluster/run dev/cargo run failover
 
 # Test scenarios with their wall-clock limits enforced (docs/internals/contributing/benchmark.md, "Wall-clock limits").
-ONE_AT_A_TIME := -- --nocapture --test-threads=1
+ONE_AT_A_TIME := -- --include-ignored --nocapture --test-threads=1
 benchmark-limits benchmark-limits-cluster: export KVFLEET_ENFORCE_LIMITS = 1
 benchmark-limits: ## enforce the wall-clock limits of the unit, process, client, fault, upgrade and integration tests (needs root)
 	@dev/preflight rust faults api

@@ -1,5 +1,5 @@
 # The size of a test run (CONTRIBUTING.md, "Test tiers"). Tests and scripts read it from KVFLEET_SIZE.
-#   SIZE=quick   fewer seeds and rounds, and none of the tests in dev/slow-tests.txt
+#   SIZE=quick   fewer seeds and rounds, and no test that is marked as slow
 #   SIZE=full    every test, with all its cases
 #   SIZE=long    the same, and the fault and upgrade tests run many more rounds, with release builds and their wall-clock limits
 # FULL=yes is an alias of SIZE=long. Cross toolchains and conda set SIZE to the path of size(1), which is ignored.
@@ -10,6 +10,7 @@ export override KVFLEET_SIZE := $(or $(REQUESTED_SIZE),quick)
 if_quick = $(if $(filter quick,$(KVFLEET_SIZE)),$(1))
 unless_quick = $(if $(filter quick,$(KVFLEET_SIZE)),,$(1))
 if_long = $(if $(filter long,$(KVFLEET_SIZE)),$(1))
-skip_slow = $(call if_quick,$(shell awk '$$1 == "$(1)" {print "--skip", $$2}' dev/slow-tests.txt))
+RUST_TIER = $(call unless_quick,--include-ignored)
+PYTHON_TIER = $(call if_quick,-m 'not slow')
 # For the targets whose default is SIZE=full.
 FULL_BY_DEFAULT := $(or $(REQUESTED_SIZE),full)

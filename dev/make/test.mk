@@ -57,17 +57,17 @@ unit: ## run the Rust tests that need only loopback
 # Many tests wait for timers, so they get more threads than there are cores. A process test starts up to three members.
 test-libraries t: export RUST_TEST_THREADS ?= 5
 test-libraries:
-	@$(TEST) --no-fail-fast --quiet --lib -- --skip raft::tests::simulation:: $(call skip_slow,unit)
+	@$(TEST) --no-fail-fast --quiet --lib -- --skip raft::tests::simulation:: $(RUST_TIER)
 # The backup tests start the kvnode that is beside kvbackup.
 test-processes: programs
-	@$(TEST) --no-fail-fast --quiet $(call select,$(UNIT_PROGRAMS)) -- --test-threads=4 $(INTEROP_RUST:%=--skip %) $(call skip_slow,unit)
+	@$(TEST) --no-fail-fast --quiet $(call select,$(UNIT_PROGRAMS)) -- --test-threads=4 $(INTEROP_RUST:%=--skip %) $(RUST_TIER)
 HIDE_EMPTY := sed --unbuffered '/^$$/d; /^running 0 tests/d; /ok. 0 passed/d'
 test-doc:
 	@$(TEST) --no-fail-fast --quiet --doc | $(HIDE_EMPTY)
 t test-mutations test-compat-members: export override KVFLEET_SIZE = $(FULL_BY_DEFAULT)
 t: ## run the library tests whose names contain T, for example make t T=log:: (IN=node/state: compile only that crate)
 	$(if $(IN),$(if $(wildcard $(IN)/src/lib.rs),,$(error IN is "$(IN)": use the folder of a library crate, such as node/state)))
-	@dev/expect-tests 1 $(if $(IN),cargo test --locked --manifest-path $(IN)/Cargo.toml,$(TEST)) --quiet --lib -- $(T) | $(HIDE_EMPTY)
+	@dev/expect-tests 1 $(if $(IN),cargo test --locked --manifest-path $(IN)/Cargo.toml,$(TEST)) --quiet --lib -- --include-ignored $(T) | $(HIDE_EMPTY)
 test-scripts: ## test the scripts in dev, with bad input and missing tools
 	dev/pytest dev/tests
 test-interop: programs ## test with other projects' programs: nginx, an S3 server, Azurite, age, curl, a generated client and random requests
@@ -75,7 +75,7 @@ test-interop: programs ## test with other projects' programs: nginx, an S3 serve
 	@dev/tool nginx versitygw age age-keygen azurite > /dev/null
 	@dev/steps --keep-going interop-rust interop-clients interop-cli interop-clouds
 interop-rust:
-	@dev/expect-tests 7 $(TEST) --no-fail-fast --quiet --test backup --test conformance --test process -- $(INTEROP_RUST)
+	@dev/expect-tests 7 $(TEST) --no-fail-fast --quiet --test backup --test conformance --test process -- --ignored $(INTEROP_RUST)
 interop-clients:
 	$(call if_quick,KVFLEET_FUZZ_SECONDS=15) dev/pytest $(INTEROP_CLIENTS)
 interop-cli:
@@ -91,12 +91,12 @@ integration: ## test the operator against a temporary Kubernetes API server
 	$(TEST) --quiet $(call select,$(INTEGRATION_PROGRAMS)) --no-run
 	@dev/steps --keep-going test-fleet+test-api,test-manifests+test-access
 test-api:
-	@dev/cluster/api-server run $(TEST) --no-fail-fast $(call select,$(filter-out fleet,$(INTEGRATION_PROGRAMS))) -- --test-threads=6 $(call skip_slow,api)
+	@dev/cluster/api-server run $(TEST) --no-fail-fast $(call select,$(filter-out fleet,$(INTEGRATION_PROGRAMS))) -- --test-threads=6 $(RUST_TIER)
 test-fleet:
-	@$(HELM) $(TEST) --no-fail-fast --test fleet -- --test-threads=4 $(call skip_slow,fleet)
+	@$(HELM) $(TEST) --no-fail-fast --test fleet -- --test-threads=4 $(RUST_TIER)
 test-access: programs
 	dev/cargo build --bin secret-client
-	dev/pytest tests/access
+	dev/pytest tests/access $(PYTHON_TIER)
 test-manifests:
 	@dev/cluster/api-server run dev/pytest tests/compat/tests/api
 test-newest-kubernetes: ## run integration and test-cli-api against the Kubernetes version in dev/cluster/kubernetes-newest/go.mod
@@ -120,7 +120,7 @@ e2e: programs ## run all end-to-end tests on kind, with freshly built images
 
 # The operator with simulated pods and members (docs/internals/testing.md, "The operator"). KVFLEET_SEED repeats the random choices of a run.
 FLEET := $(HELM) KVFLEET_ENFORCE_LIMITS=1 KVFLEET_OPERATOR_BIN=$${KVFLEET_OPERATOR_BIN:-$(BUILT)/release/kvfleet-operator} \
-	$(TEST) --test fleet -- --nocapture --test-threads=1
+	$(TEST) --test fleet -- --include-ignored --nocapture --test-threads=1
 fleet-programs:
 	@dev/cluster/build helm etcd kube-apiserver kube-controller-manager
 	[ -n "$${KVFLEET_OPERATOR_BIN:-}" ] || $(RELEASE) -p kvfleet-operator
@@ -141,21 +141,20 @@ test-lives: ## run random sequences of restores, moves, promotions and an upgrad
 short-life:
 	@$(MAKE) test-lives SEED=1111 SEEDS=1 STEPS=8
 test-moves: programs ## test moves of tenants between shards, without Kubernetes
-	dev/pytest tests/moves
+	dev/pytest tests/moves $(PYTHON_TIER)
 test-redis: programs ## test the Redis port, also against a real Redis
 	@dev/tool redis-7.0 redis-cli redis-benchmark redis_exporter > /dev/null
 	dev/pytest tests/redis
 test-redis-alone: programs
-	dev/pytest tests/redis -m 'not needs_redis' $(subst --skip,--deselect,$(call skip_slow,redis))
+	dev/pytest tests/redis -m 'not needs_redis$(call if_quick, and not slow)'
 test-redis-compared: programs ## run only the tests of the Redis port that need a real Redis
-	dev/pytest tests/redis -m needs_redis
+	dev/pytest tests/redis -m 'needs_redis$(call if_quick, and not slow)'
 test-redis-libraries: programs ## test the Redis port with libraries from PyPI, npm, Go, Maven and Debian, also during a failover
 	dev/pytest tests/redis/libraries
 test-redis-migration: programs ## test the migration guide under load, and with Redis 6.2, Redis 8 and Valkey
 	dev/pytest tests/redis/migration --capture=no
 test-backups: programs ## test ambiguous restores, damaged objects, failing buckets and the standby
-	$(call unless_quick,KVFLEET_FLIPS=200 KVFLEET_STALL_SECONDS=60 KVFLEET_INCREMENTS=500000 KVFLEET_TENANTS=1000) dev/pytest tests/backups -k 'not test_clouds' \
-	  $(subst --skip,--deselect,$(call skip_slow,backups))
+	$(call unless_quick,KVFLEET_FLIPS=200 KVFLEET_STALL_SECONDS=60 KVFLEET_INCREMENTS=500000 KVFLEET_TENANTS=1000) dev/pytest tests/backups -k 'not test_clouds' $(PYTHON_TIER)
 
 test-clients: programs ## test the REST API, the Python client, the metrics page, and the surface, accounts and backups of each release
 	dev/pytest clients/tests tests/rest tests/metrics $(INTEROP_CLIENTS:%=--ignore=%) tests/compat/tests --ignore=tests/compat/tests/api
@@ -171,7 +170,7 @@ test-cli-api: programs ## test kubectl kv against an API server
 	dev/pytest cli/tests/api
 test-cli-kind: programs ## test kubectl kv and its documented examples on kind
 	@$(CLUSTER_STEPS) cluster-up images load install probe s3
-	@dev/cluster/run dev/pytest cli/tests/kind $(subst --skip,--deselect,$(call skip_slow,kind))
+	@dev/cluster/run dev/pytest cli/tests/kind $(PYTHON_TIER)
 
 test-compat-clients: ## test the Rust and Python clients of each release in tests/compat/releases against this kvnode
 	dev/cargo build --bin kvnode
@@ -203,7 +202,7 @@ faults: ## kill, freeze and partition real processes, and cut their power (needs
 	@dev/preflight rust faults
 	$(call build_program,kvfleet-node,kvnode)
 	$(call build_program,kvfleet-backup,kvbackup)
-	@$(LONG_RUN) $(TEST) --test faults -- $(or $(call if_long,--nocapture --test-threads=1),--test-threads=4) $(call skip_slow,faults)
+	@$(LONG_RUN) $(TEST) --test faults -- $(or $(call if_long,--nocapture --test-threads=1),--test-threads=4) $(RUST_TIER)
 
 # Two versions in one group: the last release of tests/compat/releases and this one. KVFLEET_SEED repeats a round.
 UPGRADE := $(TEST) --test upgrade -- --nocapture --test-threads=1
@@ -213,7 +212,7 @@ upgrade: $(call if_long,test-upgrade-cluster) ## test an upgrade from the previo
 	@dev/preflight rust faults
 	dev/cargo build --bin kvnode
 	$(call if_long,$(call build_program,kvfleet-node,kvnode))
-	$(LONG_RUN) $(ROUNDS:%=KVFLEET_UPGRADES=%) $(SECONDS:%=KVFLEET_MIXED_SECONDS=%) $(UPGRADE) $(call skip_slow,upgrade)
+	$(LONG_RUN) $(ROUNDS:%=KVFLEET_UPGRADES=%) $(SECONDS:%=KVFLEET_MIXED_SECONDS=%) $(UPGRADE) $(RUST_TIER)
 	$(call unless_quick,for release in $(OLDER_RELEASES); do KVFLEET_SIZE=full KVFLEET_RELEASE=$$release $(UPGRADE) previous_release_and; done)
 # Names of earlier releases.
 test-faults test-upgrade: test-%:
@@ -235,7 +234,7 @@ test-upgrade-cluster: ## upgrade chart, operator and members from each release o
 	done
 
 test-simulation: ## run the deterministic cluster simulation (SEEDS=12, or 60 with SIZE=full; SEED=7: replay one seed)
-	$(call if_quick,SEEDS=$(or $(SEEDS),12)) dev/expect-tests 1 $(TEST) --quiet --lib raft::tests::simulation:: -- --nocapture
+	$(call if_quick,SEEDS=$(or $(SEEDS),12)) dev/expect-tests 1 $(TEST) --quiet --lib raft::tests::simulation:: -- --include-ignored --nocapture
 
 test-lost-cluster: ## delete a temporary kind cluster, and recover its tenants in a new one from the bucket's files and the key
 	@dev/preflight rust backup cluster disk=10

@@ -48,12 +48,10 @@ def test_too_few_tests_fail_the_run(count, script, status, error):
 
 def test_only_a_quick_run_leaves_out_cases():
     targets = ["test-libraries", "test-processes", "test-fleet", "test-api", "faults", "upgrade", "test-cli-kind", "test-backups"]
-    targets.append("test-redis-alone")
-    quick, full = (output("make", "--dry-run", *targets, f"SIZE={size}") for size in ("quick", "full"))
-    slow = re.findall(r"^\w+ (\S+)$", (ROOT / "dev/slow-tests.txt").read_text(), re.MULTILINE)
-    assert slow
-    for name in slow:
-        assert f" {name}" in quick and f" {name}" not in full
+    for target in [*targets, "test-redis-alone", "test-moves", "test-access"]:
+        quick, full = (output("make", "--dry-run", target, f"SIZE={size}") for size in ("quick", "full"))
+        assert "--include-ignored" not in quick and "not slow" not in full
+        assert "not slow" in quick or "--include-ignored" in full
 
 
 def test_no_program_has_unit_tests():

@@ -323,6 +323,7 @@ async fn helm_test_passes_only_with_active_operator() -> Result<()> {
 
 /// Follows the steps of docs/operations/upgrade-the-chart.md.
 #[tokio::test]
+#[ignore = "slow"]
 async fn crds_survive_upgrade_rollback_and_takeover() -> Result<()> {
     let _guard = CRD_LOCK.lock().await;
     let env = TestEnv::new("definitions").await?;

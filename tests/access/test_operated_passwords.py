@@ -4,7 +4,6 @@ import base64
 import collections
 import contextlib
 import hmac
-import os
 import re
 import secrets
 
@@ -17,7 +16,7 @@ from harness.programs import ROOT, TIMEOUT, repeatedly, wait_for
 from harness.redis_group import Tenant
 from harness.redis_wire import Wire, kinds
 
-pytestmark = pytest.mark.skipif(os.environ.get("KVFLEET_SIZE") == "quick", reason="SIZE=quick omits it")
+pytestmark = pytest.mark.slow
 
 HTTP = httpx.Client(trust_env=False, timeout=TIMEOUT)
 

@@ -39,6 +39,7 @@ def test_backup_is_exported_with_joined_pages(site):
     check_backup_export(site, 110_000)
 
 
+@pytest.mark.slow
 def test_backup_is_exported_in_parts(site):
     expected = check_backup_export(site, MAX_JOINED)
     (directory,) = site.repository.glob("*/*/*/tenants/acme.*")
@@ -46,6 +47,7 @@ def test_backup_is_exported_in_parts(site):
 
 
 @pytest.mark.parametrize("program", ["kubectl", "python"])
+@pytest.mark.slow
 def test_copy_is_identical(site, target, tmp_path, program):
     # Above this size, a client sends parts.
     values = load_every_type(site, 2 << 20) | load_every_type(site, 12 << 20)
@@ -59,6 +61,7 @@ def test_copy_is_identical(site, target, tmp_path, program):
 
 
 @pytest.mark.parametrize("write", [("pop", "jobs"), ("del", "jobs"), ("expire", "jobs", "1h")], ids=lambda words: words[0])
+@pytest.mark.slow
 def test_command_resumes_at_the_first_part(site, tmp_path, write):
     kv = Command(tmp_path, **site.env())
     assert post(site, [{"key": "a", "value": ""}, *in_parts("jobs", "list", elements(MAX_JOINED + 1)), {"key": "z", "value": ""}]).is_success
@@ -74,6 +77,7 @@ def test_command_resumes_at_the_first_part(site, tmp_path, write):
     assert joined((tmp_path / "out").read_bytes()) == exported(site)
 
 
+@pytest.mark.slow
 def test_python_client_resumes_at_the_first_part(site):
     words = elements(MAX_JOINED + 1)
     assert post(site, in_parts("jobs", "list", words)).is_success

@@ -20,6 +20,7 @@ def fill(site, size):
     site.put(**{f"k{number}": random.Random(number).randbytes(size // 5) for number in range(5)})
 
 
+@pytest.mark.slow
 def test_transfers_outlast_the_default_timeout(site, bucket):
     fill(site, 3_000_000)
     site.back_up()
@@ -42,6 +43,7 @@ def test_download_outlasts_the_stall_timeout(site, bucket):
     assert not any("Range" in request.headers for request in bucket.requests)
 
 
+@pytest.mark.slow
 def test_upload_outlasts_the_time_for_its_buffers(site, bucket):
     # Small segments keep the buffers of both sockets small, as on a real link.
     bucket.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 1400)
@@ -53,6 +55,7 @@ def test_upload_outlasts_the_time_for_its_buffers(site, bucket):
     assert site.exported() == site.records()
 
 
+@pytest.mark.slow
 def test_stalled_upload_and_download_are_repeated(site, bucket):
     stalled, finished = set(), threading.Event()
 
@@ -71,6 +74,7 @@ def test_stalled_upload_and_download_are_repeated(site, bucket):
 
 
 @pytest.mark.parametrize("scheme", ["s3", "az", "gs"])
+@pytest.mark.slow
 def test_every_store_reports_a_stall(site, bucket, scheme):
     site.repository, finished = f"{scheme}://backups", threading.Event()
     bucket.pace = lambda *_: finished.wait(TIMEOUT)

@@ -34,6 +34,7 @@ def test_status_names_the_old_key_until_the_new_key_restores(site, bucket):
     assert site.exported(identities(site, NEW_IDENTITY)) == {"key": "value"}
 
 
+@pytest.mark.slow
 def test_each_change_of_recipients_starts_one_full_copy(site):
     steps = [([], 1), ([OLD], 2), ([NEW], 3), ([OLD, NEW], 4), ([f"{NEW}\r\n", OLD, OLD], 4), ([], 5), ([], 5)]
     for number, (flags, copies) in enumerate(steps):
@@ -45,6 +46,7 @@ def test_each_change_of_recipients_starts_one_full_copy(site):
 
 
 @pytest.mark.parametrize("flags", [[NEW], []])
+@pytest.mark.slow
 def test_copies_for_unrecorded_recipients_are_replaced(site, flags):
     site.put(key="value")
     site.back_up(OLD)
@@ -55,6 +57,7 @@ def test_copies_for_unrecorded_recipients_are_replaced(site, flags):
     assert site.exported(identities(site, NEW_IDENTITY)) == {"key": "value"}
 
 
+@pytest.mark.slow
 def test_audit_replaces_the_copy_of_an_agent_with_other_recipients(site):
     site.put(key="value")
     with site.background("run", "--interval=1s", NEW) as (_, status):

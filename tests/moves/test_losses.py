@@ -22,7 +22,7 @@ from moves.volumes import rolled_back, save
 SOURCE, TARGET = 1, 0
 MOMENTS = ["start", *STEPS[1:], "finish"]
 SIZE = os.environ.get("KVFLEET_SIZE", "full")
-slow = pytest.mark.skipif(SIZE == "quick", reason="SIZE=quick omits it")
+slow = pytest.mark.slow
 
 
 def choices(flag, text):

@@ -221,7 +221,7 @@ def test_keep_deletes_no_copy_that_may_be_current(shards, tenant):
     assert stored(tenant) == expected
 
 
-@pytest.mark.skipif(os.environ.get("KVFLEET_SIZE") == "quick", reason="SIZE=quick omits it")
+@pytest.mark.slow
 def test_target_below_the_newest_level_gets_loads_without_numbers(new_shards):
     shards = new_shards(flags=["--max-level=7"])
     tenant = shards.new_tenant()

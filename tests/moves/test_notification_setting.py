@@ -1,6 +1,5 @@
 """A tenant keeps its keyspace notifications when its records get a new storage id."""
 
-import os
 
 import pytest
 from harness.redis_wire import Wire
@@ -29,7 +28,7 @@ def test_notifications_continue_after_a_restore(site):
     assert subscriber.read()[2] == b"k"
 
 
-@pytest.mark.skipif(os.environ.get("KVFLEET_SIZE") == "quick", reason="SIZE=quick omits it")
+@pytest.mark.slow
 def test_shard_below_the_feature_level_gets_no_notification_setting(new_shards):
     shards = new_shards(count=1)
     shards.flags = ["--max-level=7"]

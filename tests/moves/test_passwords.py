@@ -1,7 +1,6 @@
 """The password of a grant works on both ports of every shard, and only for its tenant."""
 
 import hmac
-import os
 import secrets
 from dataclasses import replace
 
@@ -108,7 +107,7 @@ def test_backup_omits_passwords_and_a_restore_keeps_those_in_force(site):
     assert app.call("GET", "keys/k").text == "1"
 
 
-@pytest.mark.skipif(os.environ.get("KVFLEET_SIZE") == "quick", reason="SIZE=quick omits it")
+@pytest.mark.slow
 def test_shard_below_the_feature_level_gets_no_password(new_shards):
     shards = new_shards(count=1)
     shards.flags = ["--max-level=7"]

@@ -14,10 +14,10 @@ check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "http2::tests::
 ---
 name: a-connection-accepts-any-token
 proves: a connection reuses a credential only for the same token
-file: node/core/src/auth/constant_time.rs
-find: "bits | (one ^ other)"
-replace: "bits & (one ^ other)"
-check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "auth::tests::connection_remembers"]
+file: node/core/src/auth/last_token.rs
+find: "constant_time_eq(&known.header, header)"
+replace: "true"
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, 'auth::tests::connection_remembers']
 ---
 name: a-connection-loses-a-wakeup
 proves: a connection that is woken during its last poll is polled again

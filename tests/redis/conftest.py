@@ -8,10 +8,6 @@ from harness.redis_group import RedisGroup
 collect_ignore = ["libraries", "migration"]
 
 
-def pytest_configure(config):
-    config.addinivalue_line("markers", "needs_redis: runs a Redis server or its tools, so `make test` leaves it out")
-
-
 @pytest.fixture(scope="session")
 def group(tmp_path_factory):
     with RedisGroup(tmp_path_factory.mktemp("redis"), flags=[STABLE_LEADER]) as started:

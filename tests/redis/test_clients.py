@@ -137,11 +137,13 @@ def test_script_kill_ends_a_script(tenant):
     assert kinds([owner("EVAL", "return 1", 0), owner("SCRIPT KILL")]) == [":1", "-NOTBUSY"]
 
 
+@pytest.mark.slow
 def test_script_kill_spares_the_scripts_of_others(group, tenant, new_tenant):
     reply, replies = kill_script(Wire(tenant), "while true do end", Wire(new_tenant()), Wire(issue(group, tenant, "in:", "read", "write")))
     assert "exceeded" in reply and replies == {"-NOTBUSY"}
 
 
+@pytest.mark.slow
 def test_script_kill_spares_a_script_that_has_written(tenant):
     # A script can still be killed just before its write.
     script, owner, killer = "redis.call('set', 'a', 1) while true do end", Wire(tenant), Wire(tenant)

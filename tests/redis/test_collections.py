@@ -79,6 +79,7 @@ def test_long_removal_works_alone_and_in_a_transaction(paging):
     assert client.zrange("set", 0, -1) == [members[0], members[-1]]
 
 
+@pytest.mark.slow
 def test_trim_to_a_length_may_be_long(paging):
     client = paging.new_tenant().client()
     elements = [b"%03d" % number + b"e" * 60_000 for number in range(150)]

@@ -59,6 +59,7 @@ def test_one_byte_above_8_mib_changes_reads_and_exports(alone):
     assert call("GET", "keys/jobs").content == compact(words)
 
 
+@pytest.mark.slow
 def test_export_imports_again_with_default_limits(alone):
     source, target, rng = alone.new_tenant(), alone.new_tenant(), random.Random(1)
     client = source.client()
@@ -89,6 +90,7 @@ def test_export_imports_again_with_default_limits(alone):
 
 
 @pytest.mark.parametrize(("changes", "other_mib"), [(True, 0), (False, 90), (True, 90)])
+@pytest.mark.slow
 def test_slow_export_has_one_revision_of_a_key_or_fails(alone, changes, other_mib):
     # More than the socket buffers hold.
     tenant, words = alone.new_tenant(), elements(5 * MAX_JOINED)
@@ -178,6 +180,7 @@ def test_import_has_the_limits_of_the_redis_port(group, new_tenant):
         assert post(group, [{"key": "k", **line}], tenant.name).status_code == 413
 
 
+@pytest.mark.slow
 def test_scattered_part_takes_several_writes(alone):
     # Each new field has a large neighbour.
     large = [{f"{number:03}": "x" * 100_000 for number in range(start, start + 50)} for start in range(0, 250, 50)]
@@ -187,6 +190,7 @@ def test_scattered_part_takes_several_writes(alone):
     assert exported(alone, tenant.name)[0]["h"] == compact(dict(sorted(pair for part in [*large, small] for pair in part.items())))
 
 
+@pytest.mark.slow
 def test_parts_wait_for_the_feature_level(tmp_path):
     with RedisGroup(tmp_path, size=1, flags=["--max-level=7"]) as group:
         assert post(group, in_parts("a", "list", ["x"])).json()["code"] == "not-yet-supported"

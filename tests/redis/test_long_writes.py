@@ -67,6 +67,7 @@ def test_deleted_keys_and_moved_bytes_count_against_no_default_limit(node):
     assert wire.pipeline("DBSIZE", "LRANGE b 0 -1") == [":2", [b"v" * 200] * 4_000]
 
 
+@pytest.mark.slow
 def test_cache_renames_many_keys_but_refuses_more_than_its_quota(node):
     wire = Wire(node.new_tenant(quotaStorage=1 << 20, eviction="LeastRecentlyUsed"))
     wire.pipeline(*(["MSET", *(word for key in range(start, 10_001, 2) for word in (key, "v" * 60))] for start in range(2)))

@@ -297,7 +297,7 @@ def test_command_takes_all_that_unpack_returns(client, count):
     assert client.eval(script, 0, *range(count)) == [count, count + 1]
 
 
-@pytest.mark.skipif(IS_QUICK, reason="takes several seconds")
+@pytest.mark.slow
 class TestManyKeys:
     #: Creates garbage for each name.
     LOOP = "local n = 0 for _, name in ipairs(names) do n = n + #(name .. ':lock') end return names"

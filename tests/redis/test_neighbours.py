@@ -29,6 +29,7 @@ def test_rare_reader_does_not_divide_a_pipeline(node):
     assert log_entries(node) - before < 2_000 / 64
 
 
+@pytest.mark.slow
 def test_expiry_overtakes_the_backlog_of_another_tenant(node):
     tenants = [node.new_tenant() for _ in range(3)]
     counts = [4_000, 4_000, 1]

@@ -182,6 +182,7 @@ def test_setting_waits_for_the_feature_level(tmp_path):
         assert setting(wire) == ""
 
 
+@pytest.mark.slow
 class TestUnderStress:
     def test_setting_and_expiry_survive_a_failover_and_a_restart(self, tmp_path):
         with RedisGroup(tmp_path, flags=["--history-bytes=0"]) as group:

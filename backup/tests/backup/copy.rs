@@ -7,6 +7,7 @@ use serde_json::json;
 use crate::harness::Cluster;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn rust_client_copies_a_collection_in_parts() {
     let cluster = Cluster::start(1, 1).await;
     cluster.wait_until_ready(8).await;

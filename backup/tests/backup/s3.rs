@@ -55,6 +55,7 @@ fn read_with_age_and_zstd(bucket: &Bucket, cluster: &Cluster, identity: &Path) -
 }
 
 #[tokio::test]
+#[ignore = "needs an S3 server: make test-interop"]
 async fn encrypted_backup_is_drilled_restored_and_read_without_kvfleet() {
     for key_type in [&[][..], &["-pq"]] {
         let (cluster, rest) = cluster_with_records().await;
@@ -90,6 +91,7 @@ async fn encrypted_backup_is_drilled_restored_and_read_without_kvfleet() {
 }
 
 #[tokio::test]
+#[ignore = "needs an S3 server: make test-interop"]
 async fn wrong_bucket_credentials_or_ca_are_named() {
     let cluster = Cluster::stopped(1, 1, &[]);
     let bucket = Bucket::start(&cluster).await;
@@ -120,6 +122,7 @@ async fn wrong_bucket_credentials_or_ca_are_named() {
 }
 
 #[tokio::test]
+#[ignore = "needs an S3 server: make test-interop"]
 async fn agent_reports_a_bucket_outage_and_catches_up() {
     let (cluster, rest) = cluster_with_records().await;
     let mut bucket = Bucket::start(&cluster).await;
@@ -158,6 +161,7 @@ async fn agent_reports_a_bucket_outage_and_catches_up() {
 }
 
 #[tokio::test]
+#[ignore = "needs an S3 server: make test-interop"]
 async fn workload_identity_gets_its_credentials_from_the_platform() {
     let cluster = Cluster::stopped(1, 1, &[]);
     let (bucket, token_file) = (Bucket::start(&cluster).await, cluster.path("token"));

@@ -38,6 +38,7 @@ def test_failover_moves_the_primary_without_a_restart(kv, kind_demo):
     assert uids(kind_demo) == old_pods
 
 
+@pytest.mark.slow
 def test_restart_returns_when_every_pod_is_new_and_ready(kv, kind_demo):
     old_pods = uids(kind_demo)
     assert "1 of 3 members restarted" in kv("restart", "--yes", "--timeout=5m", timeout=330).stderr

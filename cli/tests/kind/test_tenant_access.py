@@ -5,6 +5,7 @@ import os
 import time
 from pathlib import Path
 
+import pytest
 from harness.cli.streams import Lines
 from harness.kubernetes import resource
 from harness.programs import TIMEOUT, wait_for
@@ -44,6 +45,7 @@ def test_documented_rights_suffice(kv, kind_demo):
     settled(kv, "del", "access/a", "--ignore-not-found")
 
 
+@pytest.mark.slow
 def test_watch_and_export_survive_the_deletion_of_their_pod(kv, kind_demo, capsys):
     def primary():
         selector = "app.kubernetes.io/instance=demo,kvfleet.dev/role=primary"

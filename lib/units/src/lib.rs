@@ -1,4 +1,4 @@
-//! Parsers for durations, quantities, booleans and text files, as users write them in a custom resource, in `node.yaml`, on a command line
+//! Parsers for durations, times, quantities, booleans and text files, as users write them in a custom resource, in `node.yaml`, on a command line
 //! or in a URL.
 //!
 //! Each format has one parser, so the same syntax is accepted everywhere. Bounds and serde support belong to the field that holds the
@@ -9,6 +9,7 @@ mod decimal;
 pub mod duration;
 pub mod encoding;
 pub mod quantity;
+pub mod time;
 
 /// The text is not a valid duration, quantity or boolean.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -3,7 +3,6 @@
 //! Whether a credential still gives access depends on the replicated state (a tenant may be suspended, or a token revoked), so `app`
 //! decides that for every request.
 
-mod constant_time;
 mod credential;
 mod external;
 mod files;

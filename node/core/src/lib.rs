@@ -25,9 +25,9 @@ pub mod raft;
 pub mod runtime;
 pub mod standalone;
 pub mod telemetry;
+
 #[cfg(test)]
-#[path = "../../../tests/faults/src/time_limit.rs"]
-mod time_limit;
+use kvfleet_local_cluster::time_limit;
 
 #[cfg(test)]
 use kvfleet_node_state::fixtures;

@@ -31,11 +31,11 @@ mod shutdown;
 mod single_member;
 mod stored_data;
 mod tenant_isolation;
-#[path = "../../../tests/faults/src/time_limit.rs"]
-mod time_limit;
 mod tls;
 #[path = "../../core/src/http/tests/tls_client.rs"]
 mod tls_client;
 mod transfers;
 mod unauthenticated;
 mod write_back;
+
+use kvfleet_local_cluster::time_limit;

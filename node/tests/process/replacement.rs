@@ -48,6 +48,7 @@ fn wait_replaced(cluster: &Cluster, index: usize, old_id: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn damaged_member_is_replaced_automatically() {
     let mut cluster = self_replacing();
     cluster.write(&[0, 1, 2], 20);
@@ -87,6 +88,7 @@ fn member_with_empty_volume_replaces_its_former_self() {
 /// Simulates a rolling restart of an in-memory cluster. Each member returns empty, and the next one stops as soon as `/readyz` succeeds,
 /// which is all that a node drain waits for.
 #[test]
+#[ignore = "slow"]
 fn rolling_data_loss_loses_no_writes() {
     let mut cluster = self_replacing();
     for victim in [0, 1, 2] {

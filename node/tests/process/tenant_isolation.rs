@@ -227,6 +227,7 @@ fn slow_uploads_do_not_block_other_tenants() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn keys_only_scan_reads_little_and_stops_with_its_client() {
     const VALUES: u64 = 200;
     let shard = Shard::start();

@@ -145,6 +145,7 @@ fn connection_flood_on_any_port_blocks_no_client() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn clients_that_never_read_are_disconnected() {
     let mut server = start();
     let request = format!("GET {PUBLIC_PAGE} HTTP/1.1\r\nhost: test\r\n\r\n");

@@ -39,6 +39,7 @@ async fn assert_undisturbed(run: &TestRun<'_>) -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn mutating_webhook_restarts_no_member() -> Result<()> {
     let fleet = Fleet::start().await?;
     let runs = [TestRun::new(&fleet, 0).await?, TestRun::new(&fleet, 1).await?];

@@ -73,6 +73,7 @@ async fn orphans_are_adopted_without_restart_and_only_by_their_owner() -> Result
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn namespace_is_restored_without_uids_owners_and_status() -> Result<()> {
     let fleet = Fleet::start().await?;
     let owners_last = |backup: &mut Vec<SavedObject>| {

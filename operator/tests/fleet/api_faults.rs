@@ -40,6 +40,7 @@ fn random_faults_lead_to_the_same_fixed_point() -> Result<()> {
 
 /// The operator starts from stale lists that show a new cluster of three members, although it has grown to five.
 #[tokio::test]
+#[ignore = "slow"]
 async fn cache_from_before_scale_out_stops_no_voter() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;
@@ -66,6 +67,7 @@ async fn cache_from_before_scale_out_stops_no_voter() -> Result<()> {
 
 /// The cluster is hibernated, so status fields that the operator dropped could not be recovered from the members.
 #[tokio::test]
+#[ignore = "slow"]
 async fn cache_from_before_placement_keeps_tenant_status() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;
@@ -93,6 +95,7 @@ async fn cache_from_before_placement_keeps_tenant_status() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn operator_catches_up_after_outage_without_restarts() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;

@@ -132,6 +132,7 @@ async fn volumes_follow_the_classes_of_the_spec() -> Result<()> {
 
 /// With a new claim, the scheduler would start to bind a pod that is about to be deleted, and could hold its node for minutes.
 #[tokio::test]
+#[ignore = "slow"]
 async fn outdated_pods_are_replaced_before_their_unused_claims() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;

@@ -13,6 +13,7 @@ use crate::{
 };
 
 #[test]
+#[ignore = "slow"]
 fn crash_at_any_write_leads_to_the_same_fixed_point() -> Result<()> {
     with_baseline(async {
         let fleet = Fleet::start().await?;

@@ -84,6 +84,7 @@ fn trusts_only(state: &SimState, ca: &Pair) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn ca_is_rolled_out_only_if_it_works() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_cluster(&fleet, 0).await?;
@@ -151,6 +152,7 @@ async fn roll_out_bad_ca(run: &TestRun<'_>, bundle_after: fn(&str, &str) -> Stri
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn old_ca_recovers_cluster_from_bad_ca() -> Result<()> {
     let fleet = Fleet::start().await?;
     let runs = try_join_all((0..3).map(|number| TestRun::with_cluster(&fleet, number))).await?;

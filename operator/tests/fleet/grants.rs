@@ -19,6 +19,7 @@ use crate::{
 const OWN: &str = "acme-kv-credentials";
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn grants_and_their_secrets_follow_the_spec() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;

@@ -35,6 +35,7 @@ fn members_have(state: &SimState, expected: &[&Value]) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn published_keys_verify_a_service_account_token_and_outlast_an_rbac_denial() -> Result<()> {
     let fleet = Fleet::start_with(ApiRoute::Direct).await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
@@ -76,6 +77,7 @@ async fn published_keys_verify_a_service_account_token_and_outlast_an_rbac_denia
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn oidc_keys_follow_the_issuer_and_outlast_its_outage() -> Result<()> {
     let (fleet, first, second) = (Fleet::start().await?, new_jwks(), new_jwks());
     let (run, issuer) = (TestRun::with_tenant(&fleet, 0).await?, TestIssuer::start(&first).await);

@@ -59,6 +59,7 @@ async fn rebuild_fence_lives_as_long_as_the_volumes() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn pods_are_deleted_with_cluster_during_statefulset_recreation() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_cluster(&fleet, 0).await?;
@@ -76,6 +77,7 @@ async fn pods_are_deleted_with_cluster_during_statefulset_recreation() -> Result
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn only_pod_from_manually_edited_template_is_restarted() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_cluster(&fleet, 0).await?;

@@ -73,6 +73,7 @@ async fn outdated_pod_stays_until_its_volume_is_filled() -> Result<()> {
 
 /// Git may still have the request of an earlier loss, and apply it to the restored KvCluster.
 #[tokio::test]
+#[ignore = "slow"]
 async fn rebuild_is_refused_while_members_are_being_restored() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
@@ -93,6 +94,7 @@ async fn rebuild_is_refused_while_members_are_being_restored() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn deleted_tenant_waits_for_the_restored_members() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
@@ -113,6 +115,7 @@ async fn deleted_tenant_waits_for_the_restored_members() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn old_signing_key_stays_for_tenants_that_return_after_their_cluster() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
@@ -142,6 +145,7 @@ async fn old_signing_key_stays_for_tenants_that_return_after_their_cluster() -> 
 
 /// A restore tool can map the claims to another StorageClass.
 #[tokio::test]
+#[ignore = "slow"]
 async fn claims_of_another_class_stay_in_every_shard() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;
@@ -167,6 +171,7 @@ async fn claims_of_another_class_stay_in_every_shard() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn restored_job_and_pod_of_a_drill_are_deleted() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_cluster(&fleet, 0).await?;

@@ -147,6 +147,7 @@ async fn manual_edits_and_deletions_are_reverted() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn scale_up_that_the_cache_lacks_is_recorded_before_it_is_reverted() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_cluster(&fleet, 0).await?;
@@ -173,6 +174,7 @@ async fn scale_up_that_the_cache_lacks_is_recorded_before_it_is_reverted() -> Re
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn reverted_edit_emits_an_event() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_cluster(&fleet, 0).await?;
@@ -231,6 +233,7 @@ async fn reverted_edit_emits_an_event() -> Result<()> {
 
 /// The operator may not write to an object without its labels, so status gives the command that restores them.
 #[tokio::test]
+#[ignore = "slow"]
 async fn pod_or_claim_without_labels_is_reported() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;

@@ -25,6 +25,7 @@ use crate::{
 pub const USER_INTERVAL: Duration = Duration::from_millis(100);
 
 #[test]
+#[ignore = "slow"]
 fn restore_after_any_step_leads_to_the_same_fixed_point() -> Result<()> {
     with_baseline(async {
         let (fleet, mut rng) = (Fleet::start().await?, seeded_rng());

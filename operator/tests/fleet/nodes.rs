@@ -12,6 +12,7 @@ use crate::{
 };
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn pod_is_force_deleted_only_if_unresponsive_and_node_is_deleted() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;

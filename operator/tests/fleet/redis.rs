@@ -41,6 +41,7 @@ async fn redis_ports_and_urls_follow_the_spec() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn redis_address_is_published_once_the_members_serve_it() -> Result<()> {
     const OWN: &str = "acme-kv-credentials";
     let fleet = Fleet::start().await?;

@@ -62,6 +62,7 @@ fn serves_version(state: &SimState, version: &str, members: usize) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn members_of_0_1_are_adopted_and_managed() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = installed_by_0_1(&fleet).await?;
@@ -107,6 +108,7 @@ async fn members_of_0_1_are_adopted_and_managed() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn newer_image_waits_until_all_members_of_0_1_are_stopped() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = installed_by_0_1(&fleet).await?;

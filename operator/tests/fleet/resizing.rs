@@ -10,6 +10,7 @@ use crate::{
 };
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn corrected_size_is_applied_to_oversized_claims() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_cluster(&fleet, 0).await?;

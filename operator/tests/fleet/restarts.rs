@@ -16,6 +16,7 @@ use crate::{
 
 /// The simulator fails the test if two voters are down at once.
 #[tokio::test]
+#[ignore = "slow"]
 async fn kubectl_rollout_restart_restarts_each_member_once_within_the_window() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_cluster(&fleet, 0).await?;
@@ -51,6 +52,7 @@ async fn kubectl_rollout_restart_restarts_each_member_once_within_the_window() -
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn members_that_all_ask_for_a_restart_get_it_one_at_a_time() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_cluster(&fleet, 0).await?;

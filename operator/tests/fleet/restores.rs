@@ -159,6 +159,7 @@ fn is_waiting(state: &SimState) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn new_cluster_waits_for_its_initial_restore_once() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;
@@ -414,6 +415,7 @@ async fn returned_restore_overwrites_only_after_a_confirmation() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn ca_rotation_waits_for_the_backup_agent_while_there_is_one() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;

@@ -47,6 +47,7 @@ impl Measurements {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn fleet_converges_and_writes_nothing_when_idle() -> Result<()> {
     let (clusters, tenants) = (env_or("KVFLEET_CLUSTERS", 4), env_or("KVFLEET_TENANTS", 20));
     ensure!(

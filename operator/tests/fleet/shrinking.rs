@@ -252,6 +252,7 @@ async fn blocked_move_yields_to_a_restore_and_an_unlisted_one_is_adopted() -> Re
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn source_keeps_its_rows_until_the_agent_reports_a_recovery_point() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = two_shards(&fleet).await?;
@@ -284,6 +285,7 @@ async fn source_keeps_its_rows_until_the_agent_reports_a_recovery_point() -> Res
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn hibernation_stops_the_job_of_an_unfinished_move() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = two_shards(&fleet).await?;
@@ -359,6 +361,7 @@ async fn remove_shard(run: &TestRun<'_>) -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn shard_is_removed_despite_a_namespace_restore_after_any_step() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = two_shards(&fleet).await?;
@@ -369,6 +372,7 @@ async fn shard_is_removed_despite_a_namespace_restore_after_any_step() -> Result
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn restored_shard_with_retired_claims_must_prove_again_that_it_is_empty() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = two_shards(&fleet).await?;
@@ -386,6 +390,7 @@ async fn restored_shard_with_retired_claims_must_prove_again_that_it_is_empty() 
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn restore_keeps_the_only_copy_of_a_move_and_removes_its_job() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = two_shards(&fleet).await?;

@@ -71,6 +71,7 @@ fn tenant_with_grant(secret: &str) -> Value {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn rotation_on_two_shards_survives_a_crash_at_every_write() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;

@@ -12,6 +12,7 @@ use crate::{
 };
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn stale_tenants_recreate_no_tenant_or_secret() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
@@ -56,6 +57,7 @@ async fn stale_cluster_neither_duplicates_tenant_nor_leaks_data() -> Result<()> 
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn stale_claims_get_no_pods() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
@@ -80,6 +82,7 @@ async fn stale_claims_get_no_pods() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn stale_pods_leave_no_pod_without_owner() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
@@ -101,6 +104,7 @@ async fn stale_pods_leave_no_pod_without_owner() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn stale_pod_does_not_get_its_replacement_evicted() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
@@ -127,6 +131,7 @@ async fn stale_pod_does_not_get_its_replacement_evicted() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn stale_labels_do_not_lift_suspension() -> Result<()> {
     let fleet = Fleet::start().await?;
     let (run, apps) = (TestRun::with_tenant(&fleet, 0).await?, TestRun::new(&fleet, 1).await?);

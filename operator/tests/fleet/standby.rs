@@ -179,6 +179,7 @@ async fn tenants_are_adopted_as_they_are_promoted_and_never_before() -> Result<(
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn follower_survives_maintenance_and_its_metrics_stay_true() -> Result<()> {
     let fleet = Fleet::start().await?;
     let metrics = TcpListener::bind((Ipv4Addr::from(fastrand::u32(0x7f10_0000..0x7ff0_0000)), 0))?.local_addr()?;
@@ -243,6 +244,7 @@ async fn follower_survives_maintenance_and_its_metrics_stay_true() -> Result<()>
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn returned_standby_continues_in_each_mode_and_is_promoted_once() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;
@@ -276,6 +278,7 @@ async fn returned_standby_continues_in_each_mode_and_is_promoted_once() -> Resul
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn standby_keeps_its_shards_even_without_its_restore() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;
@@ -295,6 +298,7 @@ async fn standby_keeps_its_shards_even_without_its_restore() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn read_only_reaches_the_tenants_without_a_restart() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
@@ -320,6 +324,7 @@ async fn read_only_reaches_the_tenants_without_a_restart() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn shard_that_is_down_delays_only_its_own_tenants() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;

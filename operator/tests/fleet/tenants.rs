@@ -23,6 +23,7 @@ async fn tenants_survive_restores_older_members_and_operator_downtime() -> Resul
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn weight_follows_the_spec_the_feature_level_and_the_ceiling() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;

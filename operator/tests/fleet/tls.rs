@@ -67,6 +67,7 @@ pub fn own_ca_is_served(state: &SimState) -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn users_certificate_replaces_the_own_one_and_back() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
@@ -136,6 +137,7 @@ async fn new_cluster_waits_for_its_certificate_and_picks_up_a_renewal() -> Resul
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn old_image_is_reported_until_it_is_upgraded() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;
@@ -152,6 +154,7 @@ async fn old_image_is_reported_until_it_is_upgraded() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn access_files_survive_ca_rotation_and_lost_secrets() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;
@@ -196,6 +199,7 @@ async fn access_files_survive_ca_rotation_and_lost_secrets() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn no_client_fails_if_the_operator_is_killed_at_every_write() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;

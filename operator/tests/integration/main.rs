@@ -11,5 +11,5 @@ mod policies;
 mod runtime;
 mod status;
 mod tenants;
-#[path = "../../../tests/faults/src/time_limit.rs"]
-mod time_limit;
+
+use kvfleet_local_cluster::time_limit;

@@ -5,10 +5,13 @@ import os
 import random
 from collections import Counter
 
+import pytest
 from backups.standby.regions import export, put_tenant
 from harness.programs import wait_for
 from harness.redis_wire import Wire
 from harness.shards import checked
+
+pytestmark = pytest.mark.slow
 
 KILLS = 50 if os.environ.get("KVFLEET_SIZE") == "long" else 4
 KEYS = 9_000

@@ -12,6 +12,8 @@ from backups.standby.workload import Workload
 from harness.programs import TIMEOUT, built, wait_for
 from moves.paged import FLAGS
 
+pytestmark = pytest.mark.slow
+
 
 def waiting(promotion):
     return promotion.wait_for("the reason for waiting", lambda status: status["waiting"])["waiting"]

@@ -12,6 +12,8 @@ from harness.redis_wire import Wire
 from harness.shards import checked
 from moves.paged import ELEMENTS, wait_until_reaped
 
+pytestmark = pytest.mark.slow
+
 
 def test_transactions_expiry_and_collections_are_followed_and_verified(regions):
     acme, other = regions.start(count=2).tenants.values()

@@ -14,6 +14,8 @@ from backups.standby.regions import export
 from harness.programs import TIMEOUT, background, wait_for
 from harness.shards import checked
 
+pytestmark = pytest.mark.slow
+
 
 def first_of_two_increments(regions):
     """Returns the object of one change, and the recovery points after another."""

@@ -8,10 +8,13 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
 import httpx
+import pytest
 from backups.standby.follower import unix_ms
 from backups.standby.regions import Regions, delete_tenant
 from backups.standby.workload import Workload
 from harness.programs import wait_for
+
+pytestmark = pytest.mark.slow
 
 IS_LONG = os.environ.get("KVFLEET_SIZE") == "long"
 SWITCHOVERS = int(os.environ.get("KVFLEET_SWITCHOVERS") or (20 if IS_LONG else 2))

@@ -7,6 +7,8 @@ from backups.standby.regions import delete_tenant
 from moves import volumes
 from moves.site import now
 
+pytestmark = pytest.mark.slow
+
 
 def restore_primary(regions, time, *flags):
     regions.run("restore", f"--time={time}", f"--overwrite={regions.primary.cluster_id}", *flags, cluster=regions.primary)

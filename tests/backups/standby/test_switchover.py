@@ -8,6 +8,8 @@ from backups.bucket import error
 from backups.standby.regions import put_tenant
 from harness.programs import wait_for
 
+pytestmark = pytest.mark.slow
+
 LATE_KEYS = {f"late-{number}": "acknowledged" for number in range(100)}
 
 

@@ -12,6 +12,7 @@ pub mod linearizability;
 pub mod mutation;
 pub mod nemesis;
 pub mod rng;
-pub mod time_limit;
 
 pub use kvfleet_local_cluster::fault_cluster;
+
+pub use kvfleet_local_cluster::time_limit;

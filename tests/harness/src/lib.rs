@@ -15,4 +15,5 @@ pub mod mover;
 pub mod ports;
 pub mod process;
 pub mod shards;
+pub mod time_limit;
 pub mod wait;

@@ -25,6 +25,7 @@ async fn single_run_gives_every_tenant_of_every_shard_a_fingerprinted_point() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn more_shards_than_slots_catch_up_with_large_increments() {
     let (cluster, value) = (Cluster::start(4, 1).await, "x".repeat(1_000_000));
     let mut clients = Vec::new();

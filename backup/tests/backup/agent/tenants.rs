@@ -86,6 +86,7 @@ async fn new_small_tenant_does_not_wait_for_the_throttled_copies_of_larger_ones(
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn tenant_that_is_too_large_for_an_increment_gets_its_own_and_joins_again() {
     let cluster = Cluster::start(1, 1).await;
     let limits = TenantLimits {

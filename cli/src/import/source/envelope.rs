@@ -200,13 +200,7 @@ fn time_text(raw: &RawValue) -> String {
 }
 
 fn unix_ms(time: &str) -> Option<u64> {
-    let parse = || {
-        // As in the REST API, the zone may follow a space, or be a name of UTC.
-        let (date, clock) = time.split_at_checked("2030-01-31T".len())?;
-        let clock = clock.to_ascii_uppercase().replace(' ', "").replace("UTC", "Z").replace("GMT", "Z");
-        let parsed = time.parse::<Timestamp>().or_else(|_| format!("{date}{clock}").parse());
-        Some(u64::try_from(parsed.ok()?.as_millisecond()).unwrap_or(0))
-    };
+    let parse = || Some(kvfleet_units::time::parse(time)?.try_into().unwrap_or(0));
     time.parse().ok().or_else(parse)
 }
 

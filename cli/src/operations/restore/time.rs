@@ -17,11 +17,10 @@ pub enum TypedTime {
 impl TypedTime {
     pub fn parse(text: &str) -> std::result::Result<Self, String> {
         let text = text.trim().trim_matches(['"', '\'']);
-        let absolute = join_zone(text);
-        if let Some(time) = absolute.parse().ok().or_else(|| unix_time(text)) {
+        if let Some(time) = kvfleet_units::time::parse_or_unix(text).and_then(|ms| Timestamp::from_millisecond(ms).ok()) {
             return Ok(TypedTime::At(time));
         }
-        if let Ok(local) = absolute.parse::<DateTime>() {
+        if let Ok(local) = text.parse::<DateTime>() {
             return Err(format!(
                 "it has no time zone; write {local}Z for UTC, or add an offset such as +01:00"
             ));
@@ -46,33 +45,6 @@ impl TypedTime {
                 time.ok_or_else(|| Error::usage("--time is before 1970"))
             }
         }
-    }
-}
-
-/// Rewrites `DATE TIME +0100`, `DATE TIME UTC` and `DATE TIME +0000 UTC` to ISO 8601.
-fn join_zone(text: &str) -> String {
-    let text = text.to_uppercase();
-    let joined = match text.split_whitespace().collect::<Vec<_>>().as_slice() {
-        [date, time, zone @ ..] if !date.contains('T') => format!("{date}T{time}{}", zone.concat()),
-        words => words.concat(),
-    };
-    let joined = joined.replace("GMT", "UTC");
-    // `UTC+1` is left invalid, because POSIX and common usage give it opposite signs.
-    match joined.strip_suffix("UTC") {
-        Some(rest) if rest.ends_with("+0000") => rest.to_owned(),
-        Some(rest) => format!("{rest}Z"),
-        None => joined,
-    }
-}
-
-/// Parses Unix seconds or milliseconds, as `kvbackup` does.
-fn unix_time(text: &str) -> Option<Timestamp> {
-    let digits = text.strip_prefix('@').unwrap_or(text);
-    let number = digits.parse().ok().filter(|number| *number > 0)?;
-    match digits.len() {
-        10 => Timestamp::from_second(number).ok(),
-        13 => Timestamp::from_millisecond(number).ok(),
-        _ => None,
     }
 }
 

@@ -2,10 +2,10 @@
 //!
 //! It has no signature, so anyone can present one. It is compared with the tenant's grants for each request, and enters no shared cache.
 
+use constant_time_eq::constant_time_eq;
 use kvfleet_api::access::PasswordHmac;
 use kvfleet_identity::password::{self, CheckedPassword};
 
-use super::constant_time;
 use crate::{config::is_dns_label, state::access::Holder};
 
 #[derive(Debug)]
@@ -36,6 +36,6 @@ impl GrantPassword {
 
     /// Whether a grant for `holder` has this password.
     pub fn is(&self, holder: &Holder) -> bool {
-        matches!(holder, Holder::Password { hash } if constant_time::eq(&hash.0, &self.hash.0))
+        matches!(holder, Holder::Password { hash } if constant_time_eq(&hash.0, &self.hash.0))
     }
 }

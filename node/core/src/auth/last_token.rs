@@ -2,7 +2,9 @@
 
 use std::sync::{Arc, Weak};
 
-use super::{constant_time, credential::Credential};
+use constant_time_eq::constant_time_eq;
+
+use super::credential::Credential;
 use crate::locked::Locked;
 
 /// A longer `Authorization` value is not kept, which bounds the memory of a connection.
@@ -26,7 +28,7 @@ impl LastToken {
     pub(super) fn get(&self, header: &[u8]) -> Option<Arc<Credential>> {
         let known = self.0.lock();
         // The callers behind a proxy share a connection.
-        constant_time::eq(&known.header, header).then(|| known.credential.upgrade())?
+        constant_time_eq(&known.header, header).then(|| known.credential.upgrade())?
     }
 
     pub(super) fn set(&self, header: &[u8], credential: &Arc<Credential>) {

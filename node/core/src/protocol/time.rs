@@ -15,32 +15,10 @@ pub(crate) fn parse(text: &str) -> Option<u64> {
     if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
         return text.parse().ok();
     }
-    let parse_rfc3339 = |text: &str| OffsetDateTime::parse(text, &Rfc3339).ok();
-    let datetime = parse_rfc3339(text).or_else(|| parse_rfc3339(&to_rfc3339(text)?))?;
-    Some(u64::try_from(datetime.unix_timestamp_nanos() / 1_000_000).unwrap_or(0))
-}
-
-/// Rewrites the variants that `date`, databases and languages print: no seconds, a decimal comma, a space before the zone, `UTC`, `+0100`
-/// and `+01`. A query decodes an unescaped `+` to a space, so an offset behind a space is positive. A time without a zone is ambiguous: `None`.
-fn to_rfc3339(text: &str) -> Option<String> {
-    let (date, rest) = text.split_at_checked("2030-01-31".len())?;
-    let rest = rest.strip_prefix(['T', 't', ' '])?;
-    let (clock, zone) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit() && !matches!(c, ':' | '.' | ','))?);
-    let seconds = if clock.len() == "12:00".len() { ":00" } else { "" };
-    let zone = zone.trim_start_matches(' ');
-    let offset = if ["Z", "UTC", "GMT"].iter().any(|name| name.eq_ignore_ascii_case(zone)) {
-        "Z".to_owned()
-    } else {
-        let (sign, digits) = match zone.strip_prefix('-') {
-            Some(digits) => ('-', digits),
-            None => ('+', zone.strip_prefix('+').unwrap_or(zone)),
-        };
-        match digits.split_at_checked(2)? {
-            (hours, "") => format!("{sign}{hours}:00"),
-            (hours, minutes) => format!("{sign}{hours}:{}", minutes.strip_prefix(':').unwrap_or(minutes)),
-        }
-    };
-    Some(format!("{date}T{}{seconds}{offset}", clock.replace(',', ".")))
+    // A query decodes an unescaped `+` to a space.
+    let with_sign = || text.rsplit_once(' ').map(|(time, offset)| format!("{time}+{offset}"));
+    let unix_ms = kvfleet_units::time::parse(text).or_else(|| kvfleet_units::time::parse(&with_sign()?))?;
+    Some(unix_ms.try_into().unwrap_or(0))
 }
 
 #[cfg(test)]

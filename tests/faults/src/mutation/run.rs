@@ -174,7 +174,7 @@ impl Sandbox {
         if let Tests::Library(name, _) | Tests::Binary(name, _) = &mutant.check.check {
             let (program, directory) = self.binary(name)?;
             command = self.command(program);
-            command.current_dir(directory).arg("--exact");
+            command.current_dir(directory).args(["--exact", "--include-ignored"]);
         } else {
             command = self.command("dev/pytest");
             command.args(["--exitfirst", "--tb=short", "--show-capture=no"]);

@@ -62,6 +62,7 @@ impl Connection {
 }
 
 #[test]
+#[ignore = "slow"]
 fn careless_tenant_exhausts_neither_memory_nor_connections() {
     let pid = std::process::id().to_string();
     let raised = Command::new("prlimit").args(["--pid", &pid, "--nofile=16384:"]).status().unwrap();

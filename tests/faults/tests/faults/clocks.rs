@@ -41,6 +41,7 @@ fn clock_step_does_not_affect_expiry_with_three_members() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn clock_step_does_not_affect_expiry_with_two_of_three_members() {
     run_steps(3, 2, &[(Role::Leader, DAY_MS), (Role::Leader, -DAY_MS)]);
 }

@@ -44,6 +44,7 @@ struct Scenario {
 }
 
 #[test]
+#[ignore = "slow"]
 fn deleting_a_tenant_with_1_mib_values_fits_in_memory_and_keeps_the_writes_of_another() {
     run_deletion(Scenario {
         rows: if is_full_size() { 1_000 } else { 352 },
@@ -53,6 +54,7 @@ fn deleting_a_tenant_with_1_mib_values_fits_in_memory_and_keeps_the_writes_of_an
 }
 
 #[test]
+#[ignore = "slow"]
 fn deleting_a_tenant_with_4_mib_values_fits_in_memory_and_keeps_the_writes_of_another() {
     run_deletion(Scenario {
         rows: if is_full_size() { 1_001 } else { 88 },

@@ -25,6 +25,7 @@ const QUEUE: &str = "queue";
 type Pushed = Vec<(String, bool)>;
 
 #[test]
+#[ignore = "slow"]
 fn pushed_elements_are_popped_once_and_in_order() {
     let seed = rng::seed();
     println!("lists: KVFLEET_SEED={seed}");
@@ -140,6 +141,7 @@ fn verify(pushed: &[Pushed], found: &[Vec<String>], unknown: usize) -> Result<()
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_a_push_with_an_unknown_outcome_may_be_late() {
     let is_accepted = |acked: [bool; 3]| {
         let pushed = ["0 1", "0 2", "0 3"].map(String::from).into_iter().zip(acked).collect();

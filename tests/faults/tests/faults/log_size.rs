@@ -44,6 +44,7 @@ fn disk_usage(directory: &Path) -> Result<u64> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn overwriting_one_key_keeps_the_log_bounded() {
     let overwrites = cases::size("KVFLEET_OVERWRITES", 500, 10_000);
     let limit = MAX_LOG_BYTES.min((overwrites * VALUE_BYTES) as u64 * 3 / 4);
@@ -83,6 +84,7 @@ fn overwriting_one_key_keeps_the_log_bounded() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn follower_catches_up_after_an_outage_without_a_snapshot() {
     let seconds = cases::size("KVFLEET_OUTAGE_SECONDS", 10, 60) as u64;
     harness::on_cluster(FaultSpec::three(Disks::Shared), async |cluster| {

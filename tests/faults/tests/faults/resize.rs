@@ -64,6 +64,7 @@ fn member_reports_its_limit_and_asks_for_a_restart_only_if_the_block_cache_does_
 }
 
 #[test]
+#[ignore = "slow"]
 fn caches_stay_below_a_lowered_limit_and_use_a_raised_one() {
     harness::on_cluster(one_member(2_048), async |cluster| {
         resize(cluster, 512).await?;

@@ -127,6 +127,7 @@ fn check_capacity(members: usize, volume_mib: usize, expected_mib: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn volumes_of_256_mib_hold_64_mib_of_values() {
     check_capacity(3, 256, 64);
     if is_full_size() {
@@ -137,6 +138,7 @@ fn volumes_of_256_mib_hold_64_mib_of_values() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn disk_space_of_a_deleted_tenant_is_reclaimed_without_further_writes() {
     let (members, bytes) = if is_full_size() { (3, 300 * MIB) } else { (1, 48 * MIB) };
     harness::on_cluster(spec(members, 8_192), async |cluster| {

@@ -22,6 +22,7 @@ fn previous_release_and_this_version_run_in_one_group() {
 
 /// The previous release may support every level, so this version with `--max-level` stands in for an older one.
 #[test]
+#[ignore = "slow"]
 fn older_version_refuses_to_start_after_the_level_is_raised() {
     run_rounds(|| Ok(Binary::under_test()?.with_args(["--max-level=1"])));
 }

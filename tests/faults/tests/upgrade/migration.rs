@@ -110,6 +110,7 @@ fn migrate_after(mode: StopMode, members: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_member_keeps_its_data_after_sigterm_sigkill_and_a_power_cut() {
     for mode in [StopMode::Terminate, StopMode::Kill, StopMode::PowerCut] {
         migrate_after(mode, 1);
@@ -117,6 +118,7 @@ fn one_member_keeps_its_data_after_sigterm_sigkill_and_a_power_cut() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn three_members_keep_their_data_and_agree_after_sigterm_sigkill_and_a_power_cut() {
     for mode in [StopMode::Terminate, StopMode::Kill, StopMode::PowerCut] {
         migrate_after(mode, 3);
@@ -124,6 +126,7 @@ fn three_members_keep_their_data_and_agree_after_sigterm_sigkill_and_a_power_cut
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_behind_a_purged_log_that_migrates_late_catches_up() {
     harness::on_cluster(old_cluster(3), async |cluster| {
         let leader = cluster.leader().await?;

@@ -1,4 +1,4 @@
-"""Fixtures that several suites share. dev/pytest loads this module as a plugin."""
+"""Fixtures that several suites share. pytest.ini loads this module as a plugin."""
 
 import subprocess
 from pathlib import Path

@@ -333,6 +333,7 @@ async fn no_credential_exceeds_its_rules_on_its_own_shard() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn no_credential_exceeds_its_rules_through_another_shard() {
     let shards = Shards::start().await;
     check_matrix(&shards.local, [(&shards.remote, 1), (&shards.local, 0)]).await;

@@ -255,6 +255,7 @@ async fn skewed_leader_transfers_once_to_member_with_correct_clock() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn member_recovers_from_a_stall_of_more_than_an_hour() {
     let cluster = TestCluster::formed(1).await;
     let (group, (resume, stalled)) = (cluster.group(0), tokio::sync::oneshot::channel::<()>());

@@ -67,6 +67,7 @@ async fn overwrite(cluster: &TestCluster, via: usize, tags: std::ops::Range<u64>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "slow"]
 async fn log_stays_small_when_one_key_is_overwritten() {
     let mut cluster = TestCluster::formed(3).await;
     set_purge_policy(&cluster, PurgePolicy::FAST);
@@ -90,6 +91,7 @@ async fn log_stays_small_when_one_key_is_overwritten() {
 
 /// Every member retains the entries that an offline follower is missing, with no fixed limit on their number.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "slow"]
 async fn offline_follower_needs_no_snapshot_after_leader_change() {
     let writes: u64 = kvfleet_local_cluster::cases::count(2_000, 12_000);
     let (mut cluster, leader, [offline, _]) = TestCluster::with_stable_leader().await;

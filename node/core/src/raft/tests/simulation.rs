@@ -73,6 +73,7 @@ const BEGIN: &str = "-- begin\n";
 const END: &str = "-- end\n";
 
 #[test]
+#[ignore = "slow: make test-simulation"]
 fn no_seed_breaks_an_invariant() {
     if let Some(seed) = env_number("SEED") {
         exit_after(SEED_TIMEOUT);
@@ -128,6 +129,7 @@ fn no_seed_breaks_an_invariant() {
 }
 
 #[test]
+#[ignore = "slow: make test-simulation"]
 fn seed_replays_identically() {
     for seed in [3, 42] {
         let run = || run_in_subprocess(seed, usize::MAX, &[]).unwrap();
@@ -141,6 +143,7 @@ fn seed_replays_identically() {
 
 /// Checks that members that never restart are observed from their first entry on.
 #[test]
+#[ignore = "slow: make test-simulation"]
 fn cluster_without_faults_breaks_no_invariant() {
     let printed = run_in_subprocess(1, 40, &[(FAULTS, NONE)]).unwrap();
     let totals = Totals::parse(&printed);
@@ -150,6 +153,7 @@ fn cluster_without_faults_breaks_no_invariant() {
 
 /// Negative control: disks that ignore flushes lose acknowledged writes and votes, which the invariants must detect.
 #[test]
+#[ignore = "slow: make test-simulation"]
 fn ignored_flushes_are_detected() {
     let failure = (1..=DEFAULT_SEEDS).find_map(|seed| run_in_subprocess(seed, 0, &[(FLUSHES, IGNORED)]).err());
     let failure = failure.expect("no seed detected the ignored flushes");

@@ -110,6 +110,7 @@ async fn purge_and_restart_lose_no_data() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "slow"]
 async fn all_members_have_identical_state() {
     let cluster = TestCluster::stable(3).await;
     let write = |group: Group, idx| async move {

@@ -58,6 +58,7 @@ fn use_up_inodes(folder: &Path, left: usize) -> Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn old_release_still_serves_after_a_migration_fails_on_a_full_disk_or_damage() {
     let spec = FaultSpec {
         volume_bytes: 512 << 20,
@@ -94,6 +95,7 @@ fn old_release_still_serves_after_a_migration_fails_on_a_full_disk_or_damage() {
 /// The member is stopped shortly after the log line, so a later step may be interrupted. The tests in `node/src/migration` interrupt each
 /// step exactly.
 #[test]
+#[ignore = "slow"]
 fn exactly_one_release_accepts_the_data_after_an_interrupted_migration() {
     for mode in [StopMode::Kill, StopMode::PowerCut] {
         harness::on_cluster(old_cluster(1), async |cluster| {

@@ -1,7 +1,6 @@
 //! Wall-clock limits, which only a benchmark run enforces.
 //!
-//! A scenario runs as a test by default, and as a benchmark with `KVFLEET_ENFORCE_LIMITS=1`. The tests of the node and of the operator
-//! include this file by path, so it uses the standard library only.
+//! A scenario runs as a test by default, and as a benchmark with `KVFLEET_ENFORCE_LIMITS=1`.
 
 use std::time::Duration;
 

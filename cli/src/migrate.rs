@@ -130,6 +130,8 @@ fn sync(pair: &mut Pair<'_>, args: &SyncArgs, report: Report) -> Result<()> {
         let action = format!("replace {existing} with the {keys} of {}", pair.source.label);
         args.confirmation.ask(&action)?;
     }
+    // From here on, a write of another client to the target stops every repair.
+    pair.observe()?;
     let result = if args.follow {
         follow::run(pair, notifications, report)
     } else {

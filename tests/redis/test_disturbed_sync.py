@@ -137,7 +137,7 @@ def disturb_comparison(_scenario, sync, rng, events):
 @pytest.mark.parametrize("seed", seeds(quick=1, full=10, long=200))
 def test_disturbed_sync_fails_or_is_equal(seed, tmp_path):
     # With this offset, the only seed of the quick size rolls the target back during a follow.
-    rng, program = random.Random(seed + 2), PROGRAMS[seed % len(PROGRAMS)]
+    rng, program = random.Random(seed + 18), PROGRAMS[seed % len(PROGRAMS)]
     with contextlib.ExitStack() as stack:
         scenario = Scenario(stack, tmp_path, program)
         chosen = rng.sample(OF_TARGET + (OF_SOURCE[:3] if scenario.is_kvrocks else OF_SOURCE), rng.choice([1, 1, 2, 3]))

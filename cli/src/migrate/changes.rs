@@ -43,6 +43,7 @@ impl Notifications {
             Some(flags) => Err(source.unusable(&format!(
                 "it does not report all changes; run `CONFIG SET notify-keyspace-events '{flags}EA'` there"
             ))),
+            None if source.is_kvrocks => Err(source.unusable("Kvrocks sends no notifications; stop the writers, and omit --follow")),
             None if self == Notifications::Assumed => Ok(self),
             None => Err(source.unusable(
                 "it does not allow CONFIG GET; add EA to notify-keyspace-events in its settings, and pass --assume-notifications",

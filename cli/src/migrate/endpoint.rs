@@ -29,6 +29,7 @@ pub struct Endpoint<'a> {
     pub label: String,
     pub run_id: Option<String>,
     pub is_kvfleet: bool,
+    pub is_kvrocks: bool,
     /// Redis 6 lacks PEXPIRETIME and the counters of streams.
     pub is_before_7: bool,
     /// Whether the last request failed in a way that a new connection may fix.
@@ -47,6 +48,7 @@ impl<'a> Endpoint<'a> {
             label,
             run_id: None,
             is_kvfleet: false,
+            is_kvrocks: false,
             is_before_7: false,
             is_broken: false,
             own_calls: OwnCalls::default(),
@@ -66,6 +68,7 @@ impl<'a> Endpoint<'a> {
         endpoint.check_role(&info)?;
         endpoint.run_id = info.get("run_id").cloned();
         endpoint.is_kvfleet = field("kvfleet_version").is_some();
+        endpoint.is_kvrocks = field("kvrocks_version").is_some();
         let probe = endpoint.pipeline([command("PEXPIRETIME", b"key", NO_ARGUMENTS)])?.next();
         endpoint.is_before_7 = matches!(probe, Some(Value::ServerError(error)) if error.code() == "ERR");
         Ok(endpoint)
@@ -246,6 +249,14 @@ impl<'a> Endpoint<'a> {
         }
         databases.insert(0);
         Ok(databases.into_iter().collect())
+    }
+
+    pub fn has_other_databases(&mut self) -> Result<bool> {
+        let own = format!("db{}", self.server.database());
+        Ok(self
+            .info(Some("keyspace"))?
+            .keys()
+            .any(|name| name.starts_with("db") && *name != own))
     }
 
     /// A server with a single database may accept every number.

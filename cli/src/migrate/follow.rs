@@ -34,12 +34,14 @@ pub fn run(pair: &mut Pair<'_>, notifications: Notifications, report: Report) ->
         subscription: Subscription::start(&pair.source, pair.databases)?,
         observed: pair.observe()?,
         doubt: None,
+        replicas: 0,
         unchecked: BTreeSet::new(),
         last_write: None,
         notifications,
         report,
     };
     pass::copy(pair, report, |pair| follower.limit_backlog(pair))?;
+    follower.replicas = follower.observed[0].replicas;
     // The comparison covers whatever has happened during the copy.
     follower.observed = pair.observe()?;
     let copied_at = Instant::now();
@@ -105,6 +107,8 @@ struct Follower {
     observed: Observations,
     /// The reason why only a pass in the pause can prove equality.
     doubt: Option<Doubt>,
+    /// The most replicas that the source has had since the last verdict.
+    replicas: u64,
     /// The keys that have changed, or that differed in their last comparison.
     unchecked: BTreeSet<Key>,
     last_write: Option<Write>,
@@ -155,7 +159,8 @@ impl Follower {
     fn round(&mut self, pair: &mut Pair<'_>) -> Result<usize> {
         // The observation comes first, so that the next one covers every change of the setting after its check.
         let previous = std::mem::replace(&mut self.observed, pair.observe()?);
-        let mut found = doubts(&previous, &self.observed, Check::Notifications, pair.scope());
+        self.replicas = self.replicas.max(previous[0].replicas);
+        let mut found = doubts(&previous, &self.observed, Check::Notifications, pair.scope);
         if self.notifications.check(&mut pair.source)? == Notifications::Assumed {
             found.push(Doubt::Unproven(
                 Side::Source,
@@ -165,7 +170,6 @@ impl Follower {
         let (replaced, lasting): (Vec<_>, _) = found.into_iter().partition(|doubt| matches!(doubt, Doubt::Replaced(..)));
         lasting.into_iter().for_each(|doubt| self.add_doubt(doubt));
         if let Some(doubt) = replaced.first() {
-            self.refuse_counted_writer(pair)?;
             self.report.comparing_again(doubt);
             self.compare_all(pair)?;
         }
@@ -179,17 +183,7 @@ impl Follower {
             self.report
                 .output
                 .note(format_args!("warning: {doubt}; the pause will include a comparison of all keys"));
-        }
-        if self.doubt.is_none() || doubt == Doubt::Written(Side::Target) {
             self.doubt = Some(doubt);
-        }
-    }
-
-    /// Call it before a repair that no notification has asked for.
-    fn refuse_counted_writer(&self, pair: &mut Pair<'_>) -> Result<()> {
-        match self.doubt {
-            Some(Doubt::Written(Side::Target)) => self.stop_for_other_writer(pair, "another client has written to the target"),
-            _ => Ok(()),
         }
     }
 
@@ -202,27 +196,18 @@ impl Follower {
                 return Ok(());
             }
             let now @ [source, _] = &pair.observe()?;
-            let found = doubts(&self.observed, now, Check::Notifications, pair.scope());
+            let found = doubts(&self.observed, now, Check::Notifications, pair.scope);
             if source.has_pending_deletes || found.iter().any(|doubt| matches!(doubt, Doubt::Replaced(..))) {
                 return Ok(());
             }
             self.collect_changes()?;
             match extra.iter().find(|(key, _)| !self.unchecked.contains(key)) {
                 Some((key, _)) => {
-                    self.stop_for_other_writer(pair, &format!("only the target has {key}, and the source has reported no deletion"))
+                    pair.stop_for_other_writer(&format!("only the target has {key}, and the source has reported no deletion"))
                 }
                 None => Ok(()),
             }
         })
-    }
-
-    fn stop_for_other_writer(&self, pair: &mut Pair<'_>, cause: &str) -> Result<()> {
-        pair.has_other_writer = true;
-        self.report.incomplete(cause)?;
-        Err(Error::conflict(
-            "the application may already write to the target, and another sync would undo its writes; \
-             list the differences with `kubectl kv redis compare`",
-        ))
     }
 
     /// Compares all keys in the pause, and repairs those that differ. Returns the first of them.
@@ -233,7 +218,6 @@ impl Follower {
             if first.is_none() && !different.is_empty() {
                 first = different.first().cloned();
                 self.refuse_other_writer(pair, usize::MAX)?;
-                self.refuse_counted_writer(pair)?;
             }
             self.repair(pair, &different)?;
             self.limit_backlog(pair)
@@ -295,13 +279,13 @@ impl Follower {
                 return Ok(Some(format!("{key} is still being written")));
             }
             let now = pair.observe()?;
-            match (verdict(&before, &now, check, pair.scope(), earlier.take()), repaired) {
+            before[0].replicas = before[0].replicas.max(std::mem::take(&mut self.replicas));
+            match (verdict(&before, &now, check, pair.scope, earlier.take()), repaired) {
                 (Verdict::Equal, _) => return Ok(None),
                 (Verdict::Fail(doubt), None) => return Ok(Some(doubt.to_string())),
                 (Verdict::Fail(doubt), Some(key)) => return Ok(Some(format!("{key} changed without a notification, and {doubt}"))),
                 (Verdict::CompareAgain(doubt), _) => {
                     self.report.comparing_again(&doubt);
-                    self.doubt.take_if(|_| doubt == Doubt::Written(Side::Target));
                     self.doubt.get_or_insert(doubt);
                 }
             }

@@ -14,6 +14,8 @@ const HARMLESS: &str = "bgrewriteaof bgsave cluster commandlog dump failover fca
 pub struct Observation {
     /// The ids of the process and of its data. `None` if the server has no replication id.
     pub identity: Option<String>,
+    /// A failover first shows as the loss of one. It is 0 for kvfleet, whose old leader serves nothing.
+    pub replicas: u64,
     /// The number of times that the connection was lost.
     pub outages: usize,
     /// `None` if the server does not count commands.
@@ -78,6 +80,11 @@ impl Observation {
         }
         Observation {
             identity: info.get("master_replid").map(|id| format!("{id} {:?}", info.get("run_id"))),
+            replicas: if info.contains_key("kvfleet_version") {
+                0
+            } else {
+                number("connected_slaves")
+            },
             outages: 0,
             calls: Some(calls).filter(|calls| calls.info > 0),
             has_pending_deletes: number("kvfleet_pending_prefix_deletes") > 0,

@@ -9,6 +9,7 @@ use super::{
     databases::Databases,
     edit::edit,
     endpoint::{BATCH_KEYS, Endpoint},
+    observation::Observation,
     read,
     report::Report,
     stream::read_groups,
@@ -47,8 +48,11 @@ pub struct Pair<'a> {
     pub outages: usize,
     /// The number of keys that were deleted because only the target had them.
     pub deleted: u64,
-    /// Whether the target has a key that did not come from the source.
+    /// Whether another client has written to the target.
     pub has_other_writer: bool,
+    pub scope: Scope,
+    /// `outages` and the target's count of other clients' writes, at the last observation.
+    other_writes: Option<(usize, i64)>,
     streams_with_groups: BTreeSet<Key>,
     retry_timeout: Duration,
     report: Report,
@@ -71,7 +75,14 @@ impl<'a> Pair<'a> {
         if !(earliest_ms..=source.now_ms()? + MAX_CLOCK_SKEW_MS).contains(&target_ms) {
             return Err(target.unusable("its clock differs from the source's by over 1 s, which would change TTLs; synchronize the clocks"));
         }
+        let scope = Scope {
+            is_one_database: matches!(databases, Databases::One { .. })
+                && (source.has_other_databases()? || target.has_other_databases()?),
+            is_source_kvfleet: source.is_kvfleet,
+        };
         Ok(Pair {
+            scope,
+            other_writes: None,
             source,
             target,
             databases,
@@ -106,16 +117,29 @@ impl<'a> Pair<'a> {
     }
 
     pub fn observe(&mut self) -> Result<Observations> {
-        let mut target = self.retrying(|pair| pair.target.observe())?;
-        target.outages = self.outages;
+        let target = self.retrying(Self::observe_target)?;
         Ok([self.source.observe()?, target])
     }
 
-    pub fn scope(&self) -> Scope {
-        Scope {
-            is_one_database: matches!(self.databases, Databases::One { .. }),
-            is_source_kvfleet: self.source.is_kvfleet,
+    fn observe_target(&mut self) -> Result<Observation> {
+        let target = Observation {
+            outages: self.outages,
+            ..self.target.observe()?
+        };
+        if let Some(calls) = target.calls.as_ref().filter(|_| !self.scope.is_one_database) {
+            let earlier = self.other_writes.replace((self.outages, calls.writes));
+            self.has_other_writer |= earlier.is_some_and(|(outages, writes)| outages == self.outages && calls.writes > writes);
         }
+        Ok(target)
+    }
+
+    pub fn stop_for_other_writer(&mut self, cause: &str) -> Result<()> {
+        self.has_other_writer = true;
+        self.report.incomplete(cause)?;
+        Err(Error::conflict(
+            "the application may already write to the target, and another sync would undo its writes; \
+             list the differences with `kubectl kv redis compare`",
+        ))
     }
 
     fn select(&mut self, database: i64) -> Result<()> {
@@ -193,6 +217,12 @@ impl<'a> Pair<'a> {
                 (Mode::Repair, _) => edits.push((key.clone(), edit(name, source.as_ref(), target.as_ref()))),
             }
             differences.push((key, difference));
+        }
+        if !edits.is_empty() {
+            self.observe_target()?;
+            if self.has_other_writer {
+                self.stop_for_other_writer("another client has written to the target")?;
+            }
         }
         self.write(edits)?;
         if mode == Mode::Repair {

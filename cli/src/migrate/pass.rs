@@ -29,13 +29,11 @@ pub fn compare(pair: &mut Pair<'_>, report: Report) -> Result<()> {
     loop {
         let before = pair.observe()?;
         list_differences(pair, report)?;
-        match verdict(&before, &pair.observe()?, check, pair.scope(), None) {
+        match verdict(&before, &pair.observe()?, check, pair.scope, None) {
             Verdict::Equal => return report.equal(pair.databases),
             Verdict::CompareAgain(doubt) => report.comparing_again(&doubt),
             Verdict::Fail(doubt) => {
-                return Err(Error::conflict(format!(
-                    "the servers may differ, because {doubt}; stop all writers"
-                )));
+                return Err(Error::conflict(format!("the servers may differ, because {doubt}")));
             }
         }
         check = Check::RepeatedPass;

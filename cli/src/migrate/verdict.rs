@@ -38,7 +38,7 @@ pub enum Check {
 
 #[derive(Clone, Copy, Default)]
 pub struct Scope {
-    /// The counters then include writes to other databases.
+    /// Whether a server has keys in databases that are left out. Its counters include their writes.
     pub is_one_database: bool,
     /// The counters of a tenant omit its REST writes.
     pub is_source_kvfleet: bool,
@@ -53,6 +53,13 @@ pub enum Verdict {
 
 /// `earlier` is a doubt from before the first observation, which no pass has settled.
 pub fn verdict(before: &Observations, after: &Observations, check: Check, scope: Scope, earlier: Option<Doubt>) -> Verdict {
+    // No comparison can show that another server has become the primary.
+    if after[0].replicas < before[0].replicas {
+        return Verdict::Fail(Doubt::Replaced(
+            Side::Source,
+            "has lost a replica, as in a failover; check that it is still the primary",
+        ));
+    }
     match (doubts(before, after, check, scope).into_iter().next().or(earlier), check) {
         (None, _) | (Some(Doubt::Unproven(..)), Check::RepeatedPass) => Verdict::Equal,
         (Some(doubt), Check::Notifications | Check::FirstPass) => Verdict::CompareAgain(doubt),
@@ -86,7 +93,7 @@ fn doubt(side: Side, before: &Observation, after: &Observation, check: Check, sc
     let unknown = new.unknown.iter().find(|(name, count)| old.unknown.get(*name) != Some(count));
     let has_written = !is_followed && (new.writes > old.writes || (unknown.is_some() && new.changes > old.changes));
     match unknown {
-        _ if new.replacing != old.replacing => replaced("was flushed, swapped or reloaded"),
+        _ if new.replacing != old.replacing => replaced("has run FLUSHDB, FLUSHALL, SWAPDB or DEBUG"),
         _ if has_written && scope.is_one_database => unproven("has a writer, which may use another database"),
         _ if has_written => Some(Doubt::Written(side)),
         Some((name, _)) => unproven(&format!(
@@ -94,7 +101,9 @@ fn doubt(side: Side, before: &Observation, after: &Observation, check: Check, sc
             name.escape_debug()
         )),
         None if after.identity.is_none() => unproven("has no replication id in INFO"),
-        None if is_followed && new.config != old.config => unproven("was reconfigured, so its notifications may have been off"),
+        None if is_followed && new.config != old.config => {
+            unproven("has run CONFIG for another client, so its notifications may have been off")
+        }
         None if is_followed && after.has_pending_deletes => unproven("has not yet reported all keys of a deleted prefix"),
         None if !is_followed && side == Side::Source && scope.is_source_kvfleet => unproven("does not count REST writes"),
         None => None,
@@ -170,9 +179,14 @@ mod tests {
             ("-cmdstat_info", "", "", "CCEF"),
             ("one-database", "set=6", "", "ECEF"),
             ("from-kvfleet", "", "", "ECEF"),
+            ("", "connected_slaves:0", "", "FFFF"),
             ("doubted", "", "", "CCEF"),
         ] {
-            let at = |calls, changes| observe(&format!("master_replid:a run_id:a set=5 info={calls} {setup} {changes}"));
+            let at = |calls, changes| {
+                observe(&format!(
+                    "master_replid:a run_id:a connected_slaves:1 set=5 info={calls} {setup} {changes}"
+                ))
+            };
             let (before, after) = ([at(1, ""), at(1, "")], [at(2, source), at(2, target)]);
             let scope = Scope {
                 is_one_database: setup == "one-database",

@@ -55,6 +55,7 @@ def test_key_without_a_notification_is_found(start, events, command):
 @pytest.mark.parametrize(("value", "cause"), [(2, "differ in 1 key"), (1, "the source is still being written")])
 def test_forgotten_writer_is_noticed(start, value, cause):
     migration, source = start()
+    migration.urls[0] += "/0"
     migration("sync")
 
     def write_after_the_read(data):
@@ -74,11 +75,27 @@ def test_demoted_source_ends_the_sync_even_without_a_link(start):
         assert "use its primary" in sync.finish(code=2)
 
 
-def test_changed_value_in_the_target_is_kept_and_reported(start):
-    migration, _ = start()
+def test_promoted_replica_needs_a_second_done(start, tmp_path):
+    migration, source = start("--repl-diskless-sync", "no")
+    (tmp_path / "replica").mkdir()
+    with redis_server(tmp_path / "replica", "--masterauth", "any", "--replicaof", *map(str, migration.source.address)) as replica:
+        wait_for("the replica", lambda: b"connected_slaves:1" in send(source, "INFO")[0])
+        with migration.follow() as sync:
+            sync.expect("following:")
+            send(connect(replica), "REPLICAOF NO ONE")
+            wait_for("the promotion", lambda: b"connected_slaves:0" in send(source, "INFO")[0])
+            sync.done()
+            sync.expect("incomplete: the source has lost a replica")
+            sync.finish()
+
+
+@pytest.mark.parametrize("later", ["PING", "HSET hash b 2"])
+def test_changed_value_in_the_target_is_kept_and_reported(start, later):
+    migration, source = start()
     with migration.follow() as sync:
         sync.expect("following:")
         send(connect(migration.target), "HSET hash a newer")
+        send(source, later)
         assert "another client has written to the target" in sync.finish(code=4)
     assert send(connect(migration.target), "HGET hash a") == [b"newer"]
 

@@ -37,3 +37,4 @@ find: "job.units.iter().all(Unit::is_read)"
 replace: "false"
 check: [dev/pytest, tests/moves/test_routing.py, -k, held_write]
 prepare: [[make, programs]]
+fails_with: "-TRYAGAIN"

@@ -38,6 +38,7 @@ fn run_in_subprocess(seed: u64, lines: usize, environment: &[(&str, &str)]) -> R
         .args([
             "raft::tests::simulation::no_seed_breaks_an_invariant",
             "--exact",
+            "--include-ignored",
             "--nocapture",
             "--test-threads=1",
         ])

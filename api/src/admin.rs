@@ -72,6 +72,7 @@ pub mod optional_id_string {
 
 /// The lifecycle state of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum MemberState {
     /// The data directory has never been part of a group.
     Blank,
@@ -87,6 +88,7 @@ pub enum MemberState {
 
 /// A member's Raft role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum Role {
     /// The Raft leader.
     Primary,
@@ -99,6 +101,7 @@ pub enum Role {
 /// One member of the committed (or proposed) membership.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct MemberAddress {
     /// The member's id.
     #[serde(with = "id_string")]
@@ -114,6 +117,7 @@ pub struct MemberAddress {
 /// The status of one group member, as known to the responding member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct MemberInfo {
     /// The member's id.
     #[serde(with = "id_string")]
@@ -146,6 +150,7 @@ pub struct MemberInfo {
 
 /// The kind of a membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum ChangeKind {
     /// A learner is added.
     AddLearner,
@@ -159,6 +164,7 @@ pub enum ChangeKind {
 
 /// The stage of a membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum ChangeStage {
     /// The new learner is being added to the group.
     Adding,
@@ -171,6 +177,7 @@ pub enum ChangeStage {
 /// A membership change in progress on the leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct MembershipChange {
     /// The kind of change.
     #[serde(deserialize_with = "tolerant::deserialize")]
@@ -196,6 +203,7 @@ pub struct MembershipChange {
 /// Response of `GET /admin/members`: the responding member's view of itself and its group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct MemberReport {
     /// The cluster that the data directory belongs to.
     pub cluster_id: String,
@@ -291,6 +299,7 @@ impl MemberReport {
 
 /// Size and free space of the file system that holds a member's data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct DiskStats {
     /// Total size in bytes.
     pub size: u64,
@@ -308,6 +317,7 @@ pub const LEVEL_SHARDS: u32 = 4;
 /// Body of `PUT /admin/fenced`, which returns 204.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Fenced {
     /// While true, the member is not ready and transfers leadership away. It still replicates and votes. Persists across restarts.
     pub fenced: bool,
@@ -315,6 +325,7 @@ pub struct Fenced {
 
 /// The range of feature levels that a version of `kvnode` supports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct LevelRange {
     /// The lowest supported level.
     pub lowest: u32,
@@ -336,6 +347,7 @@ pub struct Scrubbed {
 /// Response of `POST /admin/release`: the quarantined member has moved its data aside and starts as a new member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Released {
     /// The new member's id.
     #[serde(with = "id_string")]
@@ -347,6 +359,7 @@ pub struct Released {
 /// Returns 204, also if the same formation is already complete, and 409 `conflict` if the member belongs to a different formation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Initialize {
     /// Must be the receiver's cluster.
     pub cluster_id: String,
@@ -359,6 +372,7 @@ pub struct Initialize {
 
 /// Fingerprints of the TLS files that a member has loaded.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Trust {
     /// SHA-256 of `ca.crt` in hex.
     pub bundle: String,
@@ -372,6 +386,7 @@ pub struct Trust {
 /// The same JSON in the [fence file](Rebuild::fence_file) quarantines every other member of the old group when it starts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Rebuild {
     /// Must be the receiver's cluster.
     pub cluster_id: String,
@@ -396,6 +411,7 @@ impl Rebuild {
 /// Body of `POST /admin/members` and of `POST /admin/members/{id}/replace`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct NewMember {
     /// The id that the new member reports for itself.
     #[serde(with = "id_string")]
@@ -409,6 +425,7 @@ pub struct NewMember {
 /// Response to a membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct MembersChanged {
     /// Whether the change is complete. If false, it is still in progress.
     pub done: bool,
@@ -422,6 +439,7 @@ pub struct MembersChanged {
 /// Shard-wide settings. They are replicated through the log and take effect without a restart.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Settings {
     /// The KvCluster's generation. A lower one than the stored generation is rejected with 409.
     pub generation: u64,
@@ -511,6 +529,7 @@ impl Default for Settings {
 /// Response of `GET` and `PUT /admin/settings`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct SettingsStatus {
     /// The revision at which these settings were stored.
     pub revision: u64,

@@ -8,6 +8,7 @@ use crate::error::Code;
 /// The result of one operation.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(from = "RawOperationResult")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct OperationResult {
     /// The record's key.
     pub key: String,
@@ -92,6 +93,7 @@ impl From<RawOperationResult> for OperationResult {
 
 /// Response of a batch. The status is 200 if all operations succeeded and 207 if only some did.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct BatchResponse {
     /// The highest revision written. `None` if nothing changed.
     pub revision: Option<u64>,
@@ -103,6 +105,7 @@ pub struct BatchResponse {
 
 /// Response of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct TransactionResponse {
     /// Whether all `if` conditions held. If so, `then` was executed, otherwise `else`.
     pub succeeded: bool,

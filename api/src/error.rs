@@ -10,6 +10,7 @@ macro_rules! codes {
         ///
         /// This enum gets no more variants. A newer code is read as [`Code::Internal`], and [`Problem::code_text`] returns its text.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+        #[expect(clippy::exhaustive_enums, reason = "released")]
         pub enum Code { $($(#[$doc])* #[serde(rename = $text)] $variant,)* }
 
         impl Code {
@@ -173,6 +174,7 @@ impl ExtendedCode {
 /// Whether a write that failed or timed out took effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum Outcome {
     /// The write did not take effect, and never will.
     NotApplied,
@@ -183,6 +185,7 @@ pub enum Outcome {
 /// `application/problem+json`, the body of every 4xx and 5xx on every port.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(from = "RawProblem")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Problem {
     /// `/api/v1/docs/errors/<code>`, a page that the data port serves.
     pub kind: String,

@@ -51,6 +51,7 @@ pub struct Line<'a, Meta, Flag, Revision> {
 
 /// The result of comparing the `count` of an end line with the records since the previous end line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum CountCheck {
     /// They are equal, or the line has no count.
     Matches,

@@ -3,6 +3,8 @@
 //! Defines paths, headers, query values, error codes, the problem document, tenant configuration and the types of the admin port. The types
 //! are plain data, with only the logic that both ends must agree on. The crate depends on no HTTP, Kubernetes or Raft library.
 
+#![warn(clippy::exhaustive_enums, clippy::exhaustive_structs)]
+
 pub mod access;
 pub mod account;
 pub mod admin;

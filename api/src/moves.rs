@@ -58,6 +58,7 @@ pub mod conflict {
 /// Body of `POST /admin/transfers/move`, which returns the [`MoveState`] after the step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct MoveRequest {
     /// A [transfer id](crate::backup::TRANSFER_ID_BYTES) that no other move or restore of this tenant has used.
     pub id: String,
@@ -70,6 +71,7 @@ pub struct MoveRequest {
 /// A step of a move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase", deny_unknown_fields)]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum MoveStep {
     /// Either shard: changes nothing, and is linearizable.
     Read,
@@ -112,6 +114,7 @@ pub enum MoveStep {
 /// The state of a move on one shard.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct MoveState {
     /// The move's id.
     pub id: String,
@@ -134,6 +137,7 @@ pub struct MoveState {
 /// Response of `POST /admin/transfers/moves`, whose body is empty. It is linearizable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct ShardMoves {
     /// The shard's number.
     pub shard: u32,
@@ -148,6 +152,7 @@ pub struct ShardMoves {
 /// A move on its source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Departure {
     /// The move's id.
     pub id: String,
@@ -162,6 +167,7 @@ pub struct Departure {
 /// A period in which a tenant does not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Freeze {
     /// The revision at which it began.
     pub id: u64,
@@ -172,6 +178,7 @@ pub struct Freeze {
 /// The log entry with which a tenant left its source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Left {
     /// [`Freeze::id`].
     pub freeze: u64,
@@ -184,6 +191,7 @@ pub struct Left {
 /// A move on its target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Arrival {
     /// The source shard.
     pub from: u32,
@@ -194,6 +202,7 @@ pub struct Arrival {
 /// The identity of a tenant that has moved. Its tokens and cursors name the shard and the id that it was created with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Origin {
     /// The first shard.
     pub shard: u32,
@@ -209,6 +218,7 @@ pub struct Origin {
 /// accounts and the tenant's own row.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct RowsRequest {
     /// The move's id.
     pub id: String,
@@ -222,6 +232,7 @@ pub struct RowsRequest {
 
 /// A page of rows. It has hashes of passwords, so it is not `Debug`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct RowsPage {
     /// Opaque. Empty if there is nothing to load.
     pub rows: String,
@@ -234,6 +245,7 @@ pub struct RowsPage {
 /// Body of `POST /admin/transfers/rows/load` on the target, which returns the [`MoveState`].
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct LoadRowsRequest {
     /// The storage id of the stage.
     pub storage_id: u32,
@@ -246,6 +258,7 @@ pub struct LoadRowsRequest {
 /// The status of `kvbackup move`, at [`STATUS_PATH`](crate::backup::STATUS_PATH). The shards report the progress.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct MoverStatus {
     /// The moves whose last attempt failed.
     pub blocked: Vec<BlockedMove>,
@@ -253,6 +266,7 @@ pub struct MoverStatus {
 
 /// A move that will be tried again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct BlockedMove {
     /// The move's id.
     pub id: String,

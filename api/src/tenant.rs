@@ -73,6 +73,7 @@ pub mod bounds {
 
 /// A tenant's access mode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum Access {
     /// Reads and writes are allowed.
     #[default]
@@ -85,6 +86,7 @@ pub enum Access {
 
 /// The policy for a write that would exceed the tenant's quota.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum Eviction {
     /// Reject the write.
     #[default]
@@ -96,6 +98,7 @@ pub enum Eviction {
 /// A tenant's request and bandwidth limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct RateLimit {
     /// Average requests per second. A batch counts as one request.
     pub requests_per_second: u64,
@@ -147,6 +150,7 @@ fn default_feeds() -> u64 {
 /// The limits that members enforce for one tenant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct TenantLimits {
     /// Storage quota in bytes, counting keys, values and metadata.
     pub quota_storage: u64,
@@ -226,6 +230,7 @@ impl Default for TenantLimits {
 /// Body of `PUT /admin/tenants/{name}`: the complete configuration. For the same `uid`, no generation may decrease (409 `conflict`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct TenantConfig {
     /// The Tenant object's uid, or `standalone` without Kubernetes.
     pub uid: String,
@@ -260,6 +265,7 @@ impl TenantConfig {
 
 /// Whether a tenant is served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum TenantState {
     /// The tenant is served within its limits.
     Active,
@@ -270,6 +276,7 @@ pub enum TenantState {
 /// Response of `GET` and `PUT /admin/tenants/{name}`, and an element of the response of `GET /admin/tenants`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct TenantStatus {
     /// The name in URLs.
     pub name: String,
@@ -292,6 +299,7 @@ pub struct TenantStatus {
 /// The `mode` parameter of `DELETE /admin/tenants/{name}`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum DeleteMode {
     /// Reject access, but retain the data.
     Release,
@@ -301,6 +309,7 @@ pub enum DeleteMode {
 
 /// The usage counters of one tenant.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Used {
     /// Bytes of keys, values and metadata.
     pub storage: u64,

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// The header of a token. Fields are serialized in this order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Header {
     /// Always `EdDSA`.
     pub alg: String,
@@ -18,6 +19,7 @@ pub struct Header {
 ///
 /// The operator sets no `exp`, so that tokens do not expire while it is down. A token is valid as long as its credential generation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Claims {
     /// The cluster id.
     pub iss: String,
@@ -46,6 +48,7 @@ fn is_first_shard(shard: &u32) -> bool {
 
 /// Response of `GET /api/v1/whoami`: the cluster, tenant and scopes of a token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Whoami {
     /// The cluster id.
     pub cluster: String,
@@ -60,6 +63,7 @@ pub struct Whoami {
 
 /// The claims of a join token, which admits one new member to a group. Fields are serialized in this order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct JoinClaims {
     /// The cluster id.
     pub iss: String,
@@ -79,6 +83,7 @@ pub const JOIN_AUDIENCE: &str = "kvfleet-join";
 
 /// A set of public keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct JwkSet {
     /// The keys. A member accepts any of them, selected by `kid`.
     pub keys: Vec<Jwk>,
@@ -86,6 +91,7 @@ pub struct JwkSet {
 
 /// One Ed25519 public key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Jwk {
     /// Always `OKP`.
     pub kty: String,

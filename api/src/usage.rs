@@ -7,6 +7,7 @@ use crate::{tenant::TenantLimits, tolerant};
 
 /// The usage of one resource, and its quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Gauge {
     /// The amount in use.
     pub used: u64,
@@ -16,6 +17,7 @@ pub struct Gauge {
 
 /// Storage that is retained in addition to the records and does not count toward the quota.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct RetainedBytes {
     /// Bytes in use.
     pub used: u64,
@@ -23,6 +25,7 @@ pub struct RetainedBytes {
 
 /// Response of `GET /api/v1/tenants/{tenant}/usage`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Usage {
     /// Storage in bytes.
     pub storage: Gauge,

@@ -23,6 +23,7 @@ const END: &str = "-----END PRIVATE KEY-----";
 
 /// Error in loading or generating a signing key. No variant quotes the input, because it is secret and errors are displayed.
 #[derive(Debug, thiserror::Error)]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum SignerError {
     /// The text is not a private key in PEM form.
     #[error("it is not PEM text with a `-----BEGIN PRIVATE KEY-----` block")]
@@ -127,6 +128,7 @@ impl Signer {
 
 /// Error in loading a JWK set.
 #[derive(Debug, thiserror::Error)]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum KeySetError {
     /// The text is not a JWK set.
     #[error("it is not a JWK set (RFC 7517)")]

@@ -37,6 +37,7 @@ pub const MAX_INCREMENT_BYTES: u64 = 256 << 20;
 /// A position in a shard's history. Both fields only grow. The time is needed because a tombstone can be created without a revision.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Position {
     /// The last revision.
     pub revision: u64,
@@ -121,6 +122,7 @@ pub struct MovedTenants {
 /// The tenants in a [`ShardListing`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct ShardTenants {
     /// The shard's number.
     pub shard: u32,
@@ -135,6 +137,7 @@ pub struct ShardTenants {
 /// A tenant of a shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct TenantSummary {
     /// The storage id.
     pub id: u32,
@@ -155,6 +158,7 @@ pub struct TenantSummary {
 /// The response is 404 if no tenant has this storage id any longer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct FullRequest {
     /// The storage id.
     pub tenant: u32,
@@ -168,6 +172,7 @@ pub struct FullRequest {
 /// The response is 409 `conflict` with the pointer [`FROM_POINTER`] if the shard has used the revisions up to `from` for other changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct IncrementRequest {
     /// The position that the caller has.
     pub from: Position,
@@ -196,6 +201,7 @@ pub const FROM_POINTER: &str = "/from";
 /// A line that is not an entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum ControlLine {
     /// The first line.
     Begin(Begin),
@@ -210,6 +216,7 @@ pub enum ControlLine {
 /// The extent of a page or an increment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Begin {
     /// The increment covers the changes after this position. In a page it equals `view`.
     pub from: Position,
@@ -237,6 +244,7 @@ impl Begin {
 
 /// A tenant that an increment does not cover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Omitted {
     /// The storage id.
     pub id: u32,
@@ -247,6 +255,7 @@ pub struct Omitted {
 /// The reason why an increment does not cover a tenant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum OmissionReason {
     /// Its entries exceed 64 MiB, and would delay the other tenants. Request its increments separately.
     Size,
@@ -258,6 +267,7 @@ pub enum OmissionReason {
 /// The start of a tenant's section. A covered tenant has no section if it has no entries and all optional fields would be absent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Section {
     /// The storage id.
     pub id: u32,
@@ -286,6 +296,7 @@ pub struct SectionExtras {
 /// Everything that recreates a tenant, except its records. It has no token and no session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct TenantSettings {
     /// Whether the tenant is active or released.
     #[serde(deserialize_with = "tolerant::deserialize")]
@@ -307,6 +318,7 @@ pub struct TenantSettings {
 /// A user of a tenant.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct CopiedUser {
     /// The login name.
     pub name: String,
@@ -330,6 +342,7 @@ impl std::fmt::Debug for CopiedUser {
 /// A range delete whose records have not all been removed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct RangeDelete {
     /// The prefix of the deleted keys.
     pub prefix: String,
@@ -350,6 +363,7 @@ impl RangeDelete {
 /// The place of a tombstone in the order in which they are removed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct TombstoneAge {
     /// [`Tombstone::since_ms`].
     pub since_ms: u64,
@@ -360,6 +374,7 @@ pub struct TombstoneAge {
 /// The `tombstone` field of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Tombstone {
     /// Writes with an older client timestamp are rejected. Unix milliseconds.
     pub timestamp_ms: u64,
@@ -369,6 +384,7 @@ pub struct Tombstone {
 
 /// The fingerprint of one tenant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct TenantFingerprint {
     /// The storage id.
     pub id: u32,
@@ -378,6 +394,7 @@ pub struct TenantFingerprint {
 
 /// The end of a page or an increment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct End {
     /// The number of entries in the stream.
     pub entries: u64,

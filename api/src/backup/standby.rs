@@ -23,6 +23,7 @@ pub const MAX_NOTE_BYTES: usize = 1_024;
 /// Body of `POST /admin/transfers/standby`. Each is safe to repeat.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct StandbyRequest {
     /// The transfer id. A seal or a commit takes over the sealed stage of another transfer.
     pub id: String,
@@ -33,6 +34,7 @@ pub struct StandbyRequest {
 /// The action of a [`StandbyRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase", deny_unknown_fields)]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum StandbyStep {
     /// Returns the [`StandbyState`], which can also be read as a [`StandbyListing`].
     List,
@@ -63,6 +65,7 @@ pub enum StandbyStep {
 /// Seals one stage. Its first seal drops the tenant's previous sealed stage, and is refused if that has a later recovery point.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct SealRequest {
     /// The name of the tenant.
     pub tenant: String,
@@ -81,6 +84,7 @@ pub struct SealRequest {
 /// The recovery point of a stage. Times are Unix milliseconds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Seal {
     /// A number that grows with the position of the recovery point.
     pub round: u64,
@@ -100,6 +104,7 @@ pub struct Seal {
 
 /// The standby's part of a shard.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct StandbyListing {
     /// The sealed stages of all transfers.
     pub stages: Vec<SealedStage>,
@@ -130,6 +135,7 @@ impl StandbyState {
 /// A stage that has been sealed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct SealedStage {
     /// The transfer id of its last seal.
     pub id: String,
@@ -150,6 +156,7 @@ pub struct SealedStage {
 
 /// A committed tenant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Promotion {
     /// The name of the tenant.
     pub tenant: String,
@@ -163,6 +170,7 @@ pub struct Promotion {
 
 /// The fingerprint of a stage, and the seal of the same view.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct SealedFingerprint {
     /// Omits the records that the seal's range deletes hide.
     pub value: Fingerprint,

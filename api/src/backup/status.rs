@@ -26,6 +26,7 @@ pub const IMPLIED_CLUSTER_VARIABLE: &str = "KVBACKUP_IMPLIED_CLUSTER";
 /// The status of `kvbackup run`. Times are Unix milliseconds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct AgentStatus {
     /// The age of the newest recovery point of the tenant that is furthest behind, at the time of the response. A point stays current while
     /// its shard confirms that nothing has changed. A tenant without a point counts from the time at which the agent first saw it. Absent
@@ -92,6 +93,7 @@ impl Deref for AgentReport {
 /// The period that the backup of a cluster covers, in Unix milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct ClusterPeriod {
     /// The cluster's id.
     pub cluster_id: String,
@@ -104,6 +106,7 @@ pub struct ClusterPeriod {
 /// A full copy that was needed because the previous chain of increments could not be continued.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct ChainRestart {
     /// The time in Unix milliseconds. It is unique within the process.
     pub at_ms: u64,
@@ -114,6 +117,7 @@ pub struct ChainRestart {
 /// The progress or result of `kvbackup restore` or `kvbackup drill`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct RestoreReport {
     /// Whether the command has ended. It has succeeded if `failures` is empty.
     pub finished: bool,
@@ -206,6 +210,7 @@ pub struct StandbyTenant {
 
 /// An error of `kvbackup`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Failure {
     /// The affected tenant, unless the error affects all.
     #[serde(default, skip_serializing_if = "Option::is_none")]

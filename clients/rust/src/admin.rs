@@ -46,6 +46,7 @@ const NO_BODY: Option<&()> = None;
 
 /// The operator's TLS credentials in PEM form.
 #[derive(Clone)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct AdminTls {
     /// `ca.crt`: the CA certificates that members' certificates must chain to.
     pub ca_pem: Vec<u8>,
@@ -73,6 +74,7 @@ pub trait Fence: std::fmt::Debug + Send + Sync + 'static {
 
 /// Error of an admin request.
 #[derive(Debug, thiserror::Error)]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum Error {
     /// The member rejected the request.
     #[error("{} ({})", .0.detail, .0.code_text())]

@@ -22,6 +22,7 @@ const POLL_TIMEOUT: Duration = Duration::from_secs(35);
 
 /// Options of a change feed. The default follows all future changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct ChangesOptions {
     /// Start after this revision.
     pub since: Option<u64>,
@@ -33,6 +34,7 @@ pub struct ChangesOptions {
 
 /// A change of one record.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Change {
     /// `put`, `delete`, `expire` or, in a cache, `evict`. Later servers may add more kinds.
     #[serde(rename = "type")]

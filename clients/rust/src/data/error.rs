@@ -14,6 +14,7 @@ const PROXY_LIMIT_HINT: &str = "a proxy refused the size of the body; raise its 
 
 /// Error of a request to the data port.
 #[derive(Debug, thiserror::Error)]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum Error {
     /// The endpoint is not a tenant URL.
     #[error("endpoint `{0}` is not a URL like http://prod.storage.svc:8080/api/v1/tenants/acme")]

@@ -17,6 +17,7 @@ use super::{
 
 /// The result of a put or a create.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Written {
     /// The record's new revision.
     pub revision: u64,
@@ -26,6 +27,7 @@ pub struct Written {
 
 /// The result of a get.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Item {
     /// The value as it was written.
     pub value: Bytes,
@@ -39,6 +41,7 @@ pub struct Item {
 
 /// A change to the value of an existing record.
 #[derive(Clone, Debug, PartialEq)]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum Patch {
     /// Keeps the value. Only the metadata and the TTL change.
     Keep,
@@ -52,6 +55,7 @@ pub enum Patch {
 
 /// The result of an update or a patch.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Patched {
     /// The revision of the change.
     pub revision: u64,

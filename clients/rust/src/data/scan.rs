@@ -17,6 +17,7 @@ use super::{
 
 /// Options of a scan. The default starts at the first key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct ScanOptions {
     /// Only keys with this prefix.
     pub prefix: Option<String>,
@@ -44,6 +45,7 @@ pub struct ScanOptions {
 
 /// A page of records. Continue until there is no `cursor`: a page may be short or empty and still have one.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Page {
     /// The records.
     pub items: Vec<Record>,
@@ -59,6 +61,7 @@ pub struct Page {
 
 /// Records that were read by key from one snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct GetManyResponse {
     /// The records that exist, in the order of the keys.
     pub items: Vec<Record>,
@@ -79,6 +82,7 @@ struct CountPage {
 /// A record with its value, revisions, times and metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "Envelope")]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Record {
     /// The key.
     pub key: String,

@@ -31,6 +31,7 @@ const MAX_IMPORT_BYTES: usize = (1 << 20) - 64;
 
 /// Options of an export. The default exports all records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct ExportOptions {
     /// Only keys with this prefix.
     pub prefix: Option<String>,
@@ -200,6 +201,7 @@ fn convert(error: ExportError) -> Error {
 
 /// The action that an import takes for a key that already exists.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum OnConflict {
     /// Replace the existing record.
     #[default]
@@ -222,6 +224,7 @@ impl OnConflict {
 
 /// The totals of an import.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Imported {
     /// Number of records written.
     pub imported: u64,

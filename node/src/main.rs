@@ -27,9 +27,6 @@ fn main() -> ExitCode {
     if std::env::args_os().skip(1).eq(["lua"]) {
         return lua::run_child();
     }
-    // Huge pages raise a member's memory use by up to two fifths. Children inherit the setting, and a failure only costs that memory.
-    #[cfg(target_os = "linux")]
-    let _ = rustix::thread::disable_transparent_huge_pages(true);
     let signals = match Signals::install().context("cannot listen for SIGTERM") {
         Ok(signals) => signals,
         Err(error) => return fail(error.as_ref()),

@@ -5,9 +5,14 @@
 #   docker build --file Containerfile --target backup --tag localhost/kvfleet-backup:dev .
 
 # A glibc-based image with cargo, a C compiler, bash and unzip. The default has the Rust version of rust-toolchain.toml.
+# With --platform for another architecture, the build cross-compiles, and the image also needs rustup and apt.
 ARG BUILDER=docker.io/library/rust:1.95.0-bookworm
 
-FROM ${BUILDER} AS build
+FROM --platform=$BUILDPLATFORM ${BUILDER} AS build
+ARG TARGETARCH
+# The cross-compiler has its own layer, so that a change of the sources does not install it again.
+COPY dev/images/cross /cross
+RUN bash /cross "$TARGETARCH" true
 # The releases before 0.3.0 have no backup image.
 ARG IMAGES="operator node backup"
 # Empty for the test images of earlier releases, which get no licence texts.
@@ -18,13 +23,14 @@ COPY . .
 # crates that were compiled from other sources. Dependencies are still reused.
 RUN --mount=type=cache,id=kvfleet-registry,target=/usr/local/cargo/registry,sharing=locked \
     --mount=type=cache,id=kvfleet-target,target=/cache \
-    target="/cache/$(uname -m)" \
-    && find . -type f -exec touch {} + \
-    && for name in $IMAGES; do cargo build --release --locked --target-dir "$target" -p "kvfleet-$name" || exit; done \
-    && if [ -n "$LICENSES" ]; then bash dev/release/licenses "$LICENSES" $(printf 'kvfleet-%s ' $IMAGES); fi \
-    && bash dev/images/stage operator "$target/release/kvfleet-operator" /image "$LICENSES" \
-    && bash dev/images/stage node "$target/release/kvnode" /image "$LICENSES" \
-    && case $IMAGES in *backup*) bash dev/images/stage backup "$target/release/kvbackup" /image "$LICENSES" ;; esac
+    bash /cross "$TARGETARCH" bash -ec ' \
+    find . -type f -exec touch {} +; \
+    for name in $IMAGES; do cargo build --release --locked --target-dir /cache -p "kvfleet-$name"; done; \
+    if [ -n "$LICENSES" ]; then bash dev/release/licenses "$LICENSES" $(printf "kvfleet-%s " $IMAGES); fi; \
+    built=/cache/$CARGO_BUILD_TARGET/release; \
+    bash dev/images/stage operator "$built/kvfleet-operator" /image "$LICENSES"; \
+    bash dev/images/stage node "$built/kvnode" /image "$LICENSES"; \
+    case $IMAGES in *backup*) bash dev/images/stage backup "$built/kvbackup" /image "$LICENSES" ;; esac'
 
 # When dev/images/build compiles on the host, it uses the stages below without `--from=build /image/`.
 FROM scratch AS operator

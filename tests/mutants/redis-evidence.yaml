@@ -43,3 +43,19 @@ find: "self.check_role(&info)?;"
 replace: ""
 check: [dev/pytest, tests/redis/migration/test_evidence.py, -k, demoted]
 prepare: [[make, programs]]
+---
+name: a-redis-sync-undoes-a-write-to-the-target
+proves: another client's write to the target stops the sync, also if the source has other databases
+file: cli/src/migrate/pair.rs
+find: "!self.scope.is_target_shared"
+replace: "!self.scope.is_source_shared"
+check: [dev/pytest, tests/redis/migration/test_evidence.py, -k, changed_value_in_the_target]
+prepare: [[make, programs]]
+---
+name: a-redis-sync-ignores-a-lost-replica
+proves: a sync does not succeed while the source may be failing over
+file: cli/src/migrate/verdict.rs
+find: "after[0].replicas < before[0].replicas"
+replace: "after[0].replicas + 1 < before[0].replicas"
+check: [dev/pytest, tests/redis/migration/test_evidence.py, -k, promoted_replica]
+prepare: [[make, programs]]

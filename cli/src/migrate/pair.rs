@@ -75,9 +75,10 @@ impl<'a> Pair<'a> {
         if !(earliest_ms..=source.now_ms()? + MAX_CLOCK_SKEW_MS).contains(&target_ms) {
             return Err(target.unusable("its clock differs from the source's by over 1 s, which would change TTLs; synchronize the clocks"));
         }
+        let is_one_database = matches!(databases, Databases::One { .. });
         let scope = Scope {
-            is_one_database: matches!(databases, Databases::One { .. })
-                && (source.has_other_databases()? || target.has_other_databases()?),
+            is_source_shared: is_one_database && source.has_other_databases()?,
+            is_target_shared: is_one_database && target.has_other_databases()?,
             is_source_kvfleet: source.is_kvfleet,
         };
         Ok(Pair {
@@ -126,7 +127,7 @@ impl<'a> Pair<'a> {
             outages: self.outages,
             ..self.target.observe()?
         };
-        if let Some(calls) = target.calls.as_ref().filter(|_| !self.scope.is_one_database) {
+        if let Some(calls) = target.calls.as_ref().filter(|_| !self.scope.is_target_shared) {
             let earlier = self.other_writes.replace((self.outages, calls.writes));
             self.has_other_writer |= earlier.is_some_and(|(outages, writes)| outages == self.outages && calls.writes > writes);
         }

@@ -38,8 +38,10 @@ pub enum Check {
 
 #[derive(Clone, Copy, Default)]
 pub struct Scope {
-    /// Whether a server has keys in databases that are left out. Its counters include their writes.
-    pub is_one_database: bool,
+    /// Whether the source has keys in databases that are left out. Its counters include their writes.
+    pub is_source_shared: bool,
+    /// The same for the target.
+    pub is_target_shared: bool,
     /// The counters of a tenant omit its REST writes.
     pub is_source_kvfleet: bool,
 }
@@ -92,9 +94,13 @@ fn doubt(side: Side, before: &Observation, after: &Observation, check: Check, sc
     };
     let unknown = new.unknown.iter().find(|(name, count)| old.unknown.get(*name) != Some(count));
     let has_written = !is_followed && (new.writes > old.writes || (unknown.is_some() && new.changes > old.changes));
+    let is_shared = match side {
+        Side::Source => scope.is_source_shared,
+        Side::Target => scope.is_target_shared,
+    };
     match unknown {
         _ if new.replacing != old.replacing => replaced("has run FLUSHDB, FLUSHALL, SWAPDB or DEBUG"),
-        _ if has_written && scope.is_one_database => unproven("has a writer, which may use another database"),
+        _ if has_written && is_shared => unproven("has a writer, which may use another database"),
         _ if has_written => Some(Doubt::Written(side)),
         Some((name, _)) => unproven(&format!(
             "has run {}, which may change keys without a notification",
@@ -177,7 +183,10 @@ mod tests {
             ("-master_replid", "", "", "CCEF"),
             ("-master_replid", "", "set=6", "CCFF"),
             ("-cmdstat_info", "", "", "CCEF"),
-            ("one-database", "set=6", "", "ECEF"),
+            ("shared-source", "set=6", "", "ECEF"),
+            ("shared-source", "", "set=6", "CCFF"),
+            ("shared-target", "set=6", "", "ECFF"),
+            ("shared-target", "", "set=6", "CCEF"),
             ("from-kvfleet", "", "", "ECEF"),
             ("", "connected_slaves:0", "", "FFFF"),
             ("doubted", "", "", "CCEF"),
@@ -189,7 +198,8 @@ mod tests {
             };
             let (before, after) = ([at(1, ""), at(1, "")], [at(2, source), at(2, target)]);
             let scope = Scope {
-                is_one_database: setup == "one-database",
+                is_source_shared: setup == "shared-source",
+                is_target_shared: setup == "shared-target",
                 is_source_kvfleet: setup == "from-kvfleet",
             };
             let earlier = (setup == "doubted").then(|| Doubt::Unproven(Side::Source, String::new()));

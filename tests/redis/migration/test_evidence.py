@@ -90,8 +90,11 @@ def test_promoted_replica_needs_a_second_done(start, tmp_path):
 
 
 @pytest.mark.parametrize("later", ["PING", "HSET hash b 2"])
-def test_changed_value_in_the_target_is_kept_and_reported(start, later):
+@pytest.mark.parametrize("database", ["", "/0"])
+def test_changed_value_in_the_target_is_kept_and_reported(start, database, later):
     migration, source = start()
+    send(source, "MOVE list 5")
+    migration.urls[0] += database
     with migration.follow() as sync:
         sync.expect("following:")
         send(connect(migration.target), "HSET hash a newer")

@@ -39,3 +39,10 @@ file: node/state/src/storage/options.rs
 find: "(\"expect_point_read_hits\", vec![0])"
 replace: "(\"expect_point_read_hits\", vec![1])"
 check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "gains_filters"]
+---
+name: the-apply-thread-reads-the-disk
+proves: the prefetcher reads the rows of a batch, so that other tenants do not wait for the disk
+file: node/state/src/prefetch.rs
+find: "move |target| target.read(&latest.latest())"
+replace: "move |target| if false { target.read(&latest.latest()) } else { Default::default() }"
+check: [cargo, test, --locked, -p, kvfleet-node, --test, process, --, "prefetch::"]

@@ -12,6 +12,7 @@ use crate::{
 
 /// With the smallest memory limit, most of these leave the memtable.
 const RECORDS: usize = 8_000;
+const ROUNDS: usize = 4;
 
 fn reads(cluster: &Cluster, thread: &str) -> u64 {
     let tasks = fs::read_dir(format!("/proc/{}/task", cluster.members[0].process.as_ref().unwrap().id()))
@@ -46,8 +47,7 @@ fn apply_thread_reads_no_files_for_a_batch_of_cold_or_new_keys() {
         );
     }
     let mut offset = 0;
-    // The flush of the memtable may come late, and a busy machine may exceed the longest wait for a prefetch.
-    eventually("a batch whose rows only the prefetcher reads", || {
+    let mut restart_and_write = || {
         cluster.terminate(0);
         cluster.spawn_ready(0, &[]);
         let before = reads(&cluster, "apply");
@@ -58,8 +58,16 @@ fn apply_thread_reads_no_files_for_a_batch_of_cold_or_new_keys() {
             "changed",
         );
         put_all(&cluster, (20..RECORDS).step_by(40).map(|number| format!("{number:05}+")), "new");
-        (reads(&cluster, "prefetch") >= 80 && reads(&cluster, "apply") - before < 10).then_some(())
+        (reads(&cluster, "prefetch"), reads(&cluster, "apply") - before)
+    };
+    eventually("the flush of the memtable", || {
+        let (prefetch, apply) = restart_and_write();
+        (prefetch + apply >= 80).then_some(())
     });
+    let rounds: Vec<_> = (0..ROUNDS).map(|_| restart_and_write()).collect();
+    let prefetched = rounds.iter().filter(|(prefetch, apply)| *prefetch >= 70 && *apply < 10);
+    // A write waits at most a second for its prefetch, which a stalled machine can exceed.
+    assert!(prefetched.count() >= ROUNDS - 1, "reads by prefetch and by apply: {rounds:?}");
     let usage = cluster.acme.send(cluster.address(0, Port::Data), "GET", "usage", b"").json();
     assert_eq!(usage["keys"]["used"], RECORDS + RECORDS / 40);
     assert!(cluster.value(0, "00041").contains("changed") && cluster.value(0, "00060+").contains("new"));

@@ -129,6 +129,7 @@ pub fn end_line(count: u64, revision: u64) -> String {
 
 /// A string that is borrowed unless it has escapes.
 #[derive(Debug, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Text<'a>(#[serde(borrow)] pub Cow<'a, str>);
 
 /// For `deserialize_with`: a present field becomes `Some`, even if it is `null`.

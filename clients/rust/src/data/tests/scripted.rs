@@ -11,7 +11,6 @@ use crate::data::Client;
 
 /// A received request. The head is in lower case.
 #[derive(Clone, Debug)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Request {
     pub head: String,
     pub body: String,

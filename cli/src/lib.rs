@@ -76,7 +76,7 @@ enum Command {
 /// Runs the command of the process's arguments, and returns its exit code.
 pub fn main() -> ExitCode {
     // Fails only if a provider is already installed.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = kvfleet_identity::crypto_provider().install_default();
     if let Some(code) = completion::respond(Arguments::command) {
         return code;
     }

@@ -23,10 +23,13 @@ const PROXY_DELAY: Duration = Duration::from_secs(6);
 
 /// Responds to every admission review with the JSON patch `patch`. `pem` holds the server's certificate and key.
 pub fn serve(pem: &str, patch: &str) -> Result<()> {
-    let config = ServerConfig::builder().with_no_client_auth().with_single_cert(
-        vec![CertificateDer::from_pem_slice(pem.as_bytes())?],
-        PrivateKeyDer::from_pem_slice(pem.as_bytes())?,
-    )?;
+    let config = ServerConfig::builder_with_provider(Arc::new(kvfleet_identity::crypto_provider()))
+        .with_safe_default_protocol_versions()?
+        .with_no_client_auth()
+        .with_single_cert(
+            vec![CertificateDer::from_pem_slice(pem.as_bytes())?],
+            PrivateKeyDer::from_pem_slice(pem.as_bytes())?,
+        )?;
     let config = Arc::new(config);
     for socket in TcpListener::bind(("0.0.0.0", WEBHOOK_PORT))?.incoming() {
         let stream = StreamOwned::new(ServerConnection::new(config.clone())?, socket?);

@@ -6,7 +6,6 @@ use ring::digest::{SHA256, digest};
 use rustls::{
     RootCertStore,
     client::verify_server_cert_signed_by_trust_anchor,
-    crypto::ring::default_provider,
     pki_types::{CertificateDer, UnixTime, pem::PemObject},
     server::ParsedCertificate,
 };
@@ -71,7 +70,7 @@ impl Certificate {
             let (leaf, mut roots) = (der(self)?, RootCertStore::empty());
             roots.add(der(authority)?).ok()?;
             let now = UnixTime::since_unix_epoch(Duration::from_secs(now.try_into().ok()?));
-            let algorithms = default_provider().signature_verification_algorithms.all;
+            let algorithms = crate::crypto_provider().signature_verification_algorithms.all;
             verify_server_cert_signed_by_trust_anchor(&ParsedCertificate::try_from(&leaf).ok()?, &roots, &[], now, algorithms).ok()
         };
         verify().is_some()

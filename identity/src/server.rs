@@ -5,7 +5,6 @@ use std::{net::IpAddr, time::Duration};
 use rustls::{
     CertificateError, RootCertStore,
     client::{verify_server_cert_signed_by_trust_anchor, verify_server_name},
-    crypto::ring::default_provider,
     pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject},
     server::ParsedCertificate,
 };
@@ -117,7 +116,7 @@ impl ServerCertificate {
         let leaf = der(&self.leaf).ok_or(ServerCertificateError::Malformed("tls.crt"))?;
         let intermediates: Vec<_> = self.intermediates.iter().filter_map(der).collect();
         let now = UnixTime::since_unix_epoch(Duration::from_secs(now.try_into().unwrap_or_default()));
-        let algorithms = default_provider().signature_verification_algorithms.all;
+        let algorithms = crate::crypto_provider().signature_verification_algorithms.all;
         ParsedCertificate::try_from(&leaf)
             .and_then(|leaf| verify_server_cert_signed_by_trust_anchor(&leaf, &roots, &intermediates, now, algorithms))
             .map_err(|error| match error {

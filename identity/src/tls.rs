@@ -5,7 +5,7 @@ use std::{fmt, sync::Arc};
 use rustls::{
     ClientConfig, RootCertStore, ServerConfig,
     client::Resumption,
-    crypto::{CryptoProvider, ring},
+    crypto::CryptoProvider,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
     server::{NoServerSessionStorage, VerifierBuilderError},
     version::TLS13,
@@ -55,7 +55,7 @@ impl TlsMaterial {
             roots.add(authority).map_err(|_| unusable("ca.crt", "certificate"))?;
         }
         Ok(TlsMaterial {
-            provider: Arc::new(ring::default_provider()),
+            provider: Arc::new(crate::crypto_provider()),
             roots: Arc::new(roots),
             chain: certificates("tls.crt", certificate)?,
             key: PrivateKeyDer::from_pem_slice(key).map_err(|_| unusable("tls.key", "private key"))?,
@@ -176,7 +176,7 @@ mod tests {
     fn certificate_without_its_private_key_is_rejected() {
         let authority = Authority::create("one", None).unwrap();
         let [member, other] = [(); 2].map(|()| material(&authority, MEMBER));
-        let key = ring::sign::any_supported_type(&other.key).unwrap();
+        let key = rustls::crypto::ring::sign::any_supported_type(&other.key).unwrap();
         let copied = Arc::new(SingleCertAndKey::from(CertifiedKey::new(member.chain.clone(), key)));
         let (client, server) = (member.client("one").unwrap(), member.server("one", &[Role::Member]).unwrap());
         let (mut bad_client, mut bad_server) = (client.clone(), server.clone());

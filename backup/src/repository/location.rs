@@ -100,7 +100,7 @@ fn open_bucket(scheme: &str, location: &str, options: &RepositoryOptions, enviro
         environment,
     };
     // The clients use the process's default provider. An error means that it is already installed.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = kvfleet_identity::crypto_provider().install_default();
     Ok(match scheme {
         "az" => Backend::new(below(Box::new(azure::open(&bucket, options.azure_account.as_deref())?))),
         "gs" => Backend::new(below(Box::new(gcs::open(&bucket)?))),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kvfleet_identity::MaterialError;
-use rustls::{ClientConfig, RootCertStore, crypto::ring};
+use rustls::{ClientConfig, RootCertStore};
 
 /// Error in setting up TLS.
 #[derive(Debug, thiserror::Error)]
@@ -26,7 +26,7 @@ impl From<rustls::Error> for TlsError {
 /// # Errors
 /// Fails if the provider cannot be used.
 pub fn without_trust() -> Result<ClientConfig, TlsError> {
-    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let builder = ClientConfig::builder_with_provider(Arc::new(kvfleet_identity::crypto_provider()));
     Ok(builder
         .with_safe_default_protocol_versions()
         .map_err(MaterialError::from)?

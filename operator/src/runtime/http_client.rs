@@ -7,7 +7,7 @@ use rustls::{ClientConfig, RootCertStore};
 
 /// Returns the builder of a client that trusts only `roots`, follows no redirect and keeps no idle connection.
 pub fn builder(roots: RootCertStore) -> ClientBuilder {
-    let tls = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    let tls = ClientConfig::builder_with_provider(Arc::new(kvfleet_identity::crypto_provider()))
         .with_safe_default_protocol_versions()
         .expect("ring supports the default versions")
         .with_root_certificates(roots)

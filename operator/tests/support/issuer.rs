@@ -33,7 +33,7 @@ pub fn authority() -> Authority {
 pub fn loopback_acceptor(authority: &Authority) -> TlsAcceptor {
     let pair = authority.issue("kvfleet://issuer", &["127.0.0.1".to_owned()], None).unwrap();
     let certificate = CertificateDer::from_pem_slice(pair.certificate.as_bytes()).unwrap();
-    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    let config = ServerConfig::builder_with_provider(Arc::new(kvfleet_identity::crypto_provider()))
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()

@@ -45,7 +45,9 @@ pub fn identity(certificate: &str, key: &str) -> Result<CertifiedKey, Error> {
 }
 
 pub fn config(cluster: &Cluster, identity: Option<CertifiedKey>) -> Result<ClientConfig, Error> {
-    let builder = ClientConfig::builder()
+    let builder = ClientConfig::builder_with_provider(Arc::new(kvfleet_identity::crypto_provider()))
+        .with_safe_default_protocol_versions()
+        .map_err(|error| Error::other(format!("cannot set up TLS: {error}")))?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(Verifier::new(cluster)?));
     Ok(match identity {
@@ -64,7 +66,7 @@ struct Verifier {
 
 impl Verifier {
     fn new(cluster: &Cluster) -> Result<Self, Error> {
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(kvfleet_identity::crypto_provider());
         let algorithms = provider.signature_verification_algorithms;
         let (chains, pem): (Option<Arc<dyn ServerCertVerifier>>, _) = if cluster.is_insecure {
             (None, None)

@@ -13,7 +13,7 @@ use rustls::{
         Resumption, WebPkiServerVerifier,
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
     },
-    crypto::{self, CryptoProvider, ring},
+    crypto::{self, CryptoProvider},
     pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject},
 };
 
@@ -44,7 +44,7 @@ fn has_tls_without_ca(file: &Path) -> bool {
 impl Trust {
     pub(super) fn new(file: Option<PathBuf>) -> Self {
         Trust {
-            provider: Arc::new(ring::default_provider()),
+            provider: Arc::new(kvfleet_identity::crypto_provider()),
             file,
             verifier: Locked::new(None),
             is_optional: false,

@@ -16,7 +16,7 @@ use kvfleet_identity::{Certificate, fingerprint};
 use kvfleet_units::encoding;
 use rustls::{
     ServerConfig,
-    crypto::ring::{Ticketer, default_provider},
+    crypto::ring::Ticketer,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
     server::{ClientHello, ResolvesServerCert},
     sign::CertifiedKey,
@@ -67,7 +67,7 @@ impl DataTls {
     /// Fails if the system's random source is unavailable. Unusable files are logged and reported instead.
     pub fn open(directory: &Path, mode: impl Fn() -> TlsMode + Send + Sync + 'static) -> Result<Arc<Self>, rustls::Error> {
         let resolver = Arc::<Resolver>::default();
-        let mut http1 = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+        let mut http1 = ServerConfig::builder_with_provider(Arc::new(kvfleet_identity::crypto_provider()))
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()
             .with_cert_resolver(Arc::clone(&resolver) as Arc<dyn ResolvesServerCert>);
@@ -198,7 +198,7 @@ fn parse(certificate: &str, key: &str) -> Result<(Arc<CertifiedKey>, u64), Strin
         return Err("data.crt holds no certificate chain in PEM form".to_owned());
     };
     let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|_| "data.key holds no unencrypted private key in PEM form")?;
-    let pair = CertifiedKey::from_der(chain, key, &default_provider()).map_err(|error| match error {
+    let pair = CertifiedKey::from_der(chain, key, &kvfleet_identity::crypto_provider()).map_err(|error| match error {
         rustls::Error::InconsistentKeys(_) => "data.key is not the key of the first certificate in data.crt: replace both together",
         rustls::Error::InvalidCertificate(_) => "data.crt does not start with a valid X.509 v3 certificate",
         _ => "data.key is damaged or of an unsupported type: use RSA of 2048 to 4096 bits, ECDSA on P-256 or P-384, or Ed25519",

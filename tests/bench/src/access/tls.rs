@@ -9,7 +9,6 @@ use kvfleet_local_cluster::{
 };
 use rustls::{
     ClientConfig, RootCertStore,
-    crypto::ring,
     pki_types::{CertificateDer, pem::PemObject},
 };
 
@@ -19,7 +18,8 @@ use crate::{cluster::Cluster, load::Callers, request::Operation};
 pub(super) fn run(cluster: &Cluster, group: &GroupConfig, rounds: usize) -> Result<()> {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(&group.data_ca()?)?)?;
-    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider())).with_safe_default_protocol_versions()?;
+    let builder =
+        ClientConfig::builder_with_provider(Arc::new(kvfleet_identity::crypto_provider())).with_safe_default_protocol_versions()?;
     let encrypted = Callers {
         tls: Some(Arc::new(builder.with_root_certificates(roots).with_no_client_auth())),
         ..Callers::default()

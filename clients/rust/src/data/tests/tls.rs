@@ -9,7 +9,6 @@ use std::{
 use kvfleet_identity::Authority;
 use rustls::{
     ServerConfig,
-    crypto::ring,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
 };
 use tokio::{
@@ -32,7 +31,7 @@ fn certificate(host: &str) -> (String, TlsAcceptor) {
         .issue(format!("kvfleet://{CLUSTER}/member"), &[host.to_owned()], None)
         .unwrap();
     let chain = vec![CertificateDer::from_pem_slice(pair.certificate.as_bytes()).unwrap()];
-    let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let config = ServerConfig::builder_with_provider(Arc::new(kvfleet_identity::crypto_provider()))
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()

@@ -18,7 +18,6 @@ use hyper::{
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use rustls::{
     ClientConfig, RootCertStore, SupportedProtocolVersion,
-    crypto::ring::default_provider,
     pki_types::{CertificateDer, pem::PemObject},
 };
 use tokio::net::TcpStream;
@@ -32,7 +31,7 @@ pub fn config(authority: &[u8], protocols: &[&str]) -> Arc<ClientConfig> {
 pub fn config_with(authority: &[u8], protocols: &[&str], versions: &[&'static SupportedProtocolVersion]) -> Arc<ClientConfig> {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(authority).unwrap()).unwrap();
-    let builder = ClientConfig::builder_with_provider(Arc::new(default_provider())).with_protocol_versions(versions);
+    let builder = ClientConfig::builder_with_provider(Arc::new(kvfleet_identity::crypto_provider())).with_protocol_versions(versions);
     let mut config = builder.unwrap().with_root_certificates(roots).with_no_client_auth();
     config.alpn_protocols = protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
     Arc::new(config)

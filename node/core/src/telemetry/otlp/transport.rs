@@ -98,7 +98,7 @@ impl Transport {
             return Ok(client.clone());
         }
         // reqwest uses the process's default provider. An error means that it is installed already.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = kvfleet_identity::crypto_provider().install_default();
         // A redirect or a proxy would send the headers, which hold credentials, to another host.
         let builder = Client::builder().timeout(TIMEOUT).redirect(redirect::Policy::none()).no_proxy();
         let builder = match ca_pem.as_ref().zip(self.config.ca_file.as_ref()) {

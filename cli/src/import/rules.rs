@@ -139,7 +139,8 @@ impl Rules {
             Extent::Whole | Extent::Part(_) => (None, self.value_charge(record)?),
         };
         let charge = key.len() as u64 + value_charge + self.meta_charge(&record.meta)?;
-        let is_header = |text: &str| text.len() <= MAX_MEDIA_TYPE_BYTES && text.trim() == text && HeaderValue::from_str(text).is_ok();
+        let is_header =
+            |text: &str| text.len() <= MAX_MEDIA_TYPE_BYTES && text.trim() == text && HeaderValue::from_bytes(text.as_bytes()).is_ok();
         if !record.content_type.as_deref().is_none_or(is_header) {
             return Err("content_type must be a media type of at most 256 characters, such as text/plain".to_owned());
         }

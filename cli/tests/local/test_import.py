@@ -41,7 +41,7 @@ def export(group, text):
 
 def test_export_is_imported_identically(kv, group):
     records = [
-        {"key": "../a b/\u2028é", "value": "line\r\n\u0085", "meta": {"owner": "ann"}, "content_type": "text/markdown"},
+        {"key": "../a b/\u2028é", "value": "line\r\n\u0085", "meta": {"owner": "ann"}, "content_type": "text/markdown; title=é"},
         {"key": "bytes", "value_base64": "/wAB", "ttl": "2h"},
         {"key": "counter", "kind": "counter", "value": "-17"},
         {"key": "empty", "value": ""},

@@ -63,7 +63,7 @@ pub(super) fn open(process: &Process, member: &AdminContext, feeds: Feeds) -> Re
         auth,
         relay: Arc::clone(&relay),
         metrics: process.requests.clone(),
-        name: HeaderValue::try_from(&process.config.name).ok(),
+        name: HeaderValue::from_bytes(process.config.name.as_bytes()).ok(),
         spans: process.spans.clone(),
     });
     let tls = PortTls::new(tls, data_tls);

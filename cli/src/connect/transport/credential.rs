@@ -119,7 +119,7 @@ pub fn basic(user: &str, password: &str) -> Option<HeaderValue> {
 }
 
 fn sensitive(text: &str) -> Option<HeaderValue> {
-    let mut value = HeaderValue::from_str(text).ok()?;
+    let mut value = HeaderValue::from_bytes(text.as_bytes()).ok()?;
     value.set_sensitive(true);
     Some(value)
 }

@@ -219,7 +219,7 @@ impl Client {
         let key = key.or_else(|| self.retry_timeout.map(|_| random_key().into()));
         if let Some(key) = key.filter(|_| effect == Effect::Idempotent) {
             let escaped = key.replace('\\', r"\\").replace('"', r#"\""#);
-            request = request.header(header::IDEMPOTENCY_KEY, format!("\"{escaped}\""));
+            request = request.header(header::IDEMPOTENCY_KEY, format!("\"{escaped}\"").into_bytes());
         }
         let Some(retry_timeout) = self.retry_timeout else {
             return check_status(self.execute(request).await?).await;

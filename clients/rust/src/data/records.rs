@@ -71,7 +71,7 @@ impl Client {
     pub async fn put(&self, key: &str, value: impl Into<Bytes>, options: &PutOptions) -> Result<Written, Error> {
         let request = options.apply(self.key_request(Method::PUT, "keys", key).body(value.into()));
         let media_type = options.content_type.as_deref().unwrap_or("application/octet-stream");
-        let request = request.header("content-type", media_type);
+        let request = request.header("content-type", media_type.as_bytes());
         parse_written(&self.send_with_metadata(Effect::Write, request, &options.meta).await?)
     }
 
@@ -101,7 +101,7 @@ impl Client {
         let send = |header: Option<(&'static str, &str)>, body: Bytes| {
             let mut request = options.apply(self.key_request(Method::PATCH, "keys", key)).body(body);
             if let Some((name, text)) = header {
-                request = request.header(name, text);
+                request = request.header(name, text.as_bytes());
             }
             self.send_with_metadata(Effect::Idempotent, request, &options.meta)
         };

@@ -189,7 +189,7 @@ impl Client {
             .uri(if path.starts_with('/') { path } else { &tenant_path })
             .header(header::AUTHORIZATION, format!("Bearer {}", self.token));
         for (name, value) in headers {
-            request = request.header(*name, *value);
+            request = request.header(*name, value.as_bytes());
         }
         request.body(body.into()).unwrap()
     }

@@ -67,8 +67,8 @@ impl DeclaredKind {
 
 /// Tests whether a media type from a JSON body can be sent as a header.
 pub(in crate::http) fn is_media_type(text: &str) -> bool {
-    // No stricter than for a header, because an import must accept every media type that a header has set.
-    text.len() <= MAX_TYPE_BYTES && text.trim() == text && HeaderValue::from_str(text).is_ok() && media_type(text) != ITEM_TYPE
+    // No stricter than for a header, because an import must accept every stored media type. `from_str` would reject non-ASCII text.
+    text.len() <= MAX_TYPE_BYTES && text.trim() == text && HeaderValue::from_bytes(text.as_bytes()).is_ok() && media_type(text) != ITEM_TYPE
 }
 
 /// Rejects a body whose `Content-Type` is set and is not JSON.

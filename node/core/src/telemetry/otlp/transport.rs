@@ -127,7 +127,7 @@ async fn read(setting: &'static str, path: &Path) -> Result<String, FileError> {
 fn parse_headers(text: &str) -> Result<HeaderMap, String> {
     let parse = |line: &str| {
         let (name, value) = line.split_once(':')?;
-        let mut value = HeaderValue::from_str(value.trim()).ok()?;
+        let mut value = HeaderValue::from_bytes(value.trim().as_bytes()).ok()?;
         value.set_sensitive(true);
         Some((name.trim().parse::<HeaderName>().ok()?, value))
     };

@@ -51,7 +51,10 @@ impl Client {
         if !meta.iter().all(|(name, text)| is_plain(name, text))
             && let Some(copy) = request.try_clone()
         {
-            match self.send(effect, copy.header(header::METADATA, json_object(meta))).await {
+            match self
+                .send(effect, copy.header(header::METADATA, json_object(meta).into_bytes()))
+                .await
+            {
                 // A member that does not support the header rejects it under its lower-case name.
                 Err(Error::Refused(problem)) if problem.pointer.as_deref() == Some(header::METADATA) => {}
                 result => return result,

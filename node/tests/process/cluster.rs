@@ -31,7 +31,8 @@ fn cluster_survives_loss_of_leader() {
 
 #[test]
 fn leader_sigterm_under_load_fails_no_request() {
-    // The leader abandons a transfer before any election timer fires, so a logged transfer cannot be an election.
+    // That of `stable_leader`.
+    const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
     let mut cluster = Cluster::start_with(builder(3).stable_leader().flags(&["--drain-delay=2s"]));
     let leader = cluster.leader();
     let term = cluster.metrics(leader).metric("kvfleet_raft_term");
@@ -48,7 +49,9 @@ fn leader_sigterm_under_load_fails_no_request() {
         assert_eq!(cluster.value(other, key), "v", "{key}");
     }
     let leader = &cluster.members[leader];
-    assert!(leader.log().contains("leadership handed over"), "{}", leader.log_tail());
+    // On a busy machine, the transfer can complete after the leader has stopped waiting for it. An election would take the whole timeout.
+    let was_transferred = leader.log().contains("transferring leadership") && gap < ELECTION_TIMEOUT;
+    assert!(was_transferred, "gap: {gap:?}\n{}", leader.log_tail());
 }
 
 /// Returns the key and time of each acknowledged write, and the error of each other one.

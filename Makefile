@@ -93,8 +93,6 @@ features:
 # With the flags of dev/cluster/build, so that the standard library is compiled once.
 GO_RUN := CGO_ENABLED=0 go run -trimpath -gcflags all=-dwarf=false
 LINT := PATH="$(KIND_CACHE)/bin:$$PATH"
-# Includes the code that only the fuzzer compiles. --all-targets omits the suites that have `test = false`, so they need a second run.
-clippy = dev/cargo clippy --keep-going --features kvfleet-fuzz/libfuzzer $(1) -- --cfg fuzzing -D warnings
 verify: ## check formatting, lints, imports, docs, generated files, packages, workflows, the chart and its alerts; changes no file
 	@dev/preflight rust verify disk=5
 	@dev/tool ruff mypy shellcheck promtool cargo-deny tsc actionlint > /dev/null
@@ -119,9 +117,8 @@ verify: ## check formatting, lints, imports, docs, generated files, packages, wo
 	$(LINT) cargo-deny --locked --log-level error check bans licenses sources
 	@! cargo tree --locked -p kvfleet-crds -e normal | grep 'kube-client' || { echo "error: crds pulls in a Kubernetes client: take kube with the feature derive only"; exit 1; }
 	dev/cargo package --quiet --no-verify --allow-dirty
-	$(call clippy,--all-targets)
-	$(call clippy,--test '*')
-	RUSTDOCFLAGS='-D warnings' dev/cargo doc --no-deps --keep-going --lib
+	python3 dev/lint/rust_test.py --quiet
+	dev/lint/rust
 	dev/cargo run mutations --check
 	dev/cargo run crdgen --check
 fix: ## format the code, apply lint fixes and write the generated files

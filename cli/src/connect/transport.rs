@@ -4,6 +4,7 @@ mod connector;
 mod credential;
 mod exec;
 mod failure;
+mod impersonation;
 mod route;
 mod tls;
 
@@ -40,7 +41,7 @@ use self::{
     credential::{CredentialSource, RELOAD_INTERVAL, basic},
     route::{Address, Route},
 };
-use super::kubeconfig::{Selection, non_empty, schema::User};
+use super::kubeconfig::{Selection, schema::User};
 use crate::{
     error::{Error, ErrorKind, Result},
     output::{Format, Output},
@@ -109,13 +110,15 @@ impl Transport {
 
     /// Returns a client. If a request certainly had no effect, its `kube::Error::Service` holds an [`Error`].
     pub fn client(self: &Arc<Self>) -> Result<Client> {
-        let (config, transport) = (self.kube_config(), Arc::clone(self));
+        let (mut config, transport) = (self.kube_config(), Arc::clone(self));
         // The provider's error may quote a program's output.
         let no_token = |_| Error::usage("the user's auth-provider gave no token; log in again, or replace it with an exec plugin");
-        let not_a_header = |_| Error::usage("--as, --as-group and --as-uid must not have control characters");
+        let not_a_header = || Error::usage("--as, --as-group and --as-uid must not have control characters");
+        let impersonation = impersonation::headers(&self.selection.user).ok_or_else(not_a_header)?;
+        config.headers.extend(impersonation);
         let service = ServiceBuilder::new()
             .layer(config.base_uri_layer())
-            .layer(config.extra_headers_layer().map_err(not_a_header)?)
+            .layer(config.extra_headers_layer().map_err(Error::other)?)
             .map_request(|mut request: Request<Body>| {
                 request.extensions_mut().insert(MaybeApplied::default());
                 request
@@ -132,10 +135,6 @@ impl Transport {
             USER_AGENT,
             HeaderValue::from_static(concat!("kubectl-kv/", env!("CARGO_PKG_VERSION"))),
         ));
-        config.auth_info.impersonate = non_empty(&user.as_user).map(str::to_owned);
-        config.auth_info.impersonate_uid = non_empty(&user.as_uid).map(str::to_owned);
-        config.auth_info.impersonate_groups = Some(user.as_groups.clone());
-        config.auth_info.impersonate_user_extra = Some(user.as_extra.clone());
         let provider = user.provider.clone().filter(|_| self.source == CredentialSource::Provider);
         config.auth_info.auth_provider = provider.map(|provider| AuthProviderConfig {
             name: provider.name,

@@ -191,7 +191,7 @@ test-install: ## install the binaries from the packages and from a Git URL, both
 	@dev/preflight rust python api disk=6
 	@dev/test-install
 
-test-arm64: ## cross-compile kvnode for arm64 and test it under emulation (needs root)
+test-arm64: ## cross-compile kvnode and kvbackup for arm64, and test them under emulation (needs root)
 	@dev/images/arm64
 
 # Three processes in network namespaces, under faults. Needs root. Each run prints its seed, and KVFLEET_SEED repeats it.

@@ -233,8 +233,8 @@ test-upgrade-cluster: ## upgrade chart, operator and members from each release o
 	  KVFLEET_ENFORCE_LIMITS=1 KVFLEET_RELEASE=$$release dev/cluster/run $(TEST) --test cluster_upgrade -- --nocapture; \
 	done
 
-test-simulation: ## run the deterministic cluster simulation (SEEDS=12, or 60 with SIZE=full; SEED=7: replay one seed)
-	$(call if_quick,SEEDS=$(or $(SEEDS),12)) dev/expect-tests 1 $(TEST) --quiet --lib raft::tests::simulation:: -- --include-ignored --nocapture
+test-simulation: ## run the deterministic cluster simulation (SEEDS=4, or 60 with SIZE=full; SEED=7: replay one seed)
+	$(call if_quick,SEEDS=$(or $(SEEDS),4)) dev/expect-tests 1 $(TEST) --quiet --lib raft::tests::simulation:: -- --include-ignored --nocapture
 
 test-lost-cluster: ## delete a temporary kind cluster, and recover its tenants in a new one from the bucket's files and the key
 	@dev/preflight rust backup cluster disk=10

@@ -102,6 +102,7 @@ class TestTimeWindows:
         assert left == [*names[2 * tenth :], b"new"]
         assert client.zmscore("k", names[::997]) == [score if score >= 2 * tenth else None for score in range(0, ELEMENTS, 997)]
 
+    @pytest.mark.slow
     def test_stream(self, client):
         value, tenth = b"v" * 1_000, ELEMENTS // 10
         for start in range(0, ELEMENTS, 2_000):

@@ -110,6 +110,7 @@ def test_interactive_cli_has_help_and_hints(tenant):
         expect("empty array", "a 0 -1\r")
 
 
+@pytest.mark.slow  # The first run compiles the exporter.
 def test_exporter_reports_the_figures_of_the_tenant(group, filled):
     listen = f"127.0.0.1:{free_ports(1)[0]}"
     flags = [f"--redis.addr={filled.url}", f"--web.listen-address={listen}", "--export-client-list", "--check-single-keys=db0=list"]

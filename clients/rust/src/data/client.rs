@@ -14,7 +14,7 @@ use super::{
     error::{Error, check_status},
     origin::SecretOrigin,
     session::Session,
-    token::{TokenFile, TokenSource},
+    token::{TokenFile, TokenSource, authorize},
     trust::Trust,
 };
 
@@ -180,7 +180,7 @@ impl Client {
             if let Some(deadline) = deadline {
                 request = request.timeout(deadline.saturating_duration_since(Instant::now()));
             }
-            if token.is_empty() { request } else { request.bearer_auth(token) }.send()
+            if token.is_empty() { request } else { authorize(request, token) }.send()
         };
         let token = before(deadline, self.token.for_request()).await?;
         let is_renewable = !matches!(*self.token, TokenSource::Fixed(_));

@@ -19,6 +19,7 @@ use tokio::{
 use super::{
     error::{Error, check_status},
     origin::SecretOrigin,
+    token::authorize,
 };
 
 /// The server's default request timeout plus a margin for the round trip.
@@ -129,7 +130,7 @@ impl Session {
 
     /// Makes one refresh request. The caller holds `refreshing`.
     async fn exchange(&self) -> Result<(), Error> {
-        let request = self.http.post(&self.refresh_url).bearer_auth(self.tokens.lock().refresh.expose());
+        let request = authorize(self.http.post(&self.refresh_url), self.tokens.lock().refresh.expose());
         let response = async {
             let mut request = request.timeout(REFRESH_TIMEOUT).build()?;
             if let Some(origin) = &self.origin {

@@ -38,6 +38,14 @@ pub fn tokens(server: &Server) -> Vec<String> {
 }
 
 #[tokio::test]
+async fn token_in_typographic_quotes_gets_the_servers_rejection() {
+    let server = Server::start([unauthorized()]).await;
+    let error = Client::new(&server.endpoint, "“first”").unwrap().delete("a").await.unwrap_err();
+    assert!(error.is_token_rejected(), "{error}");
+    assert_eq!(tokens(&server), ["“first”"]);
+}
+
+#[tokio::test]
 async fn every_request_type_reloads_token_file_after_401() {
     let changes = json!({"changes": [{"type": "delete", "key": "a", "revision": 2, "time": ""}], "revision": 2});
     let successes = [

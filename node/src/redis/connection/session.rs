@@ -42,6 +42,7 @@ use super::{
     wire::Wire,
 };
 use crate::redis::clients::{CommandName, Registration};
+use crate::redis::executor::reads::ThreadStreak;
 use crate::redis::job::{Call, Client, Unit};
 use crate::redis::outcome::{Outcome, error_reply, out_of_memory};
 use crate::redis::watches::Watch;
@@ -126,6 +127,7 @@ pub(super) struct Session<'a> {
     pending_bytes: usize,
     pending_memory: Option<Share>,
     pipeline: Pipeline,
+    thread_streak: ThreadStreak,
     transaction: Option<Transaction>,
     watches: Vec<Watch>,
     /// Set while the connection has any, or has not confirmed the end of the last.
@@ -167,6 +169,7 @@ impl<'a> Session<'a> {
             pending_bytes: 0,
             pending_memory: None,
             pipeline: Pipeline::default(),
+            thread_streak: ThreadStreak::default(),
             transaction: None,
             watches: Vec::new(),
             subscriptions: None,

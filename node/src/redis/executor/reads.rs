@@ -22,6 +22,23 @@ use crate::redis::pubsub::event::RoundEvents;
 /// A run takes no more units once it holds this much memory.
 const MAX_BYTES: u64 = 1 << 20;
 
+/// The number of a connection's consecutive reads that ran on a thread.
+#[derive(Default)]
+pub(crate) struct ThreadStreak(u32);
+
+impl ThreadStreak {
+    const PROBE_INTERVAL: u32 = 8;
+
+    /// A run that fails in the task is wasted. After two in a row, only an occasional read tries the task.
+    fn should_try_task(&self) -> bool {
+        self.0 < 2 || self.0.is_multiple_of(Self::PROBE_INTERVAL)
+    }
+
+    fn record(&mut self, place: Place) {
+        self.0 = if place == Place::Thread { self.0.wrapping_add(1) } else { 0 };
+    }
+}
+
 /// The outcomes of the first units of a job.
 struct Run {
     overlay: Overlay,
@@ -31,25 +48,26 @@ struct Run {
 }
 
 /// Finishes some units of a job that only reads. It finishes none if they must be ordered with the executor's rounds.
-pub(crate) async fn run(state: &Arc<TenantState>, job: &mut Job) -> Result<(), Failure> {
+pub(crate) async fn run(state: &Arc<TenantState>, job: &mut Job, streak: &mut ThreadStreak) -> Result<(), Failure> {
     let app = &state.app;
     let Some(opening) = state.shared.opening() else { return Ok(()) };
     let deadline = app.deadline(None)?;
     let mut point = app.read_barrier(deadline).await?;
     for is_time_recorded in [false, true] {
         let overlay_at = |place| state.overlay(&point, deadline, place, is_time_recorded);
-        let Some(overlay) = overlay_at(Place::Task)? else { break };
-        let storage_id = overlay.tenant.id;
-        let mut run = Run::of(state, job, overlay);
-        if run.outcomes.len() < job.units.len() {
+        let in_task = if streak.should_try_task() { overlay_at(Place::Task)? } else { None };
+        let in_task = in_task.map(|overlay| Run::of(state, job, overlay));
+        let run = if let Some(run) = in_task.filter(|run| run.outcomes.len() == job.units.len()) {
+            run
+        } else {
             let Some(overlay) = overlay_at(Place::Thread)? else { break };
-            drop(run);
-            let prefetch = app.prefetch(storage_id, next_keys(std::iter::once(&*job)));
+            let prefetch = app.prefetch(overlay.tenant.id, next_keys(std::iter::once(&*job)));
             if let Some(prefetch) = prefetch {
                 prefetch.wait(deadline).await;
             }
-            run = Box::pin(Run::on_thread(state, job, overlay, deadline)).await?;
-        }
+            Box::pin(Run::on_thread(state, job, overlay, deadline)).await?
+        };
+        streak.record(run.overlay.budget.place);
         if run.overlay.has_unrecorded_expiry && !is_time_recorded {
             let now_ms = run.overlay.now_ms;
             drop(run);
@@ -130,5 +148,28 @@ impl Run {
         state.finish(&self.overlay, self.effects);
         job.finished.reserve(self.outcomes.len());
         self.outcomes.into_iter().for_each(|outcome| job.finish_marked(outcome));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns how many of the reads try the task. `true` is a read that needs a thread.
+    fn attempts(streak: &mut ThreadStreak, reads: &[bool]) -> usize {
+        let attempt = |needs_thread: &&bool| {
+            let tries = streak.should_try_task();
+            streak.record(if tries && !**needs_thread { Place::Task } else { Place::Thread });
+            tries
+        };
+        reads.iter().filter(attempt).count()
+    }
+
+    #[test]
+    fn only_consecutive_misses_make_reads_start_on_a_thread() {
+        let mut streak = ThreadStreak::default();
+        assert_eq!(attempts(&mut streak, &[true, false].repeat(50)), 100);
+        assert_eq!(attempts(&mut streak, &[true; 100]), 14);
+        assert_eq!(attempts(&mut streak, &[false; 100]), 96);
     }
 }

@@ -92,7 +92,7 @@ impl Session<'_> {
                     && let Err(Failure(problem)) = self
                         .wire
                         .output
-                        .during(Box::pin(reads::run(&self.executor.state, &mut job)))
+                        .during(Box::pin(reads::run(&self.executor.state, &mut job, &mut self.thread_streak)))
                         .await?
                 {
                     job.fail(usize::MAX, &problem.into());

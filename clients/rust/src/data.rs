@@ -10,6 +10,7 @@
 mod accounts;
 mod backoff;
 mod batch;
+mod bearer;
 mod builder;
 mod changes;
 mod client;

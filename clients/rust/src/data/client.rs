@@ -11,10 +11,11 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{
     backoff::Backoff,
+    bearer::authorize,
     error::{Error, check_status},
     origin::SecretOrigin,
     session::Session,
-    token::{TokenFile, TokenSource, authorize},
+    token::{TokenFile, TokenSource},
     trust::Trust,
 };
 

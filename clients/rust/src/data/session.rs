@@ -17,9 +17,9 @@ use tokio::{
 };
 
 use super::{
+    bearer::authorize,
     error::{Error, check_status},
     origin::SecretOrigin,
-    token::authorize,
 };
 
 /// The server's default request timeout plus a margin for the round trip.

@@ -3,28 +3,12 @@
 use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 
 use kvfleet_sync::locked::Locked;
-use reqwest::{
-    RequestBuilder,
-    header::{AUTHORIZATION, HeaderValue},
-};
 use tokio::time::Instant;
 
 use super::{error::Error, session::Session};
 
 /// Minimum time between two reads of a token file, unless the server rejects the token.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Adds the token to a request. `bearer_auth` alone would fail for non-ASCII text, to which the server responds with 401.
-pub(super) fn authorize(request: RequestBuilder, token: &str) -> RequestBuilder {
-    match HeaderValue::from_bytes(format!("Bearer {token}").as_bytes()) {
-        Ok(mut value) => {
-            value.set_sensitive(true);
-            request.header(AUTHORIZATION, value)
-        }
-        // The token has a control character. This makes the request fail with that error.
-        Err(_) => request.bearer_auth(token),
-    }
-}
 
 pub(super) enum TokenSource {
     /// An empty token sends no `Authorization` header.

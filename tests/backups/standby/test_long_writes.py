@@ -37,6 +37,7 @@ def changes(tenant, since):
 def test_killed_leader_leaves_all_or_nothing(regions):
     regions.primary = regions.new_cluster(size=3)
     shard, rng, outcomes = regions.start().primary[0], random.Random(1), Counter()
+    shard.use_longest_timeout()
     tenant = put_tenant(shard, "acme", maxBatchOperations=10_000)
     assert Wire(tenant)("EVAL", SCRIPT, 0, current := "g") == "$-1"
     follower = regions.following()

@@ -225,3 +225,9 @@ class Group:
         """Calls the admin API as the operator, by default on the first member."""
         url = f"https://127.0.0.1:{(member or self.members[0]).admin}/admin/{path}"
         return httpx.request(method, url, verify=self.operator_tls(), trust_env=False, timeout=TIMEOUT, **options)
+
+    def use_longest_timeout(self) -> None:
+        """Lets a large command finish on an overloaded machine."""
+        settings = wait_for("the settings", lambda: self.admin("GET", "settings").json().get("settings"))
+        settings |= {"requestTimeoutMs": 60000, "maxRequestTimeoutMs": 60000}
+        wait_for("the settings", lambda: self.admin("PUT", "settings", json=settings).is_success)

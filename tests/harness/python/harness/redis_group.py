@@ -98,12 +98,6 @@ class RedisGroup(Group):
             self.token_file(name, grant).write_text(self.sign(claims | {"scope": "", "grant": grant, "rev": revision}))
         return Tenant(name, self.token(name), ()).through(self.entry())
 
-    def use_longest_timeout(self) -> None:
-        """Lets a large command finish on an overloaded machine."""
-        settings = wait_for("the settings", lambda: self.admin("GET", "settings").json().get("settings"))
-        settings |= {"requestTimeoutMs": 60000, "maxRequestTimeoutMs": 60000}
-        wait_for("the settings", lambda: self.admin("PUT", "settings", json=settings).is_success)
-
     def used(self, tenant: Tenant) -> dict[str, int]:
         usage = self.request("GET", "usage", tenant.name).json()
         return {name: usage[name]["used"] for name in ("keys", "storage")}

@@ -14,6 +14,8 @@ const LOGIN_FILE: &str = ".config/gcloud/application_default_credentials.json";
 
 pub(super) fn open(bucket: &Bucket) -> Result<GoogleCloudStorage> {
     let mut builder = GoogleCloudStorageBuilder::new().with_bucket_name(bucket.name).with_retry(retries());
+    // A bulk deletion uses the JSON API, which an endpoint may lack. All other requests use the XML API.
+    builder = builder.with_disable_bulk_delete(true);
     if let Some(endpoint) = bucket.endpoint()? {
         builder = builder.with_base_url(&endpoint);
     }

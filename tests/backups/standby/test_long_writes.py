@@ -16,8 +16,18 @@ pytestmark = pytest.mark.slow
 KILLS = 50 if os.environ.get("KVFLEET_SIZE") == "long" else 4
 KEYS = 9_000
 #: Sets every key, and every element of a paged list, to the same generation.
+#: It uses few commands, because on a busy machine each one waits for the CPU in both the member and the script's process.
 SCRIPT = f"""
-for i = 1, {KEYS} do redis.call('DEL', 'absent' .. i) redis.call('SET', 'k' .. i, ARGV[1]) redis.call('RPUSH', 'list', ARGV[1]) end
+for base = 0, {KEYS} - 1, 100 do
+  local absent, records, elements = {{}}, {{}}, {{}}
+  for i = 1, 100 do
+    absent[i], elements[i] = 'absent' .. (base + i), ARGV[1]
+    records[2 * i - 1], records[2 * i] = 'k' .. (base + i), ARGV[1]
+  end
+  redis.call('DEL', unpack(absent))
+  redis.call('MSET', unpack(records))
+  redis.call('RPUSH', 'list', unpack(elements))
+end
 redis.call('LTRIM', 'list', -{KEYS}, -1)
 """
 

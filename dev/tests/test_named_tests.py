@@ -32,7 +32,8 @@ def test_named_tests(tmp_path, features, threat, expected):
     assert result.returncode == expected.startswith("error")
 
 
-def test_stale_filter_of_a_mutant_is_named(tmp_path):
+@pytest.mark.parametrize("stale", ["gone", "a::a"])
+def test_stale_filter_of_a_mutant_is_named(tmp_path, stale):
     (tmp_path / "tests/mutants").mkdir(parents=True)
-    (tmp_path / "tests/mutants/a.yaml").write_text('check: [cargo, test, --, --nocapture, "a::read", gone]')
-    test_named_tests(tmp_path, ROW, "`reads`", "error: tests/mutants/a.yaml: no test matches gone")
+    (tmp_path / "tests/mutants/a.yaml").write_text(f'check: [cargo, test, --, --nocapture, "a::read", "{stale}"]')
+    test_named_tests(tmp_path, ROW, "`reads`", f"error: tests/mutants/a.yaml: no test matches {stale}")

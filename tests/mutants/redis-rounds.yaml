@@ -3,14 +3,14 @@ proves: a write checks no range, so a round that scans needs a barrier
 file: node/src/redis/executor/decision.rs
 find: "run.has_changes && !run.has_scanned"
 replace: "run.has_changes || run.has_scanned"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "redis::decision"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "redis::executor::decision"]
 ---
 name: a-round-reports-an-unrecorded-expiry
 proves: a key that a command has seen expired never returns
 file: node/src/redis/executor/decision.rs
 find: "if run.has_unrecorded_expiry"
 replace: "if run.has_unrecorded_expiry && is_checked"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "redis::decision"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "redis::executor::decision"]
 ---
 name: a-deposed-leader-publishes
 proves: a result that depends on the executor's memory comes only from the leader

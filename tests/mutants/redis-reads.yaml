@@ -3,7 +3,7 @@ proves: a deposed leader serves no stale read
 file: node/src/redis/executor/reads.rs
 find: "app.read_barrier(deadline).await?"
 replace: "ReadPoint { view: app.latest_view(), now_ms: app.now_ms(), age: None }"
-check: [dev/pytest, tests/redis/concurrent/test_leader_changes.py, -k, cut_off]
+check: [dev/pytest, tests/redis, -k, without_a_quorum]
 prepare: [[dev/cargo, build, --bin, kvnode]]
 ---
 name: a-pop-runs-as-a-read

@@ -137,8 +137,7 @@ file: node/src/redis/executor/shared.rs
 find: "self.channels.announced()?"
 replace: "None"
 prepare: [[dev/cargo, build, --bin, kvnode]]
-check: [dev/pytest, tests/redis/libraries/test_celery_results.py, -x, -k, result]
-minutes: 15
+check: [dev/pytest, tests/redis/test_reads.py, -k, after_a_publish]
 ---
 name: an-unknown-write-drops-its-message
 proves: a subscriber that may have missed a message is disconnected

@@ -1,5 +1,6 @@
 """Read-only commands run beside the tenant's rounds."""
 
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 from harness.redis_wire import Wire
@@ -33,3 +34,23 @@ def test_read_reports_its_miss(tenant):
     subscriber("SUBSCRIBE __keyevent@0__:keymiss")
     assert wire("HGET absent f") == "$-1"
     assert subscriber("PING") == [b"message", b"__keyevent@0__:keymiss", b"absent"]
+
+
+def test_read_after_a_publish_waits_for_the_commit(tenant):
+    """A client that subscribes too late for the message must get the value. Celery reads it without waiting for the confirmation."""
+    script = """
+    local function now() local time = redis.call('TIME') return time[1] + time[2] / 1e6 end
+    redis.call('SET', KEYS[1], 'done') redis.call('PUBLISH', KEYS[1], 'done')
+    local finish = now() + ARGV[1]
+    while now() < finish do end
+    """
+    writer, reader = Wire(tenant), Wire(tenant)
+    for duration in (0.1, 0.2, 0.4, 0.8):
+        writer.send(["EVAL", script, 1, key := f"result{duration}", duration])
+        time.sleep(duration / 2)
+        asked_at = time.monotonic()
+        reader.send(f"GET {key}")
+        assert writer.read() == "$-1"
+        published_by = time.monotonic() - duration
+        # On a slow machine, the read may precede the PUBLISH.
+        assert reader.read() in ([b"done"] if published_by < asked_at else [b"done", "$-1"])

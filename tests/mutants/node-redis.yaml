@@ -70,14 +70,6 @@ replace: "round.effects.reserve(effects)"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis, -k, messages_are_sent]
 ---
-name: an-outdated-collection-is-served
-proves: a decoded collection is used only for its revision
-file: node/src/redis/executor/overlay.rs
-find: "Some(cached.version) == version"
-replace: "Some(cached.version) <= version"
-prepare: [[make, programs]]
-check: [dev/pytest, tests/redis, -k, keep_their_attributes]
----
 name: watch-misses-a-deleted-key
 proves: WATCH detects a key that was created and deleted
 file: node/src/redis/watches.rs

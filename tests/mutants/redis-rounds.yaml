@@ -124,12 +124,12 @@ prepare: [[dev/cargo, build, --bin, kvnode]]
 check: [dev/pytest, tests/redis, -x, -k, long_key_waits]
 ---
 name: a-subscription-changes-during-a-commit
-proves: the recipients that a round has chosen are those at its commit
+proves: a round that has chosen recipients holds back subscriptions and reads until its commit
 file: node/src/redis/pubsub/channels.rs
 find: "self.publishing.lock().get_or_insert_default().written_keys = None;"
 replace: ""
 prepare: [[dev/cargo, build, --bin, kvnode]]
-check: [dev/pytest, tests/redis, -x, -k, "every_reply and kvnode"]
+check: [dev/pytest, tests/redis/test_reads.py, -k, after_a_publish]
 ---
 name: a-get-overtakes-a-message
 proves: a client that subscribes and then reads gets the value or the message

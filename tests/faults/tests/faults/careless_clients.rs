@@ -30,10 +30,22 @@ impl Connection {
     /// Opens `count` Redis connections.
     async fn pool(address: SocketAddr, token: &str, count: usize) -> Result<Vec<Self>> {
         let open = async |_| {
-            let mut connection = Connection::open(address).await?;
-            connection.expect(&format!("AUTH {token}"), "+OK").await.map(|()| connection)
+            timeout(TIMEOUT, Connection::log_in(address, token))
+                .await
+                .context("timed out logging in")?
         };
         stream::iter(0..count).map(open).buffered(32).try_collect().await
+    }
+
+    /// On a busy machine, a follower may not reach its leader within the request timeout.
+    async fn log_in(address: SocketAddr, token: &str) -> Result<Self> {
+        loop {
+            let mut connection = Connection::open(address).await?;
+            match connection.expect(&format!("AUTH {token}"), "+OK").await {
+                Err(error) if error.to_string().contains("-TRYAGAIN the tenant's shard has no leader") => {}
+                result => return result.map(|()| connection),
+            }
+        }
     }
 
     async fn line(&mut self) -> Result<String> {

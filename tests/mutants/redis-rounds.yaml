@@ -124,7 +124,7 @@ prepare: [[dev/cargo, build, --bin, kvnode]]
 check: [dev/pytest, tests/redis, -x, -k, long_key_waits]
 ---
 name: a-subscription-changes-during-a-commit
-proves: a round that has chosen recipients holds back subscriptions and reads until its commit
+proves: a round that has chosen recipients holds back reads until its commit
 file: node/src/redis/pubsub/channels.rs
 find: "self.publishing.lock().get_or_insert_default().written_keys = None;"
 replace: ""

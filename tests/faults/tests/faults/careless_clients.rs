@@ -16,6 +16,7 @@ use tokio::{
 };
 
 const LIMIT: u64 = 512 << 20;
+const ATTEMPTS: usize = 20;
 
 struct Connection(BufReader<TcpStream>);
 
@@ -62,6 +63,17 @@ impl Connection {
         let line = self.line().await?;
         ensure!(line.starts_with(start), "{request:.20}: {line}");
         Ok(())
+    }
+
+    /// Like `expect`, but repeats a request that timed out in the queue behind its tenant's other commands.
+    async fn expect_behind_backlog(&mut self, request: &str, start: &str) -> Result<()> {
+        for _ in 1..ATTEMPTS {
+            match self.expect(request, start).await {
+                Err(error) if error.to_string().contains("-TRYAGAIN the command timed out waiting") => {}
+                result => return result,
+            }
+        }
+        self.expect(request, start).await
     }
 
     async fn put(&mut self, token: &str) -> Result<()> {
@@ -157,7 +169,7 @@ async fn run_loads(members: [SocketAddr; 2], token: &str) -> Result<()> {
     let script = "EVAL \"local t = {} for i = 1, 12 do t[i] = string.rep(i % 10, 1e6 + i) end return #t\" 0";
     let mut pipelines = Connection::pool(members[0], token, 3_000).await?;
     let counted = join_all(pipelines.iter_mut().enumerate().map(count));
-    let (ran, counted) = tokio::join!(publisher.expect(script, ":12"), counted);
+    let (ran, counted) = tokio::join!(publisher.expect_behind_backlog(script, ":12"), counted);
     ran?;
     let refused: usize = counted.into_iter().sum::<Result<_>>()?;
     println!("{refused} pipelined commands were refused");

@@ -124,6 +124,14 @@ prepare: [[dev/cargo, build, --bin, kvnode]]
 check: [dev/pytest, tests/redis, -x, -k, long_key_waits]
 ---
 name: a-subscription-changes-during-a-commit
+proves: the recipients that a round has chosen stay the same until its commit
+file: node/src/redis/pubsub/channels.rs
+find: "Some(publishing) => publishing.deferred.push((change, Arc::clone(mailbox))),"
+replace: "Some(_) => self.apply(change, mailbox),"
+prepare: [[dev/cargo, build, --bin, kvnode]]
+check: [dev/pytest, tests/redis/test_reads.py, -k, subscription_waits]
+---
+name: a-read-overtakes-a-publishing-script
 proves: a round that has chosen recipients holds back reads until its commit
 file: node/src/redis/pubsub/channels.rs
 find: "self.publishing.lock().get_or_insert_default().written_keys = None;"

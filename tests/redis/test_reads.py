@@ -3,6 +3,7 @@
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
 from harness.redis_wire import Wire
 
 
@@ -45,12 +46,38 @@ def test_read_after_a_publish_waits_for_the_commit(tenant):
     while now() < finish do end
     """
     writer, reader = Wire(tenant), Wire(tenant)
-    for duration in (0.1, 0.2, 0.4, 0.8):
-        writer.send(["EVAL", script, 1, key := f"result{duration}", duration])
+    for attempt, duration in enumerate([0.1, 0.2, 0.4] + [0.8] * 60):
+        writer.send(["EVAL", script, 1, key := f"result{attempt}", duration])
         time.sleep(duration / 2)
         asked_at = time.monotonic()
         reader.send(f"GET {key}")
         assert writer.read() == "$-1"
         published_by = time.monotonic() - duration
-        # On a slow machine, the read may precede the PUBLISH.
-        assert reader.read() in ([b"done"] if published_by < asked_at else [b"done", "$-1"])
+        value = reader.read()
+        # On a slow machine, the read may precede the PUBLISH. Such an attempt proves nothing.
+        if published_by < asked_at:
+            assert value == b"done"
+            return
+    pytest.fail("no read was sent between the PUBLISH and the commit")
+
+
+def test_subscription_waits_for_a_script_that_has_published(tenant):
+    script = """
+    local function now() local time = redis.call('TIME') return time[1] + time[2] / 1e6 end
+    local first, finish = redis.call('PUBLISH', ARGV[1], 'first'), now() + 0.4
+    while now() < finish do end
+    return {first, redis.call('PUBLISH', ARGV[1], 'second')}
+    """
+    writer = Wire(tenant)
+    for attempt in range(100):
+        subscriber, channel = Wire(tenant), f"news{attempt}"
+        writer.send(["EVAL", script, 0, channel])
+        time.sleep(0.2)
+        subscriber.send(f"SUBSCRIBE {channel}")
+        recipients = writer.read()
+        assert subscriber.read() == [b"subscribe", channel.encode(), ":1"]
+        # On a slow machine, the subscription may precede the script.
+        if recipients != [":1", ":1"]:
+            assert recipients == [":0", ":0"]
+            return
+    pytest.fail("every subscription preceded the script")

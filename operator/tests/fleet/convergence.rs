@@ -22,6 +22,18 @@ pub fn converged(state: &SimState) -> Result<()> {
         service["spec"]["type"] == cluster["spec"]["service"]["type"],
         "the Service has the wrong type"
     );
+    // The Services follow `status.tls`, so they change one reconcile after the cluster is Ready.
+    let protocol = match cluster.text("/spec/tls/mode") {
+        "Required" => "https",
+        "Optional" => "tcp",
+        _ => "http",
+    };
+    for port in state.all(SERVICE).flat_map(|service| service.items("/spec/ports")) {
+        ensure!(
+            port["name"] != "data" || port["appProtocol"] == protocol,
+            "a Service has the wrong appProtocol"
+        );
+    }
     ensure!(
         cluster["spec"]["networkPolicy"]["enabled"] == state.get(NETWORK_POLICY, PROD).is_some(),
         "networkPolicy.enabled is not applied"

@@ -1,6 +1,6 @@
 //! Restores the namespace after the steps of every workflow. The user then follows the status and docs/operations/adoption.md.
 
-use std::{convert::Infallible, time::Duration};
+use std::{cell::Cell, convert::Infallible, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use futures::future::join_all;
@@ -54,11 +54,13 @@ async fn run_scenario(fleet: &Fleet, scenario: usize, mut rng: fastrand::Rng) ->
             Workflow::Hibernation => run.wait_until(&workflow.target()).await,
             _ => workflow.compare(&run, scenario).await,
         };
+        // The end of `steps` cancels `resume`, which must not be left between two edits.
+        let is_user_busy = Cell::new(false);
         let steps = async {
             workflow.trigger(&run).await?;
             loop {
                 check().await?;
-                if run.gate.is_open() {
+                if run.gate.is_open() && !is_user_busy.get() {
                     return Ok(());
                 }
                 sleep(USER_INTERVAL).await;
@@ -66,7 +68,7 @@ async fn run_scenario(fleet: &Fleet, scenario: usize, mut rng: fastrand::Rng) ->
         };
         let result = tokio::select! {
             result = Box::pin(with_restores(&run, rng.fork(), steps)) => result,
-            Err(error) = Box::pin(resume(&run, workflow)) => Err(error),
+            Err(error) = Box::pin(resume(&run, workflow, &is_user_busy)) => Err(error),
         };
         result.with_context(|| format!("{workflow:?}"))?;
         ensure!(
@@ -109,12 +111,14 @@ async fn restore_after_steps(run: &TestRun<'_>) -> Result<Infallible> {
 }
 
 /// Takes the manual steps that a restore can leave in this workflow.
-async fn resume(run: &TestRun<'_>, workflow: Workflow) -> Result<Infallible> {
+async fn resume(run: &TestRun<'_>, workflow: Workflow, is_busy: &Cell<bool>) -> Result<Infallible> {
     loop {
+        is_busy.set(false);
         sleep(USER_INTERVAL).await;
         if run.state.borrow().is_restoring {
             continue;
         }
+        is_busy.set(true);
         match workflow {
             Workflow::Formation | Workflow::AddShard => allow_formation(run).await?,
             Workflow::Settings => delete_unused_secret(run, "acme").await?,

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::{
     convergence::converged,
     harness::Fleet,
-    objects::{CLUSTER, JsonExt, SECRET, SERVICE},
+    objects::{CLUSTER, JsonExt, SECRET},
     run::TestRun,
     simulator::{
         certificates::file,
@@ -74,9 +74,6 @@ async fn users_certificate_replaces_the_own_one_and_back() -> Result<()> {
     run.edit_cluster(json!({ "tls": { "mode": "Optional", "caOverlap": "1s" } }))
         .await?;
     run.wait_until(&own_ca_is_served).await?;
-    let service = |state: &SimState| state.get(SERVICE, PROD).map(|own| own.text("/spec/ports/0/appProtocol").to_owned());
-    run.wait_for("appProtocol is tcp", &|state| service(state).as_deref() == Some("tcp"))
-        .await?;
 
     let (own, authority) = (run.get(SECRET, "prod-peer-tls")?["data"].clone(), Authority::create("user", YEAR)?);
     run.edit_cluster(json!({ "tls": { "secretName": "mine" } })).await?;

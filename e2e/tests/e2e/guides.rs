@@ -62,7 +62,7 @@ fn run(commands: &str, namespace: &Namespace) -> Result<String> {
 #[test]
 fn the_readme_works_as_pasted() -> Result<()> {
     let stdout = run(&sh_blocks("README.md")?.concat(), &Namespace::new("readme")?)?;
-    assert!(stdout.ends_with("hello") && stdout.matches("hello").count() == 2, "{stdout}");
+    assert!(stdout.contains("hello") && stdout.ends_with("goodbye\n"), "{stdout}");
     Ok(())
 }
 

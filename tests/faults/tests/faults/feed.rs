@@ -6,7 +6,10 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use anyhow::{Context, Result, bail, ensure};
 use kvfleet_api::Code;
 use kvfleet_client::data::{Change, Changes, ChangesOptions, Client, Error, PutOptions};
-use kvfleet_local_cluster::{cases, wait::Progress};
+use kvfleet_local_cluster::{
+    cases,
+    wait::{self, Progress},
+};
 use kvfleet_proof::{
     fault_cluster::{Disks, FaultSpec},
     harness,
@@ -17,6 +20,7 @@ use kvfleet_proof::{
 const WRITERS: usize = 6;
 /// Acknowledged writes between two faults.
 const ACKS_PER_FAULT: usize = 200;
+/// Request timeout of the clients that run during faults.
 const TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Time without a change after which the reader switches to the next member.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(700);
@@ -68,23 +72,22 @@ fn every_acknowledged_write_is_in_the_feed_once_and_in_order() {
 fn member_without_history_serves_changes_from_its_peers() {
     const WRITES: usize = 300;
     harness::on_cluster(FaultSpec::three(Disks::Shared), async |cluster| {
-        let writer = cluster.client(0, TIMEOUT)?;
-        let mut written = BTreeMap::new();
-        for count in 0..WRITES {
-            let key = format!("0/{count}");
-            let put = writer.put(&key, key.clone(), &PutOptions::default()).await?;
-            written.insert(key, put.revision);
-        }
+        let progress = Arc::new(Progress::default());
+        let writer = tokio::spawn(write(cluster.client(0, wait::TIMEOUT)?, 0, Arc::clone(&progress)));
+        progress.wait_for(WRITES).await?;
+        progress.stop();
+        let written = writer.await??;
+        let last = written.values().max().copied();
         cluster.member(2).terminate()?;
         std::fs::remove_dir_all(cluster.member(2).data.join("history"))?;
         cluster.start_member(2)?;
         cluster.wait_all_ready().await?;
-        let mut changes = cluster.client(2, TIMEOUT)?.changes(ChangesOptions {
+        let mut changes = cluster.client(2, wait::TIMEOUT)?.changes(ChangesOptions {
             since: Some(0),
             ..ChangesOptions::default()
         });
-        let mut received = Vec::new();
-        while received.len() < WRITES {
+        let mut received: Vec<Change> = Vec::new();
+        while received.last().map(|change| change.revision) < last {
             let change = tokio::time::timeout(Duration::from_secs(30), changes.next()).await;
             received.push(change.context("the feed stalled")??);
         }

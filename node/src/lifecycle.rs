@@ -31,6 +31,7 @@ mod rebuild;
 mod removed;
 mod running;
 mod signals;
+mod sockets;
 mod starting;
 mod stores;
 mod temp_dir;

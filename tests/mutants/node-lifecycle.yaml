@@ -49,3 +49,13 @@ file: node/src/lifecycle/memory_limit.rs
 find: "=> total - size,"
 replace: "=> total,"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "lifecycle::memory_limit"]
+---
+name: sockets-stay-open-while-the-disk-hangs
+proves: the clients of a member that cannot exit do not wait for it
+file: node/src/lifecycle/disk_monitor.rs
+find: "    sockets::shut_down_all();\n"
+replace: ""
+prepare: [[make, programs]]
+check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, "gaps::a_leader_whose_disk_freezes"]
+fails_with: the subscriber's connection is still open
+minutes: 10

@@ -18,6 +18,6 @@ mod server;
 #[cfg(test)]
 mod tests;
 
-pub use server::{Server, ServerAborter, serve, serve_with_tls};
+pub use server::{Server, serve, serve_with_tls};
 #[cfg(any(test, fuzzing))]
 pub(crate) use {request::fuzzing, resource::accounts::fuzzing as account_fuzzing};

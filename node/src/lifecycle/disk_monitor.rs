@@ -16,13 +16,14 @@ use std::{
 use kvfleet_api::admin::MIN_FILE_SYSTEM_BYTES;
 use kvfleet_node_core::{
     changefeed::Feeds,
-    http::ServerAborter,
     logging,
     peer::Transport,
     raft::{Group, Stall},
     telemetry::metrics::{MetricSample, components},
 };
 use kvfleet_node_state::storage::{self, FileReleaser, FsSpace, Maintenance, VolumeBudget};
+
+use super::sockets;
 
 const SPACE_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Poll interval while less than [`LOW_SPACE_BYTES`] is available and the free space is changing.
@@ -153,9 +154,9 @@ pub(super) struct DiskMonitor {
 }
 
 impl DiskMonitor {
-    /// Starts both threads. `requests` closes the connections of the data port. A disk call that stalls for `timeout` exits the process,
-    /// but only while another member leads: otherwise the exit would interrupt reads and gain nothing.
-    pub(super) fn start(space: DiskSpace, group: Group, timeout: Duration, requests: ServerAborter) -> std::io::Result<DiskMonitor> {
+    /// Starts both threads. A disk call that stalls for `timeout` exits the process, but only while another member leads: otherwise the
+    /// exit would interrupt reads and gain nothing.
+    pub(super) fn start(space: DiskSpace, group: Group, timeout: Duration) -> std::io::Result<DiskMonitor> {
         let alive = Arc::new(());
         let (weak, transport) = (Arc::downgrade(&alive), space.transport.clone());
         std::thread::Builder::new().name("disk-space".to_owned()).spawn(move || {
@@ -168,7 +169,7 @@ impl DiskMonitor {
             while weak.strong_count() > 0 {
                 std::thread::sleep(STALL_POLL_INTERVAL);
                 if let Some(stall) = group.isolated_stall(timeout) {
-                    exit_on_stall(&stall, &transport, &requests);
+                    exit_on_stall(&stall, &transport);
                 }
             }
         })?;
@@ -177,11 +178,11 @@ impl DiskMonitor {
 }
 
 /// Exits the process, even if some of its threads are blocked.
-fn exit_on_stall(stall: &Stall, transport: &Transport, requests: &ServerAborter) -> ! {
+fn exit_on_stall(stall: &Stall, transport: &Transport) -> ! {
     // The process and its sockets linger for as long as the kernel blocks one of its threads, so close the sockets first. Without peers the
     // member cannot lead, and waiting clients learn that no response will come.
     transport.close();
-    requests.abort();
+    sockets::shut_down_all();
     let description = stall.to_string();
     tracing::error!(reason = description, "the process ends: its disk hangs");
     logging::print_fatal(format!(

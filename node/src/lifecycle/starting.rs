@@ -174,7 +174,7 @@ async fn open_locked(
         port_tls,
     );
     process.member_metrics.set_source(source);
-    let disk_monitor = DiskMonitor::start(disk, group.clone(), config.disk_timeout, data_port.aborter());
+    let disk_monitor = DiskMonitor::start(disk, group.clone(), config.disk_timeout);
     let disk_monitor = disk_monitor.map_err(LifecycleError::spawn_failed("the disk"))?;
     let monitored = group.clone();
     let flush_monitor = flushes.start(move || monitored.stall().is_some_and(|stall| stall.duration.as_secs() >= 1));

@@ -66,19 +66,8 @@ const SHUTDOWN_DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// A running server. Dropping it stops accepting and shuts its connections down, without waiting for them.
 pub struct Server {
     closing: Arc<AtomicBool>,
-    stop: Arc<watch::Sender<Shutdown>>,
+    stop: watch::Sender<Shutdown>,
     accept_task: tokio::task::JoinHandle<()>,
-}
-
-/// Aborts a server's connections from a thread that must not block.
-#[derive(Clone, Debug)]
-pub struct ServerAborter(Arc<watch::Sender<Shutdown>>);
-
-impl ServerAborter {
-    /// Aborts every connection, so that waiting clients learn immediately that no response will come.
-    pub fn abort(&self) {
-        self.0.send_replace(Shutdown::Immediate);
-    }
 }
 
 /// Starts serving `listener` with a clone of `handler` for each connection. `limiter` bounds the connections.
@@ -98,7 +87,7 @@ where
 {
     let closing = Arc::new(AtomicBool::new(false));
     let (stop, mut stopped) = watch::channel(Shutdown::None);
-    let (stop, task_closing) = (Arc::new(stop), Arc::clone(&closing));
+    let task_closing = Arc::clone(&closing);
     let accept_task = tokio::spawn(async move {
         loop {
             let (stream, _, slot) = tokio::select! {
@@ -130,11 +119,6 @@ impl Server {
     pub fn close_connections(&self) {
         self.closing.store(true, Ordering::Relaxed);
         Shutdown::Announced.request(&self.stop);
-    }
-
-    /// Returns a handle for an emergency stop.
-    pub fn aborter(&self) -> ServerAborter {
-        ServerAborter(Arc::clone(&self.stop))
     }
 
     /// Stops accepting connections and requests, and waits for the requests in flight.
@@ -371,22 +355,19 @@ async fn serve_requests<S, A, F>(
         .serve_connection(TokioIo::new(socket), service);
     let interrupted = Box::pin(async {
         tokio::select! {
-            () = watchdog(slot.activity()) => Shutdown::Immediate,
-            () = Shutdown::Graceful.reached(&mut stopped) => Shutdown::Graceful,
+            () = watchdog(slot.activity()) => false,
+            () = Shutdown::Graceful.reached(&mut stopped) => true,
         }
     });
     // Clients may disconnect at any time, so connection errors are not logged.
     tokio::select! {
         _ = polling::repolling(&mut conn) => {}
-        stage = polling::when_woken(interrupted) => {
-            if stage == Shutdown::Immediate {
+        is_graceful = polling::when_woken(interrupted) => {
+            if !is_graceful {
                 return;
             }
             std::pin::Pin::new(&mut conn).graceful_shutdown();
-            tokio::select! {
-                _ = &mut conn => {}
-                () = Shutdown::Immediate.reached(&mut stopped) => return,
-            }
+            let _ = (&mut conn).await;
         }
     }
     let closing = {
@@ -395,7 +376,7 @@ async fn serve_requests<S, A, F>(
     };
     let shutdown = async {
         Shutdown::Graceful.reached(&mut stopped).await;
-        let _ = tokio::time::timeout(SHUTDOWN_DRAIN_TIMEOUT, Shutdown::Immediate.reached(&mut stopped)).await;
+        tokio::time::sleep(SHUTDOWN_DRAIN_TIMEOUT).await;
     };
     tokio::select! {
         biased;

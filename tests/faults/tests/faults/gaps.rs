@@ -1,15 +1,20 @@
 //! Measures the gap in acknowledged writes during a failover.
 
-use std::time::Duration;
+use std::{io::ErrorKind, time::Duration};
 
-use anyhow::{Result, ensure};
-use kvfleet_local_cluster::{cases, wait};
+use anyhow::{Context, Result, ensure};
+use kvfleet_local_cluster::{cases, cluster::Port, wait};
 use kvfleet_proof::{
-    fault_cluster::{Disks, FaultCluster, FaultSpec},
+    fault_cluster::{Disks, FaultCluster, FaultSpec, TENANT},
     harness,
     history::{Load, OpMix, OpResult, Recorder, Workload},
     rng::{self, SeededRng},
     time_limit,
+};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+    time::timeout,
 };
 
 /// Timeout for the other members to take over, and for a process to detect that its disk hangs.
@@ -58,7 +63,7 @@ fn measure(failure: LeaderFailure, limit: Duration) {
         Disks::Shared
     };
     let spec = FaultSpec {
-        arguments: vec!["--disk-timeout=3s".to_owned()],
+        arguments: vec!["--disk-timeout=3s".to_owned(), "--redis-listen=0.0.0.0:6379".to_owned()],
         ..FaultSpec::three(disks)
     };
     harness::on_cluster(spec, async |cluster| {
@@ -100,20 +105,28 @@ async fn run_failover(cluster: &mut FaultCluster, failure: LeaderFailure, rng: &
     let mut load = Load::start(cluster, &workload, rng, recorder)?;
     load.wait_for(300).await?;
     let leader = cluster.leader().await?;
+    let subscriber = match failure {
+        LeaderFailure::DiskFrozen => Some(subscribe(cluster, leader).await?),
+        _ => None,
+    };
     let failed_at = recorder.now();
     match failure {
         LeaderFailure::Killed => cluster.member(leader).kill()?,
         LeaderFailure::Terminated => cluster.member(leader).signal("TERM")?,
         LeaderFailure::DiskFrozen => cluster.volumes[leader].freeze()?,
     }
-    // Wait until there is a new leader and the other two members accept writes.
+    // Wait until there is a new leader and the other two members accept writes. The timeout applies to each write, so it sets no rate.
     let others: Vec<usize> = (0..cluster.size()).filter(|number| *number != leader).collect();
-    wait::until(TIMEOUT, async || {
-        let acknowledged = recorder.written_since(failed_at + 50_000_000, &others);
-        ensure!(acknowledged > 200, "{failure:?}: only {acknowledged} writes through the others");
-        cluster.wait_for_new_leader(leader, Duration::ZERO).await
-    })
-    .await?;
+    let mut acknowledged = 0;
+    while acknowledged <= 200 {
+        acknowledged = wait::until(TIMEOUT, async || {
+            let count = recorder.written_since(failed_at + 50_000_000, &others);
+            ensure!(count > acknowledged, "{failure:?}: only {count} writes through the others");
+            Ok(count)
+        })
+        .await?;
+    }
+    cluster.wait_for_new_leader(leader, TIMEOUT).await?;
     let recovered_at = recorder.now();
     match failure {
         LeaderFailure::Killed => {}
@@ -131,6 +144,7 @@ async fn run_failover(cluster: &mut FaultCluster, failure: LeaderFailure, rng: &
                 Ok(())
             })
             .await?;
+            ensure_sockets_closed(cluster, leader, subscriber.context("no subscriber")?).await?;
             cluster.volumes[leader].thaw()?;
             let status = cluster.member(leader).wait_for_exit()?;
             ensure!(!status.success(), "a process with a hung disk exited with {status}");
@@ -154,4 +168,30 @@ async fn run_failover(cluster: &mut FaultCluster, failure: LeaderFailure, rng: &
         gap: Duration::from_nanos(gap),
         slowest: Duration::from_nanos(slowest),
     })
+}
+
+/// Opens a Redis connection that would wait indefinitely for a silent member.
+async fn subscribe(cluster: &FaultCluster, member: usize) -> Result<TcpStream> {
+    let mut stream = TcpStream::connect(cluster.address(member, Port::Redis)).await?;
+    let commands = format!("AUTH {}\r\nSUBSCRIBE news\r\n", cluster.group.token(TENANT)?);
+    stream.write_all(commands.as_bytes()).await?;
+    let mut replies = [0; 7];
+    timeout(TIMEOUT, stream.read_exact(&mut replies)).await??;
+    ensure!(&replies == b"+OK\r\n*3", "{}", replies.escape_ascii());
+    Ok(stream)
+}
+
+/// Checks that a process which cannot exit has closed its connections and all its ports.
+async fn ensure_sockets_closed(cluster: &FaultCluster, member: usize, mut subscriber: TcpStream) -> Result<()> {
+    let mut rest = Vec::new();
+    // A reset also ends the connection.
+    let _ = timeout(TIMEOUT, subscriber.read_to_end(&mut rest))
+        .await
+        .context("the subscriber's connection is still open")?;
+    for port in [Port::Data, Port::Health, Port::Metrics, Port::Admin, Port::Peer, Port::Redis] {
+        let connected = TcpStream::connect(cluster.address(member, port)).await;
+        let is_refused = connected.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused);
+        ensure!(is_refused, "the {port:?} port is still open");
+    }
+    Ok(())
 }

@@ -89,23 +89,12 @@ pub(super) async fn serve<S, A, F>(
     let mut ticks = tokio::time::interval(CHECK_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut goaway_at: Option<Instant> = None;
+    let goaway_stage = if is_late { Shutdown::Graceful } else { Shutdown::Announced };
     loop {
-        let next_stage = if goaway_at.is_some() {
-            Shutdown::Immediate
-        } else if is_late {
-            Shutdown::Graceful
-        } else {
-            Shutdown::Announced
-        };
         let wants_goaway = tokio::select! {
             // Clients may disconnect at any time, so connection errors are not logged.
             _ = &mut connection => return,
-            () = next_stage.reached(&mut stopped) => {
-                if next_stage == Shutdown::Immediate {
-                    return;
-                }
-                true
-            }
+            () = goaway_stage.reached(&mut stopped), if goaway_at.is_none() => true,
             () = reconnect.notified() => true,
             _ = ticks.tick() => {
                 let (idle, stalled) = (streams.idle_for(), streams.stalled_for());

@@ -10,7 +10,6 @@ pub(super) enum Shutdown {
     Announced,
     /// Connections close after their current responses.
     Graceful,
-    Immediate,
 }
 
 impl Shutdown {

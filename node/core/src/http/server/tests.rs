@@ -193,16 +193,12 @@ async fn waiting_refusal_can_be_shed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn shutdown_sends_a_delayed_refusal_and_an_abort_does_not_wait() {
-    for (stage, limit_ms) in [(Shutdown::Graceful, 256), (Shutdown::Immediate, 1)] {
-        let mut connection = TestConnection::flooded().await;
-        connection.send("401", "\r\n").await;
-        sleep(MILLISECOND).await;
-        stage.request(&connection.stop);
-        timeout(limit_ms * MILLISECOND, &mut connection.task).await.unwrap().unwrap();
-        if stage == Shutdown::Graceful {
-            assert!(connection.receive().await.starts_with("HTTP/1.1 401 "));
-        }
-        connection.assert_closed().await;
-    }
+async fn shutdown_sends_a_delayed_refusal() {
+    let mut connection = TestConnection::flooded().await;
+    connection.send("401", "\r\n").await;
+    sleep(MILLISECOND).await;
+    Shutdown::Graceful.request(&connection.stop);
+    timeout(256 * MILLISECOND, &mut connection.task).await.unwrap().unwrap();
+    assert!(connection.receive().await.starts_with("HTTP/1.1 401 "));
+    connection.assert_closed().await;
 }

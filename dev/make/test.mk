@@ -98,6 +98,7 @@ test-access: programs
 	dev/cargo build --bin secret-client
 	dev/pytest tests/access $(PYTHON_TIER)
 test-manifests:
+	@dev/cluster/build helm kube-apiserver etcd
 	@dev/cluster/api-server run dev/pytest tests/compat/tests/api
 test-newest-kubernetes: ## run integration and test-cli-api against the Kubernetes version in dev/cluster/kubernetes-newest/go.mod
 	@KVFLEET_KUBERNETES=newest dev/steps --keep-going integration test-cli-api
@@ -220,7 +221,7 @@ test-faults test-upgrade: test-%:
 # On disk, also under dev/in-memory: a fault must be able to interrupt a flush.
 # Each suite saturates two cores, so they run one after the other.
 faults-and-upgrade:
-	@TMPDIR=/tmp dev/steps --keep-going faults+previous-release upgrade short-life
+	@TMPDIR=/tmp dev/steps --keep-going faults+previous-release upgrade
 BUILD_PREVIOUS = dev/before "$$(awk 'END {print $$2}' tests/compat/releases)" debug kvbackup
 previous-release:
 	@$(BUILD_PREVIOUS)

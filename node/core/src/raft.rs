@@ -31,7 +31,9 @@ mod write;
 #[cfg(any(test, fuzzing))]
 pub(crate) use engine::encoding::fuzzing;
 pub use engine::encoding::{Barrier, JoinCredential, JoinRequest, JoinResponse, MemberChange, ReleaseRequest, ReleaseResponse};
-pub use error::{InitializeError, MembershipError, MembershipRefusal, NotFullyApplied, ProposeError, ReadError, StartError, TransferError};
+pub use error::{
+    DiskShortage, InitializeError, MembershipError, MembershipRefusal, NotFullyApplied, ProposeError, ReadError, StartError, TransferError,
+};
 pub use group::Group;
 pub use leader_address::LeaderLocator;
 pub use leadership::{disk_stall::Stall, status::GroupStatus};

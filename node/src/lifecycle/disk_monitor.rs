@@ -76,7 +76,7 @@ impl DiskSpace {
         space
     }
 
-    pub(super) fn metrics(&self) -> [MetricSample; 2] {
+    pub(super) fn metrics(&self) -> [MetricSample; 3] {
         [
             MetricSample::gauge(
                 "disk_free_bytes",
@@ -88,6 +88,11 @@ impl DiskSpace {
                 "Bytes free above the reserve; at 0, writes that add data are rejected",
                 self.transport.disk_space().local_free(),
             ),
+            MetricSample::gauge(
+                "disk_usable_bytes",
+                "Bytes free for writes that replace data without adding any, including a part of the reserve",
+                self.transport.disk_space().local_usable(),
+            ),
         ]
     }
 
@@ -98,8 +103,22 @@ impl DiskSpace {
 
     /// Free bytes above the reserve.
     fn available_bytes(&self, space: FsSpace) -> u64 {
-        let default = || VolumeBudget::new(Some(space.total)).reserve_bytes(|| self.maintenance.headroom_bytes());
-        space.free.saturating_sub(self.reserve.unwrap_or_else(default))
+        space
+            .free
+            .saturating_sub(self.reserve.unwrap_or_else(|| self.default_reserve(space)))
+    }
+
+    fn default_reserve(&self, space: FsSpace) -> u64 {
+        VolumeBudget::new(Some(space.total)).reserve_bytes(|| self.maintenance.headroom_bytes())
+    }
+
+    /// Free bytes for writes that replace data without adding any. They may use a part of the reserve.
+    fn usable_bytes(&self, space: FsSpace) -> u64 {
+        let usable_reserve = VolumeBudget::new(Some(space.total)).usable_reserve_bytes();
+        let floor = self.default_reserve(space).saturating_sub(usable_reserve);
+        space
+            .free
+            .saturating_sub(self.reserve.map_or(floor, |reserve| floor.min(reserve / 2)))
     }
 
     /// Returns the file system's space and the available bytes. Drops history before it reports 0, because the records take priority: this
@@ -134,6 +153,7 @@ impl DiskSpace {
                 let has_changed = self.free.swap(space.free, Ordering::Relaxed) != space.free;
                 self.maintenance.set_available_bytes(available);
                 self.transport.disk_space().set_local_free(available);
+                self.transport.disk_space().set_local_usable(self.usable_bytes(space));
                 self.transport.disk_space().set_volume(space.total);
                 if has_changed && available < LOW_SPACE_BYTES {
                     return FAST_SPACE_POLL_INTERVAL;

@@ -10,7 +10,7 @@ use crate::{
     member::{Member, eventually},
 };
 
-const LEVEL_ERROR: &str = "this data is of feature level 9, this program knows up to 1: run kvnode of a version that knows level 9";
+const LEVEL_ERROR: &str = "this data is of feature level 10, this program knows up to 1: run kvnode of a version that knows level 10";
 
 /// Waits until every member reports `level`.
 fn wait_for_level(cluster: &Cluster, level: u64) {
@@ -34,11 +34,11 @@ fn rows(data_dir: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
 fn older_binary_rejects_data_of_a_higher_level() {
     let mut cluster = Cluster::stable();
     cluster.write_until_acknowledged(&[0], "before");
-    wait_for_level(&cluster, 9);
+    wait_for_level(&cluster, 10);
     let report = cluster.report(0);
-    assert_eq!(report["supportedLevels"], serde_json::json!({"lowest": 1, "highest": 9}));
+    assert_eq!(report["supportedLevels"], serde_json::json!({"lowest": 1, "highest": 10}));
     let stats = cluster.admin(0, "GET", "/admin/stats", None).json();
-    assert!(stats["level"] == 9 && stats["supportedLevels"]["highest"] == 9, "{stats}");
+    assert!(stats["level"] == 10 && stats["supportedLevels"]["highest"] == 10, "{stats}");
 
     cluster.terminate(2);
     let before = rows(&cluster.members[2].data);
@@ -80,7 +80,7 @@ fn unsupported_max_level_is_rejected() {
         let mut member = Member::kvnode(logs.path(), "dev", &["--dev", "--max-level", level]);
         assert_eq!(member.wait().code(), Some(2));
         let stderr = member.stderr();
-        assert!(stderr.contains("must be a feature level between 1 and 9"), "{stderr}");
+        assert!(stderr.contains("must be a feature level between 1 and 10"), "{stderr}");
     }
 }
 

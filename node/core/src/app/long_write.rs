@@ -63,6 +63,9 @@ impl App {
             .await
             .unwrap_or(Err(ProposeError::Deadline { outcome }));
         let _turn = turn.map_err(|error| failure::not_applied(error.into()))?;
+        self.group
+            .check_long_write_space(write)
+            .map_err(|shortage| Failure::new(Code::InsufficientStorage, shortage.to_string()).outcome(outcome))?;
         let driver = Driver {
             app: self,
             tenant: write.tenant,

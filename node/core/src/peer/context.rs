@@ -48,7 +48,7 @@ impl PeerContext {
     /// Records the clock, timestamp and free space from a peer's frame.
     pub(super) fn observe(&self, header: &FrameHeader) {
         self.clock.observe(header.sender, header.clock_ms, header.timestamp_ms);
-        self.space.observe(header.sender, header.free_bytes);
+        self.space.observe(header.sender, header.free_bytes, header.usable_bytes);
     }
 }
 

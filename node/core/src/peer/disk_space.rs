@@ -21,6 +21,7 @@ const STALLED: u64 = u64::MAX - 1;
 #[derive(Clone, Copy, Debug)]
 struct Report {
     free_bytes: u64,
+    usable_bytes: u64,
     is_stalled: bool,
     received_at: Instant,
 }
@@ -29,6 +30,7 @@ struct Report {
 #[derive(Debug)]
 pub struct DiskSpace {
     local_free: AtomicU64,
+    local_usable: AtomicU64,
     /// The size of the local volume, or 0 if unknown.
     volume: AtomicU64,
     /// A local write is waiting for space, regardless of what the file system reports.
@@ -41,6 +43,7 @@ impl Default for DiskSpace {
     fn default() -> Self {
         DiskSpace {
             local_free: AtomicU64::new(u64::MAX),
+            local_usable: AtomicU64::new(u64::MAX),
             volume: AtomicU64::new(0),
             blocked: AtomicBool::new(false),
             stalled: AtomicBool::new(false),
@@ -53,6 +56,11 @@ impl DiskSpace {
     /// Sets the local free space above the reserve. It counts as unlimited until the first call.
     pub fn set_local_free(&self, bytes: u64) {
         self.local_free.store(bytes, Ordering::Relaxed);
+    }
+
+    /// Sets the local free space for writes that add no data, which includes a part of the reserve.
+    pub fn set_local_usable(&self, bytes: u64) {
+        self.local_usable.store(bytes, Ordering::Relaxed);
     }
 
     /// Sets the size of the data volume.
@@ -79,6 +87,16 @@ impl DiskSpace {
         }
     }
 
+    /// Returns the local free bytes for writes that add no data. It is 0 only while a write is waiting for space, so that peers can tell
+    /// whether this member can still delete.
+    pub fn local_usable(&self) -> u64 {
+        if self.blocked.load(Ordering::Relaxed) {
+            0
+        } else {
+            self.local_usable.load(Ordering::Relaxed).max(1)
+        }
+    }
+
     /// Sets whether a call of this member has been waiting for its disk.
     pub fn set_stalled(&self, stalled: bool) {
         self.stalled.store(stalled, Ordering::Relaxed);
@@ -96,6 +114,11 @@ impl DiskSpace {
     /// Returns a peer's free bytes, or `None` without a recent report.
     pub fn peer_free(&self, member: u64) -> Option<u64> {
         self.report(member).map(|report| report.free_bytes)
+    }
+
+    /// Returns a peer's [`DiskSpace::local_usable`], or `None` without a recent report.
+    pub fn peer_usable(&self, member: u64) -> Option<u64> {
+        self.report(member).map(|report| report.usable_bytes)
     }
 
     /// Whether the last frame of `member` is recent and reported a stalled disk.
@@ -119,7 +142,7 @@ impl DiskSpace {
             .filter(|report| report.received_at.elapsed() <= REPORT_TTL)
     }
 
-    pub(super) fn observe(&self, member: u64, advertised: u64) {
+    pub(super) fn observe(&self, member: u64, advertised: u64, usable_bytes: u64) {
         let received_at = Instant::now();
         let mut reports = self.reports.lock();
         let is_stalled = advertised == STALLED;
@@ -134,6 +157,7 @@ impl DiskSpace {
                 member,
                 Report {
                     free_bytes,
+                    usable_bytes,
                     is_stalled,
                     received_at,
                 },
@@ -154,12 +178,13 @@ mod tests {
         let space = DiskSpace::default();
         assert_eq!((space.local_free(), space.peer_free(2)), (u64::MAX, None));
         space.set_local_free(7);
-        space.observe(2, 9);
+        space.observe(2, 9, 11);
         assert_eq!((space.local_free(), space.peer_free(2)), (7, Some(9)));
         space.set_blocked(true);
-        assert_eq!(space.local_free(), 0);
+        assert_eq!((space.local_free(), space.local_usable()), (0, 0));
         space.set_blocked(false);
-        assert_eq!(space.local_free(), 7);
+        space.set_local_usable(0);
+        assert_eq!((space.local_free(), space.local_usable(), space.peer_usable(2)), (7, 1, Some(11)));
     }
 
     #[test]
@@ -168,7 +193,7 @@ mod tests {
         sender.set_local_free(0);
         for stalled in [false, true, false] {
             sender.set_stalled(stalled);
-            receiver.observe(2, sender.advertised());
+            receiver.observe(2, sender.advertised(), sender.local_usable());
             assert_eq!((receiver.is_stalled(2), receiver.peer_free(2)), (stalled, Some(0)));
         }
     }

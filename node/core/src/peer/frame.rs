@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! length u32 (of all that follows) | format u8 | kind u8 | method u8 | detail u8 | header u16 (its length, from the format on) |
-//! shard u32 | cluster 16 B | sender u64 | target u64 | clock_ms u64 | timestamp_ms u64 | free_bytes u64 | request_id u64 | body
+//! shard u32 | cluster 16 B | sender u64 | target u64 | clock_ms u64 | timestamp_ms u64 | free_bytes u64 | request_id u64 |
+//! usable_bytes u64 | body
 //! ```
 //! Numbers are big-endian. In a refusal, `detail` is the reason. Otherwise bit 0 marks a compressed body (see `compression`) and the other
 //! bits are 0. A newer version may write a longer header, whose extra bytes are skipped. An unknown kind, detail or method fails only that
@@ -26,7 +27,9 @@ pub(super) const MIN_FORMAT: u8 = 3;
 /// The newest supported frame format.
 pub(super) const MAX_FORMAT: u8 = 3;
 pub(super) const LENGTH_BYTES: usize = 4;
-pub(super) const HEADER_BYTES: usize = 74;
+pub(super) const HEADER_BYTES: usize = 82;
+/// The header of releases up to 0.6.0, which ends before `usable_bytes`.
+const MIN_HEADER_BYTES: usize = 74;
 
 /// The operation that a request invokes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -151,16 +154,18 @@ pub(super) struct FrameHeader {
     pub(super) free_bytes: u64,
     /// Chosen by the client and echoed in the response. Unique within a connection.
     pub(super) request_id: u64,
+    /// The sender's free disk space for writes that add no data, or `u64::MAX` if unknown.
+    pub(super) usable_bytes: u64,
 }
 
 /// An invalid frame. The frame boundary is lost, so the connection must be closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum FrameError {
-    #[error("a frame of {length} bytes is outside the allowed range of {HEADER_BYTES} to {MAX_FRAME_BYTES}")]
+    #[error("a frame of {length} bytes is outside the allowed range of {MIN_HEADER_BYTES} to {MAX_FRAME_BYTES}")]
     Length { length: usize },
     #[error("unsupported frame format {found}: this member supports {MIN_FORMAT} to {MAX_FORMAT}")]
     Format { found: u8 },
-    #[error("invalid header length {header} in a frame of {length} bytes: the minimum is {HEADER_BYTES}")]
+    #[error("invalid header length {header} in a frame of {length} bytes: the minimum is {MIN_HEADER_BYTES}")]
     FrameHeader { header: usize, length: usize },
 }
 
@@ -189,6 +194,7 @@ pub(super) fn write(bytes: &mut BytesMut, header: &FrameHeader, body: &[u8]) {
     bytes.put_u64(header.timestamp_ms);
     bytes.put_u64(header.free_bytes);
     bytes.put_u64(header.request_id);
+    bytes.put_u64(header.usable_bytes);
     bytes.put_slice(body);
 }
 
@@ -204,7 +210,7 @@ pub(super) fn read(bytes: &mut BytesMut) -> Result<Option<(FrameHeader, Bytes)>,
         return Ok(None);
     };
     let length = prefix.get_u32() as usize;
-    if !(HEADER_BYTES..=MAX_FRAME_BYTES).contains(&length) {
+    if !(MIN_HEADER_BYTES..=MAX_FRAME_BYTES).contains(&length) {
         return Err(FrameError::Length { length });
     }
     if bytes.len() < LENGTH_BYTES + length {
@@ -219,7 +225,7 @@ pub(super) fn read(bytes: &mut BytesMut) -> Result<Option<(FrameHeader, Bytes)>,
     }
     let (kind, method, detail) = (frame.get_u8(), frame.get_u8(), frame.get_u8());
     let header = usize::from(frame.get_u16());
-    if !(HEADER_BYTES..=length).contains(&header) {
+    if !(MIN_HEADER_BYTES..=length).contains(&header) {
         return Err(FrameError::FrameHeader { header, length });
     }
     let compressed = matches!(kind, 1 | 2) && detail == COMPRESSED;
@@ -248,6 +254,7 @@ pub(super) fn read(bytes: &mut BytesMut) -> Result<Option<(FrameHeader, Bytes)>,
         timestamp_ms: frame.get_u64(),
         free_bytes: frame.get_u64(),
         request_id: frame.get_u64(),
+        usable_bytes: frame.try_get_u64().unwrap_or(u64::MAX),
     };
     Ok(Some((header, body)))
 }
@@ -270,6 +277,7 @@ mod tests {
             timestamp_ms: 4,
             free_bytes: 5,
             request_id: 6,
+            usable_bytes: 7,
         }
     }
 
@@ -278,9 +286,9 @@ mod tests {
     fn frame_encoding_is_stable() {
         let mut bytes = BytesMut::new();
         write(&mut bytes, &header(), b"body");
-        let mut golden = vec![0, 0, 0, 78, 3, 1, 2, 0, 0, 74, 0, 0, 0, 9];
+        let mut golden = vec![0, 0, 0, 86, 3, 1, 2, 0, 0, 82, 0, 0, 0, 9];
         golden.extend([7; 16]);
-        for number in 1..=6_u64 {
+        for number in 1..=7_u64 {
             golden.extend(number.to_be_bytes());
         }
         golden.extend(b"body");
@@ -294,6 +302,19 @@ mod tests {
         *golden.get_mut(7).unwrap() = 1;
         assert_eq!(bytes, golden);
         assert_eq!(read(&mut bytes), Ok(Some((compressed, Bytes::from_static(b"body")))));
+    }
+
+    #[test]
+    fn header_of_release_0_6_has_unknown_usable_space() {
+        let mut bytes = BytesMut::from([0, 0, 0, 82, 3, 1, 2, 0, 0, 74, 0, 0, 0, 9].as_slice());
+        bytes.extend([7; 16]);
+        bytes.extend((1..=6_u64).flat_map(u64::to_be_bytes));
+        bytes.extend(b"one body");
+        let expected = FrameHeader {
+            usable_bytes: u64::MAX,
+            ..header()
+        };
+        assert_eq!(read(&mut bytes), Ok(Some((expected, Bytes::from_static(b"one body")))));
     }
 
     #[test]
@@ -318,7 +339,7 @@ mod tests {
 
     #[test]
     fn lengths_are_checked_before_anything_is_allocated() {
-        for length in [0, HEADER_BYTES - 1, MAX_FRAME_BYTES + 1, u32::MAX as usize] {
+        for length in [0, MIN_HEADER_BYTES - 1, MAX_FRAME_BYTES + 1, u32::MAX as usize] {
             let mut bytes = BytesMut::new();
             bytes.put_u32(length as u32);
             let before = bytes.capacity();
@@ -339,12 +360,12 @@ mod tests {
         for found in [MIN_FORMAT - 1, MAX_FORMAT + 1] {
             assert_eq!(read_with_byte(4, found), Err(FrameError::Format { found }));
         }
-        for header in [73, 79] {
+        for header in [73, 87] {
             assert_eq!(
                 read_with_byte(9, header),
                 Err(FrameError::FrameHeader {
                     header: header.into(),
-                    length: 78
+                    length: 86
                 })
             );
         }
@@ -357,7 +378,7 @@ mod tests {
         assert_eq!(read(6, 99).method, RpcMethod::Unknown(99));
         assert_eq!(read(7, 2).kind, FrameKind::Other(1), "an unknown detail bit");
         // The header is three bytes longer.
-        let (header, body) = read_with_byte(9, 77).unwrap().unwrap();
+        let (header, body) = read_with_byte(9, 85).unwrap().unwrap();
         assert_eq!((header, body.as_ref()), (self::header(), b"y".as_slice()));
     }
 }

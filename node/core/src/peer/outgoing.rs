@@ -52,6 +52,7 @@ pub(super) async fn send<W: AsyncWrite + Unpin>(
                 timestamp_ms,
                 free_bytes: context.space.advertised(),
                 request_id: outgoing.request_id,
+                usable_bytes: context.space.local_usable(),
             };
             frame::write(&mut bytes, &header, &outgoing.body.bytes);
             context.compressor.count_sent(&outgoing.body);

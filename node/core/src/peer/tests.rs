@@ -218,6 +218,7 @@ fn header(method: RpcMethod, request_id: u64) -> FrameHeader {
         clock_ms: 0,
         timestamp_ms: 0,
         free_bytes: u64::MAX,
+        usable_bytes: u64::MAX,
         request_id,
     }
 }

@@ -9,6 +9,17 @@ use crate::{limits::rate::RateExceeded, state::Level, storage::StoreError};
 /// Maximum size of an encoded command: the values of the largest batch, plus a quarter for keys and metadata. Fits in one frame.
 pub(super) const MAX_COMMAND_BYTES: usize = 20 << 20;
 
+/// The disks lack the space for a long write. It has not begun.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "this write needs {needed} bytes of free disk space until its old values are freed, and the shard's disks can give it {usable}: \
+     change fewer keys at once, delete records, or enlarge the volumes"
+)]
+pub struct DiskShortage {
+    pub(super) needed: u64,
+    pub(super) usable: u64,
+}
+
 /// Failure to start a group.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {

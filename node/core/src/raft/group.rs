@@ -14,7 +14,7 @@ use super::{
         state_machine::{self, progress::ApplyProgress},
         types::LogId,
     },
-    error::{InitializeError, MembershipError, NotFullyApplied, ProposeError, ReadError, StartError, TransferError},
+    error::{DiskShortage, InitializeError, MembershipError, NotFullyApplied, ProposeError, ReadError, StartError, TransferError},
     leadership::{disk_stall::Stall, early_election, heartbeats, status::GroupStatus, transfer::transfer},
     maintenance::{finish_long_write, purge_log::LogRetention, sweep::sweep},
     membership::{finish::finish_changes, form::initialize, join::JoinTokenVerifier, removal::detect_removal, report},
@@ -43,7 +43,7 @@ use crate::{
     prefetch::Prefetcher,
     raft::lru::VictimQuery,
     runtime,
-    state::{Capacity, ChangeBatch, Command, Level, Machine, Response, TenantId, Views, snapshot::Origin},
+    state::{Capacity, ChangeBatch, Command, Level, Machine, Response, TenantId, Views, Write, snapshot::Origin},
     storage::{Store, StoreError},
 };
 
@@ -295,6 +295,11 @@ impl Group {
     /// Waits until the shard has no long write. The caller may then begin one, which is ended for it once it drops the guard.
     pub async fn long_write_turn(&self) -> Result<tokio::sync::MutexGuard<'_, ()>, ProposeError> {
         finish_long_write::take_turn(&self.parts.core, &self.parts.writes).await
+    }
+
+    /// Fails if the disks lack the space for the journal and the rows of a long write.
+    pub fn check_long_write_space(&self, write: &Write) -> Result<(), DiskShortage> {
+        self.parts.health.check_long_write_space(write)
     }
 
     /// Waits until every voter has applied `revision`, so that local reads see it on all of them. The write stays committed if this times

@@ -1,5 +1,6 @@
 //! A member's status, its fitness to lead, heartbeats, leadership transfer and early elections. Other elections are left to openraft.
 
+mod disk_demand;
 pub(super) mod disk_stall;
 pub(super) mod early_election;
 pub(super) mod heartbeats;

@@ -66,8 +66,12 @@ impl Level {
     pub const DIGEST_CORRECTION: Level = Level(9);
     /// `Command::LongWrite`, and `Exemption::Records`.
     pub const LONG_WRITES: Level = Level(9);
+    /// A sealed long write counts as records of its tenant, so a transfer that needs an empty tenant is refused.
+    pub const SEALED_RECORDS: Level = Level(10);
+    /// The row of a long write has the size of its journal.
+    pub const JOURNAL_SIZE: Level = Level(10);
     /// The highest level that this binary supports.
-    pub const NEWEST: Level = Level(9);
+    pub const NEWEST: Level = Level(10);
 
     pub fn next(self) -> Level {
         Level(self.0.saturating_add(1))

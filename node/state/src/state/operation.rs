@@ -36,8 +36,8 @@ use super::{
     level::Level,
     rows::{
         list::ListEnd,
-        pages::page_key,
-        record::{Header, Kind, Record},
+        pages::{PageWrite, page_key},
+        record::{Header, Kind, ROW_OVERHEAD_BYTES, Record},
     },
     tenants::Tenant,
 };
@@ -227,6 +227,16 @@ impl Operation {
             Operation::Push(push) => (push.key.len() + push.values.len()) as u64,
             Operation::Pop(pop) => pop.key.len() as u64,
             Operation::Timed(timed) => timed.operation.charge(),
+        }
+    }
+
+    /// Estimates the disk space of the rows that the operation writes. The rows that they replace are freed only by a later compaction.
+    pub fn disk_bytes(&self) -> u64 {
+        match self.inner() {
+            Operation::PutPaged(put) => {
+                ROW_OVERHEAD_BYTES + put.key.len() as u64 + put.pages.iter().map(PageWrite::disk_bytes).sum::<u64>()
+            }
+            other => ROW_OVERHEAD_BYTES + other.charge(),
         }
     }
 

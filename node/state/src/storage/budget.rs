@@ -67,6 +67,11 @@ impl VolumeBudget {
             _ => (self.total / 20).max(MAX_SCALED_RESERVE_BYTES),
         }
     }
+
+    /// The part of the default reserve that writes may use if they add no data. Deletions and compactions need the rest.
+    pub fn usable_reserve_bytes(self) -> u64 {
+        self.reserve_bytes(|| 0) / 2
+    }
 }
 
 /// Size and free space of a file system.

@@ -4,11 +4,13 @@
 //!   election. Heartbeats do not touch the disk, so a leader with a hung disk would otherwise keep leading.
 //! - Free space is low: writes that add data are throttled, so that they cannot overrun the reserve between two measurements.
 //! - No space is left above the reserve: leadership is transferred if a quorum has space. Otherwise commands that add data are rejected,
-//!   and all others continue.
+//!   and all others continue. Those that replace data are rejected once they have used their part of the reserve (`disk_demand`).
+//! - The disk is completely full: leadership is transferred if a quorum can still write, so that deletions continue.
 //! - The clock is off by more than [`MAX_SKEW_MS`] for [`MAX_SKEW_DURATION`]: leadership moves to a voter with an accurate clock.
 //! - The member is fenced: leadership moves to any other voter.
 
 use std::{
+    collections::BTreeSet,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -23,17 +25,18 @@ use tokio::{
 };
 
 use super::{
+    disk_demand::{grows, long_write_bytes, rewritten_bytes},
     disk_stall::{SLOW_STALL, StallMonitor},
-    quorum_space::QuorumSpace,
+    quorum_space::{QuorumSpace, quorum_minimum},
     transfer::transfer,
 };
 use crate::{
     raft::{
         core::Core,
         engine::{encoding::ProposeAttempt, state_machine::progress::ApplyProgress},
-        error::ProposeError,
+        error::{DiskShortage, ProposeError},
     },
-    state::{Command, LongWriteStep, View, accounts::AccountChange, transfers::TransferCommand},
+    state::{Command, Write, transfers::TransferCommand},
 };
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -75,6 +78,8 @@ enum WriteMode {
 enum Unfit {
     SlowDisk,
     NoSpace,
+    /// The log or the state machine is waiting for space.
+    DiskFull,
     ClockSkew,
     Fenced,
 }
@@ -85,8 +90,10 @@ pub(crate) struct LeaderHealth {
     progress: Arc<ApplyProgress>,
     pub(crate) disk: StallMonitor,
     mode: watch::Sender<WriteMode>,
-    /// Bytes of data-adding commands since the last check. Counted only while free space is low.
+    /// Bytes of commands that have added or replaced data since the last check. Counted only while free space is low.
     admitted: AtomicU64,
+    /// The usable space that this member and a quorum had at the last check.
+    usable_bytes: AtomicU64,
     fenced: AtomicBool,
 }
 
@@ -95,6 +102,7 @@ impl LeaderHealth {
         LeaderHealth {
             disk: StallMonitor::new(Arc::clone(&core), Arc::clone(&progress)),
             admitted: AtomicU64::new(0),
+            usable_bytes: AtomicU64::new(u64::MAX),
             core,
             progress,
             mode: watch::Sender::new(WriteMode::All),
@@ -113,13 +121,16 @@ impl LeaderHealth {
     /// Returns the result for a command of `bytes` that must not be proposed here now, or `None` if it may be.
     pub(crate) fn rejection(&self, command: &Command, bytes: usize) -> Option<ProposeAttempt> {
         let no_space = ProposeAttempt::Done(Err(ProposeError::NoSpace));
+        let grows = grows(command, &self.core.views.peek());
+        let bytes = if grows { bytes as u64 } else { rewritten_bytes(command) };
         match *self.mode.borrow() {
-            WriteMode::All if self.exceeds_free_space(command) => Some(no_space),
-            WriteMode::All => self.is_throttled(command, bytes).then_some(ProposeAttempt::NotProposed),
+            WriteMode::All if grows && self.exceeds_free_space(command) => Some(no_space),
+            WriteMode::All => self.space_rejection(bytes, grows.then(|| self.core.transport.disk_space().local_free())),
             // The mode is left over from this member's time as leader. The next check resets it, and the current leader decides.
             _ if !self.core.leadership.borrow().is_leader => None,
-            WriteMode::NoGrowth => grows(command, &self.core.views.latest()).then_some(no_space),
-            WriteMode::DelayGrowth => grows(command, &self.core.views.latest()).then_some(ProposeAttempt::NotProposed),
+            WriteMode::NoGrowth if grows => Some(no_space),
+            WriteMode::DelayGrowth if grows => Some(ProposeAttempt::NotProposed),
+            WriteMode::NoGrowth | WriteMode::DelayGrowth => self.space_rejection(bytes, None),
             WriteMode::Nothing => Some(no_space),
             WriteMode::Transferring => Some(ProposeAttempt::NotProposed),
         }
@@ -139,14 +150,37 @@ impl LeaderHealth {
         };
         let space = self.core.transport.disk_space();
         let peers = self.core.voters().into_iter().filter_map(|id| space.peer_free(id));
-        grows(command, &self.core.views.latest()) && peers.chain([space.local_free()]).any(|free| free < *bytes)
+        peers.chain([space.local_free()]).any(|free| free < *bytes)
     }
 
-    fn is_throttled(&self, command: &Command, bytes: usize) -> bool {
-        let free = self.core.transport.disk_space().local_free();
-        free < THROTTLE_BELOW_BYTES
-            && grows(command, &self.core.views.peek())
-            && self.admitted.fetch_add(bytes as u64, Ordering::Relaxed) >= (free / FREE_DIVISOR).max(MIN_ADMITTED_BYTES)
+    /// Rejects a command that needs more than the usable space, and throttles it while that is low. A command that adds data has only
+    /// the space `above_reserve`.
+    fn space_rejection(&self, bytes: u64, above_reserve: Option<u64>) -> Option<ProposeAttempt> {
+        if bytes == 0 {
+            return None;
+        }
+
+        // After its seal, a long write cannot be refused. No other command may take the space that it still needs.
+        let pending = self.core.views.peek().long_write().map_or(0, |write| write.pending_bytes());
+        let usable = self.usable_bytes.load(Ordering::Relaxed).saturating_sub(pending);
+        if bytes > usable {
+            return Some(ProposeAttempt::Done(Err(ProposeError::NoSpace)));
+        }
+
+        let free = usable.min(above_reserve.unwrap_or(u64::MAX));
+        let allowance = (free / FREE_DIVISOR).max(MIN_ADMITTED_BYTES);
+        let is_throttled = free < THROTTLE_BELOW_BYTES && self.admitted.fetch_add(bytes, Ordering::Relaxed) >= allowance;
+        is_throttled.then_some(ProposeAttempt::NotProposed)
+    }
+
+    /// Fails if the disks lack the space for the journal and the rows of a long write.
+    pub(crate) fn check_long_write_space(&self, write: &Write) -> Result<(), DiskShortage> {
+        let needed = long_write_bytes(write);
+        let usable = self.usable_bytes.load(Ordering::Relaxed);
+        if needed > usable {
+            return Err(DiskShortage { needed, usable });
+        }
+        Ok(())
     }
 
     pub(crate) async fn watch(self: Arc<Self>) {
@@ -167,6 +201,8 @@ impl LeaderHealth {
             self.check_clock(&mut quiet_until);
             let blocked = self.core.wal.metrics().waiting_for_space || self.progress.is_waiting_for_space();
             self.core.transport.disk_space().set_blocked(blocked);
+            let usable = self.quorum_usable(None).min(self.core.transport.disk_space().local_usable());
+            self.usable_bytes.store(usable, Ordering::Relaxed);
             if !self.core.leadership.borrow().is_leader {
                 skewed_since = None;
                 settled_at = Instant::now() + SETTLING_TIME;
@@ -220,6 +256,8 @@ impl LeaderHealth {
         } else if self.core.transport.disk_space().local_free() == 0 && self.quorum_space(Some(self.core.settings.id)) == QuorumSpace::Free
         {
             Some(Unfit::NoSpace)
+        } else if self.core.transport.disk_space().local_usable() == 0 && self.quorum_usable(Some(self.core.settings.id)) > 0 {
+            Some(Unfit::DiskFull)
         } else {
             skewed_since
                 .is_some_and(|since| since.elapsed() >= MAX_SKEW_DURATION)
@@ -233,6 +271,7 @@ impl LeaderHealth {
             _ if space.is_stalled(member) => false,
             Unfit::SlowDisk | Unfit::Fenced => true,
             Unfit::NoSpace => space.peer_free(member).is_some_and(|free| free > 0),
+            Unfit::DiskFull => space.peer_usable(member).is_some_and(|usable| usable > 0),
             Unfit::ClockSkew => clock.skew_of(member).is_some_and(|skew| skew.unsigned_abs() <= MAX_SKEW_MS),
         };
         let own_id = self.core.settings.id;
@@ -258,6 +297,7 @@ impl LeaderHealth {
                 .map_or_else(|| "the disk is slow".to_owned(), |stall| stall.to_string()),
             Unfit::Fenced => "this member is fenced".to_owned(),
             Unfit::NoSpace => "the disk has no free space above its reserve".to_owned(),
+            Unfit::DiskFull => "the disk is full".to_owned(),
             Unfit::ClockSkew => format!("the clock is {} ms from the median of the voters' clocks", clock.skew_ms()),
         };
         tracing::warn!(reason, "another member should lead");
@@ -295,36 +335,26 @@ impl LeaderHealth {
                 space.peer_free(id)
             }
         };
-        let metrics = self.core.raft.metrics();
-        // Two voter sets during joint consensus.
-        let voters = metrics.borrow_watched().membership_config.membership().get_joint_config().clone();
-        QuorumSpace::of(&voters, free)
+        QuorumSpace::of(&self.voter_sets(), free)
     }
-}
 
-/// Whether a command adds data. Commands that free space or configure the shard must still work when the disks are full.
-fn grows(command: &Command, view: &View) -> bool {
-    match command {
-        Command::Write(write) => write.may_grow(),
-        Command::LongWrite { step, .. } => matches!(step, LongWriteStep::Stage { may_grow: true, .. }),
-        Command::PutTenant { name, .. } | Command::PutTenantAccess { name, .. } => view.tenant(name).is_none(),
-        // Sessions are bounded per user, and a user needs one to revoke a credential or to delete records.
-        Command::Account(account) => matches!(account.change, AccountChange::CreateToken(_) | AccountChange::CreateUser(_)),
-        Command::Transfer(command) => command.is_load() || command.as_stage().is_some_and(|(name, _)| !view.is_committed(name)),
-        Command::Sweep { .. }
-        | Command::SweepAccounts { .. }
-        | Command::SweepTenant { .. }
-        | Command::Reap { .. }
-        | Command::DeleteRange { .. }
-        | Command::ReapRange { .. }
-        | Command::ReapPages { .. }
-        | Command::ReapTombstones { .. }
-        | Command::Converted(_)
-        | Command::ReleaseTenant { .. }
-        | Command::DeleteTenant { .. }
-        | Command::PutSettings(_)
-        | Command::SpendToken { .. }
-        | Command::CorrectDigest { .. }
-        | Command::RaiseLevel { .. } => false,
+    /// The usable space that a majority of the voters has. The member `without` counts as full, and one without a report as empty.
+    fn quorum_usable(&self, without: Option<u64>) -> u64 {
+        let space = self.core.transport.disk_space();
+        quorum_minimum(&self.voter_sets(), |id| {
+            if Some(id) == without {
+                0
+            } else if id == self.core.settings.id {
+                space.local_usable()
+            } else {
+                space.peer_usable(id).unwrap_or(u64::MAX)
+            }
+        })
+    }
+
+    /// Returns two sets during joint consensus.
+    fn voter_sets(&self) -> Vec<BTreeSet<u64>> {
+        let metrics = self.core.raft.metrics();
+        metrics.borrow_watched().membership_config.membership().get_joint_config().clone()
     }
 }

@@ -32,9 +32,26 @@ impl QuorumSpace {
     }
 }
 
+/// Returns the largest number of bytes that a majority in each of `voter_sets` has.
+pub(super) fn quorum_minimum(voter_sets: &[BTreeSet<u64>], bytes: impl Fn(u64) -> u64) -> u64 {
+    let of_majority = |set: &BTreeSet<u64>| {
+        let mut sorted: Vec<_> = set.iter().map(|id| bytes(*id)).collect();
+        sorted.sort_unstable();
+        sorted.into_iter().rev().nth(set.len() / 2)
+    };
+    voter_sets.iter().filter_map(of_majority).min().unwrap_or(u64::MAX)
+}
+
 #[cfg(test)]
 mod tests {
-    use super::QuorumSpace;
+    use super::{QuorumSpace, quorum_minimum};
+
+    #[test]
+    fn quorum_minimum_is_reached_by_a_majority_of_each_set() {
+        assert_eq!(quorum_minimum(&[[7].into()], |id| id), 7);
+        assert_eq!(quorum_minimum(&[[1, 5, 9].into()], |id| id), 5);
+        assert_eq!(quorum_minimum(&[[1, 5, 9].into(), [1, 3, 5, 9].into()], |id| id), 3);
+    }
 
     #[test]
     fn a_voter_that_has_not_reported_does_not_count_as_full() {

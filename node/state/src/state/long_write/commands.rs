@@ -15,6 +15,7 @@ use crate::{
             refusal::{ApplyError, Refusal},
             response::{OpOutcome, Response},
         },
+        level::Level,
         operation::checks,
         rows::keys,
         tenants::{Tenant, TenantId},
@@ -60,11 +61,16 @@ pub(crate) fn apply(batch: &mut Batch, tenant: TenantId, id: u64, step: LongWrit
                 first: 0,
                 end: 0,
                 phase: Phase::Staging,
+                bytes: 0,
             })
         }
-        (LongWriteStep::Stage { number, slice, .. }, Some(write)) if write.phase == Phase::Staging && number == write.end => {
+        (LongWriteStep::Stage { number, slice, .. }, Some(mut write)) if write.phase == Phase::Staging && number == write.end => {
             batch.put_queued(JOURNAL, number, fields::encode(&slice))?;
-            Some(LongWrite { end: number + 1, ..write })
+            write.end += 1;
+            if batch.tables.level >= Level::JOURNAL_SIZE {
+                write.bytes += slice.disk_bytes();
+            }
+            Some(write)
         }
         (LongWriteStep::Seal { notifications }, Some(mut write)) if write.phase == Phase::Staging => {
             // A move or a switchover relies on there being no later commit.
@@ -81,8 +87,10 @@ pub(crate) fn apply(batch: &mut Batch, tenant: TenantId, id: u64, step: LongWrit
                 write.phase = Phase::Aborted;
             }
             if write.first < write.end {
-                results = take_slice(batch, &write)?;
+                let slice = Slice::decode(batch.take_queued(JOURNAL, write.first)?)?;
                 write.first += 1;
+                write.bytes = write.bytes.saturating_sub(slice.disk_bytes());
+                results = apply_slice(batch, &write, slice)?;
             }
             (write.first < write.end).then_some(write)
         }
@@ -95,9 +103,8 @@ pub(crate) fn apply(batch: &mut Batch, tenant: TenantId, id: u64, step: LongWrit
     Ok(Response::Written { results })
 }
 
-/// Removes the first slice from the journal. Applies it, unless the write was aborted or the tenant's records were replaced.
-fn take_slice(batch: &mut Batch, write: &LongWrite) -> Result<Vec<OpOutcome>, StoreError> {
-    let slice = Slice::decode(batch.take_queued(JOURNAL, write.first)?)?;
+/// Applies a slice, unless the write was aborted or the tenant's records were replaced.
+fn apply_slice(batch: &mut Batch, write: &LongWrite, slice: Slice) -> Result<Vec<OpOutcome>, StoreError> {
     let Some(tenant) = batch.tables.tenants.by_id(write.tenant).filter(|_| write.is_sealed()) else {
         return Ok(Vec::new());
     };

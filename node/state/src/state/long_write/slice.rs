@@ -54,6 +54,13 @@ impl Slice {
         })
     }
 
+    /// Estimates the disk space of the rows that the slice writes.
+    pub fn disk_bytes(&self) -> u64 {
+        let pages = self.pages.iter().flat_map(|owned| &owned.pages);
+        let page_bytes: u64 = pages.map(PageWrite::disk_bytes).sum();
+        page_bytes + self.operations.iter().map(Operation::disk_bytes).sum::<u64>()
+    }
+
     /// Returns the added bytes.
     fn add_operation(&mut self, operation: &Operation) -> u64 {
         let operation = match operation {

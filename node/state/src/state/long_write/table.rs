@@ -17,9 +17,12 @@ pub struct LongWrite {
     pub(crate) first: u64,
     pub(crate) end: u64,
     pub(crate) phase: Phase,
+    /// The [`Slice::disk_bytes`](super::slice::Slice::disk_bytes) of the journal's slices. Slices that were staged below feature level 10
+    /// are not counted.
+    pub(crate) bytes: u64,
 }
 
-message!(LongWrite { 1 = id, 2 = tenant, 3 = at_ms, 4 = first, 5 = end, 6 = phase });
+message!(LongWrite { 1 = id, 2 = tenant, 3 = at_ms, 4 = first, 5 = end, 6 = phase, 7 = bytes });
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
@@ -34,5 +37,10 @@ impl LongWrite {
     /// Whether the write is committed. The tenant's records may then have only a part of it.
     pub fn is_sealed(&self) -> bool {
         self.phase == Phase::Sealed
+    }
+
+    /// The disk space that the slices in the journal will take when they are applied.
+    pub fn pending_bytes(&self) -> u64 {
+        if self.phase == Phase::Aborted { 0 } else { self.bytes }
     }
 }

@@ -69,6 +69,11 @@ impl PageWrite {
     pub fn bytes(&self) -> u64 {
         self.value.as_ref().map_or(0, |value| value.len() as u64)
     }
+
+    /// Estimates the disk space of the page's row.
+    pub fn disk_bytes(&self) -> u64 {
+        super::record::ROW_OVERHEAD_BYTES + self.bytes()
+    }
 }
 
 /// Pages of one collection that has no owner.

@@ -16,7 +16,8 @@ use crate::state::access::TenantAccess;
 use crate::state::accounts;
 use crate::state::batch::Batch;
 use crate::state::entries::refusal::ApplyError;
-use crate::state::tenants::{Restored, Tenant};
+use crate::state::level::Level;
+use crate::state::tenants::{Restored, Tenant, TenantId};
 
 /// The tenant of a commit that has passed its checks.
 enum Destination {
@@ -127,7 +128,7 @@ fn check_target(batch: &Batch, name: &str, target: Target) -> Result<Destination
     batch.tables.check_not_moving(name).map_err(|_| TransferRefusal::TargetChanged)?;
     match (target, batch.tables.tenants.by_name(name)) {
         (Target::Existing { uid, replace }, Some(tenant)) if tenant.config.uid == uid => {
-            if !replace && batch.usage(tenant.id).live_keys() > 0 {
+            if !replace && has_records(batch, tenant.id) {
                 return Err(TransferRefusal::NotEmpty);
             }
             Ok(Destination::Existing(Arc::clone(tenant)))
@@ -135,4 +136,13 @@ fn check_target(batch: &Batch, name: &str, target: Target) -> Result<Destination
         (Target::Missing(settings), None) => Ok(Destination::New(settings)),
         (Target::Existing { .. } | Target::Missing(_), _) => Err(TransferRefusal::TargetChanged),
     }
+}
+
+/// A sealed long write is committed, although the usage may not include any of its records yet.
+fn has_records(batch: &Batch, tenant: TenantId) -> bool {
+    let is_sealed = batch
+        .tables
+        .long_write
+        .is_some_and(|write| write.tenant == tenant && write.is_sealed());
+    batch.usage(tenant).live_keys() > 0 || (is_sealed && batch.tables.level >= Level::SEALED_RECORDS)
 }

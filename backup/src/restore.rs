@@ -1,6 +1,7 @@
 //! Restores tenants into a cluster. The plan is checked as a whole before anything is staged. After that, each tenant is committed or
 //! left untouched, independently of the others.
 
+mod claim;
 mod cluster;
 mod consent;
 mod notes;
@@ -13,7 +14,10 @@ use std::{cell::RefCell, collections::BTreeSet, time::Duration};
 use futures::{StreamExt, future::join_all, stream};
 use kvfleet_api::backup::{CommitTarget, Transfer, TransferSummary};
 
-pub use self::plan::{RestoreOptions, TenantMapping};
+pub use self::{
+    claim::Claim,
+    plan::{RestoreOptions, TenantMapping},
+};
 use self::{
     cluster::{DISCOVERY_TIMEOUT, TargetCluster},
     consent::Consent,
@@ -39,11 +43,12 @@ const ALREADY_COMPLETED: &str =
 pub async fn run(
     open: impl Future<Output = Result<Backup>>,
     members: &Members,
+    claim: &Claim<'_>,
     options: &RestoreOptions,
     progress: &Progress,
     stop: impl Future<Output = ()> + Clone,
 ) -> Result<()> {
-    let notes = Notes::new(members, &options.transfer);
+    let notes = &claim.notes;
     let prepare = async {
         if !options.is_new
             && let Some(report) = notes.get(&completion_note(options)).await?
@@ -52,7 +57,7 @@ pub async fn run(
             progress.findings.warn(ALREADY_COMPLETED.to_owned());
             return Ok(None);
         }
-        let consent = Consent::claim(&notes, options.consent.as_ref(), &options.request_hash()).await?;
+        let consent = Consent::of(claim, &options.request_hash()).await?;
         Ok(Some((consent, open.await?)))
     };
     let prepared = tokio::select! {
@@ -80,7 +85,7 @@ pub async fn run(
         let restores = stream::iter(&tenants).for_each_concurrent(None, |tenant| restorer.restore(tenant));
         restores.await;
         if !options.dry_run {
-            finish(&notes, members, options, progress).await;
+            finish(notes, members, options, progress).await;
         }
         Ok(())
     };

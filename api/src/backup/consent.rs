@@ -8,6 +8,15 @@ pub const LEVEL_RESTORE_NOTES: u32 = 9;
 pub const RESTORE_NOTE_BYTES: usize = 1_024;
 /// The variable with a [`JobConsent`] as JSON.
 pub const CONSENT_VARIABLE: &str = "KVBACKUP_CONSENT";
+/// The variable with the uid of the pod. If it is set, the [`JobConsent`] is valid only once the [`approval_note`] is true.
+pub const POD_UID_VARIABLE: &str = "KVBACKUP_POD_UID";
+/// The name of the note with the first [`JobConsent::id`] of a transfer, as a JSON string.
+pub const CONSENT_NOTE: &str = "consent";
+
+/// Returns the name of the note in which the operator stores whether a pod may replace records, as a JSON boolean.
+pub fn approval_note(pod_uid: &str) -> String {
+    format!("pod/{pod_uid}")
+}
 
 /// The limits of `--overwrite` in a Job, which Kubernetes may run late or create again.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,18 +2,22 @@
 
 use std::time::Duration;
 
-use kvfleet_api::backup::{CONSENT_VARIABLE, JobConsent, StandbyReport};
+use kvfleet_api::backup::{CONSENT_VARIABLE, JobConsent, POD_UID_VARIABLE, StandbyReport};
 use kvfleet_identity::Role;
 
-use super::{report::ReportArguments, source::SourceArguments, values};
+use super::{
+    report::{ReportArguments, Stop},
+    source::SourceArguments,
+    values,
+};
 use crate::{
     catalog::Scope,
     error::Result,
     members::{MemberOptions, Members},
-    progress::Progress,
+    progress::{self, Progress},
     recovery,
     restore::{
-        self, RestoreOptions, TenantMapping,
+        self, Claim, RestoreOptions, TenantMapping,
         standby::{self, Mode, StandbyOptions},
     },
     transfer,
@@ -34,6 +38,9 @@ pub(super) struct Arguments {
     /// The limits of --overwrite in a Job
     #[arg(long, env = CONSENT_VARIABLE, value_parser = parse_consent, hide = true, conflicts_with = "dry_run")]
     consent: Option<JobConsent>,
+    /// The uid of the Job's pod, which the operator must approve
+    #[arg(long, env = POD_UID_VARIABLE, hide = true)]
+    pod_uid: Option<String>,
     /// The id of this restore. A later run with the same id skips the tenants that are committed. Default: a random one, or
     /// `standby` with --standby
     #[arg(long, value_name = "ID")]
@@ -65,26 +72,36 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
         return Box::pin(run_standby(&arguments, mode)).await;
     }
     let verb = if arguments.dry_run { "Would restore" } else { "Restored" };
-    let restore = async |progress: &Progress, stop| {
-        let options = RestoreOptions {
-            tenants: TenantMapping::parse_all(&arguments.tenant)?,
-            time_ms: recovery::parse_time(arguments.time.as_deref())?,
-            overwrite: arguments.overwrite.clone(),
-            transfer: arguments.transfer.as_deref().map_or_else(transfer::random_id, transfer::parse_id)?,
-            is_new: arguments.transfer.is_none(),
-            consent: arguments.consent.clone(),
-            source: arguments.source.location(),
-            dry_run: arguments.dry_run,
-            temp: arguments.source.temp_space()?,
-        };
+    let claim_and_restore = async |progress: &Progress, stop: Stop| {
         let members = Members::new(&arguments.members, Role::Transfer)?;
-        let names: Vec<_> = options.tenants.iter().map(|mapping| mapping.source.clone()).collect();
-        let open = arguments
-            .source
-            .open(Scope::new(&names, options.time_ms), progress.findings.clone());
-        restore::run(open, &members, &options, progress, stop).await
+        let transfer = arguments.transfer.as_deref().map_or_else(transfer::random_id, transfer::parse_id)?;
+        let claim = Claim::new(&members, &transfer, arguments.consent.as_ref(), arguments.pod_uid.as_deref());
+        let claim = tokio::select! {
+            claim = Box::pin(claim) => claim?,
+            () = stop.clone() => return Err(progress::interrupted("nothing was changed")),
+        };
+        Box::pin(run_claimed(&arguments, &members, claim, progress, stop)).await
     };
-    arguments.report.run(verb, Progress::default(), restore).await
+    arguments.report.run(verb, Progress::default(), claim_and_restore).await
+}
+
+/// Reads the flags that the claim does not need. Every check belongs here or later, so that its refusal uses up the consent.
+async fn run_claimed(arguments: &Arguments, members: &Members, claim: Claim<'_>, progress: &Progress, stop: Stop) -> Result<()> {
+    let options = RestoreOptions {
+        tenants: TenantMapping::parse_all(&arguments.tenant)?,
+        time_ms: recovery::parse_time(arguments.time.as_deref())?,
+        overwrite: arguments.overwrite.clone(),
+        transfer: claim.transfer().to_owned(),
+        is_new: arguments.transfer.is_none(),
+        source: arguments.source.location(),
+        dry_run: arguments.dry_run,
+        temp: arguments.source.temp_space()?,
+    };
+    let names: Vec<_> = options.tenants.iter().map(|mapping| mapping.source.clone()).collect();
+    let open = arguments
+        .source
+        .open(Scope::new(&names, options.time_ms), progress.findings.clone());
+    restore::run(open, members, &claim, &options, progress, stop).await
 }
 
 async fn run_standby(arguments: &Arguments, mode: Mode) -> Result<()> {

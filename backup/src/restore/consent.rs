@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use kvfleet_api::backup::JobConsent;
 
-use super::{cluster::TargetCluster, notes::Notes};
-use crate::{clock, error::Result, transfer};
+use super::{claim::Claim, cluster::TargetCluster, notes::Notes};
+use crate::error::Result;
 
 const NEW_TRANSFER: &str = "to replace them, name the tenant in a restore with a new --transfer";
 
@@ -23,17 +23,13 @@ pub(super) struct Consent<'a> {
 }
 
 impl<'a> Consent<'a> {
-    /// Uses up the consent of a Job. Call it before anything can refuse the restore.
-    pub(super) async fn claim(notes: &'a Notes<'a>, job: Option<&'a JobConsent>, request: &str) -> Result<Self> {
-        let invalid = match job {
-            Some(job) => claim_job(notes, job).await?,
-            None => None,
-        };
+    /// Waits until the operator has approved the pod of a Job.
+    pub(super) async fn of(claim: &'a Claim<'a>, request: &str) -> Result<Self> {
         Ok(Consent {
-            notes,
-            job,
-            invalid,
-            targets_note: format!("targets/{request}/{}", job.map_or("", |job| &job.id)),
+            notes: &claim.notes,
+            job: claim.job,
+            invalid: claim.objection().await?,
+            targets_note: format!("targets/{request}/{}", claim.job.map_or("", |job| &job.id)),
             highest_ids: None,
         })
     }
@@ -67,21 +63,4 @@ impl<'a> Consent<'a> {
             None => format!("{cause}; {NEW_TRANSFER}"),
         })
     }
-}
-
-/// Returns the reason why the consent is invalid.
-async fn claim_job(notes: &Notes<'_>, job: &JobConsent) -> Result<Option<&'static str>> {
-    // An expired consent is recorded too, or creating its KvRestore again would renew it.
-    let first = notes.get_or_insert("consent", job.id.clone()).await?;
-    if first != job.id && !job.confirmed {
-        return Ok(Some("an earlier KvRestore with this name and spec has used acknowledgeDataLoss"));
-    }
-    if clock::now_ms() >= job.expires_ms {
-        return Ok(Some(
-            "acknowledgeDataLoss has expired, or the KvRestore has come back from a backup",
-        ));
-    }
-    let process = transfer::random_id()?;
-    let first = notes.get_or_insert(&format!("job/{}/{}", job.id, job.job), process.clone()).await?;
-    Ok((first != process).then_some("an earlier pod of this Job has used acknowledgeDataLoss"))
 }

@@ -4,7 +4,6 @@ use kvfleet_api::backup::{LEVEL_RESTORE_NOTES, NoteRequest};
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::sync::OnceCell;
 
-use super::cluster::DISCOVERY_TIMEOUT;
 use crate::{
     error::{Error, Result},
     members::Members,
@@ -13,7 +12,7 @@ use crate::{
 /// The notes of one transfer. Below [`LEVEL_RESTORE_NOTES`] nothing is stored, so every run looks like the first.
 pub(super) struct Notes<'a> {
     members: &'a Members,
-    transfer: &'a str,
+    pub(super) transfer: &'a str,
     is_supported: OnceCell<bool>,
 }
 
@@ -36,8 +35,12 @@ impl<'a> Notes<'a> {
         Ok(self.send(name, Some(text)).await?.unwrap_or(value))
     }
 
+    pub(super) async fn is_supported(&self) -> Result<bool> {
+        self.is_supported.get_or_try_init(|| Box::pin(self.check_level())).await.copied()
+    }
+
     async fn send<T: DeserializeOwned>(&self, name: &str, text: Option<String>) -> Result<Option<T>> {
-        if !*self.is_supported.get_or_try_init(|| Box::pin(self.check_level())).await? {
+        if !self.is_supported().await? {
             return Ok(None);
         }
         let request = NoteRequest::new(self.transfer.to_owned(), name.to_owned(), text);
@@ -50,9 +53,9 @@ impl<'a> Notes<'a> {
         })
     }
 
-    /// Fails unless the shard serves, so that an outage is never taken for a low level.
+    /// Fails unless shard 0 serves, so that an outage is never taken for a low level. An outage of another shard must not prevent a note.
     async fn check_level(&self) -> Result<bool> {
-        self.members.all_shards(DISCOVERY_TIMEOUT).await?;
+        self.members.discover().await;
         let shard = self.members.shard(0);
         shard.tenants().await?;
         if shard.has_level(LEVEL_RESTORE_NOTES).await {

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, stream};
-use kvfleet_api::backup::{JobConsent, TenantSummary};
+use kvfleet_api::backup::TenantSummary;
 use ring::digest::{SHA256, digest};
 
 use super::{cluster::TargetCluster, consent::Consent};
@@ -28,7 +28,6 @@ pub struct RestoreOptions {
     pub time_ms: Option<u64>,
     /// The target cluster's id, which acknowledges the loss of the targets' records.
     pub overwrite: Option<String>,
-    pub consent: Option<JobConsent>,
     /// The values of the flags that choose the backup.
     pub source: Vec<String>,
     pub transfer: String,

@@ -111,7 +111,7 @@ pub struct KvRestoreSpec {
 
     /// The KvCluster's `status.clusterId`. It permits replacing the records of tenants that are not empty. Default: none.
     ///
-    /// It covers the attempts that start within an hour. After that, or if the KvRestore is created again, status asks for a confirmation.
+    /// It ends after an hour, when the restore stalls, or when the KvRestore is created again. Status then asks for a confirmation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64), extend("x-kubernetes-validations" = id_rules("acknowledgeDataLoss", "the KvCluster to restore into")))]
     pub acknowledge_data_loss: Option<String>,

@@ -1,4 +1,4 @@
-//! The KvRestore controller: observe, validate, plan, apply, status.
+//! The KvRestore controller: claim the consent, observe, validate, plan, apply, status.
 //!
 //! Each attempt is one Job that runs `kvbackup restore`. All attempts share a transfer id, so a repeated one skips the tenants that are
 //! restored. There is no finalizer: a terminated Job drops its staged records, and the members drop abandoned ones.
@@ -12,6 +12,7 @@ mod failure;
 mod fixtures;
 mod job;
 mod metrics;
+mod notes;
 mod observe;
 mod orphans;
 mod plan;
@@ -27,9 +28,9 @@ use kvfleet_crds::KvRestore;
 use tokio::sync::Mutex;
 
 use self::{
-    apply::{apply, stop_recorded_job},
+    apply::{RestoreState, apply, stop_recorded_job},
     metrics::StandbyMetrics,
-    observe::{ProgressPoller, observe},
+    observe::observe,
     orphans::Orphans,
     plan::{Step, plan},
     status::{Outcome, report},
@@ -71,10 +72,13 @@ pub async fn run(context: Arc<Context>, triggers: Queues<KvRestore>) {
 impl Reconciler for RestoreReconciler {
     const KIND: &'static str = "KvRestore";
     type Object = KvRestore;
-    type State = ProgressPoller;
+    type State = RestoreState;
 
-    async fn reconcile(&self, restore: &Arc<KvRestore>, state: &mut ObjectState<ProgressPoller>) -> Result<Option<Duration>, Error> {
+    async fn reconcile(&self, restore: &Arc<KvRestore>, state: &mut ObjectState<RestoreState>) -> Result<Option<Duration>, Error> {
         let context = &*self.context;
+        // This comes first, so that no refusal, failure or wait leaves the consent for a KvRestore that is created again.
+        let claim = Box::pin(state.data.notes.claim(context, restore)).await;
+
         let Some(workloads) = context.caches.workloads(restore.metadata.namespace.as_deref().unwrap_or_default()) else {
             return Ok(Some(CACHE_SYNC_RETRY));
         };
@@ -84,11 +88,11 @@ impl Reconciler for RestoreReconciler {
         if restore.is_completed() || restore.metadata.deletion_timestamp.is_some() {
             return Ok(None);
         }
-        let Some(observed) = Box::pin(observe(context, restore, &orphans)).await? else {
+        let Some(observed) = Box::pin(observe(context, restore, &orphans, claim)).await? else {
             return Ok(Some(CACHE_SYNC_RETRY));
         };
         let step = plan(&observed, validate(&observed, &context.config));
-        let requeue = Step::requeue(&step);
+        let requeue = Step::requeue(&step).into_iter().chain(observed.claim.retry_delay()).min();
         let (outcome, result) = match Box::pin(apply(context, &observed, step, &self.starting, &mut state.data)).await {
             Ok(outcome) => (outcome, Ok(requeue)),
             Err(error) if error.kind() == ErrorKind::Conflict => return Err(error),

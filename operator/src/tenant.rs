@@ -9,7 +9,7 @@ pub(crate) mod cleanup;
 mod fixtures;
 pub(crate) mod missing;
 mod names;
-mod observe;
+pub(crate) mod observe;
 mod resync;
 mod shared;
 mod state;

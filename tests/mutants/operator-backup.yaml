@@ -43,8 +43,8 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, initial_restore_
 name: any-cluster-id-acknowledges-data-loss
 proves: a restore replaces records only if acknowledgeDataLoss is the id of its cluster
 file: operator/src/restore/validate.rs
-find: "normalized(id) != cluster_id"
-replace: "normalized(id).len() != cluster_id.len()"
+find: "Some(normalized(id).as_str()) == id_of(cluster)"
+replace: "Some(normalized(id).len()) == id_of(cluster).map(str::len)"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, acknowledgement_must_be_the_id_of_the_target]
 ---
 name: the-status-hides-earlier-recovery-points

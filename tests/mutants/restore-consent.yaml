@@ -41,7 +41,7 @@ check: [dev/pytest, tests/moves/test_repeated_restores.py, -k, a_later_restore]
 ---
 name: a-recreated-restore-inherits-the-consent
 proves: only the first KvRestore of a transfer may replace records
-file: backup/src/restore/consent.rs
+file: backup/src/restore/claim.rs
 find: "first != job.id && !job.confirmed"
 replace: "first.is_empty()"
 prepare: [[make, programs]]
@@ -49,15 +49,15 @@ check: [dev/pytest, tests/moves/test_repeated_restores.py, -k, retry]
 ---
 name: a-returned-pod-overwrites
 proves: only the first process of a Job may replace records
-file: backup/src/restore/consent.rs
-find: "(first != process)"
+file: backup/src/restore/claim.rs
+find: "first != process"
 replace: "first.is_empty()"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/moves/test_repeated_restores.py, -k, retry]
 ---
 name: a-late-pod-overwrites
 proves: a pod that starts after its consent has expired replaces no records
-file: backup/src/restore/consent.rs
+file: backup/src/restore/claim.rs
 find: "clock::now_ms() >= job.expires_ms"
 replace: "job.expires_ms == 0"
 prepare: [[make, programs]]
@@ -105,3 +105,78 @@ file: operator/src/restore/validate.rs
 find: " && cluster.awaited_restore().is_none()"
 replace: ""
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, only_a_new_promotion]
+---
+name: a-future-time-is-refused-before-the-claim
+proves: kvbackup uses up the consent before it checks its flags
+file: backup/src/cli/restore.rs
+find: "let claim = Claim::new("
+replace: "recovery::parse_time(arguments.time.as_deref())?; let claim = Claim::new("
+prepare: [[make, programs]]
+check: [dev/pytest, tests/backups/test_stalled_restores.py, -k, future_time]
+---
+name: a-claim-needs-every-shard
+proves: an outage of another shard does not prevent the claim
+file: backup/src/restore/notes.rs
+find: "self.members.discover().await;"
+replace: "self.members.all_shards(super::cluster::DISCOVERY_TIMEOUT).await?;"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/backups/test_stalled_restores.py, -k, kill_while_a_shard_is_down]
+---
+name: an-expired-job-stays-unused
+proves: a pod that finds its consent expired also uses up its Job
+file: backup/src/restore/claim.rs
+find: "if job.expires_ms == 0 {"
+replace: "if has_expired(job) {"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/backups/test_stalled_restores.py, -k, clock_of_one_node]
+---
+name: a-rejected-pod-overwrites
+proves: a pod that the operator has rejected replaces no records
+file: backup/src/restore/claim.rs
+find: "Some(false) => return Ok(Some(ENDED)),"
+replace: "Some(false) => return Ok(None),"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/backups/test_stalled_restores.py, -k, waits_for_the_decision]
+---
+name: a-pod-needs-no-approval
+proves: a pod replaces no records while the operator is stopped
+file: backup/src/restore/claim.rs
+find: "if !self.notes.is_supported().await? {"
+replace: "if self.notes.is_supported().await? {"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/backups/test_stalled_restores.py, -k, job_that_never_ran]
+---
+name: the-operator-ignores-an-earlier-claim
+proves: a KvRestore that is created again has no consent, whatever held up the first
+file: operator/src/restore/notes.rs
+find: "Ok(first) if first == own =>"
+replace: "Ok(first) if first.is_string() =>"
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, whatever_held_it_up]
+---
+name: a-taken-consent-stays-valid
+proves: the claim of an earlier object ends the consent
+file: operator/src/restore/consent.rs
+find: "observed.claim == Claim::Taken || "
+replace: ""
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, claim_of_an_earlier_object]
+---
+name: a-job-starts-without-a-claim
+proves: no Job is created before shard 0 has recorded the consent
+file: operator/src/restore/validate.rs
+find: "if let Claim::Failed(cause) = &observed.claim {"
+replace: "if let Claim::Failed(cause) = &observed.claim && cause.is_empty() {"
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, after_a_failed_claim]
+---
+name: a-stalled-restore-keeps-its-consent
+proves: a restore that continues after a stall needs a confirmation
+file: operator/src/restore/consent.rs
+find: "if !restore.is_pending() {"
+replace: "if restore.is_completed() {"
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, stall_ends_the_consent]
+---
+name: every-pod-is-approved
+proves: a pod is approved only while the consent is valid
+file: operator/src/restore/notes.rs
+find: "|consent| consent.expires_ms > 0"
+replace: "|consent| !consent.id.is_empty()"
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, pod_is_rejected_if_the_consent_ends]

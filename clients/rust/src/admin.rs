@@ -21,6 +21,7 @@ use kvfleet_api::{
         EPOCH_HEADER, Fenced, Initialize, MemberReport, MembersChanged, NewMember, Rebuild, Released, SHARD_HEADER, Settings,
         SettingsStatus,
     },
+    backup::NoteRequest,
     moves::{MoveRequest, MoveState, ShardMoves},
     path,
     tenant::{DeleteMode, LEVEL_WEIGHT, RateLimit, TenantConfig, TenantStatus, Weight},
@@ -435,6 +436,14 @@ impl AdminClient {
     /// Runs a step of a move.
     pub async fn move_step(&self, address: SocketAddr, request: &MoveRequest) -> Result<MoveState, Error> {
         self.call(address, Method::POST, path::admin::MOVE, Some(request)).await
+    }
+
+    /// Stores a note of a restore unless it exists, and returns the stored text.
+    ///
+    /// # Errors
+    /// [`Code::NotYetSupported`] or [`Code::RouteNotFound`] below [`LEVEL_RESTORE_NOTES`](kvfleet_api::backup::LEVEL_RESTORE_NOTES).
+    pub async fn restore_note(&self, address: SocketAddr, request: &NoteRequest) -> Result<Option<String>, Error> {
+        self.call(address, Method::POST, path::admin::TRANSFERS_NOTE, Some(request)).await
     }
 
     /// Sends a request and decodes the response. An empty body is decoded as JSON `null`.

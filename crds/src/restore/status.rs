@@ -74,9 +74,13 @@ pub struct RestoreConsent {
     /// The uid of the KvRestore, or the last accepted value of its annotation `kvfleet.dev/confirm`.
     pub id: String,
 
-    /// An attempt that starts after this time replaces no records. Absent if the KvRestore has come back from a backup of its namespace.
+    /// An attempt that starts after this time replaces no records. Absent if the restore has stalled, or the KvRestore was created again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Time>,
+
+    /// Whether the cluster remembers this restore. If so, the same manifest needs a confirmation when it is created again.
+    #[serde(default)]
+    pub recorded: bool,
 }
 
 /// A failure of a restore.

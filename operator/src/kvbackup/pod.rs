@@ -5,8 +5,8 @@
 
 use k8s_openapi::{
     api::core::v1::{
-        ConfigMapVolumeSource, Container, ContainerPort, EmptyDirVolumeSource, EnvVar, HTTPGetAction, KeyToPath,
-        PersistentVolumeClaimVolumeSource, PodSpec, PodTemplateSpec, Probe, SecretVolumeSource, Volume, VolumeMount,
+        ConfigMapVolumeSource, Container, ContainerPort, EmptyDirVolumeSource, EnvVar, EnvVarSource, HTTPGetAction, KeyToPath,
+        ObjectFieldSelector, PersistentVolumeClaimVolumeSource, PodSpec, PodTemplateSpec, Probe, SecretVolumeSource, Volume, VolumeMount,
     },
     apimachinery::pkg::{apis::meta::v1::ObjectMeta, util::intstr::IntOrString},
 };
@@ -97,6 +97,24 @@ pub fn template(workload: &Workload, flags: Vec<String>) -> Result<PodTemplateSp
 pub fn set_variable(template: &mut PodTemplateSpec, name: &str, value: &str) {
     for container in template.spec.iter_mut().flat_map(|spec| &mut spec.containers) {
         container.env.get_or_insert_default().push(bucket::variable(name, value));
+    }
+}
+
+/// Like [`set_variable`], with the uid of each pod as the value.
+pub fn set_uid_variable(template: &mut PodTemplateSpec, name: &str) {
+    let variable = EnvVar {
+        name: name.to_owned(),
+        value: None,
+        value_from: Some(EnvVarSource {
+            field_ref: Some(ObjectFieldSelector {
+                api_version: Some("v1".to_owned()),
+                field_path: "metadata.uid".to_owned(),
+            }),
+            ..EnvVarSource::default()
+        }),
+    };
+    for container in template.spec.iter_mut().flat_map(|spec| &mut spec.containers) {
+        container.env.get_or_insert_default().push(variable.clone());
     }
 }
 

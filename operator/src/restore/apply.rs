@@ -1,6 +1,6 @@
 //! Executes a [`Step`]. Caches can lag, so a Job is created only after reads from the API server.
 
-use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::api::{batch::v1::Job, core::v1::Pod};
 use kube::{Api, ResourceExt, api::ListParams, core::Selector};
 use kvfleet_crds::{
     KvRestore,
@@ -11,7 +11,8 @@ use tokio::sync::Mutex;
 
 use super::{
     job::build,
-    observe::{ANNOTATION_INPUTS, Observed, ProgressPoller, attempt, failed_attempts, is_own, job_name},
+    notes::ConsentNotes,
+    observe::{ANNOTATION_INPUTS, ANNOTATION_OVERWRITES, Observed, ProgressPoller, attempt, failed_attempts, is_own, job_name},
     plan::Step,
     status::Outcome,
     validate::{Blocker, Validated},
@@ -28,12 +29,19 @@ use crate::{
     tenant::missing::tenants_without_data,
 };
 
+/// The in-memory state of one KvRestore object.
+#[derive(Default)]
+pub struct RestoreState {
+    pub notes: ConsentNotes,
+    progress: ProgressPoller,
+}
+
 pub async fn apply(
     context: &Context,
     observed: &Observed,
     step: Step<'_>,
     starting: &Mutex<()>,
-    progress: &mut ProgressPoller,
+    state: &mut RestoreState,
 ) -> Result<Outcome, Error> {
     Ok(match step {
         Step::Wait(blocker) => Outcome::Blocked(blocker),
@@ -50,7 +58,7 @@ pub async fn apply(
                 None => Outcome::Unchanged,
             }
         }
-        Step::Follow(_, Some(pod)) if !is_starting(pod) => Outcome::Running(Box::pin(progress.get(pod)).await),
+        Step::Follow(job, Some(pod)) if !is_starting(pod) => Box::pin(follow(context, observed, job, pod, state)).await,
         Step::Follow(job, pod) => Outcome::Starting {
             cause: Box::pin(diagnose::job(context, job, pod)).await,
         },
@@ -63,6 +71,17 @@ pub async fn apply(
             inputs_hash: job.annotations().get(ANNOTATION_INPUTS).cloned().unwrap_or_default(),
         },
     })
+}
+
+/// Tells a running pod whether it may replace records, and reads its progress.
+async fn follow(context: &Context, observed: &Observed, job: &Job, pod: &Pod, state: &mut RestoreState) -> Outcome {
+    if job.annotations().contains_key(ANNOTATION_OVERWRITES)
+        && let Err(error) = state.notes.decide(context, observed, pod).await
+    {
+        let message = format!("shard 0 must record that the pod {} may run: {}", pod.name_any(), chain(&error));
+        return Outcome::Blocked(Blocker::waiting(message));
+    }
+    Outcome::Running(state.progress.get(pod).await)
 }
 
 /// Finds the Tenants without data before the completion is recorded, because they are then created empty.

@@ -6,7 +6,7 @@ use k8s_openapi::jiff::Timestamp;
 use kvfleet_crds::cluster::InitialRestoreStatus;
 
 use super::{
-    observe::Observed,
+    observe::{Claim, Observed},
     plan::{Step, plan},
     validate::validate,
 };
@@ -29,6 +29,7 @@ pub fn observed(spec: &str) -> Observed {
     let cluster = Some(Arc::new(cluster));
     Observed {
         restore: Arc::new(serde_yaml::from_str(&restore).unwrap()),
+        claim: Claim::Unsupported,
         backup_cluster: cluster.clone(),
         cluster,
         backup: Some(Arc::new(backup(BUCKET))),

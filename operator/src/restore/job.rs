@@ -2,12 +2,12 @@
 
 use k8s_openapi::api::batch::v1::Job;
 use kube::ResourceExt;
-use kvfleet_api::backup::{CONSENT_VARIABLE, IMPLIED_CLUSTER_VARIABLE, PREFERRED_WRITER_VARIABLE};
+use kvfleet_api::backup::{CONSENT_VARIABLE, IMPLIED_CLUSTER_VARIABLE, POD_UID_VARIABLE, PREFERRED_WRITER_VARIABLE};
 use kvfleet_crds::{KvRestore, variant_name};
 use serde_json::json;
 
 use super::{
-    observe::{ANNOTATION_ATTEMPT, ANNOTATION_INPUTS, ANNOTATION_STANDBY, failed_attempts, job_name},
+    observe::{ANNOTATION_ATTEMPT, ANNOTATION_INPUTS, ANNOTATION_OVERWRITES, ANNOTATION_STANDBY, failed_attempts, job_name},
     validate::Validated,
 };
 use crate::{
@@ -33,6 +33,7 @@ pub fn build(restore: &KvRestore, validated: &Validated, node: Option<String>) -
     }
     if let Some(consent) = &validated.consent {
         pod::set_variable(&mut template, CONSENT_VARIABLE, &json!(consent).to_string());
+        pod::set_uid_variable(&mut template, POD_UID_VARIABLE);
     }
     let options = JobOptions {
         backoff_limit: 0,
@@ -44,6 +45,9 @@ pub fn build(restore: &KvRestore, validated: &Validated, node: Option<String>) -
         (ANNOTATION_ATTEMPT.to_owned(), failed_attempts(restore).to_string()),
         (ANNOTATION_INPUTS.to_owned(), validated.inputs_hash.clone()),
     ]);
+    if overwrites(validated) {
+        job.annotations_mut().insert(ANNOTATION_OVERWRITES.to_owned(), "true".to_owned());
+    }
     if let Some(mode) = &restore.spec.standby {
         job.annotations_mut().insert(ANNOTATION_STANDBY.to_owned(), variant_name(mode));
         let spec = job.spec.get_or_insert_default().template.spec.get_or_insert_default();
@@ -53,6 +57,10 @@ pub fn build(restore: &KvRestore, validated: &Validated, node: Option<String>) -
         }
     }
     Ok(job)
+}
+
+fn overwrites(validated: &Validated) -> bool {
+    validated.consent.as_ref().is_some_and(|consent| consent.expires_ms > 0)
 }
 
 fn flags(restore: &KvRestore, validated: &Validated) -> Vec<String> {
@@ -67,7 +75,7 @@ fn flags(restore: &KvRestore, validated: &Validated) -> Vec<String> {
     );
     flags.extend(spec.time.iter().map(|time| format!("--time={}", time.0)));
     // Validation has compared the acknowledgement with this id.
-    if validated.consent.as_ref().is_some_and(|consent| consent.expires_ms > 0) {
+    if overwrites(validated) {
         flags.push(format!("--overwrite={}", validated.cluster_id));
     }
     flags.extend(spec.tenants.iter().flatten().map(|tenant| match &tenant.into {
@@ -79,7 +87,7 @@ fn flags(restore: &KvRestore, validated: &Validated) -> Vec<String> {
 
 /// Hashes the name and the fields that decide the result. The members remember the id, so it must be the same in every release: another
 /// one would repeat a completed restore that is applied again. It omits `standby`, because a promotion continues the same transfer.
-fn transfer_id(restore: &KvRestore) -> String {
+pub fn transfer_id(restore: &KvRestore) -> String {
     let (spec, from) = (&restore.spec, &restore.spec.from);
     let source = (
         &from.backup_ref,

@@ -34,9 +34,37 @@ pub const ANNOTATION_ATTEMPT: &str = "kvfleet.dev/attempt";
 pub const ANNOTATION_INPUTS: &str = "kvfleet.dev/inputs-hash";
 /// The annotation of a Job with the value of `spec.standby` that it runs.
 pub const ANNOTATION_STANDBY: &str = "kvfleet.dev/standby";
+/// The annotation of a Job that has `--overwrite`, so that its pod waits for an approval.
+pub const ANNOTATION_OVERWRITES: &str = "kvfleet.dev/overwrites";
+/// Interval between attempts to claim the consent of a restore that has stalled.
+const CLAIM_RETRY: Duration = Duration::from_secs(15);
+
+/// What shard 0 remembers of `acknowledgeDataLoss`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Claim {
+    /// The restore has no `acknowledgeDataLoss`, or has completed.
+    Unneeded,
+    /// Shard 0 has a claim, and status has ended the consent if that is of another object.
+    Recorded,
+    /// Shard 0 has the claim of an earlier KvRestore with the same name and spec.
+    Taken,
+    /// Shard 0 is below the feature level of notes.
+    Unsupported,
+    /// Nothing is known, for this reason.
+    Failed(String),
+}
+
+impl Claim {
+    /// Returns the time after which to try again.
+    pub fn retry_delay(&self) -> Option<Duration> {
+        matches!(self, Claim::Unsupported | Claim::Failed(_)).then_some(CLAIM_RETRY)
+    }
+}
 
 pub struct Observed {
     pub restore: Arc<KvRestore>,
+    /// Validation and the plan need an `Observed`, so they cannot refuse a restore before its consent is claimed.
+    pub claim: Claim,
     pub cluster: Option<Arc<KvCluster>>,
     /// The KvBackup in `from.backupRef`.
     pub backup: Option<Arc<KvBackup>>,
@@ -127,7 +155,7 @@ pub fn is_own(restore: &KvRestore, job: &Job) -> bool {
 }
 
 /// Returns `None` until the caches have synced.
-pub async fn observe(context: &Context, restore: &Arc<KvRestore>, orphans: &Orphans) -> Result<Option<Observed>, Error> {
+pub async fn observe(context: &Context, restore: &Arc<KvRestore>, orphans: &Orphans, claim: Claim) -> Result<Option<Observed>, Error> {
     let (caches, spec, (namespace, _)) = (&context.caches, &restore.spec, key(&**restore));
     let named = |name: &str| (namespace.clone(), name.to_owned());
     let cluster = named(&spec.cluster_ref.name);
@@ -153,6 +181,7 @@ pub async fn observe(context: &Context, restore: &Arc<KvRestore>, orphans: &Orph
     let agent_node = repository.and_then(|repository| agent_node(&workloads.pods.in_namespace(&namespace), repository));
     let mut observed = Observed {
         restore: restore.clone(),
+        claim,
         cluster: caches.cluster(&cluster),
         backup_cluster: backup
             .as_ref()

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use kube::ResourceExt;
 use kvfleet_api::backup::{JobConsent, LEVEL_BACKUP, LEVEL_STANDBY};
 use kvfleet_crds::{
-    KvCluster,
+    KvCluster, KvRestore,
     backup::Repository,
     cluster::{Formation, MovePhase, MoveStatus},
     conditions::{ConditionStatus, ConditionType, Reason, find},
@@ -14,7 +14,10 @@ use kvfleet_crds::{
 };
 use serde_json::json;
 
-use super::{consent, observe::Observed};
+use super::{
+    consent,
+    observe::{Claim, Observed},
+};
 use crate::{
     config::Config,
     error::chain,
@@ -66,7 +69,7 @@ pub fn validate<'a>(observed: &'a Observed, config: &'a Config) -> Result<Valida
         .filter(|cluster| cluster.metadata.deletion_timestamp.is_none());
     let cluster = cluster.ok_or_else(|| Blocker::waiting(format!("there is no KvCluster {name} in this namespace: create it")))?;
     let cluster_id = id_of(cluster).ok_or_else(|| Blocker::waiting(format!("the KvCluster {name} is new")))?;
-    if spec.acknowledge_data_loss.as_deref().is_some_and(|id| normalized(id) != cluster_id) {
+    if spec.acknowledge_data_loss.is_some() && !is_acknowledged(&observed.restore, cluster) {
         return Err(Blocker::new(
             Reason::WRONG_CLUSTER,
             format!(
@@ -106,6 +109,11 @@ pub fn validate<'a>(observed: &'a Observed, config: &'a Config) -> Result<Valida
         config,
     };
     workload.image().map_err(invalid)?;
+    if let Claim::Failed(cause) = &observed.claim {
+        return Err(Blocker::waiting(format!(
+            "the restore starts once shard 0 has recorded acknowledgeDataLoss: {cause}"
+        )));
+    }
     let identity = (workload.identity_secret, &observed.identity_version);
     let mut inputs = json!([repository, identity, observed.placed_targets, workload.settings]);
     if spec.standby.is_some() {
@@ -119,6 +127,12 @@ pub fn validate<'a>(observed: &'a Observed, config: &'a Config) -> Result<Valida
         consent: consent::of_job(observed),
         inputs_hash: hash::short(inputs.to_string().as_bytes()),
     })
+}
+
+/// Whether `acknowledgeDataLoss` is the id of this cluster.
+pub fn is_acknowledged(restore: &KvRestore, cluster: &KvCluster) -> bool {
+    let acknowledged = restore.spec.acknowledge_data_loss.as_deref();
+    acknowledged.is_some_and(|id| Some(normalized(id).as_str()) == id_of(cluster))
 }
 
 fn id_of(cluster: &KvCluster) -> Option<&str> {

@@ -40,6 +40,7 @@ mod shrinking;
 mod signing_key;
 mod simulator;
 mod stale_caches;
+mod stalled_restores;
 mod standby;
 mod switchover;
 mod tenant_moves;

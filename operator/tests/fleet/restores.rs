@@ -35,7 +35,7 @@ pub async fn create_restore(run: &TestRun<'_>, name: &str, mut spec: Value) -> R
     run.create(RESTORE, name, spec).await
 }
 
-async fn wait_for_job(run: &TestRun<'_>, restore: &str, attempt: u64) -> Result<Value> {
+pub async fn wait_for_job(run: &TestRun<'_>, restore: &str, attempt: u64) -> Result<Value> {
     let name = format!("{restore}-restore");
     let is_attempt = |job: &Value| job.number("/metadata/annotations/kvfleet.dev~1attempt") == attempt;
     run.wait_until(&|state| {
@@ -67,6 +67,14 @@ pub async fn start_pod(run: &TestRun<'_>, job: &Value, report: Value) -> Result<
             let _ = http1::Builder::new().serve_connection(TokioIo::new(stream), respond).await;
         }
     });
+    let path = create_pod(run, job).await?;
+    let status = json!({ "status": { "phase": "Running", "podIP": address } });
+    run.rest.merge(&format!("{path}/status"), &status).await?;
+    Ok(path)
+}
+
+/// Creates the pod of a Job or Deployment without starting it. Returns the pod's path.
+pub async fn create_pod(run: &TestRun<'_>, job: &Value) -> Result<String> {
     let mut pod = job["spec"]["template"].clone();
     (pod["apiVersion"], pod["kind"]) = (json!("v1"), json!("Pod"));
     (pod["metadata"]["name"], pod["metadata"]["namespace"]) = (json!(job.uid()), json!(run.namespace));
@@ -74,14 +82,8 @@ pub async fn start_pod(run: &TestRun<'_>, job: &Value, report: Value) -> Result<
     let kind = if job["kind"] == DEPLOYMENT.name { DEPLOYMENT } else { JOB };
     pod["metadata"]["ownerReferences"] =
         json!([{ "apiVersion": kind.version, "kind": kind.name, "name": job.name(), "uid": job.uid(), "controller": true }]);
-    let (rest, path) = (run.rest, POD.path(&run.namespace, job.uid()));
-    rest.create(&pod).await?;
-    rest.merge(
-        &format!("{path}/status"),
-        &json!({ "status": { "phase": "Running", "podIP": address } }),
-    )
-    .await?;
-    Ok(path)
+    run.rest.create(&pod).await?;
+    Ok(POD.path(&run.namespace, job.uid()))
 }
 
 pub async fn end_job(run: &TestRun<'_>, job: &Value, pod: &str, exit_code: u8, report: Value) -> Result<()> {
@@ -115,7 +117,7 @@ async fn exit_beside_sidecar(run: &TestRun<'_>, pod: &str, report: Value) -> Res
     Ok(())
 }
 
-async fn fail_job(run: &TestRun<'_>, job: &Value, exit_code: u8, reason: &str) -> Result<()> {
+pub async fn fail_job(run: &TestRun<'_>, job: &Value, exit_code: u8, reason: &str) -> Result<()> {
     let report = json!({ "finished": true, "failures": [{ "tenant": "acme", "reason": reason, "message": "the cause" }] });
     end_job(run, job, &start_pod(run, job, json!({})).await?, exit_code, report).await
 }
@@ -344,14 +346,14 @@ pub async fn is_pod_deleted(run: &TestRun<'_>, path: &str) -> Result<bool> {
     }
 }
 
-fn consent_of(job: &Value) -> Result<JobConsent> {
+pub fn consent_of(job: &Value) -> Result<JobConsent> {
     let mut variables = job.items("/spec/template/spec/containers/0/env");
     let variable = variables.find(|variable| variable["name"] == CONSENT_VARIABLE);
     Ok(serde_json::from_str(variable.context("the Job has no consent")?.text("/value"))?)
 }
 
 /// Refuses the Job as kvbackup does without a valid consent, and sets the annotation that status asks for. Returns the next Job.
-async fn refuse_and_confirm(run: &TestRun<'_>, job: &Value) -> Result<Value> {
+pub async fn refuse_and_confirm(run: &TestRun<'_>, job: &Value) -> Result<Value> {
     fail_job(run, job, EXIT_REFUSED, "TenantNotEmpty").await?;
     let failures = job.number("/metadata/annotations/kvfleet.dev~1attempt") + 1;
     let token = format!("{}-{failures}", run.get(RESTORE, "undo")?.uid());

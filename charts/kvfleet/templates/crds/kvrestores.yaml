@@ -72,7 +72,7 @@ spec:
                 description: |-
                   The KvCluster's `status.clusterId`. It permits replacing the records of tenants that are not empty. Default: none.
 
-                  It covers the attempts that start within an hour. After that, or if the KvRestore is created again, status asks for a confirmation.
+                  It ends after an hour, when the restore stalls, or when the KvRestore is created again. Status then asks for a confirmation.
                 maxLength: 64
                 type: string
                 x-kubernetes-validations:
@@ -776,12 +776,16 @@ spec:
                 description: The validity of `acknowledgeDataLoss`. Absent without that field.
                 properties:
                   expiresAt:
-                    description: An attempt that starts after this time replaces no records. Absent if the KvRestore has come back from a backup of its namespace.
+                    description: An attempt that starts after this time replaces no records. Absent if the restore has stalled, or the KvRestore was created again.
                     format: date-time
                     type: string
                   id:
                     description: The uid of the KvRestore, or the last accepted value of its annotation `kvfleet.dev/confirm`.
                     type: string
+                  recorded:
+                    default: false
+                    description: Whether the cluster remembers this restore. If so, the same manifest needs a confirmation when it is created again.
+                    type: boolean
                 required:
                 - id
                 type: object

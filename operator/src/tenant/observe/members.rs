@@ -11,6 +11,7 @@ use kvfleet_api::{
     Code,
     access::{TenantAccess, TenantReport},
     admin::MemberReport,
+    backup::NoteRequest,
     tenant::{DeleteMode, TenantConfig, TenantStatus, Weight},
 };
 use kvfleet_client::admin::{self, AdminClient};
@@ -72,6 +73,12 @@ impl ShardMembers {
 
     pub async fn tenants(&self) -> Result<Vec<TenantReport>, Error> {
         self.try_each("list the tenants", |address| self.client.tenant_reports(address))
+            .await
+    }
+
+    /// Stores a note of a restore unless it exists, and returns the stored text.
+    pub async fn restore_note(&self, request: &NoteRequest) -> Result<Option<String>, Error> {
+        self.try_each("store a note", |address| self.client.restore_note(address, request))
             .await
     }
 

@@ -6,7 +6,7 @@ use kvfleet_api::{
     Code, Problem,
     access::{LEVEL_CLAIMS, TenantAccess},
     admin::LEVEL_SHARDS,
-    backup::{LEVEL_BACKUP, LEVEL_STANDBY},
+    backup::{LEVEL_BACKUP, LEVEL_RESTORE_NOTES, LEVEL_STANDBY},
 };
 use kvfleet_identity::fingerprint;
 use serde_json::{Value, json};
@@ -62,6 +62,11 @@ pub fn handle(state: &mut SimState, process: &SimProcess, head: &Parts, body: &V
             let result = group.moves.step(&mut group.tenants, body);
             result.map_or_else(|| reject(Code::Conflict, "the move is in another phase"), Ok)
         }
+        ("POST", ["transfers", "note"]) if process.version.starts_with("0.6.") => {
+            let note = (body.text("/id").to_owned(), body.text("/name").to_owned());
+            group.revision += 1;
+            Ok(group.notes.entry(note).or_insert_with(|| body["text"].clone()).clone())
+        }
         ("GET", ["settings"]) => Ok(group.settings.clone()),
         ("PUT", ["settings"]) => {
             if body.number("/generation") < group.settings.number("/settings/generation") {
@@ -110,7 +115,9 @@ pub fn handle(state: &mut SimState, process: &SimProcess, head: &Parts, body: &V
 fn report(state: &SimState, process: &SimProcess) -> Value {
     let own_id = state.id_of(process);
     let highest = |process: &SimProcess| {
-        if process.version.starts_with("0.5.") {
+        if process.version.starts_with("0.6.") {
+            LEVEL_RESTORE_NOTES
+        } else if process.version.starts_with("0.5.") {
             LEVEL_STANDBY
         } else if process.version.starts_with("0.4.") {
             LEVEL_CLAIMS

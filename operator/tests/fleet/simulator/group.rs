@@ -38,6 +38,8 @@ pub struct SimGroup {
     pub settings: Value,
     pub tenants: BTreeMap<String, Value>,
     pub moves: SimMoves,
+    /// The texts of the restores' notes, by transfer id and name.
+    pub notes: BTreeMap<(String, String), Value>,
 }
 
 impl SimGroup {
@@ -51,6 +53,7 @@ impl SimGroup {
             settings: json!({ "revision": 0, "settings": Settings::default() }),
             tenants: BTreeMap::new(),
             moves: SimMoves::default(),
+            notes: BTreeMap::new(),
         };
         voters.for_each(|voter| group.add(voter).voter = true);
         group

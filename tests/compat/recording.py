@@ -6,7 +6,11 @@ import time
 from pathlib import Path
 from typing import Any
 
-from harness.programs import tool
+from harness.programs import RELEASES, tool
+
+
+def releases_since(version: str) -> list[str]:
+    return list(RELEASES)[list(RELEASES).index(version) :]
 
 
 def create_repositories(home: Path) -> str:

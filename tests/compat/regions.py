@@ -1,7 +1,10 @@
 """Runs the programs of any release since 0.5.0 as a primary or a standby, to record their data or to open what was recorded."""
 
 import hmac
+import json
 import os
+import subprocess
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -9,6 +12,7 @@ from typing import Any
 
 from backups.standby.follower import Follower
 from compat.sharded_cluster import Cluster
+from harness.programs import TIMEOUT
 from harness.shards import LIMITS, Tenant, checked
 
 #: The regions share the repository, which is beside their directories.
@@ -42,6 +46,16 @@ class Region(Cluster):
     def restore_once(self, name: str) -> None:
         """Replaces a tenant's records with its newest recovery point, always with the same transfer id."""
         self.kvbackup("restore", REPOSITORY, "--shards=1", f"--tenant={name}", "--transfer=once", f"--overwrite={self.cluster_id}")
+
+    def restore_as_job(self, transfer: str, uid: str, *flags: str) -> Any:
+        """Restores the tenant `jobs` with the consent of a new KvRestore. Returns the reason of each failure."""
+        consent = {"id": uid, "job": "0", "expiresMs": int(time.time() + 3600) * 1000, "confirmed": False}
+        report = self.directory / "report.json"
+        request = [REPOSITORY, "--shards=1", "--tenant=jobs", f"--transfer={transfer}", f"--overwrite={self.cluster_id}", *flags]
+        command = [self.backup_program, "restore", *self.backup_flags(), *request, f"--report-file={report}"]
+        variables = os.environ | {"KVBACKUP_CONSENT": json.dumps(consent)}
+        subprocess.run(command, cwd=self.directory, env=variables, check=False, timeout=4 * TIMEOUT)
+        return [failure["reason"] for failure in json.loads(report.read_text()).get("failures", [])]
 
     @contextmanager
     def follower(self, mode: str, primary_id: str) -> Iterator[Follower]:

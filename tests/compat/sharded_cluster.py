@@ -1,7 +1,8 @@
-"""Runs the programs of any release since 0.4.0 as shards of one member, to record their data or to open what was recorded."""
+"""Runs the programs of any release since 0.4.0 as a cluster of shards, to record their data or to open what was recorded."""
 
 import hashlib
 import json
+import os
 import shutil
 import signal
 import subprocess
@@ -12,9 +13,10 @@ from typing import Any
 from urllib.parse import quote
 
 from compat import redis_data
+from harness.group import Kvnode
 from harness.programs import TIMEOUT
 from harness.redis_wire import Wire
-from harness.shards import Shards, Tenant, checked
+from harness.shards import Shard, Shards, Tenant, checked
 
 #: The fields of an exported record that are compared. Later versions may add others.
 FIELDS = ("kind", "content_type", "meta", "revision", "create_revision", "created_at", "updated_at", "expires_at")
@@ -71,12 +73,13 @@ class Cluster(Shards):
             for data in self.data_directories():
                 subprocess.run(["cp", "--archive", "--sparse=always", data / "sm", data.with_suffix(".rows")], check=True)
 
-    def cut_power(self) -> None:
-        """Kills the members. Only their logs keep the changes since `save_rows`."""
+    def cut_power(self, spared: Sequence[Kvnode] = ()) -> None:
+        """Kills all members but `spared`. Only their logs keep the changes since `save_rows`."""
         for member, data in zip(self.members, self.data_directories(), strict=True):
-            member.kill()
-            shutil.rmtree(data / "sm")
-            data.with_suffix(".rows").rename(data / "sm")
+            if member not in spared:
+                member.kill()
+                shutil.rmtree(data / "sm")
+                data.with_suffix(".rows").rename(data / "sm")
 
     def identity(self) -> dict[str, Any]:
         """Returns the fields of `recorded` with which the data is opened again."""
@@ -84,6 +87,17 @@ class Cluster(Shards):
 
     def reports(self) -> list[Any]:
         return [{"tenants": checked(shard.call("GET", "tenants")), "moves": shard.moves()} for shard in self.shards]
+
+
+class ReplicatedCluster(Cluster):
+    """Two shards of three members. Their logs store the peer port, so it is fixed, and concurrent runs differ in their addresses."""
+
+    network = f"127.{2 + os.getpid() % 250}"
+    peer_port = 17_946
+
+    def __init__(self, kvnode: Path, home: Path, recorded: Any = None, flags: Sequence[str] = ()) -> None:
+        super().__init__(kvnode, home, 2, recorded, flags)
+        self.size = 3
 
 
 def contents(tenant: Tenant) -> dict[str, dict[str, str]]:
@@ -95,6 +109,11 @@ def contents(tenant: Tenant) -> dict[str, dict[str, str]]:
         value = tenant.call("GET", f"keys/{quote(item['key'])}").raise_for_status().content
         records[ascii(item["key"])] = " ".join([*(str(item.get(field)) for field in FIELDS), hashlib.sha256(value).hexdigest()])
     return {"redis": redis_data.digests(redis_data.read(Wire(tenant))), "rest": records}
+
+
+def metric(shard: Shard, member: Kvnode, name: str) -> float:
+    lines = shard.call("GET", "metrics", member=member).text.splitlines()
+    return next(float(line.split()[1]) for line in lines if line.startswith(f"kvfleet_{name} "))
 
 
 def count_once(tenant: Tenant) -> int:

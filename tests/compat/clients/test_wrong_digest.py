@@ -5,6 +5,7 @@ import signal
 
 import pytest
 import redis
+from compat.sharded_cluster import metric
 from harness.programs import RELEASES, TIMEOUT, built, output, wait_for
 from harness.shards import Shards, checked
 from moves.paged import FLAGS, entries, wait_until_reaped
@@ -46,11 +47,6 @@ def scrub(shard):
     return [checked(shard.call("POST", "scrub", member=member))["clean"] for member in shard.members]
 
 
-def metric(shard, member, name):
-    lines = shard.call("GET", "metrics", member=member).text.splitlines()
-    return next(float(line.split()[1]) for line in lines if line.startswith(f"kvfleet_{name} "))
-
-
 def restart(shard, *members):
     for member in members:
         member.kill(signal.SIGTERM)
@@ -73,7 +69,7 @@ def test_write_to_a_torn_collection_destroys_nothing(tmp_path, level):
         assert scrub(shard) == [True]
 
 
-def test_shard_that_the_previous_release_has_quarantined_returns(tmp_path):
+def test_shard_that_0_5_0_has_quarantined_returns(tmp_path):
     earlier = [output("dev/before", RELEASES["0.5.0"])]
     with Shards(tmp_path, count=1, size=3, flags=[*FLAGS, "--election-timeout=3s"], program=earlier) as shards:
         shard, tenant, other = shards[0], shards.new_tenant(), shards.new_tenant()

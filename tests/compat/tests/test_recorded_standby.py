@@ -5,15 +5,16 @@ from dataclasses import replace
 
 import pytest
 from compat import paged_data, redis_data
-from compat.recording import as_recorded
+from compat.recording import as_recorded, releases_since
 from compat.regions import REPOSITORY, Region
 from compat.sharded_cluster import contents
-from harness.programs import RELEASES, background, built
+from harness.programs import background, built
 from harness.redis_wire import Wire
 from harness.shards import checked
 
 # Earlier releases have none of these.
-pytestmark = pytest.mark.parametrize("release", list(RELEASES)[list(RELEASES).index("0.5.0") :])
+every_release = pytest.mark.parametrize("release", releases_since("0.5.0"))
+with_queues_and_notes = pytest.mark.parametrize("release", releases_since("0.6.0"))
 
 TENANTS = ("jobs", "restored", "interrupted")
 #: The step of the standby's seals, and that of the primary and its backup.
@@ -56,6 +57,7 @@ def assert_unchanged_and_writable(region, recorded, step, names=TENANTS):
     assert (scrub["clean"], scrub["correctedAtMs"]) == (True, 0)
 
 
+@every_release
 def test_stored_data_is_unchanged_and_writable_with_its_passwords(recorded, primary):
     intruder = replace(primary.tenant("restored"), name="jobs")
     assert intruder.request("GET", "keys/bits").status_code == 401
@@ -65,6 +67,7 @@ def test_stored_data_is_unchanged_and_writable_with_its_passwords(recorded, prim
     assert redis_digests(primary.tenant("restored")) == recorded["steps"][NEWEST + 1]["contents"]["restored"]["redis"]
 
 
+@every_release
 def test_restored_data_is_unchanged_and_writable(recorded, tmp_path):
     with Region(built("kvnode"), tmp_path / "new") as region:
         region.kvbackup("restore", REPOSITORY, "--shards=1", f"--time={recorded['steps'][1]['time']}")
@@ -73,6 +76,30 @@ def test_restored_data_is_unchanged_and_writable(recorded, tmp_path):
         assert_unchanged_and_writable(region, recorded, 1)
 
 
+@with_queues_and_notes
+def test_used_consent_stays_used(recorded, primary):
+    for transfer in ("consent-in-rows", "consent-in-log"):
+        assert primary.restore_as_job(transfer, "second", f"--time={recorded['steps'][1]['time']}") == ["TenantNotEmpty"]
+    assert contents(primary.tenant("jobs")) == recorded["steps"][NEWEST]["contents"]["jobs"]
+
+
+@with_queues_and_notes
+@pytest.mark.parametrize("queue_in", ["log", "rows"])
+def test_queued_round_is_discarded_in_a_promotion_without_the_repository(recorded, tmp_path, queue_in):
+    shutil.rmtree(tmp_path / "repository")
+    if queue_in == "rows":
+        shutil.rmtree(tmp_path / "standby/s0/s0-0/sm")
+        (tmp_path / "standby/final-rows").rename(tmp_path / "standby/s0/s0-0/sm")
+    with Region(built("kvnode"), tmp_path / "standby", recorded["standby"]) as standby:
+        assert as_recorded(standby.stages(), recorded["stages"]) == recorded["stages"]
+        with standby.follower("force", recorded["primary"]["cluster"]) as promotion:
+            assert not any(promotion.warned("incomplete", name) for name in TENANTS)
+        for name in TENANTS:
+            standby.put_tenant(name)
+        assert_unchanged_and_writable(standby, recorded, SEALED)
+
+
+@pytest.mark.parametrize("release", ["0.5.0"])
 def test_stages_are_promoted_without_the_repository(recorded, standby, tmp_path):
     assert as_recorded(standby.stages(), recorded["stages"]) == recorded["stages"]
     shutil.rmtree(tmp_path / "repository")
@@ -86,6 +113,7 @@ def test_stages_are_promoted_without_the_repository(recorded, standby, tmp_path)
     assert_unchanged_and_writable(standby, recorded, SEALED, ["jobs", "restored"])
 
 
+@every_release
 def test_backup_and_stages_are_continued_in_a_planned_promotion(recorded, primary, standby):
     for name in TENANTS:
         primary.put_tenant(name, "ReadOnly")

@@ -75,7 +75,8 @@ class Shard(Group):
         self.cluster, self.number, self.certs, self.cluster_id = cluster, number, cluster.certs, cluster.cluster_id
         self.directory.mkdir(exist_ok=True)
         for ordinal, member in enumerate(self.members):
-            member.name, member.host = f"s{number}-{ordinal}", f"127.1.{number}.{ordinal + 1}"
+            member.name, member.host = f"s{number}-{ordinal}", f"{cluster.network}.{number}.{ordinal + 1}"
+            member.peer = cluster.peer_port or member.peer
             member.data, member.redis = cluster.ports
             member.url = f"http://{member.host}:{member.data}"
         self.admin_http = httpx.Client(verify=self.operator_tls(), trust_env=False, timeout=TIMEOUT)
@@ -101,7 +102,7 @@ class Shard(Group):
 
     def start(self, member):
         libraries = f"{self.cluster.resolver} {os.environ.get('LD_PRELOAD', '')}"
-        member.start(self.command(member), env=os.environ | {"LD_PRELOAD": libraries})
+        member.start(self.command(member), env=os.environ | {"LD_PRELOAD": libraries, "SHARD_NETWORK": self.cluster.network})
 
     def member(self):
         """Returns the first running member."""
@@ -140,6 +141,11 @@ def checked(response):
 
 class Shards:
     """Use it as `with Shards(…) as shards`. It has `count` shards of `size` members, and `shards[1]` is a `Shard`."""
+
+    #: The first half of the members' addresses.
+    network = "127.1"
+    #: The peer port of all members. By default, each gets a free one.
+    peer_port = None
 
     def __init__(self, directory, count=2, size=1, flags=(), program=None):
         self.directory, self.count, self.size, self.flags = directory, count, size, flags

@@ -42,6 +42,7 @@ use kvfleet_node_core::{config::Config, logging::LevelHandle};
 use tokio::runtime::Handle;
 
 pub use error::{LifecycleError, with_sources};
+pub use memory_limit::size_threads;
 pub use signals::Signals;
 
 /// Time that startup gets to exit after a signal. If it hangs in a system call, the process is then terminated, and the next start recovers

@@ -3,20 +3,63 @@
 use std::{
     io,
     path::PathBuf,
-    sync::atomic::{AtomicBool, Ordering},
-    thread::{self, available_parallelism},
+    sync::{
+        atomic::{AtomicBool, Ordering},
+        mpsc,
+    },
+    thread,
     time::Duration,
 };
 
-use kvfleet_node_core::runtime::{
-    cgroup::SystemMemory,
-    memory::{self, DEFAULT_LIMIT, MIN_LIMIT, MemoryBudget},
+use kvfleet_node_core::{
+    config::{Config, DataLocation, Mode},
+    runtime::{
+        cgroup::SystemMemory,
+        memory::{self, DEFAULT_LIMIT, MIN_LIMIT, MemoryBudget},
+        threads,
+    },
 };
 use kvfleet_node_state::storage;
 use kvfleet_units::quantity::format;
 
+use super::temp_dir::SHM_PATH;
+
 /// A cgroup of version 1 sends no notification when its limit changes.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Longest wait for the data directory's file system before the health port opens.
+const FILE_SYSTEM_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Fixes the number of threads that serve tenants. Call this before the runtimes start.
+///
+/// # Errors
+/// Fails if the process has no file descriptor or thread left.
+pub fn size_threads(config: &Config) -> io::Result<()> {
+    let data_dir = match &config.mode {
+        Mode::Cluster { data_dir, .. }
+        | Mode::SingleNode {
+            data: DataLocation::Persistent(data_dir),
+            ..
+        } => data_dir.clone(),
+        Mode::SingleNode {
+            data: DataLocation::InMemory,
+            ..
+        } => SHM_PATH.into(),
+        Mode::SingleNode { .. } => std::env::temp_dir(),
+    };
+
+    // The directory may not exist yet, and its file system may hang. One that does not respond is not in memory.
+    let (sender, receiver) = mpsc::channel();
+    thread::Builder::new().name("data-volume".to_owned()).spawn(move || {
+        let existing = data_dir.ancestors().find(|directory| directory.exists());
+        // Fails only after the timeout.
+        let _ = sender.send(existing.and_then(storage::tmpfs_bytes));
+    })?;
+    let tmpfs = receiver.recv_timeout(FILE_SYSTEM_TIMEOUT).unwrap_or(None);
+
+    let (limit, _) = choose(config.memory_limit, SystemMemory::detect()?, tmpfs);
+    threads::set_for_limit(limit);
+    Ok(())
+}
 
 /// Sets the limit, and starts a thread that updates it until the process exits. Further calls do nothing. Blocks while the disk is stalled.
 pub(super) fn follow(configured: Option<u64>, data_dir: PathBuf) -> io::Result<()> {
@@ -25,11 +68,9 @@ pub(super) fn follow(configured: Option<u64>, data_dir: PathBuf) -> io::Result<(
         return Ok(());
     }
     let detect = move || SystemMemory::detect().map(|system| choose(configured, system, storage::tmpfs_bytes(&data_dir)));
-    // The number of threads does not follow the CPU limit.
-    let cpus = available_parallelism().map_or(1, usize::from);
     let (limit, warnings) = detect()?;
     memory::set_limit(limit);
-    log_sizes(&warnings, cpus);
+    log_sizes(&warnings);
     let poll = move || loop {
         thread::sleep(POLL_INTERVAL);
         // After an error, the last limit applies until the next poll.
@@ -37,13 +78,13 @@ pub(super) fn follow(configured: Option<u64>, data_dir: PathBuf) -> io::Result<(
             && limit != memory::limit()
         {
             memory::update_limit(limit);
-            log_sizes(&warnings, cpus);
+            log_sizes(&warnings);
         }
     };
     thread::Builder::new().name("memory-limit".to_owned()).spawn(poll).map(drop)
 }
 
-fn log_sizes(warnings: &[String], cpus: usize) {
+fn log_sizes(warnings: &[String]) {
     for warning in warnings {
         tracing::warn!("{warning}");
     }
@@ -51,6 +92,12 @@ fn log_sizes(warnings: &[String], cpus: usize) {
         tracing::warn!(
             "the block cache cannot shrink to fit the lowered memory limit, so this member may be killed under load; raise the limit, \
              or restart the member unless the operator does"
+        );
+    }
+    if threads::needs_restart() {
+        tracing::warn!(
+            "the threads no longer fit the lowered memory limit, so this member may be killed under load; raise the limit, or restart \
+             the member unless the operator does"
         );
     }
     let budget = MemoryBudget::current();
@@ -63,7 +110,8 @@ fn log_sizes(warnings: &[String], cpus: usize) {
         block_cache = %format(budget.block_cache),
         log_cache = %format(budget.log_cache),
         feed_cache = %format(budget.feed_cache),
-        cpus,
+        cpus = threads::cpus(),
+        threads = threads::count(),
         "sized the member's memory and threads"
     );
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use kvfleet_node_state::storage;
 
 /// Linux's in-memory file system.
-const SHM_PATH: &str = "/dev/shm";
+pub(super) const SHM_PATH: &str = "/dev/shm";
 /// The log and the disk reserve need about 640 MiB. Containers have 64 MiB by default.
 const MIN_SHM_FREE_BYTES: u64 = 1 << 30;
 

@@ -4,12 +4,15 @@ use axum::{Json, extract::State};
 use kvfleet_api::admin::MemberReport;
 
 use super::context::{AdminContext, storage_used};
-use crate::{runtime::memory, telemetry::rewrites};
+use crate::{
+    runtime::{memory, threads},
+    telemetry::rewrites,
+};
 
 pub(super) async fn report(State(member): State<AdminContext>) -> Json<MemberReport> {
     let status = member.group.status();
     let view = member.views.latest();
-    let restart = memory::needs_restart().then_some(MemberReport::MEMORY_LIMIT_LOWERED);
+    let restart = (memory::needs_restart() || threads::needs_restart()).then_some(MemberReport::MEMORY_LIMIT_LOWERED);
     let rewritten = rewrites::has_recent_warning().then_some(MemberReport::COLLECTIONS_REWRITTEN);
     Json(MemberReport {
         cluster_id: member.identity.cluster.to_string(),

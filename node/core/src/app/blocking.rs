@@ -4,10 +4,7 @@
 //! tenant gets a fair share of those slots ([`SharePool`]), and the rest wait here until their deadlines. A read whose client has
 //! disconnected or whose deadline has passed stops at the next row, and holds its slot until then.
 
-use std::{
-    sync::{Arc, Weak},
-    thread::available_parallelism,
-};
+use std::sync::{Arc, Weak};
 
 use kvfleet_api::Code;
 use tokio::time::Instant;
@@ -18,6 +15,7 @@ use crate::{
         scheduler,
     },
     protocol::problem::Failure,
+    runtime::threads,
     state::TenantId,
     storage::StoreError,
 };
@@ -44,7 +42,7 @@ pub(super) struct ReadPools {
 
 impl ReadPools {
     pub(super) fn new() -> Self {
-        let cpus = available_parallelism().map_or(1, |cpus| cpus.get() as u64);
+        let cpus = threads::count() as u64;
         ReadPools {
             points: SharePool::new(MAX_POINT_READS),
             // A single tenant gets half of the slots, and needs at least one.

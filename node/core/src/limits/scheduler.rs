@@ -20,6 +20,7 @@ use std::{
     time::Duration,
 };
 
+use kvfleet_node_state::resources::threads;
 use tokio::time::Instant;
 
 use self::{account::Account, gate::Gate, throttle::Throttle};
@@ -63,9 +64,9 @@ pub struct SchedulerStats {
 }
 
 impl Scheduler {
-    /// Creates a scheduler for the CPUs that the process may use.
+    /// Creates a scheduler for the threads that serve tenants.
     pub fn for_this_process() -> Self {
-        Self::new(std::thread::available_parallelism().map_or(1, |cpus| u32::try_from(cpus.get()).unwrap_or(u32::MAX)))
+        Self::new(u32::try_from(threads::count()).unwrap_or(u32::MAX))
     }
 
     fn new(cpus: u32) -> Self {

@@ -7,7 +7,7 @@ use std::{
 
 use tokio::{runtime::Handle, task::JoinHandle};
 
-use super::threads;
+use super::runtimes;
 
 /// Spawns a task on the Raft runtime, or on the current runtime if there is none.
 pub(crate) fn spawn<F>(future: F) -> JoinHandle<F::Output>
@@ -15,7 +15,7 @@ where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
 {
-    match threads::raft_handle() {
+    match runtimes::raft_handle() {
         Some(raft) => raft.spawn(future),
         None => tokio::spawn(future),
     }
@@ -28,7 +28,7 @@ where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
 {
-    match threads::raft_handle() {
+    match runtimes::raft_handle() {
         Some(raft) => raft.spawn(future).await.map_err(io::Error::other),
         None => Ok(future.await),
     }
@@ -41,7 +41,7 @@ pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
 
 /// Runs a future on a dedicated OS thread, where it may block. Must be called within a runtime.
 pub(crate) fn thread(name: &str, future: impl Future<Output = ()> + Send + 'static) -> io::Result<()> {
-    let runtime = threads::raft_handle().unwrap_or_else(Handle::current);
+    let runtime = runtimes::raft_handle().unwrap_or_else(Handle::current);
     let work = move || runtime.block_on(future);
     std::thread::Builder::new().name(name.to_owned()).spawn(work).map(drop)
 }

@@ -114,7 +114,7 @@ impl<T: Send + 'static> Pool<T> {
             jobs: BTreeMap::new(),
             last_job: 0,
             next_tenant: 0,
-            cpus: std::thread::available_parallelism().map_or(1, usize::from),
+            cpus: crate::resources::threads::count(),
             queued: 0,
             queued_bytes: BTreeMap::new(),
             mean: Duration::ZERO,

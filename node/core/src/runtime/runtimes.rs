@@ -15,6 +15,7 @@ use std::{
     time::Duration,
 };
 
+use kvfleet_node_state::resources::threads;
 use tokio::runtime::{Builder, Handle, Runtime};
 
 /// The openraft core is a single task that all other Raft work waits for. A second thread would add a cross-thread wakeup per
@@ -60,8 +61,7 @@ impl Runtimes {
             let handle = handle.clone();
             build_named(name, builder.on_thread_start(move || RAFT_HANDLE.set(Some(handle.clone()))))
         };
-        // Uses Tokio's default of one worker per CPU. That honours the cgroup's CPU quota, rounded down to at least one.
-        let tenants = build("tenants", &mut Builder::new_multi_thread())?;
+        let tenants = build("tenants", Builder::new_multi_thread().worker_threads(threads::count()))?;
         let member = build("member", Builder::new_multi_thread().worker_threads(MEMBER_WORKERS))?;
         Ok(Runtimes { raft, tenants, member })
     }

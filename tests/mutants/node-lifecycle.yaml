@@ -59,3 +59,11 @@ prepare: [[make, programs]]
 check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, "gaps::a_leader_whose_disk_freezes"]
 fails_with: the subscriber's connection is still open
 minutes: 10
+---
+name: threads-ignore-the-memory-limit
+proves: the threads of a large node cannot push a member beyond its memory limit
+file: node/state/src/resources/threads.rs
+find: limit.map_or(usize::MAX, allowed)
+replace: limit.map_or(usize::MAX, |_| usize::MAX)
+prepare: [[make, programs]]
+check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, "resize::memory_limit_bounds_the_threads"]

@@ -14,7 +14,7 @@ check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "raft::tests::e
 ---
 name: a-full-disk-blocks-revocation
 proves: a credential can be revoked while the disks are full
-file: node/core/src/raft/leadership/leader_health.rs
+file: node/core/src/raft/leadership/disk_demand.rs
 find: AccountChange::CreateToken(_) | AccountChange::CreateUser(_)
 replace: AccountChange::CreateToken(_) | AccountChange::CreateUser(_) | AccountChange::DeleteAllTokens
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "raft::tests::accounts::full_disks"]

@@ -191,8 +191,8 @@ check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests:
 name: a-restore-replaces-records-without-consent
 proves: a commit replaces records only if the caller allows it
 file: node/state/src/state/transfers/commit.rs
-find: if !replace && batch.usage(tenant.id).live_keys() > 0 {
-replace: if !replace && batch.usage(tenant.id).live_keys() == u64::MAX {
+find: batch.usage(tenant).live_keys() > 0
+replace: batch.usage(tenant).live_keys() == u64::MAX
 check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests::transfers"]
 ---
 name: a-restore-reuses-revisions

@@ -172,6 +172,14 @@ impl FaultCluster {
         wait::until(TIMEOUT, async || self.group.token(tenant)).await
     }
 
+    /// Restarts a member, which then counts this many CPUs.
+    pub async fn restart_with_cpus(&mut self, index: usize, cpus: usize) -> Result<()> {
+        self.member(index).kill()?;
+        self.member(index).env.push(("TOKIO_WORKER_THREADS".to_owned(), cpus.to_string()));
+        self.start_member(index)?;
+        self.wait_all_ready().await
+    }
+
     /// Marks the test as passed and removes the cluster, including its logs.
     pub fn finish(mut self) {
         self.finished = true;

@@ -48,6 +48,7 @@ async fn fill(cluster: &FaultCluster) -> Result<()> {
 #[test]
 fn member_reports_its_limit_and_asks_for_a_restart_only_if_the_block_cache_does_not_fit() {
     harness::on_cluster(one_member(2_048), async |cluster| {
+        cluster.restart_with_cpus(0, 2).await?;
         for (limit_mib, needs_restart) in [(511, true), (512, false), (3_072, false), (400, true)] {
             resize(cluster, limit_mib).await?;
             let report = cluster.report(0).await?;
@@ -58,6 +59,26 @@ fn member_reports_its_limit_and_asks_for_a_restart_only_if_the_block_cache_does_
         cluster.member(0).kill()?;
         cluster.start_member(0)?;
         cluster.wait_all_ready().await?;
+        ensure!(!cluster.report(0).await?.needs_restart(), "one restart is enough");
+        Ok(())
+    });
+}
+
+#[test]
+fn memory_limit_bounds_the_threads_of_a_member_on_a_large_node() {
+    harness::on_cluster(one_member(1_024), async |cluster| {
+        cluster.restart_with_cpus(0, 192).await?;
+        let threads = std::fs::read_dir(format!("/proc/{}/task", cluster.member(0).process()?.id()))?.count();
+        ensure!(threads < 100, "{threads} threads");
+
+        // 13 threads are running, and these limits allow 7 and 6.
+        for (limit_mib, needs_restart) in [(640, false), (639, true)] {
+            resize(cluster, limit_mib).await?;
+            let report = cluster.report(0).await?;
+            ensure!(report.needs_restart() == needs_restart, "at {limit_mib} MiB: {report:?}");
+        }
+
+        cluster.restart_with_cpus(0, 192).await?;
         ensure!(!cluster.report(0).await?.needs_restart(), "one restart is enough");
         Ok(())
     });

@@ -75,13 +75,15 @@ impl Volume {
         tool::run("fsfreeze", &["--unfreeze", &self.mount]).map(drop)
     }
 
-    /// Allocates a filler file so that `leave` bytes remain free. Fails if fewer are free already.
+    /// Allocates or extends a filler file so that `leave` bytes remain free. Fails if fewer are free already.
     pub fn fill(&self, leave: u64) -> Result<()> {
         let free = tool::run("df", &["--output=avail", "--block-size=1", &self.mount])?;
         let free: u64 = free.lines().last().unwrap_or_default().trim().parse().context("df")?;
         let length = free.checked_sub(leave);
         let length = length.with_context(|| format!("only {free} bytes are free in {}", self.mount))?;
-        tool::run("fallocate", &["--length", &length.to_string(), &self.filler_path()]).map(drop)
+        let offset = std::fs::metadata(self.filler_path()).map_or(0, |filler| filler.len());
+        let offset = format!("--offset={offset}");
+        tool::run("fallocate", &[&offset, "--length", &length.to_string(), &self.filler_path()]).map(drop)
     }
 
     /// Removes the file that [`Volume::fill`] created.

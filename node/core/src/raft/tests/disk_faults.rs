@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     raft::{Group, ProposeError},
-    state::{Command, DeleteResult, OpResponse, Response},
+    state::{Command, DeleteResult, Exemption, Level, LongWriteStep, OpResponse, Response, Slice, Write},
 };
 
 impl TestCluster {
@@ -102,6 +102,86 @@ async fn only_member_without_space_transfers_leadership() {
     let next = cluster.wait_for_other_leader(leader).await;
     cluster.put(leader, "through the full member", "v").await;
     assert_eq!(cluster.leader().await, next, "leadership does not move again");
+}
+
+/// Returns a write that replaces a value of 100 kB, and adds no data.
+fn rewrite() -> Command {
+    let Command::Write(write) = put("k", &"v".repeat(100_000)) else {
+        unreachable!()
+    };
+    Command::Write(Write {
+        exemption: Exemption::Shrinks,
+        ..write
+    })
+}
+
+fn set_usable_space(cluster: &TestCluster, members: &[usize], bytes: u64) {
+    for idx in members {
+        cluster.transport(*idx).disk_space().set_local_usable(bytes);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn write_that_replaces_data_needs_usable_space_on_a_quorum() {
+    let (cluster, leader, others) = TestCluster::with_stable_leader().await;
+    (0..3).for_each(|idx| cluster.set_free_space(idx, 0));
+    set_usable_space(&cluster, &others, 99_000);
+    cluster.propose_until(leader, rewrite(), is_no_space).await;
+    assert!(cluster.group(leader).propose(delete("k"), deadline()).await.is_ok());
+
+    set_usable_space(&cluster, &others[..1], 101_000);
+    cluster.propose_until(leader, rewrite(), Result::is_ok).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sealed_long_write_keeps_the_space_that_it_needs() {
+    let (cluster, leader, _) = TestCluster::with_stable_leader().await;
+    let group = cluster.group(leader);
+    let Command::Write(write) = rewrite() else { unreachable!() };
+    cluster.propose_until(leader, rewrite(), Result::is_ok).await;
+    let has_level = |group: &Group| group.local_read().is_ok_and(|point| point.view.level() >= Level::JOURNAL_SIZE);
+    cluster.wait_for(leader, "the feature level", has_level).await;
+
+    // The rows alone would fit, but not beside the journal.
+    set_usable_space(&cluster, &[leader], 150_000);
+    let limit = deadline();
+    while group.check_long_write_space(&write).is_ok() {
+        assert!(Instant::now() < limit, "timed out: the long write may begin");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+
+    let _turn = group.long_write_turn().await.unwrap();
+    let tenant = write.tenant;
+    let step = |step| Command::LongWrite { tenant, id: 1, step };
+    let stage = LongWriteStep::Stage {
+        number: 0,
+        slice: Slice {
+            operations: write.operations,
+            pages: Vec::new(),
+        },
+        may_grow: false,
+    };
+    for command in [LongWriteStep::Begin, stage, LongWriteStep::Seal { notifications: None }].map(step) {
+        assert!(matches!(group.propose(command, deadline()).await, Ok(Response::Written { .. })));
+    }
+    assert_eq!(group.propose(rewrite(), deadline()).await, Err(ProposeError::NoSpace));
+    assert!(group.propose(step(LongWriteStep::Finish), deadline()).await.is_ok());
+    assert!(group.propose(rewrite(), deadline()).await.is_ok());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_with_a_full_disk_hands_over_to_members_at_their_reserve() {
+    let (cluster, leader, others) = TestCluster::with_stable_leader().await;
+    cluster.put(leader, "k", "v").await;
+    (0..3).for_each(|idx| cluster.set_free_space(idx, 0));
+    set_usable_space(&cluster, &others, 0);
+    cluster.propose_until(leader, put("new", "v"), is_no_space).await;
+
+    cluster.faults(leader).set(DiskMode::Full);
+    cluster.propose_until(others[0], delete("absent"), Result::is_ok).await;
+    let next = cluster.wait_for_other_leader(leader).await;
+    cluster.propose_until(next, delete("k"), Result::is_ok).await;
+    cluster.faults(leader).set(DiskMode::Healthy);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -125,6 +125,24 @@ fn leader_checks_the_conditions_and_the_net_growth() {
 }
 
 #[test]
+fn row_has_the_size_of_the_journal_from_level_10() {
+    let (mut shard, write) = shard_and_write();
+    shard.run_all([9, 10].map(|level| Command::RaiseLevel { level: Level(level) }));
+    shard.run_all(commands(&write));
+    let mut shard = shard.reopen();
+    let row = shard.view().reader.get(Keyspace::Meta, keys::LONG_WRITE).unwrap().unwrap();
+    assert_golden_file("src/state/tests/golden/journal-size.txt", [("row", row)].into_iter());
+
+    let mut pending: u64 = write.operations.iter().map(Operation::disk_bytes).sum();
+    for slice in Slice::cut(&write.operations, WorkLimit::rows(1)) {
+        assert_eq!(shard.view().long_write().unwrap().pending_bytes(), pending);
+        shard.run(step(LongWriteStep::Finish));
+        pending -= slice.disk_bytes();
+    }
+    assert_eq!((pending, shard.view().long_write()), (0, None));
+}
+
+#[test]
 fn golden_steps_and_row_are_stable_and_need_level_9() {
     let mut commands = commands(&Write::single(ACME, operation(new_list("k", &numbered(0..1)))));
     commands.push(step(LongWriteStep::Finish));

@@ -74,6 +74,50 @@ fn revision_rises_above_the_source_and_never_falls() {
     assert!(shard.view().revision() < 1 << 53);
 }
 
+/// Stages a transfer and the first write of the empty tenant, and commits the transfer with no consent to replace records.
+fn commit_during_long_write(level: Level, is_sealed: bool) -> (TestShard, Response) {
+    let step = |step| Command::LongWrite { tenant: ACME, id: 7, step };
+    let mut shard = TestShard::with_transfers();
+    shard.run_all((Level::BACKUP.0 + 1..=level.0).map(|level| Command::RaiseLevel { level: Level(level) }));
+    shard.stage_with("t", mixed_entries());
+
+    let slice = Slice {
+        operations: vec![Operation::Put(new_put("order", "v"))],
+        pages: Vec::new(),
+    };
+    let stage = LongWriteStep::Stage {
+        number: 0,
+        slice,
+        may_grow: true,
+    };
+    shard.run_all([step(LongWriteStep::Begin), step(stage)]);
+    let seal = step(LongWriteStep::Seal { notifications: None });
+    if is_sealed {
+        shard.run(seal.clone());
+    }
+
+    let response = shard.run(commit(name("t", "acme"), STAGED, 100, existing("uid-1", false)));
+    if !is_sealed {
+        assert_eq!(shard.run(seal), refused(Refusal::TenantRestored));
+    }
+    shard.run(step(LongWriteStep::Finish));
+    (shard, response)
+}
+
+#[test]
+fn sealed_long_write_makes_its_tenant_not_empty() {
+    let (shard, response) = commit_during_long_write(Level::SEALED_RECORDS, true);
+    assert_eq!(response, denied(TransferRefusal::NotEmpty));
+    assert_eq!(shard.current("order").unwrap().value, "v");
+
+    let (shard, response) = commit_during_long_write(Level::SEALED_RECORDS, false);
+    returned(response);
+    assert_eq!(shard.current("order"), None);
+
+    // Members of release 0.6.0 accept this commit, and all members must agree.
+    returned(commit_during_long_write(Level::LONG_WRITES, true).1);
+}
+
 #[test]
 fn refused_commit_changes_nothing() {
     let mut shard = TestShard::with_transfers();

@@ -17,7 +17,7 @@ test: ## run the script, unit, process, model, backup, client and command-line t
 	@dev/preflight rust python disk=10
 	@dev/steps python-packages+build-tests
 	@dev/in-memory dev/steps --keep-going test-libraries,test-processes,test-doc+test-cli,test-moves,test-scripts+test-backups,test-model,test-clients,test-redis-alone
-test-all: ## run the checks of CI with SIZE=full, and the interoperability, fuzz, browser, image, release, installation, newest-Kubernetes and e2e tests
+test-all: ## run the checks of CI with SIZE=full, and the integration, simulation, compatibility, interoperability, fuzz, browser, image, release, installation, newest-Kubernetes and e2e tests
 	@$(MAKE) SIZE=full all-suites
 # Most suites spend about half of their time waiting, so two sequences of similar duration run at once.
 # `test` starts with three suites in parallel. The other sequence therefore starts with suites that tolerate a busy machine.

@@ -173,7 +173,7 @@ impl Reason {
     pub const CLUSTER_UNAVAILABLE: Self = Self("ClusterUnavailable");
     /// Accepted is unknown: `maintenance.paused` of the KvCluster is true.
     pub const CLUSTER_PAUSED: Self = Self("ClusterPaused");
-    /// Accepted is unknown: the tenant is placed once a KvRestore has completed.
+    /// Tenant: Accepted is unknown until a KvRestore has completed. KvBackup: Velero is filling the volume of its repository.
     pub const RESTORING: Self = Self("Restoring");
     /// Accepted is unknown: the KvCluster is a standby, and the tenant is not promoted yet.
     pub const STANDBY: Self = Self("Standby");

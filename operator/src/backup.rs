@@ -129,6 +129,11 @@ async fn run_agent(
     now: Timestamp,
 ) -> Activity {
     let backup = validated.backup;
+    // The pods only delay a later change, so this failure must not report a working backup as stopped. The next poll repeats the attempt.
+    if let Err(error) = agent::delete_ended_pods(context, backup).await {
+        tracing::warn!(backup = backup.name_any(), error = %chain(&error), "cannot delete the agent's ended pods");
+    }
+
     let usable = match cluster.and_then(|cluster| context.caches.standby_of(cluster)).zip(cluster) {
         // A promoted tenant takes writes, which must not wait for the slowest tenant.
         Some((restore, cluster)) if restore.has_restored_into(cluster) => Ok(cluster),

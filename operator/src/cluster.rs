@@ -40,7 +40,10 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kvfleet_crds::{KvCluster, KvClusterStatus, cluster::Formation};
 
-pub(crate) use self::observe::{blockers::latest_warning, pod_state::PodState};
+pub(crate) use self::observe::{
+    blockers::latest_warning,
+    pod_state::{PodState, has_ended, is_filling},
+};
 use self::{
     moves::MoveJob,
     observe::{Observed, members::is_level_raise_pending},

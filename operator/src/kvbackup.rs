@@ -5,6 +5,7 @@
 
 mod bucket;
 pub mod diagnose;
+pub mod filling;
 #[cfg(test)]
 pub(crate) mod fixtures;
 mod inherit;

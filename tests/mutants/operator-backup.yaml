@@ -53,3 +53,47 @@ file: operator/src/backup/progress.rs
 find: 'earliest < self.earliest_point.value;'
 replace: 'false;'
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "backup::progress::tests::earlier_earliest_point"]
+---
+name: an-evicted-agent-blocks-its-successor
+proves: the operator deletes the agent's pods that have ended
+file: operator/src/backup/agent.rs
+find: ".take(MAX_DELETIONS)"
+replace: ".take(0)"
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, ended_pods_of_the_agent_are_deleted]
+environment: {KVFLEET_TIMEOUT_SECONDS: "60"}
+fails_with: the deletion of an ended pod
+---
+name: a-restored-agent-is-removed-while-its-volume-fills
+proves: the agent of a cluster without an id stays while Velero fills its repository
+file: operator/src/backup/agent.rs
+find: "|pod| is_selected(pod, &selector)).await?;"
+replace: "|pod| is_selected(pod, &selector) && has_ended(pod)).await?;"
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, restored_agent_is_unchanged]
+---
+name: a-restored-agent-is-replaced-while-its-volume-fills
+proves: no edit changes the agent's Deployment while Velero fills a volume through its pod
+file: operator/src/backup/agent.rs
+find: "is_selected(pod, &self.workload.selector()) || filling::mounts("
+replace: "filling::mounts("
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, restored_agent_is_unchanged]
+---
+name: an-agent-starts-on-an-incomplete-repository
+proves: no agent starts while Velero fills its repository through another pod
+file: operator/src/backup/agent.rs
+find: " || filling::mounts(pod, self.workload.repository)"
+replace: ""
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, restored_pod_of_a_job_stays]
+---
+name: a-restored-job-pod-is-deleted-while-its-volume-fills
+proves: the ownerless pod of a drill or a restore stays while Velero fills a repository through it
+file: operator/src/kvbackup/job.rs
+find: "if fills_claim(pod) {"
+replace: "if fills_claim(pod) && has_ended(pod) {"
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, restored_pod_of_a_job_stays]
+---
+name: a-restore-reads-an-incomplete-repository
+proves: no restore starts while Velero fills its repository
+file: operator/src/restore/apply.rs
+find: "|pod| filling::mounts(pod, workload.repository)"
+replace: "|pod| !filling::mounts(pod, workload.repository)"
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, restored_pod_of_a_job_stays]

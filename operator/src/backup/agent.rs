@@ -1,5 +1,7 @@
 //! The agent of a KvBackup: a Deployment of one pod that runs `kvbackup run`.
 
+use std::sync::Arc;
+
 use k8s_openapi::api::{
     apps::v1::{Deployment, DeploymentSpec, DeploymentStrategy},
     core::v1::{LimitRangeItem, Pod},
@@ -7,21 +9,25 @@ use k8s_openapi::api::{
 use kube::{Api, ResourceExt, api::DeleteParams};
 use kvfleet_crds::{
     KvBackup, KvCluster,
+    conditions::Reason,
     names::{ANNOTATION_FULL_REQUESTED, ClusterNames},
 };
 
 use super::{progress::Response, validate::Validated};
 use crate::{
-    cluster::objects::metadata::matching,
+    cluster::{has_ended, objects::metadata::matching},
     config::Config,
     error::{Error, ignore_not_found},
     hash,
     kvbackup::{
-        diagnose, network_policy, outcome, pod, poll,
+        diagnose, filling, job, network_policy, outcome, pod, poll,
         workload::{Component, Workload, is_hibernated, is_selected},
     },
-    runtime::{apply::apply, caches::workloads::WorkloadCaches, context::Context, key::key},
+    runtime::{apply::apply_after, caches::workloads::WorkloadCaches, context::Context, key::key},
 };
+
+/// The ended pods that one reconcile deletes. A node that rejects the agent can leave thousands.
+const MAX_DELETIONS: usize = 32;
 
 pub struct Agent<'a> {
     workload: Workload<'a>,
@@ -71,9 +77,16 @@ impl<'a> Agent<'a> {
         Ok(Agent { workload, deployment })
     }
 
+    /// # Errors
+    /// [`Error::Halted`] while Velero fills a volume through the agent's pod, which a change of the Deployment would delete. Also while it
+    /// fills the repository through another pod, because the agent would see only a part of it.
     pub async fn apply(&self, context: &Context) -> Result<(), Error> {
         network_policy::apply(context, &self.workload).await?;
-        apply(context, self.deployment.clone()).await
+
+        let namespace = self.workload.namespace();
+        let is_relevant = |pod: &Pod| is_selected(pod, &self.workload.selector()) || filling::mounts(pod, self.workload.repository);
+        let check = Box::pin(ensure_filled(context, &namespace, is_relevant));
+        apply_after(context, self.deployment.clone(), check).await
     }
 
     /// Returns the agent's status, or the reason why there is none.
@@ -84,7 +97,7 @@ impl<'a> Agent<'a> {
         let pods = caches.pods.of_cluster(&key(self.workload.cluster));
         let current = pods.iter().filter(|pod| self.is_current(pod));
         let Some(pod) = current.max_by_key(|pod| pod.creation_timestamp()) else {
-            return Err(self.missing_pod(caches));
+            return Err(self.missing_pod(caches, &pods));
         };
         match poll::status(pod).await {
             Ok(status) => {
@@ -109,7 +122,7 @@ impl<'a> Agent<'a> {
             && pod::spec_hash(&pod.metadata) == template.and_then(pod::spec_hash)
     }
 
-    fn missing_pod(&self, caches: &WorkloadCaches) -> String {
+    fn missing_pod(&self, caches: &WorkloadCaches, pods: &[Arc<Pod>]) -> String {
         let live = caches.deployments.get(&key(&self.deployment));
         let mut conditions = live
             .iter()
@@ -120,15 +133,55 @@ impl<'a> Agent<'a> {
         let cause = failure.and_then(|failure| failure.message.as_deref());
         let cause = cause.map(|message| message.split_once("is forbidden: ").map_or(message, |(_, cause)| cause));
         let name = self.deployment.name_any();
-        match cause {
-            Some(cause) => outcome::truncated(&format!("the Deployment {name} cannot create its pod: {cause}")),
-            None => format!("the Deployment {name} has no pod of the current spec yet"),
+        if let Some(cause) = cause {
+            return outcome::truncated(&format!("the Deployment {name} cannot create its pod: {cause}"));
         }
+
+        let message = format!("the Deployment {name} has no pod of the current spec yet");
+        let is_stopping = |pod: &Pod| is_selected(pod, &self.workload.selector()) && pod.metadata.deletion_timestamp.is_some();
+        let stopping = pods.iter().filter(|pod| is_stopping(pod)).min_by_key(|pod| pod.name_any());
+        match stopping.and_then(|pod| Some((pod.name_any(), pod.spec.as_ref()?.node_name.as_ref()?))) {
+            Some((pod, node)) => {
+                format!("{message}, and the pod {pod} on the node {node} is terminating: if that node is lost, delete the Node")
+            }
+            None => message,
+        }
+    }
+}
+
+/// Deletes the agent's pods that have ended, for example after an eviction. Its ReplicaSet keeps them, and with the strategy `Recreate`
+/// they delay the pod of the next template by ten minutes (kubernetes/kubernetes#128798).
+pub async fn delete_ended_pods(context: &Context, backup: &KvBackup) -> Result<(), Error> {
+    let cluster = (key(backup).0, backup.spec.cluster_ref.name.clone());
+    let Some(caches) = context.caches.workloads(&cluster.0) else {
+        return Ok(());
+    };
+
+    let selector = Component::Backup.selector(&cluster.1, &backup.name_any());
+    let mut pods = caches.pods.of_cluster(&cluster);
+    pods.retain(|pod| is_selected(pod.as_ref(), &selector) && pod.metadata.deletion_timestamp.is_none());
+    for pod in pods.iter().filter(|pod| has_ended(pod)).take(MAX_DELETIONS) {
+        job::delete_pod(context, pod).await?;
+    }
+    Ok(())
+}
+
+/// Fails with [`Error::Halted`] while Velero fills a volume through a pod that `is_relevant`.
+async fn ensure_filled(context: &Context, namespace: &str, is_relevant: impl Fn(&Pod) -> bool) -> Result<(), Error> {
+    match filling::find(context, namespace, is_relevant).await? {
+        Some(message) => Err(Error::Halted {
+            reason: Reason::RESTORING,
+            message,
+        }),
+        None => Ok(()),
     }
 }
 
 /// Deletes the agent of a cluster that is gone or not ready for backups. Otherwise it would follow a new cluster of the same name, and
 /// back up a half-finished restore.
+///
+/// # Errors
+/// [`Error::Halted`] while Velero fills a volume through the agent's pod.
 pub async fn remove(context: &Context, backup: &KvBackup) -> Result<(), Error> {
     let (namespace, name) = (backup.namespace().unwrap_or_default(), deployment_name(backup));
     let caches = context.caches.workloads(&namespace);
@@ -148,6 +201,10 @@ pub async fn remove(context: &Context, backup: &KvBackup) -> Result<(), Error> {
             return Ok(());
         }
     }
+
+    let selector = Component::Backup.selector(&cluster.1, &backup.name_any());
+    ensure_filled(context, &namespace, |pod| is_selected(pod, &selector)).await?;
+
     let api = Api::<Deployment>::namespaced(context.client.clone(), &namespace);
     let deleted = ignore_not_found(api.delete(&name, &DeleteParams::background()).await);
     deleted.map_err(Error::kubernetes(format!("delete Deployment {namespace}/{name}")))?;

@@ -40,6 +40,7 @@ impl Activity {
         let reason = match error {
             Error::InvalidSpec { .. } => Reason::INVALID_SPEC,
             Error::NotOwned { .. } => Reason::OBJECT_NOT_OWNED,
+            Error::Halted { reason, .. } => *reason,
             _ => Reason::APPLY_FAILED,
         };
         Activity::Stopped(reason, chain(error))

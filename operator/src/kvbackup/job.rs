@@ -20,10 +20,12 @@ use kvfleet_crds::{
 };
 
 use super::{
+    filling::{fills_claim, mounts},
     pod::spec_hash,
     workload::{Component, Workload},
 };
 use crate::{
+    cluster::has_ended,
     error::{Error, was_written},
     runtime::context::Context,
 };
@@ -99,21 +101,11 @@ pub fn build(workload: &Workload, name: String, mut template: PodTemplateSpec, o
 /// Returns the node of an agent that mounts the repository's volume, which may be attachable to only one node. `pods` are the kvbackup
 /// pods of the namespace.
 pub fn agent_node(pods: &[Arc<Pod>], repository: &Repository) -> Option<String> {
-    let claim = &repository.volume.as_ref()?.claim_name;
-    let is_live = |pod: &Pod| pod.metadata.deletion_timestamp.is_none() && !matches!(phase(pod), Some("Failed" | "Succeeded"));
+    let is_live = |pod: &Pod| pod.metadata.deletion_timestamp.is_none() && !has_ended(pod);
     let is_agent = |component: &String| component == Component::Backup.as_str();
-    let agents = pods
-        .iter()
-        .filter(|pod| is_live(pod) && pod.labels().get(LABEL_COMPONENT).is_some_and(is_agent));
-    let mut specs = agents.filter_map(|pod| pod.spec.as_ref()).filter(|spec| {
-        let mut claims = spec
-            .volumes
-            .iter()
-            .flatten()
-            .filter_map(|volume| volume.persistent_volume_claim.as_ref());
-        claims.any(|mounted| mounted.claim_name == *claim)
-    });
-    specs.find_map(|spec| spec.node_name.clone())
+    pods.iter()
+        .filter(|pod| is_live(pod) && pod.labels().get(LABEL_COMPONENT).is_some_and(is_agent) && mounts(pod, repository))
+        .find_map(|pod| pod.spec.as_ref()?.node_name.clone())
 }
 
 /// Whether the Job must be replaced, because its newest pod has not started and the agent's `node` has changed.
@@ -183,8 +175,12 @@ pub async fn create(context: &Context, job: &Job) -> Result<(), Error> {
     Ok(())
 }
 
-/// Deletes a pod that has no Job, unless it is gone or has been replaced.
+/// Deletes a pod that no controller would delete, unless it is gone or has been replaced. A pod that [fills a claim](fills_claim) stays.
 pub async fn delete_pod(context: &Context, pod: &Pod) -> Result<(), Error> {
+    if fills_claim(pod) {
+        return Ok(());
+    }
+
     let (namespace, name) = (pod.namespace().unwrap_or_default(), pod.name_any());
     let parameters = DeleteParams::default().preconditions(Preconditions {
         uid: pod.uid(),
@@ -192,7 +188,8 @@ pub async fn delete_pod(context: &Context, pod: &Pod) -> Result<(), Error> {
     });
     let api = Api::<Pod>::namespaced(context.client.clone(), &namespace);
     if was_written(api.delete(&name, &parameters).await, format!("delete Pod {namespace}/{name}"))? {
-        tracing::info!(namespace, name, "deleted a pod that has no owner");
+        let reason = pod.status.as_ref().and_then(|status| status.reason.as_deref());
+        tracing::info!(namespace, name, phase = phase(pod), reason, "deleted a pod");
     }
     Ok(())
 }

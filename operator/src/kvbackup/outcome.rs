@@ -14,7 +14,7 @@ use kvfleet_api::backup::{Failure, FailureReason, RestoreStatus};
 use kvfleet_crds::names::BACKUP_APPLICATION;
 
 use super::job::{self, EXIT_USAGE};
-use crate::runtime::apply::adoption::controller;
+use crate::{cluster::has_ended, runtime::apply::adoption::controller};
 
 /// Maximum length of text from a pod in a condition.
 const MAX_MESSAGE_CHARS: usize = 600;
@@ -49,12 +49,6 @@ pub fn outcome(job: &Job, pods: &[Arc<Pod>]) -> Option<JobOutcome> {
         return Some(outcome);
     }
     // The pod cache may lag behind the Job cache. After a deadline, the pod is deleted and may never end.
-    let has_ended = |pod: &Pod| {
-        matches!(
-            pod.status.as_ref().and_then(|status| status.phase.as_deref()),
-            Some("Succeeded" | "Failed")
-        )
-    };
     if pod.is_some_and(|pod| !has_ended(pod)) && end.reason.as_deref() != Some("DeadlineExceeded") {
         return None;
     }

@@ -20,7 +20,7 @@ use super::{
 use crate::{
     error::{Error, chain},
     kvbackup::{
-        diagnose,
+        diagnose, filling,
         job::{self, is_starting},
         network_policy,
         outcome::JobOutcome,
@@ -144,6 +144,13 @@ async fn start(context: &Context, observed: &Observed, validated: &Validated<'_>
             });
         }
     }
+
+    // A repository that lacks its newest objects would yield an earlier recovery point without an error.
+    let filling = filling::find(context, &namespace, |pod| filling::mounts(pod, workload.repository));
+    if let Some(message) = Box::pin(filling).await? {
+        return Ok(Outcome::Blocked(Blocker::waiting(message)));
+    }
+
     Box::pin(network_policy::apply(context, workload)).await?;
     let job = build(restore, validated, observed.agent_node.clone())?;
     Box::pin(job::create(context, &job)).await?;

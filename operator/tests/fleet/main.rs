@@ -10,6 +10,7 @@
 mod admission;
 mod adoption;
 mod api_faults;
+mod backup_pods;
 mod classes;
 mod convergence;
 mod crashes;

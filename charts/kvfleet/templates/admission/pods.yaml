@@ -1,13 +1,20 @@
 {{- if .Values.admissionPolicies.enabled }}
-{{- /* The operator may label, annotate and delete member pods, and add their KvCluster as an owner. It may delete ownerless kvbackup pods. */}}
+{{- /*
+The operator may label, annotate and delete member pods, and add their KvCluster as an owner. It may delete ownerless kvbackup pods, and
+those of a backup agent that have ended.
+*/}}
 {{ include "kvfleet.bound" (dict "root" . "name" "pods" "resources" (dict "" (list "pods"))) }}
   validations:
   - expression: >-
       request.operation != 'CREATE' && oldObject.metadata.?labels[?'app.kubernetes.io/managed-by'].orValue('') == 'kvfleet-operator'
       && (oldObject.metadata.?labels[?'app.kubernetes.io/name'].orValue('') == 'kvnode'
       || (request.operation == 'DELETE' && oldObject.metadata.?labels[?'app.kubernetes.io/name'].orValue('') == 'kvbackup'
-      && !oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.?controller.orValue(false))))
-    message: the operator of kvfleet may make no pod, and change and delete none but members. It may also delete ownerless kvbackup pods
+      && (!oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.?controller.orValue(false))
+      || (oldObject.metadata.?labels[?'app.kubernetes.io/component'].orValue('') == 'backup'
+      && oldObject.?status.?phase.orValue('') in ['Failed', 'Succeeded']))))
+    message: >-
+      the operator of kvfleet may make no pod, and change and delete none but members. It may also delete ownerless kvbackup pods, and the
+      ended pods of a backup agent
   - expression: >-
       request.operation != 'UPDATE' || (object.spec == oldObject.spec
       && object.metadata.?finalizers == oldObject.metadata.?finalizers

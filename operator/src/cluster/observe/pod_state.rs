@@ -103,6 +103,12 @@ pub fn never_ran(pod: &Pod) -> bool {
     })
 }
 
+/// Whether the pod is in a final phase, so that none of its containers runs again.
+pub fn has_ended(pod: &Pod) -> bool {
+    let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
+    matches!(phase, Some("Succeeded" | "Failed"))
+}
+
 /// Whether a restore tool holds the pod back until it has filled the volume. A replacement would start on incomplete files.
 pub fn is_filling(pod: &Pod) -> bool {
     let mut init = pod.spec.iter().flat_map(|spec| spec.init_containers.iter().flatten());

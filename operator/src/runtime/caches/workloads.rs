@@ -7,7 +7,7 @@ use futures::{FutureExt, future};
 use k8s_openapi::api::{
     apps::v1::Deployment,
     batch::v1::Job,
-    core::v1::{Pod, PodSpec},
+    core::v1::{Container, Pod, PodSpec},
     networking::v1::NetworkPolicy,
 };
 use kube::{Api, Client, Resource, api::PartialObjectMeta};
@@ -26,7 +26,7 @@ pub struct WorkloadCaches {
     pub deployments: Arc<PackedCache<Deployment>>,
     /// Without their spec.
     pub jobs: Arc<PackedCache<Job>>,
-    /// Their spec has only the node and the claims.
+    /// Their spec has only the node, the claims and the names of the init containers.
     pub pods: Arc<PackedCache<Pod>>,
     pub network_policies: Arc<PackedCache<PartialObjectMeta<NetworkPolicy>>>,
     started: Arc<SetOnce<()>>,
@@ -94,8 +94,13 @@ fn trim_pod(pod: &mut Pod) {
             .into_iter()
             .flatten()
             .filter(|volume| volume.persistent_volume_claim.is_some());
+        let init = spec.init_containers.into_iter().flatten().map(|container| Container {
+            name: container.name,
+            ..Container::default()
+        });
         PodSpec {
             node_name: spec.node_name,
+            init_containers: Some(init.collect()),
             volumes: Some(claims.collect()),
             ..PodSpec::default()
         }

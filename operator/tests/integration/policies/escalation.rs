@@ -129,6 +129,35 @@ async fn operator_token_cannot_reach_accounts_nodes_or_traffic() -> Result<()> {
 }
 
 #[tokio::test]
+async fn operator_token_deletes_an_owned_pod_only_if_it_is_an_ended_agent() -> Result<()> {
+    let env = TestEnv::new("ended").await?;
+    let pods: Api<Pod> = Api::default_namespaced(install_account(&env).await?);
+    let delete = DeleteParams::default().dry_run();
+    let create = async |name: &str, application: &str, component: &str, phase: &str| {
+        let labels = json!({
+            "app.kubernetes.io/managed-by": "kvfleet-operator", "app.kubernetes.io/name": application,
+            "app.kubernetes.io/component": component,
+        });
+        let owner = json!({ "apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "owner", "uid": "1", "controller": true });
+        let metadata = json!({ "name": name, "labels": labels, "ownerReferences": [owner] });
+        env.create::<Pod>(json!({ "metadata": metadata, "spec": pod_spec() })).await?;
+        env.edit_status::<Pod>(name, json!({ "phase": phase })).await
+    };
+
+    for (name, application, component, phase) in [
+        ("running", "kvbackup", "backup", "Running"),
+        ("drill", "kvbackup", "drill", "Failed"),
+        ("theirs", "other", "backup", "Failed"),
+    ] {
+        create(name, application, component, phase).await?;
+        assert_rejected(name, || pods.delete(name, &delete)).await?;
+    }
+
+    create("evicted", "kvbackup", "backup", "Failed").await?;
+    pods.delete("evicted", &delete).await.context("an ended agent").map(drop)
+}
+
+#[tokio::test]
 async fn operator_token_runs_only_unprivileged_backup_workloads() -> Result<()> {
     let env = TestEnv::new("workloads").await?;
     let cluster = env.create_cluster(json!({})).await?;

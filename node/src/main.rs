@@ -10,9 +10,10 @@ use kvfleet_node::{
     lua, migration, panics,
 };
 use kvfleet_node_core::{
-    config::{Arguments, CertificateArguments, Config, DumpLogArguments, JoinTokenArguments, Subcommand},
+    config::{Arguments, CertificateArguments, Config, DumpLogArguments, JoinTokenArguments, SalvageArguments, Subcommand},
     data_dir, logging,
     runtime::Runtimes,
+    salvage,
     standalone::{certificates, join_token},
 };
 
@@ -36,6 +37,7 @@ fn main() -> ExitCode {
         Some(Subcommand::Certs(certificates)) => return generate_certs(&certificates),
         Some(Subcommand::DumpLog(dump)) => return run_dump_log(&dump),
         Some(Subcommand::JoinToken(token)) => return print_join_token(&token),
+        Some(Subcommand::Salvage(arguments)) => return run_salvage(&arguments),
         None => {}
     }
     let print_config = arguments.print_config;
@@ -55,7 +57,7 @@ fn main() -> ExitCode {
 fn run(config: Config, signals: Signals) -> ExitCode {
     let level = logging::init(config.logging);
     panics::install();
-    let runtimes = match Runtimes::start() {
+    let runtimes = match lifecycle::size_threads(&config).and_then(|()| Runtimes::start()) {
         Ok(runtimes) => runtimes,
         Err(error) => return fail(&error),
     };
@@ -137,6 +139,13 @@ fn run_dump_log(arguments: &DumpLogArguments) -> ExitCode {
         migration::readable_entry,
         &mut std::io::stdout().lock(),
     ) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => fail(&error),
+    }
+}
+
+fn run_salvage(arguments: &SalvageArguments) -> ExitCode {
+    match salvage::write(&arguments.data_dir, &arguments.tenant, std::io::stdout().lock(), std::io::stderr()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => fail(&error),
     }

@@ -19,7 +19,7 @@ const CLUSTER: &str = "kvcluster/disk";
 const FIRST_CLAIM: &str = "pvc/data-disk-s0-0";
 const REQUEST: &str = ".spec.resources.requests.storage";
 
-/// Corrupts a file in a follower's volume under load. The member detects it at its next start.
+/// Corrupts the log in a follower's volume under load. The member detects it at its next start.
 #[test]
 fn a_member_with_damaged_data_is_replaced() -> Result<()> {
     let namespace = Namespace::new("damaged")?;
@@ -33,7 +33,7 @@ fn a_member_with_damaged_data_is_replaced() -> Result<()> {
 
     on_node(
         &node,
-        &format!("file=$(find {path:?} -path '*/sm/CURRENT') && echo corrupt > \"$file\""),
+        &format!("file=$(find {path:?} -path '*/raft/*.seg' | sort | tail -n 1) && printf corrupt | dd of=\"$file\" conv=notrunc"),
     )?;
     namespace.kill(pod)?;
     wait::until_true("a new member replaces it as a voter", RECOVERY_TIMEOUT, || {

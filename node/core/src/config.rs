@@ -18,7 +18,7 @@ mod validate;
 mod validated;
 mod value;
 
-pub use arguments::{Arguments, CertificateArguments, DumpLogArguments, JoinTokenArguments, Subcommand};
+pub use arguments::{Arguments, CertificateArguments, DumpLogArguments, JoinTokenArguments, SalvageArguments, Subcommand};
 pub use error::{ConfigError, Origin};
 pub use reference::markdown;
 pub(crate) use scalar::Scalar;

@@ -12,6 +12,7 @@
 //!          /quarantine.json  reason why the member is quarantined
 //!          /rebuild.json     rebuild to perform at the next start
 //!          /aside.json       replacement in progress
+//!          /salvage.tmp/     copy of the state store, while `kvnode salvage` runs
 //!          /damaged-<s>/     data of a replaced member (s: Unix seconds); only the newest is kept
 //!          /removed-<s>/     data of a member that was removed from its group
 //! ```

@@ -23,6 +23,7 @@ pub mod peer;
 pub mod protocol;
 pub mod raft;
 pub mod runtime;
+pub mod salvage;
 pub mod standalone;
 pub mod telemetry;
 

@@ -1,6 +1,6 @@
 //! Fatal errors of a member.
 
-use std::error::Error;
+use std::{error::Error, path::PathBuf};
 
 use kvfleet_node_core::{
     auth::KeysError,
@@ -55,6 +55,14 @@ pub enum LifecycleError {
     /// Data is missing from the log or the state machine.
     #[error("the log and the state machine are inconsistent: {0}")]
     Incomplete(String),
+    /// The data of the only voter is damaged.
+    #[error(
+        "{reason}. No other member has this data, so keep the directory. Restore an intact copy of it, or restore a backup into a new \
+         cluster. To accept the loss instead, save each tenant's readable records with `kvnode salvage --data-dir {} --tenant NAME`, and \
+         import them into a new cluster",
+        directory.display()
+    )]
+    OnlyCopyDamaged { reason: String, directory: PathBuf },
     /// The fence file shows that the member's group has been rebuilt.
     #[error("its group was rebuilt without it at term {0}, so its data belongs to the old group")]
     Superseded(u64),
@@ -84,7 +92,7 @@ impl LifecycleError {
             LifecycleError::Log(error) => matches!(error, OpenError::Damaged { .. }),
             LifecycleError::Store(error) => error.is_damage(),
             LifecycleError::StorePanic(_) | LifecycleError::Incomplete(_) | LifecycleError::Raft(StartError::StateBehindLog { .. }) => true,
-            LifecycleError::Superseded(_) => true,
+            LifecycleError::Superseded(_) | LifecycleError::OnlyCopyDamaged { .. } => true,
             _ => false,
         }
     }

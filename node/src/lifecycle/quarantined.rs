@@ -61,7 +61,7 @@ pub(super) async fn wait(quarantined: Quarantined, process: &Process, signals: &
     tracing::error!(
         reason,
         directory = %lock.directory().display(),
-        "the member is quarantined because its data cannot be trusted; it stays out of its group and must be replaced"
+        "the member is quarantined because its data cannot be trusted; it stays out of its group"
     );
     let context = PeerContext::new(process, &lock).await?;
     process.health.set_quarantined(&reason);

@@ -1,7 +1,7 @@
 //! The Starting state: opens lock, identity, certificates, migration, log, state machine, group and ports, in that order. Each step needs
 //! the previous one, and nothing may be written before the lock is held.
 
-use std::{sync::Arc, time::Duration};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use kvfleet_api::admin::MemberAddress;
 use kvfleet_identity::ClusterId;
@@ -20,7 +20,7 @@ use super::{
     admin_port, data_port,
     disk_monitor::{DiskMonitor, DiskSpace},
     early_flush,
-    error::LifecycleError,
+    error::{LifecycleError, with_sources},
     joining::{self, Joiner},
     memory_limit,
     metrics::{self, DiskUsage},
@@ -68,11 +68,28 @@ pub(super) async fn open(process: &Process) -> Result<StartOutcome<'_>, Lifecycl
     let configured = process.config.memory_limit;
     let followed = tokio::task::spawn_blocking(move || memory_limit::follow(configured, path)).await?;
     followed.map_err(LifecycleError::spawn_failed("the memory limit"))?;
-    match open_locked(process, lock.clone(), cluster, temp_dir).await {
+    let opened = open_locked(process, lock.clone(), cluster, temp_dir).await;
+    match opened.map_err(|error| add_remedy(error, lock.directory(), cluster)) {
         Ok(open) => Ok(StartOutcome::Open(Box::new(open))),
         // A single member cannot be replaced, so it exits with the error instead.
         Err(error) if error.is_damage() && cluster.is_some() => Ok(StartOutcome::Quarantined(Quarantined::new(&error, lock))),
         Err(error) => Err(error),
+    }
+}
+
+/// Tells the user of a damaged sole voter what to do, because no peer can replace it.
+fn add_remedy(error: LifecycleError, directory: &Path, cluster: Option<ClusterId>) -> LifecycleError {
+    // The data of a superseded member is intact, and its new group has other members.
+    if !error.is_damage() || matches!(error, LifecycleError::Superseded(_)) {
+        return error;
+    }
+    let members = tokio::task::block_in_place(|| data_dir::load_members(directory));
+    if cluster.is_some() && members.len() != 1 {
+        return error;
+    }
+    LifecycleError::OnlyCopyDamaged {
+        reason: with_sources(&error),
+        directory: directory.to_owned(),
     }
 }
 

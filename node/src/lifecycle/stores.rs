@@ -1,4 +1,5 @@
-//! Opens the log, the state machine and the change history, and checks that log and state machine are consistent.
+//! Opens the log, the state machine and the change history, and checks that log and state machine are consistent. A damaged
+//! state machine is rebuilt if the log still has every entry.
 
 use std::{
     path::{Path, PathBuf},
@@ -14,11 +15,11 @@ use kvfleet_node_core::{
 };
 use kvfleet_node_state::{
     state::{Level, Machine, Views},
-    storage::{self, FjallStore, FjallStoreManager, FlushMonitor, VolumeBudget},
+    storage::{self, FjallStore, FjallStoreManager, FlushMonitor, StoreError, VolumeBudget},
 };
-use tokio::sync::mpsc;
+use tokio::{sync::mpsc, task::block_in_place};
 
-use super::error::LifecycleError;
+use super::error::{LifecycleError, with_sources};
 use crate::panics;
 
 const DISK_FULL_RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -47,11 +48,19 @@ pub(super) async fn open(
     let (log, failures) = open_log(data_dir, budget).await?;
     let quarantine = can_be_replaced.then(|| data_dir.path().to_owned());
     let directory = data_dir.state_dir();
+    let on_damage = if log.purged().is_none() && log.last().is_some() {
+        OnDamage::ReplayLog
+    } else {
+        OnDamage::Fail
+    };
     let (mut machine, views, flushes) = retry_while_disk_full("the state machine", move || {
-        open_state_machine(&directory, max_level, quarantine.clone(), budget)
+        open_state_machine(&directory, max_level, quarantine.clone(), budget, on_damage)
     })
     .await?;
     check_complete(data_dir.path(), &log, machine.applied().map(|applied| applied.index))?;
+    if let Some(store) = block_in_place(|| FjallStoreManager::current(&data_dir.state_dir()))? {
+        block_in_place(|| storage::remove_damaged_journals(&store))?;
+    }
     // Opened after the check, because opening drops history that does not match the state.
     let (directory, view) = (data_dir.history_dir(), views.latest());
     let retention = Box::new(views.clone());
@@ -92,12 +101,21 @@ async fn open_log(data_dir: &DataDir, budget: VolumeBudget) -> Result<(Wal, mpsc
     Ok((log.await?, failures))
 }
 
+/// What to do with a damaged state store.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OnDamage {
+    /// The log has every entry, so Raft fills an empty store again.
+    ReplayLog,
+    Fail,
+}
+
 /// If damaged files make the storage engine panic, records the damage in the `quarantine` directory before the process exits.
 fn open_state_machine(
     directory: &Path,
     max_level: Level,
     quarantine: Option<PathBuf>,
     budget: VolumeBudget,
+    on_damage: OnDamage,
 ) -> Result<(Machine<FjallStore>, Views, FlushMonitor), LifecycleError> {
     let record_damage = move |reason: &str| {
         // A panic for lack of space is not damage, and the next start may succeed.
@@ -108,10 +126,18 @@ fn open_state_machine(
             tracing::error!(%error, "failed to record the damage for the next start");
         }
     };
-    let opened = panics::catch_panic(record_damage, || {
+    let open = || -> Result<_, StoreError> {
         let store = FjallStoreManager::open(directory)?;
         let flushes = store.flush_monitor();
         Machine::open_with_max_level(store, max_level).map(|(machine, views)| (machine, views, flushes))
+    };
+    let opened = panics::catch_panic(record_damage, || match open() {
+        Err(error) if error.is_damage() && on_damage == OnDamage::ReplayLog => {
+            let reason = with_sources(&error);
+            tracing::error!(reason, "rebuilding the damaged state store from the log; check the disk");
+            FjallStoreManager::start_over(directory).and_then(|()| open())
+        }
+        opened => opened,
     });
     Ok(opened.map_err(LifecycleError::StorePanic)??)
 }

@@ -22,6 +22,7 @@ mod open_keyspaces;
 mod options;
 mod pacing;
 mod reclaim;
+mod recovery;
 mod row_cache;
 mod store;
 mod tree_usage;
@@ -39,6 +40,7 @@ pub use maintenance::{Maintenance, MaintenanceGuard};
 pub(crate) use merge::merge_rows;
 pub use open_keyspaces::{FORMAT, FORMAT_KEY, check_format};
 pub use pacing::FileReleaser;
+pub use recovery::{SalvageCopy, remove_damaged_journals};
 pub(crate) use store::TrackedReader;
 pub use store::{
     BulkLoader, CacheReader, Direction, FlushRequest, KeyRange, Reader, ReopeningReader, Row, RowWrite, Rows, Store, StoreManager, Warmth,

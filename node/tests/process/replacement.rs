@@ -215,7 +215,6 @@ const FATAL_DAMAGE: &[Damage] = &[
         empty_dir(&path.join("raft"));
         empty_dir(&path.join("sm"));
     }),
-    ("CURRENT is empty", |path| edit_file(&path.join("sm/CURRENT"), Vec::clear)),
     ("a digit of the id is flipped", |path| {
         edit_file(&path.join("identity.json"), |bytes| {
             let text = String::from_utf8(bytes.clone()).expect("text");
@@ -230,6 +229,7 @@ const RECOVERABLE_DAMAGE: &[Damage] = &[
     ("the state machine is gone: the log has everything", |path| {
         empty_dir(&path.join("sm"))
     }),
+    ("CURRENT is empty", |path| edit_file(&path.join("sm/CURRENT"), Vec::clear)),
     ("spare segments hold nonsense", |path| {
         for spare in files(&path.join("raft"), "spare") {
             edit_file(&spare, |bytes| bytes[4096..8192].fill(0xa5));

@@ -277,6 +277,18 @@ pub enum Subcommand {
     JoinToken(JoinTokenArguments),
     /// Print a stopped member's log as NDJSON, one line per entry. Changes nothing, and prints a damaged log as far as it is readable.
     DumpLog(DumpLogArguments),
+    /// Print a tenant's readable records from a stopped or quarantined member, in the format of an export. Changes none of its data.
+    Salvage(SalvageArguments),
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct SalvageArguments {
+    /// The member's data directory.
+    #[arg(long, value_name = "DIR")]
+    pub data_dir: PathBuf,
+    /// Name of the tenant.
+    #[arg(long, value_name = "NAME")]
+    pub tenant: String,
 }
 
 #[derive(Args, Clone, Debug)]

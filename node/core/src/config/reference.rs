@@ -48,6 +48,7 @@ pub fn markdown() -> String {
          `data-ca.key` (their authority), `token.key` (signs the tokens that members issue) and `access.json`. The directories `backup` and `transfer` hold\n\
          the certificates of `kvbackup`; they are added only where `ca.key` is. It never overwrites a file.\n\n\
          `kvnode dump-log --data-dir DIR [--from INDEX] [--to INDEX] [--values]` prints a stopped member's log as NDJSON; it only reads.\n\n\
+         `kvnode salvage --data-dir DIR --tenant NAME` prints the readable records of a [damaged member](../operations/member-replacement.md#a-damaged-sole-voter).\n\n\
          `kvnode join-token --cluster-id UUID --signing-key FILE [--valid-for DURATION]` prints a single-use token that lets a new member join.\n",
     );
     page

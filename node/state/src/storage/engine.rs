@@ -18,6 +18,7 @@ use super::{
     open_keyspaces::{JOURNAL_BYTES, OpenKeyspaces},
     options,
     pacing::CompactionPacer,
+    recovery::{self, MarkWriter, OnInconsistency},
     row_cache::RowCache,
     tree_usage::TreeUsage,
 };
@@ -48,6 +49,7 @@ pub(crate) struct Engine {
     latest: Locked<BatchSnapshot>,
     pub(super) database: Database,
     pub(super) keyspaces: Arc<OpenKeyspaces>,
+    marks: Arc<MarkWriter>,
     pub(super) row_cache: Arc<RowCache>,
     pub(super) directory: PathBuf,
     /// Bytes of keys and values written since the database was opened.
@@ -57,9 +59,9 @@ pub(crate) struct Engine {
 }
 
 impl Engine {
-    pub(super) fn open(directory: &Path) -> Result<Self, StoreError> {
+    pub(super) fn open(directory: &Path, on_inconsistency: OnInconsistency) -> Result<Self, StoreError> {
         memory::expect_table_bytes(table_bytes(directory));
-        let engine = Engine::open_unchanged(directory)?;
+        let engine = Engine::open_unchanged(directory, on_inconsistency)?;
         let handles = Keyspace::ALL.into_iter().map(|keyspace| (keyspace, engine.keyspaces.get(keyspace)));
         let outdated = handles.filter(|(keyspace, handle)| options::is_outdated(*keyspace, handle));
         let ids: Vec<_> = outdated.map(|(_, handle)| handle.id()).collect();
@@ -70,10 +72,11 @@ impl Engine {
         if let Err(error) = options::upgrade(directory, ids) {
             tracing::warn!(%error, "cannot enable the store's filters; new keys are written more slowly, and the next start tries again");
         }
-        Engine::open_unchanged(directory)
+        Engine::open_unchanged(directory, on_inconsistency)
     }
 
-    fn open_unchanged(directory: &Path) -> Result<Self, StoreError> {
+    fn open_unchanged(directory: &Path, on_inconsistency: OnInconsistency) -> Result<Self, StoreError> {
+        let marks = Arc::new(recovery::prepare(directory, on_inconsistency)?);
         let pacer = CompactionPacer::default();
         let database = Database::builder(directory)
             .with_compaction_filter_factories(Arc::new(pacer.assigner()))
@@ -84,11 +87,12 @@ impl Engine {
             .open()
             .map_err(StoreError::open(directory))?;
         let keyspaces = Arc::new(OpenKeyspaces::open(&database, directory)?);
-        pacer.attach(&keyspaces);
+        pacer.attach(&keyspaces, marks.flush_marker(&keyspaces));
         Ok(Engine {
             latest: Locked::new(Arc::new(ArcSwap::from_pointee(database.snapshot()))),
             database,
             keyspaces,
+            marks,
             row_cache: Arc::new(RowCache::new(MemoryBudget::current().row_cache)),
             directory: directory.to_owned(),
             written_bytes: AtomicU64::new(0),
@@ -107,9 +111,14 @@ impl Engine {
         if batch.is_empty() {
             return Ok(Arc::clone(&latest));
         }
-        batch.commit()?;
+        self.write(batch)?;
         *latest = Arc::new(ArcSwap::from_pointee(self.database.snapshot()));
         Ok(Arc::clone(&latest))
+    }
+
+    /// The caller must hold the lock of `latest`.
+    fn write(&self, batch: OwnedWriteBatch) -> fjall::Result<()> {
+        self.marks.commit(batch, &self.database, &self.keyspaces)
     }
 
     /// Writes a no-op tombstone into the memtables of `keyspaces`, and advances the readers of the last batch past it.
@@ -119,7 +128,7 @@ impl Engine {
             batch.remove(self.keyspaces.get(*keyspace), UNUSED_KEY);
         }
         let latest = self.latest.lock();
-        batch.commit()?;
+        self.write(batch)?;
         latest.store(Arc::new(self.database.snapshot()));
         Ok(())
     }
@@ -136,7 +145,7 @@ impl Engine {
         self.deleted_bytes.get(keyspace).fetch_add(length, Ordering::Relaxed);
         let mut batch = self.database.batch();
         batch.insert(tree, key, value);
-        batch.commit().map(|()| length)
+        self.write(batch).map(|()| length)
     }
 
     /// Deletes the files that compactions have replaced, unless a reader of an earlier batch needs them. fjall does so only when it

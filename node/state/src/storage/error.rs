@@ -24,6 +24,9 @@ pub enum StoreError {
     /// A row cannot be decoded or is inconsistent.
     #[error("keyspace {keyspace}: a row is damaged ({reason}); replace this member")]
     Damaged { keyspace: &'static str, reason: String },
+    /// The keyspaces would recover to different batches.
+    #[error("the state store in {} is damaged: {reason}", path.display())]
+    Inconsistent { path: PathBuf, reason: String },
     /// The digest of the rows differs from the stored digest.
     #[error("the rows have digest {found}, but the stored digest is {expected}: the data on disk is corrupt; replace this member")]
     DigestMismatch { found: String, expected: String },
@@ -107,6 +110,13 @@ impl StoreError {
         }
     }
 
+    pub(super) fn inconsistent(directory: &Path) -> impl Fn(String) -> Self {
+        move |reason| StoreError::Inconsistent {
+            path: directory.to_owned(),
+            reason,
+        }
+    }
+
     /// Whether the error reports exhausted disk space, quota or file descriptors. A poisoned engine hides the cause.
     pub fn is_full(&self) -> bool {
         is_full(self)
@@ -135,6 +145,7 @@ impl StoreError {
     pub fn is_damage(&self) -> bool {
         match self {
             StoreError::Damaged { .. } | StoreError::DigestMismatch { .. } | StoreError::BadCurrentFile { .. } => true,
+            StoreError::Inconsistent { .. } => true,
             StoreError::Open { source, .. } | StoreError::Read { source, .. } => is_engine_damage(source),
             // A failed write or fsync does not imply that existing data is damaged.
             _ => false,
@@ -158,7 +169,7 @@ fn is_engine_damage(error: &fjall::Error) -> bool {
         },
         fjall::Error::Io(error) => is_file_damage(error),
         fjall::Error::JournalRecovery(_)
-        | fjall::Error::InvalidVersion(None)
+        | fjall::Error::InvalidVersion(_)
         | fjall::Error::Decompress(_)
         | fjall::Error::InvalidTrailer
         | fjall::Error::InvalidTag(_)

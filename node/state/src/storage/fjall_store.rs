@@ -17,6 +17,7 @@ use super::{
     error::StoreError,
     flush_monitor::FlushMonitor,
     keyspace::Keyspace,
+    recovery::{OnInconsistency, SalvageCopy},
     store::{FlushRequest, Reader, ReopeningReader, RowWrite, Store, StoreManager},
     write_back::{CommitQueue, CommitThreads, LayeredReader},
 };
@@ -26,6 +27,7 @@ pub struct FjallStore {
     /// `None` during a reopen, and after a failed one.
     opened: Option<OpenDatabase>,
     directory: PathBuf,
+    on_inconsistency: OnInconsistency,
     manager: Option<Arc<dyn StoreManager<Store = FjallStore>>>,
     queue: Arc<CommitQueue>,
     monitor: FlushMonitor,
@@ -41,11 +43,22 @@ impl FjallStore {
     /// from it.
     ///
     /// # Errors
-    /// [`StoreError::Open`] if another process holds the directory or its files are damaged, [`StoreError::Persist`] if the fsync fails.
+    /// [`StoreError::Inconsistent`] if the files do not hold the rows after one batch, [`StoreError::Open`] if another process holds the
+    /// directory or a file is unreadable, [`StoreError::Persist`] if the fsync fails.
     pub fn open(directory: &Path) -> Result<Self, StoreError> {
+        Self::open_with(directory, OnInconsistency::Refuse)
+    }
+
+    /// Opens a copy even if its keyspaces are at different batches. No entry may be applied to such a store.
+    pub fn open_salvage_copy(copy: &SalvageCopy) -> Result<Self, StoreError> {
+        Self::open_with(copy.directory(), OnInconsistency::Open)
+    }
+
+    fn open_with(directory: &Path, on_inconsistency: OnInconsistency) -> Result<Self, StoreError> {
         let mut store = FjallStore {
             opened: None,
             directory: directory.to_owned(),
+            on_inconsistency,
             manager: None,
             queue: Arc::default(),
             monitor: FlushMonitor::default(),
@@ -151,7 +164,7 @@ impl Store for FjallStore {
     fn reopen(&mut self) -> Result<(), StoreError> {
         // Close first, because fjall's directory lock also excludes this process.
         self.opened = None;
-        let engine = Arc::new(Engine::open(&self.directory)?);
+        let engine = Arc::new(Engine::open(&self.directory, self.on_inconsistency)?);
         let threads = CommitThreads::start(&self.queue, &engine)?;
         let persisted = engine.database.persist(PersistMode::SyncAll);
         persisted.map_err(|source| StoreError::Persist { source })?;

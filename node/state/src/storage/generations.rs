@@ -52,6 +52,16 @@ impl FjallStoreManager {
         Ok(Self::keep_only(root, current)?.adopt(store))
     }
 
+    /// Makes a new, empty generation the current one. The next [`FjallStoreManager::open`] removes the others, so the caller must be able
+    /// to compute all rows again. Blocks.
+    pub fn start_over(root: &Path) -> Result<(), StoreError> {
+        let generation = list_generations(root)?.last().map_or(0, |last| last.saturating_add(1));
+        let directory = root.join(generation.to_string());
+        std::fs::create_dir(&directory).map_err(io_error("create", &directory))?;
+        flush_directory(root)?;
+        write_current(root, generation)
+    }
+
     /// Removes all generations except the current one, without opening it. The caller must have checked that it is intact. Blocks.
     pub fn without_opening(root: &Path) -> Result<Self, StoreError> {
         Self::keep_only(root, current_or_first(root)?)

@@ -1,10 +1,12 @@
 //! Makes a compaction flush its output in steps. fjall flushes each file only at its end, and the last one under a lock that reads need.
 //!
-//! A compaction filter is the only code that fjall calls during a compaction. This one keeps every row.
+//! A compaction filter is the only code that fjall calls during a compaction. This one keeps every row, and also reports the end of a
+//! compaction into the last level.
 
 use std::{
     fs::{self, File},
     io,
+    panic::AssertUnwindSafe,
     path::{Path, PathBuf},
     sync::{Arc, OnceLock},
     time::{Duration, Instant, SystemTime},
@@ -38,19 +40,24 @@ impl CompactionPacer {
     }
 
     /// Starts pacing. The directory of a keyspace is known only once it is open.
-    pub(crate) fn attach(&self, keyspaces: &OpenKeyspaces) {
+    ///
+    /// `on_last_level` runs without the engine's locks, before the output of a compaction into the last level replaces its input.
+    pub(crate) fn attach(&self, keyspaces: &OpenKeyspaces, on_last_level: impl Fn(Keyspace) + Clone + Send + Sync + 'static) {
         for keyspace in Keyspace::ALL {
-            self.0
-                .get(keyspace)
-                .directory
-                .get_or_init(|| keyspaces.get(keyspace).path().to_owned());
+            let pacer = self.0.get(keyspace);
+            let on_last_level = on_last_level.clone();
+            pacer.directory.get_or_init(|| keyspaces.get(keyspace).path().to_owned());
+            pacer.on_last_level.get_or_init(|| Arc::new(move || on_last_level(keyspace)));
         }
     }
 }
 
+type Hook = Arc<dyn Fn() + Send + Sync>;
+
 #[derive(Default)]
 struct KeyspacePacer {
     directory: OnceLock<PathBuf>,
+    on_last_level: AssertUnwindSafe<OnceLock<Hook>>,
 }
 
 impl Factory for KeyspacePacer {
@@ -59,11 +66,12 @@ impl Factory for KeyspacePacer {
     }
 
     // The engine holds its locks during this call, so the directories are listed later.
-    fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
+    fn make_filter(&self, context: &Context) -> Box<dyn CompactionFilter> {
         let outputs = |keyspace: &PathBuf| ["tables", "blobs"].map(|name| OutputDirectory::new(keyspace.join(name)));
         Box::new(PacingFilter {
             outputs: self.directory.get().into_iter().flat_map(outputs).collect(),
             next_check: Instant::now(),
+            on_finish: self.on_last_level.get().filter(|_| context.is_last_level).cloned(),
         })
     }
 }
@@ -71,6 +79,7 @@ impl Factory for KeyspacePacer {
 struct PacingFilter {
     outputs: Vec<OutputDirectory>,
     next_check: Instant,
+    on_finish: Option<Hook>,
 }
 
 impl PacingFilter {
@@ -95,6 +104,9 @@ impl CompactionFilter for PacingFilter {
 
     fn finish(mut self: Box<Self>) {
         self.flush(MIN_LAST_STEP_BYTES);
+        if let Some(hook) = self.on_finish {
+            hook();
+        }
     }
 }
 
@@ -171,7 +183,7 @@ mod tests {
     use std::cell::RefCell;
 
     use super::*;
-    use crate::storage::engine::Engine;
+    use crate::storage::{engine::Engine, recovery::OnInconsistency};
 
     thread_local! {
         /// Bytes of each flush on this thread.
@@ -182,7 +194,7 @@ mod tests {
     fn compaction_flushes_its_output_in_steps_and_keeps_every_row() {
         const ROWS: u32 = 12_000;
         let directory = tempfile::tempdir().unwrap();
-        let engine = Engine::open(directory.path()).unwrap();
+        let engine = Engine::open(directory.path(), OnInconsistency::Refuse).unwrap();
         let records = engine.keyspaces.get(Keyspace::Records);
         let (mut rng, mut value) = (fastrand::Rng::with_seed(1), [0; 1_000]);
         for key in 0..ROWS {

@@ -51,8 +51,8 @@ check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "maintenance::d
 name: a-sole-voter-corrects-its-digest
 proves: a correction needs a second copy of the rows
 file: node/core/src/raft/maintenance/drift.rs
-find: " && voters > 1"
-replace: ""
+find: "return Verdict::SoleVoter"
+replace: "return Verdict::Unanimous"
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "maintenance::drift"]
 ---
 name: a-snapshot-has-any-drift

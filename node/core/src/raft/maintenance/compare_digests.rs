@@ -37,6 +37,7 @@ pub(crate) struct DigestChecker {
     writes: Arc<WriteRouter>,
     /// Set while another member has different data and no majority decides which is correct.
     mismatch: AtomicBool,
+    has_reported_unconfirmed: AtomicBool,
 }
 
 impl DigestChecker {
@@ -46,6 +47,7 @@ impl DigestChecker {
             scrubber,
             writes,
             mismatch: AtomicBool::new(false),
+            has_reported_unconfirmed: AtomicBool::new(false),
         }
     }
 
@@ -128,6 +130,7 @@ impl DigestChecker {
         let reports: Vec<_> = responses.iter().filter_map(evidence).collect();
         match drift::judge(&Evidence { scrub, checkpoints }, &reports, voters) {
             Verdict::Undecided => {}
+            Verdict::SoleVoter => self.report_unconfirmed(),
             Verdict::Shared => self.record_shared(scrub.drift),
             Verdict::Unanimous => {
                 self.record_shared(scrub.drift);
@@ -138,6 +141,15 @@ impl DigestChecker {
                  this member",
                 scrub.since
             )),
+        }
+    }
+
+    fn report_unconfirmed(&self) {
+        if !self.has_reported_unconfirmed.swap(true, Ordering::Relaxed) {
+            tracing::error!(
+                "the rows of the only voter may be damaged, so it sends no snapshot to a new member. Restore an earlier backup into a new \
+                 cluster. To accept the rows as they are, restore a new backup or import an export there"
+            );
         }
     }
 

@@ -25,7 +25,9 @@ pub(super) struct Evidence {
 pub(super) enum Verdict {
     /// Too few voters have a comparable scrub.
     Undecided,
-    /// A majority of the voters has the same rows.
+    /// The only voter has these rows. Nothing confirms them, and nothing could replace them.
+    SoleVoter,
+    /// A majority of several voters has the same rows.
     Shared,
     /// All voters have the same rows, and there are several.
     Unanimous,
@@ -36,6 +38,7 @@ pub(super) enum Verdict {
 pub(super) fn judge(own: &Evidence, reports: &[Evidence], voters: usize) -> Verdict {
     let has_same_rows = |other: &&Evidence| other.scrub.drift == own.scrub.drift && has_same_digest(own, other) != Some(false);
     match reports.iter().filter(has_same_rows).count() {
+        1 if voters == 1 => return Verdict::SoleVoter,
         same if same == voters && voters > 1 => return Verdict::Unanimous,
         same if same > voters / 2 => return Verdict::Shared,
         _ => {}
@@ -90,7 +93,7 @@ mod tests {
 
     #[test]
     fn same_drift_counts_at_any_index() {
-        assert_eq!(verdict(&[], 1), Shared);
+        assert_eq!(verdict(&[], 1), SoleVoter);
         assert_eq!(verdict(&[], 3), Undecided);
         assert_eq!(verdict(&[scrubbed(5, 7)], 3), Shared);
         assert_eq!(verdict(&[scrubbed(5, 7)], 4), Undecided);

@@ -159,18 +159,14 @@ async fn wrong_digest_stops_only_the_member_that_is_also_damaged() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn sole_voter_serves_with_a_wrong_digest_until_it_has_a_peer() {
+async fn sole_voter_serves_with_a_wrong_digest_but_sends_no_snapshot() {
     let mut cluster = with_wrong_digest(1).await;
     start_all(&mut cluster, &[0]).await;
     assert!(check(&cluster).await.is_empty());
     let written = cluster.put_many(10).await;
-    assert!(cluster.group(0).has_digest_mismatch() && !is_corrected(cluster.group(0)));
-    let joiner = join(&mut cluster).await;
-    let id = cluster.members[joiner].id;
-    cluster.change(0, MemberChange::Promote { id }).await;
-    assert!(check(&cluster).await.is_empty());
-    wait_corrected(&cluster).await;
     cluster.assert_contains(&written).await;
+    assert_sends_no_snapshot(&mut cluster).await;
+    assert!(cluster.group(0).has_digest_mismatch() && !is_corrected(cluster.group(0)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -178,6 +174,11 @@ async fn unconfirmed_rows_are_not_sent_in_a_snapshot() {
     let mut cluster = with_wrong_digest(3).await;
     cluster.start(0).await;
     assert!(check(&cluster).await.is_empty(), "unreachable peers are no evidence");
+    assert_sends_no_snapshot(&mut cluster).await;
+}
+
+/// Has the first member offer a snapshot to a new one.
+async fn assert_sends_no_snapshot(cluster: &mut TestCluster) {
     let joiner = cluster.add_blank().await;
     let learner = cluster.learner(joiner);
     let peer = PeerAddress {

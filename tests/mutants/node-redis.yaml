@@ -41,8 +41,8 @@ check: [dev/pytest, tests/redis, -k, concurrent_increments]
 name: a-redis-round-reads-without-a-barrier
 proves: a round without changes is confirmed by a quorum
 file: node/src/redis/executor/task.rs
-find: "self.round(point, Basis::LatestView)"
-replace: "self.round(point, if may_write { Basis::Barrier } else { Basis::LatestView })"
+find: "self.round(point, Basis::LatestView, None)"
+replace: "self.round(point, if may_write { Basis::Barrier } else { Basis::LatestView }, None)"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis, -k, without_a_quorum]
 ---

@@ -46,8 +46,8 @@ check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "write_for_anot
 name: a-command-overtakes-a-blocked-pop
 proves: blocked pops are served after each unit
 file: node/src/redis/executor/round.rs
-find: "                self.serve_ready_keys();\n"
-replace: ""
+find: "if self.round.overlay.rows() <= Write::MAX_PARTS {"
+replace: "if false {"
 prepare: [[dev/cargo, build, --bin, kvnode]]
 check: [dev/pytest, tests/redis, -x, -k, cannot_take_the_element]
 ---

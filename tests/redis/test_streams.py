@@ -5,6 +5,7 @@ import json
 import time
 
 import pytest
+from harness.programs import wait_for
 from harness.redis_group import RedisGroup, issue
 from harness.redis_server import redis_server
 from harness.redis_wire import Wire, kinds
@@ -100,6 +101,35 @@ def test_blocked_consumers_fail_when_their_group_is_gone(server, command, error)
     readers = [blocked(server, f"XREADGROUP GROUP g {name} BLOCK 0 STREAMS s >") for name in "ab"]
     wire(command)
     assert kinds(one.read() for one in readers) == [error] * 2
+
+
+@pytest.mark.parametrize("flush", ["FLUSHDB", "FLUSHALL"])
+def test_flush_unblocks_a_consumer_before_its_stream_is_created_again(server, flush):
+    wire = connect(server)
+    wire("XGROUP CREATE s g $ MKSTREAM")
+    consumer = blocked(server, "XREADGROUP GROUP g c BLOCK 0 STREAMS s >")
+    wire.pipeline(flush, "XGROUP CREATE s g $ MKSTREAM", "XADD s 1 f v")
+    assert kinds([consumer.read()]) == ["-UNBLOCKED"]
+    assert wire("XREADGROUP GROUP g c STREAMS s >") == batch(1)
+
+
+@pytest.mark.parametrize("port", ["redis", "rest"])
+def test_consumer_fails_if_its_stream_exists_only_between_two_polls(group, tenant, port):
+    tenant = tenant.through(leader := group.leader())
+    wire, consumer, reader = Wire(tenant), Wire(tenant), blocked(tenant, "XREAD BLOCK 0 STREAMS s $")
+    # Each try starts after a poll has found the key absent. Most tries end before the next poll.
+    for _ in range(8):
+        assert wire("BLPOP absent 0.001") == "*-1"
+        wire("XGROUP CREATE s g $ MKSTREAM")
+        consumer.send("XREADGROUP GROUP g c BLOCK 20000 STREAMS s >")
+        wait_for("the consumer", lambda: any(b"blocked_clients:2" in wire("INFO clients") for _ in range(20)))
+        if port == "redis":
+            assert wire("FLUSHDB") == "+OK"
+        else:
+            assert group.request("DELETE", "keys/s", tenant.name, leader).is_success
+        assert kinds([consumer.read()]) == ["-UNBLOCKED"]
+    wire("XADD s 1 f v")
+    assert reader.read() == batch(1)
 
 
 def test_a_transaction_never_blocks_and_wakes_readers_at_its_end(server):

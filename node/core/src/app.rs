@@ -46,7 +46,7 @@ pub use failure::{
     sweep_incomplete, unauthenticated, unexpected, value_too_large,
 };
 pub use feed::{EventFormat, Feed, FeedEvent, FeedPage, FeedStart};
-pub use long_write::is_long_write;
+pub use long_write::{TenantLock, is_long_write};
 pub use memory::{TenantMemory, UNTRACKED_BYTES};
 pub use moves::HOLD_INTERVAL;
 pub use moves::{Presence, TenantRef};
@@ -58,6 +58,7 @@ pub use principal::{InitialTenant, Principal};
 pub use propose::WriteOutcome;
 pub use range::RangeDeleteResult;
 pub use read::{CountAs, GetResult, KeysRequest, PageLimits, PageResult, ReadInfo, ReadOptions, ScanRequest};
+pub use redis::takes_several_entries;
 pub use service::App;
 pub use sliced::{SlicedOutcome, Slicing};
 pub use throttle::StreamThrottle;

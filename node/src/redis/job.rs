@@ -71,6 +71,8 @@ pub(super) struct Job {
     pub(super) mailbox: Option<Arc<Mailbox>>,
     /// Whether a finished unit may have changed something.
     pub(super) has_written: bool,
+    /// Whether a key has expired between a run of the first unit and its commit.
+    pub(super) had_expiry_conflict: bool,
     /// Whether a reply could not be confirmed. No error could take its place, so the connection must close.
     pub(super) is_unconfirmed: bool,
 }
@@ -196,6 +198,7 @@ impl Job {
             memory: None,
             queued_at: Instant::now(),
             has_written: false,
+            had_expiry_conflict: false,
             is_unconfirmed: false,
         }
     }

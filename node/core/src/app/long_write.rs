@@ -2,21 +2,25 @@
 //!
 //! After a failure, the leader's maintenance ends the write.
 
-use std::{sync::Arc, time::Duration};
+mod lock;
+mod quota;
 
-use kvfleet_api::{Code, error::Outcome};
-use tokio::time::{Instant, timeout_at};
-
-use super::{blocking::blocking, failure, propose::WriteOutcome, service::App, staged_pages};
-use crate::{
-    limits::scheduler,
-    protocol::problem::Failure,
-    raft::{ForwardCost, ProposeError, ReadPoint},
-    state::{
-        ApplyError, Command, LongWriteStep, OpOutcome, Operation, PageWrite, Refusal, Response, Slice, TenantId, View, WorkLimit, Write,
-        WritePart,
-    },
+use std::{
+    sync::{Arc, LazyLock},
+    time::Duration,
 };
+
+use tokio::time::Instant;
+
+use self::lock::Turn;
+use super::{failure, page_debt, propose::WriteOutcome, service::App, staged_pages, sweep::SweepResult};
+use crate::{
+    protocol::problem::Failure,
+    raft::ReadPoint,
+    state::{Operation, PageWrite, Refusal, TenantId, View, WorkLimit, Write},
+};
+
+pub use self::lock::TenantLock;
 
 /// Other tenants wait for one slice at most. It takes less time than a value of 1 MiB.
 const SLICE: WorkLimit = WorkLimit {
@@ -25,12 +29,25 @@ const SLICE: WorkLimit = WorkLimit {
 };
 /// The values and pages of a write in one entry.
 const MAX_ENTRY_BYTES: u64 = 16 << 20;
-/// Limit on the wait for other long writes, and on the check of the conditions.
+/// Limit on the wait for other long writes, on the check of the conditions, and on each sweep or eviction.
 const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Set by tests of a debug build. Every write is then a long one, with slices of this size.
+static TEST_SLICE: LazyLock<Option<WorkLimit>> = LazyLock::new(|| {
+    let text = std::env::var("KVFLEET_TEST_SLICE_ROWS").ok().filter(|_| cfg!(debug_assertions))?;
+    let rows = text.parse().ok().filter(|rows| *rows > 0)?;
+    Some(WorkLimit { rows, ..SLICE })
+});
 
 /// Whether the write exceeds a limit of one entry, even with drafts for its new collections.
 pub fn is_long_write(write: &Write) -> bool {
-    let (mut pages, mut bytes, has_drafts) = (0, 0, staged_pages::is_needed(write));
+    if TEST_SLICE.is_some() {
+        return true;
+    }
+
+    let has_drafts = staged_pages::is_needed(write);
+    let mut pages = 0;
+    let mut bytes = 0;
     for operation in &write.operations {
         match operation {
             Operation::PutPaged(put) if has_drafts && staged_pages::is_large_and_new(put) => {}
@@ -44,43 +61,34 @@ pub fn is_long_write(write: &Write) -> bool {
     write.checks.len() + write.operations.len() > Write::MAX_PARTS || pages > Write::MAX_PAGES || bytes > MAX_ENTRY_BYTES
 }
 
-struct Driver<'a> {
-    app: &'a App,
-    tenant: TenantId,
-    id: u64,
-    term: u64,
-}
-
 impl App {
     /// Like [`App::commit`], but only on the leader. Each step has its own request timeout.
-    pub async fn commit_long(&self, write: &Arc<Write>, term: Option<u64>) -> Result<WriteOutcome, Failure> {
-        let outcome = Outcome::NotApplied;
-        let term = term.or(self.leader().own_term()).ok_or(ProposeError::NoLeader { outcome })?;
-        self.pay_page_debt(write.tenant, super::page_debt::added_bytes(write), self.deadline(None)?)
+    ///
+    /// `is_wanted` is called just before the seal. If it returns false, the write is refused as if a condition had failed.
+    pub async fn commit_long(&self, write: &Arc<Write>, term: Option<u64>, is_wanted: impl Fn() -> bool) -> Result<WriteOutcome, Failure> {
+        self.pay_page_debt(write.tenant, page_debt::added_bytes(write), self.deadline(None)?)
             .await;
-        let deadline = Instant::now() + TIMEOUT;
-        let turn = timeout_at(deadline, self.group.long_write_turn())
-            .await
-            .unwrap_or(Err(ProposeError::Deadline { outcome }));
-        let _turn = turn.map_err(|error| failure::not_applied(error.into()))?;
-        self.group
-            .check_long_write_space(write)
-            .map_err(|shortage| Failure::new(Code::InsufficientStorage, shortage.to_string()).outcome(outcome))?;
-        let driver = Driver {
-            app: self,
-            tenant: write.tenant,
-            // A write stages only after its `Begin` is applied, so a later one has a higher id.
-            id: self.views.peek().applied().map_or(0, |applied| applied.index),
-            term,
-        };
-        if let Some(refusal) = driver.stage(write).await.map_err(failure::not_applied)? {
-            let part = WritePart::Check(0);
-            return Ok(WriteOutcome::Refused { part, refusal });
+        let swept = self.free_quota(write).await.map_err(failure::not_applied)?;
+
+        let turn = Turn::take(self, term).await?;
+        // A write that cannot fit does not lock its tenant.
+        self.check_long_write_space(write)?;
+        let lock = turn.lock(write.tenant).await?;
+        let outcome = lock.commit(write, is_wanted).await?;
+        lock.release().await.map_err(failure::not_applied)?;
+
+        match outcome {
+            WriteOutcome::Refused { refusal, .. } if refusal.waits_for_sweep() && swept == SweepResult::Inconclusive => {
+                Err(failure::not_applied(failure::sweep_incomplete()))
+            }
+            outcome => Ok(outcome),
         }
-        let notifications = write.notifications;
-        driver.propose(LongWriteStep::Seal { notifications }).await?;
-        let results = driver.finish().await.map_err(failure::outcome_unknown)?;
-        Ok(WriteOutcome::Applied { succeeded: true, results })
+    }
+
+    /// Locks the tenant with this storage id before its write is computed, so that no condition of that write can fail. Only the leader
+    /// can. The caller must bound the time until [`TenantLock::release`], because the shard's other long writes wait.
+    pub async fn lock_tenant(&self, tenant: TenantId) -> Result<TenantLock<'_>, Failure> {
+        Turn::take(self, None).await?.lock(tenant).await
     }
 
     /// Returns `view`, or a later one if a long write has locked the tenant in it.
@@ -98,58 +106,5 @@ impl App {
         let view = self.unlocked_view(point.view, tenant, deadline).await?;
         let now_ms = point.now_ms.max(view.clock_ms());
         Ok(ReadPoint { view, now_ms, ..point })
-    }
-}
-
-impl Driver<'_> {
-    /// Locks the tenant, and fills the journal. Returns the refusal of a condition or a quota.
-    async fn stage(&self, write: &Arc<Write>) -> Result<Option<Refusal>, Failure> {
-        self.propose(LongWriteStep::Begin).await?;
-        let (view, checked) = (self.app.views.latest(), Arc::clone(write));
-        let check = move || match view.check_long_write(&checked, scheduler::checkpoint) {
-            Ok(()) => Ok(None),
-            Err(ApplyError::Refused(refusal)) => Ok(Some(refusal)),
-            Err(ApplyError::Store(error)) => Err(error),
-        };
-        if let Some(refusal) = blocking(&self.app.pools.scans, self.tenant, Instant::now() + TIMEOUT, check).await? {
-            return self.finish().await.map(|_| Some(refusal));
-        }
-        let may_grow = write.may_grow();
-        for (number, slice) in (0..).zip(Slice::cut(&write.operations, SLICE)) {
-            self.propose(LongWriteStep::Stage { number, slice, may_grow }).await?;
-        }
-        Ok(None)
-    }
-
-    async fn finish(&self) -> Result<Vec<OpOutcome>, Failure> {
-        let mut results = Vec::new();
-        while self.app.views.peek().is_locked(self.tenant) {
-            results.extend(self.propose(LongWriteStep::Finish).await?);
-        }
-        if let Some(Err(refusal)) = results.iter().find(|result| result.is_err()) {
-            tracing::error!(tenant = self.tenant.0, ?refusal, "a part of a sealed write was refused");
-            return Err(Failure::new(
-                Code::Internal,
-                "only a part of the write was applied; report this as a bug",
-            ));
-        }
-        Ok(results)
-    }
-
-    async fn propose(&self, step: LongWriteStep) -> Result<Vec<OpOutcome>, Failure> {
-        let Driver { app, tenant, id, term } = *self;
-        let cost = ForwardCost {
-            only_in_term: Some(term),
-            ..ForwardCost::default()
-        };
-        match app
-            .group
-            .propose_with_cost(Command::LongWrite { tenant, id, step }, cost, app.deadline(None)?)
-            .await?
-        {
-            Response::Written { results } => Ok(results),
-            Response::Refused(refusal) => Err(app.command_refused(refusal)),
-            other => Err(failure::unexpected_response(&other)),
-        }
     }
 }

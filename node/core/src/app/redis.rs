@@ -4,6 +4,7 @@ use tokio::time::Instant;
 
 use super::{
     blocking::blocking,
+    long_write::is_long_write,
     propose::WriteOutcome,
     service::App,
     staged_pages::{self, StagedWrite},
@@ -15,6 +16,11 @@ use crate::{
     state::{Command, Exemption, KeyWatch, Operation, Tenant, TenantId, TenantWatch, WorkLimit, Write},
     storage::StoreError,
 };
+
+/// Whether a write needs a journal or a draft.
+pub fn takes_several_entries(write: &Write) -> bool {
+    write.has_changes() && (is_long_write(write) || staged_pages::is_needed(write))
+}
 
 impl App {
     /// Returns a point that includes every write that was acknowledged before this call.

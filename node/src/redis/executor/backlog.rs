@@ -72,6 +72,11 @@ impl Backlog {
         Some((queued, queued.job.units.get(unit)?))
     }
 
+    /// Whether there is such a unit, and its client no longer waits.
+    pub(crate) fn is_abandoned(&self, id: Option<UnitId>) -> bool {
+        id.and_then(|id| self.get(id)).is_some_and(|(queued, _)| queued.is_abandoned())
+    }
+
     /// Replaces a unit with its outcome, so that it does not run again.
     pub(crate) fn settle(&mut self, id: UnitId, outcome: Outcome) {
         let (queued, unit) = match id {

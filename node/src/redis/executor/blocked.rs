@@ -11,9 +11,6 @@ use tokio::time::Instant;
 
 use crate::redis::job::{Queued, Unit};
 
-/// A pop whose list has an element may wait this much longer than its timeout for a round to serve it.
-const READY_GRACE: Duration = Duration::from_secs(1);
-
 /// The position of a pop in the order of arrival.
 pub(crate) type Ticket = u64;
 
@@ -101,6 +98,15 @@ impl BlockedPops {
         }
     }
 
+    /// Marks the keys that readers of streams wait for as ready. Call it after a deletion that no round has seen.
+    pub(crate) fn wake_readers(&mut self) {
+        for (key, waiters) in &self.by_key {
+            if !waiters.readers.is_empty() {
+                self.ready.add(key.clone());
+            }
+        }
+    }
+
     /// Gives up serving the ready keys until a poll finds them again.
     pub(crate) fn leave_to_next_poll(&mut self) {
         self.polled_revision = None;
@@ -127,6 +133,7 @@ impl BlockedPops {
         let blocking = queued.job.units.front().and_then(Unit::blocking);
         let until = blocking.and_then(|pop| Instant::now().checked_add(pop.timeout?));
         let is_reader = blocking.is_some_and(|pop| pop.value_type == Type::Stream);
+        let has_group = blocking.is_some_and(|pop| pop.group.is_some());
         let keys = queued.job.awaited_keys();
         queued.job.client.connection.state.lock().is_blocked = true;
         self.last_ticket += 1;
@@ -134,6 +141,10 @@ impl BlockedPops {
             let waiters = self.by_key.entry(key.clone()).or_default();
             waiters.tickets.insert(self.last_ticket);
             waiters.readers.extend(is_reader.then_some(self.last_ticket));
+            // The reader of a group has just found its stream, so an absent key at the next poll is a change.
+            if has_group && waiters.polled_revision == Some(0) {
+                waiters.polled_revision = None;
+            }
         }
         self.pops.insert(
             self.last_ticket,
@@ -164,15 +175,15 @@ impl BlockedPops {
     }
 
     /// Moves the pops that have timed out, have failed or are withdrawn to `queue`. One that has timed out does not run again, because its
-    /// key may have another type by now.
-    pub(crate) fn expire(&mut self, queue: &mut VecDeque<Queued>) {
+    /// key may have another type by now. A pop whose key is ready times out later by `ready_grace`.
+    pub(crate) fn expire(&mut self, queue: &mut VecDeque<Queued>, ready_grace: Duration) {
         let now = Instant::now();
         let mut ended = Vec::new();
         for (ticket, pop) in &mut self.pops {
             // A busy stream is ready at every poll, also without an entry for this reader.
             let is_ready = || !pop.is_reader && pop.keys.iter().any(|key| self.ready.keys.contains(key));
             let overdue = pop.until.and_then(|until| now.checked_duration_since(until));
-            if overdue.is_some_and(|overdue| overdue >= READY_GRACE || !is_ready())
+            if overdue.is_some_and(|overdue| overdue >= ready_grace || !is_ready())
                 && let Some(unit @ Unit::Call(_)) = pop.queued.job.units.front_mut()
             {
                 *unit = Unit::Confirm(unit.name(), Reply::NilArray);

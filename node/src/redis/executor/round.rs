@@ -1,5 +1,6 @@
 //! Runs the waiting units of a tenant on one overlay. Nothing that a round does is visible until it is committed, so it can run again.
 
+mod pops;
 mod serve;
 
 use std::{
@@ -8,10 +9,14 @@ use std::{
 };
 
 use kvfleet_api::{Code, Problem, usage::Used};
-use kvfleet_node_core::{app::Principal, protocol::problem::Failure};
+use kvfleet_node_core::{
+    app::{self, Principal},
+    protocol::problem::Failure,
+};
 use kvfleet_node_state::state::{WorkLimit, Write};
 use kvfleet_redis::{command::Server, escape::record_key, keyspace::Error, reply::Reply};
 
+use self::pops::PopOrder;
 use super::{
     backlog::{Backlog, UnitId},
     blocked::{ReadyKeys, Ticket},
@@ -41,13 +46,14 @@ pub(crate) struct Round {
     pub(crate) ready: ReadyKeys,
     /// The number of units that have run, without one that must run later.
     pub(crate) units: usize,
+    pub(crate) pops: PopOrder,
     pub(crate) spoiled: Option<Spoiled>,
     pub(crate) draining: Draining,
     /// The oldest term of the round's connections.
     term: u64,
 }
 
-/// The reason why the last unit has spoiled its round.
+/// The reason why a round must run again. "It" is the last unit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Spoiled {
     /// It has failed after a change.
@@ -56,6 +62,8 @@ pub(crate) enum Spoiled {
     LacksMemory,
     /// It has read lists or sorted sets that blocked pops must get first. REST has written them.
     Overtakes(Vec<String>),
+    /// The write takes several log entries, and a blocking pop would wait for them. The next round must have only this many units.
+    DelaysPop(usize),
 }
 
 /// The part of one job that a round has run. It has no outcomes if the first unit is a pop that has to wait.
@@ -107,6 +115,7 @@ impl Round {
             served: BTreeMap::new(),
             ready: backlog.blocked.ready.clone(),
             units: 0,
+            pops: PopOrder::default(),
             spoiled: None,
             term: u64::MAX,
         };
@@ -127,12 +136,18 @@ impl Round {
         round
     }
 
-    /// Builds the write. Fails if it exceeds a limit.
+    /// Builds the write, which may spoil the round. Fails if it exceeds a limit.
     pub(crate) fn plan(&mut self, page_above: Option<u64>) -> Result<Write, Failure> {
         let mut write = self.overlay.plan(page_above)?;
         write.notifications = Some(self.events.flags).filter(|flags| *flags != self.overlay.tenant.notifications);
         // Another leader would take the write for one of REST, and send the wrong events.
         self.overlay.needs_leader |= write.has_changes() && self.events.flags.is_enabled();
+
+        if let Some(units) = self.pops.separate(self.units)
+            && app::takes_several_entries(&write)
+        {
+            self.spoiled = Some(Spoiled::DelaysPop(units));
+        }
         Ok(write)
     }
 
@@ -168,6 +183,7 @@ impl Runner<'_> {
                         ..Progress::default()
                     });
                 }
+                self.round.pops.record_command(self.round.units);
                 let is_finished = self.run_command(
                     UnitId::Queued {
                         job: index,
@@ -177,7 +193,10 @@ impl Runner<'_> {
                     &principal,
                     unit,
                 );
-                self.serve_ready_keys();
+                // A write of this size takes several entries. Serving a pop now would make the unit run again.
+                if self.round.overlay.rows() <= Write::MAX_PARTS {
+                    self.serve_ready_keys();
+                }
                 let overlay = &self.round.overlay;
                 if overlay.rows() >= self.limits.size.rows as usize
                     || overlay.budget.work_bytes() >= *max_bytes.get_or_insert(overlay.budget.work_bytes() + self.limits.size.bytes)
@@ -328,6 +347,10 @@ impl Runner<'_> {
     }
 
     fn finish(&mut self, id: UnitId, job: &Job, outcome: Outcome) {
+        if self.backlog.get(id).is_some_and(|(_, unit)| unit.blocking().is_some()) {
+            self.round.pops.record_pop(self.round.units.saturating_sub(1), id);
+        }
+
         match id {
             UnitId::Queued { job, .. } => {
                 if let Some(progress) = self.round.progress.get_mut(job) {

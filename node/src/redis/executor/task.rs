@@ -1,6 +1,8 @@
 //! The task in which all connections of a tenant meet. It runs one round at a time, and replies only after the round is committed, or,
 //! if it changed nothing, after it has run behind a read barrier. `decision` has the rules.
 
+mod long_write;
+
 use std::{
     pin::pin,
     sync::{Arc, atomic::Ordering::Relaxed},
@@ -9,7 +11,7 @@ use std::{
 
 use kvfleet_api::{Code, Problem};
 use kvfleet_node_core::{
-    app::{self, App, WriteOutcome},
+    app::{self, App, TenantLock, WriteOutcome},
     protocol::problem::Failure,
     raft::ReadPoint,
 };
@@ -42,6 +44,8 @@ const MAX_UNITS: usize = 4_096;
 const THREAD_ROUNDS: u32 = 8;
 /// Interval at which blocked pops look for pushes through REST, and for their timeouts.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// A pop whose list has an element may wait this much longer than its timeout for a round to serve it.
+const READY_GRACE: Duration = Duration::from_secs(1);
 const MEMORY_RETRY_DELAY: Duration = Duration::from_millis(2);
 /// Interval at which decoded collections are dropped, so that their memory is divided among tenants again.
 const TRIM_INTERVAL: Duration = Duration::from_secs(30);
@@ -63,6 +67,8 @@ pub(crate) struct Executor {
     max_units: usize,
     /// Whether the latest view has proved to be outdated.
     had_conflict: bool,
+    /// Whether the round that has just conflicted runs again under its tenant's lock.
+    needs_lock: bool,
     /// Counts down from [`THREAD_ROUNDS`].
     thread_rounds: u32,
 }
@@ -81,6 +87,7 @@ impl Executor {
             rewrites: Rewrites::default(),
             max_units: MAX_UNITS,
             had_conflict: false,
+            needs_lock: false,
         }
     }
 
@@ -150,6 +157,8 @@ impl Executor {
                 queued.job.finish_unit(outcome);
                 queued.hand_back();
             }
+            // The next command may create a stream again, and its old consumers must fail first.
+            self.backlog.blocked.wake_readers();
             return Ok(());
         }
         let tenant = self.app.latest_view().storage_id(self.tenant);
@@ -161,22 +170,36 @@ impl Executor {
         }
         if std::mem::take(&mut self.had_conflict) || !may_write {
             let point = self.barrier().await?;
-            return self.round(point, Basis::Barrier).await;
+            self.round(point, Basis::Barrier, None).await?;
+        } else {
+            let point = ReadPoint {
+                view: self.app.latest_view(),
+                now_ms: self.app.now_ms(),
+                age: None,
+            };
+            self.round(point, Basis::LatestView, None).await?;
         }
-        let point = ReadPoint {
-            view: self.app.latest_view(),
-            now_ms: self.app.now_ms(),
-            age: None,
-        };
-        self.round(point, Basis::LatestView).await
+
+        if self.needs_lock {
+            let result = Box::pin(self.locked_round()).await;
+            self.needs_lock = false;
+            return result;
+        }
+        Ok(())
     }
 
-    /// Runs and commits one round. It runs at most once on each basis.
-    async fn round(&mut self, mut point: ReadPoint, mut basis: Basis) -> Result<(), Failure> {
+    /// Runs and commits one round. It runs at most once on each basis. With a `lock`, `point` is that of the lock.
+    async fn round(&mut self, mut point: ReadPoint, mut basis: Basis, lock: Option<&TenantLock<'_>>) -> Result<(), Failure> {
         let mut run = self.execute(point.clone(), basis).await?;
         while let Some((round, write)) = run.take() {
             match next_step(round.summary(&write), basis, self.app.leader().own_term()) {
-                Step::Commit => self.commit(round, write).await?,
+                Step::Commit => {
+                    let may_outlast_pops = self.backlog.blocked.count() > 0 && (lock.is_some() || app::takes_several_entries(&write));
+                    self.commit(round, write, lock).await?;
+                    if may_outlast_pops {
+                        self.backlog.blocked.expire(&mut self.backlog.queue, Duration::ZERO);
+                    }
+                }
                 Step::RunAgain => self.prepare_rerun(round).await,
                 Step::Refuse => self.refuse(round, deposed()),
                 Step::Barrier => {
@@ -206,6 +229,7 @@ impl Executor {
         self.discard(round);
         match spoiled {
             Some(Spoiled::Overtakes(keys)) => keys.into_iter().for_each(|key| self.backlog.blocked.ready.add(key)),
+            Some(Spoiled::DelaysPop(units)) => self.max_units = units,
             _ => self.max_units = units.max(1),
         }
         if units == 0 {
@@ -288,7 +312,7 @@ impl Executor {
     }
 
     /// Proposes the write of a round. The outcome decides whether its units get their replies, run again or fail.
-    async fn commit(&mut self, mut round: Round, write: Write) -> Result<(), Failure> {
+    async fn commit(&mut self, mut round: Round, write: Write, lock: Option<&TenantLock<'_>>) -> Result<(), Failure> {
         // The round has ended between a push and the pops that wait for it. Redis does both in one step, so reads must go through the
         // executor until a later round has served those pops.
         if round.ready.first().is_some() {
@@ -302,12 +326,13 @@ impl Executor {
             return Ok(());
         }
         let term = round.required_term();
+        let is_long = lock.is_some() || (round.overlay.view.level() >= Level::LONG_WRITES && app::is_long_write(&write));
         let mut write = Arc::new(write);
         // The write is proposed at most twice. If it is refused for lack of space, nothing was applied. It is then sent again if it
         // qualifies for an exemption, so that consumers can drain a full queue.
         let outcome = loop {
-            let outcome = if round.overlay.view.level() >= Level::LONG_WRITES && app::is_long_write(&write) {
-                Box::pin(self.commit_long(&write, term)).await
+            let outcome = if is_long {
+                Box::pin(self.commit_long(&round, &write, lock)).await
             } else {
                 self.app.commit(&round.overlay.tenant, &write, term, self.app.deadline(None)?).await
             };
@@ -329,10 +354,13 @@ impl Executor {
                 refusal: Refusal::PreconditionFailed { .. },
                 ..
             }) => {
-                // A key has changed since the round read it, and nothing was applied. The units are still queued. Half of them run again
-                // after a read barrier.
-                (self.had_conflict, self.max_units) = (true, round.units.div_ceil(2));
-                if round.units == 1 {
+                // A key has changed since the round read it, and nothing was applied. The units are still queued. They run again under a
+                // lock, or half of them after a read barrier.
+                self.had_conflict = true;
+                let may_lock = lock.is_none() && !self.backlog.is_abandoned(round.pops.first_pop());
+                self.needs_lock = may_lock && (is_long || self.repeats_expiry_conflict(&round));
+                self.max_units = if self.needs_lock { round.units } else { round.units.div_ceil(2) };
+                if round.units == 1 && !self.needs_lock {
                     // Other connections must not wait for a key that REST keeps writing.
                     self.backlog.postpone_first();
                 }
@@ -360,16 +388,6 @@ impl Executor {
             Err(failure) => self.refuse(round, failure),
         }
         Ok(())
-    }
-
-    /// The tenant's other commands wait for it without timing out, as they do in Redis.
-    async fn commit_long(&mut self, write: &Arc<Write>, term: Option<u64>) -> Result<WriteOutcome, Failure> {
-        let _closed = self.shared.direct_reads.close();
-        let outcome = self.app.commit_long(write, term).await;
-        if matches!(outcome, Ok(WriteOutcome::Applied { .. })) {
-            self.backlog.resumed_at = Some(Instant::now());
-        }
-        outcome
     }
 
     /// Returns the exemption with which a write is sent again after a refusal for lack of space.
@@ -472,7 +490,7 @@ impl Executor {
                 polled.into_iter().for_each(|(key, revision)| blocked.record_poll(key, revision));
             }
         }
-        blocked.expire(queue);
+        blocked.expire(queue, READY_GRACE);
     }
 }
 

@@ -9,8 +9,9 @@
 //! it applies the slice after a seal, and discards it otherwise. So a new leader only has to propose `Finish` until the lock is gone.
 //!
 //! Nothing else changes the records of a locked tenant, and its reads wait. The leader can therefore check the conditions and the quotas on
-//! a view, outside the log. A shard has one long write at a time.
+//! a view, outside the log, and may even compute the write after `Begin`. A shard has one long write at a time.
 
 pub(super) mod commands;
+pub(super) mod quota;
 pub(super) mod slice;
 pub(super) mod table;

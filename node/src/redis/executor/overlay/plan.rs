@@ -55,7 +55,8 @@ impl Overlay {
             all_or_nothing: true,
             ..Write::new(self.tenant.id, Vec::new())
         };
-        let mut changes = Vec::new();
+        let mut neutral_changes = Vec::new();
+        let mut growing_changes = Vec::new();
         let (mut added_bytes, mut grown_keys) = (0, 0);
         let level = self.view.level();
         let paging = Paging { limits, level, page_above };
@@ -85,7 +86,11 @@ impl Overlay {
                     let growth = change.as_ref().map_or(0, |change| entry.added_bytes(change));
                     added_bytes += growth;
                     grown_keys += usize::from(growth > 0);
-                    changes.extend(change);
+                    if change.as_ref().and_then(record_bytes) > Some(slot.read_bytes) {
+                        growing_changes.extend(change);
+                    } else {
+                        neutral_changes.extend(change);
+                    }
                 }
             }
             slot.is_unchanged = condition.is_some();
@@ -96,8 +101,9 @@ impl Overlay {
                 condition,
             }));
         }
-        // Deletes come first, because they free quota.
-        write.operations.append(&mut changes);
+        // The quota is checked after each operation, so those that may free some come first.
+        write.operations.append(&mut neutral_changes);
+        write.operations.append(&mut growing_changes);
         // Bytes that only move from one key to another do not count.
         if grown_keys > 1 && added_bytes > limits.max_batch_size && self.growth(&write).1 > limits.max_batch_size.cast_signed() {
             let unit = "bytes of new values and elements (spec.limits.maxBatchSize)";

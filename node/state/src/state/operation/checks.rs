@@ -154,7 +154,7 @@ pub(crate) struct ReplacedRow {
 
 impl QuotaUsage {
     /// Returns the usage after removing a record.
-    pub(super) fn without(self, removed: ReplacedRow) -> Self {
+    pub(crate) fn without(self, removed: ReplacedRow) -> Self {
         let (keys, expired) = if removed.live { (1, 0) } else { (0, 1) };
         QuotaUsage {
             bytes: self.bytes.saturating_sub(removed.charge),

@@ -1,6 +1,6 @@
 //! Reads the state of a long write, and checks one as apply checks a write of one entry.
 
-use super::{View, eviction::Capacity};
+use super::View;
 use crate::{
     state::{
         entries::{
@@ -8,14 +8,15 @@ use crate::{
             write::Write,
         },
         long_write::{
+            quota::{self, UsageChange, WrittenRow},
             slice::Slice,
             table::{JOURNAL, LongWrite},
         },
         operation::{
             Operation,
-            checks::{self, Condition},
+            checks::{self, Condition, ReplacedRow},
         },
-        rows::{pages::page_key, record::charge},
+        rows::{pages::page_key, record::charge, usage::QuotaUsage},
         tenants::TenantId,
         transfers::table::LoadQueue,
     },
@@ -32,74 +33,64 @@ impl View {
         self.tables.locked_since(tenant).is_some()
     }
 
-    /// Checks the conditions of a write whose tenant is locked, and the quotas for its net growth. Calls `checkpoint` per key. Blocks.
+    /// Returns the view on which the holder of a tenant's lock computes its write. That view has no lock, and its clock is the time of
+    /// `Begin`. The sweep skips a locked tenant, so every record of that time is still stored.
+    ///
+    /// Returns `None` unless the tenant is locked and exists.
+    pub fn at_lock(&self, tenant: TenantId) -> Option<View> {
+        self.tables.tenants.by_id(tenant)?;
+        let mut view = self.with_reader(|reader| reader);
+        view.tables.clock_ms = self.tables.locked_since(tenant)?;
+        view.tables.long_write = None;
+        Some(view)
+    }
+
+    /// Checks the conditions and the quotas of a write whose tenant is locked. Calls `checkpoint` per key. Blocks.
     pub fn check_long_write(&self, write: &Write, checkpoint: impl Fn()) -> Result<(), ApplyError> {
+        let limits = &self.tables.unfrozen_tenant(write.tenant)?.config.limits;
         let at_ms = self.tables.locked_since(write.tenant).ok_or(Refusal::TenantLocked)?;
-        let check = |key: &str, condition: Condition| -> Result<Option<u64>, ApplyError> {
+        let mut usage = self.quota_usage(write.tenant);
+        // The part of the usage that belongs to the keys of the write.
+        let mut own_usage = QuotaUsage {
+            bytes: 0,
+            keys: 0,
+            ..usage
+        };
+
+        let mut check = |key: &str, condition: Condition| -> Result<Option<ReplacedRow>, ApplyError> {
             checkpoint();
-            let stored = self.raw_header(write.tenant, key)?;
-            let header = stored.filter(|header| !header.is_expired(at_ms) && !self.is_hidden(write.tenant, key, header));
-            checks::condition(condition, header.as_ref().map(|header| header.revision))?;
-            Ok(header.map(|header| header.charge(key)))
+            let Some(header) = self.raw_header(write.tenant, key)? else {
+                checks::condition(condition, None)?;
+                return Ok(None);
+            };
+            let row = ReplacedRow {
+                charge: header.charge(key),
+                live: !header.is_expired(at_ms),
+            };
+            // Apply removes a record that a range delete hides before it checks the quota.
+            if self.is_hidden(write.tenant, key, &header) {
+                checks::condition(condition, None)?;
+                usage = usage.without(row);
+                return Ok(None);
+            }
+            checks::condition(condition, row.live.then_some(header.revision))?;
+            own_usage.bytes += row.charge;
+            own_usage.keys += u64::from(row.live);
+            Ok(Some(row))
         };
         for read in &write.checks {
             check(&read.key, read.condition)?;
         }
-        let (mut old, mut new) = (Capacity::default(), Capacity::default());
+        let mut changes = Vec::with_capacity(write.operations.len());
         for operation in &write.operations {
-            let (before, after) = match operation {
-                Operation::Put(put) => (check(&put.key, put.condition)?, Some(put.charge())),
-                Operation::PutPaged(put) => (
-                    check(&put.key, put.condition)?,
-                    Some(charge(&put.key, put.paged.bytes, &put.metadata)),
-                ),
-                Operation::Delete(delete) => (check(&delete.key, delete.condition)?, None),
-                Operation::Update(update) if update.value.is_none() && update.metadata.is_empty() => {
-                    check(&update.key, update.condition)?.ok_or(Refusal::KeyNotFound)?;
-                    continue;
-                }
-                // The stored value could refuse these after the seal.
-                _ => {
-                    return Err(Refusal::TooManyOperations {
-                        limit: Write::MAX_PARTS as u64,
-                    }
-                    .into());
-                }
-            };
-            for (total, charge) in [(&mut old, before), (&mut new, after)] {
-                total.records += u64::from(charge.is_some());
-                total.bytes += charge.unwrap_or(0);
-            }
+            changes.extend(check_operation(operation, &mut check)?);
         }
-        Ok(self.check_growth(write, old, new)?)
-    }
 
-    fn check_growth(&self, write: &Write, old: Capacity, new: Capacity) -> Result<(), Refusal> {
-        let (keys, bytes) = (new.records.saturating_sub(old.records), new.bytes.saturating_sub(old.bytes));
-        let own = &self.tables.unfrozen_tenant(write.tenant)?.config.limits;
-        let limits = write.exemption.raise(own).unwrap_or_else(|| own.clone());
-        let usage = self.quota_usage(write.tenant);
-        // The leader shrinks a cache to its quota afterwards, so only the write's own records must fit.
-        let (used_keys, used) = if own.evicts() && !usage.exceeds(own) {
-            (old.records, old.bytes)
-        } else {
-            (usage.keys, usage.bytes)
-        };
-        if keys > 0 && used_keys + keys > limits.quota_keys {
-            return Err(Refusal::KeyCountExceeded {
-                limit: own.quota_keys,
-                sweep_pending: false,
-            });
+        // A cache evicts its other records afterwards, so only those of the write must fit.
+        match quota::check(limits, write.exemption, usage, &changes) {
+            Err(_) if limits.evicts() && quota::check(limits, write.exemption, own_usage, &changes).is_ok() => Ok(()),
+            result => Ok(result?),
         }
-        if bytes > 0 && used + bytes > limits.quota_storage {
-            return Err(Refusal::StorageQuotaExceeded {
-                limit: own.quota_storage,
-                used: usage.bytes,
-                required: usage.bytes + bytes,
-                sweep_pending: false,
-            });
-        }
-        Ok(())
     }
 
     /// Returns the keys of the records and the pages that the next slice of a sealed write replaces. Blocks.
@@ -116,4 +107,36 @@ impl View {
         }
         Ok(keys)
     }
+}
+
+/// Checks the condition of an operation with `check`, which returns the key's row. Returns `None` if the usage stays the same.
+fn check_operation(
+    operation: &Operation,
+    check: &mut impl FnMut(&str, Condition) -> Result<Option<ReplacedRow>, ApplyError>,
+) -> Result<Option<UsageChange>, ApplyError> {
+    let (condition, written) = match operation {
+        Operation::Put(put) => {
+            let charge = put.charge();
+            let checked_charge = charge;
+            (put.condition, Some(WrittenRow { charge, checked_charge }))
+        }
+        Operation::PutPaged(put) => {
+            let charge = charge(&put.key, put.paged.bytes, &put.metadata);
+            let checked_charge = if put.growth == 0 { 0 } else { charge };
+            (put.condition, Some(WrittenRow { charge, checked_charge }))
+        }
+        Operation::Delete(delete) => (delete.condition, None),
+        Operation::Update(update) if update.value.is_none() && update.metadata.is_empty() => {
+            let row = check(&update.key, update.condition)?;
+            row.filter(|row| row.live).ok_or(Refusal::KeyNotFound)?;
+            return Ok(None);
+        }
+        // The stored value could refuse these after the seal.
+        _ => {
+            let limit = Write::MAX_PARTS as u64;
+            return Err(Refusal::TooManyOperations { limit }.into());
+        }
+    };
+    let replaced = check(operation.key(), condition)?;
+    Ok(Some(UsageChange { replaced, written }))
 }

@@ -104,7 +104,21 @@ fn deleted_tenant_gets_no_further_slice() {
 }
 
 #[test]
-fn leader_checks_the_conditions_and_the_net_growth() {
+fn view_at_the_lock_has_the_records_that_expire_later() {
+    let (mut shard, _) = shard_and_write();
+    assert!(shard.view().at_lock(ACME).is_none());
+
+    shard.run(step(LongWriteStep::Begin));
+    shard.advance(1_000);
+    shard.run(put_tenant("acme", limits(|limits| limits.quota_keys = 9)));
+    assert_eq!(shard.view().header(ACME, "lease").unwrap(), None);
+
+    let view = shard.view().at_lock(ACME).unwrap();
+    assert!(view.header(ACME, "lease").unwrap().is_some() && !view.is_locked(ACME));
+}
+
+#[test]
+fn leader_checks_the_conditions_and_the_quotas() {
     let (mut shard, mut write) = shard_and_write();
     shard.run(step(LongWriteStep::Begin));
     shard.advance(1_000);

@@ -174,14 +174,3 @@ class Client:
     def change_every_key(self):
         for port in (RestWrite, RedisWrite):
             self.write(port, Write.change_all)
-
-    def accept_mixture(self, versions):
-        """Continues from a tenant that a promotion has reported as incomplete. Each key must be whole, as in one of `versions`."""
-        _, found = self.export()
-        for key in sorted(set(found).union(*(self.contents[version] for version in versions))):
-            is_whole = any(self.contents[version].get(key) == found.get(key) for version in versions)
-            assert is_whole, f"damaged key: {key} of {self.name} has a value that it never had: {found.get(key)!s:.300}"
-        version = next(self.numbers)
-        self.contents[version] = found
-        self.history.sent(version)
-        self.anywhere().put(**{VERSION_KEY: str(version)})

@@ -100,15 +100,12 @@ class Deployment(Regions):
         wait_for("the feature level", lambda: all(map(has_level, shard.members)))
 
     def scrub(self):
-        """Returns the number of scrubbed members. Those of 0.5.0 scrub only 10 s after their start, and exit if that fails."""
+        """Returns the number of scrubbed members."""
         count = 0
         for shard in self.shards():
             for member in shard.members:
                 assert_running(member)
                 response = shard.call("POST", "scrub", member=member)
-                if response.status_code == 404:
-                    assert runs_release_0_5(shard), response.text
-                    continue
                 count += 1
                 assert (checked(response)["clean"], response.json()["correctedAtMs"]) == (True, 0), f"failed scrub: {member.log_tail()}"
                 assert "hold different data" not in member.log.read_text(), member.log_tail()
@@ -117,11 +114,6 @@ class Deployment(Regions):
 
 def assert_running(member):
     assert member.process.poll() is None, f"member {member.name} has exited with {member.process.returncode}\n{member.log_tail()}"
-
-
-def runs_release_0_5(shard):
-    """That release has no route for a scrub, and can promote a part of a round."""
-    return checked(shard.call("GET", "members"))["version"] == "0.5.0"
 
 
 def leader_of(shard):

@@ -16,10 +16,8 @@ from backups.standby.follower import unix_ms
 from harness.programs import TIMEOUT, repeatedly, wait_for
 from model.lives.client import MIN_PAUSE, Client, parse_export
 from model.lives.data import RedisWrite
-from model.lives.deployment import runs_release_0_5
 from model.lives.faults import NO_BUCKET, Faults
 from model.lives.history import Since
-from model.lives.plan import LOST_REPOSITORY
 
 NAMES = ["acme", "other", "shop"]
 #: The exit codes after which the manual says to repeat a command.
@@ -311,7 +309,7 @@ class Life:
 
     def force(self):
         """Consents to losing the writes after the last backup, or after the standby's last round if it warns of that."""
-        deployment, has_repository = self.deployment, self.faults.due != LOST_REPOSITORY
+        deployment = self.deployment
         if not self.followed:
             self.catch_up()
         deployment.stop_follower()
@@ -326,19 +324,12 @@ class Life:
         points = {event["tenant"]: event["point"] for event in promotion.events("promoted")}
         assert sorted(points) == NAMES, f"a tenant is missing: {promotion.log_tail()}"
         with self.paused_clients():
-            mixtures, reported = {}, {}
+            reported = {}
             for name, client in self.clients.items():
-                allowed = (self.followed if promotion.warned("stale", name) else self.backed_up)[name]
-                if promotion.warned("incomplete", name):
-                    assert not has_repository and runs_release_0_5(deployment.standby[0]), promotion.log_tail()
-                    mixtures[name] = list(allowed)
-                else:
-                    reported[name], _ = parse_export(name, deployment.run("export", f"--tenant={name}", f"--time={points[name]}"))
-                    client.history.consent = allowed
+                assert not promotion.warned("incomplete", name), promotion.log_tail()
+                reported[name], _ = parse_export(name, deployment.run("export", f"--tenant={name}", f"--time={points[name]}"))
+                client.history.consent = (self.followed if promotion.warned("stale", name) else self.backed_up)[name]
             self.switch_over(start)
-            for name, versions in mixtures.items():
-                self.counts["incomplete tenants"] += 1
-                self.clients[name].accept_mixture(versions)
             for name, version in reported.items():
                 self.end_consent(name)
                 assert self.clients[name].history.current == version, f"{name} is not at its reported point, which has version {version}"
@@ -373,6 +364,3 @@ class Life:
         deployment.restart_agent()
         if deployment.running_follower:
             deployment.restart_follower()
-        # Only the repository can complete a round that the previous release has left unfinished.
-        if deployment.standby and any(stage["round"] > stage["seal"]["round"] for stage in deployment.all_stages()):
-            self.followed = {}

@@ -77,11 +77,6 @@ def choose_fault(rng, name, earlier):
     return "absent repository" if rng.random() < 0.15 else f"{rng.choice(['kill', 'kill', 'stall'])} {rng.choice(victims)}"
 
 
-def needs_upgrade(name, earlier):
-    """Whether release 0.5.0 has a known fault in this step. Its moves do not carry the id of a tenant's restore."""
-    return name in ("refused_restore", "resend", *PROMOTIONS) or (name in ("move", "remove_shard") and "restore" in earlier)
-
-
 def plan(seed, count, has_previous_release):
     """With the previous release, every second seed gets an upgrade as an additional step."""
     rng, names, steps = random.Random(seed), [], []
@@ -93,6 +88,6 @@ def plan(seed, count, has_previous_release):
         names.append(name)
     if has_previous_release and seed % 2:
         rng = random.Random(f"upgrade {seed}")
-        position = min([rng.randint(1, 6), *(index for index, name in enumerate(names) if needs_upgrade(name, names[:index]))])
+        position = rng.randint(1, 6)
         steps.insert(position, Step("upgrade", choose_fault(rng, "upgrade", names[:position])))
     return steps

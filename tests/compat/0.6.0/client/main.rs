@@ -16,7 +16,7 @@ use kvfleet_api::{
 use kvfleet_client::{
     admin::{AdminClient, AdminTls},
     data::{
-        Client,
+        Client, Error,
         raw::{Backoff, send},
     },
 };
@@ -53,7 +53,12 @@ async fn main() -> Result {
     let client = Client::new(endpoint, token)?.with_retries(TIMEOUT);
     assert_eq!(client.add("visits", 1).await?.value, 1);
     let quoted = Client::new(endpoint, &format!("“{token}”"))?;
-    assert!(quoted.add("visits", 1).await.is_err_and(|error| error.is_token_rejected()));
+    assert!(
+        quoted
+            .add("visits", 1)
+            .await
+            .is_err_and(|error| matches!(error, Error::Refused(problem) if problem.status == 401))
+    );
 
     let mut config = admin.tenant_report(address, "acme").await?.ok_or("acme is absent")?.status.config;
     assert!(!TenantDetails::new(&config, None).read_only);

@@ -39,8 +39,8 @@ check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "raft::tests::t
 name: damaged-old-data-is-quarantined
 proves: a failed migration ends the process, so that no replacement moves the old data aside
 file: node/src/lifecycle/error.rs
-find: "LifecycleError::Superseded(_) => true,"
-replace: "LifecycleError::Superseded(_) | LifecycleError::Migration(_) => true,"
+find: "LifecycleError::Superseded(_) |"
+replace: "LifecycleError::Superseded(_) | LifecycleError::Migration(_) |"
 check: [cargo, test, --locked, -p, kvfleet-node, --test, process, --, "migration::damaged_old_data"]
 ---
 name: data-in-memory-is-not-counted

@@ -12,6 +12,7 @@ use crate::rng::SeededRng;
 
 /// Size of the tail of a file's used range, which holds the most recent records.
 const TAIL_BYTES: usize = 600;
+const PAGE_BYTES: usize = 4_096;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Corruption {
@@ -40,22 +41,35 @@ impl Damage {
     /// Damages one file under a data directory. Picks a random kind of file, then a file of that kind, then an offset. The content is
     /// guaranteed to change.
     pub fn inject(data: &Path, rng: &mut SeededRng) -> Result<Damage> {
+        let kinds = Damage::kinds(data)?;
+        // Favor the Raft files: they matter most for safety, but are only a few of many kinds.
+        let (log, others): (Vec<String>, Vec<String>) = kinds.into_iter().partition(|kind| kind.starts_with("raft/"));
+        let kinds = if others.is_empty() || rng.percent(40) { &log } else { &others };
+        let chosen = kinds.get(rng.index(kinds.len())).context("the data directory has no log")?;
+        Damage::inject_into(data, chosen, rng)
+    }
+
+    /// Like [`Damage::inject`], for a file of this kind.
+    pub fn inject_into(data: &Path, kind: &str, rng: &mut SeededRng) -> Result<Damage> {
+        let mut files = Vec::new();
+        walk(data, &mut files)?;
+        files.retain(|file| file_kind(data, file) == kind);
+        loop {
+            let path = files.get(rng.index(files.len())).context("a kind without files")?;
+            if let Some(damage) = corrupt_file(data, path, kind, rng)? {
+                return Ok(damage);
+            }
+        }
+    }
+
+    /// Returns the kinds of the non-empty files under a data directory, in order.
+    pub fn kinds(data: &Path) -> Result<Vec<String>> {
         let mut files = Vec::new();
         walk(data, &mut files)?;
         let mut kinds: Vec<String> = files.iter().map(|file| file_kind(data, file)).collect();
         kinds.sort_unstable();
         kinds.dedup();
-        // Favor the Raft files: they matter most for safety, but are only a few of many kinds.
-        let (log, others): (Vec<String>, Vec<String>) = kinds.into_iter().partition(|kind| kind.starts_with("raft/"));
-        loop {
-            let kinds = if others.is_empty() || rng.percent(40) { &log } else { &others };
-            let chosen = kinds.get(rng.index(kinds.len())).context("the data directory has no log")?;
-            let of_kind: Vec<&PathBuf> = files.iter().filter(|file| file_kind(data, file) == *chosen).collect();
-            let path = of_kind.get(rng.index(of_kind.len())).context("a kind without files")?;
-            if let Some(damage) = corrupt_file(data, path, chosen, rng)? {
-                return Ok(damage);
-            }
-        }
+        Ok(kinds)
     }
 
     /// Restores the original content.
@@ -67,7 +81,7 @@ impl Damage {
 fn corrupt_file(data: &Path, path: &Path, kind: &str, rng: &mut SeededRng) -> Result<Option<Damage>> {
     let original = fs::read(path).with_context(|| path.display().to_string())?;
     // Files are preallocated. Favor the most recently written bytes, and rarely pick the unused range.
-    let used = original.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+    let used = used_bytes(&original);
     let (from, until) = match rng.below(100) {
         0..30 => (used.saturating_sub(TAIL_BYTES), used),
         30..90 => (0, used),
@@ -93,9 +107,9 @@ fn corrupt_file(data: &Path, path: &Path, kind: &str, rng: &mut SeededRng) -> Re
     };
     match corruption {
         Corruption::Truncated => damaged.truncate(offset),
-        Corruption::ZeroedTail => damaged.iter_mut().skip(offset).for_each(|byte| *byte = 0),
+        Corruption::ZeroedTail => damaged.get_mut(offset..used).unwrap_or_default().fill(0),
         Corruption::ZeroedSector => zero(&mut damaged, 512),
-        Corruption::ZeroedPage => zero(&mut damaged, 4_096),
+        Corruption::ZeroedPage => zero(&mut damaged, PAGE_BYTES),
         Corruption::FlippedBit => flip(&mut damaged, offset, rng),
         Corruption::FlippedBits => (0..3 + rng.below(30)).for_each(|step| {
             let position = offset + usize::try_from(step).unwrap_or(0) * rng.index(40);
@@ -107,7 +121,12 @@ fn corrupt_file(data: &Path, path: &Path, kind: &str, rng: &mut SeededRng) -> Re
     }
     let file = OpenOptions::new().write(true).open(path)?;
     file.set_len(damaged.len() as u64)?;
-    file.write_all_at(&damaged, 0)?;
+    // Only the changed pages are written, so that a sparse file stays sparse.
+    for (index, (new, old)) in damaged.chunks(PAGE_BYTES).zip(original.chunks(PAGE_BYTES)).enumerate() {
+        if new != old {
+            file.write_all_at(new, (index * PAGE_BYTES) as u64)?;
+        }
+    }
     let relative = path.strip_prefix(data).unwrap_or(path).display();
     Ok(Some(Damage {
         kind: kind.to_owned(),
@@ -115,6 +134,14 @@ fn corrupt_file(data: &Path, path: &Path, kind: &str, rng: &mut SeededRng) -> Re
         path: path.to_owned(),
         original,
     }))
+}
+
+/// Returns the length without the trailing zeros.
+fn used_bytes(bytes: &[u8]) -> usize {
+    // Comparing whole pages is much faster in a debug build.
+    let pages = bytes.chunks(PAGE_BYTES).rposition(|page| page != [0; PAGE_BYTES]);
+    let end = bytes.len().min(pages.map_or(0, |last| (last + 1) * PAGE_BYTES));
+    bytes.iter().take(end).rposition(|byte| *byte != 0).map_or(0, |last| last + 1)
 }
 
 fn flip(bytes: &mut [u8], position: usize, rng: &mut SeededRng) {

@@ -13,6 +13,7 @@ mod clocks;
 mod connection_flood;
 mod corruption;
 mod counters;
+mod damaged_files;
 mod deleted_files;
 mod deletions;
 mod feed;

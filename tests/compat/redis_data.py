@@ -7,7 +7,7 @@ from typing import Any
 from harness.redis_wire import Wire, encode
 
 ADD = {"string": "SET", "hash": "HSET", "list": "RPUSH", "set": "SADD", "zset": "ZADD"}
-READ = {"string": ["GET"], "hash": ["HGETALL"], "list": ["LRANGE", 0, -1], "set": ["SMEMBERS"], "zset": ["ZRANGE", 0, -1, "WITHSCORES"]}
+READ = {"hash": ["HGETALL"], "list": ["LRANGE", 0, -1], "set": ["SMEMBERS"], "zset": ["ZRANGE", 0, -1, "WITHSCORES"]}
 #: In byte order. U+F701 is in the range to which binary data is escaped.
 ELEMENTS = [b"", bytes(range(256)), b'"\\\r\n', b"007", "grüß".encode(), "\uf701".encode(), b"\xff\xfe"]
 SCORES = [b"-inf", b"-1.5", b"0", b"0", b"0.10000000000000001", b"9007199254740992", b"inf"]
@@ -16,7 +16,7 @@ SCORES = [b"-inf", b"-1.5", b"0", b"0", b"0.10000000000000001", b"90071992547409
 @dataclass
 class Value:
     type: str
-    #: The reply of the command in `READ`, or the result of `read_stream`. A string is a list of one.
+    #: The reply of GET or of the command in `READ`, or the result of `read_stream`. A string is a list of one.
     words: list[bytes]
     #: In Unix milliseconds, or -1.
     expires_at: int = -1
@@ -93,8 +93,7 @@ def read_words(wire: Wire, name: str, key: bytes) -> list[bytes]:
     if name == "stream":
         return read_stream(wire, key)
     command, *arguments = READ[name]
-    reply = call(wire, command, key, *arguments)
-    return [reply] if name == "string" else list(reply)
+    return list(call(wire, command, key, *arguments))
 
 
 def read(wire: Wire) -> Keys:
@@ -102,9 +101,12 @@ def read(wire: Wire) -> Keys:
     keys = {}
     for database in range(16):
         call(wire, "SELECT", database)
-        for key in call(wire, "KEYS", "*"):
-            name = call(wire, "TYPE", key)[1:]
-            keys[database, key] = Value(name, read_words(wire, name, key), int(call(wire, "PEXPIRETIME", key)[1:]))
+        names = call(wire, "KEYS", "*")
+        # One pipeline is much faster than a round trip for each key. GET fails for a collection, which is read separately.
+        replies = wire.pipeline(*([command, key] for key in names for command in ("TYPE", "PEXPIRETIME", "GET")))
+        for key, kind, expiry, text in zip(names, replies[::3], replies[1::3], replies[2::3], strict=True):
+            words = [text] if kind == "+string" else read_words(wire, kind[1:], key)
+            keys[database, key] = Value(kind[1:], words, int(expiry[1:]))
     return keys
 
 

@@ -19,31 +19,24 @@
 //! Then every keyspace recovers to the last readable batch, and the Raft log supplies the rest.
 
 mod journal;
+mod lock;
 mod marks;
 mod salvage;
 #[cfg(test)]
 mod tests;
 mod trees;
 
-use std::{
-    collections::BTreeSet,
-    fs::{File, TryLockError},
-    path::Path,
-    time::Duration,
-};
+use std::{collections::BTreeSet, path::Path};
 
 pub(super) use self::marks::MarkWriter;
 pub use self::salvage::{SalvageCopy, remove_damaged_journals};
 use self::{
     journal::Journal,
+    lock::DatabaseLock,
     marks::{JournalMark, Marks},
     trees::Trees,
 };
 use super::error::StoreError;
-
-/// A child process holds a copy of the lock between its fork and its exec.
-const LOCK_ATTEMPTS: u32 = 3;
-const LOCK_RETRY: Duration = Duration::from_millis(100);
 
 /// What to do with a database whose keyspaces would recover to different batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -166,32 +159,5 @@ fn check_flushed_batches(journals: &[Journal], marks: &Marks, unmatched: &BTreeS
             Err(format!("{}, but a keyspace was flushed after batch {seqno}", newest.describe_end()))
         }
         None => Ok(()),
-    }
-}
-
-/// The lock that fjall holds while the database is open.
-struct DatabaseLock(File);
-
-impl DatabaseLock {
-    fn acquire(directory: &Path) -> Result<Self, StoreError> {
-        let failed = StoreError::open(directory);
-        let file = File::options().write(true).open(directory.join("lock"));
-        let file = file.map_err(|error| failed(error.into()))?;
-        for attempt in 1..=LOCK_ATTEMPTS {
-            match file.try_lock() {
-                Ok(()) => return Ok(DatabaseLock(file)),
-                Err(TryLockError::Error(error)) => return Err(failed(error.into())),
-                Err(TryLockError::WouldBlock) if attempt < LOCK_ATTEMPTS => std::thread::sleep(LOCK_RETRY),
-                Err(TryLockError::WouldBlock) => {}
-            }
-        }
-        Err(failed(fjall::Error::Locked))
-    }
-}
-
-impl Drop for DatabaseLock {
-    fn drop(&mut self) {
-        // Closing the file releases the lock too, unless a child process has a copy.
-        let _ = self.0.unlock();
     }
 }

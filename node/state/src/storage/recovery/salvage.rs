@@ -9,10 +9,11 @@ use std::{
 };
 
 use super::{
-    DatabaseLock,
     journal::{self, Journal},
+    lock::DatabaseLock,
 };
-use crate::storage::{durable::io_error, error::StoreError};
+use crate::storage::durable::io_error;
+use crate::storage::error::StoreError;
 
 const DAMAGED_EXTENSION: &str = "damaged";
 

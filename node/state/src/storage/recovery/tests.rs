@@ -1,6 +1,9 @@
 //! Damages closed stores. Each must be refused, or open with the rows after exactly one batch.
 
-use std::{fs, os::unix::fs::FileExt as _};
+use std::{
+    fs::{self, File},
+    os::unix::fs::FileExt as _,
+};
 
 use bytes::Bytes;
 use tempfile::TempDir;
@@ -51,7 +54,7 @@ impl Fixture {
         self.store.tree(keyspace).unwrap().rotate_memtable_and_wait().unwrap();
     }
 
-    /// Fills the first journal, ends it with two batches, and starts the second one with two more. Returns the offset between the first two.
+    /// Fills the first journal, ends it with two batches, and starts the second with two more. Returns the offset between the first two.
     fn start_second_journal(&mut self) -> u64 {
         // These rows stay below the limit of their memtable, so no flush starts the second journal early.
         for _ in 0..8 {

@@ -2,42 +2,26 @@
 //!
 //! After a failure, the leader's maintenance ends the write.
 
+mod limits;
 mod lock;
 mod quota;
 
-use std::{
-    sync::{Arc, LazyLock},
-    time::Duration,
-};
+use std::sync::Arc;
 
 use tokio::time::Instant;
 
-use self::lock::Turn;
+use self::{limits::TEST_SLICE, lock::Turn};
 use super::{failure, page_debt, propose::WriteOutcome, service::App, staged_pages, sweep::SweepResult};
 use crate::{
     protocol::problem::Failure,
     raft::ReadPoint,
-    state::{Operation, PageWrite, Refusal, TenantId, View, WorkLimit, Write},
+    state::{Operation, PageWrite, Refusal, TenantId, View, Write},
 };
 
 pub use self::lock::TenantLock;
 
-/// Other tenants wait for one slice at most. It takes less time than a value of 1 MiB.
-const SLICE: WorkLimit = WorkLimit {
-    rows: 256,
-    bytes: 256 << 10,
-};
 /// The values and pages of a write in one entry.
 const MAX_ENTRY_BYTES: u64 = 16 << 20;
-/// Limit on the wait for other long writes, on the check of the conditions, and on each sweep or eviction.
-const TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Set by tests of a debug build. Every write is then a long one, with slices of this size.
-static TEST_SLICE: LazyLock<Option<WorkLimit>> = LazyLock::new(|| {
-    let text = std::env::var("KVFLEET_TEST_SLICE_ROWS").ok().filter(|_| cfg!(debug_assertions))?;
-    let rows = text.parse().ok().filter(|rows| *rows > 0)?;
-    Some(WorkLimit { rows, ..SLICE })
-});
 
 /// Whether the write exceeds a limit of one entry, even with drafts for its new collections.
 pub fn is_long_write(write: &Write) -> bool {

@@ -36,8 +36,8 @@ use super::{
     level::Level,
     rows::{
         list::ListEnd,
-        pages::{PageWrite, page_key},
-        record::{Header, Kind, ROW_OVERHEAD_BYTES, Record},
+        pages::{PageWrite, ROW_OVERHEAD_BYTES, page_key},
+        record::{Header, Kind, Record},
     },
     tenants::Tenant,
 };

@@ -8,7 +8,7 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use super::{SLICE, TEST_SLICE, TIMEOUT};
+use super::limits::{SLICE, TEST_SLICE, TIMEOUT};
 use crate::{
     app::{blocking::blocking, failure, propose::WriteOutcome, service::App},
     limits::scheduler,

@@ -3,7 +3,7 @@
 
 use tokio::time::Instant;
 
-use super::TIMEOUT;
+use super::limits::TIMEOUT;
 use crate::{
     app::{failure, service::App, sweep::SweepResult},
     protocol::problem::Failure,

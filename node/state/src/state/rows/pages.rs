@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::codec::numbered::message;
 
+/// Estimated disk space of a row without its key and value. It determines a field of a long write's row, so a change needs a feature level.
+pub(crate) const ROW_OVERHEAD_BYTES: u64 = 64;
+
 /// Maximum size of a paged collection that a read returns as one value.
 pub const MAX_JOINED_BYTES: u64 = 8 << 20;
 
@@ -72,7 +75,7 @@ impl PageWrite {
 
     /// Estimates the disk space of the page's row.
     pub fn disk_bytes(&self) -> u64 {
-        super::record::ROW_OVERHEAD_BYTES + self.bytes()
+        ROW_OVERHEAD_BYTES + self.bytes()
     }
 }
 

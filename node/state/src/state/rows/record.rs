@@ -26,8 +26,6 @@ pub use kvfleet_api::record::Kind;
 /// Values up to this size are stored in the header. For smaller values a second row to write, find and remove costs more than it saves (a
 /// third of the write rate with 256-byte records). Larger values would be copied repeatedly by header compactions.
 pub const MAX_INLINE_BYTES: usize = 1 << 10;
-/// Estimated disk space of a row without its key and value. It determines a field of a long write's row, so a change needs a feature level.
-pub(crate) const ROW_OVERHEAD_BYTES: u64 = 64;
 
 numbers!("value kind", Kind { 1 = String, 2 = Json, 3 = Bytes, 4 = Counter, 5 = List });
 

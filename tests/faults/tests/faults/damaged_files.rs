@@ -118,6 +118,8 @@ fn next_kind(data: &Path, outcomes: &Outcomes, rng: &mut SeededRng) -> Result<St
         if kind == JOURNAL { 2 * starts } else { 6 * starts + 1 }
     };
     let mut kinds = Damage::kinds(data)?;
+    // A kill leaves temporary files with random names, which no member reads.
+    kinds.retain(|kind| !kind.contains(".tmp"));
     let lowest = kinds.iter().map(rank).min();
     kinds.retain(|kind| Some(rank(kind)) == lowest);
     kinds.get(rng.index(kinds.len())).cloned().context("there is no file")

@@ -115,8 +115,11 @@ class Player:
         # The sweep is frequent while any tenant has notifications.
         assert self.wire("CONFIG", "SET", "notify-keyspace-events", "") == "+OK"
         # Without notifications, expired records stay until a write needs their space.
-        is_swept = self.scenario.events or self.scenario.topic != "expiry"
-        return {"usage": usage, "expired": self.expired} if is_swept else {"keys": usage["keys"]}
+        has_unswept_records = self.scenario.topic == "expiry" and not self.scenario.events
+        # A long write pages a list before blocked pops shorten it, and a paged list counts with the size of its JSON.
+        if has_unswept_records or self.scenario.topic == "blocked-clients":
+            return {"keys": usage["keys"]}
+        return {"usage": usage, "expired": self.expired}
 
     def take_served(self) -> list[object]:
         """Returns the position and the reply of each blocked client that has got one."""

@@ -50,6 +50,9 @@ class Scenario:
         self.numbers = count(1)
         self.events = self.rng.choice(["", "KEA", "EAn"])
         self.limits = self.draw_limits()
+        if topic == "caches" and "quotaStorage" in self.limits:
+            # With `n`, every write reads its key. Otherwise a short write may evict for space that its later operations free.
+            self.events = "EAn"
         self.steps = self.fill_cache(40) if topic == "caches" else []
         while len(self.steps) < STEPS:
             self.steps += self.draw_steps()

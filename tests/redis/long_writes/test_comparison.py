@@ -106,30 +106,31 @@ def test_long_writes_have_the_results_of_short_ones(members, topic):
     print(f"{topic}: {dict(counts)}")
 
 
-def restart(members, comparisons, *flags):
+def restart(members, *flags):
     for group, _ in members:
         group.members[0].kill()
         group.flags = [*FLAGS, *flags]
         group.start(group.members[0])
     for group, _ in members:
         group.wait_until_serving()
-    for comparison in comparisons:
-        comparison.on_both(Player.connect)
 
 
 def test_long_writes_have_the_results_of_short_ones_on_a_full_disk(members):
     counts = Counter()
-    comparisons = [Comparison(members, scenario, counts) for scenario in scenarios("full-disks")]
-    for comparison in comparisons:
-        comparison.run(comparison.scenario.steps[:4])
+    comparisons = []
+    for scenario in scenarios("full-disks"):
+        comparisons.append(Comparison(members, scenario, counts))
+        comparisons[-1].run(scenario.steps[:5])
 
-    restart(members, comparisons, "--disk-reserve=1000Ti")
+    restart(members, "--disk-reserve=1000Ti")
     removals = [["MULTI"], ["LPOP", "list0", 5], ["LPOP", "list1"], ["ZPOPMIN", "zset0"], ["DEL", "hash0", "a:string"], ["EXEC"]]
     for comparison in comparisons:
-        comparison.run([*comparison.scenario.steps[4:12], Step("send", tuple(removals))])
+        comparison.on_both(Player.connect)
+        comparison.run([*comparison.scenario.steps[5:14], Step("send", tuple(removals))])
 
-    restart(members, comparisons)
+    restart(members)
     for comparison in comparisons:
-        comparison.run(comparison.scenario.steps[12:])
+        comparison.on_both(Player.connect)
+        comparison.run(comparison.scenario.steps[14:])
         comparison.finish()
     print(f"full-disks: {dict(counts)}")

@@ -76,7 +76,7 @@ fn held_level_allows_rollback_to_older_binary() {
 #[test]
 fn unsupported_max_level_is_rejected() {
     let logs = tempfile::tempdir().expect("a directory");
-    for level in ["0", "10"] {
+    for level in ["0", "11"] {
         let mut member = Member::kvnode(logs.path(), "dev", &["--dev", "--max-level", level]);
         assert_eq!(member.wait().code(), Some(2));
         let stderr = member.stderr();

@@ -31,7 +31,7 @@ def expiring_keys(wire, count):
     return keys
 
 
-@pytest.mark.parametrize("size", SIZES)
+@pytest.mark.parametrize("size", [pytest.param("short", marks=pytest.mark.slow), "long"])
 def test_script_deletes_keys_that_expire_meanwhile(node, size):
     wire = Wire(node.new_tenant())
     neighbour = Wire(node.new_tenant())

@@ -37,9 +37,10 @@ class GatedGroup(RedisGroup):
             marker.unlink()
 
 
-@pytest.fixture(scope="module")
-def node(tmp_path_factory):
-    with GatedGroup(tmp_path_factory.mktemp("restores"), size=1) as started:
+@pytest.fixture
+def node(tmp_path):
+    """Each test has its own member, because the reaping after an earlier restore would add entries to the log."""
+    with GatedGroup(tmp_path, size=1) as started:
         started.use_longest_timeout()
         yield started
 
@@ -61,10 +62,10 @@ def loaded_transfer(node, tenant, replace):
 @pytest.mark.parametrize(
     ("after", "replace", "status", "is_acknowledged"),
     [
-        ("begin", False, 200, False),
+        pytest.param("begin", False, 200, False, marks=pytest.mark.slow),
         ("stage-1", False, 200, False),
         ("seal", False, 409, True),
-        ("finish-0", True, 200, True),
+        pytest.param("finish-0", True, 200, True, marks=pytest.mark.slow),
     ],
 )
 def test_restore_is_ordered_before_or_after_a_long_write(node, after, replace, status, is_acknowledged):
@@ -82,7 +83,7 @@ def test_restore_is_ordered_before_or_after_a_long_write(node, after, replace, s
             restore = threads.submit(node.admin, "POST", "transfers/commit", json=commit)
             wait_for("the entry of the restore", lambda: node.last_index() > index)
         finally:
-            node.gate.rename(node.directory / f"gate-{tenant.name}")
+            node.gate.rename(node.directory / "open-gate")
     reply = wire.read()
 
     assert restore.result().status_code == status, restore.result().text

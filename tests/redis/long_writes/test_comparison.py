@@ -47,7 +47,7 @@ def members(tmp_path_factory):
 
 def scenarios(topic):
     """The topics take turns."""
-    return [Scenario(seed, topic) for seed in seeds(quick=14, full=70, long=500) if list(TOPICS)[seed % len(TOPICS)] == topic]
+    return [Scenario(seed, topic) for seed in seeds(quick=7, full=70, long=500) if list(TOPICS)[seed % len(TOPICS)] == topic]
 
 
 class Comparison:

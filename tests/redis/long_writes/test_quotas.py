@@ -50,6 +50,17 @@ def test_values_that_shrink_leave_their_quota_to_those_that_grow(node, execute):
     assert execute(wire, "GETSET a a", ["GETSET", "z", "z" * 1_600]) == "-OOM"
 
 
+def test_tenant_above_its_quota_can_delete_more_than_it_writes(node, execute):
+    tenant = node.new_tenant()
+    wire = Wire(tenant)
+    wire(set_keys("old", 10))
+    node.set_limits(tenant.name, quotaKeys=1, quotaStorage=1)
+
+    assert execute(wire, "DEL old0000 old0001", "SET marker done", "RENAME old0002 new") == [":2", "+OK", "+OK"]
+    assert execute(wire, "DEL old0003", "MSET a 1 b 2") == "-OOM"
+    assert wire.pipeline("DBSIZE", "GET marker", "GET new") == [":9", b"done", b"v" * 100]
+
+
 def test_cache_is_within_its_quota_after_each_write(node, execute):
     tenant = node.new_tenant(quotaKeys=1_000, eviction="LeastRecentlyUsed")
     wire = Wire(tenant)

@@ -336,7 +336,7 @@ impl Executor {
             } else {
                 self.app.commit(&round.overlay.tenant, &write, term, self.app.deadline(None)?).await
             };
-            match (write.exemption == Exemption::None && lacks_space(&outcome)).then(|| Self::exemption(&round, &write)) {
+            match (write.exemption == Exemption::None && lacks_space(&outcome)).then(|| Self::exemption(&round, &write, &outcome)) {
                 None | Some(Exemption::None) => break outcome,
                 Some(exemption) => Arc::make_mut(&mut write).exemption = exemption,
             }
@@ -391,10 +391,14 @@ impl Executor {
     }
 
     /// Returns the exemption with which a write is sent again after a refusal for lack of space.
-    fn exemption(round: &Round, write: &Write) -> Exemption {
+    fn exemption(round: &Round, write: &Write, refused: &Result<WriteOutcome, Failure>) -> Exemption {
+        // The quotas are checked key by key, so a tenant above them needs the exemption for a unit that deletes more than it writes.
+        let is_disk_full = matches!(refused, Err(Failure(problem)) if problem.code == Code::InsufficientStorage);
+        let may_shrink = round.draining.has_changed_collection || (round.units == 1 && !is_disk_full);
+
         if round.overlay.view.level() < Level::PAGES {
             Exemption::None
-        } else if round.draining.has_changed_collection && round.overlay.adds_nothing(write) {
+        } else if may_shrink && round.overlay.adds_nothing(write) {
             Exemption::Shrinks
         } else if round.draining.exemption() == Exemption::Records && round.overlay.view.level() < Level::LONG_WRITES {
             Exemption::Drains

@@ -10,8 +10,8 @@ name: a-long-write-begins-without-space
 fails_with: the long write may begin
 proves: a long write begins only if its journal and its rows fit
 file: node/core/src/raft/leadership/disk_demand.rs
-find: "2 * (all - deleted.min(FREE_DELETION_BYTES))"
-replace: "all - deleted.min(FREE_DELETION_BYTES)"
+find: "2 * bytes + (COPIES * bytes)"
+replace: "(COPIES * bytes)"
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, 'disk_faults::sealed_long_write']
 ---
 name: others-take-the-space-of-a-sealed-write
@@ -35,3 +35,11 @@ file: node/state/src/state/transfers/commit.rs
 find: "write.tenant == tenant && write.is_sealed()"
 replace: "write.tenant != tenant && write.is_sealed()"
 check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, 'transfers::commit::sealed_long_write']
+---
+name: a-rewrite-is-stored-once
+fails_with: 'timed out: through'
+proves: the copies of a write in the log, the journal and the history cannot fill the disk
+file: node/core/src/raft/leadership/leader_health.rs
+find: "if COPIES * bytes > usable {"
+replace: "if bytes > usable {"
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, 'disk_faults::write_that_replaces_data']

@@ -29,4 +29,5 @@ file: node/src/redis/executor/task.rs
 find: "self.needs_lock = may_lock && ("
 replace: "self.needs_lock = false && may_lock && ("
 check: [dev/pytest, tests/redis/long_writes/test_conflicts.py, -k, rest_changes]
+fails_with: TRYAGAIN the command timed out waiting
 prepare: [[dev/cargo, build, --bin, kvnode]]

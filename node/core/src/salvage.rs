@@ -30,6 +30,8 @@ const PAGE_LIMITS: ScanLimits = ScanLimits {
 pub enum SalvageError {
     #[error("{}: holds no state store; give the --data-dir of a member", path.display())]
     NoStore { path: PathBuf },
+    #[error("{}: a running member has this store open; export the tenant, or stop the member", path.display())]
+    InUse { path: PathBuf },
     #[error("no record can be salvaged")]
     Store(#[from] StoreError),
     #[error("--tenant: the store has no tenant `{name}`; its tenants are {known:?}")]
@@ -43,9 +45,19 @@ pub enum SalvageError {
 /// # Errors
 /// Fails if the store is in use or cannot be opened, or if it lacks the tenant.
 pub fn write(data_dir: &Path, tenant: &str, out: impl Write, report: impl Write) -> Result<(), SalvageError> {
-    let original = FjallStoreManager::current(&data_dir.join("sm"))?;
-    let original = original.ok_or_else(|| SalvageError::NoStore { path: data_dir.to_owned() })?;
-    let copy = SalvageCopy::create(&original, &data_dir.join("salvage.tmp"))?;
+    let path = data_dir.to_owned();
+    let root = data_dir.join("sm");
+    if matches!(root.try_exists(), Ok(false)) {
+        return Err(SalvageError::NoStore { path });
+    }
+    let Some(original) = FjallStoreManager::current(&root)? else {
+        return Err(SalvageError::NoStore { path });
+    };
+    let copy = match SalvageCopy::create(&original, &data_dir.join("salvage.tmp")) {
+        Err(error) if error.is_locked() => return Err(SalvageError::InUse { path }),
+        copy => copy?,
+    };
+
     let (_machine, views) = Machine::open(FjallStore::open_salvage_copy(&copy)?)?;
     let view = views.latest();
     let found = view.tenant(tenant).ok_or_else(|| SalvageError::UnknownTenant {

@@ -90,7 +90,7 @@ impl DiskSpace {
             ),
             MetricSample::gauge(
                 "disk_usable_bytes",
-                "Bytes free for writes that replace data without adding any, including a part of the reserve",
+                "Bytes free for writes that replace data without adding any, including a part of the reserve; 1 if none are left, 0 on a full disk",
                 self.transport.disk_space().local_usable(),
             ),
         ]

@@ -65,8 +65,11 @@ pub enum ProposeError {
     /// The command exceeds the size limit of a log entry. It was not proposed.
     #[error("the command is larger than {} bytes", MAX_COMMAND_BYTES)]
     TooLarge,
-    /// The command adds data and the disks are full. It was not proposed.
-    #[error("the shard's disks are full up to their reserve: delete records, or enlarge the volumes; reads and deletes still work")]
+    /// The disks lack the space for the command. It was not proposed.
+    #[error(
+        "the shard's disks lack the space for this write: write less at once, delete records, or enlarge the volumes; deletes fail \
+         only on a completely full disk"
+    )]
     NoSpace,
     /// Some members may not support the command yet. It was not proposed.
     #[error(

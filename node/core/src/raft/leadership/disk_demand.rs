@@ -5,6 +5,10 @@
 
 use crate::state::{Command, LongWriteStep, MAX_INLINE_BYTES, Operation, View, Write, accounts::AccountChange};
 
+/// Each written byte is stored up to this many times at first: in the log, the engine's journal, the history and a table.
+pub(super) const COPIES: u64 = 4;
+/// Limit on the copies of a long write in the log, the engine's journal and the history. These are trimmed while it runs.
+const MAX_TEMPORARY_BYTES: u64 = 512 << 20;
 /// A change of small values or pages counts as a deletion up to this size. It covers the pages that a pop from a large queue rewrites.
 const SMALL_CHANGE_BYTES: u64 = 16 << 10;
 /// The deletions of a long write are free up to this size, which is about 50,000 short keys.
@@ -37,7 +41,7 @@ pub(super) fn grows(command: &Command, view: &View) -> bool {
     }
 }
 
-/// Returns the usable disk space without which a command that adds no data is refused.
+/// Returns the bytes that a command writes although it adds no data. Returns 0 for a command that is never refused for its size.
 pub(super) fn rewritten_bytes(command: &Command) -> u64 {
     match command {
         Command::Write(write) => {
@@ -55,11 +59,12 @@ pub(super) fn rewritten_bytes(command: &Command) -> u64 {
     }
 }
 
-/// Returns the usable disk space without which a long write does not begin. Its rows are stored twice, first in the journal.
+/// Returns the usable disk space without which a long write does not begin. Its rows are stored twice, first in its own journal.
 pub(super) fn long_write_bytes(write: &Write) -> u64 {
     let all: u64 = write.operations.iter().map(Operation::disk_bytes).sum();
     let deleted = all - stored_bytes(write.operations.iter());
-    2 * (all - deleted.min(FREE_DELETION_BYTES))
+    let bytes = all - deleted.min(FREE_DELETION_BYTES);
+    2 * bytes + (COPIES * bytes).min(MAX_TEMPORARY_BYTES)
 }
 
 fn stored_bytes<'a>(operations: impl Iterator<Item = &'a Operation>) -> u64 {

@@ -25,7 +25,7 @@ use tokio::{
 };
 
 use super::{
-    disk_demand::{grows, long_write_bytes, rewritten_bytes},
+    disk_demand::{COPIES, grows, long_write_bytes, rewritten_bytes},
     disk_stall::{SLOW_STALL, StallMonitor},
     quorum_space::{QuorumSpace, quorum_minimum},
     transfer::transfer,
@@ -42,9 +42,8 @@ use crate::{
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Below this much free space, writes that add data are throttled.
 const THROTTLE_BELOW_BYTES: u64 = 1 << 30;
-/// While throttled, the free space divided by this is admitted per [`CHECK_INTERVAL`]. Each byte is stored up to four times: in the log,
-/// the journal, the history and a table.
-const FREE_DIVISOR: u64 = 8;
+/// While throttled, at most the free space divided by this is admitted per [`CHECK_INTERVAL`].
+const FREE_DIVISOR: u64 = 2 * COPIES;
 /// Bytes admitted per [`CHECK_INTERVAL`] however little space is free.
 const MIN_ADMITTED_BYTES: u64 = 256 << 10;
 /// Maximum distance of a leader's clock from the median of the voters' clocks.
@@ -90,7 +89,7 @@ pub(crate) struct LeaderHealth {
     progress: Arc<ApplyProgress>,
     pub(crate) disk: StallMonitor,
     mode: watch::Sender<WriteMode>,
-    /// Bytes of commands that have added or replaced data since the last check. Counted only while free space is low.
+    /// Bytes of recent commands that have added or replaced data, halved at each check. Counted only while free space is low.
     admitted: AtomicU64,
     /// The usable space that this member and a quorum had at the last check.
     usable_bytes: AtomicU64,
@@ -163,13 +162,14 @@ impl LeaderHealth {
         // After its seal, a long write cannot be refused. No other command may take the space that it still needs.
         let pending = self.core.views.peek().long_write().map_or(0, |write| write.pending_bytes());
         let usable = self.usable_bytes.load(Ordering::Relaxed).saturating_sub(pending);
-        if bytes > usable {
+        if COPIES * bytes > usable {
             return Some(ProposeAttempt::Done(Err(ProposeError::NoSpace)));
         }
 
         let free = usable.min(above_reserve.unwrap_or(u64::MAX));
         let allowance = (free / FREE_DIVISOR).max(MIN_ADMITTED_BYTES);
-        let is_throttled = free < THROTTLE_BELOW_BYTES && self.admitted.fetch_add(bytes, Ordering::Relaxed) >= allowance;
+        let admit = |admitted: u64| (admitted < allowance).then_some(admitted + bytes);
+        let is_throttled = free < THROTTLE_BELOW_BYTES && self.admitted.fetch_update(Ordering::Relaxed, Ordering::Relaxed, admit).is_err();
         is_throttled.then_some(ProposeAttempt::NotProposed)
     }
 
@@ -197,7 +197,9 @@ impl LeaderHealth {
         let mut settled_at = Instant::now() + SETTLING_TIME;
         loop {
             checks.tick().await;
-            self.admitted.store(0, Ordering::Relaxed);
+            // A large write takes several checks to reach the disk, so the next one must wait for longer.
+            self.admitted
+                .fetch_sub(self.admitted.load(Ordering::Relaxed).div_ceil(2), Ordering::Relaxed);
             self.check_clock(&mut quiet_until);
             let blocked = self.core.wal.metrics().waiting_for_space || self.progress.is_waiting_for_space();
             self.core.transport.disk_space().set_blocked(blocked);
@@ -310,10 +312,12 @@ impl LeaderHealth {
     fn set_mode(&self, mode: WriteMode) {
         self.mode.send_if_modified(|current| {
             let changed = *current != mode;
-            if changed && matches!(mode, WriteMode::NoGrowth | WriteMode::Nothing) {
+            if changed && mode == WriteMode::Nothing {
+                tracing::error!("the leader's disk is completely full: all writes are rejected, including deletes; enlarge its volume");
+            } else if changed && mode == WriteMode::NoGrowth {
                 tracing::warn!(
-                    ?mode,
-                    "the shard's disks have no free space above their reserve: writes that add data are rejected"
+                    "the shard's disks have no free space above their reserve: writes that add data are rejected; delete records, or \
+                     enlarge the volumes"
                 );
             } else if changed && matches!(current, WriteMode::NoGrowth | WriteMode::Nothing) {
                 tracing::info!("the shard's disks have free space again");

@@ -124,12 +124,12 @@ fn set_usable_space(cluster: &TestCluster, members: &[usize], bytes: u64) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn write_that_replaces_data_needs_usable_space_on_a_quorum() {
     let (cluster, leader, others) = TestCluster::with_stable_leader().await;
-    (0..3).for_each(|idx| cluster.set_free_space(idx, 0));
-    set_usable_space(&cluster, &others, 99_000);
+    others.iter().for_each(|idx| cluster.set_free_space(*idx, 0));
+    set_usable_space(&cluster, &others, 399_000);
     cluster.propose_until(leader, rewrite(), is_no_space).await;
     assert!(cluster.group(leader).propose(delete("k"), deadline()).await.is_ok());
 
-    set_usable_space(&cluster, &others[..1], 101_000);
+    set_usable_space(&cluster, &others[..1], 401_000);
     cluster.propose_until(leader, rewrite(), Result::is_ok).await;
 }
 
@@ -142,8 +142,8 @@ async fn sealed_long_write_keeps_the_space_that_it_needs() {
     let has_level = |group: &Group| group.local_read().is_ok_and(|point| point.view.level() >= Level::JOURNAL_SIZE);
     cluster.wait_for(leader, "the feature level", has_level).await;
 
-    // The rows alone would fit, but not beside the journal.
-    set_usable_space(&cluster, &[leader], 150_000);
+    // A short write of this size would fit, but not beside the journal.
+    set_usable_space(&cluster, &[leader], 450_000);
     let limit = deadline();
     while group.check_long_write_space(&write).is_ok() {
         assert!(Instant::now() < limit, "timed out: the long write may begin");
@@ -173,7 +173,7 @@ async fn sealed_long_write_keeps_the_space_that_it_needs() {
 async fn leader_with_a_full_disk_hands_over_to_members_at_their_reserve() {
     let (cluster, leader, others) = TestCluster::with_stable_leader().await;
     cluster.put(leader, "k", "v").await;
-    (0..3).for_each(|idx| cluster.set_free_space(idx, 0));
+    others.iter().for_each(|idx| cluster.set_free_space(*idx, 0));
     set_usable_space(&cluster, &others, 0);
     cluster.propose_until(leader, put("new", "v"), is_no_space).await;
 

@@ -315,8 +315,8 @@ mod tests {
         compressor.count_sent(&body);
         compressor.count_received(10, 10);
         let traffic = compressor.traffic();
-        assert_eq!(traffic.sent_raw, 10_078);
+        assert_eq!(traffic.sent_raw, 10_086);
         assert!(traffic.sent < 200, "{traffic:?}");
-        assert_eq!((traffic.received, traffic.received_raw), (88, 88));
+        assert_eq!((traffic.received, traffic.received_raw), (96, 96));
     }
 }

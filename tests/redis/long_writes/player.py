@@ -92,6 +92,10 @@ class Player:
             # A key with a TTL of 1 ms must have expired before the export and the next step.
             time.sleep(0.003)
 
+        if self.scenario.topic == "caches" and "-OOM" in str(replies):
+            # A refused short write keeps its victims reserved for this long, and a fast client's next writes would evict other records.
+            time.sleep(0.5)
+
         changes, evicted = self.take_changes()
         if step.action in ("send", "put", "commit_copy"):
             self.exports.append([json.loads(line) for line in self.read("export").splitlines()[:-1]])

@@ -92,8 +92,8 @@ class Player:
             # A key with a TTL of 1 ms must have expired before the export and the next step.
             time.sleep(0.003)
 
-        if self.scenario.topic == "caches" and "-OOM" in str(replies):
-            # A refused short write keeps its victims reserved for this long, and a fast client's next writes would evict other records.
+        if self.scenario.topic == "caches":
+            # Victims that a short write has not evicted stay reserved for this long, and a fast client's next writes would evict others.
             time.sleep(0.5)
 
         changes, evicted = self.take_changes()

@@ -44,6 +44,8 @@ impl Hashes {
             self.connection.open().await?;
             match self.connection.call(&command).await {
                 Ok(Reply::Integer(count)) => return Ok(Some(count)),
+                // Leadership moves if only the followers have freed space. Repeating a deletion would change its count.
+                Ok(Reply::Unknown) if script != DELETE => {}
                 Ok(Reply::NotApplied) => tokio::time::sleep(Duration::from_millis(100)).await,
                 Err(error) if format!("{error:#}").contains("enlarge the volumes") => return Ok(None),
                 other => bail!("hashes {range:?}: {other:?}"),
@@ -86,7 +88,10 @@ async fn populate(cluster: &FaultCluster, count: usize) -> Result<Hashes> {
 
 /// Fills each volume until its member reports no bytes in this gauge. A member at its reserve drops its history, so that takes two steps.
 async fn exhaust(cluster: &FaultCluster, name: &str) -> Result<()> {
-    for (index, volume) in cluster.volumes.iter().enumerate() {
+    // The leader is last, or it would hand over and close the Redis connection.
+    let leader = cluster.leader().await?;
+    for index in (1..=cluster.size()).map(|offset| (leader + offset) % cluster.size()) {
+        let volume = &cluster.volumes[index];
         wait::until(TIMEOUT, async || {
             let left = gauge(cluster, index, name)?;
             if left > 1 {

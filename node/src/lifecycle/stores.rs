@@ -101,7 +101,7 @@ async fn open_log(data_dir: &DataDir, budget: VolumeBudget) -> Result<(Wal, mpsc
     Ok((log.await?, failures))
 }
 
-/// What to do with a damaged state store.
+/// The handling of a damaged state store.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum OnDamage {
     /// The log has every entry, so Raft fills an empty store again.

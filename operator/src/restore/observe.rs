@@ -39,7 +39,7 @@ pub const ANNOTATION_OVERWRITES: &str = "kvfleet.dev/overwrites";
 /// Interval between attempts to claim the consent of a restore that has stalled.
 const CLAIM_RETRY: Duration = Duration::from_secs(15);
 
-/// What shard 0 remembers of `acknowledgeDataLoss`.
+/// The state of the claim of `acknowledgeDataLoss` on shard 0.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Claim {
     /// The restore has no `acknowledgeDataLoss`, or has completed.

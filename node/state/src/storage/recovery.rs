@@ -38,7 +38,7 @@ use self::{
 };
 use super::error::StoreError;
 
-/// What to do with a database whose keyspaces would recover to different batches.
+/// The handling of a database whose keyspaces would recover to different batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OnInconsistency {
     Refuse,

@@ -1,7 +1,7 @@
 //! Classifies commands by the disk space that they need.
 //!
 //! A write that adds no data still needs space, because the rows that it replaces are freed only by a later compaction. Such a write may
-//! use a part of the reserve. Deletions are never refused, because they are the way to free a full disk.
+//! use a part of the reserve. Deletions need no space, because they free a full disk. Only a very long one does.
 
 use crate::state::{Command, LongWriteStep, MAX_INLINE_BYTES, Operation, View, Write, accounts::AccountChange};
 

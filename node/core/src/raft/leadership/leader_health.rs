@@ -342,7 +342,7 @@ impl LeaderHealth {
         QuorumSpace::of(&self.voter_sets(), free)
     }
 
-    /// The usable space that a majority of the voters has. The member `without` counts as full, and one without a report as empty.
+    /// The usable space that a majority of the voters has. The member `without` counts as full, and one without a report as unlimited.
     fn quorum_usable(&self, without: Option<u64>) -> u64 {
         let space = self.core.transport.disk_space();
         quorum_minimum(&self.voter_sets(), |id| {

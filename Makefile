@@ -1,6 +1,7 @@
 # Targets that need a cluster use the kind cluster $(CLUSTER). CONTRIBUTING.md lists their durations.
 #   CLUSTER=name    use another kind cluster            WORKERS=3      three worker nodes (cluster-up)
 #   KUBECONFIG=f    load, install and uninstall use the current context of this file
+# This file also runs with the make 3.81 of macOS, which ignores .SHELLFLAGS. The files in dev/make need a newer make.
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
@@ -21,13 +22,25 @@ BUILT := $(abspath $(or $(CARGO_TARGET_DIR),target))
 RELEASE := cargo build --locked --release
 CLUSTER_STEPS := KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps
 CLI_DIRECTORY = $(patsubst ~/%,$(HOME)/%,$(or $(BIN),$(KIND_CACHE)/cli))
+
+SYSTEM := $(shell uname -s)
+MACOS_TARGETS := demo demo-local run member cli images push cluster-up cluster-down load install uninstall
+ifeq ($(SYSTEM),Linux)
 include dev/make/size.mk dev/make/test.mk dev/make/bench.mk
+DEMO_STEPS := cluster-up+programs images load install+cli
+else
+UNSUPPORTED := $(filter-out help help-all $(MACOS_TARGETS),$(MAKECMDGOALS))
+$(if $(UNSUPPORTED),$(error "make $(UNSUPPORTED)" is not available on $(SYSTEM). These targets work on macOS: $(MACOS_TARGETS). The others need Linux))
+# The images are compiled in a container, so the host compiles only the plugin. Concurrent steps need Linux.
+DEMO_STEPS := cluster-up images load install cli
+endif
 # No target is a file, although some have the name of a folder.
 .PHONY: $(shell sed -nE 's/^([a-z0-9-]+):.*/\1/p' $(MAKEFILE_LIST))
 
-describe = for target in $(1); do sed -nE "s/^$$target:.*\#\# /$$target\t/p" $(MAKEFILE_LIST); done | sed 's/^benchmark-/NAME=/' \
-	| awk -F '\t' 'BEGIN {print "$(2)"} {printf "  %-21s %s\n", $$1, $$2} END {print ""}'
+describe = for target in $(1); do sed -nE "s/^$$target:.*\#\# /$$target /p" $(MAKEFILE_LIST); done | sed 's/^benchmark-/NAME=/' \
+	| awk 'BEGIN {print "$(2)"} {printf "  %-21s %s\n", $$1, substr($$0, length($$1) + 2)} END {print ""}'
 describe_file = $(call describe,$$(sed -nE 's/^([a-z0-9-]+):.*/\1/p' $(1) | uniq),$(2))
+ifeq ($(SYSTEM),Linux)
 help:
 	@$(call describe,demo demo-local run,Try it)
 	@$(call describe,build fix verify,Develop)
@@ -40,10 +53,15 @@ help-all:
 	@$(call describe_file,Makefile,Build and run)
 	@$(call describe_file,dev/make/test.mk,Test)
 	@$(call describe_file,dev/make/bench.mk,Benchmark)
+else
+help help-all:
+	@$(call describe,$(MACOS_TARGETS),On macOS)
+	@echo 'The images are always optimized. Tests, linters and benchmarks need Linux.'
+endif
 
 demo: ## create a kind cluster, install kvfleet, kubectl kv and examples/quickstart.yaml, then write and read a key
 	@dev/preflight rust cluster disk=3
-	@$(CLUSTER_STEPS) cluster-up+programs images load install+cli
+	@$(CLUSTER_STEPS) $(DEMO_STEPS)
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/demo
 demo-local: ## run three members without Kubernetes or root: write a key, kill the leader, read the key
 	@dev/preflight rust curl disk=3

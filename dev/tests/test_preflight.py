@@ -22,7 +22,7 @@ def checkout():
             (directory / folder).mkdir()
         for script in ("preflight", "env.sh"):
             shutil.copy(ROOT / "dev" / script, directory / "dev")
-        for program in ("bash", "dirname", "id", "df", "du", "awk", "cut", "timeout"):
+        for program in ("bash", "dirname", "id", "df", "du", "awk", "cut", "timeout", "uname"):
             (directory / "bin" / program).symlink_to(shutil.which(program))
         yield directory
 

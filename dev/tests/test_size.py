@@ -18,7 +18,7 @@ def make(*arguments, **variables):
 def sizes(tmp_path):
     """Returns the sizes that the commands of a target get. Of these commands, only nested calls of make run."""
     shell = tmp_path / "shell"
-    shell.write_text('#!/bin/bash\ncase ${!#} in make\\ * | sed\\ * | awk\\ *) exec bash "$@" ;; *) echo "$KVFLEET_SIZE" ;; esac\n')
+    shell.write_text('#!/bin/bash\ncase ${!#} in make\\ * | sed\\ * | awk\\ * | uname\\ *) exec bash "$@" ;; *) echo "$KVFLEET_SIZE" ;; esac\n')
     shell.chmod(0o755)
     return lambda command, variables: set(make("--silent", f"SHELL={shell}", *command.split(), **variables).stdout.split())
 

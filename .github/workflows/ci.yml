@@ -21,7 +21,7 @@ jobs:
       - if: github.event_name == 'push'
         run: sudo chown -R "$USER" ~/.cache ~/.cargo
       - if: github.event_name == 'push'
-        uses: actions/cache/save@v4
+        uses: actions/cache/save@v5
         with:
           path: |
             ~/.cache/kvfleet-ci

@@ -12,9 +12,29 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with: {init-shell: none}
       - run: '"$(dev/tool cargo-deny)" --locked check advisories'
+
+  # This runner cannot start Docker's virtual machine, so the script tests replace Docker and the cluster.
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+        with: {persist-credentials: false}
+      - run: rustup toolchain install
+      - name: Test the scripts with Apple's bash, make and tools
+        run: |
+          python3 -m venv "$RUNNER_TEMP/venv"
+          "$RUNNER_TEMP/venv/bin/pip" install --quiet "$(grep '^pytest==' tests/requirements.txt)"
+          "$RUNNER_TEMP/venv/bin/pytest" -c /dev/null --rootdir . dev/tests/test_macos.py
+      - name: Run three members and the plugin, without Homebrew's programs
+        run: |
+          PATH=$(dirname "$(command -v cargo)"):/usr/bin:/bin
+          make demo-local
+          make cli
+          ~/.cache/kvfleet-kind/cli/kubectl-kv --version
 
   make:
     strategy:

@@ -24,7 +24,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with: {init-shell: none}
       - run: '"$(dev/tool cargo-deny)" --locked check advisories'
 
@@ -48,7 +48,7 @@ jobs:
           REGISTRY: ${{ steps.names.outputs.registry }}
           SOURCE_URL: ${{ github.server_url }}/${{ github.repository }}/blob/${{ github.ref_name }}
         run: dev/release/chart "$REGISTRY" target/dist
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with: {name: asset-chart, path: target/dist, if-no-files-found: error, overwrite: true}
 
   images:
@@ -84,7 +84,7 @@ jobs:
           dev/images/push
       - name: Archive the binaries
         run: dev/release/binaries target/dist
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with: {name: 'asset-${{ matrix.architecture }}', path: target/dist, if-no-files-found: error, overwrite: true}
 
   cli:
@@ -92,9 +92,8 @@ jobs:
     strategy:
       matrix:
         include:
-          # An older Ubuntu, so that the binary needs an older glibc.
-          - {platform: linux-amd64, runner: ubuntu-22.04}
-          - {platform: linux-arm64, runner: ubuntu-22.04-arm}
+          - {platform: linux-amd64, runner: ubuntu-24.04}
+          - {platform: linux-arm64, runner: ubuntu-24.04-arm}
           - {platform: darwin-amd64, runner: macos-15-intel}
           - {platform: darwin-arm64, runner: macos-15}
     runs-on: ${{ matrix.runner }}
@@ -103,9 +102,16 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
-      - run: cargo build --locked --release -p kvfleet-cli
+      - run: rustup toolchain install
+      - name: Build with the runner's Rust in Ubuntu 22.04, so that the binary needs at most glibc 2.35
+        if: runner.os == 'Linux'
+        run: |
+          docker run --rm --user "$(id -u):$(id -g)" --env HOME --volume "$HOME:$HOME" --workdir "$PWD" buildpack-deps:jammy \
+            "$HOME/.cargo/bin/cargo" build --locked --release -p kvfleet-cli
+      - if: runner.os == 'macOS'
+        run: cargo build --locked --release -p kvfleet-cli
       - run: dev/release/cli target/release/kubectl-kv target/dist
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with: {name: 'asset-cli-${{ matrix.platform }}', path: target/dist, if-no-files-found: error, overwrite: true}
 
   sbom:
@@ -116,7 +122,7 @@ jobs:
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
       - run: dev/release/sbom target/dist
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with: {name: asset-sbom, path: target/dist, if-no-files-found: error, overwrite: true}
 
   registry:
@@ -131,9 +137,9 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with: {pattern: 'asset-{chart,sbom}', merge-multiple: true, path: target/dist}
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with: {init-shell: none}
       - run: dev/tool cosign
       - name: Log in
@@ -169,7 +175,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with: {pattern: 'asset-*', merge-multiple: true, path: target/dist}
       - run: dev/release/checksums target/dist
       - run: dev/release/krew "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" target/dist

@@ -10,11 +10,11 @@ runs:
       shell: bash
     - uses: actions/setup-go@v6
       with: {go-version: '1.26', cache: false}
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with: {init-shell: none}
     # A cache entry cannot change, so each commit has its own key and starts from the newest entry with the same dependencies.
     - id: cache
-      uses: actions/cache/restore@v4
+      uses: actions/cache/restore@v5
       with:
         path: |
           ~/.cache/kvfleet-ci

@@ -194,6 +194,11 @@ test-install: ## install the binaries from the packages and from a Git URL, both
 
 test-arm64: ## cross-compile kvnode and kvbackup for arm64, and test them under emulation (needs root)
 	@dev/images/arm64
+test-cgroup-v2: ## test the podman node and the limits that a member reads under cgroup v2, in QEMU (needs root)
+	@tests/cgroup-v2/run
+check-macos: ## type-check the binaries for macOS on arm64, without linking them
+	@dev/preflight rust python disk=3
+	@dev/check-macos
 
 # Three processes in network namespaces, under faults. Needs root. Each run prints its seed, and KVFLEET_SEED repeats it.
 LONG_RUN = $(call if_long,KVNODE_BIN=$(BUILT)/release/kvnode KVBACKUP_BIN=$(BUILT)/release/kvbackup KVFLEET_ENFORCE_LIMITS=1)
@@ -249,6 +254,12 @@ test-soak: ## run REST and Redis load on kind with kills, moves and a backup, an
 	$(TEST) --quiet --test soak --no-run
 	@$(CLUSTER_STEPS) cluster-up images load install probe s3
 	@KVFLEET_MINUTES=$(or $(MINUTES),60) dev/cluster/run $(TEST) --test soak -- --nocapture
+
+test-argocd: ## test examples/argocd/health.lua with Argo CD on kind: sync waves, a late node, hibernation and promotions
+	@dev/preflight rust python cluster
+	@dev/tool argocd redis-7.0 > /dev/null
+	@$(CLUSTER_STEPS) cluster-up images load install
+	@dev/cluster/run dev/pytest tests/argocd
 
 test-nodes: export KUBECONFIG = $(KIND_CACHE)/$(CLUSTER)-nodes.kubeconfig
 test-nodes: ## test pod spreading, a drain and a lost node under load, on a temporary kind cluster of four nodes

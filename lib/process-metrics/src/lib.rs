@@ -103,6 +103,13 @@ pub fn resident_bytes() -> Option<u64> {
     Some(Process::myself().ok()?.statm().ok()?.resident * procfs::page_size())
 }
 
+/// Always `None`, because this system has no `/proc`.
+#[cfg(not(target_os = "linux"))]
+#[must_use]
+pub fn resident_bytes() -> Option<u64> {
+    None
+}
+
 #[cfg(test)]
 mod tests {
     use std::time::UNIX_EPOCH;

@@ -35,6 +35,7 @@ pub use watchdog::watchdog;
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 /// Approximate time after which unanswered probes or unacknowledged data close the connection.
+#[cfg(target_os = "linux")]
 const USER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Connections that the kernel queues while others are shed. It is capped by `net.core.somaxconn`.
@@ -48,6 +49,8 @@ pub fn configure_listener(listener: impl AsFd) -> io::Result<()> {
     sockopt::set_socket_keepalive(listener, true)?;
     sockopt::set_tcp_keepidle(listener, KEEPALIVE_IDLE)?;
     sockopt::set_tcp_keepintvl(listener, KEEPALIVE_INTERVAL)?;
+    // macOS lacks this option, and closes the connection after its default number of probes.
+    #[cfg(target_os = "linux")]
     sockopt::set_tcp_user_timeout(listener, u32::try_from(USER_TIMEOUT.as_millis()).unwrap_or(u32::MAX))?;
     Ok(())
 }

@@ -10,8 +10,9 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// With fewer descriptors, the member could serve only a handful of clients and would constantly wait for more.
 const MIN_LIMIT: u64 = 512;
-/// The soft limit is raised to at most this value, which exceeds the sum of the maximum shares.
-const MAX_LIMIT: u64 = 65_536;
+/// The soft limit is raised to at most this value. On Linux, it exceeds the sum of the maximum shares. macOS reports no hard limit, but
+/// guarantees only its `OPEN_MAX`.
+const MAX_LIMIT: u64 = if cfg!(target_os = "macos") { 10_240 } else { 65_536 };
 /// Maximum open files of the storage engine, which is its default.
 const MAX_STORE: u64 = 900;
 /// Reserved for log segments (64 for 4 GiB), journals, files being written, certificates, peer connections and epoll.

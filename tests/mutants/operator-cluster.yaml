@@ -695,3 +695,10 @@ replace: |-
   let authority = manager.ensure_authority(authority?).await?;
 check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, cluster_and_tenants_are_created_despite]
 fails_with: "Formation Caused by: timed out"
+---
+name: a-cut-off-member-is-selected-as-the-survivor
+proves: a member that is cut off gets no traffic while another pod is ready
+file: operator/src/cluster/apply/survivor.rs
+find: "members.iter().any(|member| member.is_pod_ready())"
+replace: "members.iter().all(|member| member.is_pod_ready())"
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, survivor_is_selected_only_while_no_pod_is_ready]

@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::{api::core::v1::Pod, jiff::Timestamp};
 use kube::{
     ResourceExt,
     api::{ListParams, Portforwarder},
@@ -45,7 +45,7 @@ pub struct Tunnel {
 
 enum Target {
     Pod(String),
-    /// The ready members of a cluster. Those of `shard` are preferred.
+    /// The ready members of a cluster, or its running ones if none is ready. Those of `shard` are preferred.
     Members {
         cluster: String,
         shard: u32,
@@ -223,7 +223,7 @@ impl Forwarder {
         }
         let remedy = format!("see `kubectl kv status {cluster} -n {}`", self.namespace);
         let mut error = Error::unavailable(format!("KvCluster {cluster} has no ready member; {remedy}"));
-        for member in self.ready_members(cluster, shard).await? {
+        for member in self.candidates(cluster, shard).await? {
             match self.open_to(&member.pod).await {
                 Err(failure) if failure.kind != ErrorKind::Denied => error = Error::unavailable(format!("{failure}; {remedy}")),
                 result => return result.inspect(|_| self.choice.lock().current = Some(member)),
@@ -278,17 +278,28 @@ impl Forwarder {
         !exists
     }
 
-    /// Lists the ready members, best first. The primary of the tenant's shard saves each request a hop.
-    async fn ready_members(&self, cluster: &str, shard: u32) -> Result<Vec<Member>> {
+    /// Lists the members to connect to, best first. The primary of the tenant's shard saves each request a hop.
+    ///
+    /// Without a quorum no pod is ready, but a member that has kept running still serves local reads.
+    async fn candidates(&self, cluster: &str, shard: u32) -> Result<Vec<Member>> {
         let params = ListParams::default().labels(&ClusterNames::new(cluster).selector_text());
         let mut pods = self.kubernetes.list::<Pod>(Scope::Namespace(&self.namespace), params).await?;
-        pods.retain(|pod| pod.metadata.deletion_timestamp.is_none() && is_ready(pod));
-        let (failed, shard) = (self.choice.lock().failed.clone(), shard.to_string());
+        pods.retain(|pod| pod.metadata.deletion_timestamp.is_none());
+        if pods.iter().any(is_ready) {
+            pods.retain(is_ready);
+        } else {
+            pods.retain(|pod| running_since(pod).is_some());
+        }
+
+        let failed = self.choice.lock().failed.clone();
+        let shard = shard.to_string();
         pods.sort_by_key(|pod| {
             let lacks = |label, value: &str| pod.labels().get(label).is_none_or(|actual| actual != value);
             (
                 pod.metadata.name == failed,
                 lacks(names::LABEL_SHARD, &shard),
+                // A member that has restarted since the loss serves no reads.
+                if is_ready(pod) { None } else { running_since(pod) },
                 lacks(names::LABEL_ROLE, names::ROLE_PRIMARY),
             )
         });
@@ -299,6 +310,13 @@ impl Forwarder {
         };
         Ok(pods.iter().map(member).collect())
     }
+}
+
+/// Returns the start time of the member's container, if it is running.
+fn running_since(pod: &Pod) -> Option<Timestamp> {
+    let containers = pod.status.as_ref()?.container_statuses.as_ref()?;
+    let member = containers.iter().find(|container| container.name == names::NODE_APPLICATION)?;
+    Some(member.state.as_ref()?.running.as_ref()?.started_at.as_ref()?.0)
 }
 
 pub fn is_ready(pod: &Pod) -> bool {

@@ -1,8 +1,8 @@
-//! Failure of one member or of all members loses no acknowledged write.
+//! Failure of one member or of all members loses no acknowledged write. Local reads outlast a lost quorum.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use kvfleet_e2e::{
     namespace::{Namespace, TIMEOUT},
     probe, wait,
@@ -81,5 +81,52 @@ fn data_survives_deletion_of_all_pods() -> Result<()> {
     }
     let new_id = namespace.field("kvcluster/restart", ".status.clusterId")?;
     assert!(!cluster_id.is_empty() && new_id == cluster_id, "the group must not be formed again");
+    Ok(())
+}
+
+/// A quota keeps two deleted pods from returning. The cluster is paused when they do, as it often is during an incident.
+#[test]
+fn local_reads_reach_the_last_member_through_the_service() -> Result<()> {
+    let namespace = Namespace::new("survivor")?;
+    let (probe, acme) = probe::deploy(&namespace, "survivor", 3, "")?;
+    assert_eq!(probe.key(&acme, "PUT", "kept?ack=all", &["--body", "before"])?.status, 201);
+    let selector = namespace.field("service/survivor", ".spec.selector")?;
+    namespace.kubectl(&["create", "quota", "pods", "--hard=pods=1"])?;
+    wait::until_true("the quota usage is computed", TIMEOUT, || {
+        Ok(!namespace.field("quota/pods", ".status.used")?.is_empty())
+    })?;
+
+    let primary = namespace.primary("survivor")?;
+    let mut lost: Vec<String> = namespace.voters("survivor")?.into_keys().filter(|pod| *pod != primary).collect();
+    let last = lost.pop().context("no follower")?;
+    lost.push(primary);
+    let loss = Instant::now();
+    for pod in &lost {
+        namespace.kubectl(&["delete", "pod", pod, "--grace-period=1", "--wait=false"])?;
+    }
+    // Until then, a read would succeed without the operator.
+    wait::until_true("the last pod is not ready", TIMEOUT, || {
+        Ok(namespace.pod_field(&last, ".status.containerStatuses[0].ready")? == "false")
+    })?;
+    namespace.await_field("endpoints/survivor", ".subsets[*].addresses[*].targetRef.name", &last)?;
+    for query in ["consistency=any", "consistency=bounded&max_staleness=10m"] {
+        wait::measured_true(query, Duration::from_secs(30).saturating_sub(loss.elapsed()), || {
+            let read = probe.key(&acme, "GET", &format!("kept?{query}"), &[])?;
+            Ok(read.status == 200 && read.body == "before")
+        })?;
+    }
+    println!("local reads succeed {:?} after the loss", loss.elapsed());
+    probe.key(&acme, "GET", "kept", &[])?.assert_rejected(503, "no-leader");
+
+    namespace.patch("kvcluster/survivor", r#"{"spec":{"maintenance":{"paused":true}}}"#)?;
+    namespace.await_reason("kvcluster/survivor", "Progressing", "Paused", TIMEOUT)?;
+    namespace.kubectl(&["delete", "quota", "pods"])?;
+    namespace.await_condition("kvcluster/survivor", "Available", "True")?;
+    namespace.await_field("service/survivor", ".spec.selector", &selector)?;
+    assert_eq!(namespace.field("service/survivor", ".spec.publishNotReadyAddresses")?, "");
+    wait::until_true("a write succeeds", TIMEOUT, || {
+        Ok(probe.key(&acme, "PUT", "kept", &["--body", "after"])?.status < 300)
+    })?;
+    assert_eq!(probe.key(&acme, "GET", "kept", &[])?.body, "after");
     Ok(())
 }

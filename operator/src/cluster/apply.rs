@@ -1,17 +1,18 @@
 //! Step 4: applies the built objects and executes one step of the plan.
 //!
 //! An error skips the parts that depend on the failed one, and is returned in the [`Outcome`] for status to report. While the cluster is
-//! paused, certificates are still renewed, but other differences are only recorded.
+//! paused, certificates are still renewed and a [`survivor`] is still selected, but other differences are only recorded.
 
 mod metadata;
 pub mod objects;
 pub mod optional;
 mod steps;
+mod survivor;
 
 use std::time::{Duration, Instant};
 
 use kube::runtime::events::EventType;
-use kvfleet_crds::cluster::Formation;
+use kvfleet_crds::cluster::{CertificateUsage, Formation};
 
 use super::{
     execute::{claims::release_retained, settings, trust::ClientDemand},
@@ -62,12 +63,15 @@ pub async fn apply(
 async fn apply_built(
     context: &Context,
     observed: &mut Observed,
-    objects: Objects,
+    mut objects: Objects,
     validated: Validated,
     state: &mut ReconcileState,
 ) -> Outcome {
     let mut outcome = Outcome::default();
     let spec_hash = objects.spec_hash.clone();
+    if observed.shard == 0 {
+        objects.client_service = Box::pin(survivor::route(context, observed, &objects.client_service, &mut state.survivor)).await;
+    }
     if observed.cluster.spec.maintenance.paused {
         outcome.step = next_steps(&PlanInput::of(observed, &objects.spec_hash)).pop();
         match Box::pin(check_while_paused(context, &validated, observed, state, &objects)).await {
@@ -95,6 +99,7 @@ async fn apply_built(
         let patched = Box::pin(metadata::ensure(context, &validated, observed)).await;
         outcome.error = outcome.error.or(patched.err());
     }
+    outcome.certificates.clone_from(&state.trust.certificates);
     outcome.trust.clone_from(&state.trust.status);
     if let Some(trust) = &mut outcome.trust {
         let previous = || observed.status.trust.as_ref()?.signing_key.clone();
@@ -111,7 +116,7 @@ async fn apply_built(
     outcome
 }
 
-/// Renews certificates if members exist, and returns the objects that differ from the spec without writing them.
+/// Renews certificates if members exist, selects the survivor, and returns the objects that differ from the spec without writing them.
 async fn check_while_paused(
     context: &Context,
     validated: &Validated,
@@ -121,6 +126,9 @@ async fn check_while_paused(
 ) -> Result<Vec<String>, Error> {
     if has_members(observed) {
         ensure_secrets(context, validated, observed, state, Origin::Running).await?;
+    }
+    if observed.shard == 0 {
+        Box::pin(survivor::apply_while_paused(context, &objects.client_service)).await?;
     }
     objects::drifted(context, objects).await
 }
@@ -140,8 +148,12 @@ async fn ensure_secrets(
     }
     let volumes = pki::claim_inputs(validated, observed);
     let is_invalid = context.admins.last_error(&observed.key()).is_some();
+    // No watch covers the Secret in `otlp.caSecretName`, so it is polled while its warning waits for a new CA.
+    let mut certificates = state.trust.certificates.iter().flatten();
+    let awaits_otlp_ca = certificates.any(|entry| entry.usage == CertificateUsage::Otlp && entry.warn_at.0 <= observed.now);
     let is_fresh = |(checked_at, checked_volumes): &(Instant, _)| {
-        context.secrets.is_current(&observed.key(), *checked_at, SECRET_POLL_INTERVAL) && *checked_volumes == volumes
+        let is_poll_due = awaits_otlp_ca && checked_at.elapsed() >= SECRET_POLL_INTERVAL;
+        !is_poll_due && context.secrets.is_current(&observed.key(), *checked_at, SECRET_POLL_INTERVAL) && *checked_volumes == volumes
     };
     let is_current = observed.admin.is_some() && !is_invalid && state.secrets.as_ref().is_some_and(is_fresh);
     if is_current

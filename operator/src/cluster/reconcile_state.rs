@@ -51,6 +51,8 @@ pub struct ReconcileState {
     pub optional: Option<LastCheck>,
     /// The last read of the StatefulSet.
     pub stateful_set: Option<StatefulSetInfo>,
+    /// The only pod that the client Service selects, while no pod is ready.
+    pub survivor: Option<String>,
     /// Whether the `UpgradeAvailable` event has been published.
     pub upgrade_reported: bool,
 }

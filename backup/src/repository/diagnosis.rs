@@ -100,7 +100,9 @@ impl Cause {
 
     pub(super) fn directory_remedy(self) -> &'static str {
         match self {
-            Cause::Denied => "check the directory's owner and mode",
+            Cause::Denied => {
+                "check the directory's owner and mode; with SELinux, all pods that mount it need the same seLinuxOptions.level"
+            }
             Cause::Full => self.bucket_remedy(),
             _ => "check the directory and its volume",
         }

@@ -191,6 +191,7 @@ fn each_store_gets_its_flags_credentials_and_proxy() {
 
 const PLATFORM: &str = "priorityClassName: high, runtimeClassName: sandbox, schedulerName: packer, serviceAccountName: store, \
     nodeSelector: {pool: db}, tolerations: [{key: db, operator: Exists}], podLabels: {team: a, app.kubernetes.io/name: kvnode}, \
+    podSecurityContext: {seLinuxOptions: {level: 's0:c1,c2'}}, \
     podAnnotations: {owner: a, prometheus.io/scrape: 'true', container.apparmor.security.beta.kubernetes.io/kvnode: runtime/default}, \
     affinity: {nodeAffinity: {preferredDuringSchedulingIgnoredDuringExecution: [{weight: 1, preference: {}}]}, podAntiAffinity: {}}";
 
@@ -212,6 +213,7 @@ fn every_pod_inherits_the_platform_settings_of_the_members() {
         ] {
             assert_eq!(pod["spec"][field], members[field], "{field}");
         }
+        assert_eq!(pod["spec"]["securityContext"]["seLinuxOptions"]["level"], "s0:c1,c2");
         assert_eq!(pod["spec"]["nodeSelector"]["pool"], "db");
         assert_eq!(
             pod["spec"]["affinity"],

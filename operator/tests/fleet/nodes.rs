@@ -1,4 +1,4 @@
-//! Tests pods whose Node is deleted. No pod garbage collector runs here, so only the operator deletes pods.
+//! Tests pods that share a Node, or whose Node is deleted. No pod garbage collector runs here, so only the operator deletes pods.
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 use crate::{
     convergence::converged,
     harness::Fleet,
-    objects::{JsonExt, POD},
+    objects::{CLUSTER, JsonExt, POD},
     run::TestRun,
-    simulator::state::SimState,
+    simulator::state::{PROD, SimState},
 };
 
 #[tokio::test]
@@ -46,4 +46,35 @@ async fn pod_is_force_deleted_only_if_unresponsive_and_node_is_deleted() -> Resu
     }
     run.delete(POD, unresponsive.name()).await?;
     run.wait_until(&converged).await
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn majority_on_one_node_is_reported_only_if_another_node_is_usable() -> Result<()> {
+    let fleet = Fleet::start().await?;
+    let run = TestRun::new(&fleet, 0).await?;
+    let add_node = async |name: &str, taints: Value| {
+        let labels = json!({ "packed": "yes", "kubernetes.io/os": "linux" });
+        let change = json!({ "metadata": { "labels": labels }, "spec": { "taints": taints } });
+        fleet.plane.rest.merge(&format!("/api/v1/nodes/{name}"), &change).await
+    };
+    add_node("node-0", Value::Null).await?;
+    add_node("node-1", json!([{ "key": "reserved", "effect": "NoSchedule" }])).await?;
+    let spec = json!({ "storage": { "size": "1Gi" }, "nodeSelector": { "packed": "yes" } });
+    run.create(CLUSTER, PROD, spec).await?;
+    run.fixed_point(converged).await?;
+    ensure!(!run.get(CLUSTER, PROD)?.has_reason("NodeShared"), "no other node is usable");
+
+    // A new generation repeats the search at once.
+    add_node("node-2", Value::Null).await?;
+    run.edit_cluster(json!({ "logging": { "level": "debug" } })).await?;
+    run.wait_for_condition(CLUSTER, PROD, "MajorityOnOneNode", "NodeShared", "run on the node node-0")
+        .await?;
+    run.wait_for_event("NodeShared", "spec.spread").await?;
+    run.wait_until(&converged).await?;
+
+    run.edit_cluster(json!({ "nodeSelector": null })).await?;
+    run.fixed_point(converged).await?;
+    ensure!(!run.get(CLUSTER, PROD)?.has_reason("NodeShared"), "the members are spread");
+    Ok(())
 }

@@ -16,6 +16,7 @@ use super::{
     InfraState, Member, Observed,
     blockers::command_to_restore,
     classes::ClassProblem,
+    colocation::{self, NodeSearch},
     missing_nodes::{MissingNodes, is_missing},
     pod_state::PodState,
     volumes::Volumes,
@@ -37,6 +38,7 @@ pub struct InfraTracker {
     /// The time of the last check, the pod resource versions and PVC UIDs at that time, and its result.
     cached: Option<(Instant, Vec<Option<String>>, InfraState)>,
     missing: MissingNodes,
+    other_node: Option<NodeSearch>,
     /// The last check of the classes of the spec.
     classes: Option<ClassCheck>,
     /// After a failed resize: the retry time, and the reason if it was rejected.
@@ -99,6 +101,7 @@ pub async fn inspect(context: &Context, observed: &Observed, tracker: &mut Infra
     };
     InfraState {
         node_deleted: Box::pin(tracker.missing.find(context, observed)).await,
+        shared_node: Box::pin(colocation::find(context, observed, &mut tracker.other_node)).await,
         cordoned: observed
             .members
             .iter()

@@ -2,6 +2,7 @@
 //!
 //! The image tag `missing` cannot be pulled, the tag `crashing` exits at every start, and no Node has the label `nowhere`. A tag that
 //! starts with `0.1.0` or `0.2.0` behaves like that release. An init container runs while its pod has the annotation `filling`.
+//! Pods that select the label `packed` all run on one Node.
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
@@ -94,7 +95,8 @@ impl Kubelet {
                     .report_stage(PodStage::Unschedulable("0/3 nodes are available: persistentvolumeclaim not found."))
                     .await;
             }
-            let node = format!("node-{}", self.ordinal() % NODE_COUNT);
+            let is_packed = !self.pod.at("/spec/nodeSelector/packed").is_null();
+            let node = format!("node-{}", if is_packed { 0 } else { self.ordinal() % NODE_COUNT });
             let binding = json!({ "metadata": { "name": self.pod.name(), "uid": self.pod.uid() }, "target": { "name": node } });
             self.rest.call("POST", &format!("{}/binding", self.path), &binding).await?;
             self.scheduled_at = Some(now());

@@ -6,6 +6,7 @@
 )]
 
 mod auth;
+mod certificates;
 mod image;
 mod inherited;
 mod monitoring;
@@ -32,6 +33,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use auth::{Auth, AuthStatus, IssuerStatus, KUBERNETES_ISSUER, OidcIssuer};
+pub use certificates::{CertificateStatus, CertificateUsage};
 pub use image::{Image, PullPolicy, PullSecret};
 pub use inherited::InheritedMetadata;
 pub use monitoring::Monitoring;

@@ -19,6 +19,8 @@ impl ConditionType {
     /// KvCluster: Available, and neither Progressing nor Degraded. Tenant: Accepted, CredentialsReady, no grant has a problem, and every
     /// member enforces this generation.
     pub const READY: Self = Self("Ready");
+    /// KvCluster: most members of a shard run on one node, although another node exists. Present only while true. Does not affect Ready.
+    pub const MAJORITY_ON_ONE_NODE: Self = Self("MajorityOnOneNode");
     /// Tenant: the cluster exists and allows the namespace, and the values are within its ceilings.
     pub const ACCEPTED: Self = Self("Accepted");
     /// Tenant: its own Secret is up to date.
@@ -29,6 +31,8 @@ impl ConditionType {
     pub const VERIFIED: Self = Self("Verified");
     /// KvBackup: no task of the agent keeps failing, such as pruning or a periodic full copy.
     pub const HEALTHY: Self = Self("Healthy");
+    /// KvCluster, KvBackup and KvRestore: a certificate expires soon, or has expired. Present only while true. It does not affect Ready.
+    pub const CERTIFICATE_EXPIRING: Self = Self("CertificateExpiring");
     /// All kinds: not Ready, but expected to recover without user action. Present only while true, as kstatus expects.
     pub const RECONCILING: Self = Self("Reconciling");
     /// All kinds: not Ready until the user acts. Present only while true, as kstatus expects.
@@ -77,6 +81,10 @@ impl Reason {
     pub const CHANGING_TLS: Self = Self("ChangingTls");
     /// Degraded: the certificate for the data port is missing or invalid. Members keep the last good one.
     pub const CERTIFICATE_UNUSABLE: Self = Self("CertificateUnusable");
+    /// CertificateExpiring: a certificate is near the end of its lifetime, and has not been renewed.
+    pub const CERTIFICATE_EXPIRING: Self = Self("CertificateExpiring");
+    /// CertificateExpiring: a certificate has expired. Degraded: that of the data port has. Not Available: this is the only cause.
+    pub const CERTIFICATE_EXPIRED: Self = Self("CertificateExpired");
     /// Degraded: `tls.mode` needs a newer image than a member runs.
     pub const TLS_UNSUPPORTED: Self = Self("TlsUnsupported");
     /// Progressing: `spec.rebuild` is being executed.
@@ -126,6 +134,8 @@ impl Reason {
     pub const VOLUME_CHANGE_BLOCKED: Self = Self("VolumeChangeBlocked");
     /// Progressing: the primary's node is cordoned, and another member takes over.
     pub const NODE_CORDONED: Self = Self("NodeCordoned");
+    /// MajorityOnOneNode: the message names the node and its members.
+    pub const NODE_SHARED: Self = Self("NodeShared");
     /// Degraded: a volume cannot be expanded.
     pub const RESIZE_FAILED: Self = Self("ResizeFailed");
     /// Degraded: a member's volume is nearly full.
@@ -335,6 +345,7 @@ const SUSPENDED: &[Reason] = &[
 const STALLING_AFTER_DEADLINE: &[Reason] = &[
     Reason::ACCESS_DENIED,
     Reason::AGENT_SILENT,
+    Reason::CERTIFICATE_EXPIRED,
     Reason::CERTIFICATE_UNUSABLE,
     Reason::CLOCK_SKEW,
     Reason::ISSUER_UNREACHABLE,

@@ -56,6 +56,22 @@ tests:
   - expr: count(ALERTS{alertstate="firing", alertname="KvfleetOperatorInactive"})
     eval_time: 20m
     exp_samples: [{labels: '{}', value: 1}]
+- name: a certificate of any kind fires the alert of its state
+  interval: 1m
+  input_series:
+  - {series: 'kvfleet_cluster_condition{namespace="a", name="x", type="CertificateExpiring", reason="CertificateExpiring"}', values: 1+0x20}
+  - {series: 'kvfleet_backup_condition{namespace="a", name="x", type="CertificateExpiring", reason="CertificateExpiring"}', values: 1+0x20}
+  - {series: 'kvfleet_restore_condition{namespace="a", name="x", type="CertificateExpiring", reason="CertificateExpiring"}', values: 1+0x20}
+  - {series: 'kvfleet_cluster_condition{namespace="a", name="y", type="CertificateExpiring", reason="CertificateExpired"}', values: 1+0x20}
+  - {series: 'kvfleet_backup_condition{namespace="a", name="y", type="CertificateExpiring", reason="CertificateExpired"}', values: 1+0x20}
+  - {series: 'kvfleet_restore_condition{namespace="a", name="y", type="CertificateExpiring", reason="CertificateExpired"}', values: 1+0x20}
+  - {series: 'kvfleet_backup_condition{namespace="a", name="z", type="Ready", reason="Ready"}', values: 1+0x20}
+  promql_expr_test:
+  - expr: count by (alertname, name) (ALERTS{alertstate="firing", alertname!="KvfleetOperatorInactive"})
+    eval_time: 20m
+    exp_samples:
+    - {labels: '{alertname="KvfleetCertificateExpiring", name="x"}', value: 3}
+    - {labels: '{alertname="KvfleetCertificateExpired", name="y"}', value: 3}
 - name: backups and restores fire only the alert of their own failure
   interval: 1m
   input_series:

@@ -27,6 +27,7 @@ use self::{
 };
 use crate::{
     error::{Error, ErrorKind, chain},
+    expiry::{self, repository::RepositoryCa},
     kvbackup::{resources::limit_ranges, workload::is_hibernated},
     runtime::{
         caches::triggers::Queues,
@@ -57,6 +58,7 @@ struct ReconcileState {
     apply_failing_since: Option<Instant>,
     limit_ranges: Vec<LimitRangeItem>,
     limit_ranges_read: Option<Instant>,
+    repository_ca: RepositoryCa,
 }
 
 /// Runs the controller until the future is dropped.
@@ -91,7 +93,7 @@ impl Reconciler for BackupReconciler {
             state.limit_ranges = limit_ranges(context, &namespace).await?;
             state.limit_ranges_read = Some(Instant::now());
         }
-        let cluster = context.caches.cluster(&(namespace, backup.spec.cluster_ref.name.clone()));
+        let cluster = context.caches.cluster(&(namespace.clone(), backup.spec.cluster_ref.name.clone()));
         let mut status = status::baseline(backup, cluster.as_deref());
         let source = (status.repository.clone(), status.cluster_id.clone());
         if state.source != source {
@@ -110,6 +112,8 @@ impl Reconciler for BackupReconciler {
             observations.push(Box::pin(drill::reconcile(context, validated, cluster, &state.limit_ranges, &mut status, now)).await);
         }
         observations.extend(state.progress.health().filter(|_| matches!(activity, Activity::Running { .. })));
+        let warning = Box::pin(state.repository_ca.warning(context, &namespace, &backup.spec.repository, now)).await;
+        observations.extend(expiry::condition(warning));
         status::set_conditions(&mut status, observations, backup.metadata.generation, now);
         Box::pin(report(context, backup, &status, &mut state.progress)).await?;
         Ok(Some(POLL_INTERVAL))

@@ -3,7 +3,7 @@
 //! [`workload::Workload`] describes the pods of one agent or Job. [`pod`], [`job`] and [`network_policy`] build its objects. The
 //! pods have no access to the Kubernetes API, so the operator reads their state with [`poll`], [`outcome`] and [`diagnose`].
 
-mod bucket;
+pub mod bucket;
 pub mod diagnose;
 pub mod filling;
 #[cfg(test)]

@@ -10,6 +10,7 @@ pub mod check;
 pub mod cluster;
 pub mod config;
 pub mod error;
+mod expiry;
 pub mod hash;
 pub mod health;
 mod http_server;
@@ -109,6 +110,11 @@ async fn run_term(client: kube::Client, config: &Config, guard: &LeaseGuard, wat
         "kvfleet_cluster_condition",
         caches.cluster_caches(),
         |cluster| Some(cluster.status.as_ref()?.conditions.as_slice()),
+    ));
+    metrics.add_collector(ConditionsCollector::new(
+        "kvfleet_backup_condition",
+        caches.backup_caches(),
+        |backup| Some(backup.status.as_ref()?.conditions.as_slice()),
     ));
     metrics.add_collector(ConditionsCollector::new(
         "kvfleet_restore_condition",

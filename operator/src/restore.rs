@@ -88,9 +88,14 @@ impl Reconciler for RestoreReconciler {
         if restore.is_completed() || restore.metadata.deletion_timestamp.is_some() {
             return Ok(None);
         }
-        let Some(observed) = Box::pin(observe(context, restore, &orphans, claim)).await? else {
+        let Some(mut observed) = Box::pin(observe(context, restore, &orphans, claim)).await? else {
             return Ok(Some(CACHE_SYNC_RETRY));
         };
+        // With `from.backupRef`, the KvBackup reports the CA.
+        if let Some(repository) = &restore.spec.from.repository {
+            let namespace = restore.metadata.namespace.as_deref().unwrap_or_default();
+            observed.ca_warning = Box::pin(state.data.repository_ca.warning(context, namespace, repository, observed.now)).await;
+        }
         let step = plan(&observed, validate(&observed, &context.config));
         let requeue = Step::requeue(&step).into_iter().chain(observed.claim.retry_delay()).min();
         let (outcome, result) = match Box::pin(apply(context, &observed, step, &self.starting, &mut state.data)).await {

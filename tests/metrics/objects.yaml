@@ -10,7 +10,7 @@ Tenant:
   status: {conditions: *conditions}
 KvBackup:
   spec: {clusterRef: {name: example}, repository: {volume: {claimName: backups}}}
-  status: {behindSince: *time, lastFull: *time, lastDrill: {time: *time}}
+  status: {conditions: *conditions, behindSince: *time, lastFull: *time, lastDrill: {time: *time}}
 KvRestore:
   spec: {clusterRef: {name: example}, from: {backupRef: example}, standby: Follow}
   status:

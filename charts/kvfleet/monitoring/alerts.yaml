@@ -26,8 +26,8 @@ groups:
     for: 1m
     labels: {severity: critical}
     annotations:
-      summary: KvCluster {{ $labels.namespace }}/{{ $labels.name }} has no quorum.
-      description: Its Available condition names the missing members.
+      summary: KvCluster {{ $labels.namespace }}/{{ $labels.name }} is unavailable.
+      description: Its Available condition gives the cause.
       runbook_url: docs/operations/alerts.md#kvfleetclusterunavailable
   - alert: KvfleetClusterUnreachable
     expr: max by (namespace, name) (kvfleet_cluster_condition{type="Available", status="Unknown"}) == 1
@@ -45,6 +45,32 @@ groups:
       summary: KvCluster {{ $labels.namespace }}/{{ $labels.name }} is degraded.
       description: Its Degraded condition gives the cause and the remedy.
       runbook_url: docs/operations/alerts.md#kvfleetclusterdegraded
+  - alert: KvfleetCertificateExpiring
+    expr: >-
+      max by (namespace, name, kind) (
+        label_replace(kvfleet_cluster_condition{type="CertificateExpiring", reason="CertificateExpiring"}, "kind", "KvCluster", "", "")
+        or label_replace(kvfleet_backup_condition{type="CertificateExpiring", reason="CertificateExpiring"}, "kind", "KvBackup", "", "")
+        or label_replace(kvfleet_restore_condition{type="CertificateExpiring", reason="CertificateExpiring"}, "kind", "KvRestore", "", "")
+      ) == 1
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: A certificate of {{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} expires soon.
+      description: Its CertificateExpiring condition names the certificate, the time and the remedy.
+      runbook_url: docs/operations/alerts.md#kvfleetcertificateexpiring
+  - alert: KvfleetCertificateExpired
+    expr: >-
+      max by (namespace, name, kind) (
+        label_replace(kvfleet_cluster_condition{type="CertificateExpiring", reason="CertificateExpired"}, "kind", "KvCluster", "", "")
+        or label_replace(kvfleet_backup_condition{type="CertificateExpiring", reason="CertificateExpired"}, "kind", "KvBackup", "", "")
+        or label_replace(kvfleet_restore_condition{type="CertificateExpiring", reason="CertificateExpired"}, "kind", "KvRestore", "", "")
+      ) == 1
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: A certificate of {{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} has expired.
+      description: Its CertificateExpiring condition names the certificate, the time and the remedy.
+      runbook_url: docs/operations/alerts.md#kvfleetcertificateexpired
   - alert: KvfleetDigestMismatch
     expr: >-
       count by (namespace, name) (label_replace(

@@ -166,3 +166,18 @@ def test_failing_backup_needs_attention(kv, kv_as, api, namespace):
 
     rules = [{"apiGroups": ["kvfleet.dev"], "resources": ["kvclusters"], "verbs": ["list"]}]
     assert "list kvbackups" in kv_as(rules)("status").stderr
+
+
+def test_warning_conditions_are_shown_and_leave_the_cluster_healthy(kv, api, namespace):
+    expiring = conditions("CertificateExpiring True CertificateExpiring", message="a CA expires")
+    colocated = conditions("MajorityOnOneNode True NodeShared", message="they share a node")
+    ready = conditions("Ready True Ready")
+    api.apply(
+        namespace,
+        cluster("prod", conditions=conditions("Available True QuorumAvailable") + ready + expiring + colocated),
+        kv_backup("nightly", "prod", {"conditions": ready + expiring}),
+    )
+
+    status = kv("status", "kvcluster/prod", "-o", "json").json()
+    assert status["health"] == "Healthy"
+    assert status["warnings"] == ["a CA expires", "they share a node", "backup nightly: a CA expires"]

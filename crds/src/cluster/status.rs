@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     auth::AuthStatus,
+    certificates::CertificateStatus,
     moves::MoveStatus,
     rebuild::RebuildStatus,
     rollout::{Rollout, WindowStatus},
@@ -63,6 +64,10 @@ pub struct KvClusterStatus {
     /// The certificates of the peer and admin ports, and the token signing key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trust: Option<TrustStatus>,
+
+    /// The certificates that the cluster depends on, as last read.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub certificates: Vec<CertificateStatus>,
 
     /// The size of the smallest volume of the first shard. `storage.size` can be set back to it.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -124,7 +129,7 @@ pub struct ShardStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub switchover: Option<SwitchoverStatus>,
 
-    /// The pod that leads the group. Absent while none is known.
+    /// The pod that leads the group. Absent while none is known, and without a quorum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub primary: Option<String>,
 

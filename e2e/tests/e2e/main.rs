@@ -3,6 +3,7 @@
 
 mod access;
 mod backups;
+mod certificates;
 mod failover;
 mod guides;
 mod idle;

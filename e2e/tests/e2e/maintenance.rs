@@ -36,7 +36,7 @@ fn a_lost_quorum_is_rebuilt_once() -> Result<()> {
         Ok(running.split_whitespace().count() == 1)
     })?;
     let loss = namespace.await_reason(CLUSTER, "Available", "QuorumLost", TIMEOUT)?;
-    assert!(loss.message.contains("spec.rebuild"), "{loss:?}");
+    assert!(!loss.message.contains("spec.rebuild"), "no data is gone: {loss:?}");
     let request_rebuild = |id: &str| {
         let rebuild = json!({ "survivors": [survivor], "acknowledgeDataLoss": id });
         namespace.patch(CLUSTER, &json!({ "spec": { "rebuild": rebuild } }).to_string())
@@ -71,7 +71,8 @@ fn a_lost_quorum_is_rebuilt_once() -> Result<()> {
     for pod in followers(&namespace)? {
         namespace.kubectl(&["delete", "--wait=false", &format!("pvc/data-{pod}"), &format!("pod/{pod}")])?;
     }
-    namespace.await_reason(CLUSTER, "Degraded", "FormationLost", TIMEOUT)?;
+    let loss = namespace.await_reason(CLUSTER, "Degraded", "FormationLost", TIMEOUT)?;
+    assert!(loss.message.contains("spec.rebuild"), "{loss:?}");
     assert_eq!(record()?, completed, "a leftover spec.rebuild must not start a second rebuild");
     Ok(())
 }

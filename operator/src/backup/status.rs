@@ -18,6 +18,7 @@ use serde_json::json;
 use super::progress::Progress;
 use crate::{
     error::{Error, chain},
+    expiry,
     runtime::context::Context,
 };
 
@@ -139,7 +140,7 @@ pub struct BackupEvent {
     pub note: String,
 }
 
-/// Returns an event for a new reason of Current, for a task that keeps failing, for a drill that has ended, and for an overdue one.
+/// Returns an event for a new reason of Current, a task that keeps failing, an expiring CA, and a drill that has ended or is overdue.
 pub fn events(old: &KvBackupStatus, new: &KvBackupStatus) -> Vec<BackupEvent> {
     let changed =
         |type_| find(&new.conditions, type_).filter(|now| find(&old.conditions, type_).is_none_or(|was| was.reason != now.reason));
@@ -150,6 +151,8 @@ pub fn events(old: &KvBackupStatus, new: &KvBackupStatus) -> Vec<BackupEvent> {
     events.extend(current.map(|current| event(&current.reason, "Backup", current.message.clone())));
     let failing = changed(ConditionType::HEALTHY).filter(|healthy| healthy.reason == Reason::TASK_FAILING.as_str());
     events.extend(failing.map(|failing| event(&failing.reason, "Backup", failing.message.clone())));
+    let expiring = expiry::changed(&old.conditions, &new.conditions);
+    events.extend(expiring.map(|expiring| event(&expiring.reason, "Backup", expiring.message.clone())));
     let overdue = changed(ConditionType::VERIFIED).filter(|verified| verified.reason == Reason::DRILL_OVERDUE.as_str());
     events.extend(overdue.map(|overdue| event(&overdue.reason, "Drill", overdue.message.clone())));
     if new.drills.finished > old.drills.finished {

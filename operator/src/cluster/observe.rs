@@ -8,6 +8,8 @@ pub mod claims;
 pub mod class_change;
 pub mod classes;
 pub mod clocks;
+pub mod colocation;
+pub mod data_loss;
 pub mod fenced;
 pub mod fetch;
 pub mod hibernation;
@@ -114,6 +116,8 @@ impl Observed {
 pub struct InfraState {
     /// The pods whose node is cordoned.
     pub cordoned: Vec<String>,
+    /// The node that runs a majority of the members, if the cluster has another one for them.
+    pub shared_node: Option<colocation::SharedNode>,
     /// Unresponsive pods whose node was deleted, with the name of that node.
     pub node_deleted: BTreeMap<String, String>,
     /// Pods that cannot be scheduled because their volume is local to a deleted node, with the name of that node.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kvfleet_crds::{
-    cluster::{AuthStatus, TlsStatus, TrustStatus},
+    cluster::{AuthStatus, CertificateStatus, TlsStatus, TrustStatus},
     conditions::Reason,
 };
 
@@ -23,6 +23,8 @@ pub struct Outcome {
     pub error: Option<Error>,
     /// The result of the last certificate check.
     pub trust: Option<TrustStatus>,
+    /// The expiries of all certificates. `None` before the first check, and for every shard but the first.
+    pub certificates: Option<Vec<CertificateStatus>>,
     /// The result of the last check of the data port's TLS. `None` if it failed, and for every shard but the first.
     pub tls: Option<TlsOutcome>,
     /// The issuers in the members' Secret. `None` before its first check, and for every shard but the first.
@@ -31,6 +33,8 @@ pub struct Outcome {
     /// The objects that differ from the spec while the cluster is paused.
     pub drifted: Vec<String>,
     pub blockers: Vec<PodBlocker>,
+    /// The pods that have responded to this operator process, now or earlier.
+    pub reached: Vec<String>,
     /// The pods with a persistent clock skew.
     pub skewed: Vec<String>,
     /// Duration of the current run of failed reconciles. Expected waits do not count.

@@ -6,6 +6,7 @@
 pub mod access;
 mod client_certificates;
 mod data_certificate;
+mod expiries;
 pub mod issuers;
 mod signing_key;
 mod store;
@@ -85,8 +86,12 @@ pub async fn ensure(
         .map_or_else(|_| access::files_in(&peer), |access| access.files.clone());
     trust_state.demand = ClientDemand::of(context, observed);
     let mut clients = Box::pin(manager.read_clients(trust_state.demand)).await;
-    Box::pin(manager.ensure_certificates(authority, &peer, &files, &mut clients, trust_state)).await?;
-    Box::pin(access_state.record(context, observed, access?)).await;
+    let mut certificates = Box::pin(manager.ensure_certificates(authority, &peer, &files, &mut clients, trust_state)).await?;
+    let mut access = access?;
+    certificates.extend(access.certificate.take());
+    Box::pin(access_state.record(context, observed, access)).await;
+    certificates.extend(Box::pin(manager.bundle_expiries()).await?);
+    trust_state.certificates = Some(certificates);
     token_key?;
     clients.error.map_or(Ok(()), Err)
 }

@@ -4,11 +4,14 @@
 //! at most every 30 s.
 
 mod auth;
+pub mod certificates;
+mod colocation;
 mod conditions;
 pub mod events;
 mod maintenance;
 mod members;
 pub mod merge;
+mod quorum_loss;
 mod rebuild;
 mod volumes;
 pub mod write;
@@ -22,8 +25,8 @@ use kube::{
 };
 use kvfleet_crds::{
     KvClusterStatus,
-    cluster::{Formation, ShardStatus, TlsMode},
-    conditions::{ConditionType, is_true, transition},
+    cluster::{Formation, MemberRole, ShardStatus, TlsMode},
+    conditions::{ConditionType, Reason, find, is_true, transition},
     names::{LABEL_ROLE, MANAGER, ROLE_PRIMARY},
 };
 use serde_json::json;
@@ -32,7 +35,7 @@ use self::conditions::ConditionInputs;
 use super::{
     observe::{
         Observed, PollResult, blockers,
-        members::{membership, none_responded, primary, version},
+        members::{is_primary_confirmed, membership, none_responded, primary, version},
         pods::running_image,
         volumes::Volumes,
     },
@@ -80,14 +83,16 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
     let (level, supported_level) = members::levels(observed, old_shard);
     let members = members::members(observed, old_shard, storage_bytes, usage_due);
     let inputs = ConditionInputs::new(observed, outcome, formation, &members);
+    let mut observations = inputs.observations();
+    observations.extend(colocation::observation(observed));
     let pods = observed.members.iter().filter_map(|member| member.pod_info.as_ref());
     let count = |count: usize| i32::try_from(count).ok();
     let tls = outcome.tls.as_ref().map_or(&previous.tls, |tls| &tls.status).clone();
     let required = tls.as_ref().filter(|tls| tls.mode == TlsMode::Required);
     let endpoint = required.and_then(|tls| tls.endpoint.clone());
-    KvClusterStatus {
+    let mut status = KvClusterStatus {
         observed_generation: cluster.metadata.generation,
-        conditions: transition(&previous.conditions, inputs.observations(), cluster.metadata.generation, now),
+        conditions: transition(&previous.conditions, observations, cluster.metadata.generation, now),
         cluster_id: match &outcome.validated {
             Some(validated) => Some(validated.cluster_id.clone()),
             None => previous.cluster_id.clone(),
@@ -101,6 +106,7 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
         endpoint: endpoint.or_else(|| Some(names.endpoint(&observed.namespace()))),
         tls,
         trust: outcome.trust.clone().or_else(|| previous.trust.clone()),
+        certificates: certificates::entries(observed, outcome).to_vec(),
         volume_size: Volumes::of(observed).smallest().map(Into::into),
         auth: outcome.auth.as_ref().map(|auth| &auth.status).or(previous.auth.as_ref()).cloned(),
         maintenance_window: window::status(&cluster.spec, observed.now),
@@ -134,6 +140,19 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
             Some(report) => u32::try_from(report.tenants).ok(),
             None => previous.tenants,
         },
+    };
+
+    let available = find(&status.conditions, ConditionType::AVAILABLE);
+    if available.is_some_and(|available| available.reason == Reason::QUORUM_LOST.as_str()) && !is_primary_confirmed(observed) {
+        status.shards.iter_mut().for_each(clear_primary);
+    }
+    status
+}
+
+fn clear_primary(shard: &mut ShardStatus) {
+    shard.primary = None;
+    for member in &mut shard.members {
+        member.role.take_if(|role| *role == MemberRole::Primary);
     }
 }
 
@@ -147,6 +166,7 @@ pub async fn report(context: &Context, observed: &mut Observed, outcome: &mut Ou
         state.formed_at = Some(Instant::now());
     }
     outcome.is_just_formed = state.formed_at.is_some_and(|time| time.elapsed() < FIRST_READY_TIMEOUT);
+    outcome.reached = state.last_response.keys().cloned().collect();
     outcome.failing_for = state.track_errors(outcome);
     outcome.skewed = state
         .clocks

@@ -8,6 +8,7 @@ use std::{
 };
 
 use futures::future::join_all;
+use k8s_openapi::jiff::Timestamp;
 use kvfleet_api::admin::{MemberInfo, MemberReport};
 use kvfleet_client::admin::AdminClient;
 use kvfleet_crds::conditions::{ConditionType, is_true};
@@ -19,6 +20,7 @@ use super::{
     },
     plan::Step,
     shards::ShardResult,
+    status::certificates,
 };
 use crate::runtime::caches::Caches;
 
@@ -27,6 +29,8 @@ const MAX_SILENCE_MS: u64 = 3_000;
 
 pub struct SteadyState {
     since: Instant,
+    /// The next time at which a certificate begins to warn, or expires.
+    certificate_change: Option<Timestamp>,
     primaries: Vec<Primary>,
     /// The members' nodes. They are checked in each poll, because a cordon triggers no reconcile.
     nodes: Vec<String>,
@@ -70,7 +74,9 @@ impl SteadyState {
         }
         let members = results.iter().flat_map(|result| &result.observed.members);
         let nodes = members.filter_map(|member| member.pod_info.as_ref()?.node.clone()).collect();
+        let first = results.first()?;
         Some(SteadyState {
+            certificate_change: certificates::next_change(&first.status.certificates, first.observed.now),
             nodes,
             since: Instant::now(),
             primaries,
@@ -80,6 +86,7 @@ impl SteadyState {
     /// Whether the full reconcile can be skipped. It is skipped for at most `resync`.
     pub async fn is_unchanged(&self, resync: Duration, caches: &Caches) -> bool {
         self.since.elapsed() < resync
+            && self.certificate_change.is_none_or(|time| Timestamp::now() < time)
             && !self.nodes.iter().any(|node| caches.is_cordoned(node))
             && !join_all(self.primaries.iter().map(Primary::is_unchanged)).await.contains(&false)
     }

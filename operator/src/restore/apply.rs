@@ -19,6 +19,7 @@ use super::{
 };
 use crate::{
     error::{Error, chain},
+    expiry::repository::RepositoryCa,
     kvbackup::{
         diagnose, filling,
         job::{self, is_starting},
@@ -33,6 +34,7 @@ use crate::{
 #[derive(Default)]
 pub struct RestoreState {
     pub notes: ConsentNotes,
+    pub repository_ca: RepositoryCa,
     progress: ProgressPoller,
 }
 

@@ -35,6 +35,7 @@ pub fn observed(spec: &str) -> Observed {
         backup: Some(Arc::new(backup(BUCKET))),
         identity_version: None,
         repository_versions: Vec::new(),
+        ca_warning: None,
         placed_targets: Vec::new(),
         restores: Vec::new(),
         job: None,

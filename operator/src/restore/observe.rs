@@ -19,6 +19,7 @@ use kvfleet_crds::{KvBackup, KvCluster, KvRestore, backup::PodSettings, restore:
 use super::orphans::Orphans;
 use crate::{
     error::Error,
+    expiry::Warning,
     kvbackup::{
         job::agent_node,
         poll::{self, PollError},
@@ -74,6 +75,8 @@ pub struct Observed {
     pub identity_version: Option<String>,
     /// The resource versions of the repository's Secrets and CA bundle. Read only for a standby.
     pub repository_versions: Vec<String>,
+    /// Set if the CA of `from.repository` is expiring.
+    pub ca_warning: Option<Warning>,
     /// The tenants in `into` whose Tenant is placed.
     pub placed_targets: Vec<String>,
     /// All KvRestores of the cluster.
@@ -189,6 +192,7 @@ pub async fn observe(context: &Context, restore: &Arc<KvRestore>, orphans: &Orph
         backup: backup.clone(),
         identity_version: None,
         repository_versions: Vec::new(),
+        ca_warning: None,
         placed_targets: targets.filter(is_placed).collect(),
         restores,
         job: job.filter(|job| is_own(restore, job) && attempt(job) >= failed_attempts(restore)),

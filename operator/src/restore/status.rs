@@ -26,6 +26,7 @@ use super::{
 };
 use crate::{
     error::Error,
+    expiry,
     kvbackup::{
         outcome::{JobOutcome, truncated},
         poll::PollError,
@@ -89,6 +90,10 @@ pub async fn report(context: &Context, observed: &Observed, outcome: Outcome) ->
             false => EventType::Warning,
         };
         context.event(restore, type_, &after.reason, "Restore", after.message.clone()).await;
+    }
+    if let Some(expiring) = expiry::changed(&old.conditions, &new.conditions) {
+        let note = expiring.message.clone();
+        context.event(restore, EventType::Warning, &expiring.reason, "Restore", note).await;
     }
     if let Some((type_, current)) = standby::event(&old, &new) {
         context
@@ -193,10 +198,11 @@ pub fn compose(observed: &Observed, outcome: Outcome) -> KvRestoreStatus {
     }
     let has_current = mode.is_some() && reason != Reason::COMPLETED;
     let current = current.or_else(|| has_current.then(|| standby::stopped(&status, observed, &ready)));
+    let expiring = expiry::condition(observed.ca_warning.clone()).filter(|_| reason != Reason::COMPLETED);
     status.observed_generation = observed.restore.metadata.generation;
     status.conditions = transition(
         &status.conditions,
-        [ready].into_iter().chain(current).collect(),
+        [ready].into_iter().chain(current).chain(expiring).collect(),
         status.observed_generation,
         &now,
     );

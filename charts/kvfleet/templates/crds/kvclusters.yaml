@@ -2621,6 +2621,39 @@ spec:
                     - name
                     x-kubernetes-list-type: map
                 type: object
+              certificates:
+                description: The certificates that the cluster depends on, as last read.
+                items:
+                  description: The expiry of one certificate.
+                  properties:
+                    expiresAt:
+                      description: The end of its validity.
+                      format: date-time
+                      type: string
+                    source:
+                      description: The name of the Secret that provides it or, for `Issuer`, of the issuer.
+                      type: string
+                    usage:
+                      description: The purpose of the certificate.
+                      enum:
+                      - DataPort
+                      - DataPortAuthority
+                      - Authority
+                      - Internal
+                      - Issuer
+                      - Otlp
+                      type: string
+                    warnAt:
+                      description: The time from which the condition CertificateExpiring reports it.
+                      format: date-time
+                      type: string
+                  required:
+                  - expiresAt
+                  - source
+                  - usage
+                  - warnAt
+                  type: object
+                type: array
               clusterId:
                 description: The cluster's identity, a UUID generated once. Members of other clusters are rejected.
                 type: string
@@ -2888,7 +2921,7 @@ spec:
                       minimum: 0
                       type: integer
                     primary:
-                      description: The pod that leads the group. Absent while none is known.
+                      description: The pod that leads the group. Absent while none is known, and without a quorum.
                       type: string
                     rebuild:
                       description: The status of `spec.rebuild`. Absent without that field.

@@ -65,7 +65,7 @@ pub fn disk(used: Option<u64>, free: Option<u64>) -> Markup {
 pub fn conditions(conditions: &[Condition]) -> Markup {
     let tone = |condition: &Condition| match (condition.type_.as_str(), condition.status.as_str()) {
         (_, "Unknown") => Tone::Unknown,
-        ("Degraded" | "Stalled", "True") => Tone::Warning,
+        ("Degraded" | "Stalled" | "CertificateExpiring" | "MajorityOnOneNode", "True") => Tone::Warning,
         ("Progressing" | "Reconciling", "True") => Tone::Busy,
         ("Degraded" | "Stalled" | "Progressing" | "Reconciling", _) | (_, "True") => Tone::Good,
         ("Available", _) => Tone::Bad,

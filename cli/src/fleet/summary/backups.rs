@@ -66,6 +66,7 @@ impl BackupSummary {
                 message: condition.message.clone(),
                 since: condition.last_transition_time.0,
             }),
+            ca_warning: conditions::find(&status.conditions, ConditionType::CERTIFICATE_EXPIRING).map(|found| found.message.clone()),
             last_full: status.last_full.map(|time| time.0),
             last_drill: status.last_drill.map(|drill| drill.time.0),
             behind_since,
@@ -114,6 +115,8 @@ impl ClusterSummary {
                 ..Verdict::new(Health::Degraded, "BackupFailing", message)
             };
         }
+        let expiring = |backup: &BackupSummary| Some(format!("backup {}: {}", backup.name, backup.ca_warning.as_ref()?));
+        self.warnings.extend(own.iter().filter_map(expiring));
         self.backups = Some(own);
     }
 }

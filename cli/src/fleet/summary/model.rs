@@ -128,6 +128,9 @@ pub struct BackupSummary {
     pub behind_since: Option<Timestamp>,
     /// For display: `<1m` while the backup is within `maxLag`, or else an age such as `3h`. `None` without a recovery point.
     pub lag: Option<String>,
+    /// The message of CertificateExpiring. It is shown among the cluster's warnings.
+    #[serde(skip)]
+    pub ca_warning: Option<String>,
 }
 
 /// The first condition of a KvBackup that reports a fault.
@@ -165,6 +168,9 @@ pub struct StandbySummary {
     pub problems: Vec<RestoreFailure>,
     /// Those that the status lists, the furthest behind first.
     pub tenants: Vec<StandbyTenantSummary>,
+    /// The message of CertificateExpiring. It is shown among the cluster's warnings.
+    #[serde(skip)]
+    pub ca_warning: Option<String>,
 }
 
 #[derive(Clone, Debug, Serialize)]

@@ -8,6 +8,7 @@ use kube::{Resource, api::ListParams, core::DeserializeGuard};
 use kvfleet_crds::{
     KvCluster, KvClusterSpec, KvClusterStatus,
     cluster::{MemberStatus, MoveStatus, ShardStatus},
+    conditions::{self, ConditionType},
     quantity::Quantity,
     variant_name,
 };
@@ -55,7 +56,8 @@ impl ClusterSummary {
             // The operator applies it to each Tenant, so the spec does not prove that writes have stopped.
             warnings.push("maintenance.readOnly is set: a tenant refuses writes once the operator has applied it".to_owned());
         }
-        warnings.extend(certificates.iter().filter_map(expiry_warning));
+        warnings.extend(certificate_warnings(status, &certificates));
+        warnings.extend(conditions::find(&status.conditions, ConditionType::MAJORITY_ON_ONE_NODE).map(|found| found.message.clone()));
         let members = status.shards.iter().flat_map(|shard| &shard.members);
         let volume = status.volume_size.as_ref().filter(|_| !spec.storage.is_in_memory());
         let shards: Vec<_> = status.shards.iter().map(|shard| summarise_shard(shard, spec)).collect();
@@ -153,6 +155,16 @@ fn certificates(status: &KvClusterStatus) -> Vec<CertificateSummary> {
         add("data port", expires.0, tls.step.clone());
     }
     certificates
+}
+
+/// Returns the operator's warning. The times in status stand in for it if the operator is down, or too old to report it.
+fn certificate_warnings(status: &KvClusterStatus, certificates: &[CertificateSummary]) -> Vec<String> {
+    if let Some(expiring) = conditions::find(&status.conditions, ConditionType::CERTIFICATE_EXPIRING) {
+        return vec![expiring.message.clone()];
+    }
+
+    let is_due = status.certificates.is_empty() || status.certificates.iter().any(|entry| entry.warn_at.0 <= Timestamp::now());
+    certificates.iter().filter(|_| is_due).filter_map(expiry_warning).collect()
 }
 
 fn expiry_warning(certificate: &CertificateSummary) -> Option<String> {

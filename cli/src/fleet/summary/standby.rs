@@ -80,6 +80,7 @@ impl StandbySummary {
             loaded: report.loaded.into(),
             read_only: report.read_only.into(),
             promoted: status.restored.unwrap_or(0),
+            ca_warning: conditions::find(&status.conditions, ConditionType::CERTIFICATE_EXPIRING).map(|found| found.message.clone()),
             problems: status.failures,
             tenants: report.tenants.into_iter().map(tenant).collect(),
         }
@@ -228,6 +229,8 @@ impl ClusterSummary {
                 ..standby.verdict.clone()
             });
         }
+        let expiring = |standby: &StandbySummary| Some(format!("standby {}: {}", standby.name, standby.ca_warning.as_ref()?));
+        self.warnings.extend(own.iter().filter_map(expiring));
         self.standbys = Some(own);
         if let (None, Some(awaited)) = (self.standby(), &self.initial_restore) {
             self.warnings.push(awaited.message.clone());

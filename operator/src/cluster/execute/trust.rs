@@ -5,7 +5,7 @@
 use std::time::{Duration, Instant};
 
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
-use kvfleet_crds::cluster::{MoveStatus, TrustStatus};
+use kvfleet_crds::cluster::{CertificateStatus, MoveStatus, TrustStatus};
 
 use super::refresh::PodRefresh;
 use crate::{
@@ -45,6 +45,8 @@ impl ClientDemand {
 pub struct TrustState {
     /// The result of the last check.
     pub status: Option<TrustStatus>,
+    /// The expiries of all certificates at the last complete check.
+    pub certificates: Option<Vec<CertificateStatus>>,
     /// The value of `rotation_request` at the last check.
     request: (Option<i64>, bool),
     refresh: PodRefresh,

@@ -1,5 +1,5 @@
-//! Finds out why pods are not created, scheduled or started, from their status or else from the latest warning events of the StatefulSet,
-//! pod or PVC.
+//! Finds out why pods are not created, scheduled, started or deleted, from their status or else from the latest warning events of the
+//! StatefulSet, pod or PVC.
 //!
 //! A shard whose pods all run costs no request. Otherwise each [`RECHECK_INTERVAL`] costs at most one list of [`MAX_EVENTS`] events for the
 //! StatefulSet, and two requests for each of up to seven pods.
@@ -25,6 +25,8 @@ const MAX_EVENTS: u32 = 20;
 const MAX_EVENT_AGE_SECONDS: i64 = 20 * 60;
 /// Warnings with one cause arrive in a burst, one for each pod.
 const BURST_SECONDS: i64 = 30;
+/// Time after the end of its grace period for which a pod may still exist without being reported.
+const DELETION_MARGIN_SECONDS: i64 = 10;
 
 /// The reason why a pod is not running.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,8 +50,49 @@ impl BlockerCache {
     }
 }
 
-/// Returns the blockers of the first `count` pods. Empty during the startup grace period.
+/// Returns the blockers of the first `count` pods, and of any pod whose deletion is overdue.
 pub async fn find(context: &Context, observed: &Observed, count: u32, cache: &mut BlockerCache) -> Vec<PodBlocker> {
+    let mut blockers = find_not_running(context, observed, count, cache).await;
+
+    let terminating = observed
+        .members
+        .iter()
+        .filter(|member| member.pod_info.as_ref().is_some_and(|pod| pod.deleting));
+    for member in terminating {
+        let pods = context.caches.pods(&observed.key());
+        let pod = pods.iter().find(|pod| pod.name_any() == member.pod);
+        let cause = pod.and_then(|pod| overdue_deletion(pod, observed.now));
+        blockers.extend(cause.map(|cause| PodBlocker {
+            pod: member.pod.clone(),
+            cause,
+        }));
+    }
+    blockers
+}
+
+/// Returns what keeps a terminating pod. The deletion timestamp is the end of the grace period, which the kubelet sets to 0 once the
+/// containers have stopped.
+fn overdue_deletion(pod: &Pod, now: Timestamp) -> Option<String> {
+    let deadline = pod.metadata.deletion_timestamp.as_ref()?.0;
+    if now.as_second() - deadline.as_second() < DELETION_MARGIN_SECONDS {
+        return None;
+    }
+
+    if pod.metadata.deletion_grace_period_seconds == Some(0) {
+        let finalizers = Some(pod.finalizers()).filter(|finalizers| !finalizers.is_empty())?.join(", ");
+        return Some(format!(
+            "it is deleted, but finalizers keep it ({finalizers}): check the controllers that own them"
+        ));
+    }
+
+    let node = pod.spec.as_ref()?.node_name.as_ref()?;
+    Some(format!(
+        "it is deleted, but the node {node} has not confirmed that it has stopped: check that node and its kubelet"
+    ))
+}
+
+/// Returns nothing during the startup grace period.
+async fn find_not_running(context: &Context, observed: &Observed, count: u32, cache: &mut BlockerCache) -> Vec<PodBlocker> {
     let pending: Vec<&Member> = not_running(observed, count).collect();
     if pending.is_empty() {
         *cache = BlockerCache::default();
@@ -192,6 +235,20 @@ mod tests {
             "{{metadata: {{name: e}}, involvedObject: {{}}, message: '{message}', lastTimestamp: '{at}'}}"
         ))
         .unwrap()
+    }
+
+    #[test]
+    fn overdue_deletion_names_the_finalizer_or_the_node() {
+        let deadline: Timestamp = "2026-01-01T00:00:00Z".parse().unwrap();
+        let cause = |grace: u32, late: u64| {
+            let metadata = format!("deletionTimestamp: '{deadline}', deletionGracePeriodSeconds: {grace}, finalizers: [example.org/hold]");
+            let pod = serde_yaml::from_str(&format!("{{metadata: {{{metadata}}}, spec: {{nodeName: worker, containers: []}}}}")).unwrap();
+            overdue_deletion(&pod, deadline + Duration::from_secs(late))
+        };
+
+        assert_eq!(cause(0, 9), None);
+        assert!(cause(0, 10).unwrap().contains("finalizers keep it (example.org/hold)"));
+        assert!(cause(30, 10).unwrap().contains("the node worker has not confirmed"));
     }
 
     #[test]

@@ -66,6 +66,24 @@ pub fn primary(observed: &Observed) -> Option<(&Member, u64)> {
     by_majority.chain(self_reported).max_by_key(|(_, term)| *term)
 }
 
+/// Whether a majority of the voters follows the primary. A primary that is cut off keeps its role for a while, and a lone follower keeps
+/// naming a lost one.
+pub fn is_primary_confirmed(observed: &Observed) -> bool {
+    let Some((leader, term)) = primary(observed) else {
+        return false;
+    };
+    let follows = |voter: &&MemberInfo| {
+        let mut reports = observed.members.iter().filter_map(|member| member.report.as_ref());
+        let report = reports.find(|report| report.id == voter.id && report.state == MemberState::Member && report.term == term);
+        report
+            .and_then(|report| report.leader.as_ref())
+            .is_some_and(|named| named.name == leader.pod)
+    };
+
+    let voters = || membership(observed).unwrap_or_default().iter().filter(|member| member.voter);
+    voters().filter(follows).count() * 2 > voters().count()
+}
+
 /// Returns the version of the responding members, if they all run the same.
 pub fn version(observed: &Observed) -> Option<String> {
     let mut versions = observed.members.iter().filter_map(|member| Some(&member.report.as_ref()?.version));

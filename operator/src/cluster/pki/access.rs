@@ -5,7 +5,7 @@ use k8s_openapi::{api::core::v1::Secret, jiff::Timestamp};
 use kube::{Api, ResourceExt};
 use kvfleet_api::access::{self, AccessReport, AccessSettings, LEVEL_ACCESS, file};
 use kvfleet_crds::{
-    cluster::{AuthStatus, TlsMode},
+    cluster::{AuthStatus, CertificateStatus, TlsMode},
     conditions::Reason,
 };
 use kvfleet_identity::{Pair, ServerCertificate, Signer, fingerprint};
@@ -23,6 +23,7 @@ use crate::{
         plan::tls::{self, Phase, Served, TlsInput},
     },
     error::Error,
+    expiry::Renewal,
     runtime::context::Context,
 };
 
@@ -36,6 +37,8 @@ const PROBLEM_POLL_SECONDS: i64 = 10;
 /// The access files to write, and the state that holds once they are written.
 pub struct AccessPlan {
     pub files: Files,
+    /// The expiry of the data port's certificate.
+    pub certificate: Option<CertificateStatus>,
     auth: AuthStatus,
     outcome: TlsOutcome,
     /// The time of the next check, in Unix seconds.
@@ -83,9 +86,11 @@ impl SecretManager<'_> {
             Origin::Running => Phase::Running,
         };
         let (mut target, mut problem, mut source_version) = (None, None, None);
+        let mut renewal = Renewal::Standard;
         if spec.mode != TlsMode::Off && (phase != Phase::Paused || served.mode != TlsMode::Off) {
             let found = self.target_certificate(served.certificate.as_ref()).await?;
             source_version = found.version;
+            renewal = found.renewal;
             match (found.certificate, &served.certificate) {
                 (Ok(certificate), _) => target = Some(certificate),
                 (Err(message), Some(_)) => problem = Some(format!("{message}. Members keep the last good certificate")),
@@ -96,7 +101,13 @@ impl SecretManager<'_> {
                 (Err(message), None) => problem = Some(message),
             }
         }
-        let target_expiry = target.as_ref().map(|target| tls::expiry(target, now));
+        let target_expiry = target.as_ref().map(|target| tls::first_to_expire(target).expires);
+        // A usable target replaces the served certificate before that expires, so the overlap of two CAs needs no warning.
+        let newest = target
+            .as_ref()
+            .or(served.certificate.as_ref())
+            .filter(|_| spec.mode != TlsMode::Off);
+        let certificate = newest.map(|newest| self.data_port_expiry(newest, renewal));
         let plan = tls::next(&TlsInput {
             desired: spec.mode,
             overlap: spec.ca_overlap.get().map_or(0, |overlap| overlap.as_secs().cast_signed()),
@@ -132,6 +143,7 @@ impl SecretManager<'_> {
         let retry = problem.as_ref().map(|_| now + PROBLEM_POLL_SECONDS);
         Ok(AccessPlan {
             files,
+            certificate,
             auth: issuers.status,
             outcome: TlsOutcome {
                 status: plan.status,

@@ -24,7 +24,7 @@ use crate::{
 #[derive(Default)]
 pub struct ClientSecrets {
     /// The name and content of each Secret that is in use.
-    leaves: Vec<(String, Leaf)>,
+    pub leaves: Vec<(String, Leaf)>,
     /// The first error. It is returned last, so that it does not stop the renewal of the members' certificates.
     pub error: Option<Error>,
 }

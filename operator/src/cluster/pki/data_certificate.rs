@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, runtime::events::EventType};
+use kube::{Api, ResourceExt, runtime::events::EventType};
 use kvfleet_crds::names::ClusterNames;
 use kvfleet_identity::{Authority, Certificate, Pair, ServerCertificate};
 use kvfleet_units::encoding;
@@ -14,6 +14,7 @@ use super::store::{Origin, SecretManager};
 use crate::{
     cluster::plan::trust::is_past_thirds,
     error::{Error, ErrorKind, chain},
+    expiry::Renewal,
 };
 
 /// The CA is replaced after two thirds of this.
@@ -22,6 +23,8 @@ const CA_VALIDITY: Duration = Duration::from_secs(86_400 * 3_650);
 const VALIDITY: Duration = Duration::from_secs(86_400 * 90);
 /// The operator copies the key to a Secret that pods mount. The type keeps a KvCluster from exposing any other kind of Secret.
 const SECRET_TYPE: &str = "kubernetes.io/tls";
+/// cert-manager sets this annotation on the Secrets that it renews.
+const ANNOTATION_CERT_MANAGER: &str = "cert-manager.io/certificate-name";
 
 /// The certificate that members should serve.
 pub struct Target {
@@ -29,6 +32,7 @@ pub struct Target {
     pub certificate: Result<ServerCertificate, String>,
     /// The resource version of the Secret in `tls.secretName`.
     pub version: Option<String>,
+    pub renewal: Renewal,
 }
 
 impl SecretManager<'_> {
@@ -42,6 +46,7 @@ impl SecretManager<'_> {
             return Ok(Target {
                 certificate,
                 version: None,
+                renewal: Renewal::Standard,
             });
         };
         let namespace = &self.validated.namespace;
@@ -49,7 +54,11 @@ impl SecretManager<'_> {
         let secret = api.get_opt(name).await;
         let secret = secret.map_err(Error::kubernetes(format!("read Secret {namespace}/{name}")))?;
         let certificate = from_secret(secret.as_ref(), &self.client_hosts(), self.observed.now.as_second());
+        let is_managed = secret
+            .iter()
+            .any(|secret| secret.annotations().contains_key(ANNOTATION_CERT_MANAGER));
         Ok(Target {
+            renewal: if is_managed { Renewal::CertManager } else { Renewal::Standard },
             certificate: certificate.map_err(|problem| format!("tls.secretName: the Secret {name} cannot be used: {problem}")),
             version: secret.and_then(|secret| secret.metadata.resource_version),
         })
@@ -167,7 +176,7 @@ mod tests {
     use k8s_openapi::{ByteString, jiff::Timestamp};
 
     use super::*;
-    use crate::cluster::pki::store::bytes;
+    use crate::cluster::{pki::store::bytes, plan::tls::first_to_expire};
 
     fn secret(hosts: &[String]) -> Secret {
         let authority = Authority::create("test", Some(CA_VALIDITY)).unwrap();
@@ -196,6 +205,27 @@ mod tests {
         assert!(problem(Some(&opaque), now).contains("type must be kubernetes.io/tls"));
         assert!(problem(Some(&good), now + 91 * 86_400).contains("has expired"));
         assert!(problem(Some(&secret(&["other".to_owned()])), now).contains("are [other], and cover none of [prod.apps.svc, "));
+    }
+
+    #[test]
+    fn chain_expires_with_its_own_authority_and_not_with_an_unused_one() {
+        let days = |days: u64| Some(Duration::from_hours(24 * days));
+        let unused = Authority::create("unused", days(1)).unwrap();
+        for (authority_days, expires_first) in [(10, true), (100, false)] {
+            let authority = Authority::create("test", days(authority_days)).unwrap();
+            let Pair { certificate, key } = authority.issue("kvfleet://test/data", &["a".to_owned()], days(90)).unwrap();
+            let bundle = format!("{}{}", unused.pair().certificate, authority.pair().certificate);
+
+            let first = first_to_expire(&ServerCertificate::from_pem(&certificate, &key, &bundle).unwrap());
+            assert_eq!(
+                first.pem,
+                *if expires_first {
+                    &authority.pair().certificate
+                } else {
+                    &certificate
+                }
+            );
+        }
     }
 
     #[test]

@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use kube::runtime::events::EventType;
+use kvfleet_crds::cluster::CertificateStatus;
 use kvfleet_identity::{Authority, Certificate, Pair, Role};
 
 use super::{
@@ -108,7 +109,8 @@ impl SecretManager<'_> {
         }
     }
 
-    /// Executes the steps of [`trust::next`] until one has to wait for the members, and stores `access` in the members' Secret.
+    /// Executes the steps of [`trust::next`] until one has to wait for the members, and stores `access` in the members' Secret. Returns
+    /// the expiry of the CA and of its certificates.
     pub async fn ensure_certificates(
         &self,
         mut authority: Authority,
@@ -116,7 +118,7 @@ impl SecretManager<'_> {
         access: &Files,
         clients: &mut ClientSecrets,
         trust_state: &mut TrustState,
-    ) -> Result<(), Error> {
+    ) -> Result<Vec<CertificateStatus>, Error> {
         let names = &self.validated.names;
         let operator = self.read(&names.operator_tls_secret()).await?.unwrap_or_default();
         let mut has_access = access::files_in(peer) == *access;
@@ -181,7 +183,7 @@ impl SecretManager<'_> {
                         self.write_leaf(names.peer_tls_secret(), &input.peer, access).await?;
                     }
                     track_rotation(self.context, self.observed, &input, &action, trust_state).await;
-                    return Ok(());
+                    return Ok(self.trust_expiries(&input, clients));
                 }
             }
         }

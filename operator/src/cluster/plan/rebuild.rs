@@ -6,7 +6,7 @@
 use kvfleet_api::admin::{self, MemberReport, MemberState, Role};
 use kvfleet_crds::cluster::{RebuildPhase, RebuildSource, RebuildStatus};
 
-use crate::cluster::observe::{Member, Observed, members::primary, sizing};
+use crate::cluster::observe::{Member, Observed, data_loss, members::primary, sizing};
 use crate::cluster::shard::shard;
 
 const TERM_STEP: u64 = admin::Rebuild::TERM_STEP;
@@ -104,11 +104,7 @@ fn choose(observed: &Observed, record: &RebuildStatus) -> Action {
             }
             (Some(_), _) | (_, Some(MemberState::Blank)) => return refuse("holds no data"),
             (_, Some(MemberState::Quarantined)) => return refuse("is quarantined"),
-            _ => {
-                return Action::Wait(format!(
-                    "waiting for a response from {pod}: if it is lost too, remove it from rebuild.survivors"
-                ));
-            }
+            _ => return wait_for_survivor(observed, pod, "remove it from rebuild.survivors"),
         }
     }
     // Compare logs as Raft does: a longer log of an older term may end in entries that were never committed.
@@ -126,6 +122,14 @@ fn choose(observed: &Observed, record: &RebuildStatus) -> Action {
     })
 }
 
+/// `remedy` gives up the survivor's data, so it is advised only if that data is gone.
+fn wait_for_survivor(observed: &Observed, pod: &str, remedy: &str) -> Action {
+    Action::Wait(match data_loss::of_member(observed, pod, None) {
+        Some(loss) => format!("the survivor {pod} does not respond, and {loss}: {remedy}"),
+        None => format!("waiting for a response from the survivor {pod}: if this persists, check its pod, its log and its node"),
+    })
+}
+
 fn advance(observed: &Observed, phase: RebuildPhase, source: &RebuildSource) -> Action {
     let pod = &source.pod;
     let survivor = observed.members.iter().find(|member| member.pod == *pod);
@@ -137,9 +141,7 @@ fn advance(observed: &Observed, phase: RebuildPhase, source: &RebuildSource) -> 
             RebuildPhase::Rebuilding => "delete its volume claim and its pod, which ends this rebuild",
             _ => "remove it from rebuild.survivors",
         };
-        return Action::Wait(format!(
-            "waiting for a response from {pod}, which the group is rebuilt from: if its data is permanently lost, {remedy}"
-        ));
+        return wait_for_survivor(observed, pod, remedy);
     };
     if report.term >= source.term {
         return match report.role {
@@ -311,12 +313,16 @@ mod tests {
     }
 
     #[test]
-    fn wait_for_unresponsive_survivor_names_the_remedy() {
+    fn unresponsive_survivor_is_given_up_only_on_evidence() {
         for (phase, remedy) in [
             (RebuildPhase::Fencing, "rebuild.survivors"),
             (RebuildPhase::Rebuilding, "its volume claim"),
         ] {
-            assert!(matches!(next(&group(0, phase)), Some(Action::Wait(message)) if message.contains(remedy)));
+            let mut silent = group(0, phase);
+            assert!(matches!(next(&silent), Some(Action::Wait(message)) if !message.contains(remedy)));
+
+            silent.infra.claim_missing = vec![source().pod];
+            assert!(matches!(next(&silent), Some(Action::Wait(message)) if message.contains(remedy)));
         }
     }
 }

@@ -8,6 +8,8 @@
 //! The members' Secret holds what is served, and `status.tls` what is advertised. A plan is safe if only its Secret is written, so a change
 //! resumes after any crash.
 
+use std::cmp::Reverse;
+
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kvfleet_api::access;
 use kvfleet_crds::{
@@ -116,7 +118,7 @@ pub fn next(input: &TlsInput) -> TlsPlan {
     let mut status = advertise(input, &before, &served, pending.map(|(target, _)| target));
     let is_advertised = (status.mode, &status.ca_bundle, &status.endpoint) == (before.mode, &before.ca_bundle, &before.endpoint);
     status.advertised_at = since.filter(|_| is_advertised).map(time);
-    status.expires_at = certificate.map(|own| time(expiry(own, input.now)));
+    status.expires_at = certificate.map(|own| time(first_to_expire(own).expires));
     let is_changing = before.step.is_some() || served != input.served || status.mode != input.desired;
     let waiting = if input.phase == Phase::Paused && (mode != input.desired || status.mode != input.desired) {
         Some((format!("the change of tls.mode to {:?}", input.desired), None))
@@ -185,7 +187,7 @@ fn switch_time(input: &TlsInput, before: &TlsStatus, since: Option<i64>, own: &S
     }
     let both = advertise(input, before, &input.served, Some(target));
     let published = since.filter(|_| both.ca_bundle == before.ca_bundle && both.endpoint == before.endpoint);
-    let latest = expiry(own, input.now) - EXPIRY_MARGIN_SECONDS;
+    let latest = first_to_expire(own).expires - EXPIRY_MARGIN_SECONDS;
     published.map_or(latest, |since| latest.min(since + input.overlap))
 }
 
@@ -250,10 +252,17 @@ fn issuers(certificate: &ServerCertificate, now: i64) -> Vec<Certificate> {
     certificate.authorities().iter().filter(is_issuer).cloned().collect()
 }
 
-/// Returns the time at which a certificate or its CA expires, in Unix seconds.
-pub fn expiry(certificate: &ServerCertificate, now: i64) -> i64 {
-    let issuer = issuers(certificate, now).iter().map(|authority| authority.expires).max();
-    certificate.leaf().expires.min(issuer.unwrap_or(i64::MAX))
+/// Returns the certificate whose expiry ends the validity of the chain: the server's own, an intermediate or a CA. A certificate that
+/// the chain does not need, such as an old cross-signed root, is skipped.
+pub fn first_to_expire(certificate: &ServerCertificate) -> Certificate {
+    let leaf = certificate.leaf();
+    let mut candidates: Vec<Certificate> = Certificate::all_in(&certificate.pair().certificate).collect();
+    candidates.extend_from_slice(certificate.authorities());
+    candidates.retain(|candidate| candidate.expires <= leaf.expires);
+    candidates.sort_by_key(|candidate| Reverse(candidate.expires));
+
+    let is_valid_until = |candidate: &Certificate| certificate.check(candidate.expires - 1).is_ok();
+    candidates.into_iter().find(is_valid_until).unwrap_or_else(|| leaf.clone())
 }
 
 /// Names the pods that are not known to serve `served`. Lists only the first seven, so that the message stays short with many shards.

@@ -12,14 +12,14 @@ use kvfleet_crds::{
     conditions::{ConditionStatus, ConditionType, Observation, Reason, find},
 };
 
-use super::{auth::AuthState, maintenance::MaintenanceState};
+use super::{auth::AuthState, certificates::CertificateState, maintenance::MaintenanceState};
 use crate::{
     cluster::{
         observe::{
             Member, Observed, PollResult,
             blockers::PodBlocker,
             fenced,
-            members::{membership, primary},
+            members::{is_primary_confirmed, membership, primary},
         },
         outcome::{Outcome, STATUS_GRACE_PERIOD},
         plan::{Step, membership::ChangeCause, rollout::stuck_message},
@@ -33,8 +33,10 @@ const DEGRADED_AFTER: Duration = Duration::from_secs(30);
 pub struct ConditionInputs {
     maintenance: MaintenanceState,
     auth: AuthState,
+    certificates: CertificateState,
     formation: Formation,
     leader: Option<String>,
+    is_leader_confirmed: bool,
     /// Whether the leader itself has reported the group's membership and state.
     is_group_known: bool,
     voters: usize,
@@ -48,8 +50,7 @@ pub struct ConditionInputs {
     skewed: Vec<String>,
     /// Members without a report that were not polled or whose pod is ready, each with the cause.
     unreachable: Vec<PodBlocker>,
-    /// The name of the Secret with the operator's client certificate.
-    operator_secret: String,
+    unreachable_advice: String,
     any_responded: bool,
     /// Pods that cannot run, each with the cause.
     blockers: Vec<PodBlocker>,
@@ -130,13 +131,15 @@ impl ConditionInputs {
         let ready_voters = pairs().filter(|(polled, member)| member.voter && member.ready && responded(polled));
         let generation = observed.cluster.metadata.generation;
         let rollout = match &outcome.step {
-            Some(Step::Restart(restart)) => Some(restart.to_string()),
+            Some(Step::Restart(restart)) => Some(held_restart(observed, outcome).unwrap_or_else(|| restart.to_string())),
             _ => None,
         };
         ConditionInputs {
             maintenance: MaintenanceState::of(observed, outcome),
             auth: AuthState::of(observed, outcome),
+            certificates: CertificateState::of(observed, outcome),
             formation,
+            is_leader_confirmed: is_primary_confirmed(observed),
             leader: leader.map(|(member, _)| member.pod.clone()),
             is_group_known,
             voters: if voters == 0 { members.len() } else { voters },
@@ -150,7 +153,7 @@ impl ConditionInputs {
                 .collect(),
             skewed: outcome.skewed.clone(),
             unreachable: observed.members.iter().filter_map(unreachable).collect(),
-            operator_secret: observed.names().operator_tls_secret(),
+            unreachable_advice: unreachable_advice(observed, outcome),
             any_responded: observed.members.iter().any(responded),
             blockers: outcome.blockers.clone(),
             paused: (observed.cluster.spec.maintenance.paused).then(|| deferred_work(outcome)),
@@ -189,13 +192,17 @@ impl ConditionInputs {
         }
     }
 
-    /// Returns the four conditions in display order.
+    /// Returns the conditions in display order.
     pub fn observations(&self) -> Vec<Observation> {
         let (mut available, mut progressing, mut degraded) = (self.available(), self.progressing(), self.degraded());
         self.maintenance.amend(&mut available, &mut progressing, &mut degraded);
         self.auth.amend(&mut progressing, &mut degraded);
+        self.certificates.amend(&mut available, &mut degraded);
         let ready = self.ready(&available, &progressing, &degraded);
-        vec![available, progressing, degraded, ready]
+
+        let mut observations = vec![available, progressing, degraded, ready];
+        observations.extend(self.certificates.condition.clone());
+        observations
     }
 
     fn available(&self) -> Observation {
@@ -216,12 +223,12 @@ impl ConditionInputs {
             _ if !self.unreachable.is_empty() && self.ready_voters + self.unreachable.len() >= quorum => {
                 self.unknown(ConditionType::AVAILABLE)
             }
-            (Some(leader), _) => lost(format!(
-                "{leader} is the primary, but {} of {} members are ready and {quorum} are needed: check the pods that are not ready",
+            (Some(leader), _) if self.is_leader_confirmed => lost(format!(
+                "{leader} is the primary, but {} of {} members are ready and {quorum} are needed",
                 self.ready_voters, self.voters
             )),
-            (None, _) => lost(format!(
-                "there is no primary, {} of {} members are ready: check the pods that are not ready",
+            _ => lost(format!(
+                "there is no primary, and {} of {} members are ready",
                 self.ready_voters, self.voters
             )),
         }
@@ -405,10 +412,9 @@ impl ConditionInputs {
 
     fn unreachable_message(&self) -> String {
         format!(
-            "the operator cannot reach members that may still be serving: {}; check the NetworkPolicies between the operator's \
-             namespace and port 9443, and the Secret {}",
+            "the operator cannot reach members that may still be serving: {}; {}",
             format_blockers(&self.unreachable),
-            self.operator_secret
+            self.unreachable_advice
         )
     }
 }
@@ -469,6 +475,32 @@ fn unreachable(member: &Member) -> Option<PodBlocker> {
         pod: member.pod.clone(),
         cause: cause.to_owned(),
     })
+}
+
+/// Returns the checks for unreachable members. A pod that has responded before, or whose peers respond, is more likely slow than blocked.
+fn unreachable_advice(observed: &Observed, outcome: &Outcome) -> String {
+    let mut results = observed.members.iter().map(Member::poll_result);
+    if results.any(|result| matches!(result, PollResult::NotPolled(_))) {
+        return format!("check the Secret {}", observed.names().operator_tls_secret());
+    }
+
+    let advice = if outcome.reached.is_empty() {
+        "check the NetworkPolicies between the operator's namespace and port 9443"
+    } else {
+        "the operator has reached this shard before, so check the CPU, memory and disk load of these pods and their nodes, and then any \
+         recent change of the network"
+    };
+    advice.to_owned()
+}
+
+/// Returns the message for a rollout that waits for a pod whose deletion is overdue.
+fn held_restart(observed: &Observed, outcome: &Outcome) -> Option<String> {
+    let mut terminating = observed
+        .members
+        .iter()
+        .filter(|member| member.pod_info.as_ref().is_some_and(|pod| pod.deleting));
+    let blocker = terminating.find_map(|member| outcome.blockers.iter().find(|blocker| blocker.pod == member.pod))?;
+    Some(format!("the restart of members waits for {}: {}", blocker.pod, blocker.cause))
 }
 
 /// Whether Available was true and stays true for now, so that a short election does not flip it.

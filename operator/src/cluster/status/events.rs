@@ -1,6 +1,7 @@
 //! Publishes a Kubernetes event for each transition between two statuses of a cluster. A lasting state is reported once, when it begins,
 //! even if its message changes.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::runtime::events::EventType;
 use kvfleet_crds::{
     KvCluster, KvClusterStatus,
@@ -8,7 +9,7 @@ use kvfleet_crds::{
     conditions::{ConditionType, Reason, find, is_true},
 };
 
-use crate::runtime::context::Context;
+use crate::{expiry, runtime::context::Context};
 
 struct StatusEvent {
     type_: EventType,
@@ -48,7 +49,21 @@ fn diff(before: &KvClusterStatus, after: &KvClusterStatus) -> Vec<StatusEvent> {
         .map(normal)
         .chain(switchover_event(before, after))
         .chain(condition_events(before, after))
+        .chain(warning_events(before, after))
         .collect()
+}
+
+/// Returns the events of the conditions that are present only as a warning.
+fn warning_events(before: &KvClusterStatus, after: &KvClusterStatus) -> Vec<StatusEvent> {
+    let colocated = |status| find(status, ConditionType::MAJORITY_ON_ONE_NODE);
+    let begun = colocated(&after.conditions).filter(|_| colocated(&before.conditions).is_none());
+    let conditions = [expiry::changed(&before.conditions, &after.conditions), begun];
+    let event = |condition: &Condition| StatusEvent {
+        type_: EventType::Warning,
+        reason: condition.reason.clone(),
+        note: condition.message.clone(),
+    };
+    conditions.into_iter().flatten().map(event).collect()
 }
 
 fn switchover_event(before: &KvClusterStatus, after: &KvClusterStatus) -> Option<StatusEvent> {
@@ -153,6 +168,8 @@ fn condition_events(before: &KvClusterStatus, after: &KvClusterStatus) -> Vec<St
             || previous == Some(Reason::NOT_FORMED.as_str()) && has_reason(&[Reason::QUORUM_AVAILABLE])
             || has_reason(&[Reason::HEALTHY, Reason::CONVERGED]) && (is_ready || previous.is_none())
             || type_ == ConditionType::READY && !is_ready;
+        // The condition CertificateExpiring has the event for an expiry.
+        let is_implied = is_implied || has_reason(&[Reason::CERTIFICATE_EXPIRED]);
         if previous == Some(current.reason.as_str()) || is_implied || events.iter().any(|event| event.reason == current.reason) {
             continue;
         }
@@ -193,6 +210,21 @@ mod tests {
         };
         assert_eq!(diff(&until(2027), &until(2028))[0].reason, "CertificatesRenewed");
         assert!(diff(&until(2028), &until(2028)).is_empty() && diff(&KvClusterStatus::default(), &until(2028)).is_empty());
+    }
+
+    #[test]
+    fn warning_condition_emits_an_event_when_it_begins_or_its_certificate_changes() {
+        let with = |type_: &str, message: &str| -> KvClusterStatus {
+            let time = "2026-01-01T00:00:00Z";
+            let condition = json!({"type": type_, "status": "True", "reason": "Why", "message": message, "lastTransitionTime": time});
+            serde_json::from_value(json!({ "conditions": [condition] })).unwrap()
+        };
+        for (type_, for_new_message) in [("CertificateExpiring", 1), ("MajorityOnOneNode", 0)] {
+            let begun = diff(&KvClusterStatus::default(), &with(type_, "a"));
+            assert!(matches!(&begun[..], [event] if event.type_ == EventType::Warning && event.note == "a"));
+            assert!(diff(&with(type_, "a"), &with(type_, "a")).is_empty());
+            assert_eq!(diff(&with(type_, "a"), &with(type_, "b")).len(), for_new_message);
+        }
     }
 
     #[test]

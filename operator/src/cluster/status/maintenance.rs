@@ -7,13 +7,13 @@ use kvfleet_crds::{
     conditions::{ConditionStatus, ConditionType, Observation, Reason, find},
 };
 
-use super::rebuild;
+use super::{quorum_loss, rebuild};
 use crate::cluster::observe::{
     Member, Observed,
     hibernation::{self, HibernationPhase},
 };
 use crate::cluster::outcome::Outcome;
-use crate::cluster::plan::{Step, rollout};
+use crate::cluster::plan::Step;
 
 const HIBERNATED_MESSAGE: &str = "the members are stopped and their volumes kept: set maintenance.hibernated to false to start them";
 
@@ -24,9 +24,7 @@ pub(super) struct MaintenanceState {
     missing_claims: Vec<String>,
     is_any_pod_ready: bool,
     is_any_pod_blocked: bool,
-    has_pull_failure: bool,
-    /// Whether the shard is down because a rollout has stopped its only member.
-    is_only_member_restarting: bool,
+    quorum_advice: String,
     has_error: bool,
     rebuilding: Option<String>,
     rebuild_rejection: Option<String>,
@@ -47,12 +45,7 @@ impl MaintenanceState {
             missing_claims: hibernation::missing_claims(observed),
             is_any_pod_ready: observed.members.iter().any(Member::is_pod_ready),
             is_any_pod_blocked: !outcome.blockers.is_empty(),
-            has_pull_failure: observed
-                .members
-                .iter()
-                .flat_map(|member| &member.pod_info)
-                .any(|pod| pod.state.is_pull_failure()),
-            is_only_member_restarting: observed.members.len() == 1 && (observed.restarting.is_some() || rollout::stuck(observed).is_some()),
+            quorum_advice: quorum_loss::advice(observed),
             has_error: outcome.error.as_ref().is_some_and(|error| !error.is_pending()),
             rebuilding: match &outcome.step {
                 Some(Step::Rebuild(action)) => Some(action.to_string()),
@@ -148,16 +141,7 @@ impl MaintenanceState {
             set(degraded, true, *reason, message);
         }
         if available.reason == Reason::QUORUM_LOST {
-            available.message.push_str(match self.has_pull_failure {
-                true => {
-                    "; an image cannot be pulled, which loses no data: fix the image or the registry access instead of using spec.rebuild"
-                }
-                false if self.is_only_member_restarting => {
-                    "; the only member is restarting, which loses no data. If its pod cannot start, revert the edit, or wait up to ten \
-                     minutes for the rollback"
-                }
-                false => "; if a majority is permanently lost, use spec.rebuild to recover from the survivors",
-            });
+            available.message = format!("{}. {}", available.message, self.quorum_advice);
         }
         match &self.rebuild_rejection {
             Some(rebuild_rejection) if degraded.status == ConditionStatus::True => {

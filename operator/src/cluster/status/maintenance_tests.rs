@@ -68,7 +68,6 @@ fn hibernated_members_are_lost_only_if_they_fail_to_wake() {
     assert_eq!(reconcile(&mut awake), "QuorumAvailable Converged Healthy");
     observed.now += SignedDuration::from_mins(2);
     assert_eq!(reconcile(&mut observed), "QuorumLost Applying MemberMissing");
-    assert!(observed.status.conditions[0].message.contains("spec.rebuild"));
 }
 
 #[test]

@@ -97,7 +97,8 @@ fn worst(parts: &[ShardPart], type_: &str) -> Option<Condition> {
         .iter()
         .filter(|(other, _, own)| *other != index && own.reason == chosen.reason);
     let same_reason: Vec<String> = same_reason.map(|(other, ..)| format!("shard {other}")).collect();
-    let message = if found.len() == parts.len() && found.iter().all(|(.., own)| own.message == chosen.message) {
+    let is_shared = type_ == ConditionType::CERTIFICATE_EXPIRING.as_str();
+    let message = if is_shared || found.len() == parts.len() && found.iter().all(|(.., own)| own.message == chosen.message) {
         chosen.message.clone()
     } else if true_is_healthy && chosen.status == "True" {
         format!("{} of {} shards have a leader and a quorum", found.len(), parts.len())

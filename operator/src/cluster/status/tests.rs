@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kvfleet_api::admin::{MemberReport, MemberState, Role};
-use kvfleet_crds::conditions::{Reason, find};
+use kvfleet_crds::cluster::{CertificateStatus, CertificateUsage, TlsStatus};
 
 use super::*;
 use crate::cluster::{
@@ -157,21 +157,142 @@ fn lasting_quorum_loss_sets_stalled() {
     let later = compose(&case.observed, &case.outcome, true, &Time(now().0 + Duration::from_secs(600)));
     let stalled = find(&later.conditions, ConditionType::STALLED).unwrap();
     assert_eq!(stalled.reason, "QuorumLost");
-    assert!(stalled.message.contains("prod-s0-1, prod-s0-2 are missing") && stalled.message.contains("spec.rebuild"));
+    assert!(stalled.message.contains("prod-s0-1, prod-s0-2 are missing"));
 }
 
 #[test]
-fn rebuild_is_not_advised_while_an_image_cannot_be_pulled() {
-    for (reason, advice) in [("ErrImagePull", "fix the image"), ("CrashLoopBackOff", "use spec.rebuild")] {
-        let mut case = healthy();
+fn rebuild_is_not_advised_for_pods_that_cannot_start() {
+    for (reason, advice) in [("ErrImagePull", "fix the image"), ("CrashLoopBackOff", "keep every volume claim")] {
+        let mut case = recorded();
         let waiting = serde_json::json!({"status": {"containerStatuses": [{"state": {"waiting": {"reason": reason}}}]}});
         let state = PodState::of(&serde_json::from_value(waiting).unwrap());
         case.pods().for_each(|pod| (pod.ready, pod.state) = (false, state.clone()));
         (0..3).for_each(|ordinal| case.time_out(ordinal));
+
         let message = case.message(ConditionType::AVAILABLE);
-        assert!(message.contains(advice), "{message}");
-        assert_eq!(message.contains("use spec.rebuild"), reason == "CrashLoopBackOff", "{message}");
+        assert!(message.contains(advice) && !message.contains("rebuild"), "{message}");
     }
+}
+
+#[test]
+fn rebuild_is_advised_once_a_majority_of_the_volumes_is_gone() {
+    let mut case = recorded();
+    case.lose(1);
+    case.lose(2);
+    let mut message_without = |claim_of: &str| {
+        case.observed.infra.claim_missing.push(claim_of.to_owned());
+        case.message(ConditionType::READY)
+    };
+
+    assert!(!message_without("prod-s0-1").contains("rebuild"));
+    let message = message_without("prod-s0-2");
+    assert!(message.contains("prod-s0-2: its volume claim does not exist"), "{message}");
+    assert!(message.contains("use spec.rebuild with prod-s0-0,"), "{message}");
+
+    case.lose(0);
+    case.observed.infra.claim_missing.push("prod-s0-0".to_owned());
+    let message = case.message(ConditionType::READY);
+    assert!(message.contains("restore a backup") && !message.contains("rebuild"), "{message}");
+}
+
+#[test]
+fn no_primary_is_named_without_a_quorum() {
+    // The survivor is the old primary, or a follower that still names it.
+    for lost in [[1, 2], [0, 1]] {
+        let mut case = recorded();
+        lost.into_iter().for_each(|ordinal| case.lose(ordinal));
+
+        let shard = case.status().shards.remove(0);
+        assert_eq!(shard.primary, None);
+        assert!(shard.members.iter().all(|member| member.role != Some(MemberRole::Primary)));
+        assert!(case.message(ConditionType::AVAILABLE).starts_with("there is no primary"));
+    }
+}
+
+/// A Ready cluster that requires TLS, with a certificate that warns from now on and expires in a minute.
+fn with_expiring(usage: CertificateUsage) -> Case {
+    let mut case = recorded();
+    Arc::make_mut(&mut case.observed.cluster).spec.tls.secret_name = Some("mine".to_owned());
+    case.observed.now = now().0;
+    case.observed.status.tls = Some(TlsStatus {
+        mode: TlsMode::Required,
+        ..TlsStatus::default()
+    });
+    case.observed.status.certificates = vec![CertificateStatus {
+        usage,
+        source: "mine".to_owned(),
+        warn_at: now(),
+        expires_at: Time(now().0 + Duration::from_secs(60)),
+    }];
+    case
+}
+
+/// The outcome has no certificates, as after a restart of an operator that cannot check the Secrets.
+#[test]
+fn every_expiring_certificate_warns_and_leaves_the_cluster_ready() {
+    use CertificateUsage::{Authority, DataPort, DataPortAuthority, Internal, Issuer, Otlp};
+    for usage in [DataPort, DataPortAuthority, Authority, Internal, Issuer, Otlp] {
+        let mut case = with_expiring(usage);
+        case.assert_is("True QuorumAvailable, False Converged, False Healthy, True Ready");
+        let message = case.message(ConditionType::CERTIFICATE_EXPIRING);
+        assert!(message.contains("mine expires at 2026-01-01T00:01:00Z: "), "{message}");
+
+        case.observed.now -= Duration::from_secs(1);
+        assert_eq!(find(&case.status().conditions, ConditionType::CERTIFICATE_EXPIRING), None);
+    }
+}
+
+#[test]
+fn expired_certificate_is_not_reported_as_a_lost_quorum() {
+    let mut case = with_expiring(CertificateUsage::DataPort);
+    case.observed.now += Duration::from_secs(60);
+    assert_eq!(case.conditions()[3], "False CertificateExpired", "before any probe has failed");
+
+    case.pods().for_each(|pod| pod.ready = false);
+    case.assert_is("False CertificateExpired, False Converged, True CertificateExpired, False CertificateExpired");
+    assert_eq!(case.status().shards[0].primary.as_deref(), Some("prod-s0-0"));
+
+    // A quorum that is really lost is still reported, so that a rebuild stays possible.
+    case.lose(1);
+    case.lose(2);
+    case.assert_is("False QuorumLost, False Converged, True MemberMissing, False QuorumLost");
+    assert!(
+        case.message(ConditionType::AVAILABLE)
+            .contains("mine expired at 2026-01-01T00:01:00Z")
+    );
+}
+
+#[test]
+fn slow_member_is_not_blamed_on_the_configuration() {
+    let mut case = recorded();
+    (0..3).for_each(|ordinal| case.time_out(ordinal));
+    assert!(case.message(ConditionType::READY).contains("NetworkPolicies"));
+
+    case.outcome.reached = vec!["prod-s0-0".to_owned()];
+    let message = case.message(ConditionType::READY);
+    assert!(
+        message.contains("CPU") && !message.contains("NetworkPolicies") && !message.contains("Secret"),
+        "{message}"
+    );
+}
+
+#[test]
+fn pod_that_a_finalizer_holds_is_not_restarting() {
+    let mut case = healthy();
+    case.outcome.step = Some(Step::Restart(Restart {
+        action: restart::Action::Wait("prod-s0-2 is restarting".to_owned()),
+        remaining: Vec::new(),
+    }));
+    case.observed.restarting = Some("prod-s0-2".to_owned());
+    case.time_out(2);
+    case.observed.members[2].pod_info.as_mut().unwrap().deleting = true;
+    case.outcome.blockers = vec![PodBlocker {
+        pod: "prod-s0-2".to_owned(),
+        cause: "finalizers keep it".to_owned(),
+    }];
+
+    case.assert_is("True QuorumAvailable, True RollingOut, True PodBlocked, False PodBlocked");
+    assert_eq!(case.rolling_out(), "the restart of members waits for prod-s0-2: finalizers keep it");
 }
 
 #[test]

@@ -138,7 +138,7 @@ fn planned_effects(standby: &StandbySummary) -> Vec<String> {
         ));
     }
     if !standby.current {
-        lines.push("The promotion waits until the standby is current. If the primary is lost, use --force.".to_owned());
+        lines.push("The promotion waits until the standby is current. Check the primary and its KvBackup.".to_owned());
     }
     lines
 }

@@ -85,7 +85,7 @@ fn check_restartable(cluster: &KvCluster) -> Result<()> {
     }
     if spec.replicas == 1 && spec.storage.is_in_memory() {
         return Err(Error::conflict(format!(
-            "{label} has the only copy of its data in memory: raise spec.replicas first, or delete the pod to discard the data"
+            "{label} has the only copy of its data in memory, which a restart would lose: raise spec.replicas first"
         )));
     }
     Ok(())

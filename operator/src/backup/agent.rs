@@ -142,7 +142,7 @@ impl<'a> Agent<'a> {
         let stopping = pods.iter().filter(|pod| is_stopping(pod)).min_by_key(|pod| pod.name_any());
         match stopping.and_then(|pod| Some((pod.name_any(), pod.spec.as_ref()?.node_name.as_ref()?))) {
             Some((pod, node)) => {
-                format!("{message}, and the pod {pod} on the node {node} is terminating: if that node is lost, delete the Node")
+                format!("{message}, and the pod {pod} on the node {node} is terminating: check that node, and the pod's finalizers")
             }
             None => message,
         }

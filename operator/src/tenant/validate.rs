@@ -109,7 +109,7 @@ fn name_conflict(
     match name_owner {
         NameOwner::Unknown | NameOwner::Own => None,
         NameOwner::Other(other) => Some(format!(
-            "the cluster holds the tenant name {name}, and its data, for {}: choose another tenantName in a new Tenant, or delete that one with deletionPolicy: Delete",
+            "the cluster holds the tenant name {name}, and its data, for {}: choose another tenantName in a new Tenant, or ask the owner of that data to release the name",
             describe(other, tenant)
         )),
         NameOwner::Free => {

@@ -37,7 +37,7 @@ def test_promote_follows_until_every_tenant_is_read_only(regions):
     regions.back_up()
     promotion = regions.follower("Promote")
     assert_waits(regions, promotion, "acme", "other")
-    assert all(word in waiting(promotion) for word in ("readOnly", "--force", "other"))
+    assert all(word in waiting(promotion) for word in ("readOnly", "standby.md", "other"))
     assert {name: tenant["readOnly"] for name, tenant in promotion.status()["tenants"].items()} == {"acme": True, "other": False}
     regions.tenants["other"].put(last="write")
     regions.set_access("other", "ReadOnly")

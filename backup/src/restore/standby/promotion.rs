@@ -18,18 +18,19 @@ use super::{
 };
 use crate::clock;
 
-const FORCE: &str = "If the primary is lost, use `kubectl kv promote --force` (--standby force)";
+/// A stale backup does not show that the primary is lost, so this does not advise a forced promotion.
+const NEXT_STEP: &str = "Check the primary and its backup. To promote without them, see docs/operations/standby.md";
 
 /// Sets [`State::is_promoting`]. Returns the reason why the promotion waits.
 pub(super) fn decide(state: &mut State) -> Option<String> {
     if state.mode == Mode::Promote {
         if let Some(obstacle) = obstacle(state) {
             (state.is_promoting, state.fresh, state.ready_since) = (false, None, None);
-            return Some(format!("{obstacle}. {FORCE}"));
+            return Some(format!("{obstacle}. {NEXT_STEP}"));
         }
         if !state.is_promoting {
             if let Some(missing) = missing_proof(state) {
-                return Some(format!("{missing}. {FORCE}"));
+                return Some(format!("{missing}. {NEXT_STEP}"));
             }
             state.is_promoting = true;
         }

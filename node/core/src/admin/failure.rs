@@ -15,8 +15,7 @@ pub(super) fn conflict(detail: impl Into<String>) -> Failure {
 pub(super) fn refusal(refusal: &Refusal) -> Failure {
     match refusal {
         Refusal::TenantNameTaken { owner } => {
-            let detail =
-                format!("the name belongs to the Tenant {owner}; choose another tenantName, or delete that Tenant and its data first");
+            let detail = format!("the name belongs to the Tenant {owner}; choose another tenantName, or ask its owner to release the name");
             Failure::new(Code::TenantNameTaken, detail)
         }
         Refusal::StaleGeneration { field, stored } => {

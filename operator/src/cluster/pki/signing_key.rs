@@ -19,7 +19,8 @@ use crate::error::Error;
 pub const KEYS: [&str; 5] = [SIGNING_KEY, JWKS, NEXT_KEY, RECORD, TOKEN_KEY];
 
 const REMEDY: &str = "restore it from a backup; or, to generate a new one and keep the data, delete the KvCluster while storage.retention.whenDeleted is \
-     Retain, then this Secret, and apply the KvCluster again: existing tokens become invalid, and every Tenant gets a new one";
+     Retain, then this Secret, and apply the KvCluster again: existing tokens become invalid, and every Tenant gets a new one. \
+     With engine: memory, that loses the data";
 
 impl SecretManager<'_> {
     /// Generates or repairs the Secret, advances a rotation of the signing key, and returns `token.key`. `peer` is the members' Secret.

@@ -216,7 +216,8 @@ fn check_usable(secret: &Secret, validated: &Validated) -> Result<(), Error> {
                 validated.cluster_id
             ),
             name,
-            remedy: "restore this cluster's Secret from a backup, or delete this one if the other cluster's data is permanently lost",
+            remedy: "save a copy of it, because the other cluster's data needs it. Then put this cluster's Secret from a backup in its \
+                     place, or remove it if this cluster is new",
         }),
     }
 }

@@ -138,8 +138,7 @@ fn take_down(input: &PlanInput, slot: &MemberSlot) -> Action {
     let is_alone = input.group.as_ref().is_some_and(|group| group.voters().count() == 1);
     if input.in_memory && is_alone {
         return Action::Halt(format!(
-            "{pod} runs an earlier spec and has the only copy of the data, in memory: add members first, or delete the pod to discard \
-             the data"
+            "{pod} runs an earlier spec and has the only copy of the data, in memory, which a restart would lose: raise spec.replicas"
         ));
     }
     match input.leader.as_ref() == Some(&pod) && !is_alone {

@@ -43,8 +43,8 @@ pub(super) fn problem(observed: &Observed) -> Option<(Reason, String)> {
     // The volumes of the new class have the new size.
     let failure = growth::failure(&volumes).filter(|_| !is_moving).map(|cause| {
         format!(
-            "{cause}. Fix the cause (the StorageClass needs allowVolumeExpansion), or set storage.size back to status.volumeSize, or, \
-             with 3 or more replicas, delete one claim at a time: its member is replaced on a new volume of storage.size"
+            "{cause}. Fix the cause (the StorageClass needs allowVolumeExpansion), or set storage.size back to status.volumeSize. \
+             For a class that cannot expand, see docs/operations/volumes.md"
         )
     });
     let too_small = too_small(observed);

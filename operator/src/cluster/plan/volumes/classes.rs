@@ -143,7 +143,7 @@ pub fn blocker(volumes: &Volumes) -> Option<String> {
             }
             ClassDrift::Rewritten => format!(
                 "the new volume claim {claim} has another class than storage.storageClassName: check for an admission policy that sets \
-                 the class, then delete the claim"
+                 the class, and then see docs/operations/volumes.md"
             ),
             ClassDrift::Unprovisioned => format!(
                 "{claim} has got no volume within {PROGRESS_DEADLINE_SECONDS} s: see `kubectl describe pvc {claim}`, or set the classes in \

@@ -21,7 +21,7 @@ pub use self::{
     admin::{Admin, AdminMember, AdminOptions, AdminReports},
     kubernetes::{ApiCall, Kind, Kubernetes, Scope},
     location::cluster_of,
-    options::{ConnectOptions, read_text},
+    options::{ConnectOptions, Need, read_text},
     retry::{Effect, parse_response, wait_to_retry},
     tenant::TenantConnection,
     tunnel::{Tunnel, is_ready},

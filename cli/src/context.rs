@@ -3,7 +3,7 @@
 use tokio::sync::OnceCell;
 
 use crate::{
-    connect::{ConnectOptions, Kubernetes, TenantConnection},
+    connect::{ConnectOptions, Kubernetes, Need, TenantConnection},
     error::Result,
     output::Output,
 };
@@ -31,6 +31,10 @@ impl Context {
 
     /// Connects to the tenant that the options name, or to the only one in the namespace.
     pub async fn tenant(&self) -> Result<TenantConnection> {
+        self.tenant_for(Need::Quorum).await
+    }
+
+    pub async fn tenant_for(&self, need: Need) -> Result<TenantConnection> {
         if self.options.is_direct() {
             return TenantConnection::without_kubernetes(&self.options, None);
         }
@@ -40,6 +44,8 @@ impl Context {
             kubernetes => kubernetes?,
         };
         let tenant = kubernetes.named_or_only(self.options.tenant.as_deref(), "-t NAME").await?;
-        Box::pin(TenantConnection::of_tenant(kubernetes, &tenant, &self.options)).await
+        let mut options = self.options.clone();
+        options.need = need;
+        Box::pin(TenantConnection::of_tenant(kubernetes, &tenant, &options)).await
     }
 }

@@ -20,7 +20,7 @@ use kvfleet_api::{
 };
 
 use crate::{
-    connect::TenantConnection,
+    connect::{Need, TenantConnection},
     context::Context,
     error::{Error, Result},
     output,
@@ -73,8 +73,21 @@ pub enum Command {
     Usage(flags::ReadFlags),
 }
 
+impl Command {
+    fn need(&self) -> Need {
+        match self {
+            Command::Get(args) | Command::Ttl(args) => args.flags.need(),
+            Command::Mget(args) => args.read.need(),
+            Command::Ls(args) => args.read.need(),
+            Command::Usage(flags) => flags.need(),
+            _ => Need::Quorum,
+        }
+    }
+}
+
 pub async fn run(command: Command, context: &Context) -> Result<()> {
-    let (tenant, output) = (context.tenant().await?, context.output);
+    let tenant = context.tenant_for(command.need()).await?;
+    let output = context.output;
     let result = match command {
         Command::Get(args) => get::run(&args, &tenant, output).await,
         Command::Mget(args) => get_many::run(&args, &tenant, output).await,

@@ -50,6 +50,18 @@ pub struct ConnectOptions {
     pub request_timeout: Duration,
     #[command(flatten)]
     pub kubectl: KubectlFlags,
+    /// Set by the command, not by a flag.
+    #[arg(skip)]
+    pub need: Need,
+}
+
+/// The state of a cluster that a command needs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Need {
+    #[default]
+    Quorum,
+    /// A `bounded` or `any` read, which a member also serves without a leader.
+    LocalRead,
 }
 
 /// A token that the user has given.

@@ -19,7 +19,7 @@ use tokio::sync::{Mutex, OnceCell};
 use super::{
     kubernetes::Kubernetes,
     location::{Location, Traffic, cluster_of, not_provisioned, parse_endpoint, secret_text},
-    options::{ConnectOptions, GivenToken, NO_TIMEOUT, retry_timeout},
+    options::{ConnectOptions, GivenToken, NO_TIMEOUT, Need, retry_timeout},
     session::SessionFiles,
     tunnel::Tunnel,
 };
@@ -115,7 +115,7 @@ impl TenantConnection {
         });
         let tunnel = match endpoint {
             Some(_) => None,
-            None => Some(open_tunnel(kubernetes, tenant, &credential).await?),
+            None => Some(open_tunnel(kubernetes, tenant, &credential, options.need).await?),
         };
         TenantConnection::new(location, tunnel, credential, session, options)
     }
@@ -410,10 +410,10 @@ fn token_of(secret: &Secret) -> Result<String> {
     secret_text(secret, "token").ok_or_else(|| Error::new(ErrorKind::Denied, message()))
 }
 
-async fn open_tunnel(kubernetes: &Kubernetes, tenant: &Tenant, credential: &Credential) -> Result<Tunnel> {
+async fn open_tunnel(kubernetes: &Kubernetes, tenant: &Tenant, credential: &Credential, need: Need) -> Result<Tunnel> {
     let (namespace, cluster) = cluster_of(tenant);
     let shard = tenant.status.as_ref().and_then(|status| status.shard).unwrap_or(0);
-    let mut error = match Tunnel::to_members(kubernetes, &namespace, cluster, shard).await {
+    let mut error = match Tunnel::to_members(kubernetes, &namespace, cluster, shard, need).await {
         Err(error) if error.kind == ErrorKind::Denied => error,
         result => return result,
     };

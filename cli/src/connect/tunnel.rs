@@ -24,7 +24,7 @@ use tokio::{
 
 use super::{
     kubernetes::{ApiCall, Kubernetes, Scope},
-    options::retry_timeout,
+    options::{Need, retry_timeout},
 };
 use crate::error::{Error, ErrorKind, Result};
 
@@ -45,10 +45,11 @@ pub struct Tunnel {
 
 enum Target {
     Pod(String),
-    /// The ready members of a cluster, or its running ones if none is ready. Those of `shard` are preferred.
+    /// The members of a cluster that meet `need`. Those of `shard` are preferred.
     Members {
         cluster: String,
         shard: u32,
+        need: Need,
     },
 }
 
@@ -93,10 +94,10 @@ impl Tunnel {
         Tunnel::start(kubernetes, namespace, Target::Pod(pod.to_owned()), port).await
     }
 
-    /// Forwards to the data port of a ready member.
-    pub(super) async fn to_members(kubernetes: &Kubernetes, namespace: &str, cluster: &str, shard: u32) -> Result<Self> {
+    /// Forwards to the data port of a member.
+    pub(super) async fn to_members(kubernetes: &Kubernetes, namespace: &str, cluster: &str, shard: u32, need: Need) -> Result<Self> {
         let cluster = cluster.to_owned();
-        Tunnel::start(kubernetes, namespace, Target::Members { cluster, shard }, names::PORT_DATA).await
+        Tunnel::start(kubernetes, namespace, Target::Members { cluster, shard, need }, names::PORT_DATA).await
     }
 
     pub fn address(&self) -> SocketAddr {
@@ -210,9 +211,9 @@ impl Forwarder {
     }
 
     async fn open(&self) -> Result<Forward> {
-        let (cluster, shard) = match &self.target {
+        let (cluster, shard, need) = match &self.target {
             Target::Pod(pod) => return self.open_to(pod).await,
-            Target::Members { cluster, shard } => (cluster, *shard),
+            Target::Members { cluster, shard, need } => (cluster, *shard, *need),
         };
         let current = self.choice.lock().current.clone();
         if let Some(member) = current
@@ -223,7 +224,7 @@ impl Forwarder {
         }
         let remedy = format!("see `kubectl kv status {cluster} -n {}`", self.namespace);
         let mut error = Error::unavailable(format!("KvCluster {cluster} has no ready member; {remedy}"));
-        for member in self.candidates(cluster, shard).await? {
+        for member in self.candidates(cluster, shard, need).await? {
             match self.open_to(&member.pod).await {
                 Err(failure) if failure.kind != ErrorKind::Denied => error = Error::unavailable(format!("{failure}; {remedy}")),
                 result => return result.inspect(|_| self.choice.lock().current = Some(member)),
@@ -281,11 +282,11 @@ impl Forwarder {
     /// Lists the members to connect to, best first. The primary of the tenant's shard saves each request a hop.
     ///
     /// Without a quorum no pod is ready, but a member that has kept running still serves local reads.
-    async fn candidates(&self, cluster: &str, shard: u32) -> Result<Vec<Member>> {
+    async fn candidates(&self, cluster: &str, shard: u32, need: Need) -> Result<Vec<Member>> {
         let params = ListParams::default().labels(&ClusterNames::new(cluster).selector_text());
         let mut pods = self.kubernetes.list::<Pod>(Scope::Namespace(&self.namespace), params).await?;
         pods.retain(|pod| pod.metadata.deletion_timestamp.is_none());
-        if pods.iter().any(is_ready) {
+        if need == Need::Quorum || pods.iter().any(is_ready) {
             pods.retain(is_ready);
         } else {
             pods.retain(|pod| running_since(pod).is_some());

@@ -8,6 +8,7 @@ use reqwest::RequestBuilder;
 use serde_json::json;
 
 use crate::{
+    connect::Need,
     error::{Error, Result},
     flags::AckFlag,
     output,
@@ -30,6 +31,13 @@ pub struct ReadFlags {
 }
 
 impl ReadFlags {
+    pub fn need(&self) -> Need {
+        match self.consistency.as_deref() {
+            Some("bounded" | "any") => Need::LocalRead,
+            _ => Need::Quorum,
+        }
+    }
+
     /// Returns these flags after the command's `own` parameters.
     pub fn query(&self, own: impl IntoIterator<Item = Parameter>) -> Vec<Parameter> {
         let flags = [

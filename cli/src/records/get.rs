@@ -18,7 +18,7 @@ pub struct Args {
     #[arg(allow_negative_numbers = true, value_parser = NonEmptyStringValueParser::new())]
     key: String,
     #[command(flatten)]
-    flags: ReadFlags,
+    pub flags: ReadFlags,
 }
 
 impl Args {

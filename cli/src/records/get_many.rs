@@ -27,7 +27,7 @@ pub struct Args {
     #[arg(long)]
     ignore_not_found: bool,
     #[command(flatten)]
-    read: ReadFlags,
+    pub read: ReadFlags,
 }
 
 #[derive(Deserialize)]

@@ -51,7 +51,7 @@ pub struct Args {
     #[arg(long)]
     reverse: bool,
     #[command(flatten)]
-    read: ReadFlags,
+    pub read: ReadFlags,
 }
 
 impl Args {

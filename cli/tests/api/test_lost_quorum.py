@@ -1,4 +1,4 @@
-"""Without a ready pod, the plugin connects to the member that has run longest."""
+"""Without a ready pod, a local read goes to the member that has run longest."""
 
 from harness.cli.kubelet import Kubelet
 from harness.cli.statuses import reachable_tenant
@@ -21,7 +21,7 @@ def test_local_read_reaches_the_last_member(api, namespace, kv_as, tmp_path):
 
         # While another pod is ready, an unready one gets no request.
         api.apply(namespace, unready(kubelet.pod("demo-c"), "2020-01-01T00:00:00Z"))
-        assert kv("get", "kept", "--consistency", "any").stdout == "before"
+        assert kv("get", "kept", "--consistency", "any").stdout == b"before"
         assert "demo-c" not in kubelet.seen
 
         for member in lost:
@@ -29,7 +29,8 @@ def test_local_read_reaches_the_last_member(api, namespace, kv_as, tmp_path):
         wait_for("the loss of the quorum", lambda: group.readiness(last).status_code != 200)
         api.apply(namespace, unready(kubelet.pod("demo-a"), None), unready(kubelet.pod("demo-b"), "2021-01-01T00:00:00Z"))
         kubelet.seen.clear()
-        assert kv("get", "kept", "--consistency", "any").stdout == "before"
-        assert kv("get", "kept", "--consistency", "bounded", "--max-staleness", "10m").stdout == "before"
+        assert kv("get", "kept", "--consistency", "any").stdout == b"before"
+        assert kv("get", "kept", "--consistency", "bounded", "--max-staleness", "10m").stdout == b"before"
         assert set(kubelet.seen) == {"demo-c"}
-        assert "leader" in kv("get", "kept", "--request-timeout", "3s", code=6).stderr
+        assert kv("ls", "--consistency", "any").stdout == b"kept\n"
+        assert "has no ready member" in kv("put", "kept", "after", code=6).stderr

@@ -27,8 +27,8 @@ use self::{
 };
 use crate::{
     error::{Error, ErrorKind, chain},
-    expiry::{self, repository::RepositoryCa},
-    kvbackup::{resources::limit_ranges, workload::is_hibernated},
+    expiry,
+    kvbackup::{repository_ca::RepositoryCa, resources::limit_ranges, workload::is_hibernated},
     runtime::{
         caches::triggers::Queues,
         context::Context,

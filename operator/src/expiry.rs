@@ -1,7 +1,5 @@
 //! Decides when a certificate is reported as expiring, and builds the CertificateExpiring condition of every kind.
 
-pub mod repository;
-
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Condition, jiff::Timestamp};
 use kvfleet_crds::conditions::{ConditionType, Observation, Reason, find};
 use kvfleet_identity::Certificate;

@@ -15,6 +15,7 @@ pub mod network_policy;
 pub mod outcome;
 pub mod pod;
 pub mod poll;
+pub mod repository_ca;
 pub mod resources;
 #[cfg(test)]
 mod tests;

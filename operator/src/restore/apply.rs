@@ -19,12 +19,12 @@ use super::{
 };
 use crate::{
     error::{Error, chain},
-    expiry::repository::RepositoryCa,
     kvbackup::{
         diagnose, filling,
         job::{self, is_starting},
         network_policy,
         outcome::JobOutcome,
+        repository_ca::RepositoryCa,
     },
     runtime::{caches::workloads::WorkloadCaches, context::Context, key::key},
     tenant::missing::tenants_without_data,

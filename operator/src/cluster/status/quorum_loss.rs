@@ -1,12 +1,10 @@
 //! Chooses the advice for a shard without a quorum. A rebuild can lose acknowledged writes, so it needs evidence from [`data_loss`].
 
-use crate::cluster::{
-    observe::{
-        Observed,
-        data_loss::{self, MajorityLoss},
-    },
-    plan::rollout,
+use crate::cluster::observe::{
+    Observed,
+    data_loss::{self, MajorityLoss},
 };
+use crate::cluster::plan::rollout;
 
 pub(super) fn advice(observed: &Observed) -> String {
     if let Some(loss) = data_loss::of_majority(observed) {

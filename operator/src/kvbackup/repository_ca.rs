@@ -6,8 +6,12 @@ use k8s_openapi::{api::core::v1::ConfigMap, jiff::Timestamp};
 use kube::Api;
 use kvfleet_crds::backup::{CaBundle, Repository};
 
-use super::{Expiry, Warning};
-use crate::{error::chain, kvbackup::bucket, runtime::context::Context};
+use super::bucket;
+use crate::{
+    error::chain,
+    expiry::{Expiry, Warning},
+    runtime::context::Context,
+};
 
 /// Interval between reads of the ConfigMap. It lacks the operator's label, so no watch covers it.
 const READ_INTERVAL: Duration = Duration::from_secs(60);

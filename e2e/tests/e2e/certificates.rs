@@ -71,6 +71,7 @@ fn expiry_is_announced_and_named_and_a_renewal_repairs_it() -> Result<()> {
 
     let selector = "--field-selector=type=Warning,involvedObject.kind=KvCluster";
     let warnings = namespace.kubectl(&["get", "events", selector, "-o", "jsonpath={.items[*].reason}"])?;
-    assert_eq!(warnings, "CertificateExpiring CertificateExpired");
+    assert!(warnings.contains("CertificateExpiring CertificateExpired"), "{warnings}");
+    assert!(!warnings.contains("QuorumLost"), "{warnings}");
     Ok(())
 }

@@ -3,7 +3,7 @@
 use k8s_openapi::jiff::Timestamp;
 use kvfleet_crds::{
     cluster::{CertificateStatus, CertificateUsage, TlsMode},
-    conditions::{ConditionStatus, ConditionType, Observation, Reason},
+    conditions::{ConditionStatus, ConditionType, Observation, Reason, find},
 };
 use kvfleet_identity::ServerCertificateError;
 
@@ -16,6 +16,8 @@ use crate::{
 };
 
 const OVERDUE_REMEDY: &str = "the operator has not renewed it, so fix the cause in the conditions Degraded and Progressing";
+const RECOVERING: &str = "the data port's certificate had expired, and has been replaced. The group has a quorum, and serves again \
+                          once its members have loaded the new certificate and are ready";
 
 /// Returns the entries of the last check or, without one, those in status.
 pub(super) fn entries<'a>(observed: &'a Observed, outcome: &'a Outcome) -> &'a [CertificateStatus] {
@@ -36,6 +38,8 @@ pub(super) struct CertificateState {
     internal: Option<String>,
     /// Whether members fail their readiness probe because of the data port's certificate.
     fails_probes: bool,
+    /// Whether the previous status reported an outage that only an expired certificate caused.
+    was_cause: bool,
     has_quorum: bool,
     all_responded: bool,
 }
@@ -61,12 +65,14 @@ impl CertificateState {
             None => expired,
         };
 
+        let available = find(&observed.status.conditions, ConditionType::AVAILABLE);
         CertificateState {
             condition: expiry::condition(warnings().map(|(_, warning)| warning)).filter(|_| observed.shard == 0),
             data_port: expired(&[CertificateUsage::DataPort, CertificateUsage::DataPortAuthority]).map(with_problem),
             internal: expired(&[CertificateUsage::Internal]),
             // A member checks only its own certificate, and not the chain.
             fails_probes: is_required && expired(&[CertificateUsage::DataPort]).is_some(),
+            was_cause: available.is_some_and(|available| available.reason == Reason::CERTIFICATE_EXPIRED.as_str()),
             has_quorum: is_primary_confirmed(observed),
             all_responded: observed.members.iter().all(|member| member.report.is_some()),
         }
@@ -78,7 +84,18 @@ impl CertificateState {
             available.message = format!("{expired}. Also: {}", available.message);
         }
 
-        let Some(expired) = &self.data_port else { return };
+        if let Some(expired) = &self.data_port {
+            self.name_expiry(expired, available, degraded);
+        } else if self.was_cause && self.has_quorum && available.reason == Reason::QUORUM_LOST {
+            // The kubelet still has to deliver the new files, and to repeat its probes.
+            *available = Observation::new(ConditionType::AVAILABLE, false, Reason::CERTIFICATE_EXPIRED, RECOVERING);
+            if self.all_responded && degraded.reason == Reason::MEMBER_MISSING {
+                *degraded = Observation::new(ConditionType::DEGRADED, true, Reason::CERTIFICATE_EXPIRED, RECOVERING);
+            }
+        }
+    }
+
+    fn name_expiry(&self, expired: &str, available: &mut Observation, degraded: &mut Observation) {
         if self.fails_probes && available.reason == Reason::QUORUM_LOST {
             if self.has_quorum {
                 let message = format!("{expired}. The group has a quorum, and serves again with a valid certificate");

@@ -252,6 +252,13 @@ fn expired_certificate_is_not_reported_as_a_lost_quorum() {
     case.assert_is("False CertificateExpired, False Converged, True CertificateExpired, False CertificateExpired");
     assert_eq!(case.status().shards[0].primary.as_deref(), Some("prod-s0-0"));
 
+    // The certificate is renewed, but the members have not loaded it yet.
+    case.observed.status = case.status();
+    case.outcome.certificates = Some(Vec::new());
+    case.assert_is("False CertificateExpired, False Converged, True CertificateExpired, False CertificateExpired");
+    assert!(case.message(ConditionType::READY).contains("has been replaced"));
+    case.outcome.certificates = None;
+
     // A quorum that is really lost is still reported, so that a rebuild stays possible.
     case.lose(1);
     case.lose(2);

@@ -1,4 +1,4 @@
-//! The Tenant controller: observe, validate, place, apply, status.
+//! The Tenant controller: observe, validate, plan, apply, status. [`reconcile_input`] shows these steps.
 //!
 //! It stores each Tenant's configuration in the log of its cluster, writes the credentials Secrets, and reports status. It is not on the
 //! data path: members serve a placed tenant without the operator.
@@ -10,6 +10,7 @@ mod fixtures;
 pub(crate) mod missing;
 mod names;
 pub(crate) mod observe;
+mod plan;
 mod resync;
 mod shared;
 mod state;
@@ -26,20 +27,22 @@ use k8s_openapi::jiff::Timestamp;
 use kvfleet_crds::{Tenant, conditions::Reason};
 
 use self::{
-    apply::{apply, placement::place},
-    cleanup::clean_up,
+    apply::{adoption::inherit_tokens, execute, secrets},
+    cleanup::{clean_up, finalizer},
     names::TenantNames,
     observe::{
         fetch::{Lookup, fetch},
         input::ReconcileInput,
+        restores::awaited,
     },
+    plan::{Checks, input::PlanInput, needs_placement, plan, rotation},
     shared::SharedState,
     state::ReconcileState,
     status::{
-        outcome::{Acceptance, ApplyOutcome, ConfigProgress, CredentialsState, StatusReport},
+        outcome::{ApplyOutcome, ConfigProgress, CredentialsState, StatusReport},
         report,
     },
-    validate::validate,
+    validate::{acceptance::Acceptance, validate},
 };
 use crate::{
     error::Error,
@@ -101,14 +104,9 @@ impl Reconciler for TenantReconciler {
         let cached = match ReconcileInput::cached(&self.shared, tenant.clone()).await {
             Ok(cached) => cached,
             Err(error) if is_deleted => return Err(error),
-            Err(error) => {
-                let names = TenantNames::of(tenant);
-                let failed = ApplyOutcome::failed(error, tenant, &names);
-                return report(&self.shared.context, tenant, &names, failed, state)
-                    .await
-                    .map(|_| Some(CLUSTER_RETRY));
-            }
+            Err(error) => return report_failure(&self.shared.context, tenant, error, state).await,
         };
+
         // A status write from a lagging cache would conflict, and its retries would add to the load that delays the watch.
         state.data.caches_lag |= state.data.lacks_last_write(tenant);
         if !state.data.caches_lag {
@@ -118,6 +116,7 @@ impl Reconciler for TenantReconciler {
             }
             tracing::info!(tenant = cached.names.owner, "a cache is out of date: reading from the API server");
         }
+
         // Waiting for the caches would let the Tenant's owner delay a suspension indefinitely by editing continuously.
         let Some(live) = Box::pin(cached.live()).await? else {
             return Ok(None);
@@ -137,22 +136,38 @@ async fn reconcile_input(input: &ReconcileInput<'_>, state: &mut ObjectState<Rec
     if tenant.metadata.deletion_timestamp.is_some() {
         return clean_up(input).await;
     }
+
+    // 1. Observe. A recreated Tenant first records which tokens it inherits, and the next reconcile sees that status.
     let observed = fetch(input).await;
-    match Box::pin(apply::adoption::inherit_tokens(&observed)).await {
+    match Box::pin(inherit_tokens(&observed)).await {
         Ok(false) => {}
-        // The next reconcile sees the new status.
         Ok(true) => return Ok(Some(SIGNING_KEY_RETRY)),
-        Err(error) => {
-            let failed = ApplyOutcome::failed(error, tenant, names);
-            return report(&shared.context, tenant, names, failed, state)
-                .await
-                .map(|_| Some(CLUSTER_RETRY));
-        }
+        Err(error) => return report_failure(&shared.context, tenant, error, state).await,
     }
+
+    // 2. Validate.
     let owner = observed.lookup.name_owner(names);
     let validate = |()| validate(tenant, names, observed.cluster.as_deref(), &observed.competitors, owner);
     let verdict = observed.consent.clone().and_then(validate);
-    let Some(mut outcome) = Box::pin(place(&observed, verdict)).await else {
+
+    // 3. Plan. The finalizer must exist before any data can, so it is written first.
+    let finalizer = finalizer::sync(&shared.context.client, tenant).await;
+    let facts = PlanInput::of(&observed);
+    let restore = match facts.cluster {
+        Some(cluster) if verdict.is_ok() && needs_placement(&facts, cluster) => awaited(&shared.context, cluster, &names.tenant).await,
+        _ => Ok(None),
+    };
+    let plan = plan(
+        &facts,
+        Checks {
+            verdict,
+            finalizer,
+            restore,
+        },
+    );
+
+    // 4. Apply: first the configuration on the members, then the Secrets. A move is reported only once it is overdue.
+    let Some(mut outcome) = Box::pin(execute(&observed, plan)).await else {
         return Ok(observed.lookup.requeue());
     };
     if !matches!(outcome.failure, Some(Error::Moving)) {
@@ -160,15 +175,29 @@ async fn reconcile_input(input: &ReconcileInput<'_>, state: &mut ObjectState<Rec
     } else if !state.data.is_move_overdue(Instant::now()) {
         return Ok(Some(MOVE_RETRY));
     }
-    Box::pin(apply(&observed, &mut outcome, &mut state.data)).await;
+    Box::pin(secrets::apply(&observed, &mut outcome, &mut state.data)).await;
     if input.is_stale() {
         return Err(Error::Stale);
     }
+
+    // 5. Status.
     let report = report(&shared.context, tenant, names, outcome, state).await?;
     Ok(match &observed.lookup {
         Lookup::Reached { .. } => requeue_after(tenant, &report),
         lookup => lookup.requeue(),
     })
+}
+
+/// Reports an error that prevented a plan.
+async fn report_failure(
+    context: &Context,
+    tenant: &Tenant,
+    error: Error,
+    state: &mut ObjectState<ReconcileState>,
+) -> Result<Option<Duration>, Error> {
+    let names = TenantNames::of(tenant);
+    report(context, tenant, &names, ApplyOutcome::failed(error, tenant, &names), state).await?;
+    Ok(Some(CLUSTER_RETRY))
 }
 
 /// Returns `None` for a converged Tenant: watches and the cluster's resync detect every relevant change.
@@ -191,7 +220,7 @@ fn requeue_after(tenant: &Tenant, report: &StatusReport) -> Option<Duration> {
     // A grant's Secret that cannot be written holds the overlap open, so its end may be in the past.
     let is_delivered = report.credentials == CredentialsState::Written && grants_retry.is_none();
     let token = report.token.as_ref().filter(|_| is_delivered);
-    let rotation = token.and_then(|token| apply::rotation::next_change(tenant, token, Timestamp::now()));
+    let rotation = token.and_then(|token| rotation::next_change(tenant, token, Timestamp::now()));
     let timers = [rotation, report.next_expiry].map(|wait| wait.map(|wait| wait.clamp(CLUSTER_RETRY, MAX_ROTATION_DELAY)));
     [retry, grants_retry, report.requeue].into_iter().chain(timers).flatten().min()
 }

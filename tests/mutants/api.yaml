@@ -14,7 +14,7 @@ find: |2-
   Some(1) => self.previous
 replace: |2-
   Some(_) => self.previous
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::apply::rotation::tests::members_accept_the_previous_token"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::plan::rotation::tests::members_accept_the_previous_token"]
 ---
 name: a-shortened-export-is-imported
 proves: an import fails when records of the export are missing

@@ -1,6 +1,6 @@
 name: a-standby-creates-empty-tenants
 proves: a Tenant of a standby is not placed before its tenant is committed
-file: operator/src/tenant/apply/placement.rs
+file: operator/src/tenant/plan.rs
 find: '=> stored.is_none(),'
 replace: '=> stored.is_some(),'
 check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, tenants_are_adopted_as_they_are_promoted]

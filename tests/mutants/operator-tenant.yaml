@@ -50,9 +50,9 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, stale_te
 ---
 name: a-tenant-is-placed-during-its-restore
 proves: a Tenant is not placed while a restore may create its tenant
-file: operator/src/tenant/apply/placement.rs
-find: "if needs_placement(observed, cluster) {"
-replace: "if needs_placement(observed, cluster) && cluster.spec.maintenance.paused {"
+file: operator/src/tenant.rs
+find: "needs_placement(&facts, cluster) =>"
+replace: "needs_placement(&facts, cluster) && cluster.spec.maintenance.paused =>"
 check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, restores_run_one_at_a_time]
 ---
 name: an-unreachable-shard-counts-as-empty
@@ -66,10 +66,10 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::apply::
 ---
 name: every-edit-of-a-cluster-rewrites-tenants
 proves: an edit of a KvCluster that affects no Tenant writes no Tenant again
-file: operator/src/tenant/apply/placement.rs
-find: "    stored.state == TenantState::Active && same && ValidTokens::of(stored) == tokens"
-replace: "    stored.state == TenantState::Active && same && ValidTokens::of(stored) == tokens && stored.config.cluster_generation == validated.cluster_generation"
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::apply::placement::tests::only_relevant_changes_are_proposed"]
+file: operator/src/tenant/plan/config.rs
+find: "&& *owner == self.validated.owner"
+replace: "&& *owner == self.validated.owner && report.status.config.cluster_generation == self.validated.cluster_generation"
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::plan::tests::only_relevant_changes_are_proposed"]
 ---
 name: every-tenant-fetches-separately
 proves: concurrent Tenant reconciles share one request for what the members have applied
@@ -94,7 +94,7 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::validat
 ---
 name: grant-token-is-revoked-before-delivery
 proves: the overlap lasts until every grant's Secret has its new token
-file: operator/src/tenant/apply/rotation.rs
+file: operator/src/tenant/plan/rotation.rs
 find: 'if is_over && !is_previous_in_use(reported_grants(tenant), stored) {'
 replace: 'if is_over {'
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "overlap_waits_for_the_secret_of_every_grant"]
@@ -124,8 +124,8 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::resync:
 ---
 name: removed-grant-stays-stored
 proves: a change of the grants alone is sent to the members
-file: operator/src/tenant/apply/placement.rs
-find: ' && report.access == desired.access'
+file: operator/src/tenant/plan/config.rs
+find: '&& report.access == self.access'
 replace: ''
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "only_relevant_changes_are_proposed"]
 ---
@@ -209,19 +209,19 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::observe
 ---
 name: tenant-token-is-revoked-before-delivery
 proves: the overlap begins when the Secret has the new token
-file: operator/src/tenant/apply/rotation.rs
+file: operator/src/tenant/plan/rotation.rs
 find: |2-
   written.generation == stored
 replace: |2-
   written.generation <= stored
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::apply::rotation::tests::the_token_in_the_secret_is_never_revoked_by_time"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::plan::rotation::tests::the_token_in_the_secret_is_never_revoked_by_time"]
 ---
 name: tenant-token-outlives-its-revocation
 proves: minGeneration ends an overlap at once
-file: operator/src/tenant/apply/rotation.rs
+file: operator/src/tenant/plan/rotation.rs
 find: "if tokens.generation == min {"
 replace: "if tokens.generation < min {"
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::apply::rotation::tests::a_revocation_has_no_overlap"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::plan::rotation::tests::a_revocation_has_no_overlap"]
 ---
 name: tenant-usage-is-written-at-every-reconcile
 proves: usage is written at most every 30 s
@@ -234,12 +234,10 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::status:
 ---
 name: tenant-without-consent-is-served
 proves: a tenant whose consent is withdrawn is suspended
-file: operator/src/tenant/apply/placement.rs
-find: |2-
-  Err(_) => (Access::Suspended,
-replace: |2-
-  Err(_) => (Access::ReadWrite,
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::apply::placement::tests::a_rejected_tenant_keeps_its_limits_and_is_suspended_without_consent"]
+file: operator/src/tenant/plan/config.rs
+find: "limits.access = Access::Suspended;"
+replace: "limits.access = Access::ReadWrite;"
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::plan::tests::a_rejected_tenant_keeps_its_limits_and_is_suspended_without_consent"]
 ---
 name: unreadable-tenant-needs-no-consent
 proves: a Tenant that cannot be read is suspended when consent is withdrawn

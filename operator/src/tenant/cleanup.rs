@@ -15,8 +15,9 @@ use kvfleet_crds::{KvCluster, Tenant, cluster::Formation, names::ANNOTATION_FORM
 
 use super::{
     apply::{
-        remove_secrets,
+        members::destroy,
         route::{record_shard, recorded_shard},
+        secrets,
     },
     names::TenantNames,
     observe::{
@@ -85,7 +86,7 @@ pub async fn clean_up(input: &ReconcileInput<'_>) -> Result<Option<Duration>, Er
                     // The watch event of that write triggers the next step.
                     return Ok(None);
                 }
-                members.destroy(stored, confirmation).await?;
+                destroy(members, stored, confirmation).await?;
                 shared.balancers.get(&names.cluster).lock().await.forget(&names.tenant);
             }
         }
@@ -96,7 +97,7 @@ pub async fn clean_up(input: &ReconcileInput<'_>) -> Result<Option<Duration>, Er
     // `--cascade=orphan` the Secrets are kept.
     let is_orphaning = tenant.finalizers().iter().any(|finalizer| finalizer == "orphan");
     if !context.terminating.contains(tenant) && !is_orphaning {
-        match remove_secrets(&observed).await {
+        match secrets::remove(&observed).await {
             Ok(()) => {}
             Err(error) if error.is_namespace_terminating() => context.terminating.record(tenant, &context.caches, Instant::now()),
             Err(error) if error.is_rbac_denied() && !context.config.watch_namespaces.is_empty() => {}

@@ -7,6 +7,7 @@ pub mod grants;
 pub mod metrics;
 pub mod outcome;
 pub mod stats;
+pub mod stored;
 pub mod token_events;
 
 use std::time::{Duration, Instant};
@@ -30,11 +31,11 @@ use kvfleet_crds::{
 };
 use serde_json::json;
 
-use self::outcome::{Acceptance, ApplyOutcome, ConfigProgress, CredentialsState, StatusReport};
+use self::outcome::{ApplyOutcome, ConfigProgress, CredentialsState, StatusReport};
 use super::{
     names::TenantNames,
     state::{ReconcileState, version},
-    validate::rejection::TenantRejection,
+    validate::{acceptance::Acceptance, rejection::TenantRejection},
 };
 use crate::{
     error::{Error, ErrorKind},

@@ -1,8 +1,9 @@
 //! Validates a Tenant against its cluster and the other Tenants that claim the same name.
 //!
-//! The result is a [`ValidatedTenant`] for the placement step, or a [`TenantRejection`]. Only the cluster's log can finally decide whether
+//! The result is a [`ValidatedTenant`] for the plan, or a [`TenantRejection`]. Only the cluster's log can finally decide whether
 //! a name is free.
 
+pub mod acceptance;
 pub mod grants;
 pub mod password;
 pub mod rejection;

@@ -7,7 +7,10 @@ use kvfleet_crds::KvCluster;
 use crate::{
     error::Error,
     runtime::context::Context,
-    tenant::observe::{copies::TenantCopy, input::confirm_cluster, members::ShardMembers},
+    tenant::{
+        apply,
+        observe::{copies::TenantCopy, input::confirm_cluster, members::ShardMembers},
+    },
 };
 
 /// Releases the copy that `members` serve, if `current` supersedes it.
@@ -36,5 +39,5 @@ pub async fn release(context: &Context, cluster: &KvCluster, members: &ShardMemb
     context
         .event(cluster, EventType::Warning, "DuplicateTenant", "Reconcile", note)
         .await;
-    members.release(&report.status, confirmation).await
+    apply::members::release(members, &report.status, confirmation).await
 }

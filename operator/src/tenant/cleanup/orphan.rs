@@ -19,6 +19,7 @@ use serde_json::Value;
 use crate::{
     error::Error,
     tenant::{
+        apply::members::{put, release},
         observe::{input::confirm_cluster, members::ShardMembers},
         shared::SharedState,
     },
@@ -42,7 +43,7 @@ pub async fn reconcile(shared: &SharedState, cluster: &KvCluster, members: &Shar
     };
     match step {
         Step::Release => {
-            members.release(stored, confirmation).await?;
+            release(members, stored, confirmation).await?;
             // A successor may have taken the tenant over since the check, and has to activate it again.
             let owner = stored.config.owner.split_once('/');
             let owner = owner.map(|(namespace, name)| (namespace.to_owned(), name.to_owned()));
@@ -57,9 +58,7 @@ pub async fn reconcile(shared: &SharedState, cluster: &KvCluster, members: &Shar
             } else {
                 Access::ReadOnly
             };
-            members
-                .put(&stored.name, &config, &report.access, report.weight, confirmation)
-                .await?;
+            put(members, &stored.name, &config, &report.access, report.weight, confirmation).await?;
             tracing::info!(tenant = config.owner, access = ?config.limits.access, "restricted the access of an unreadable Tenant");
         }
     }

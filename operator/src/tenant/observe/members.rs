@@ -7,17 +7,10 @@ use std::{
 };
 
 use futures::future;
-use kvfleet_api::{
-    Code,
-    access::{TenantAccess, TenantReport},
-    admin::MemberReport,
-    backup::NoteRequest,
-    tenant::{DeleteMode, TenantConfig, TenantStatus, Weight},
-};
+use kvfleet_api::{Code, access::TenantReport, admin::MemberReport, backup::NoteRequest};
 use kvfleet_client::admin::{self, AdminClient};
 use kvfleet_crds::{KvCluster, names::ClusterNames};
 
-use super::input::Confirmation;
 use crate::{
     error::Error,
     runtime::{
@@ -66,6 +59,10 @@ impl ShardMembers {
         self.shard
     }
 
+    pub fn client(&self) -> &AdminClient {
+        &self.client
+    }
+
     pub async fn tenant(&self, name: &str) -> Result<Option<TenantReport>, Error> {
         self.try_each("read the tenant", |address| self.client.tenant_report(address, name))
             .await
@@ -82,61 +79,9 @@ impl ShardMembers {
             .await
     }
 
-    /// Replaces the tenant's configuration, all its grants and its weight.
-    pub async fn put(
-        &self,
-        name: &str,
-        config: &TenantConfig,
-        access: &TenantAccess,
-        weight: Weight,
-        _: Confirmation,
-    ) -> Result<TenantReport, Error> {
-        let put = |address| self.client.put_tenant_with_weight(address, name, config, access, weight);
-        self.change("put the tenant", name, put).await
-    }
-
-    /// Revokes access to a tenant and keeps its data.
-    pub async fn release(&self, TenantStatus { name, config, .. }: &TenantStatus, _: Confirmation) -> Result<(), Error> {
-        let release = |address| self.client.delete_tenant(address, name, &config.uid, DeleteMode::Release);
-        self.change("release the tenant", name, release).await?;
-        tracing::info!(
-            tenant = config.owner,
-            name,
-            shard = self.shard,
-            "released the tenant; its data is retained"
-        );
-        Ok(())
-    }
-
-    /// Deletes a tenant and its data.
-    pub async fn destroy(&self, TenantStatus { name, config, .. }: &TenantStatus, _: Confirmation) -> Result<(), Error> {
-        let delete = |address| self.client.delete_tenant(address, name, &config.uid, DeleteMode::Delete);
-        match self.change("delete the tenant", name, delete).await {
-            Ok(()) => tracing::info!(tenant = config.owner, name, "deleted the tenant's data"),
-            // Another Tenant owns the name by now, so this one's data is already deleted.
-            Err(Error::Member { source, .. }) if source.code() == Some(Code::Conflict) => {}
-            Err(error) => return Err(error),
-        }
-        Ok(())
-    }
-
-    /// Changes a tenant. Fails with [`Error::Moving`] if a move prevents that, which says nothing about the health of the shard.
-    async fn change<T, F, A>(&self, action: &str, name: &str, request: F) -> Result<T, Error>
-    where
-        F: Fn(SocketAddr) -> A,
-        A: Future<Output = Result<T, admin::Error>>,
-    {
-        let result = self.try_each(action, request).await;
-        if result.as_ref().is_err_and(is_overloaded) && Box::pin(self.tenant(name)).await?.is_some_and(|stored| stored.departure.is_some())
-        {
-            return Err(Error::Moving);
-        }
-        result
-    }
-
     /// Tries each member in order until one succeeds or fails with a non-retryable error. Returns the last error otherwise, but a
     /// member that is down does not hide the `overloaded` of another.
-    async fn try_each<T, F, A>(&self, action: &str, request: F) -> Result<T, Error>
+    pub async fn try_each<T, F, A>(&self, action: &str, request: F) -> Result<T, Error>
     where
         F: Fn(SocketAddr) -> A,
         A: Future<Output = Result<T, admin::Error>>,
@@ -170,7 +115,7 @@ impl ShardMembers {
     }
 }
 
-fn is_overloaded(error: &Error) -> bool {
+pub fn is_overloaded(error: &Error) -> bool {
     matches!(error, Error::Member { source, .. } if source.code() == Some(Code::Overloaded))
 }
 

@@ -190,7 +190,7 @@ mod tests {
     use crate::tenant::{
         fixtures::{cluster, stored_with_grants, tenant},
         names::TenantNames,
-        status::outcome::Acceptance,
+        validate::acceptance::Acceptance,
     };
 
     fn accepted(tenant: &Tenant) -> ApplyOutcome {

@@ -1,4 +1,4 @@
-//! Results of the placement and apply steps, from which status is built.
+//! The result of the apply step, from which status is built.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -13,7 +13,7 @@ use crate::{
     error::{Error, chain},
     tenant::{
         names::TenantNames,
-        validate::{password::Passwords, rejection::TenantRejection},
+        validate::{acceptance::Acceptance, password::Passwords},
     },
 };
 
@@ -85,25 +85,6 @@ pub struct GrantSecrets {
     pub passwords: Passwords,
 }
 
-/// Whether the cluster accepts the tenant.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Acceptance {
-    Accepted,
-    Rejected(TenantRejection),
-    /// The cluster is unavailable, for this reason.
-    Unknown(String),
-    /// The cluster is paused, so nothing is written to it.
-    Paused,
-    /// The cluster's members are stopped on purpose.
-    Hibernated,
-    /// The tenant is not placed until this KvRestore has ended.
-    Restoring(String),
-    /// The tenant is not placed until this KvRestore has promoted it.
-    Standby(String),
-    /// A step failed with this error before acceptance was decided.
-    Failed(String),
-}
-
 /// Progress of the Tenant's current generation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConfigProgress {
@@ -160,6 +141,12 @@ impl ApplyOutcome {
         let mut outcome = ApplyOutcome::new(Acceptance::Failed(chain(&error)), None, tenant, names);
         outcome.failure = Some(error);
         outcome
+    }
+
+    /// Sets the requeue delay, unless there already is one.
+    pub fn or_requeue(mut self, delay: Duration) -> Self {
+        self.report.requeue.get_or_insert(delay);
+        self
     }
 }
 

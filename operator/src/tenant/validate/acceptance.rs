@@ -1,0 +1,22 @@
+//! The states of a Tenant's Accepted condition.
+
+use super::rejection::TenantRejection;
+
+/// Whether the cluster accepts the tenant.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Acceptance {
+    Accepted,
+    Rejected(TenantRejection),
+    /// The cluster is unavailable, for this reason.
+    Unknown(String),
+    /// The cluster is paused, so nothing is written to it.
+    Paused,
+    /// The cluster's members are stopped on purpose.
+    Hibernated,
+    /// The tenant is not placed until this KvRestore has ended.
+    Restoring(String),
+    /// The tenant is not placed until this KvRestore has promoted it.
+    Standby(String),
+    /// A step failed with this error before acceptance was decided.
+    Failed(String),
+}

@@ -24,7 +24,7 @@ prepare: [[dev/cargo, build, --bin, kvnode]]
 ---
 name: an-abandoned-long-pop-is-sealed
 proves: a long pop takes nothing if its client leaves before the seal
-file: node/core/src/app/long_write/lock.rs
+file: node/core/src/app/collections/long_write/lock.rs
 find: "if !is_wanted() {"
 replace: "if !is_wanted() && false {"
 check: [dev/pytest, tests/redis/long_writes/test_blocked_clients.py, -k, long_pop]

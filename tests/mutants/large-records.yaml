@@ -8,7 +8,7 @@ check: [dev/pytest, tests/redis/test_large_records.py, -k, one_byte_above]
 ---
 name: an-export-mixes-revisions-of-a-collection
 proves: all parts of a collection are from one revision
-file: node/core/src/app/parts.rs
+file: node/core/src/app/collections/parts.rs
 find: "current.revision == header.revision"
 replace: "current.revision >= header.revision"
 prepare: [[make, programs]]
@@ -16,7 +16,7 @@ check: [dev/pytest, tests/redis/test_large_records.py, -k, slow_export]
 ---
 name: a-stalled-export-keeps-its-view
 proves: a slow client cannot keep all later writes in memory
-file: node/core/src/app/parts.rs
+file: node/core/src/app/collections/parts.rs
 find: "!is_old(view)"
 replace: "!is_old(view) || true"
 prepare: [[make, programs]]
@@ -24,7 +24,7 @@ check: [dev/pytest, tests/redis/test_large_records.py, -k, slow_export]
 ---
 name: a-cut-import-stores-a-part
 proves: a collection is stored only with all its parts
-file: node/core/src/app/draft.rs
+file: node/core/src/app/collections/draft.rs
 find: "next == Some(Progress { part: parts, piece: 0 })"
 replace: "next <= Some(Progress { part: parts, piece: 0 })"
 prepare: [[make, programs]]
@@ -32,7 +32,7 @@ check: [dev/pytest, tests/redis/test_large_records.py, -k, cut_import]
 ---
 name: an-import-skips-a-missing-part
 proves: the parts of a collection have no gap
-file: node/core/src/app/draft.rs
+file: node/core/src/app/collections/draft.rs
 find: "next != piece.start"
 replace: "next > piece.start"
 prepare: [[make, programs]]
@@ -48,7 +48,7 @@ check: [dev/pytest, tests/redis/test_large_records.py, -k, cut_import]
 ---
 name: a-draft-takes-another-key
 proves: the id of an upload gives no access to the elements of another key
-file: node/core/src/app/draft.rs
+file: node/core/src/app/collections/draft.rs
 find: "{key}\\0{upload}"
 replace: "{upload}"
 prepare: [[make, programs]]
@@ -56,7 +56,7 @@ check: [dev/pytest, tests/redis/test_large_records.py, -k, upload_continues]
 ---
 name: a-scan-returns-a-damaged-collection
 proves: a damaged collection is an error in a scan
-file: node/core/src/app/omission.rs
+file: node/core/src/app/collections/omission.rs
 find: "&& self.needs_values()"
 replace: "&& false"
 prepare: [[make, programs]]

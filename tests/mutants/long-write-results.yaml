@@ -9,7 +9,7 @@ environment: {KVFLEET_SEEDS: "35"}
 ---
 name: a-long-write-sweeps-nothing
 proves: flushed and expired records leave their quota to a long write
-file: node/core/src/app/long_write/quota.rs
+file: node/core/src/app/collections/long_write/quota.rs
 find: "while swept == SweepResult::Progress && may_lack_quota() {"
 replace: "while may_lack_quota() && false {"
 check: [dev/pytest, tests/redis/long_writes/test_quotas.py, -k, quota_to_a_write]
@@ -17,7 +17,7 @@ prepare: [[dev/cargo, build, --bin, kvnode]]
 ---
 name: a-cache-stays-above-its-quota
 proves: a cache is within its quota when a long write is acknowledged
-file: node/core/src/app/long_write/quota.rs
+file: node/core/src/app/collections/long_write/quota.rs
 find: "while must_shrink() && write.may_grow() {"
 replace: "while must_shrink() && false {"
 check: [dev/pytest, tests/redis/long_writes/test_quotas.py, -k, cache_is_within]

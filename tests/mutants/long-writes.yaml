@@ -56,7 +56,7 @@ check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, 'pages::long_w
 ---
 name: a-read-sees-half-a-long-write
 proves: reads wait for the last slice
-file: node/core/src/app/long_write.rs
+file: node/core/src/app/collections/long_write.rs
 find: "if !view.is_locked(tenant) {"
 replace: "if true {"
 check: [dev/pytest, tests/redis/test_long_writes.py, -k, all_or_nothing]

@@ -100,7 +100,7 @@ check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "http::tests::s
 ---
 name: a-slice-ends-its-range-delete
 proves: a range delete hides its records until the last slice
-file: node/core/src/app/reap.rs
+file: node/core/src/app/reclaim/reap.rs
 find: "hidden.keys.first().or(hidden.next.as_ref()).cloned()"
 replace: "hidden.next.clone()"
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "http::tests::slices::sliced_range"]

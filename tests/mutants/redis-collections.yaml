@@ -60,7 +60,7 @@ check: [dev/pytest, tests/redis/test_collections.py, -x, -k, long_removal]
 ---
 name: deleted-pages-pile-up
 proves: a tenant that adds pages reaps its unowned ones first
-file: node/core/src/app/page_debt.rs
+file: node/core/src/app/collections/page_debt.rs
 find: "debt >= MIN_DEBT_BYTES"
 replace: "debt >= MIN_DEBT_BYTES << 20"
 prepare: [[make, programs]]

@@ -16,7 +16,7 @@ check: [dev/pytest, tests/redis/test_large_results.py, -x, -k, is_independent]
 ---
 name: refused-result-keeps-its-draft
 proves: a refused result frees its pages
-file: node/core/src/app/staged_pages.rs
+file: node/core/src/app/collections/staged_pages.rs
 find: "} else if !drafts.is_empty() {"
 replace: "} else if drafts.is_empty() {"
 prepare: [[dev/cargo, build, --bin, kvnode]]
@@ -32,7 +32,7 @@ check: [dev/pytest, tests/redis/test_credentials.py, -x, -k, rules_cover]
 ---
 name: draft-evicts
 proves: a refused result evicts nothing
-file: node/core/src/app/staged_pages.rs
+file: node/core/src/app/collections/staged_pages.rs
 find: "exemption: Exemption::Stages,"
 replace: "exemption: Exemption::None,"
 prepare: [[dev/cargo, build, --bin, kvnode]]

@@ -4,7 +4,11 @@
 use kvfleet_api::Code;
 use tokio::time::Instant;
 
-use super::{eviction::Eviction, failure, service::App, sweep::SweepResult};
+use super::{
+    failure,
+    reclaim::{eviction::Eviction, sweep::SweepResult},
+    service::App,
+};
 use crate::{
     protocol::problem::Failure,
     raft::ForwardCost,

@@ -14,7 +14,7 @@ use super::{
     failure,
     principal::Principal,
     read::{ReadInfo, ReadOptions},
-    reap::reap,
+    reclaim::reap::reap,
     service::App,
 };
 use crate::{

@@ -19,11 +19,11 @@ use super::{
     action::{Action, Keys, Verb},
     admission::{Admission, Freshness},
     blocking::{acquire_slot, blocking, read_in_slot},
+    collections::omission::IntactPage,
     failure,
     memory::{TenantMemory, UNTRACKED_BYTES, memory_exhausted, try_wait_slot},
-    omission::IntactPage,
     principal::Principal,
-    read_tracking::TrackedPage,
+    reclaim::read_tracking::TrackedPage,
     service::App,
 };
 use crate::{

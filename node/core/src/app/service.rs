@@ -5,7 +5,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 use kvfleet_api::Code;
 use tokio::time::Instant;
 
-use super::{blocking::ReadPools, memory, principal::Principal, sweep::Sweeper};
+use super::{blocking::ReadPools, memory, principal::Principal, reclaim::sweep::Sweeper};
 use crate::{
     auth::{Authenticator, PasswordHasher},
     changefeed::Feeds,

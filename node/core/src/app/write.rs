@@ -16,8 +16,8 @@ use super::{
     memory::UNTRACKED_BYTES,
     principal::Principal,
     read::{CountAs, GetResult, ReadOptions},
+    reclaim::sweep::SweepResult,
     service::App,
-    sweep::SweepResult,
 };
 use crate::{
     protocol::problem::Failure,

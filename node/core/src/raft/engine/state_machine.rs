@@ -7,7 +7,7 @@
 //! openraft delivers an entry as soon as a quorum has it, which need not include this member. The entry is applied only once it is durable
 //! locally, so that after a power failure the state machine is never ahead of the log.
 
-mod full_disk;
+mod apply;
 pub(crate) mod input;
 pub(crate) mod progress;
 #[cfg(test)]
@@ -22,7 +22,7 @@ use openraft::{
 };
 use tokio::sync::{mpsc, oneshot, watch};
 
-use self::{full_disk::ReopenBackoff, progress::ApplyProgress};
+use self::{apply::ReopenBackoff, progress::ApplyProgress};
 use super::{
     log_store::{DurableEnd, LogStore, ProposalLoader},
     snapshot::{self, Snapshot, SnapshotContents, SnapshotMeta},
@@ -136,7 +136,7 @@ async fn run<S: Store>(
     while let Some(work) = queue.recv().await {
         let failed = match work {
             Work::Apply(entries, done) => {
-                let outcome = full_disk::apply(&mut machine, &entries, progress, &mut backoff);
+                let outcome = apply::apply(&mut machine, &entries, progress, &mut backoff);
                 if let Err(error) = &outcome
                     && let Some(error) = error.get_ref().and_then(|error| error.downcast_ref())
                 {
@@ -148,14 +148,14 @@ async fn run<S: Store>(
                 let started = machine.start_persist(|view| {
                     reply(done, Ok(view));
                 });
-                let recovered = started.or_else(|error| full_disk::recover(&mut machine, error, progress, &mut backoff));
+                let recovered = started.or_else(|error| apply::recover(&mut machine, error, progress, &mut backoff));
                 if let Err(error) = &recovered {
                     tracing::error!(error = error as &dyn std::error::Error, "cannot flush the state machine");
                 }
                 recovered.is_err()
             }
             Work::Persist(done) => {
-                let outcome = full_disk::persist(&mut machine, progress, &mut backoff);
+                let outcome = apply::persist(&mut machine, progress, &mut backoff);
                 reply(done, outcome.map(|()| machine.views().latest()))
             }
             Work::Install(contents, done) => reply(done, install(&mut machine, contents).map_err(io::Error::other)),

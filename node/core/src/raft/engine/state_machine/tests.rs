@@ -14,7 +14,7 @@ use kvfleet_local_cluster::wait;
 use openraft::storage::{RaftSnapshotBuilder as _, RaftStateMachine as _};
 
 use super::{
-    full_disk::{self, ReopenBackoff},
+    apply::{self, ReopenBackoff},
     progress::ApplyProgress,
 };
 use crate::{
@@ -136,7 +136,7 @@ impl Fixture {
     }
 
     fn apply(&mut self, entries: &[Entry]) -> Vec<Response> {
-        full_disk::apply(&mut self.machine, entries, &self.progress, &mut self.backoff).unwrap()
+        apply::apply(&mut self.machine, entries, &self.progress, &mut self.backoff).unwrap()
     }
 }
 

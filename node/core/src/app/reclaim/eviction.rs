@@ -6,8 +6,8 @@
 
 use tokio::time::Instant;
 
-use super::{failure, service::App};
 use crate::{
+    app::{failure, service::App},
     protocol::problem::Failure,
     state::{Capacity, Operation, Tenant, Write},
 };
@@ -16,17 +16,17 @@ use crate::{
 const GROWTH_FACTOR: u64 = 4;
 
 /// The records to evict for one write.
-pub(super) struct Eviction<'a> {
+pub(in crate::app) struct Eviction<'a> {
     write: &'a Write,
     needed: Capacity,
     /// The leader's last list.
-    pub(super) victims: Option<Vec<String>>,
+    pub(in crate::app) victims: Option<Vec<String>>,
 }
 
 impl App {
     /// Chooses the first victims for a write that needs `bytes`. Returns `None` if the write cannot add data. The write is all
     /// or a slice of `whole`, whose keys are never chosen.
-    pub(super) async fn plan_eviction<'a>(
+    pub(in crate::app) async fn plan_eviction<'a>(
         &self,
         tenant: &Tenant,
         write: &Write,
@@ -60,7 +60,7 @@ impl App {
     }
 
     /// Requests victims for more capacity. Returns false if the leader names the same ones again.
-    pub(super) async fn evict_more(&self, eviction: &mut Eviction<'_>, deadline: Instant) -> Result<bool, Failure> {
+    pub(in crate::app) async fn evict_more(&self, eviction: &mut Eviction<'_>, deadline: Instant) -> Result<bool, Failure> {
         eviction.needed = grow(eviction.needed);
         let victims = self.victims(eviction, deadline).await?;
         let previous = eviction.victims.replace(victims);

@@ -19,12 +19,12 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use super::{
-    blocking::{ReadPools, acquire_slot, blocking, read_in_slot},
-    failure,
-    reap::reap,
-};
+use super::reap::reap;
 use crate::{
+    app::{
+        blocking::{ReadPools, acquire_slot, blocking, read_in_slot},
+        failure,
+    },
     locked::Locked,
     protocol::problem::Failure,
     raft::{self, Group},
@@ -39,7 +39,7 @@ const REAP_STEP_TIME: std::time::Duration = std::time::Duration::from_millis(100
 
 /// The result of one sweep of a tenant's records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum SweepResult {
+pub(in crate::app) enum SweepResult {
     /// Records were removed, and more may remain.
     Progress,
     /// No expired record remains.
@@ -49,7 +49,7 @@ pub(super) enum SweepResult {
 }
 
 /// Runs on-demand sweeps for all tenants.
-pub(super) struct Sweeper {
+pub(in crate::app) struct Sweeper {
     group: Group,
     pools: Arc<ReadPools>,
     flights: Locked<HashMap<TenantId, Arc<SingleFlight>>>,
@@ -65,7 +65,7 @@ struct SingleFlight {
 }
 
 impl Sweeper {
-    pub(super) fn new(group: Group, pools: Arc<ReadPools>) -> Self {
+    pub(in crate::app) fn new(group: Group, pools: Arc<ReadPools>) -> Self {
         Sweeper {
             group,
             pools,
@@ -75,7 +75,7 @@ impl Sweeper {
     }
 
     /// Sweeps some of the tenant's expired records, or shares the result of a concurrent sweep.
-    pub(super) async fn sweep(&self, tenant: TenantId, deadline: Instant) -> Result<SweepResult, Failure> {
+    pub(in crate::app) async fn sweep(&self, tenant: TenantId, deadline: Instant) -> Result<SweepResult, Failure> {
         let flight = self.flight(tenant);
         flight.run(deadline, self.sweep_step(tenant, deadline)).await
     }

@@ -1,5 +1,7 @@
-//! Recovers a store that fails because the disk is full or the process has no file descriptors. Both conditions are transient. Free space
-//! is checked before a command is proposed, never here: the result of applying must not depend on this member's disk.
+//! Applies committed entries to the state machine, and makes its state durable.
+//!
+//! The store is recovered if it fails because the disk is full or the process has no file descriptors. Both conditions are transient. Free
+//! space is checked before a command is proposed, never here: the result of applying must not depend on this member's disk.
 //!
 //! After a failed commit the storage engine accepts nothing until it is reopened. It is reopened in place, while the process keeps voting,
 //! appending to its log and serving its last view. Reopening has to wait until readers have released the files.

@@ -4,8 +4,8 @@
 use kvfleet_api::Code;
 use tokio::time::Instant;
 
-use super::{failure, propose::WriteOutcome, service::App};
 use crate::{
+    app::{failure, propose::WriteOutcome, service::App},
     limits::slicer::{Slicer, count_within},
     protocol::problem::Failure,
     raft::ForwardCost,
@@ -24,11 +24,11 @@ fn sizes(pages: &[PageWrite]) -> impl ExactSizeIterator<Item = u64> {
     pages.iter().map(PageWrite::bytes)
 }
 
-pub(super) fn is_large_and_new(put: &PutPaged) -> bool {
+pub(in crate::app) fn is_large_and_new(put: &PutPaged) -> bool {
     put.paged.id == 0 && put.growth > 0 && count_within(MAX_SLICE, sizes(&put.pages)) < put.pages.len()
 }
 
-pub(super) fn is_needed(write: &Write) -> bool {
+pub(in crate::app) fn is_needed(write: &Write) -> bool {
     let large = write
         .operations
         .iter()
@@ -37,17 +37,17 @@ pub(super) fn is_needed(write: &Write) -> bool {
     write.exemption == Exemption::None && (1..=free_parts).contains(&large.count())
 }
 
-pub(super) struct StagedWrite<'a> {
-    pub(super) app: &'a App,
-    pub(super) tenant: &'a Tenant,
-    pub(super) whole: &'a Write,
-    pub(super) cost: ForwardCost,
-    pub(super) deadline: Instant,
+pub(in crate::app) struct StagedWrite<'a> {
+    pub(in crate::app) app: &'a App,
+    pub(in crate::app) tenant: &'a Tenant,
+    pub(in crate::app) whole: &'a Write,
+    pub(in crate::app) cost: ForwardCost,
+    pub(in crate::app) deadline: Instant,
 }
 
 impl StagedWrite<'_> {
     /// Has the outcome of the write itself, except that the number of a refused operation counts the drafts too.
-    pub(super) async fn commit(self) -> Result<WriteOutcome, Failure> {
+    pub(in crate::app) async fn commit(self) -> Result<WriteOutcome, Failure> {
         let mut drafts = Vec::new();
         let mut outcome = self.stage_and_name(&mut drafts).await;
         if let Ok(WriteOutcome::Applied { results, .. }) = &mut outcome {

@@ -13,16 +13,16 @@ use bytes::Bytes;
 use kvfleet_api::{Code, export::parts::PART_BYTES};
 use tokio::time::{Instant, sleep};
 
-use super::{
-    action::{Action, Keys, Verb},
-    blocking::{acquire_slot, blocking, read_in_slot},
-    memory::memory_exhausted,
-    omission::tree_failure,
-    principal::Principal,
-    read::{PageResult, ReadInfo, ReadOptions},
-    service::App,
-};
+use super::omission::tree_failure;
 use crate::{
+    app::{
+        action::{Action, Keys, Verb},
+        blocking::{acquire_slot, blocking, read_in_slot},
+        memory::memory_exhausted,
+        principal::Principal,
+        read::{PageResult, ReadInfo, ReadOptions},
+        service::App,
+    },
     limits::fair_share::Share,
     protocol::problem::Failure,
     runtime::memory::MemoryBudget,

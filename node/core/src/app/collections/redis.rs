@@ -3,13 +3,11 @@
 use tokio::time::Instant;
 
 use super::{
-    blocking::blocking,
     long_write::is_long_write,
-    propose::WriteOutcome,
-    service::App,
     staged_pages::{self, StagedWrite},
 };
 use crate::{
+    app::{blocking::blocking, propose::WriteOutcome, service::App},
     limits::scheduler::Work,
     protocol::problem::Failure,
     raft::{ForwardCost, LeaderLocator, ReadPoint},

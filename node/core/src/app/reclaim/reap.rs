@@ -9,7 +9,7 @@ use crate::{
 };
 
 /// Removes `hidden`, in slices that end before `finish_by`. Returns the response to the last one.
-pub(super) async fn reap(
+pub(in crate::app) async fn reap(
     group: &Group,
     tenant: TenantId,
     mut hidden: HiddenKeys,

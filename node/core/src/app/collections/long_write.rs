@@ -11,8 +11,9 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 use self::{limits::TEST_SLICE, lock::Turn};
-use super::{failure, page_debt, propose::WriteOutcome, service::App, staged_pages, sweep::SweepResult};
+use super::{page_debt, staged_pages};
 use crate::{
+    app::{failure, propose::WriteOutcome, reclaim::sweep::SweepResult, service::App},
     protocol::problem::Failure,
     raft::ReadPoint,
     state::{Operation, PageWrite, Refusal, TenantId, View, Write},
@@ -76,7 +77,7 @@ impl App {
     }
 
     /// Returns `view`, or a later one if a long write has locked the tenant in it.
-    pub(super) async fn unlocked_view(&self, view: Arc<View>, tenant: TenantId, deadline: Instant) -> Result<Arc<View>, Failure> {
+    pub(in crate::app) async fn unlocked_view(&self, view: Arc<View>, tenant: TenantId, deadline: Instant) -> Result<Arc<View>, Failure> {
         if !view.is_locked(tenant) {
             return Ok(view);
         }

@@ -7,12 +7,12 @@ use crate::{
 };
 
 /// A page that reports each added record as read.
-pub(super) struct TrackedPage<'p, P> {
-    pub(super) page: &'p mut P,
-    pub(super) group: &'p Group,
-    pub(super) tenant: TenantId,
+pub(in crate::app) struct TrackedPage<'p, P> {
+    pub(in crate::app) page: &'p mut P,
+    pub(in crate::app) group: &'p Group,
+    pub(in crate::app) tenant: TenantId,
     /// The revision of the view being read.
-    pub(super) revision: u64,
+    pub(in crate::app) revision: u64,
 }
 
 impl<P: PageSink> PageSink for TrackedPage<'_, P> {

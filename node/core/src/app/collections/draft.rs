@@ -10,18 +10,19 @@ use ring::digest::{SHA256, digest};
 use tokio::time::Instant;
 
 use self::piece::{DRAFT_TTL_MS, MAX_WRITE_BYTES, PiecePlan, progress_of};
-use super::{
-    action::{Action, Keys},
-    admission::Admission,
-    blocking::blocking,
-    failure,
-    principal::Principal,
-    propose::WriteOutcome,
-    read::ReadOptions,
-    service::App,
-    write::check_sizes,
-};
+
 use crate::{
+    app::{
+        action::{Action, Keys},
+        admission::Admission,
+        blocking::blocking,
+        failure,
+        principal::Principal,
+        propose::WriteOutcome,
+        read::ReadOptions,
+        service::App,
+        write::check_sizes,
+    },
     protocol::problem::Failure,
     raft::{ForwardCost, ReadPoint},
     state::{Condition, Delete, Header, OpOutcome, Operation, Put, PutPaged, Refusal, Write, WritePart, draft_key},

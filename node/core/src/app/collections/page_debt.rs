@@ -5,8 +5,8 @@
 
 use tokio::time::Instant;
 
-use super::{blocking::blocking, failure, service::App};
 use crate::{
+    app::{blocking::blocking, failure, service::App},
     protocol::problem::Failure,
     raft::ForwardCost,
     state::{Command, Operation, Response, TenantId, WorkLimit, Write},
@@ -18,7 +18,7 @@ const BYTES_PER_PAGE: u64 = 256;
 const MIN_DEBT_BYTES: u64 = WorkLimit::STEP.rows as u64 * BYTES_PER_PAGE;
 
 /// Returns the bytes that a write may add to paged collections.
-pub(super) fn added_bytes(write: &Write) -> u64 {
+pub(in crate::app) fn added_bytes(write: &Write) -> u64 {
     let added = |operation: &Operation| match operation {
         Operation::PutPaged(put) if put.paged.id == 0 => put.paged.bytes,
         Operation::PutPaged(put) => put.growth,
@@ -30,7 +30,7 @@ pub(super) fn added_bytes(write: &Write) -> u64 {
 
 impl App {
     /// Takes at most half of the time until `deadline`. The next write pays the rest of the debt.
-    pub(super) async fn pay_page_debt(&self, tenant: TenantId, added_bytes: u64, deadline: Instant) {
+    pub(in crate::app) async fn pay_page_debt(&self, tenant: TenantId, added_bytes: u64, deadline: Instant) {
         let deadline = deadline - deadline.saturating_duration_since(Instant::now()) / 2;
         let mut debt = self.change_page_debt(tenant, added_bytes.cast_signed());
         while debt >= MIN_DEBT_BYTES && Instant::now() < deadline {

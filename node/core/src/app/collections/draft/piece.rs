@@ -10,7 +10,7 @@ use kvfleet_collections::{
 };
 
 use crate::{
-    app::omission::tree_failure,
+    app::collections::omission::tree_failure,
     limits::scheduler,
     protocol::problem::Failure,
     raft::ReadPoint,

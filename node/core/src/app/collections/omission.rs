@@ -26,7 +26,7 @@ pub fn require_value(key: &str, record: &Record) -> Result<(), Failure> {
 }
 
 /// Names the key, because a scan or an export covers many.
-pub(super) fn tree_failure(key: &str, error: Error) -> Failure {
+pub(in crate::app) fn tree_failure(key: &str, error: Error) -> Failure {
     let Failure(mut problem) = match error {
         Error::Aborted(problem) => Failure(problem),
         Error::Reply(text) => Failure::new(Code::Internal, text),
@@ -36,9 +36,9 @@ pub(super) fn tree_failure(key: &str, error: Error) -> Failure {
 }
 
 /// A page that ends before a damaged collection. The read that starts with that collection then fails.
-pub(super) struct IntactPage<P> {
-    pub(super) page: P,
-    pub(super) damage: Option<Failure>,
+pub(in crate::app) struct IntactPage<P> {
+    pub(in crate::app) page: P,
+    pub(in crate::app) damage: Option<Failure>,
 }
 
 impl<P: PageSink> PageSink for IntactPage<P> {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use kvfleet_client::data::Record;
-use kvfleet_proof::history::{Connection, Reply};
+use kvfleet_faults::history::{Connection, Reply};
 use serde_json::{Map, Value, json};
 use tokio::time::sleep;
 

@@ -25,4 +25,4 @@ pub mod records;
 pub mod trend;
 pub mod wait;
 
-pub use kvfleet_proof::time_limit;
+pub use kvfleet_faults::time_limit;

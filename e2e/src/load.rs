@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use anyhow::Result;
 use kvfleet_client::data::Client;
-use kvfleet_proof::{
+use kvfleet_faults::{
     history::{self, History, KeyMode, Load, OpMix, OpRecord, OpResult, Recorder, Workload},
     linearizability::Request,
     rng::{self, SeededRng},

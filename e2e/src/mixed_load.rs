@@ -12,7 +12,7 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use kvfleet_client::data::{Client, Operation, Record};
-use kvfleet_proof::{
+use kvfleet_faults::{
     history::{self, Connection, Load, Recorder, RedisClients, Workload},
     rng::SeededRng,
 };
@@ -129,7 +129,7 @@ fn check_ledger(ledger: &Ledger, found: &[Record]) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use kvfleet_proof::{
+    use kvfleet_faults::{
         history::{OpRecord, OpResult},
         linearizability::{Condition, Request},
     };

@@ -20,7 +20,7 @@ use kvfleet_e2e::{
     trend::Trend,
     wait,
 };
-use kvfleet_proof::rng::{self, SeededRng};
+use kvfleet_faults::rng::{self, SeededRng};
 use serde_json::{Value, json};
 
 const CLUSTER: &str = "kvcluster/soak";

@@ -4,7 +4,7 @@ file: node/state/src/storage/fjall_store.rs
 find: "Self::open_with(directory, OnInconsistency::Refuse)"
 replace: "Self::open_with(directory, OnInconsistency::Open)"
 prepare: [[make, programs]]
-check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, "damaged_journal_is_rebuilt"]
+check: [cargo, test, --locked, -p, kvfleet-faults, --test, faults, --, "damaged_journal_is_rebuilt"]
 ---
 name: tables-may-be-ahead-of-the-journal
 proves: a store is refused if a table has a batch that the journal has lost
@@ -96,7 +96,7 @@ file: node/src/lifecycle/stores.rs
 find: "log.purged().is_none() && log.last().is_some()"
 replace: "log.last().is_some()"
 prepare: [[make, programs]]
-check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, "sole_voter_that_cannot_rebuild"]
+check: [cargo, test, --locked, -p, kvfleet-faults, --test, faults, --, "sole_voter_that_cannot_rebuild"]
 ---
 name: a-sole-voter-confirms-its-own-rows
 proves: a sole voter's damaged rows do not reach a new member

@@ -4,7 +4,7 @@ file: backup/src/mover/attempt.rs
 find: "if stage.copy_last_increments(until_ms).await?"
 replace: "if (until_ms > 0 || stage.copy_last_increments(until_ms).await?)"
 prepare: [[make, programs]]
-check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, "moves::"]
+check: [cargo, test, --locked, -p, kvfleet-faults, --test, faults, --, "moves::"]
 environment: {KVFLEET_SEED: "1"}
 minutes: 10
 ---
@@ -14,7 +14,7 @@ file: node/state/src/state/view/carried.rs
 find: "if !page.pass.is_in_accounts && self"
 replace: "if freeze.is_none() && !page.pass.is_in_accounts && self"
 prepare: [[make, programs]]
-check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, "moves::"]
+check: [cargo, test, --locked, -p, kvfleet-faults, --test, faults, --, "moves::"]
 environment: {KVFLEET_MOVES: "24", KVFLEET_SEED: "1"}
 minutes: 10
 ---

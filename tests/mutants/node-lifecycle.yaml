@@ -56,7 +56,7 @@ file: node/src/lifecycle/disk_monitor.rs
 find: "    sockets::shut_down_all();\n"
 replace: ""
 prepare: [[make, programs]]
-check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, "gaps::a_leader_whose_disk_freezes"]
+check: [cargo, test, --locked, -p, kvfleet-faults, --test, faults, --, "gaps::a_leader_whose_disk_freezes"]
 fails_with: the subscriber's connection is still open
 minutes: 10
 ---
@@ -66,4 +66,4 @@ file: node/state/src/resources/threads.rs
 find: limit.map_or(usize::MAX, allowed)
 replace: limit.map_or(usize::MAX, |_| usize::MAX)
 prepare: [[make, programs]]
-check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, "resize::memory_limit_bounds_the_threads"]
+check: [cargo, test, --locked, -p, kvfleet-faults, --test, faults, --, "resize::memory_limit_bounds_the_threads"]

@@ -25,7 +25,7 @@ file: node/core/src/raft/read/linearizable.rs
 find: "terms.confirm(core).await"
 replace: "terms.confirm(core).now_or_never().flatten().or(core.views.peek().applied().map(|applied| applied.term))"
 prepare: [[make, programs]]
-check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, "pauses::a_leader_that_was_stopped_serves_no_stale_read"]
+check: [cargo, test, --locked, -p, kvfleet-faults, --test, faults, --, "pauses::a_leader_that_was_stopped_serves_no_stale_read"]
 environment: {KVFLEET_FREEZES: "40"}
 minutes: 10
 ---
@@ -135,7 +135,7 @@ file: node/core/src/raft/leadership/disk_stall.rs
 find: is_stalled || self.leads_stalled_quorum()
 replace: is_stalled || (self.leads_stalled_quorum() && is_stalled)
 prepare: [[make, programs]]
-check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, "pauses::followers_that_pause_together"]
+check: [cargo, test, --locked, -p, kvfleet-faults, --test, faults, --, "pauses::followers_that_pause_together"]
 ---
 name: forwarded-requests-bypass-the-rate-limit
 proves: the leader counts the requests that other members forward, so a tenant's rate limit applies once

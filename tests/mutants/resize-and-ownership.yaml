@@ -4,7 +4,7 @@ file: node/src/lifecycle/memory_limit.rs
 find: "memory::update_limit(limit);"
 replace: "memory::update_limit(memory::limit());"
 prepare: [[make, programs]]
-check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, "resize::member_reports"]
+check: [cargo, test, --locked, -p, kvfleet-faults, --test, faults, --, "resize::member_reports"]
 fails_with: 'reports a stale limit'
 ---
 name: row-cache-ignores-a-resize
@@ -13,7 +13,7 @@ file: node/state/src/storage/maintenance.rs
 find: "engine.row_cache.resize(MemoryBudget::current().row_cache);"
 replace: "engine.row_cache.resize(MemoryBudget::for_limit(2 << 30).row_cache);"
 prepare: [[make, programs]]
-check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, "resize::caches_stay"]
+check: [cargo, test, --locked, -p, kvfleet-faults, --test, faults, --, "resize::caches_stay"]
 fails_with: 'killed at its lowered limit'
 ---
 name: block-cache-is-not-counted-after-a-resize

@@ -41,7 +41,7 @@ file: node/core/src/net/connections/limiter/memory.rs
 find: "requests / 4 * 3"
 replace: "requests * 100"
 prepare: [[dev/cargo, build, --bin, kvnode]]
-check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, careless]
+check: [cargo, test, --locked, -p, kvfleet-faults, --test, faults, --, careless]
 minutes: 10
 ---
 name: send-buffers-grow-freely
@@ -50,5 +50,5 @@ file: node/core/src/net/connections/buffers.rs
 find: "lowat(UNSENT_BYTES)"
 replace: "lowat(1_000 * UNSENT_BYTES)"
 prepare: [[dev/cargo, build, --bin, kvnode]]
-check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, careless]
+check: [cargo, test, --locked, -p, kvfleet-faults, --test, faults, --, careless]
 minutes: 10

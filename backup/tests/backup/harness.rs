@@ -25,7 +25,7 @@ pub const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Polls until `condition` succeeds. Panics with its last error after [`TIMEOUT`].
 pub async fn eventually<T>(condition: impl AsyncFnMut() -> anyhow::Result<T>) -> T {
-    kvfleet_local_cluster::wait::until(TIMEOUT, condition).await.unwrap()
+    kvfleet_harness::wait::until(TIMEOUT, condition).await.unwrap()
 }
 
 /// Returns the revision of the write.

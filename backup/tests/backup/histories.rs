@@ -11,8 +11,8 @@ use kvfleet_backup::{
     merge::{Keep, MergeOptions, MergePlan, Merger, Source, TempSpace, Tombstones},
     repository::keys::Identities,
 };
+use kvfleet_harness::cases;
 use kvfleet_identity::Role;
-use kvfleet_local_cluster::cases;
 use reqwest::Method;
 use serde_json::{Value, json};
 

@@ -8,8 +8,8 @@ use kvfleet_backup::{
     members::{MemberOptions, Members},
 };
 use kvfleet_client::data::PutOptions;
+use kvfleet_harness::cluster::Port;
 use kvfleet_identity::Role;
-use kvfleet_local_cluster::cluster::Port;
 
 use crate::harness::Cluster;
 

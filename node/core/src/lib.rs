@@ -28,7 +28,7 @@ pub mod standalone;
 pub mod telemetry;
 
 #[cfg(test)]
-use kvfleet_local_cluster::time_limit;
+use kvfleet_harness::time_limit;
 
 #[cfg(test)]
 use kvfleet_node_state::fixtures;

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use kvfleet_local_cluster::{group::GroupConfig, ports, process::command, wait::Progress};
+use kvfleet_harness::{group::GroupConfig, ports, process::command, wait::Progress};
 
 use crate::{
     harness::{Cluster, builder},

@@ -6,8 +6,8 @@ use std::{
     sync::Arc,
 };
 
-pub use kvfleet_local_cluster::cluster::Port;
-use kvfleet_local_cluster::cluster::{self, Binary, ClusterBuilder, MemberMetrics};
+pub use kvfleet_harness::cluster::Port;
+use kvfleet_harness::cluster::{self, Binary, ClusterBuilder, MemberMetrics};
 use serde_json::Value;
 
 use crate::{

@@ -8,8 +8,8 @@ use std::{
 };
 
 use anyhow::Context;
+use kvfleet_harness::{group::GroupConfig, wait};
 use kvfleet_identity::TlsMaterial;
-use kvfleet_local_cluster::{group::GroupConfig, wait};
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use serde_json::Value;
 

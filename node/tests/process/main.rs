@@ -38,4 +38,4 @@ mod transfers;
 mod unauthenticated;
 mod write_back;
 
-use kvfleet_local_cluster::time_limit;
+use kvfleet_harness::time_limit;

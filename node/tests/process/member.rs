@@ -9,8 +9,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-pub use kvfleet_local_cluster::wait::TIMEOUT;
-use kvfleet_local_cluster::{
+pub use kvfleet_harness::wait::TIMEOUT;
+use kvfleet_harness::{
     process::{Process, command},
     wait,
 };

@@ -1,6 +1,6 @@
 //! Tests growing, repairing, shrinking and rebuilding a group of processes, through the admin port or with a join token.
 
-use kvfleet_local_cluster::wait::Progress;
+use kvfleet_harness::wait::Progress;
 use serde_json::{Value, json};
 
 use crate::{

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use kvfleet_local_cluster::wait::Progress;
+use kvfleet_harness::wait::Progress;
 
 use crate::{
     harness::{Cluster, Port},

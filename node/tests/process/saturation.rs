@@ -65,7 +65,7 @@ fn saturated_data_port_affects_neither_leadership_nor_health_port() {
 fn saturate(cluster: &Cluster, leader: usize) -> Duration {
     let (stop, received) = (AtomicBool::new(false), AtomicU64::new(0));
     let slowest = std::thread::scope(|scope| {
-        let load = kvfleet_local_cluster::wait::SetOnDrop(&stop);
+        let load = kvfleet_harness::wait::SetOnDrop(&stop);
         for _ in 0..CONNECTIONS {
             let stream = TcpStream::connect(cluster.address(leader, Port::Data)).expect("a connection");
             scope.spawn(|| send_load(stream, &stop, &received));

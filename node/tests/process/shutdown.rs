@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use kvfleet_local_cluster::process::Process;
+use kvfleet_harness::process::Process;
 use rustix::fs::{CWD, Mode, OFlags, mkfifoat, open};
 
 use crate::{

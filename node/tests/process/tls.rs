@@ -14,8 +14,8 @@ use axum::{body::Body, http::request::Builder};
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use kvfleet_api::access::{AccessReport, TlsMode};
+use kvfleet_harness::{group::GroupConfig, wait};
 use kvfleet_identity::{Authority, Pair, fingerprint};
-use kvfleet_local_cluster::{group::GroupConfig, wait};
 use rustls::{ClientConfig, version::TLS12};
 use serde_json::Value;
 use tokio::{

@@ -12,7 +12,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use kvfleet_local_cluster::{process::command, wait};
+use kvfleet_harness::{process::command, wait};
 use kvfleet_node_core::runtime::descriptors;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, connect, socket_with, sockopt};
 

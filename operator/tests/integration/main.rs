@@ -13,4 +13,4 @@ mod runtime;
 mod status;
 mod tenants;
 
-use kvfleet_local_cluster::time_limit;
+use kvfleet_harness::time_limit;

@@ -10,7 +10,7 @@ mod tokens;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use kvfleet_local_cluster::cluster::Port;
+use kvfleet_harness::cluster::Port;
 use serde_json::Value;
 
 use super::{

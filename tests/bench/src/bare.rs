@@ -5,7 +5,7 @@ use std::{env, net::Ipv4Addr, path::Path, process::Command};
 
 use anyhow::Result;
 use axum::{Router, body::Bytes, routing};
-use kvfleet_local_cluster::{ports, process::Process};
+use kvfleet_harness::{ports, process::Process};
 
 use super::{
     cluster::{Cluster, System, temp_dir},

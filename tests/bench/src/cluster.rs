@@ -10,7 +10,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
-use kvfleet_local_cluster::{
+use kvfleet_harness::{
     process::{Process, ResourceUsage},
     wait,
 };

@@ -6,7 +6,7 @@
 use std::{fmt, path::PathBuf};
 
 use anyhow::{Result, bail, ensure};
-use kvfleet_local_cluster::cluster::Port;
+use kvfleet_harness::cluster::Port;
 
 use super::{
     cluster::{Cluster, System},

@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Result, bail};
-use kvfleet_local_cluster::{ports, process::Process};
+use kvfleet_harness::{ports, process::Process};
 use serde::Deserialize;
 
 use super::cluster::{Cluster, System, send_request, temp_dir};

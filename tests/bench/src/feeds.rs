@@ -17,7 +17,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, anyhow, ensure};
-use kvfleet_local_cluster::process;
+use kvfleet_harness::process;
 use memchr::memmem::Finder;
 use reader::FeedReader;
 

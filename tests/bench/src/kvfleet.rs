@@ -3,7 +3,7 @@
 use std::{fs, net::SocketAddr};
 
 use anyhow::{Context, Result};
-use kvfleet_local_cluster::{
+use kvfleet_harness::{
     cluster::{self as local, Member, MemberMetrics, Port},
     group::GroupConfig,
 };

@@ -3,7 +3,7 @@
 use std::{env, path::PathBuf};
 
 use anyhow::{Context, Result};
-use kvfleet_local_cluster::{
+use kvfleet_harness::{
     cluster::{self as local, Binary},
     group::GroupConfig,
 };

@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use kvfleet_local_cluster::{
+use kvfleet_harness::{
     cluster::{Binary, Cluster, Member, Port},
     wait,
 };

@@ -10,7 +10,7 @@ use std::{
 };
 
 use anyhow::Result;
-use kvfleet_local_cluster::{mover::STEPS, shards::MoveStep};
+use kvfleet_harness::{mover::STEPS, shards::MoveStep};
 
 use self::testbed::{TENANT, Testbed};
 use crate::{

@@ -3,7 +3,7 @@
 use std::{fs, path::Path, process::Command};
 
 use anyhow::{Result, bail, ensure};
-use kvfleet_local_cluster::{ports, process::Process};
+use kvfleet_harness::{ports, process::Process};
 
 use super::{
     cluster::{Cluster, System, round_trip, temp_dir},

@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
-use kvfleet_local_cluster::{cluster::Port, wait};
+use kvfleet_harness::{cluster::Port, wait};
 
 use crate::{
     cluster::Cluster,

@@ -7,7 +7,7 @@ use std::{
 };
 
 use anyhow::{Result, bail, ensure};
-use kvfleet_local_cluster::process::{self, ResourceUsage};
+use kvfleet_harness::process::{self, ResourceUsage};
 use serde::{Deserialize, Serialize};
 
 use super::{

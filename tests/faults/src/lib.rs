@@ -13,6 +13,6 @@ pub mod mutation;
 pub mod nemesis;
 pub mod rng;
 
-pub use kvfleet_local_cluster::fault_cluster;
+pub use kvfleet_harness::fault_cluster;
 
-pub use kvfleet_local_cluster::time_limit;
+pub use kvfleet_harness::time_limit;

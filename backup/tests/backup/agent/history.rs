@@ -3,7 +3,7 @@
 use std::{fs, process::Command};
 
 use kvfleet_api::admin;
-use kvfleet_local_cluster::cluster::Port;
+use kvfleet_harness::cluster::Port;
 
 use super::*;
 use crate::harness::eventually;

@@ -6,7 +6,7 @@ use std::{
     process::Command,
 };
 
-use kvfleet_local_cluster::{ports, process::Process};
+use kvfleet_harness::{ports, process::Process};
 use tokio::net::TcpStream;
 
 use super::{Cluster, Kvbackup, eventually};

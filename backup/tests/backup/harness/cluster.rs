@@ -16,8 +16,8 @@ use kvfleet_api::{
 };
 use kvfleet_backup::members::{MemberOptions, Members};
 use kvfleet_client::{admin::AdminClient, data::Client};
+use kvfleet_harness::cluster::{self, Binary, Member, Port};
 use kvfleet_identity::{Authority, Pair, Role, Signer};
-use kvfleet_local_cluster::cluster::{self, Binary, Member, Port};
 
 use super::{TIMEOUT, eventually};
 

@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::ensure;
 use kvfleet_api::backup::STATUS_PATH;
-use kvfleet_local_cluster::{http, ports, process::Process};
+use kvfleet_harness::{http, ports, process::Process};
 use serde::de::DeserializeOwned;
 use tempfile::TempDir;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kvfleet_local_cluster::cluster::Port;
+use kvfleet_harness::cluster::Port;
 use reqwest::Method;
 use serde_json::Value;
 

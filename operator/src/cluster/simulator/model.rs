@@ -319,7 +319,7 @@ fn run_seeds(default: u64, mut run: impl FnMut(u64)) {
 
 #[test]
 fn plan_is_safe_and_converges_under_random_faults() {
-    run_seeds(kvfleet_local_cluster::cases::count(15, 150), run_seed);
+    run_seeds(kvfleet_harness::cases::count(15, 150), run_seed);
 }
 
 #[test]

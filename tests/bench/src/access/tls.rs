@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::Result;
-use kvfleet_local_cluster::{
+use kvfleet_harness::{
     group::{GroupConfig, TlsMode},
     wait,
 };

@@ -9,7 +9,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use kvfleet_local_cluster::{cluster::Port, group::GroupConfig, process::Process};
+use kvfleet_harness::{cluster::Port, group::GroupConfig, process::Process};
 
 use super::options::BackupOptions;
 use crate::cluster::Cluster;

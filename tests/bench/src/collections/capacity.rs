@@ -1,7 +1,7 @@
 //! Loads a sorted set into a single member whose cgroup limits its memory, and checks reads at random ranks.
 
 use anyhow::{Context, Result, ensure};
-use kvfleet_local_cluster::fault_cluster;
+use kvfleet_harness::fault_cluster;
 
 use super::{
     commands::{random_zrank, time_command},

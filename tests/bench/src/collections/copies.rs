@@ -5,8 +5,8 @@ use kvfleet_api::{
     backup::{ControlLine, ENTRY_PREFIX, End, FullRequest, IncrementRequest, Position, ShardTenants, TenantSummary},
     path::admin,
 };
+use kvfleet_harness::{cluster::Port, wait};
 use kvfleet_identity::TlsMaterial;
-use kvfleet_local_cluster::{cluster::Port, wait};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 

@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::{Result, ensure};
-use kvfleet_local_cluster::wait;
+use kvfleet_harness::wait;
 
 use super::{
     commands::{print_latency, time_command},

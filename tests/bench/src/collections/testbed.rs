@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use anyhow::{Context, Result, ensure};
-use kvfleet_local_cluster::{
+use kvfleet_harness::{
     cluster::{self as local, Port},
     group::GroupConfig,
     http,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use kvfleet_local_cluster::cluster::Port;
+use kvfleet_harness::cluster::Port;
 
 use super::{
     data::{Collection, Kind},

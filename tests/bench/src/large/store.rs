@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use kvfleet_local_cluster::fault_cluster::{self, MemoryCgroup};
+use kvfleet_harness::fault_cluster::{self, MemoryCgroup};
 
 use super::{files, slow_reads::SlowReads};
 use crate::{

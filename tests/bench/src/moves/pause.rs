@@ -9,7 +9,7 @@ use std::{
 };
 
 use anyhow::{Result, ensure};
-use kvfleet_local_cluster::{cluster::Port, wait::TIMEOUT};
+use kvfleet_harness::{cluster::Port, wait::TIMEOUT};
 
 use super::testbed::{TENANT, Testbed};
 use crate::{

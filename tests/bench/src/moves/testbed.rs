@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::{Result, ensure};
-use kvfleet_local_cluster::{cluster::Port, mover::Mover, shards::Shards};
+use kvfleet_harness::{cluster::Port, mover::Mover, shards::Shards};
 use tokio::runtime::Runtime;
 
 use crate::{

@@ -11,7 +11,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use kvfleet_local_cluster::process::Process;
+use kvfleet_harness::process::Process;
 
 use super::NeighbourOptions;
 use crate::{

@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use kvfleet_local_cluster::{cluster::Port, ports, process::Process, wait};
+use kvfleet_harness::{cluster::Port, ports, process::Process, wait};
 use tempfile::TempDir;
 
 use crate::{

@@ -3,7 +3,7 @@
 use std::{fmt, net::SocketAddr, thread, time::Duration};
 
 use anyhow::{Context, Result, anyhow, ensure};
-use kvfleet_local_cluster::{cluster::Port, wait};
+use kvfleet_harness::{cluster::Port, wait};
 
 use crate::{
     cluster::{Cluster, System},

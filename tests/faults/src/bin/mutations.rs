@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
-use kvfleet_proof::mutation::{
+use kvfleet_faults::mutation::{
     mutant::{self, Mutant},
     run,
 };

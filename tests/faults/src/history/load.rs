@@ -11,7 +11,7 @@ use std::{
 
 use anyhow::{Context, Result};
 use kvfleet_client::data::{Client, Error, PutOptions, Written};
-use kvfleet_local_cluster::wait;
+use kvfleet_harness::wait;
 use tokio::task::JoinHandle;
 
 use super::{

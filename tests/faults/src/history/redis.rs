@@ -10,7 +10,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
-use kvfleet_local_cluster::wait;
+use kvfleet_harness::wait;
 use kvfleet_sync::locked::Locked;
 
 pub use self::connection::{Connection, Reply};

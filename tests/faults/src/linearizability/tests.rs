@@ -242,7 +242,7 @@ fn accepts_large_linearizable_history() {
 /// Counterpart of the previous test: a single wrong response is detected anywhere in a large history.
 #[test]
 fn detects_one_stale_read_among_thousands() {
-    for seed in 0..kvfleet_local_cluster::cases::count(1, 6) {
+    for seed in 0..kvfleet_harness::cases::count(1, 6) {
         let mut history = simulate(seed, 4_000, 16, 8);
         assert_legal(&history);
         let mut rng = SeededRng::new(seed);

@@ -15,8 +15,8 @@ use std::{fs, time::Duration};
 use anyhow::{Context, Result, bail, ensure};
 use kvfleet_api::Code;
 use kvfleet_client::data::{Ack, ChangesOptions, Client, Error, NewToken, NewUser, Operation, Patch, Permissions, PutOptions};
-use kvfleet_local_cluster::wait;
-use kvfleet_proof::harness;
+use kvfleet_faults::harness;
+use kvfleet_harness::wait;
 use serde_json::json;
 
 use crate::runner::{Member, Route, Sessions, TIMEOUT, run_scenarios};

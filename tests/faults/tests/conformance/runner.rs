@@ -10,13 +10,13 @@ use std::{
 
 use anyhow::{Context, Result, bail, ensure};
 use kvfleet_client::data::{Client, Error, ScanOptions};
-use kvfleet_local_cluster::{
+use kvfleet_faults::harness;
+use kvfleet_harness::{
     cluster::{Cluster, Port},
     ports,
     process::Process,
     wait,
 };
-use kvfleet_proof::harness;
 use serde_json::{Value as Json, json};
 
 use crate::{

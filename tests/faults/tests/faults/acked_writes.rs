@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
-use kvfleet_proof::{
+use kvfleet_faults::{
     fault_cluster::{Consistency, FaultCluster},
     history::{OpResult, Recorder},
     linearizability::{Request, Value},

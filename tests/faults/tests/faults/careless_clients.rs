@@ -4,11 +4,11 @@ use std::{cell::Cell, convert::Infallible, net::SocketAddr, process::Command, ti
 
 use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, TryStreamExt, future::join_all, stream};
-use kvfleet_local_cluster::{cases, cluster::Port, wait::TIMEOUT};
-use kvfleet_proof::{
+use kvfleet_faults::{
     fault_cluster::{Disks, FaultCluster, FaultSpec, TENANT},
     harness,
 };
+use kvfleet_harness::{cases, cluster::Port, wait::TIMEOUT};
 use tokio::{
     io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
     net::{TcpSocket, TcpStream},

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use kvfleet_client::data::{Client, Consistency, GetOptions, PutOptions};
-use kvfleet_proof::{
+use kvfleet_faults::{
     fault_cluster::{Disks, FaultCluster, FaultSpec},
     harness,
     history::{Load, Recorder, Workload},

@@ -13,13 +13,13 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use kvfleet_local_cluster::{cases, http, wait};
-use kvfleet_proof::{
+use kvfleet_faults::{
     fault_cluster::{Disks, FaultSpec},
     harness,
     history::{Load, Recorder, Workload},
     rng::{self, SeededRng},
 };
+use kvfleet_harness::{cases, http, wait};
 
 /// Metric label, port and number of flood connections. Each number exceeds the port's limit when the member may open [`MAX_OPEN_FILES`]
 /// files.

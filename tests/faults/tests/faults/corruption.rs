@@ -10,8 +10,7 @@ use std::{
 };
 
 use anyhow::{Result, bail};
-use kvfleet_local_cluster::{cases, wait};
-use kvfleet_proof::{
+use kvfleet_faults::{
     damage::Damage,
     fault_cluster::{Consistency, Disks, FaultCluster, FaultSpec},
     harness,
@@ -19,6 +18,7 @@ use kvfleet_proof::{
     rng::{self, SeededRng},
     time_limit,
 };
+use kvfleet_harness::{cases, wait};
 
 use crate::acked_writes::AckedWrites;
 

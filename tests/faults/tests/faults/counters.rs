@@ -9,13 +9,13 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use kvfleet_api::error::Outcome;
 use kvfleet_client::data::{BatchResponse, Client, Operation};
-use kvfleet_local_cluster::{cases, wait::Progress};
-use kvfleet_proof::{
+use kvfleet_faults::{
     fault_cluster::{Disks, FaultCluster, FaultSpec},
     harness,
     nemesis::Fault,
     rng::{self, SeededRng},
 };
+use kvfleet_harness::{cases, wait::Progress};
 
 const CLIENTS: usize = 12;
 /// Clients that retry each increment until it is acknowledged.

@@ -12,16 +12,16 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
-use kvfleet_local_cluster::{
-    cases,
-    cluster::{Cluster, MemberMetrics, Port},
-    wait::{self, TIMEOUT},
-};
-use kvfleet_proof::{
+use kvfleet_faults::{
     damage::Damage,
     fault_cluster::{Disks, FaultSpec},
     harness,
     rng::{self, SeededRng},
+};
+use kvfleet_harness::{
+    cases,
+    cluster::{Cluster, MemberMetrics, Port},
+    wait::{self, TIMEOUT},
 };
 
 use self::dataset::{Dataset, Readers};

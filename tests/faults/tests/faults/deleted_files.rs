@@ -10,11 +10,11 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use kvfleet_api::tenant::DeleteMode;
 use kvfleet_client::data::PutOptions;
-use kvfleet_local_cluster::wait;
-use kvfleet_proof::{
+use kvfleet_faults::{
     fault_cluster::{Disks, FaultSpec},
     harness,
 };
+use kvfleet_harness::wait;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 

@@ -14,15 +14,15 @@ use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use kvfleet_api::tenant::DeleteMode;
 use kvfleet_client::data::PutOptions;
-use kvfleet_local_cluster::{
-    cases,
-    wait::{self, Progress},
-};
-use kvfleet_proof::{
+use kvfleet_faults::{
     fault_cluster::{Consistency, Disks, FaultCluster, FaultSpec},
     harness,
     rng::{self, SeededRng},
     time_limit,
+};
+use kvfleet_harness::{
+    cases,
+    wait::{self, Progress},
 };
 
 use crate::{deleted_files::held_files, volumes::allocated};

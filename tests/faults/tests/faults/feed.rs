@@ -6,15 +6,15 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use anyhow::{Context, Result, bail, ensure};
 use kvfleet_api::Code;
 use kvfleet_client::data::{Change, Changes, ChangesOptions, Client, Error, PutOptions};
-use kvfleet_local_cluster::{
-    cases,
-    wait::{self, Progress},
-};
-use kvfleet_proof::{
+use kvfleet_faults::{
     fault_cluster::{Disks, FaultSpec},
     harness,
     nemesis::Fault,
     rng::{self, SeededRng},
+};
+use kvfleet_harness::{
+    cases,
+    wait::{self, Progress},
 };
 
 const WRITERS: usize = 6;

@@ -9,13 +9,13 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use kvfleet_api::{Code, error::Outcome};
 use kvfleet_client::data::{Client, Error, PutOptions};
-use kvfleet_local_cluster::wait;
-use kvfleet_proof::{
+use kvfleet_faults::{
     fault_cluster::{Disks, FaultCluster, FaultSpec},
     harness,
     rng::{self, SeededRng},
     time_limit,
 };
+use kvfleet_harness::wait;
 
 /// Timeout for steps that take a second on an idle machine.
 const TIMEOUT: Duration = Duration::from_secs(60);

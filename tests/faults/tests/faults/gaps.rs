@@ -3,14 +3,14 @@
 use std::{io::ErrorKind, time::Duration};
 
 use anyhow::{Context, Result, ensure};
-use kvfleet_local_cluster::{cases, cluster::Port, wait};
-use kvfleet_proof::{
+use kvfleet_faults::{
     fault_cluster::{Disks, FaultCluster, FaultSpec, TENANT},
     harness,
     history::{Load, OpMix, OpResult, Recorder, Workload},
     rng::{self, SeededRng},
     time_limit,
 };
+use kvfleet_harness::{cases, cluster::Port, wait};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,

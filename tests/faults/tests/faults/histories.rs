@@ -6,14 +6,14 @@ use std::{
 };
 
 use anyhow::Result;
-use kvfleet_local_cluster::cases;
-use kvfleet_proof::{
+use kvfleet_faults::{
     fault_cluster::{Disks, FaultCluster, FaultSpec},
     harness,
     history::{Load, Recorder, Workload},
     nemesis::Fault,
     rng::{self, SeededRng},
 };
+use kvfleet_harness::cases;
 
 #[test]
 fn every_history_under_mixed_faults_is_linearizable() {

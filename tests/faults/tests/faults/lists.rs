@@ -5,13 +5,13 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use anyhow::{Context, Result, ensure};
 use kvfleet_api::error::Outcome;
 use kvfleet_client::data::{Client, End, ListOptions};
-use kvfleet_local_cluster::wait::{self, Progress};
-use kvfleet_proof::{
+use kvfleet_faults::{
     fault_cluster::{Disks, FaultSpec},
     harness,
     nemesis::Fault,
     rng::{self, SeededRng},
 };
+use kvfleet_harness::wait::{self, Progress};
 
 const PUSHERS: usize = 8;
 const POPPERS: usize = 8;

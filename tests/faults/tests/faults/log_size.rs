@@ -8,11 +8,11 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use kvfleet_client::data::{Client, PutOptions};
-use kvfleet_local_cluster::{cases, wait};
-use kvfleet_proof::{
+use kvfleet_faults::{
     fault_cluster::{Disks, FaultSpec},
     harness,
 };
+use kvfleet_harness::{cases, wait};
 
 /// Long enough for a disk that has a gigabyte to write back.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);

@@ -8,12 +8,12 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
-use kvfleet_local_cluster::cases;
-use kvfleet_proof::{
+use kvfleet_faults::{
     fault_cluster::{Disks, FaultCluster, FaultSpec, Port, TENANT},
     harness,
     rng::{self, SeededRng},
 };
+use kvfleet_harness::cases;
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
     net::TcpStream,

@@ -6,17 +6,17 @@ use std::{sync::Arc, time::Duration};
 use anyhow::{Context, Result, ensure};
 use kvfleet_api::moves::MoveState;
 use kvfleet_client::data::{Client, ScanOptions};
-use kvfleet_local_cluster::{
+use kvfleet_faults::{
+    harness,
+    history::{KeyMode, Load, OpMix, Recorder, Workload, record_reads},
+    rng::{self, SeededRng},
+};
+use kvfleet_harness::{
     cases,
     cluster::{Binary, Cluster, Port},
     mover::STEPS,
     shards::Shards,
     wait::{self, Progress, TIMEOUT},
-};
-use kvfleet_proof::{
-    harness,
-    history::{KeyMode, Load, OpMix, Recorder, Workload, record_reads},
-    rng::{self, SeededRng},
 };
 
 #[derive(Clone, Copy, Debug)]

@@ -5,14 +5,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use kvfleet_client::data::PutOptions;
-use kvfleet_local_cluster::{cases, wait};
-use kvfleet_proof::{
+use kvfleet_faults::{
     fault_cluster::{Consistency, Disks, FaultCluster, FaultSpec},
     harness,
     history::{Load, OpMix, Recorder, Workload},
     linearizability::Request,
     rng::{self, SeededRng},
 };
+use kvfleet_harness::{cases, wait};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Shorter than every pause in these tests.

@@ -3,13 +3,13 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use kvfleet_local_cluster::cases;
-use kvfleet_proof::{
+use kvfleet_faults::{
     fault_cluster::{Disks, FaultCluster, FaultSpec},
     harness,
     history::{KeyMode, Load, OpMix, Recorder, Workload},
     rng::{self, SeededRng},
 };
+use kvfleet_harness::cases;
 
 use crate::acked_writes::AckedWrites;
 

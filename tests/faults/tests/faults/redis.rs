@@ -3,8 +3,7 @@
 use std::collections::{HashMap, HashSet};
 
 use anyhow::{Context, Result, ensure};
-use kvfleet_local_cluster::cases;
-use kvfleet_proof::{
+use kvfleet_faults::{
     fault_cluster::{Disks, FaultCluster, FaultSpec},
     harness,
     history::{History, Load, OpResult, Recorder, RedisClients, Workload},
@@ -12,6 +11,7 @@ use kvfleet_proof::{
     nemesis::Fault,
     rng::{self, SeededRng},
 };
+use kvfleet_harness::cases;
 
 /// Each history has one fault of each kind, in random order.
 const FAULT_KINDS: [&[Fault]; 4] = [

@@ -3,14 +3,14 @@
 use anyhow::{Result, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
 use kvfleet_client::data::PutOptions;
-use kvfleet_local_cluster::{
+use kvfleet_faults::{
+    fault_cluster::{Disks, FaultCluster, FaultSpec, TENANT},
+    harness,
+};
+use kvfleet_harness::{
     cluster::Port,
     http,
     wait::{self, TIMEOUT},
-};
-use kvfleet_proof::{
-    fault_cluster::{Disks, FaultCluster, FaultSpec, TENANT},
-    harness,
 };
 
 const MIB: u64 = 1 << 20;

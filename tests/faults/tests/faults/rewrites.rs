@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use kvfleet_client::data::PutOptions;
-use kvfleet_local_cluster::{
-    cases,
-    wait::{self, TIMEOUT},
-};
-use kvfleet_proof::{
+use kvfleet_faults::{
     fault_cluster::{Disks, FaultCluster, FaultSpec, Port, TENANT},
     harness,
     history::{Connection, Reply},
+};
+use kvfleet_harness::{
+    cases,
+    wait::{self, TIMEOUT},
 };
 
 const HASH_BYTES: usize = 50_000;
@@ -107,7 +107,7 @@ async fn exhaust(cluster: &FaultCluster, name: &str) -> Result<()> {
 }
 
 fn gauge(cluster: &FaultCluster, index: usize, name: &str) -> Result<u64> {
-    let metrics = kvfleet_local_cluster::http::get(cluster.address(index, Port::Metrics), "/metrics")?;
+    let metrics = kvfleet_harness::http::get(cluster.address(index, Port::Metrics), "/metrics")?;
     let line = metrics
         .lines()
         .find(|line| line.starts_with(&format!("kvfleet_disk_{name}_bytes ")));

@@ -10,13 +10,13 @@ use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use kvfleet_api::{Code, tenant::DeleteMode};
 use kvfleet_client::data::{Client, Error, PutOptions};
-use kvfleet_local_cluster::{cases, wait};
-use kvfleet_proof::{
+use kvfleet_faults::{
     fault_cluster::{Disks, FaultCluster, FaultSpec},
     harness,
     rng::{self, SeededRng},
     time_limit,
 };
+use kvfleet_harness::{cases, wait};
 
 const MIB: usize = 1 << 20;
 const VALUE_BYTES: usize = 100_000;

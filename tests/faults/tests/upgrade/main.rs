@@ -12,8 +12,8 @@ mod round;
 
 use std::time::Duration;
 
-use kvfleet_local_cluster::cases;
-use kvfleet_proof::{fault_cluster::Binary, harness, rng};
+use kvfleet_faults::{fault_cluster::Binary, harness, rng};
+use kvfleet_harness::cases;
 
 #[test]
 fn previous_release_and_this_version_run_in_one_group() {

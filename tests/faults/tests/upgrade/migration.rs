@@ -8,11 +8,11 @@ mod load;
 use std::{path::Path, time::Duration};
 
 use anyhow::{Context, Result, ensure};
-use kvfleet_local_cluster::wait;
-use kvfleet_proof::{
+use kvfleet_faults::{
     fault_cluster::{Binary, Disks, FaultCluster, FaultSpec},
     harness,
 };
+use kvfleet_harness::wait;
 
 use self::load::MigrationLoad;
 

@@ -3,7 +3,7 @@
 use std::{path::Path, process::Command};
 
 use anyhow::{Context, Result, ensure};
-use kvfleet_proof::fault_cluster::Binary;
+use kvfleet_faults::fault_cluster::Binary;
 
 pub fn binary() -> Result<Binary> {
     binary_of(&std::env::var("KVFLEET_RELEASE").unwrap_or_default()).context("KVFLEET_RELEASE")

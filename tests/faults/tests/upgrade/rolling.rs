@@ -6,14 +6,14 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
-use kvfleet_local_cluster::wait;
-use kvfleet_proof::{
+use kvfleet_faults::{
     fault_cluster::{Binary, Disks, FaultCluster, FaultSpec, TENANT},
     harness,
     history::{KeyMode, Load, OpMix, Recorder, Workload},
     nemesis::Fault,
     rng::SeededRng,
 };
+use kvfleet_harness::wait;
 
 /// Timeout for a change of the tenant's limits, including retries during an election.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(30);

@@ -9,8 +9,8 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use kvfleet_local_cluster::wait;
-use kvfleet_proof::fault_cluster::{Binary, FaultCluster};
+use kvfleet_faults::fault_cluster::{Binary, FaultCluster};
+use kvfleet_harness::wait;
 
 use crate::rolling::RollingGroup;
 

@@ -88,7 +88,7 @@ async fn matching_grants_add_up_and_external_requests_write_no_entry() {
 
     let applied = || tenant.home.app.latest_view().applied();
     let (pod, before) = (tenant.with_token(issuers.service_account("web")), applied());
-    for _ in 0..kvfleet_local_cluster::cases::count(500, 10_000) {
+    for _ in 0..kvfleet_harness::cases::count(500, 10_000) {
         assert_eq!(pod.run("GET keys/a/n?consistency=leader").await.status, 200);
     }
     assert_eq!(applied(), before);

@@ -168,7 +168,7 @@ fn run_power_cycles(seed: u64, cycles: usize, flush: FlushMode) -> Result<(), St
 
 #[test]
 fn power_loss_never_loses_acknowledged_writes() {
-    for seed in 1..=kvfleet_local_cluster::cases::count(15, 40) {
+    for seed in 1..=kvfleet_harness::cases::count(15, 40) {
         run_power_cycles(seed, 12, FlushMode::Normal).unwrap();
     }
 }

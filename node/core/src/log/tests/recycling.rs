@@ -116,7 +116,7 @@ fn reads_during_purges_return_valid_entries() {
     let wal = open_without_cache(&disk);
     let has_ended = AtomicBool::new(false);
     std::thread::scope(|scope| {
-        let _ended = kvfleet_local_cluster::wait::SetOnDrop(&has_ended);
+        let _ended = kvfleet_harness::wait::SetOnDrop(&has_ended);
         let reader = scope.spawn({
             let (wal, has_ended) = (wal.clone(), &has_ended);
             move || {

@@ -82,7 +82,7 @@ async fn local_read_includes_all_writes_older_than_its_age() {
     writer.wait_for_more(100).await;
     cluster.isolate(leader);
     // Long enough for the isolated leader to miss many writes and to serve reads meanwhile.
-    writer.wait_for_more(kvfleet_local_cluster::cases::count(100, 300)).await;
+    writer.wait_for_more(kvfleet_harness::cases::count(100, 300)).await;
     readers.wait_for_more(51).await;
     let writes = writer.finish().await.into_iter().flatten();
     let acknowledged: Vec<_> = writes.filter_map(|write| Some((write.finished, write.revision()?))).collect();
@@ -256,7 +256,7 @@ async fn write_applied_by_all_voters_is_in_every_local_read() {
 async fn linearizable_read_on_follower_is_never_stale() {
     let (cluster, leader, followers) = TestCluster::with_stable_leader().await;
     let mut behind = 0;
-    for number in 0..kvfleet_local_cluster::cases::count(100, 300_u32) {
+    for number in 0..kvfleet_harness::cases::count(100, 300_u32) {
         let value = number.to_string();
         let revision = cluster.put(leader, "k", &value).await;
         // Count how often the follower lags before the barrier. If it never did, the barrier would be untested.

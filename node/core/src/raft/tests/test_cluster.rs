@@ -152,7 +152,7 @@ impl TestCluster {
     pub(super) async fn add_blank_with(&mut self, levels: LevelSupport) -> usize {
         let name = format!("m{}", self.members.len() + 1);
         // Another test could get an ephemeral port while the member is stopped.
-        let port = kvfleet_local_cluster::ports::find_free(1).unwrap();
+        let port = kvfleet_harness::ports::find_free(1).unwrap();
         self.add_member(name, format!("127.0.0.1:{port}"), levels).await
     }
 

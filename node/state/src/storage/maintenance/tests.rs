@@ -4,7 +4,7 @@ use std::{ops::Range, path::Path};
 
 use bytes::Bytes;
 use fjall::AbstractTree as _;
-use kvfleet_local_cluster::wait;
+use kvfleet_harness::wait;
 
 use super::{
     filter_upgrade::{FilterUpgrade, unfiltered_tables},
@@ -123,7 +123,7 @@ fn rewriting_a_row_never_undoes_a_concurrent_batch() {
     let mut store = FjallStore::open(directory.path()).unwrap();
     let (engine, is_done) = (engine(&store), AtomicBool::new(false));
     let undone = std::thread::scope(|scope| {
-        let _done = kvfleet_local_cluster::wait::SetOnDrop(&is_done);
+        let _done = kvfleet_harness::wait::SetOnDrop(&is_done);
         scope.spawn(|| {
             while !is_done.load(Ordering::Relaxed) {
                 engine.rewrite(Keyspace::Elements, &key(0)).unwrap();

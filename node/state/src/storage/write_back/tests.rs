@@ -9,7 +9,7 @@ use std::{
 
 use bytes::Bytes;
 use fastrand::Rng;
-use kvfleet_local_cluster::wait;
+use kvfleet_harness::wait;
 
 use super::{CommitStage, queue::MAX_PENDING_BYTES};
 use crate::storage::{CommitStatus, Direction, FjallStore, KeyRange, Keyspace, Reader, RowWrite, Store as _};

@@ -312,7 +312,7 @@ fn pause_defers_the_mode_but_not_a_renewal() {
 #[test]
 fn no_client_fails_under_random_edits_delays_and_crashes() {
     let certificates = [private(), private(), public()];
-    for seed in 0..kvfleet_local_cluster::cases::count(6, 40) {
+    for seed in 0..kvfleet_harness::cases::count(6, 40) {
         let mut rng = fastrand::Rng::with_seed(seed);
         let mut world = World::new(Off, certificates[0].clone());
         world.input.overlap = 200;

@@ -76,7 +76,7 @@ impl Simulator {
 fn membership_is_safe_and_converges_under_random_faults() {
     let formed = SIZES.map(Simulator::running);
     let (mut changes, mut replacing) = (0, 0);
-    let seeds = kvfleet_local_cluster::cases::count(10, 60);
+    let seeds = kvfleet_harness::cases::count(10, 60);
     run_seeds(seeds, |seed| {
         let mut rng = Rng::with_seed(seed);
         let mut sim = formed[rng.usize(..4)].clone();

@@ -275,7 +275,7 @@ fn unsupported_fields_are_reported_and_wait_for_the_upgrade() {
 /// Injects random faults and edits, including newer images and hibernation. [`Simulator::check_no_mixed_releases`] checks every reconcile.
 #[test]
 fn releases_never_mix_under_random_faults() {
-    let default = kvfleet_local_cluster::cases::count(10, 60);
+    let default = kvfleet_harness::cases::count(10, 60);
     for seed in 0..std::env::var("SEEDS").map_or(default, |seeds| seeds.parse().unwrap()) {
         println!("seed {seed}");
         let mut rng = Rng::with_seed(seed);

@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use kvfleet_local_cluster::{
+use kvfleet_harness::{
     cluster::{MemberMetrics, Port},
     fault_cluster::{self, MemoryCgroup},
     group::GroupConfig,

@@ -4,11 +4,11 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use anyhow::{Result, anyhow, ensure};
 use kvfleet_client::data::{Client, Error, ExportOptions, Operation};
-use kvfleet_local_cluster::{
+use kvfleet_faults::{fault_cluster::TENANT, rng::SeededRng};
+use kvfleet_harness::{
     cluster::{Cluster, HIGH_RATE_LIMIT},
     wait::{self, Progress, TIMEOUT},
 };
-use kvfleet_proof::{fault_cluster::TENANT, rng::SeededRng};
 use tokio::task::JoinSet;
 
 pub const TENANTS: [&str; 2] = [TENANT, "globex"];

@@ -11,11 +11,11 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use kvfleet_client::data::{ExportOptions, PutOptions};
-use kvfleet_local_cluster::{
+use kvfleet_faults::{fault_cluster::TENANT, harness, rng::SeededRng};
+use kvfleet_harness::{
     cluster::{Cluster, Port},
     wait::{self, TIMEOUT},
 };
-use kvfleet_proof::{fault_cluster::TENANT, harness, rng::SeededRng};
 use serde_json::{Value, json};
 
 use super::{

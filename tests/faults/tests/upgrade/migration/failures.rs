@@ -3,11 +3,11 @@
 use std::{fs, io::ErrorKind, path::Path};
 
 use anyhow::{Context, Result, ensure};
-use kvfleet_local_cluster::wait;
-use kvfleet_proof::{
+use kvfleet_faults::{
     fault_cluster::{Binary, FaultCluster, FaultSpec},
     harness,
 };
+use kvfleet_harness::wait;
 
 use super::{MigrationLoad, StopMode, TIMEOUT, old_binary, old_cluster, start, stop, wait_for_equal_digests};
 

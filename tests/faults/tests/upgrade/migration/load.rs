@@ -12,8 +12,8 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use kvfleet_api::{Code, tenant::DeleteMode};
 use kvfleet_client::data::{Client, Error, PutOptions, ScanOptions};
-use kvfleet_local_cluster::wait;
-use kvfleet_proof::fault_cluster::{FaultCluster, TENANT};
+use kvfleet_faults::fault_cluster::{FaultCluster, TENANT};
+use kvfleet_harness::wait;
 use tokio::task::JoinSet;
 
 use super::TIMEOUT;

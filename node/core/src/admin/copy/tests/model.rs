@@ -433,5 +433,5 @@ fn check_histories(seeds: Range<u64>) {
 
 #[test]
 fn every_point_equals_the_state_in_random_histories() {
-    check_histories(0..kvfleet_local_cluster::cases::count(150, 1_000));
+    check_histories(0..kvfleet_harness::cases::count(150, 1_000));
 }

@@ -10,7 +10,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use kvfleet_local_cluster::wait;
+use kvfleet_harness::wait;
 use openraft::storage::{RaftSnapshotBuilder as _, RaftStateMachine as _};
 
 use super::{

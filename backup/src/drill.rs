@@ -44,7 +44,9 @@ pub enum ScratchMember {
 
 /// Drills until `stop` completes. The failures of single tenants go to `progress`, and are not returned.
 pub async fn run(backup: &Backup, options: &DrillOptions, progress: &Progress, stop: impl Future<Output = ()>) -> Result<()> {
-    let (id, mut process, mut scratch) = (transfer::random_id()?, None, None);
+    let id = transfer::random_id()?;
+    let mut process = None;
+    let mut scratch = None;
     let drill = async {
         let members = match &options.member {
             ScratchMember::Program(program) => ScratchProcess::start(program, options.temp.directory(), &mut process).await?,
@@ -110,7 +112,8 @@ impl Drill<'_> {
         let target = CommitTarget::Missing(Box::new(settings));
         let summary = transfer.commit(&staged, target, &self.backup.catalog).await?;
         transfer.verify(&staged).await?;
-        let (point, records) = (clock::format(summary.point_ms), summary.records);
+        let point = clock::format(summary.point_ms);
+        let records = summary.records;
         if staged.merged.is_fingerprinted {
             match self.backup.source.repository.mark(&tenant.marker).await {
                 Err(error) if error.reason == Reason::AccessDenied => {

@@ -17,7 +17,8 @@ pub struct Error {
 
 impl Error {
     pub fn new(reason: Reason, message: impl Into<String>) -> Self {
-        let (message, object) = (message.into(), None);
+        let message = message.into();
+        let object = None;
         Error { reason, message, object }
     }
 

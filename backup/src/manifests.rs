@@ -44,7 +44,8 @@ impl ClusterRef {
                 "--cluster {text:?} is invalid; give the KvCluster as NAME or NAMESPACE/NAME, such as kv/prod"
             )));
         }
-        let (name, namespace) = (name.to_owned(), namespace.map(str::to_owned));
+        let name = name.to_owned();
+        let namespace = namespace.map(str::to_owned);
         Ok(ClusterRef { name, namespace })
     }
 }
@@ -65,7 +66,9 @@ pub async fn write(
     if time_ms.is_none() && names.is_empty() {
         backup.check_lost_tenants()?;
     }
-    let (mut plan, mut chains, mut errors) = (MergePlan::default(), Vec::new(), Vec::new());
+    let mut plan = MergePlan::default();
+    let mut chains = Vec::new();
+    let mut errors = Vec::new();
     for name in names.iter().map(|name| name.trim()).collect::<BTreeSet<_>>() {
         chains.push((name, plan.add(&backup.catalog.select(name, time_ms)?, Keep::Settings)));
     }
@@ -133,7 +136,8 @@ fn document(object: &Value) -> String {
 
 /// States every limit, because the backup does not say which came from the defaults of the former cluster.
 fn tenant(name: &str, settings: &TenantSettings, cluster: &ClusterRef) -> Value {
-    let (owner, limits) = (settings.config.owner.split_once('/'), &settings.config.limits);
+    let owner = settings.config.owner.split_once('/');
+    let limits = &settings.config.limits;
     let (namespace, object_name) = owner.map_or((None, name), |(namespace, name)| (Some(namespace), name));
     let mut secrets = BTreeSet::new();
     let grants = settings.access.grants.iter();
@@ -227,7 +231,9 @@ mod tests {
 
     fn settings() -> TenantSettings {
         let mut limits = TenantLimits::default();
-        (limits.ttl_max_ms, limits.rate_limit.bytes_per_second, limits.max_value_size) = (Some(90_000), Some(1 << 20), 1_000);
+        limits.ttl_max_ms = Some(90_000);
+        limits.rate_limit.bytes_per_second = Some(1 << 20);
+        limits.max_value_size = 1_000;
         let rules = json!([{"scopes": ["read"], "prefix": "no"}, {"scopes": ["write"], "prefix": ""}]);
         let settings = json!({
             "state": "Active",

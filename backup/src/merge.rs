@@ -50,7 +50,9 @@ pub struct Merger {
 impl Merger {
     /// Reads the increments of a plan. A damaged one fails only the chains that need it; see [`Self::check`].
     pub async fn read(source: &Source, plan: MergePlan, temp: &TempSpace) -> Result<Self> {
-        let (reader_source, fallback, temp) = (source.clone(), Some(temp.clone()), temp.clone());
+        let reader_source = source.clone();
+        let fallback = Some(temp.clone());
+        let temp = temp.clone();
         let split = blocking(move |cancel| increments::split(&reader_source, plan, &temp, cancel)).await?;
         Ok(Merger {
             source: source.clone(),
@@ -83,9 +85,11 @@ impl Merger {
     /// Streams the last entry of each key that a chain's increments have. Finishes with the tenant's settings, if they have changed.
     pub fn changes(&self, id: ChainId) -> Result<StateStream<Option<TenantSettings>>> {
         self.check(id)?;
-        let (split, (sender, batches)) = (Arc::clone(&self.split), mpsc::channel(1));
+        let split = Arc::clone(&self.split);
+        let (sender, batches) = mpsc::channel(1);
         let task = tokio::task::spawn_blocking(move || {
-            let (mut cursor, mut batch) = (split.runs.cursor(id.entries_slot())?, Batch::default());
+            let mut cursor = split.runs.cursor(id.entries_slot())?;
+            let mut batch = Batch::default();
             while cursor.advance()? {
                 if !batch.has_room(cursor.line()) {
                     sender.blocking_send(std::mem::take(&mut batch)).map_err(|_| cancelled())?;
@@ -148,7 +152,8 @@ impl Merger {
     /// Starts to merge a chain that was added with [`Keep::Entries`]. Dropping the stream stops the merge.
     pub fn stream(&self, mut id: ChainId, options: MergeOptions) -> Result<StateStream> {
         self.check(id)?;
-        let (mut merger, (sender, batches)) = (self.clone(), mpsc::channel(1));
+        let mut merger = self.clone();
+        let (sender, batches) = mpsc::channel(1);
         let task = tokio::spawn(async move {
             let mut destination = Destination {
                 sender,
@@ -156,7 +161,8 @@ impl Merger {
             };
             loop {
                 let (full, split, result);
-                (full, split) = (merger.open_full(id, usize::MAX).await, Arc::clone(&merger.split));
+                full = merger.open_full(id, usize::MAX).await;
+                split = Arc::clone(&merger.split);
                 let work = move || {
                     Ok((
                         full.and_then(|full| merge(&split, id, full, options, &mut destination)),
@@ -192,7 +198,8 @@ impl Merger {
             .and_then(|history| history.newest_chain(|point| point.id == chain.point).ok()?);
         let mut plan = MergePlan::default();
         let id = plan.add(&older.ok_or_else(|| error.clone())?, chain.keep);
-        let (tenant, object) = (&chain.tenant.name, error.object.unwrap_or_default());
+        let tenant = &chain.tenant.name;
+        let object = error.object.unwrap_or_default();
         let warning = format!("the tenant {tenant:?} is read from an older full copy, because the object {object} is damaged");
         self.source.findings.warn(warning);
         Ok((Merger::read(&self.source, plan, temp).await?, id))

@@ -41,7 +41,9 @@ struct State {
 
 impl Default for Progress {
     fn default() -> Self {
-        let (findings, started, state) = (Findings::default(), Instant::now(), Arc::default());
+        let findings = Findings::default();
+        let started = Instant::now();
+        let state = Arc::default();
         Progress { findings, started, state }
     }
 }

@@ -57,7 +57,8 @@ async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -
 /// Holds only one timeline in memory at a time.
 pub async fn prune(repository: &Repository, cluster: &str, options: PruneOptions) -> Result<Pruned> {
     let timelines = catalog::timelines(repository, cluster).await?;
-    let (mut protected, mut newest_ms) = (Protected::default(), None);
+    let mut protected = Protected::default();
+    let mut newest_ms = None;
     let mut damaged = Vec::new();
     for timeline in &timelines {
         let mut index = TimelineIndex::load(repository, timeline).await?;
@@ -75,7 +76,8 @@ pub async fn prune(repository: &Repository, cluster: &str, options: PruneOptions
     let protected = Arc::new(protected);
     let retention_ms = u64::try_from(options.retention.as_millis()).unwrap_or(u64::MAX);
     let cutoff_ms = options.now_ms.saturating_sub(retention_ms).saturating_sub(MAX_POINT_AGE_MS);
-    let (mut pruned, grace_ms) = (Pruned::default(), if options.is_immediate { 0 } else { plan::GRACE_MS });
+    let mut pruned = Pruned::default();
+    let grace_ms = if options.is_immediate { 0 } else { plan::GRACE_MS };
     for (timeline, damaged) in timelines.iter().zip(damaged) {
         let mut index = TimelineIndex::load(repository, timeline).await?;
         index.damaged.extend(damaged);

@@ -66,7 +66,9 @@ pub async fn run(
     };
     let Some((consent, backup)) = prepared? else { return Ok(()) };
     if !options.dry_run {
-        let (source, target, transfer) = (&backup.cluster, members.cluster(), &options.transfer);
+        let source = &backup.cluster;
+        let target = members.cluster();
+        let transfer = &options.transfer;
         tracing::info!(source, target, "starting the restore; --transfer {transfer} resumes it");
     }
     let restore = async {
@@ -161,7 +163,8 @@ async fn clean_up(members: &Members, options: &RestoreOptions, progress: &Progre
     if options.dry_run {
         return progress::interrupted("nothing was changed");
     }
-    let (id, topology) = (&options.transfer, members.topology());
+    let id = &options.transfer;
+    let topology = members.topology();
     let shards: Vec<Shard> = topology.shards.iter().map(|number| members.shard(*number)).collect();
     match drop_everywhere(&shards, id).await {
         Ok(transfers) => {
@@ -197,7 +200,8 @@ impl Restorer<'_> {
         };
         match result {
             Ok(summary) => {
-                let (point, shard) = (clock::format(summary.point_ms), tenant.shard);
+                let point = clock::format(summary.point_ms);
+                let shard = tenant.shard;
                 let TransferSummary { records, expired, .. } = summary;
                 tracing::info!(tenant = tenant.name, shard, point, records, expired, "{outcome}");
                 self.progress.restored(&tenant.name, summary);
@@ -215,7 +219,8 @@ impl Restorer<'_> {
     }
 
     async fn transfer_or_drop(&self, tenant: &PlannedTenant) -> Result<TransferSummary> {
-        let (shard, id) = (self.members.shard(tenant.shard), &self.options.transfer);
+        let shard = self.members.shard(tenant.shard);
+        let id = &self.options.transfer;
         if self.unavailable.borrow().contains(&tenant.shard) {
             shard.with_retry_timeout(Duration::ZERO).tenants().await?;
             self.unavailable.borrow_mut().remove(&tenant.shard);

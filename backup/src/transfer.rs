@@ -43,7 +43,8 @@ pub fn random_id() -> Result<String> {
 
 /// Drops the staged transfers with an id, or only that of one tenant. Returns them and the committed ones.
 pub async fn drop_staged(shard: &Shard, id: &str, tenant: Option<&str>) -> Result<Vec<Transfer>> {
-    let (id, tenant) = (id.to_owned(), tenant.map(str::to_owned));
+    let id = id.to_owned();
+    let tenant = tenant.map(str::to_owned);
     let shard = shard.with_retry_timeout(DROP_TIMEOUT);
     Ok(shard.drop_transfers(&TransferSelector { id, tenant }).await?)
 }
@@ -125,7 +126,8 @@ impl TenantTransfer<'_> {
 
     async fn load_batch(&self, storage_id: u32, batch: Batch, progress: &Progress) -> Result<()> {
         let loaded = self.shard.load(storage_id, batch.lines.into()).await;
-        let (loaded, sent) = (loaded.map_err(|failed| self.explain(failed))?.entries, batch.entries);
+        let loaded = loaded.map_err(|failed| self.explain(failed))?.entries;
+        let sent = batch.entries;
         if loaded != sent {
             let message = format!("a member loaded {loaded} of {sent} entries; check its log");
             return Err(Error::internal(message));

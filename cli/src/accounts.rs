@@ -30,7 +30,8 @@ pub enum Command {
 }
 
 pub async fn run(command: Command, context: &Context) -> Result<()> {
-    let (tenant, output) = (context.tenant().await?, context.output);
+    let tenant = context.tenant().await?;
+    let output = context.output;
     let result = match command {
         Command::Whoami => login::whoami(&tenant, output).await,
         Command::Audit(args) => listing::audit(&args, &tenant, output).await,

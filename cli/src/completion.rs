@@ -59,7 +59,8 @@ pub fn run(args: &Args, context: &Context) -> Result<()> {
         Action::Zsh => "zsh",
         Action::Fish => "fish",
     };
-    let (shells, mut script) = (Shells::builtins(), Vec::new());
+    let shells = Shells::builtins();
+    let mut script = Vec::new();
     let shell = shells
         .completer(shell)
         .ok_or_else(|| Error::other(format!("{shell} is not supported")))?;
@@ -101,7 +102,8 @@ fn respond_to_kubectl(mut command: clap::Command, mut words: Vec<OsString>, dire
     }
     let last = words.len().saturating_sub(1);
     let wants_flag = words.last().is_some_and(|word| word.to_string_lossy().starts_with('-'));
-    let (mut response, mut directive) = (String::new(), NO_FILES);
+    let mut response = String::new();
+    let mut directive = NO_FILES;
     for candidate in clap_complete::engine::complete(&mut command, words, last, directory).unwrap_or_default() {
         let value = candidate.get_value().to_string_lossy();
         if candidate.is_hide_set() || (value.starts_with('-') && !wants_flag) {

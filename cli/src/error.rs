@@ -217,7 +217,8 @@ fn describe_transport(error: &reqwest::Error) -> (ErrorKind, String) {
     let server = error
         .url()
         .and_then(|url| Some(format!("{}:{}", url.host_str()?, url.port_or_known_default()?)));
-    let (server, cause) = (server.unwrap_or_else(|| "the server".to_owned()), root_cause(error));
+    let server = server.unwrap_or_else(|| "the server".to_owned());
+    let cause = root_cause(error);
     if cause.contains("certificate") || cause.contains("CA certificates") {
         let remedy = "pass the cluster's CA with --ca-file, and use a host name that its certificate lists";
         (ErrorKind::Other, format!("cannot verify {server}: {cause}; {remedy}"))

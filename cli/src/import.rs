@@ -78,12 +78,15 @@ struct Import<'a> {
 }
 
 pub async fn run(args: Args, context: &Context) -> Result<()> {
-    let (path, options, timeout) = (args.source.clone(), args.options.clone(), context.options.request_timeout);
+    let path = args.source.clone();
+    let options = args.options.clone();
+    let timeout = context.options.request_timeout;
     let opened = tokio::task::spawn_blocking(move || Source::open(&path, options, timeout));
     let source = Arc::new(opened.await.map_err(Error::other)??);
     let connection = context.tenant().await?;
     let client = connection.client().await?;
-    let (usage, caller) = (client.usage().await?, client.caller().await?);
+    let usage = client.usage().await?;
+    let caller = client.caller().await?;
     let rules = Rules::new(
         usage.limits.clone(),
         &caller.permissions,
@@ -189,7 +192,8 @@ impl Import<'_> {
             OnPartial::Stop
         };
         let mut sink = Sink::new(Arc::clone(&self.rules), on_invalid, on_partial, sender);
-        let (source, progress) = (Arc::clone(&self.source), report.progress());
+        let source = Arc::clone(&self.source);
+        let progress = report.progress();
         let reader = tokio::task::spawn_blocking(move || {
             let result = source.read(&mut sink, &progress);
             sink.finish(result)
@@ -214,7 +218,8 @@ impl Import<'_> {
     }
 
     fn how_to_continue(&self, writer: &Writer<'_>, report: &Report) -> String {
-        let (written, unknown) = (report.written(), report.unknown());
+        let written = report.written();
+        let unknown = report.unknown();
         if written + unknown == 0 {
             return "Nothing was written.".to_owned();
         }
@@ -225,7 +230,8 @@ impl Import<'_> {
             Some(OnConflict::Fail) => " with --on-conflict skip",
             Some(OnConflict::Overwrite | OnConflict::Skip) => "",
         };
-        let (done, doubt) = (done.unwrap_or_default(), doubt.unwrap_or_default());
+        let done = done.unwrap_or_default();
+        let doubt = doubt.unwrap_or_default();
         format!("{done}{doubt}To continue, import the same source again{flag}.")
     }
 }

@@ -379,7 +379,8 @@ pub const PROCESS_MEMORY_MIB: u64 = 512;
 
 /// With the memory engine, data counts toward the pod's memory, so the pod must have enough for both the data and the process.
 fn memory_rule(part: &str) -> Rules {
-    let (size, memory) = ("self.spec.storage.size", format!("self.spec.resources.{part}['memory']"));
+    let size = "self.spec.storage.size";
+    let memory = format!("self.spec.resources.{part}['memory']");
     let rule = format!(
         "self.spec.storage.engine != 'memory' || !has(self.spec.resources) || !has(self.spec.resources.{part}) \
          || !('memory' in self.spec.resources.{part}) || !{} \

@@ -487,7 +487,8 @@ mod tests {
 
     #[test]
     fn transition_time_changes_only_with_status() {
-        let (first, second) = (at("2026-01-01T00:00:00Z"), at("2026-01-02T00:00:00Z"));
+        let first = at("2026-01-01T00:00:00Z");
+        let second = at("2026-01-02T00:00:00Z");
         let waiting = transition(&[], observe(ConditionStatus::False, Reason::FORMING, "a"), Some(1), &first);
         assert_eq!(waiting[0].last_transition_time, first);
 

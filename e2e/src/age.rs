@@ -31,7 +31,8 @@ impl Key {
 
     /// Creates the Secret `backup-key` in `namespace`, and returns the `encryption` of a KvBackup that uses it.
     pub fn encryption(&self, namespace: &Namespace) -> Result<Value> {
-        let (metadata, data) = (json!({ "name": "backup-key" }), json!({ "identity": self.identity }));
+        let metadata = json!({ "name": "backup-key" });
+        let data = json!({ "identity": self.identity });
         namespace.apply(&json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": data }).to_string())?;
         Ok(json!({ "recipients": [self.recipient], "identitySecret": "backup-key" }))
     }

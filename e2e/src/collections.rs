@@ -59,10 +59,13 @@ impl Collections {
     }
 
     async fn advance(&mut self, count: u64) -> Result<()> {
-        let (start, target) = (Instant::now(), self.steps + count);
+        let start = Instant::now();
+        let target = self.steps + count;
         let lines: Vec<_> = (self.steps + 1..=target).flat_map(commands).collect();
         let words: Vec<Vec<_>> = lines.iter().map(|line| line.split(' ').collect()).collect();
-        let (from, to, words) = (self.steps.to_string(), target.to_string(), serde_json::to_string(&words)?);
+        let from = self.steps.to_string();
+        let to = target.to_string();
+        let words = serde_json::to_string(&words)?;
         while self.steps < target {
             ensure!(start.elapsed() < TIMEOUT, "step {target} of the collections timed out");
             self.connection.open().await?;

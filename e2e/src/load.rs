@@ -60,7 +60,8 @@ impl LoadReport {
         self.lost.extend(round.lost);
         self.contradiction = self.contradiction.take().or(round.contradiction);
         if round.largest_gap_ms > self.largest_gap_ms {
-            (self.largest_gap_ms, self.largest_gap_at) = (round.largest_gap_ms, round.largest_gap_at);
+            self.largest_gap_ms = round.largest_gap_ms;
+            self.largest_gap_at = round.largest_gap_at;
         }
     }
 
@@ -85,11 +86,14 @@ pub async fn run_in_rounds(
     until: impl Future<Output = ()> + Send + 'static,
     on_start: impl FnOnce(),
 ) -> Result<LoadReport> {
-    let (until, mut on_start, mut total) = (tokio::spawn(until), Some(on_start), LoadReport::default());
+    let until = tokio::spawn(until);
+    let mut on_start = Some(on_start);
+    let mut total = LoadReport::default();
     for round in 0.. {
         let is_last = until.is_finished();
         let started = || on_start.take().into_iter().for_each(|on_start| on_start());
-        let (prefix, end) = (format!("{prefix}-{round}"), tokio::time::sleep(ROUND));
+        let prefix = format!("{prefix}-{round}");
+        let end = tokio::time::sleep(ROUND);
         total.merge(run(&connect, &prefix, workers, 0, end, started).await?);
         if is_last {
             break;
@@ -111,7 +115,8 @@ pub async fn run(
     until: impl Future<Output = ()>,
     on_start: impl FnOnce(),
 ) -> Result<LoadReport> {
-    let (recorder, start) = (Recorder::default(), UNIX_EPOCH.elapsed()?);
+    let recorder = Recorder::default();
+    let start = UNIX_EPOCH.elapsed()?;
     let plan = Workload {
         members: &[0],
         clients: workers,

@@ -52,8 +52,10 @@ impl MixedLoad<'_> {
     /// Fails after a round with a wrong read, or if the clients of a protocol make no progress.
     pub async fn run(&self, seed: u64, until: impl Future<Output = ()> + Send + 'static, on_start: impl Fn()) -> Result<LoadReport> {
         let client = Client::new(self.endpoint, self.token)?.with_retries(TIMEOUT);
-        let (until, mut rng) = (tokio::spawn(until), SeededRng::new(seed));
-        let (mut ledger, mut total) = (Ledger::new(), LoadReport::default());
+        let until = tokio::spawn(until);
+        let mut rng = SeededRng::new(seed);
+        let mut ledger = Ledger::new();
+        let mut total = LoadReport::default();
         let connection = Connection::new(self.redis, self.token.to_owned(), REQUEST_TIMEOUT);
         let mut large = Collections::fill(connection).await?;
         for round in (0_u64..).take_while(|_| !until.is_finished()) {
@@ -73,7 +75,9 @@ impl MixedLoad<'_> {
     }
 
     async fn round(&self, client: &Client, round: u64, rng: &SeededRng) -> Result<LoadReport> {
-        let (recorder, start, prefix) = (Recorder::default(), UNIX_EPOCH.elapsed()?, format!("round-{round:06}"));
+        let recorder = Recorder::default();
+        let start = UNIX_EPOCH.elapsed()?;
+        let prefix = format!("round-{round:06}");
         let workload = Workload {
             members: &[0],
             clients: 2,
@@ -173,7 +177,8 @@ mod tests {
     #[test]
     fn ledger_fails_on_a_changed_missing_or_additional_record() {
         let ledger = Ledger::from([("a".to_owned(), b"new".to_vec())]);
-        let (current, other) = (record("a", "new"), record("b", "new"));
+        let current = record("a", "new");
+        let other = record("b", "new");
         check_ledger(&ledger, std::slice::from_ref(&current)).unwrap();
         for found in [vec![record("a", "old")], vec![], vec![other.clone()], vec![current, other]] {
             assert!(check_ledger(&ledger, &found).is_err(), "{found:?}");

@@ -292,7 +292,8 @@ impl<'a> Probe<'a> {
     /// Starts a load run and returns once writes are being acknowledged.
     pub fn load(&self, credentials: &Credentials, prefix: &str, workers: u32, seconds: u64) -> Result<RunningLoad> {
         let input = format!("--stdin={}", seconds == UNTIL_ENDED);
-        let (workers, seconds) = (format!("--workers={workers}"), format!("--seconds={seconds}"));
+        let workers = format!("--workers={workers}");
+        let seconds = format!("--seconds={seconds}");
         let Credentials { endpoint, token } = credentials;
         self.start_load(
             &input,

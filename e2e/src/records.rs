@@ -62,7 +62,8 @@ impl<'a> TenantSnapshot<'a> {
     /// Restores the tenant's recovery point at `time`, or its newest, into the new tenant `into`. Fails unless that gets exactly these
     /// records, with their revisions and times. The KvBackup must have the cluster's name.
     pub fn verify_restore(&self, into: &str, time: Option<&str>) -> Result<()> {
-        let (namespace, cluster) = (self.namespace, self.cluster);
+        let namespace = self.namespace;
+        let cluster = self.cluster;
         namespace.apply(&manifest::tenant(into, cluster, ""))?;
         namespace.ready(&format!("tenant/{into}"))?;
         let tenants = json!([{ "name": self.tenant, "into": into }]);

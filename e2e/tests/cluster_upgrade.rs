@@ -33,7 +33,8 @@ fn a_release_is_upgraded() -> Result<()> {
     let _restore = chart::RestoreGuard;
     install(&release)?;
     let bucket = Bucket::start()?;
-    let (first, second) = (Namespace::new("upgrade")?, Namespace::new("upgrade")?);
+    let first = Namespace::new("upgrade")?;
+    let second = Namespace::new("upgrade")?;
     first.check(|| match release.as_str() {
         FULL_STOP_RELEASE => upgrade_with_full_stop(&bucket, &first, &second),
         _ => upgrade_and_roll_back(&release, &bucket, &first, &second),
@@ -114,7 +115,8 @@ fn upgrade_and_roll_back(release: &str, bucket: &Bucket, operator_first: &Namesp
     for namespace in both {
         namespace.apply(&manifest::store("store", 3, ""))?;
     }
-    let (mut applications, mut loads) = (Vec::new(), Vec::new());
+    let mut applications = Vec::new();
+    let mut loads = Vec::new();
     for namespace in both {
         await_image(namespace, 3, release)?;
         namespace.await_highest_level("store")?;
@@ -306,7 +308,8 @@ fn upgrade_with_full_stop(bucket: &Bucket, three: &Namespace, single: &Namespace
     }
     await_image(three, 3, FULL_STOP_RELEASE)?;
     await_image(single, 1, FULL_STOP_RELEASE)?;
-    let (mut three_app, mut single_app) = (Application::start(three)?, Application::start(single)?);
+    let mut three_app = Application::start(three)?;
+    let mut single_app = Application::start(single)?;
     three_app.write("released")?;
     single_app.write("released")?;
     let mut loads = [three_app.start_load()?, single_app.start_load()?];

@@ -37,7 +37,8 @@ fn apply_store(namespace: &Namespace, extra: &str) -> Result<()> {
 }
 
 fn apply_backup(namespace: &Namespace, bucket: &Bucket, key: &Key) -> Result<()> {
-    let (repository, encryption) = (bucket.repository(namespace)?, key.encryption(namespace)?);
+    let repository = bucket.repository(namespace)?;
+    let encryption = key.encryption(namespace)?;
     let spec = json!({ "clusterRef": { "name": "prod" }, "interval": "1s", "repository": repository, "encryption": encryption });
     namespace.apply(&manifest::resource("KvBackup", "prod", &spec))
 }
@@ -83,11 +84,13 @@ fn new_kind_cluster_with_more_shards_recovers_every_tenant() -> Result<()> {
         cluster.ends_with("-lost"),
         "this test deletes the kind cluster $CLUSTER: run `make test-lost-cluster`"
     );
-    let (folder, key) = (tempfile::tempdir()?, Key::generate()?);
+    let folder = tempfile::tempdir()?;
+    let key = Key::generate()?;
     let archive = folder.path().join("bucket.tar");
 
     create_kind_cluster()?;
-    let (bucket, namespace) = (Bucket::start()?, Namespace::new("lost")?);
+    let bucket = Bucket::start()?;
+    let namespace = Namespace::new("lost")?;
     let before = namespace.check(|| {
         apply_store(&namespace, "  shards: 2")?;
         namespace.ready("kvcluster/prod")?;

@@ -68,7 +68,8 @@ fn move_pods_to_control_plane(namespace: &Namespace) -> Result<Probe<'_>> {
 /// Cordons two nodes, which leaves one candidate for leadership. Only one node can be drained, and its member keeps its volume until the
 /// node is uncordoned.
 fn drain(namespace: &Namespace) -> Result<()> {
-    let (before, primary) = (namespace.voters("spread")?, namespace.primary("spread")?);
+    let before = namespace.voters("spread")?;
+    let primary = namespace.primary("spread")?;
     let mut followers = before.keys().filter(|pod| **pod != primary);
     let (second, successor) = followers.next().zip(followers.next()).context("two followers")?;
     let node = namespace.pod_field(&primary, ".spec.nodeName")?;
@@ -97,7 +98,8 @@ fn drain(namespace: &Namespace) -> Result<()> {
 
 /// Stops the primary's machine and deletes its Node, as a cloud controller would.
 fn lose_node(namespace: &Namespace) -> Result<()> {
-    let (before, primary) = (namespace.voters("spread")?, namespace.primary("spread")?);
+    let before = namespace.voters("spread")?;
+    let primary = namespace.primary("spread")?;
     let node = namespace.pod_field(&primary, ".spec.nodeName")?;
     let engine = std::env::var("KVFLEET_E2E_ENGINE").context("KVFLEET_E2E_ENGINE is not set: run `make test-nodes`")?;
     // Not `kill`: the engine's restart policy could bring the node back.

@@ -34,10 +34,8 @@ fn the_fleet_serves_and_fails_over_without_its_operator() -> Result<()> {
     let grants = "  grants: [{name: web, serviceAccount: web, rules: [{scopes: [read]}]}]";
     namespace.apply(&manifest::store("alone", 3, grants))?;
     namespace.store_ready("alone")?;
-    let (probe, acme) = (
-        Probe::start_with_account(&namespace, "alone")?,
-        Credentials::of(&namespace, "acme")?,
-    );
+    let probe = Probe::start_with_account(&namespace, "alone")?;
+    let acme = Credentials::of(&namespace, "acme")?;
     let primary = namespace.primary("alone")?;
     {
         let _restore = RestoreOperator;

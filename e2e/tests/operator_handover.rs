@@ -145,7 +145,8 @@ fn write_with_epoch(namespace: &Namespace, pod: &str, epoch: u64) -> Result<(boo
         observed: observed.clone(),
     });
     let forward = PortForward::port(namespace, &format!("pod/{pod}"), 9443)?;
-    let (address, runtime) = (forward.address.parse()?, tokio::runtime::Runtime::new()?);
+    let address = forward.address.parse()?;
+    let runtime = tokio::runtime::Runtime::new()?;
     let (is_fenced, _) = wait::until("the member responds", TIMEOUT, || {
         match runtime.block_on(client.release(address)).unwrap_err() {
             Error::Fenced => Ok(Some(true)),

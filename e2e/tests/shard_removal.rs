@@ -145,7 +145,8 @@ fn three_shards_shrink_to_one_and_grow_again_under_writes() -> Result<()> {
     namespace.check(|| {
         let store = Store::deploy(&namespace, 3)?;
         let secrets = || Result::<Vec<_>>::from_iter(TENANTS.map(|name| namespace.secret(&format!("{name}-kv-credentials"))));
-        let (first_secrets, markers) = (secrets()?, store.write("first")?);
+        let first_secrets = secrets()?;
+        let markers = store.write("first")?;
         let first_pod = namespace.pod_field("prod-s0-0", ".metadata.uid")?;
         let mut loads = Vec::new();
         for (name, tenant) in TENANTS.iter().zip(&store.tenants) {

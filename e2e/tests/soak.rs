@@ -68,7 +68,8 @@ fn reads_are_correct_and_resources_are_level_under_kills_and_moves() -> Result<(
     let minutes = minutes.context("KVFLEET_MINUTES is not a whole number: run `make test-soak MINUTES=60`")?;
     let seed = rng::seed();
     println!("KVFLEET_SEED={seed}");
-    let (bucket, namespace) = (Bucket::start()?, Namespace::new("soak")?);
+    let bucket = Bucket::start()?;
+    let namespace = Namespace::new("soak")?;
     namespace.check(|| {
         deploy(&namespace)?;
         bucket.back_up(&namespace, "soak")?;
@@ -101,7 +102,8 @@ fn deploy(namespace: &Namespace) -> Result<()> {
 }
 
 fn soak(namespace: &Namespace, duration: Duration, rng: &mut SeededRng) -> Result<()> {
-    let (probe, active) = (Probe::start(namespace)?, operator::active()?);
+    let probe = Probe::start(namespace)?;
+    let active = operator::active()?;
     let mut monitored = [
         Monitored::find(&namespace.name, SURVIVORS[0].to_owned(), "kvnode")?,
         Monitored::find(&namespace.name, SURVIVORS[1].to_owned(), "kvnode")?,
@@ -109,7 +111,8 @@ fn soak(namespace: &Namespace, duration: Duration, rng: &mut SeededRng) -> Resul
         Monitored::find(operator::NAMESPACE, active.clone(), "kvfleet-operator")?,
     ];
     let mut loads = Result::<Vec<_>>::from_iter(TENANTS.map(|tenant| probe.mixed_load(tenant, rng.below(u64::MAX))))?;
-    let (start, warm_up) = (Instant::now(), WARM_UP.min(duration / 4));
+    let start = Instant::now();
+    let warm_up = WARM_UP.min(duration / 4);
     // Even the shortest run moves the tenant in both directions.
     for cycle in (1_usize..).take_while(|cycle| *cycle <= 2 || start.elapsed() < duration) {
         move_and_kill(namespace, cycle, rng)?;
@@ -156,7 +159,9 @@ fn soak(namespace: &Namespace, duration: Duration, rng: &mut SeededRng) -> Resul
 
 /// Moves a tenant to the other shard, and meanwhile kills a member of either shard: in two of three cycles, its leader.
 fn move_and_kill(namespace: &Namespace, cycle: usize, rng: &mut SeededRng) -> Result<()> {
-    let (target, shard, delay) = (cycle % 2, rng.index(2), rng.between(Duration::ZERO, MAX_KILL_DELAY));
+    let target = cycle % 2;
+    let shard = rng.index(2);
+    let delay = rng.between(Duration::ZERO, MAX_KILL_DELAY);
     let victim = format!("soak-s{shard}-{}", 1 + rng.below(2));
     println!("cycle {cycle}: moving to shard {target}, and killing {victim} after {delay:?}");
     if !cycle.is_multiple_of(3) {

@@ -6,7 +6,8 @@ use kvfleet_e2e::{chart, kubectl, manifest, namespace::Namespace, operator, prob
 
 #[test]
 fn roles_in_one_namespace_are_enough() -> Result<()> {
-    let (watched, other) = (Namespace::new("watched")?, Namespace::new("unwatched")?);
+    let watched = Namespace::new("watched")?;
+    let other = Namespace::new("unwatched")?;
     let _restore = chart::RestoreGuard;
     chart::install(&["--set", &format!("watchNamespaces={{{}}}", watched.name)])?;
     let selector = "--selector=app.kubernetes.io/name=kvfleet-operator";

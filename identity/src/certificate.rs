@@ -67,7 +67,8 @@ impl Certificate {
     pub fn is_valid_under(&self, authority: &Certificate, now: i64) -> bool {
         let verify = || {
             let der = |certificate: &Certificate| CertificateDer::from_pem_slice(certificate.pem.as_bytes()).ok();
-            let (leaf, mut roots) = (der(self)?, RootCertStore::empty());
+            let leaf = der(self)?;
+            let mut roots = RootCertStore::empty();
             roots.add(der(authority)?).ok()?;
             let now = UnixTime::since_unix_epoch(Duration::from_secs(now.try_into().ok()?));
             let algorithms = crate::crypto_provider().signature_verification_algorithms.all;

@@ -39,7 +39,8 @@ impl Authority {
             let trusted = self.pair().certificate.as_bytes();
             Ok(TlsMaterial::from_pem(trusted, own.certificate.as_bytes(), own.key.as_bytes())?)
         };
-        let (member, operator) = (material(Role::Member, hosts)?, material(Role::Operator, &[])?);
+        let member = material(Role::Member, hosts)?;
+        let operator = material(Role::Operator, &[])?;
         for (caller, role) in [(&member, Role::Member), (&operator, Role::Operator)] {
             handshake(caller.client(&cluster)?, member.server(&cluster, &[role])?)?;
         }
@@ -91,7 +92,8 @@ mod tests {
             (subtree("example.com"), Vec::new(), false),
             (Vec::new(), subtree("storage.svc"), false),
         ] {
-            let (mut parameters, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
+            let mut parameters = CertificateParams::default();
+            let key = KeyPair::generate().unwrap();
             parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
             parameters.name_constraints = Some(NameConstraints {
                 permitted_subtrees,

@@ -165,7 +165,8 @@ impl ServerCertificate {
     #[must_use]
     pub fn covers(&self, host: &str) -> bool {
         let matches = || {
-            let (leaf, name) = (der(&self.leaf)?, ServerName::try_from(host).ok()?);
+            let leaf = der(&self.leaf)?;
+            let name = ServerName::try_from(host).ok()?;
             verify_server_name(&ParsedCertificate::try_from(&leaf).ok()?, &name).ok()
         };
         matches().is_some() || (host.starts_with("*.") && self.hosts().iter().any(|own| own.eq_ignore_ascii_case(host)))
@@ -276,10 +277,12 @@ mod tests {
 
     #[test]
     fn each_defect_has_its_own_error() {
-        let ((own, ca), (other, other_ca)) = (issue(&["a"]), issue(&["a"]));
+        let (own, ca) = issue(&["a"]);
+        let (other, other_ca) = issue(&["a"]);
         let now = Certificate::all_in(&own.certificate).next().unwrap().issued;
         let check = |chain: &str, key: &str, ca: &str, now| ServerCertificate::from_pem(chain, key, ca)?.check(now);
-        let (chain, key) = (own.certificate.as_str(), own.key.as_str());
+        let chain = own.certificate.as_str();
+        let key = own.key.as_str();
         assert_eq!(check(chain, key, &ca, now), Ok(()));
         assert_eq!(check(chain, key, "", now), Ok(()));
         assert_eq!(check(chain, key, "", now + 86_400), Err(Expired));
@@ -312,7 +315,8 @@ mod tests {
         assert_eq!(whole.check(1_800_000_000), Ok(()));
         assert_eq!(whole.top().pem, middle.pem());
 
-        let (public, [leaf, middle, root]) = ([root.der().clone()], [leaf.pem(), middle.pem(), root.pem()]);
+        let public = [root.der().clone()];
+        let [leaf, middle, root] = [leaf.pem(), middle.pem(), root.pem()];
         for (chain, given, public, expected) in [
             (format!("{leaf}{middle}"), "", &public[..], Ok(root.clone())),
             (format!("{leaf}{middle}{root}"), "", &[], Ok(root.clone())),

@@ -178,8 +178,10 @@ mod tests {
         let [member, other] = [(); 2].map(|()| material(&authority, MEMBER));
         let key = rustls::crypto::ring::sign::any_supported_type(&other.key).unwrap();
         let copied = Arc::new(SingleCertAndKey::from(CertifiedKey::new(member.chain.clone(), key)));
-        let (client, server) = (member.client("one").unwrap(), member.server("one", &[Role::Member]).unwrap());
-        let (mut bad_client, mut bad_server) = (client.clone(), server.clone());
+        let client = member.client("one").unwrap();
+        let server = member.server("one", &[Role::Member]).unwrap();
+        let mut bad_client = client.clone();
+        let mut bad_server = server.clone();
         bad_client.client_auth_cert_resolver = copied.clone();
         bad_server.cert_resolver = copied;
         for result in [handshake(bad_client, server), handshake(client, bad_server)] {

@@ -71,7 +71,8 @@ fn run(directory: &Path, counts: &[u64], memory_limit: u64) -> io::Result<serde_
         "{:>10} {:>12} {:>14} {:>14} {:>9}",
         "keys", "puts/s", "µs per read", "µs per miss", "MiB"
     );
-    let (mut rows, mut hits) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut hits = Vec::new();
     for &count in counts {
         let path = directory.join(count.to_string());
         let store = FjallStore::open(&path).map_err(io::Error::other)?;

@@ -42,7 +42,8 @@ pub fn run(
     space: impl Fn(&Path) -> io::Result<FsSpace>,
     mut report: impl FnMut(MigrationStep),
 ) -> Result<(), MigrationError> {
-    let (directory, started) = (data_dir.path(), Instant::now());
+    let directory = data_dir.path();
+    let started = Instant::now();
     let mut report = |step| {
         report(step);
         match step {

@@ -63,7 +63,8 @@ struct ReconcileState {
 
 /// Runs the controller until the future is dropped.
 pub async fn run(context: Arc<Context>, triggers: Queues<KvBackup>) {
-    let (caches, points) = (context.caches.backup_caches(), Arc::<RecoveryPoints>::default());
+    let caches = context.caches.backup_caches();
+    let points = Arc::<RecoveryPoints>::default();
     context.metrics.add_collector(Box::new(BackupMetrics {
         stores: caches.iter().map(|cache| cache.store.clone()).collect(),
         points: points.clone(),
@@ -81,7 +82,9 @@ impl Reconciler for BackupReconciler {
     type State = ReconcileState;
 
     async fn reconcile(&self, backup: &Arc<KvBackup>, state: &mut ObjectState<ReconcileState>) -> Result<Option<Duration>, Error> {
-        let (context, state, namespace) = (&*self.context, &mut state.data, backup.namespace().unwrap_or_default());
+        let context = &*self.context;
+        let state = &mut state.data;
+        let namespace = backup.namespace().unwrap_or_default();
         if backup.metadata.deletion_timestamp.is_some() {
             return Ok(None);
         }
@@ -97,7 +100,8 @@ impl Reconciler for BackupReconciler {
         let mut status = status::baseline(backup, cluster.as_deref());
         let source = (status.repository.clone(), status.cluster_id.clone());
         if state.source != source {
-            (state.source, state.progress) = (source, Progress::default());
+            state.source = source;
+            state.progress = Progress::default();
         }
         let now = Timestamp::now();
         let validated = validate(backup);

@@ -55,14 +55,16 @@ pub async fn installation(client: &Client, config: &Config, timeout: Duration) -
     crds(client, timeout).await?;
     let limit_one = ListParams::default().limit(1);
     for scope in Scope::from_namespaces(&config.watch_namespaces) {
-        let (clusters, tenants): (Api<KvCluster>, Api<Tenant>) = (scope.api(client), scope.api(client));
+        let clusters: Api<KvCluster> = scope.api(client);
+        let tenants: Api<Tenant> = scope.api(client);
         clusters
             .list_metadata(&limit_one)
             .await
             .map_err(Error::kubernetes("list KvClusters"))?;
         tenants.list_metadata(&limit_one).await.map_err(Error::kubernetes("list Tenants"))?;
     }
-    let (namespace, name) = (&config.namespace, &config.lease_name);
+    let namespace = &config.namespace;
+    let name = &config.lease_name;
     let leases: Api<Lease> = Api::namespaced(client.clone(), namespace);
     let renew_time = async || {
         let lease = leases.get_opt(name).await.map_err(Error::kubernetes("read the Lease"))?;

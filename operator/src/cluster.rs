@@ -98,7 +98,8 @@ impl Reconciler for ClusterReconciler {
             // The garbage collector deletes its objects. Recreating one would only delay that.
             return Ok(None);
         }
-        let (caches, cached) = (&self.context.caches, &mut memory.data);
+        let caches = &self.context.caches;
+        let cached = &mut memory.data;
         let interval = PollInterval::for_fleet(caches.cluster_count());
         if let Some(steady) = &cached.steady {
             let now = Timestamp::now();
@@ -193,7 +194,8 @@ mod tests {
     #[test]
     fn error_backoff_of_formed_group_is_capped_at_poll_interval() {
         let rejected = || Error::kubernetes("apply")(kube::Error::Service("no way".into()));
-        let (first, later) = (backoff(&rejected(), 0), backoff(&rejected(), 9));
+        let first = backoff(&rejected(), 0);
+        let later = backoff(&rejected(), 9);
         assert!(later > PollInterval::for_fleet(1).poll);
         let status = |formation| KvClusterStatus {
             shards: vec![ShardStatus::new(0, formation)],

@@ -63,7 +63,9 @@ pub enum RunError {
 /// Runs the operator until `shutdown` resolves. A replica that loses the Lease returns to standby instead of exiting, because a restart
 /// would only add the kubelet's backoff to an API server outage.
 pub async fn run(config: Config, kubernetes: kube::Config, shutdown: impl Future<Output = ()>) -> Result<(), RunError> {
-    let (readiness, watchdog, metrics) = (Readiness::default(), Watchdog::default(), Metrics::default());
+    let readiness = Readiness::default();
+    let watchdog = Watchdog::default();
+    let metrics = Metrics::default();
     let _servers = start_servers(&config, readiness.clone(), watchdog.clone(), metrics.clone()).await?;
     let client = |purpose| api_client::build(kubernetes.clone(), &purpose, &metrics).map_err(|error| RunError::Client(Box::new(error)));
     let mut elector = LeaderElector::new(client(Purpose::Lease(config.lease_duration))?, &config);
@@ -148,7 +150,9 @@ async fn run_term(client: kube::Client, config: &Config, guard: &LeaseGuard, wat
 
 /// Serves the health and metrics ports until the returned set is dropped.
 async fn start_servers(config: &Config, readiness: Readiness, watchdog: Watchdog, metrics: Metrics) -> Result<JoinSet<()>, RunError> {
-    let (mut servers, lease, reporter) = (JoinSet::new(), config.lease_name.clone(), watchdog.clone());
+    let mut servers = JoinSet::new();
+    let lease = config.lease_name.clone();
+    let reporter = watchdog.clone();
     let probe = move |path: &str| health::handle(path, &readiness, &watchdog);
     let scrape = move |path: &str| match path {
         "/metrics" => (StatusCode::OK, Left(metrics.scrape(&reporter.report(Instant::now()), &lease))),

@@ -49,7 +49,8 @@ async fn main() -> anyhow::Result<()> {
             let bytes = read_file_or_stdin(&filename).with_context(|| format!("cannot read {name}"))?;
             let manifest = encoding::decode(&bytes).map_err(|problem| anyhow::anyhow!("{name} {problem}"))?;
             let namespace = namespace.unwrap_or_else(|| kubernetes.default_namespace.clone());
-            let (client, config) = (api_client::for_command(kubernetes)?, Config::for_preview(common, arguments)?);
+            let client = api_client::for_command(kubernetes)?;
+            let config = Config::for_preview(common, arguments)?;
             tokio::select! {
                 steps = preview(&client, &config, &namespace, &manifest) => {
                     let steps = steps.map_err(|error| anyhow::Error::msg(chain(&error)))?;

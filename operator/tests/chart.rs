@@ -200,7 +200,8 @@ fn every_pod_has_the_platform_settings_and_a_network_policy() -> Result<()> {
     });
     assert_eq!(pods.clone().count(), 3);
     for pod in pods {
-        let (metadata, spec) = (&pod["metadata"], &pod["spec"]);
+        let metadata = &pod["metadata"];
+        let spec = &pod["spec"];
         assert!(
             metadata["labels"]["tier"] == "control" && metadata["annotations"]["note"] == "pod",
             "{metadata}"
@@ -226,7 +227,8 @@ fn numbers_and_booleans_are_rendered_as_strings() -> Result<()> {
     std::fs::write(&file, yaml)?;
     for argument in [set, &values] {
         let objects = render(&[argument])?;
-        let (pod, container) = (operator_pod(&objects), &operator_pod(&objects)["spec"]["containers"][0]);
+        let pod = operator_pod(&objects);
+        let container = &operator_pod(&objects)["spec"]["containers"][0];
         assert_eq!(container["image"], "localhost/kvfleet-operator:20261225");
         assert_eq!(container["env"].as_array().unwrap().last().unwrap()["value"], "0");
         assert_eq!(pod["metadata"]["labels"]["build"], "20261225");

@@ -382,7 +382,8 @@ mod tests {
     #[test]
     fn grant_with_several_claims_has_two_to_nine() {
         for (count, is_valid) in [(0, false), (1, false), (2, true), (9, true), (10, false)] {
-            let (issuer, claims) = ("corp".to_owned(), vec![RequiredClaim::new("ref", "main"); count]);
+            let issuer = "corp".to_owned();
+            let claims = vec![RequiredClaim::new("ref", "main"); count];
             let path = invalid_path(&[Grant::new("ci", Holder::OidcClaims { issuer, claims }, Permissions::admin())]);
             assert_eq!(path.as_deref(), (!is_valid).then_some("grants[0].oidc.requiredClaims"), "{count}");
         }

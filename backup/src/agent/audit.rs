@@ -28,7 +28,8 @@ const MAX_POLL_INTERVAL: Duration = Duration::from_secs(60);
 pub(super) async fn run(session: Arc<Session>) {
     let context = &session.context;
     let interval = AUDIT_INTERVAL.min(context.options.full_every / 2).max(context.interval());
-    let (mut audited, mut known) = (Tick::now(), session.progress().damage_markers.clone());
+    let mut audited = Tick::now();
+    let mut known = session.progress().damage_markers.clone();
     let sample = std::mem::take(&mut session.progress().unscrubbed);
     let mut is_due = Box::pin(scrub(&session, sample)).await;
     loop {
@@ -40,7 +41,8 @@ pub(super) async fn run(session: Arc<Session>) {
         }
         is_due &= result.is_err();
         {
-            let (mut progress, task) = (session.progress(), format_args!("the audit of shard {}", session.timeline.shard));
+            let mut progress = session.progress();
+            let task = format_args!("the audit of shard {}", session.timeline.shard);
             progress.audit_problem.record(task, &result);
             progress.is_audited |= result.is_ok();
         }
@@ -88,7 +90,8 @@ async fn audit(session: &Session) -> Result<()> {
         let abandoned = session.with_tenant(key.id, |tenant| {
             (tenant.generation() == generation).then(|| {
                 tenant.abandon_chain();
-                (tenant.point, tenant.first_seen) = (last_point(coverages), tenant.lag_start());
+                tenant.first_seen = tenant.lag_start();
+                tenant.point = last_point(coverages);
                 tenant.damage = Some(cause.to_owned());
             })
         });
@@ -107,7 +110,8 @@ const MAX_SCRUB_OBJECTS: usize = 256;
 ///
 /// Marks the damaged objects among the manifests and parts in `sample`. Returns whether there are any.
 async fn scrub(session: &Session, mut sample: Vec<PartRef>) -> bool {
-    let (mut bytes, mut has_damage) = (0, false);
+    let mut bytes = 0;
+    let mut has_damage = false;
     let _slot = session.context.limits.scrubs.acquire().await;
     for _ in 0..MAX_SCRUB_OBJECTS {
         let Some(part) = sample.pop().filter(|_| bytes < MAX_SCRUB_BYTES) else {

@@ -51,7 +51,8 @@ fn next_batch(session: &Session) -> Vec<u32> {
         .collect();
     // A batch that fails does not block the others.
     due.sort_by_key(|tenant| (tenant.fingerprint_attempted, tenant.keys));
-    let (mut batch, mut keys) = (Vec::new(), 0_u64);
+    let mut batch = Vec::new();
+    let mut keys = 0_u64;
     for tenant in due.into_iter().take(MAX_BATCH_TENANTS) {
         keys = keys.saturating_add(tenant.keys);
         if keys > MAX_BATCH_KEYS && !batch.is_empty() {

@@ -76,7 +76,8 @@ async fn store(session: &Session, id: u32, page: Page) -> Result<bool> {
 
 async fn write_pages(session: &Session, writer: &mut FullWriter, key: &TenantKey, generation: u64, mut page: Page) -> Result<bool> {
     let id = key.id;
-    let (shard, mut total_bytes) = (session.shard.with_retry_timeout(LATER_PAGE_RETRY_TIMEOUT), 0);
+    let shard = session.shard.with_retry_timeout(LATER_PAGE_RETRY_TIMEOUT);
+    let mut total_bytes = 0;
     let last = loop {
         let (begin, bytes, after) = write_page(writer, page).await?;
         total_bytes += bytes;
@@ -95,7 +96,8 @@ async fn write_pages(session: &Session, writer: &mut FullWriter, key: &TenantKey
         session.verify_history(page.rest.begin()).await?;
     };
     writer.finish(&last).await?;
-    let (position, time_ms) = (last.view, last.read_at_ms);
+    let position = last.view;
+    let time_ms = last.read_at_ms;
     session.with_tenant(id, |tenant| {
         tenant.complete_full(generation, Moment { position, time_ms }, Tick::now())
     });
@@ -137,7 +139,8 @@ async fn read_page(shard: &Shard, request: &FullRequest, limit: usize) -> Result
 }
 
 async fn buffer(mut rest: CopyStream, limit: usize) -> RequestResult<Page> {
-    let (mut head, mut is_buffered) = (Vec::new(), false);
+    let mut head = Vec::new();
+    let mut is_buffered = false;
     while !is_buffered && head.len() < limit {
         match rest.next().await? {
             Some(chunk) => head.extend_from_slice(&chunk),

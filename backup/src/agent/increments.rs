@@ -32,9 +32,12 @@ struct StoredPoint {
 
 /// Returns after the last increment, when the agent stops.
 pub(super) async fn run(session: Arc<Session>) {
-    let (context, mut last, mut size) = (&session.context, None, IncrementSize::default());
+    let context = &session.context;
+    let mut last = None;
+    let mut size = IncrementSize::default();
     loop {
-        let (requested, is_last) = (Tick::now(), context.is_stopping());
+        let requested = Tick::now();
+        let is_last = context.is_stopping();
         let result = copy(&session, &mut last, &mut size).await;
         {
             let mut progress = session.progress();
@@ -56,7 +59,8 @@ pub(super) async fn run(session: Arc<Session>) {
 
 /// If the increment is large and no slot is free, waits for one and requests the increment again.
 async fn copy(session: &Session, last: &mut Option<StoredPoint>, size: &mut IncrementSize) -> Result<Begin> {
-    let (slots, mut slot) = (&session.context.limits.large_increments, None);
+    let slots = &session.context.limits.large_increments;
+    let mut slot = None;
     loop {
         if let Some(begin) = try_copy(session, last, size, slot.is_none().then_some(slots)).await? {
             return Ok(begin);
@@ -109,7 +113,8 @@ async fn try_copy(
     size.record_stored(begin.is_point(), requested.elapsed());
     session.progress().record_increment(&begin, requested);
     session.record_point(&begin);
-    let (view, index) = (begin.view, begin.index);
+    let view = begin.view;
+    let index = begin.index;
     *last = begin.is_point().then_some(StoredPoint { view, index, requested });
     Ok(Some(begin))
 }
@@ -149,7 +154,8 @@ fn count_without_history(session: &Session, begin: &Begin) -> usize {
 ///
 /// `at_ms` is the shard's time in the response to a request that started at `requested`.
 async fn record_clock_offset(session: &Session, at_ms: u64, requested: Tick) -> Result<()> {
-    let (now_ms, tolerance_ms) = (clock::now_ms(), session.context.options.interval.as_millis());
+    let now_ms = clock::now_ms();
+    let tolerance_ms = session.context.options.interval.as_millis();
     let sent_ms = now_ms.saturating_sub(u64::try_from(requested.elapsed().as_millis()).unwrap_or(u64::MAX));
     let recorded_ms = session.progress().clock_offset_ms;
     // Of the offsets that the duration of the request allows, take the one closest to the recorded one.
@@ -164,7 +170,8 @@ async fn record_clock_offset(session: &Session, at_ms: u64, requested: Tick) -> 
         session.repository.mark(&session.timeline.name(&note)).await?;
         session.progress().clock_offset_ms = offset_ms;
         if offset_ms != 0 {
-            let (shard, offset) = (session.timeline.shard, clock::describe_offset(offset_ms));
+            let shard = session.timeline.shard;
+            let offset = clock::describe_offset(offset_ms);
             tracing::warn!("the time of shard {shard}, which dates its recovery points, is {offset}; check the clocks");
         }
     }

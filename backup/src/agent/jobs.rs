@@ -28,7 +28,8 @@ enum JobState {
 }
 
 pub(super) async fn run(session: Arc<Session>) {
-    let (mut tasks, mut jobs) = (JoinSet::new(), BTreeMap::new());
+    let mut tasks = JoinSet::new();
+    let mut jobs = BTreeMap::new();
     loop {
         let now = Instant::now();
         jobs.retain(|_, state| !matches!(*state, JobState::Paused(until) if until <= now));
@@ -45,8 +46,10 @@ pub(super) async fn run(session: Arc<Session>) {
 }
 
 fn due(session: &Session, jobs: &BTreeMap<Job, JobState>) -> Vec<(Job, JobState)> {
-    let (progress, due_before) = (session.progress(), session.context.full_due_before());
-    let (mut urgent, mut periodic) = (Vec::new(), Vec::new());
+    let progress = session.progress();
+    let due_before = session.context.full_due_before();
+    let mut urgent = Vec::new();
+    let mut periodic = Vec::new();
     for (id, tenant) in progress.tenants.iter().filter(|_| progress.is_healthy) {
         if tenant.needs_own_increments() {
             urgent.push(Job::OwnIncrement(*id));

@@ -188,7 +188,8 @@ pub(super) async fn mark_arrivals(
     for tenant in &listing.served.tenants {
         let arrived_ms = listing.moves.as_ref().and_then(|moves| moves.arrived_ms.get(&tenant.name));
         if let Some(at_ms) = arrived_ms.filter(|_| is_new(tenant.id)) {
-            let (name, id) = (tenant.name.clone(), tenant.id);
+            let name = tenant.name.clone();
+            let id = tenant.id;
             markers.push(timeline.name(&Object::Arrived(TenantKey { name, id }, *at_ms)));
         }
     }
@@ -198,7 +199,8 @@ pub(super) async fn mark_arrivals(
 
 /// Stores the identity of each storage id that lacks one, so that a reader can compare two copies of a tenant.
 pub(super) async fn mark_origins(session: &Session, listing: &ShardListing) -> Result<()> {
-    let (mut markers, mut ids) = (Vec::new(), BTreeSet::new());
+    let mut markers = Vec::new();
+    let mut ids = BTreeSet::new();
     for tenant in &listing.served.tenants {
         let key = TenantKey {
             name: tenant.name.clone(),
@@ -258,7 +260,8 @@ async fn review(context: &Context, repository: &Repository) -> Result<bool> {
     if newest.keys().all(|shard| *shard == 0) {
         return Ok(true);
     }
-    let (mut stranded, mut last_ends) = (Vec::new(), BTreeMap::new());
+    let mut stranded = Vec::new();
+    let mut last_ends = BTreeMap::new();
     for timeline in newest.values() {
         let _slot = context.limits.indexes.acquire().await;
         let is_removed = !context.board().shards.contains_key(&timeline.shard);

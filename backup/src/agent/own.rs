@@ -22,7 +22,8 @@ enum Source {
 /// Stores one increment, and returns the delay before the next one.
 pub(super) async fn copy(session: &Session, id: u32) -> Result<Duration> {
     let _slot = session.context.limits.own_increments.acquire().await;
-    let (requested, interval) = (Tick::now(), session.context.interval());
+    let requested = Tick::now();
+    let interval = session.context.interval();
     let start = session.with_tenant(id, |tenant| {
         tenant
             .needs_own_increments()
@@ -77,7 +78,8 @@ async fn find_source(session: &Session, id: u32, from: Position, max_bytes: Opti
         ..IncrementRequest::default()
     };
     let members = session.shard.members();
-    let (mut without_history, mut error) = (0, None);
+    let mut without_history = 0;
+    let mut error = None;
     for member in members.iter().filter(|member| member.responded) {
         match session.request(&session.shard.only(member.address), &request).await {
             Ok(stream) if stream.begin().tenants.is_empty() => return Ok(Source::Deleted),

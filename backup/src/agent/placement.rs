@@ -46,7 +46,8 @@ impl Placement {
     /// Describes the first tenant that two shards had at the same time. During a move, one session only lags behind the other.
     pub(super) fn second_copy(&self) -> Option<Error> {
         self.tenants.iter().find_map(|(name, copies)| {
-            let (one, other) = (copies.first()?, copies.last()?);
+            let one = copies.first()?;
+            let other = copies.last()?;
             (one.shard != other.shard && one.first < other.last && other.first < one.last).then(|| {
                 let message = format!(
                     "shards {} and {} both have the tenant {name}: delete the outdated copy, as docs/operations/moves.md describes",

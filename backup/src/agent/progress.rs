@@ -134,7 +134,8 @@ impl ShardProgress {
                 tenant.record_omission(begin);
             }
         }
-        (self.position, self.last_view) = (begin.to, begin.view);
+        self.position = begin.to;
+        self.last_view = begin.view;
         if begin.is_point() {
             self.has_stored_point = true;
             self.confirm(begin, requested);
@@ -224,7 +225,9 @@ impl TenantProgress {
     fn record_point(&mut self, begin: &Begin, requested: Tick) {
         let Some(chain) = &mut self.chain else { return };
         if chain.is_completed_by(begin) {
-            (chain.has_point, chain.awaits_point, self.damage) = (true, false, None);
+            chain.has_point = true;
+            chain.awaits_point = false;
+            self.damage = None;
             if chain.full.is_some_and(|(_, completed)| completed != OVERDUE) {
                 self.earlier_recipients.clear();
             }
@@ -236,7 +239,8 @@ impl TenantProgress {
 
     /// Records a stored increment that covers the tenant and starts within its chain, other than one of the shard's regular ones.
     pub(super) fn record_own_increment(&mut self, begin: &Begin, requested: Tick) {
-        (self.reach, self.history_missing_since) = (self.reach.max(begin.to), None);
+        self.reach = self.reach.max(begin.to);
+        self.history_missing_since = None;
         // The entries of any other increment are newer than its end, so no recovery point of the shard may build on it yet.
         if begin.is_point() {
             self.omitted_until.take_if(|until| *until <= begin.to);
@@ -263,7 +267,9 @@ impl TenantProgress {
     /// Records a stored manifest, unless the chain was abandoned after the copy started in `generation`.
     pub(super) fn complete_full(&mut self, generation: u64, last_page: Moment, now: Tick) {
         if let Some(chain) = self.chain.as_mut().filter(|_| generation == self.generation) {
-            (chain.full, chain.awaits_point, chain.fingerprinted) = (Some((last_page, now)), true, None);
+            chain.full = Some((last_page, now));
+            chain.awaits_point = true;
+            chain.fingerprinted = None;
         }
     }
 
@@ -277,7 +283,9 @@ impl TenantProgress {
 
     /// Makes the tenant need a new full copy. Its lag keeps counting from its last recovery point.
     pub(super) fn abandon_chain(&mut self) {
-        (self.chain, self.history_missing_since, self.increment_problem) = (None, None, Problem::default());
+        self.chain = None;
+        self.history_missing_since = None;
+        self.increment_problem = Problem::default();
         self.generation += 1;
     }
 }

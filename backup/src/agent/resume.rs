@@ -79,7 +79,8 @@ pub(super) async fn resume(context: &Arc<Context>, repository: &Repository, shar
         let gap = (tenant.chain.is_none() && !coverages.is_empty()).then(|| "its increments in the repository have a gap".to_owned());
         if let Some(cause) = summary.damage.get(&tenant.key.id).cloned().or(gap) {
             session.record_restart(&tenant.key.name, &cause);
-            (tenant.chain, tenant.damage) = (None, Some(cause));
+            tenant.chain = None;
+            tenant.damage = Some(cause);
         }
         if let Some(requested_ms) = requested_ms {
             tenant.request_full(requested_ms);
@@ -148,7 +149,9 @@ pub(super) async fn start(
     lags: &BTreeMap<String, Tick>,
 ) -> Result<Arc<Session>> {
     let older = timelines(context, repository, shard).await?;
-    let (mut unended, mut diverged, mut last_ms) = (Vec::new(), Vec::new(), 0);
+    let mut unended = Vec::new();
+    let mut diverged = Vec::new();
+    let mut last_ms = 0;
     for timeline in &older {
         let _slot = context.limits.indexes.acquire().await;
         let index = summary::load(repository, timeline).await?;
@@ -179,7 +182,8 @@ pub(super) async fn start(
             .max(older.last().map_or(0, |last| last.started_ms + 1)),
         writer: context.options.writer.clone(),
     };
-    let (mut ends, previous) = (Vec::new(), older.iter().rfind(|other| other.writer == timeline.writer));
+    let mut ends = Vec::new();
+    let previous = older.iter().rfind(|other| other.writer == timeline.writer);
     for (other, (position, keys)) in older.iter().zip(unended) {
         let time_ms = listing.read_at_ms;
         for (key, origin) in keys {

@@ -117,7 +117,8 @@ impl Session {
         self.verify_history(stream.begin()).await?;
         let recipients = &self.context.options.recipients;
         let mut writer = IncrementWriter::new(&self.repository, &self.timeline, recipients, tenant, stream.begin())?;
-        let (mut bytes, mut _slot) = (0, None);
+        let mut bytes = 0;
+        let mut _slot = None;
         while let Some(chunk) = stream.next().await? {
             bytes += chunk.len();
             if let Some(slots) = slots.take_if(|_| bytes > SMALL_STREAM_BYTES) {

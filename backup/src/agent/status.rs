@@ -88,7 +88,8 @@ impl Board {
     }
 
     pub(super) fn status(&self) -> AgentReport {
-        let (damage, retried) = (self.find_damage(), self.repository.as_ref().and_then(Repository::problem));
+        let damage = self.find_damage();
+        let retried = self.repository.as_ref().and_then(Repository::problem);
         let problem = damage
             .clone()
             .or(retried.map(|error| (None, error)))
@@ -101,7 +102,8 @@ impl Board {
             restarts: self.restarts.iter().cloned().collect(),
             ..AgentStatus::default()
         };
-        let (mut is_known, mut oldest) = (self.has_all_shards && damage.is_none(), Tick::now());
+        let mut is_known = self.has_all_shards && damage.is_none();
+        let mut oldest = Tick::now();
         for entry in self.shards.values() {
             let progress = entry.progress.as_ref().map(SharedProgress::lock);
             let Some(progress) = progress.filter(|progress| progress.listed.is_some()) else {
@@ -112,7 +114,8 @@ impl Board {
             let slowest = progress.tenants.values().min_by_key(|tenant| tenant.lag_start());
             let start = slowest.map_or(progress.confirmed, |tenant| tenant.lag_start().min(progress.confirmed));
             if start <= oldest {
-                (oldest, status.slowest_tenant) = (start, slowest.map(|tenant| tenant.key.name.clone()));
+                oldest = start;
+                status.slowest_tenant = slowest.map(|tenant| tenant.key.name.clone());
             }
             status.tenants += progress.tenants.len() as u64;
             status.tenants_without_point += progress.tenants.values().filter(|tenant| tenant.point.is_none()).count() as u64;

@@ -105,7 +105,8 @@ pub(super) async fn continues(context: &Context, index: &TimelineIndex) -> Resul
 
 pub(super) async fn note_divergence(repository: &Repository, own: &Timeline, other: &Timeline) -> Result<()> {
     tracing::warn!("the timeline {other} has changes that this shard lacks; a restore may need --writer");
-    let (at_ms, from) = (clock::now_ms(), other.directory());
+    let at_ms = clock::now_ms();
+    let from = other.directory();
     repository.mark(&own.name(&Object::Note(Note::Diverged { at_ms, from }))).await
 }
 
@@ -156,7 +157,8 @@ fn summarize(index: &TimelineIndex) -> Summary {
             .any(|increment| (increment.id.from..increment.id.to).contains(reach))
     });
     let newest_copies = tenants.iter().filter_map(|(key, coverages)| Some((key, *coverages.last()?)));
-    let (newest_copies, conflict_ms): (Vec<_>, _) = (newest_copies.collect(), index.conflicts().last().map(|period| *period.end()));
+    let newest_copies: Vec<_> = newest_copies.collect();
+    let conflict_ms: _ = index.conflicts().last().map(|period| *period.end());
     let damage = |(key, copy): &(&TenantKey, Coverage)| {
         let is_mixed = conflict_ms >= Some(copy.completed.time_ms);
         let conflict = is_mixed.then(|| "a copy of the cluster writes to its timeline: give each agent its own --writer".to_owned());

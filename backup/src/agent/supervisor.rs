@@ -109,7 +109,8 @@ async fn run_shard(context: Arc<Context>, repository: Repository, shard: u32) {
             session = Box::pin(open_timeline(&context, &repository, shard, diverged.as_ref())) => session,
             () = context.stopping() => return,
         };
-        let (mut main, mut others) = (JoinSet::new(), JoinSet::new());
+        let mut main = JoinSet::new();
+        let mut others = JoinSet::new();
         main.spawn(increments::run(Arc::clone(&session)));
         others.spawn(jobs::run(Arc::clone(&session)));
         others.spawn(fingerprints::run(Arc::clone(&session)));
@@ -195,7 +196,8 @@ async fn prune_regularly(context: Arc<Context>, repository: Repository) {
 
 /// Checks them again at growing intervals, because a running cluster seems to have ended until its next recovery point.
 async fn list_earlier_clusters(context: Arc<Context>, repository: Repository) {
-    let (mut delay, mut candidates) = (EARLIER_CLUSTERS_DELAY, None::<Vec<String>>);
+    let mut delay = EARLIER_CLUSTERS_DELAY;
+    let mut candidates = None::<Vec<String>>;
     while candidates.as_ref().is_none_or(|candidates| !candidates.is_empty()) {
         sleep(delay).await;
         delay = (delay * 8).min(PRUNE_INTERVAL);

@@ -64,7 +64,8 @@ pub(super) async fn reconcile(session: &Session, begin: &Begin) -> Result<()> {
         progress.left = listing.moves.iter().flat_map(|moves| moves.left_ms.keys().cloned()).collect();
         let missing = progress.tenants.iter().filter(|(id, _)| begin.tenants.binary_search(id).is_err());
         let ended: Vec<TenantKey> = missing.map(|(_, tenant)| tenant.key.clone()).collect();
-        let (position, time_ms) = (progress.last_view, begin.read_at_ms);
+        let position = progress.last_view;
+        let time_ms = begin.read_at_ms;
         (ended, Moment { position, time_ms })
     };
     if ended.is_empty() {
@@ -79,7 +80,8 @@ pub(super) async fn reconcile(session: &Session, begin: &Begin) -> Result<()> {
 pub(super) fn add(progress: &mut ShardProgress, listed: &[TenantSummary], first_seen: impl Fn(&str) -> Tick) {
     for summary in listed {
         let tenant = progress.tenants.entry(summary.id).or_insert_with(|| {
-            let (name, id) = (summary.name.clone(), summary.id);
+            let name = summary.name.clone();
+            let id = summary.id;
             TenantProgress::new(TenantKey { name, id }, first_seen(&summary.name))
         });
         tenant.keys = summary.keys;

@@ -129,7 +129,8 @@ fn completes(increment: &Increment, completed: Moment) -> bool {
 
 /// The records of a recovery point are equivalent to a full copy of one page.
 fn copy_at(point: Moment) -> FullId {
-    let (from, nonce) = (point.position, 0);
+    let from = point.position;
+    let nonce = 0;
     FullId { from, nonce }
 }
 
@@ -153,7 +154,8 @@ impl<'a> TenantHistory<'a> {
 
     /// Iterates over the complete full copies, oldest first.
     fn fulls(&self) -> impl DoubleEndedIterator<Item = (FullId, Moment)> + 'a {
-        let (from, nonce) = (self.index.floor, 0);
+        let from = self.index.floor;
+        let nonce = 0;
         let fulls = self.tenant.fulls.range(FullId { from, nonce }..);
         let mut fulls: Vec<_> = fulls.filter_map(|(id, full)| Some((*id, full.completed?))).collect();
         // The copies of an idle shard have the same position.
@@ -167,14 +169,16 @@ impl<'a> TenantHistory<'a> {
     }
 
     pub fn coverage(&self, full: FullId, completed: Moment) -> Coverage {
-        let (mut reach, mut points) = (full.from, None::<(Moment, Moment)>);
+        let mut reach = full.from;
+        let mut points = None::<(Moment, Moment)>;
         for run in &self.runs {
             let Some((_, end)) = run.first().zip(run.last()).filter(|(start, _)| start.id.from <= reach) else {
                 break;
             };
             reach = reach.max(end.id.to);
             if let Some(start) = split(run, |increment| !completes(increment, completed)).1.first() {
-                let (start, end) = (start.moment(), end.moment());
+                let start = start.moment();
+                let end = end.moment();
                 points = Some(points.map_or((start, end), |(first, last)| (first.min(start), last.max(end))));
             }
         }
@@ -246,7 +250,9 @@ impl<'a> TenantHistory<'a> {
             .collect();
         usable.sort_by_key(|increment| increment.id);
         let mut candidates = usable.iter().peekable();
-        let (mut increments, mut reach, mut started) = (Vec::new(), full.from, Vec::new());
+        let mut increments = Vec::new();
+        let mut reach = full.from;
+        let mut started = Vec::new();
         while !is_within(point.id.from, reach) {
             started.extend(std::iter::from_fn(|| candidates.next_if(|increment| increment.id.from.revision <= reach.revision)).copied());
             started.retain(|increment| !is_within(increment.id.to, reach));
@@ -286,7 +292,8 @@ impl<'a> TenantHistory<'a> {
         } else {
             return Ok(());
         };
-        let (revision, time) = (position.revision, clock::format(position.time_ms));
+        let revision = position.revision;
+        let time = clock::format(position.time_ms);
         let message = format!(
             "the increment that follows revision {revision} ({time}) is missing from {}/{directory}, or was pruned; recover it from a \
              copy of the repository, or choose a time that `kvbackup list` shows",

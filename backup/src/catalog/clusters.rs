@@ -22,7 +22,8 @@ pub async fn clusters(repository: &Repository) -> Result<Vec<String>> {
 
 /// Returns the requested cluster if the repository has it, or else the repository's only cluster.
 pub async fn source_cluster(repository: &Repository, requested: Option<&str>) -> Result<String> {
-    let (found, location) = (clusters(repository).await?, repository.location());
+    let found = clusters(repository).await?;
+    let location = repository.location();
     let requested = requested.map(|id| id.trim().to_ascii_lowercase());
     let (reason, message) = match (found.as_slice(), requested) {
         ([], _) => (

@@ -36,7 +36,8 @@ impl TenantCopy<'_> {
 
     /// Whether it is the same tenant after more moves.
     pub fn is_later_than(&self, other: &TenantCopy<'_>) -> bool {
-        let (own, other) = (self.origin(), other.origin());
+        let own = self.origin();
+        let other = other.origin();
         (own.shard, own.id) == (other.shard, other.id) && own.moves > other.moves
     }
 

@@ -12,12 +12,15 @@ const TOLERANCE_MS: u64 = 5_000;
 fn contradictions<'a>(points: impl Iterator<Item = &'a Increment>) -> Vec<RangeInclusive<u64>> {
     let mut points: Vec<_> = points.map(|point| (point.id.to, point.id.read_at_ms)).collect();
     points.sort();
-    let (mut times, mut entry_ms, mut read_ms) = (Vec::new(), 0, 0_u64);
+    let mut times = Vec::new();
+    let mut entry_ms = 0;
+    let mut read_ms = 0_u64;
     for (position, read_at_ms) in points {
         if position.time_ms < entry_ms || read_at_ms.saturating_add(TOLERANCE_MS) < read_ms {
             times.push(read_ms.min(read_at_ms)..=read_ms.max(read_at_ms));
         }
-        (entry_ms, read_ms) = (entry_ms.max(position.time_ms), read_ms.max(read_at_ms));
+        entry_ms = entry_ms.max(position.time_ms);
+        read_ms = read_ms.max(read_at_ms);
     }
     times
 }
@@ -39,7 +42,8 @@ impl TimelineIndex {
     }
 
     pub fn has_diverged_from(&self, other: &TimelineIndex) -> bool {
-        let (own, others) = (&self.timeline, &other.timeline);
+        let own = &self.timeline;
+        let others = &other.timeline;
         let are_rivals = own.shard == others.shard && own != others;
         are_rivals
             && (self.names_as_diverged(other)

@@ -43,13 +43,15 @@ impl Increment {
     }
 
     pub fn moment(&self) -> Moment {
-        let (position, time_ms) = (self.id.to, self.id.read_at_ms);
+        let position = self.id.to;
+        let time_ms = self.id.read_at_ms;
         Moment { position, time_ms }
     }
 
     /// Whether both are recovery points of the same tenants, without a gap in positions or times.
     pub(super) fn is_continued_by(&self, next: &Increment) -> bool {
-        let (own, other) = (self.id, next.id);
+        let own = self.id;
+        let other = next.id;
         let is_adjacent = (other.from..=other.to).contains(&own.to)
             && (own.read_at_ms..=own.read_at_ms.saturating_add(MAX_POINT_AGE_MS)).contains(&other.read_at_ms);
         is_adjacent && self.is_point() && next.is_point() && self.omitted == next.omitted
@@ -58,7 +60,8 @@ impl Increment {
     /// Returns its parts in order. `tenant` is ignored for an increment of the whole shard.
     pub fn parts(&self, timeline: &Timeline, tenant: &TenantKey) -> Vec<PartRef> {
         let part = |number| {
-            let (last, encrypted) = ((number == self.last_part).then_some(self.ending), self.encrypted);
+            let last = (number == self.last_part).then_some(self.ending);
+            let encrypted = self.encrypted;
             let file = IncrementFile::Part { number, last, encrypted };
             PartRef {
                 name: timeline.name(&Object::Increment(self.is_own.then(|| tenant.clone()), self.id, file)),
@@ -194,7 +197,8 @@ impl TimelineIndex {
 
     /// Whether the writer of `earlier` has left it for this timeline, because the shard has lost data, or was removed and added again.
     pub fn follows(&self, earlier: &TimelineIndex) -> bool {
-        let (own, other) = (&self.timeline, &earlier.timeline);
+        let own = &self.timeline;
+        let other = &earlier.timeline;
         (own.shard, &own.writer) == (other.shard, &other.writer)
             && other < own
             && earlier.last_point_ms(None).is_some_and(|last_ms| last_ms <= own.started_ms)

@@ -51,7 +51,8 @@ impl Scope {
 
     /// Returns the complete full copies of each tenant, oldest first.
     fn copies<'a>(&self, index: &'a TimelineIndex) -> BTreeMap<&'a String, Vec<Copy<'a>>> {
-        let (mut copies, mut deleted) = (BTreeMap::<_, Vec<Copy>>::new(), BTreeMap::new());
+        let mut copies = BTreeMap::<_, Vec<Copy>>::new();
+        let mut deleted = BTreeMap::new();
         for (key, tenant) in index.tenants.iter().filter(|(_, tenant)| !tenant.fulls.is_empty()) {
             let complete = tenant.fulls.iter().filter_map(|(id, full)| Some((full.completed?, *id, key)));
             copies.entry(&key.name).or_default().extend(complete);
@@ -99,10 +100,13 @@ impl TimelineIndex {
         if scope.is_unlimited {
             return TimelineIndex::load(repository, timeline).await;
         }
-        let (started_ms, builder) = (clock::now_ms(), list_tenants(repository, timeline).await?);
-        let (revision, time_ms) = (u64::MAX, u64::MAX);
+        let started_ms = clock::now_ms();
+        let builder = list_tenants(repository, timeline).await?;
+        let revision = u64::MAX;
+        let time_ms = u64::MAX;
         let mut index = builder.clone().finish(Position { revision, time_ms });
-        let (mut floor, ceiling_ms) = (scope.floor(&index), scope.ceiling_ms(&index));
+        let mut floor = scope.floor(&index);
+        let ceiling_ms = scope.ceiling_ms(&index);
         // The second listing is for a copy that has no point yet, and the third has everything.
         for is_second in [false, true, false] {
             index = list_from(repository, timeline, builder.clone(), floor, ceiling_ms).await?;
@@ -171,7 +175,8 @@ async fn list_from(
     mut floor: Position,
     ceiling_ms: Option<u64>,
 ) -> Result<TimelineIndex> {
-    let (directory, mut distances) = (format!("{timeline}/changes"), LOOKBACK_REVISIONS.into_iter());
+    let directory = format!("{timeline}/changes");
+    let mut distances = LOOKBACK_REVISIONS.into_iter();
     let (mut objects, mut next) = loop {
         let revision = distances.next().map_or(0, |distance| floor.revision.saturating_sub(distance));
         let mut objects = repository.list_after(&directory, &format!("{directory}/{revision:016}"));
@@ -184,7 +189,8 @@ async fn list_from(
             break (objects, first);
         }
     };
-    let (mut too_new, mut is_sorted) = (0, true);
+    let mut too_new = 0;
+    let mut is_sorted = true;
     while let Some(object) = next.filter(|_| too_new < LOOKAHEAD_OBJECTS || !is_sorted) {
         let is_too_new = builder
             .add(&object)

@@ -204,7 +204,8 @@ impl Catalog {
         let before = times.iter().filter(|at_ms| **at_ms <= time_ms).max();
         let after = times.iter().filter(|at_ms| **at_ms > time_ms).min();
         let nearest: Vec<String> = before.into_iter().chain(after).map(|at_ms| clock::format(*at_ms)).collect();
-        let (time, nearest) = (clock::format(time_ms), nearest.join(" or "));
+        let time = clock::format(time_ms);
+        let nearest = nearest.join(" or ");
         let message = format!("the tenant {name:?} has no recovery point in the 2 minutes up to {time}; use the nearest one: {nearest}");
         Error::new(Reason::PointNotCovered, message)
     }

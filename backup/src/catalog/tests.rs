@@ -19,7 +19,8 @@ pub(crate) struct Names {
 
 impl Names {
     pub(crate) fn new(repository: &Repository, started_ms: u64, step_ms: u64) -> Self {
-        let (repository, timeline) = (repository.clone(), timeline(started_ms));
+        let repository = repository.clone();
+        let timeline = timeline(started_ms);
         Names {
             repository,
             timeline,
@@ -54,7 +55,9 @@ impl Names {
         } else {
             Ending::Cut(self.moment(view).position)
         };
-        let (number, last, encrypted) = (0, Some(ending), false);
+        let number = 0;
+        let last = Some(ending);
+        let encrypted = false;
         let file = IncrementFile::Part { number, last, encrypted };
         self.put(Object::Increment(owner.cloned(), self.id(from, to), file)).await
     }
@@ -70,7 +73,8 @@ impl Names {
     }
 
     pub(crate) async fn full_file(&self, key: &TenantKey, from: u64, file: FullFile) -> String {
-        let (from, nonce) = (self.moment(from).position, 0);
+        let from = self.moment(from).position;
+        let nonce = 0;
         self.put(Object::Full(key.clone(), FullId { from, nonce }, file)).await
     }
 
@@ -111,7 +115,8 @@ pub(crate) async fn select(repository: &Repository, name: &str, time_ms: Option<
 
 #[tokio::test]
 async fn chain_starts_at_the_newest_full_that_ended_before_the_point() {
-    let (names, acme) = (Names::new(&in_memory(), 0, 1_000), tenant("acme", 1));
+    let names = Names::new(&in_memory(), 0, 1_000);
+    let acme = tenant("acme", 1);
     for from in [0, 10, 20, 30, 40] {
         names.point(from, from + 10).await;
     }
@@ -134,7 +139,8 @@ async fn chain_starts_at_the_newest_full_that_ended_before_the_point() {
 
 #[tokio::test]
 async fn chain_has_nothing_that_was_read_after_its_point() {
-    let (names, acme) = (Names::new(&in_memory(), 0, 1_000), tenant("acme", 1));
+    let names = Names::new(&in_memory(), 0, 1_000);
+    let acme = tenant("acme", 1);
     names.full(&acme, 0, 0).await;
     names.increment(None, 0, 18, 30).await;
     names.point(18, 30).await;
@@ -149,7 +155,8 @@ async fn chain_has_nothing_that_was_read_after_its_point() {
 #[tokio::test]
 async fn missing_increment_is_damage_and_an_omission_is_not() {
     let names = Names::new(&in_memory(), 0, 1_000);
-    let (large, small) = (tenant("large", 1), tenant("small", 2));
+    let large = tenant("large", 1);
+    let small = tenant("small", 2);
     names.full(&large, 0, 0).await;
     names.full(&small, 0, 0).await;
     let first = names.point(0, 10).await;
@@ -173,7 +180,8 @@ async fn missing_increment_is_damage_and_an_omission_is_not() {
 
 #[tokio::test]
 async fn missing_own_increment_is_damage_unless_a_new_full_copy_explains_the_gap() {
-    let (names, large) = (Names::new(&in_memory(), 0, 1_000), tenant("large", 1));
+    let names = Names::new(&in_memory(), 0, 1_000);
+    let large = tenant("large", 1);
     names.full(&large, 0, 0).await;
     names.point(0, 10).await;
     names.point_without(10, 20, &large).await;
@@ -186,7 +194,8 @@ async fn missing_own_increment_is_damage_unless_a_new_full_copy_explains_the_gap
     );
     assert_eq!(select(&names.repository, "large", Some(29_000)).await.unwrap(), [0, 10]);
 
-    let (number, encrypted) = (0, false);
+    let number = 0;
+    let encrypted = false;
     names.full_file(&large, 20, FullFile::Part { number, encrypted }).await;
     assert_eq!(select(&names.repository, "large", None).await.unwrap(), [0, 10]);
 }
@@ -194,8 +203,11 @@ async fn missing_own_increment_is_damage_unless_a_new_full_copy_explains_the_gap
 #[tokio::test]
 async fn tenant_is_followed_across_restores_timelines_and_its_deletion() {
     let repository = in_memory();
-    let (old, new) = (Names::new(&repository, 0, 1_000), Names::new(&repository, 100_000, 1_000));
-    let (first, restored, deleted) = (tenant("acme", 1), tenant("acme", 3), tenant("deleted", 2));
+    let old = Names::new(&repository, 0, 1_000);
+    let new = Names::new(&repository, 100_000, 1_000);
+    let first = tenant("acme", 1);
+    let restored = tenant("acme", 3);
+    let deleted = tenant("deleted", 2);
     old.full(&first, 0, 0).await;
     old.full(&deleted, 0, 0).await;
     old.point(0, 10).await;
@@ -221,7 +233,8 @@ async fn tenant_is_followed_across_restores_timelines_and_its_deletion() {
 
 #[tokio::test]
 async fn source_cluster_must_be_unambiguous() {
-    let (repository, other) = (in_memory(), "00000000-52a5-4d6e-9b1c-0d9a4c2e8f11");
+    let repository = in_memory();
+    let other = "00000000-52a5-4d6e-9b1c-0d9a4c2e8f11";
     repository.mark("lost+found/file").await.unwrap();
     assert_eq!(source_cluster(&repository, None).await.unwrap_err().reason, Reason::NoBackup);
     repository.mark(&format!("{CLUSTER}/0/object")).await.unwrap();
@@ -236,10 +249,13 @@ async fn source_cluster_must_be_unambiguous() {
 async fn partial_listing_selects_the_same_chains_as_a_complete_one() {
     let mut partial = 0;
     for seed in 0..12 {
-        let (mut rng, names) = (fastrand::Rng::with_seed(seed), Names::new(&in_memory(), 0, 10));
-        let (tenants, mut from) = ([tenant("a", 1), tenant("b", 2)], 0);
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let names = Names::new(&in_memory(), 0, 10);
+        let tenants = [tenant("a", 1), tenant("b", 2)];
+        let mut from = 0;
         for step in 0..60 {
-            let (to, key) = (from + rng.choice([1, 30, 300, 5_000]).unwrap(), &tenants[rng.usize(..2)]);
+            let to = from + rng.choice([1, 30, 300, 5_000]).unwrap();
+            let key = &tenants[rng.usize(..2)];
             match rng.u8(..30) {
                 0 => names.point_without(from, to, key).await,
                 1 => drop(names.increment(None, from, to, to + 1).await),
@@ -278,7 +294,10 @@ async fn idle_copy_conflicts_with_its_original_from_the_first_change_that_it_lac
         names.point(from, from + 1).await;
     }
     assert_eq!(load(&names.repository).await.timelines[0].conflicts(), []);
-    let (number, last, encrypted, read_at_ms) = (0, Some(Ending::Point), false, 190_000);
+    let number = 0;
+    let last = Some(Ending::Point);
+    let encrypted = false;
+    let read_at_ms = 190_000;
     names
         .put(Object::Increment(
             None,

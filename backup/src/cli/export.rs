@@ -31,7 +31,8 @@ pub(super) struct Arguments {
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<()> {
-    let (time_ms, temp) = (recovery::parse_time(arguments.time.as_deref())?, arguments.source.temp_space()?);
+    let time_ms = recovery::parse_time(arguments.time.as_deref())?;
+    let temp = arguments.source.temp_space()?;
     let backup = arguments
         .source
         .open(Scope::new(std::slice::from_ref(&arguments.tenant), time_ms), Findings::default())
@@ -65,7 +66,9 @@ async fn write(backup: &Backup, tenant: &str, time_ms: Option<u64>, temp: &TempS
         }
     }
     let merged = entries.finish().await?;
-    let (records, expired, revision) = (merged.records, merged.expired, chain.point.id.to.revision);
+    let records = merged.records;
+    let expired = merged.expired;
+    let revision = chain.point.id.to.revision;
     output.write_all(end_line(records, revision).as_bytes()).map_err(failed)?;
     output.flush().map_err(failed)?;
     tracing::info!(tenant, point = clock::format(chain.point_ms()), records, expired, "exported");

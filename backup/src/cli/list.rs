@@ -121,7 +121,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
 }
 
 fn summarize(id: String, mut catalog: Catalog) -> ClusterListing {
-    let (mut tenants, mut existing) = (BTreeMap::<String, TenantListing>::new(), catalog.names_at(None));
+    let mut tenants = BTreeMap::<String, TenantListing>::new();
+    let mut existing = catalog.names_at(None);
     let mut histories = Vec::new();
     for index in catalog.forks() {
         let living = index.tenants.iter().filter(|(_, tenant)| tenant.end.is_none());
@@ -138,7 +139,8 @@ fn summarize(id: String, mut catalog: Catalog) -> ClusterListing {
         for history in index.histories() {
             let name = &history.key().name;
             let tenant = tenants.entry(name.clone()).or_default();
-            (tenant.name, tenant.deleted) = (name.clone(), !existing.contains(name.as_str()));
+            tenant.name = name.clone();
+            tenant.deleted = !existing.contains(name.as_str());
             let outdated = catalog.copies(name).outdated(&index.timeline, history.key());
             let fulls = history
                 .tenant()
@@ -151,24 +153,24 @@ fn summarize(id: String, mut catalog: Catalog) -> ClusterListing {
             let newest = fulls.max_by_key(|(completed, ..)| completed.time_ms);
             if let Some((completed, id, full)) = newest.filter(|(completed, ..)| Some(Time(completed.time_ms)) > tenant.last_full) {
                 let copy = history.coverage(id, completed);
-                (tenant.last_full, tenant.full_bytes) = (Some(Time(completed.time_ms)), full.bytes);
+                tenant.last_full = Some(Time(completed.time_ms));
+                tenant.full_bytes = full.bytes;
                 tenant.damaged = index.damaged.iter().any(|object| copy.may_need(history.key(), object));
             }
         }
     }
     catalog.timelines.iter_mut().for_each(TimelineIndex::remove_damaged);
     for index in &catalog.timelines {
-        let (mut periods, is_lost) = (
-            BTreeMap::<_, Vec<_>>::new(),
-            catalog.timelines.iter().any(|next| next.follows(index)),
-        );
+        let mut periods = BTreeMap::<_, Vec<_>>::new();
+        let is_lost = catalog.timelines.iter().any(|next| next.follows(index));
         for history in index.histories() {
             periods.entry(&history.key().name).or_default().extend(merge(history.periods()));
         }
         // The highest storage id is the last.
         let has_moved: BTreeMap<_, _> = index.tenants.iter().map(|(key, tenant)| (&key.name, tenant.has_moved())).collect();
         for (name, periods) in periods {
-            let (points, periods) = (&mut tenants.entry(name.clone()).or_default().points, merge(periods));
+            let points = &mut tenants.entry(name.clone()).or_default().points;
+            let periods = merge(periods);
             points.extend(periods.iter().map(|period| PointRange {
                 from: Time(period.0),
                 to: Time(period.1),
@@ -257,7 +259,8 @@ fn table(cluster: &ClusterListing) -> String {
         |History {
              shard, timeline, from, to, ..
          }| {
-            let (from, to) = (clock::format(from.0), clock::format(to.0));
+            let from = clock::format(from.0);
+            let to = clock::format(to.0);
             format!("\nShard {shard} has several histories: --writer {timeline} selects the one from {from} to {to}.")
         },
     );

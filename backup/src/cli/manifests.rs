@@ -25,7 +25,8 @@ pub(super) struct Arguments {
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<()> {
-    let (time_ms, temp) = (recovery::parse_time(arguments.time.as_deref())?, arguments.source.temp_space()?);
+    let time_ms = recovery::parse_time(arguments.time.as_deref())?;
+    let temp = arguments.source.temp_space()?;
     let cluster = ClusterRef::parse(&arguments.cluster)?;
     let backup = arguments
         .source

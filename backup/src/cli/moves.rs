@@ -58,13 +58,12 @@ fn optional_repository(argument: clap::Arg) -> clap::Arg {
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<()> {
-    let (members, freeze, linger) = (
-        Members::new(&arguments.members, Role::Transfer)?,
-        arguments.freeze,
-        arguments.linger,
-    );
+    let members = Members::new(&arguments.members, Role::Transfer)?;
+    let freeze = arguments.freeze;
+    let linger = arguments.linger;
     let Some(tenant) = arguments.tenant.as_deref().map(str::trim) else {
-        let (mover, stop) = (PendingMoves::new(members, freeze), terminal::termination()?);
+        let mover = PendingMoves::new(members, freeze);
+        let stop = terminal::termination()?;
         let served = mover.clone();
         status_server::start(&arguments.status, move || served.status()).await?;
         mover.run(stop).await;

@@ -44,7 +44,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
         true => ("Would retire", "delete"),
         false => ("Retired", "deleted"),
     };
-    let (fulls, objects, size) = (pruned.retired, pruned.objects, BinaryBytes(pruned.bytes));
+    let fulls = pruned.retired;
+    let objects = pruned.objects;
+    let size = BinaryBytes(pruned.bytes);
     let earliest = pruned.earliest_point_ms.map_or_else(|| "none".to_owned(), clock::format);
     let hint = if arguments.now {
         ""

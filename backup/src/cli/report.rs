@@ -36,7 +36,8 @@ impl ReportArguments {
         // The file is not replaced by a rename, because a container's termination log is a mount point.
         let file = self.report_file.as_ref().map(File::create).transpose().map_err(unwritable)?;
         let work = async {
-            let (stop, served) = (terminal::termination()?.boxed().shared(), progress.clone());
+            let stop = terminal::termination()?.boxed().shared();
+            let served = progress.clone();
             status_server::start(&self.status, move || served.report()).await?;
             command(&progress, stop).await
         };
@@ -47,7 +48,8 @@ impl ReportArguments {
         if let Err(error) = result {
             progress.fail(None, error);
         }
-        let (result, report) = (progress.finish(), progress.report());
+        let result = progress.finish();
+        let report = progress.report();
         let written = file.map_or(Ok(()), |mut file| file.write_all(&progress::encode_report(report.clone())));
         if report.total > 0 || result.is_ok() {
             terminal::print(summary(verb, &report))?;
@@ -77,11 +79,14 @@ async fn draw(progress: &Progress) -> std::convert::Infallible {
 }
 
 fn summary(verb: &str, report: &RestoreReport) -> String {
-    let (restored, total, seconds) = (report.restored, report.total, report.seconds);
+    let restored = report.restored;
+    let total = report.total;
+    let seconds = report.seconds;
     let Some(oldest) = report.oldest_point_ms.map(clock::format) else {
         return format!("{verb} {restored} of {total} tenants.");
     };
-    let (records, expired) = (report.records, report.expired);
+    let records = report.records;
+    let expired = report.expired;
     format!(
         "{verb} {restored} of {total} tenants in {seconds} s: {records} records ({expired} more had expired). Oldest recovery point: {oldest}."
     )

@@ -80,7 +80,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
         () = show_progress(&agent) => {}
     }
     let status = agent.status();
-    let (tenants, size) = (status.tenants, BinaryBytes(status.bytes_written));
+    let tenants = status.tenants;
+    let size = BinaryBytes(status.bytes_written);
     terminal::print(format_args!(
         "Backed up the cluster {cluster}. Tenants: {tenants}. Written: {size}."
     ))

@@ -75,7 +75,8 @@ pub(super) fn progress_bar(unit: &str) -> ProgressBar {
 /// Installs the handlers of SIGTERM and SIGINT at once, and returns a future that completes at the first signal.
 pub(super) fn termination() -> Result<impl Future<Output = ()> + Send + 'static> {
     let install = |kind| signal(kind).map_err(|error| Error::internal(format!("cannot handle signals: {error}")));
-    let (mut terminate, mut interrupt) = (install(SignalKind::terminate())?, install(SignalKind::interrupt())?);
+    let mut terminate = install(SignalKind::terminate())?;
+    let mut interrupt = install(SignalKind::interrupt())?;
     Ok(async move {
         tokio::select! {
             _ = terminate.recv() => {}

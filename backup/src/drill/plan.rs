@@ -65,12 +65,15 @@ pub(super) async fn build(backup: &Backup, names: &[String], max_age: Option<Dur
         plan: DrillPlan::default(),
         failed: 0,
     };
-    let (mut wanted, mut listed, mut skipped) = (BTreeMap::new(), Vec::new(), None);
+    let mut wanted = BTreeMap::new();
+    let mut listed = Vec::new();
+    let mut skipped = None;
     let mut tenants: BTreeSet<&str> = names.iter().map(|name| name.trim()).collect();
     if names.is_empty() {
         let inventory = backup.inventory(None).await?;
         inventory.unreadable.into_iter().for_each(|error| progress.fail(None, error));
-        (tenants, listed) = (inventory.names, inventory.listed);
+        tenants = inventory.names;
+        listed = inventory.listed;
     }
     for name in tenants {
         match availability(backup, name) {
@@ -123,10 +126,8 @@ pub(super) async fn build(backup: &Backup, names: &[String], max_age: Option<Dur
 
 /// Without a limit, an old point causes only a warning, because the backup may be that of a cluster which no longer exists.
 fn check_age(chain: &Chain<'_>, max_age: Option<Duration>, progress: &Progress) -> Result<()> {
-    let (age, point) = (
-        Duration::from_millis(clock::now_ms().saturating_sub(chain.point_ms())),
-        clock::format(chain.point_ms()),
-    );
+    let age = Duration::from_millis(clock::now_ms().saturating_sub(chain.point_ms()));
+    let point = clock::format(chain.point_ms());
     if max_age.is_some_and(|max_age| age > max_age) {
         let message = format!("the newest recovery point, {point}, is older than --max-age; check that the agent runs");
         return Err(Error::new(Reason::PointNotCovered, message));
@@ -295,14 +296,16 @@ mod tests {
 
     /// Starts a timeline two hours ago, with one revision per minute and a recovery point of `acme` at the first.
     async fn start() -> (Names, TenantKey) {
-        let (names, acme) = (Names::new(&in_memory(), clock::now_ms() - 7_200_000, 60_000), tenant("acme", 1));
+        let names = Names::new(&in_memory(), clock::now_ms() - 7_200_000, 60_000);
+        let acme = tenant("acme", 1);
         names.full(&acme, 0, 0).await;
         names.point(0, 1).await;
         (names, acme)
     }
 
     async fn open(names: &Names) -> Backup {
-        let (repository, identities) = (names.repository.clone(), Identities::default());
+        let repository = names.repository.clone();
+        let identities = Identities::default();
         Backup::open(Source::new(repository, identities), &Default::default(), &Default::default())
             .await
             .unwrap()
@@ -323,7 +326,8 @@ mod tests {
         let error = plan(&names).await.unwrap_err();
         let has_time = |revision| error.message.contains(&clock::format(names.moment(revision).time_ms));
         assert!(error.reason == Reason::Damaged && has_time(1) && has_time(4), "{error}");
-        let (number, encrypted) = (0, false);
+        let number = 0;
+        let encrypted = false;
         names.full_file(&acme, 4, FullFile::Part { number, encrypted }).await;
         assert_eq!(plan(&names).await, Ok(1));
     }
@@ -333,7 +337,8 @@ mod tests {
         let (names, acme) = start().await;
         names.end(&acme, EndCause::Replaced, 1).await;
         assert_eq!(plan(&names).await.unwrap_err().reason, Reason::NoBackup);
-        let (backup, point_ms) = (open(&names).await, names.moment(1).time_ms);
+        let backup = open(&names).await;
+        let point_ms = names.moment(1).time_ms;
         let at = |time_ms| backup.availability("acme", Some(time_ms)).unwrap();
         assert!(matches!(at(point_ms), Availability::Recoverable(_)));
         for time_ms in [point_ms + 1, point_ms + 600_000] {

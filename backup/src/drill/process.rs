@@ -84,7 +84,8 @@ impl ScratchProcess {
 
     /// Returns the new cluster id.
     async fn create_certificates(&self, program: &Path) -> Result<String> {
-        let (certs, client) = (self.directory.path().join("certs"), self.directory.path().join("client"));
+        let certs = self.directory.path().join("certs");
+        let client = self.directory.path().join("client");
         let output = command(program).args(["certs", "--out"]).arg(&certs).output().await;
         let output = output.map_err(|error| unusable(program, error))?;
         if !output.status.success() || !certs.exists() {
@@ -100,7 +101,8 @@ impl ScratchProcess {
 
     /// Returns the address of the admin port.
     fn spawn(&mut self, program: &Path, cluster: &str) -> Result<SocketAddr> {
-        let (directory, mut command) = (self.directory.path(), command(&std::env::current_exe().map_err(local_error)?));
+        let directory = self.directory.path();
+        let mut command = command(&std::env::current_exe().map_err(local_error)?);
         command.args(["child", &std::process::id().to_string()]).arg(program).arg("--");
         let addresses = free_addresses().map_err(local_error)?;
         for (flag, address) in PORT_FLAGS.iter().zip(addresses) {

@@ -86,12 +86,14 @@ impl Certificates {
 
     /// Returns the new certificates if the files have changed. Blocks.
     pub(super) fn reload(&self) -> Result<Option<Self>> {
-        let (old, new) = (&self.files, read(&self.directory)?);
+        let old = &self.files;
+        let new = read(&self.directory)?;
         if (&old.ca_pem, &old.cert_pem, &old.key_pem) == (&new.ca_pem, &new.cert_pem, &new.key_pem) {
             return Ok(None);
         }
         let reloaded = Certificates::new(&self.directory, self.needed, new)?;
-        let (old, new) = (self.identity.cluster, reloaded.identity.cluster);
+        let old = self.identity.cluster;
+        let new = reloaded.identity.cluster;
         if old != new {
             let problem = format_args!("tls.crt is now for the cluster {new} instead of {old}; restart kvbackup to use it");
             return Err(invalid(&self.directory, problem));
@@ -101,7 +103,8 @@ impl Certificates {
 
     /// Returns the remedy for a failed TLS handshake.
     pub(super) fn remedy(&self) -> String {
-        let (directory, cluster) = (self.directory.display(), self.identity.cluster);
+        let directory = self.directory.display();
+        let cluster = self.identity.cluster;
         if self.expires_ms < clock::now_ms() {
             return format!(
                 "tls.crt in --certs {directory} expired at {}: renew it",

@@ -131,7 +131,8 @@ impl Members {
         let reports: Vec<_> = reports.buffered(CONCURRENT_REPORTS).collect().await;
 
         let previous = self.topology();
-        let (mut members, mut errors) = (Vec::new(), BTreeMap::new());
+        let mut members = Vec::new();
+        let mut errors = BTreeMap::new();
         for (address, report) in reports {
             let member = |report, responded| Member {
                 address,

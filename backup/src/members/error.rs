@@ -50,7 +50,8 @@ impl RequestError {
             _ if problem.retryable => (Reason::ClusterUnavailable, "; check the state of the shard's members"),
             _ => (Reason::Internal, ""),
         };
-        let (detail, code) = (&problem.detail, problem.code_text());
+        let detail = &problem.detail;
+        let code = problem.code_text();
         RequestError {
             error: Error::new(
                 reason,

@@ -63,7 +63,8 @@ impl Members {
 
     /// Waits up to `timeout` until all shards are known, and returns them in order.
     pub async fn all_shards(&self, timeout: Duration) -> Result<Vec<Shard>> {
-        let (mut backoff, mut has_warned) = (Backoff::new(timeout), false);
+        let mut backoff = Backoff::new(timeout);
+        let mut has_warned = false;
         loop {
             let topology = self.discover().await;
             match &topology.incomplete {
@@ -83,7 +84,8 @@ struct Backoff {
 
 impl Backoff {
     fn new(timeout: Duration) -> Self {
-        let (deadline, delay) = (Instant::now() + timeout, FIRST_RETRY_DELAY);
+        let deadline = Instant::now() + timeout;
+        let delay = FIRST_RETRY_DELAY;
         Backoff { deadline, delay }
     }
 

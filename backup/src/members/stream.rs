@@ -26,7 +26,8 @@ pub struct CopyStream {
 
 impl CopyStream {
     pub(super) async fn open(members: Members, port: AdminPort, mut response: Response) -> RequestResult<Self> {
-        let (mut scanner, mut head) = (Scanner::default(), Vec::new());
+        let mut scanner = Scanner::default();
+        let mut head = Vec::new();
         let begin = loop {
             let chunk = port
                 .chunk(&mut response)

@@ -19,7 +19,8 @@ pub(super) struct FullReader {
 
 impl FullReader {
     pub(super) fn new(reader: StreamReader, chain: PlannedChain) -> Self {
-        let (position, time_ms) = (chain.full.from, 0);
+        let position = chain.full.from;
+        let time_ms = 0;
         let page = Moment { position, time_ms };
         FullReader { reader, chain, page }
     }
@@ -73,7 +74,8 @@ impl FullReader {
         if begin.view > self.chain.point.to {
             return Err(self.reader.damaged("has a page that was read after the recovery point"));
         }
-        (self.page.position, self.page.time_ms) = (begin.view, begin.read_at_ms);
+        self.page.position = begin.view;
+        self.page.time_ms = begin.read_at_ms;
         Ok(begin)
     }
 }

@@ -85,7 +85,8 @@ pub struct MergePlan {
 
 impl MergePlan {
     pub fn add(&mut self, chain: &Chain<'_>, keep: Keep) -> ChainId {
-        let (id, timeline) = (ChainId(self.chains.len()), chain.timeline());
+        let id = ChainId(self.chains.len());
+        let timeline = chain.timeline();
         let increments = self.increments.entry(timeline.clone()).or_default();
         for increment in &chain.increments {
             let order = (increment.id.to, increment.id, increment.is_own.then_some(chain.tenant.id));

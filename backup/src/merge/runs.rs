@@ -102,7 +102,8 @@ impl RunWriter {
     }
 
     fn finish(self, level: u32) -> io::Result<Run> {
-        let (file, segments) = (self.output.into_inner()?, self.segments);
+        let file = self.output.into_inner()?;
+        let segments = self.segments;
         Ok(Run { file, level, segments })
     }
 }
@@ -123,7 +124,8 @@ pub(super) struct Sorter {
 
 impl Sorter {
     pub(super) fn new(space: &TempSpace) -> Self {
-        let (space, runs) = (space.clone(), Vec::new());
+        let space = space.clone();
+        let runs = Vec::new();
         Sorter {
             bytes: Vec::with_capacity(space.run_bytes),
             items: Vec::new(),
@@ -142,7 +144,8 @@ impl Sorter {
     }
 
     fn try_push(&mut self, slot: usize, key: &[u8], line: &[u8]) -> io::Result<()> {
-        let (run_bytes, item_bytes) = (self.runs.space.run_bytes, key.len() + line.len());
+        let run_bytes = self.runs.space.run_bytes;
+        let item_bytes = key.len() + line.len();
         if self.bytes.len() + self.items.len() * size_of::<Buffered>() + item_bytes > run_bytes {
             self.flush()?;
         }
@@ -154,7 +157,8 @@ impl Sorter {
         let start = self.bytes.len();
         self.bytes.extend_from_slice(key);
         self.bytes.extend_from_slice(line);
-        let (key, end) = (start..start + key.len(), self.bytes.len());
+        let key = start..start + key.len();
+        let end = self.bytes.len();
         self.items.push(Buffered { slot, key, end });
         Ok(())
     }
@@ -207,7 +211,8 @@ impl Runs {
         if self.runs.len() - first < FAN_IN {
             return Ok(());
         }
-        let (inputs, mut writer) = (self.runs.split_off(first), RunWriter::new(&self.space)?);
+        let inputs = self.runs.split_off(first);
+        let mut writer = RunWriter::new(&self.space)?;
         for slot in inputs.iter().flat_map(|input| input.segments.keys()).collect::<BTreeSet<_>>() {
             let mut cursor = Cursor::new(&self.space, &inputs, *slot)?;
             while cursor.try_advance()? {
@@ -283,7 +288,8 @@ impl<'a> Cursor<'a> {
             head.read_key()?;
             heads.push(head);
         }
-        let (key, line) = (Vec::new(), Vec::new());
+        let key = Vec::new();
+        let line = Vec::new();
         Ok(Cursor { space, heads, key, line })
     }
 

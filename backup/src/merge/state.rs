@@ -119,7 +119,8 @@ impl<'a> Output<'a> {
 
     /// Blocks. An entry of `changes` overrides the one with the same key in `full`.
     pub(super) fn merge(mut self, mut full: FullReader, mut changes: Cursor<'_>) -> Result<MergeSummary> {
-        let (mut copied, mut has_change) = (full.next_entry()?, changes.advance()?);
+        let mut copied = full.next_entry()?;
+        let mut has_change = changes.advance()?;
         loop {
             match &copied {
                 Some(entry) if !has_change || entry.key.as_bytes() < changes.key() => {
@@ -139,7 +140,8 @@ impl<'a> Output<'a> {
 
     fn finish(mut self) -> Result<MergeSummary> {
         if let Some(expected) = self.point.fingerprint.filter(|expected| *expected != self.at_point) {
-            let (tenant, merged) = (&self.chain.tenant.name, self.at_point);
+            let tenant = &self.chain.tenant.name;
+            let merged = self.at_point;
             let problem = format!("states that the tenant {tenant:?} has {expected}, but the objects of its chain have {merged}");
             return Err(Error::damaged(&self.chain.point_name, problem));
         }
@@ -195,7 +197,8 @@ impl<'a> Output<'a> {
     /// Writes the tombstone that a member would leave when it removes a record with a client timestamp.
     fn leave_tombstone(&mut self, key: &str, timestamp_ms: Option<u64>, since_ms: u64) -> Result<()> {
         let Some(timestamp_ms) = timestamp_ms else { return Ok(()) };
-        let (key, tombstone) = (serde_json::json!(key), serde_json::json!(Tombstone { timestamp_ms, since_ms }));
+        let key = serde_json::json!(key);
+        let tombstone = serde_json::json!(Tombstone { timestamp_ms, since_ms });
         self.write_tombstone(format!(r#"{{"key":{key},"tombstone":{tombstone}}}"#).as_bytes())
     }
 

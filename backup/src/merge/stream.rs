@@ -52,9 +52,11 @@ impl Source {
 
     /// Reads and verifies one increment, whose objects are `parts`.
     pub async fn outline(&self, increment: &Increment, parts: Vec<PartRef>) -> Result<Outline> {
-        let (mut reader, increment) = (self.open(parts), increment.clone());
+        let mut reader = self.open(parts);
+        let increment = increment.clone();
         blocking(move |cancel| {
-            let (begin, mut fingerprints) = (reader.begin_increment(&increment)?, Vec::new());
+            let begin = reader.begin_increment(&increment)?;
+            let mut fingerprints = Vec::new();
             loop {
                 match reader.next_item()? {
                     Item::Section(_) | Item::Entry => cancel.check()?,
@@ -97,7 +99,8 @@ impl StreamReader {
 
     pub(super) fn begin(&mut self) -> Result<Begin> {
         self.advance()?;
-        (self.entries, self.is_in_section) = (0, false);
+        self.entries = 0;
+        self.is_in_section = false;
         self.sections.clear();
         match serde_json::from_slice(self.line()) {
             Ok(ControlLine::Begin(begin)) => Ok(begin),
@@ -107,7 +110,8 @@ impl StreamReader {
 
     /// Reads `begin`, and compares it with the name of the increment.
     pub(super) fn begin_increment(&mut self, increment: &Increment) -> Result<Begin> {
-        let (begin, id) = (self.begin()?, increment.id);
+        let begin = self.begin()?;
+        let id = increment.id;
         if (begin.from, begin.to, begin.view, begin.read_at_ms) != (id.from, id.to, increment.view(), id.read_at_ms) {
             return Err(self.damaged("covers other positions than its name states"));
         }

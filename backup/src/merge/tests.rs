@@ -68,7 +68,8 @@ fn end(lines: &mut Vec<Value>, next: Option<&String>) {
 impl Tenant {
     fn section(&self, id: usize, with_settings: bool) -> Value {
         let age = |(key, row): (&String, &Value)| {
-            let (since_ms, key) = (row["tombstone"]["sinceMs"].as_u64()?, key.clone());
+            let since_ms = row["tombstone"]["sinceMs"].as_u64()?;
+            let key = key.clone();
             Some(TombstoneAge { since_ms, key })
         };
         let settings = json!({"state": "Active", "config": {
@@ -103,9 +104,11 @@ impl Tenant {
 
     /// Returns the entries at a point, with only the timestamp of each tombstone, and the number of expired records.
     fn expected(&self, expiry_ms: u64) -> (Vec<Value>, u64) {
-        let (mut entries, mut expired) = (Vec::new(), 0);
+        let mut entries = Vec::new();
+        let mut expired = 0;
         for (key, row) in &self.rows {
-            let (timestamp_ms, expires_ms) = (time_of(row, "timestamp"), time_of(row, "expires_at").unwrap_or(u64::MAX));
+            let timestamp_ms = time_of(row, "timestamp");
+            let expires_ms = time_of(row, "expires_at").unwrap_or(u64::MAX);
             let tombstone = match self.hiding(key, row) {
                 Some(range) if expires_ms > range.at_ms => timestamp_ms.map(|_| range.at_ms),
                 Some(_) => timestamp_ms,
@@ -127,7 +130,8 @@ impl Tenant {
 
 impl Shard {
     fn new() -> Self {
-        let (repository, identities) = (in_memory(), Identities::default());
+        let repository = in_memory();
+        let identities = Identities::default();
         let mut shard = Shard {
             source: Source::new(repository, identities),
             revision: 1,
@@ -139,7 +143,8 @@ impl Shard {
     }
 
     fn position(&self) -> Position {
-        let (revision, time_ms) = (self.revision, 1_000_000 + self.revision * 1_000);
+        let revision = self.revision;
+        let time_ms = 1_000_000 + self.revision * 1_000;
         Position { revision, time_ms }
     }
 
@@ -173,9 +178,11 @@ impl Shard {
 
     fn change_randomly(&mut self, rng: &mut fastrand::Rng) {
         self.revision += 1;
-        let (id, Position { revision, time_ms }) = (rng.usize(..2), self.position());
+        let id = rng.usize(..2);
+        let Position { revision, time_ms } = self.position();
         let prefix = ["a/", "a\"", "b\n", "é", "\u{10000}", "\u{ffff}"][rng.usize(..6)];
-        let (key, tenant) = (format!("{prefix}{}", rng.u8(..12)), &mut self.tenants[id]);
+        let key = format!("{prefix}{}", rng.u8(..12));
+        let tenant = &mut self.tenants[id];
         match rng.u8(..24) {
             0 => tenant.ranges.push(RangeDelete {
                 prefix: prefix.to_owned(),
@@ -193,7 +200,10 @@ impl Shard {
                 let is_old = |row: &Value| row["tombstone"]["sinceMs"].as_u64().is_some_and(|ms| ms + 20_000 < time_ms);
                 tenant.rows.retain(|_, row| !is_old(row));
             }
-            3 => (tenant.generation, tenant.has_new_settings) = (revision, true),
+            3 => {
+                tenant.generation = revision;
+                tenant.has_new_settings = true;
+            }
             4..=6 => self.set(id, &key, None),
             7..=9 => {
                 let row = json!({"key": key, "tombstone": {"timestampMs": time_ms - 7, "sinceMs": time_ms}});
@@ -213,9 +223,12 @@ impl Shard {
 
     /// Stores a full copy with four entries in a page. `between` runs after each page, and `edit` may change the lines.
     async fn full(&mut self, id: usize, mut between: impl FnMut(&mut Shard), edit: impl FnOnce(&mut Vec<Value>)) {
-        let (first, mut after, mut lines) = (self.begin(self.position(), vec![id as u32]), None::<String>, Vec::new());
+        let first = self.begin(self.position(), vec![id as u32]);
+        let mut after = None::<String>;
+        let mut lines = Vec::new();
         let last = loop {
-            let (begin, tenant) = (self.begin(self.position(), vec![id as u32]), &self.tenants[id]);
+            let begin = self.begin(self.position(), vec![id as u32]);
+            let tenant = &self.tenants[id];
             let rows: Vec<_> = tenant.rows.iter().filter(|(key, _)| Some(*key) > after.as_ref()).collect();
             let mut page = vec![json!({"begin": begin}), tenant.section(id, after.is_none())];
             page.extend(rows.iter().take(4).map(|(_, row)| (*row).clone()));
@@ -238,10 +251,12 @@ impl Shard {
     async fn increment(&mut self, edit: impl FnOnce(&mut Vec<Value>)) -> u64 {
         let begin = self.begin(self.copied, vec![0, 1]);
         self.copied = begin.to;
-        let (mut lines, mut fingerprints) = (vec![json!({"begin": begin})], Vec::new());
+        let mut lines = vec![json!({"begin": begin})];
+        let mut fingerprints = Vec::new();
         for (id, tenant) in self.tenants.iter_mut().enumerate() {
             let with_settings = std::mem::take(&mut tenant.has_new_settings);
-            let (section, changed) = (tenant.section(id, with_settings), std::mem::take(&mut tenant.changed));
+            let section = tenant.section(id, with_settings);
+            let changed = std::mem::take(&mut tenant.changed);
             if !changed.is_empty() || section["tenant"].as_object().unwrap().len() > 2 {
                 lines.push(section);
             }
@@ -260,7 +275,8 @@ impl Shard {
 
     /// Reads the newest chains of both tenants.
     async fn merger(&self) -> (Merger, [ChainId; 2]) {
-        let (catalog, mut plan) = (load(&self.source.repository).await, MergePlan::default());
+        let catalog = load(&self.source.repository).await;
+        let mut plan = MergePlan::default();
         let ids = NAMES.map(|name| plan.add(&catalog.select(name, None).unwrap(), Keep::Entries));
         (Merger::read(&self.source, plan, &tiny_runs()).await.unwrap(), ids)
     }
@@ -274,7 +290,8 @@ fn tiny_runs() -> TempSpace {
 
 /// Returns the entries, with only the timestamp of each tombstone.
 async fn merged(merger: &Merger, id: ChainId, options: MergeOptions) -> Result<(Vec<Value>, MergeSummary)> {
-    let (mut stream, mut entries) = (merger.stream(id, options)?, Vec::new());
+    let mut stream = merger.stream(id, options)?;
+    let mut entries = Vec::new();
     while let Some(batch) = stream.next_batch().await {
         for line in String::from_utf8(batch.lines).unwrap().lines() {
             assert!(line.starts_with("{\"key\":"), "{line}");
@@ -291,7 +308,9 @@ async fn merged(merger: &Merger, id: ChainId, options: MergeOptions) -> Result<(
 #[tokio::test]
 async fn every_point_of_a_random_history_equals_the_model() {
     for seed in 0..12 {
-        let (mut rng, mut shard, mut points) = (fastrand::Rng::with_seed(seed), Shard::new(), Vec::new());
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let mut shard = Shard::new();
+        let mut points = Vec::new();
         for round in 0..14 {
             (0..rng.u8(1..40)).for_each(|_| shard.change_randomly(&mut rng));
             for id in 0..2 {
@@ -313,7 +332,8 @@ async fn every_point_of_a_random_history_equals_the_model() {
                 ));
             }
         }
-        let (catalog, mut plan): (Catalog, _) = (load(&shard.source.repository).await, MergePlan::default());
+        let catalog: Catalog = load(&shard.source.repository).await;
+        let mut plan: _ = MergePlan::default();
         let chains = points
             .iter()
             .map(|(name, point_ms, ..)| catalog.select(name, Some(*point_ms)).unwrap());
@@ -433,7 +453,8 @@ async fn batch_exceeds_the_load_size_only_with_a_single_entry() {
     }
     shard.increment(|_| ()).await;
     let (merger, [_, globex]) = shard.merger().await;
-    let (mut stream, mut batches) = (merger.stream(globex, ALL).unwrap(), Vec::new());
+    let mut stream = merger.stream(globex, ALL).unwrap();
+    let mut batches = Vec::new();
     while let Some(batch) = stream.next_batch().await {
         batches.push((batch.entries, batch.lines.len() <= LOAD_BYTES));
     }
@@ -442,14 +463,18 @@ async fn batch_exceeds_the_load_size_only_with_a_single_entry() {
 
 #[test]
 fn sorter_keeps_the_last_line_of_each_key_in_few_files() {
-    let (mut rng, mut sorter, mut model) = (fastrand::Rng::with_seed(1), Sorter::new(&tiny_runs()), BTreeMap::new());
+    let mut rng = fastrand::Rng::with_seed(1);
+    let mut sorter = Sorter::new(&tiny_runs());
+    let mut model = BTreeMap::new();
     for number in 0..5_000 {
-        let (slot, key) = (rng.usize(..3), rng.u16(..900).to_string());
+        let slot = rng.usize(..3);
+        let key = rng.u16(..900).to_string();
         let line = number.to_string().repeat(if rng.u8(..50) == 0 { 200 } else { 1 });
         sorter.push(slot, key.as_bytes(), line.as_bytes()).unwrap();
         model.insert((slot, key.into_bytes()), line.into_bytes());
     }
-    let (runs, mut sorted) = (sorter.finish().unwrap(), Vec::new());
+    let runs = sorter.finish().unwrap();
+    let mut sorted = Vec::new();
     assert!(runs.open_files() < 3 * runs::FAN_IN, "{}", runs.open_files());
     for slot in 0..4 {
         let mut cursor = runs.cursor(slot).unwrap();

@@ -56,11 +56,13 @@ pub(super) async fn run(moving: &Move, freeze: Duration) -> MoveResult<Outcome> 
 
 /// Returns when the move has no stage, or one that has not grown for `timeout`.
 async fn wait_for_other_mover(moving: &Move, timeout: Duration) -> MoveResult<()> {
-    let (mut furthest, mut advanced) = ((0, 0), Instant::now());
+    let mut furthest = (0, 0);
+    let mut advanced = Instant::now();
     loop {
         let state = moving.send(&moving.target, MoveStep::Read).await?;
         if (state.storage_id, state.bytes) > furthest {
-            (furthest, advanced) = ((state.storage_id, state.bytes), Instant::now());
+            furthest = (state.storage_id, state.bytes);
+            advanced = Instant::now();
         }
         if state.arrival.is_none() || advanced.elapsed() >= timeout {
             return Ok(());
@@ -99,7 +101,8 @@ impl Attempt<'_> {
             moving.check_source().await?;
             moving.check_clocks().await?;
         }
-        let (from, bytes) = (moving.source.number(), source.bytes);
+        let from = moving.source.number();
+        let bytes = source.bytes;
         let target = moving.send(&moving.target, MoveStep::Stage { from, bytes }).await?;
         if target.committed {
             return self.committed_by_another().await;
@@ -151,7 +154,8 @@ impl Attempt<'_> {
 
     /// Copies rounds of rows and increments, until the next one should fit into a freeze.
     async fn catch_up(&mut self, stage: &mut Stage<'_>) -> MoveResult<()> {
-        let (mut previous_backlog, mut setbacks) = (u64::MAX, 0);
+        let mut previous_backlog = u64::MAX;
+        let mut setbacks = 0;
         for _ in 0..MAX_ROUNDS {
             let started = Instant::now();
             let has_all_rows = stage.copy_rows(None).await?;
@@ -176,7 +180,8 @@ impl Attempt<'_> {
 
     /// Returns once the tenant has left, under a freeze with which the stage is sealed.
     async fn switch(&mut self, stage: &mut Stage<'_>) -> MoveResult<Left> {
-        let (moving, mut timeouts) = (self.moving, 0);
+        let moving = self.moving;
+        let mut timeouts = 0;
         while timeouts < MAX_SETBACKS {
             self.catch_up(stage).await?;
             let Some(state) = self.freeze(stage.source_id).await? else {

@@ -40,7 +40,8 @@ pub(super) struct Blocked {
 
 impl Cause {
     pub(super) fn with(self, message: impl Into<String>) -> Blocked {
-        let (cause, message) = (self, message.into());
+        let cause = self;
+        let message = message.into();
         Blocked { cause, message }
     }
 }

@@ -115,7 +115,8 @@ async fn is_lost(listed: Listed, moving: &Move) -> Result<bool> {
 async fn commit_stage(moving: &Move) -> Result<()> {
     let arrival = moving.send(&moving.target, MoveStep::Read).await?.arrival;
     if let Some(freeze) = arrival.and_then(|arrival| arrival.sealed) {
-        let (revision, at_ms) = (freeze, 0);
+        let revision = freeze;
+        let at_ms = 0;
         moving.commit(Left { freeze, revision, at_ms }).await?;
     }
     Ok(())
@@ -123,7 +124,8 @@ async fn commit_stage(moving: &Move) -> Result<()> {
 
 /// Takes only the source's steps of a move. Unlike a deletion, they keep a member from creating the tenant again from its file.
 async fn delete_outdated(moving: &Move, storage_id: u32) -> Result<()> {
-    let (to, duration_ms) = (moving.target.number(), MAX_FREEZE_MS);
+    let to = moving.target.number();
+    let duration_ms = MAX_FREEZE_MS;
     moving.send(&moving.source, MoveStep::Begin { to }).await?;
     let frozen = moving.send(&moving.source, MoveStep::Freeze { storage_id, duration_ms }).await?;
     let freeze = frozen.departure.and_then(|departure| departure.freeze);

@@ -94,7 +94,8 @@ pub async fn cancel(members: &Members, tenant: &str) -> Result<Ended> {
             if homes.len() > 1 {
                 return Err(second_copy(tenant, &homes));
             }
-            let (from, to) = (moving.source.number(), moving.target.number());
+            let from = moving.source.number();
+            let to = moving.target.number();
             return Err(Error::invalid(format!(
                 "--cancel: the tenant {tenant:?} has already left shard {from}; finish the move with --to {to}, and then move it back"
             )));
@@ -127,7 +128,8 @@ struct Mover<'a> {
 
 impl Mover<'_> {
     async fn run(&self) -> Result<Ended> {
-        let (shards, to) = (self.members.all_shards(DISCOVERY_TIMEOUT).await?, self.options.to);
+        let shards = self.members.all_shards(DISCOVERY_TIMEOUT).await?;
+        let to = self.options.to;
         if shards.iter().all(|shard| shard.number() != to) {
             let message = format!("--to: no member of shard {to} was found; choose another shard, or add its members to --member");
             return Err(Error::invalid(message));
@@ -166,8 +168,10 @@ impl Mover<'_> {
 
     /// Returns once the source's rows are no longer needed.
     async fn wait_for_backup(&self, moving: &Move) -> Result<()> {
-        let (started, mut interval) = (Instant::now(), FIRST_BACKUP_POLL_INTERVAL);
-        let (tenant, shard) = (self.tenant, self.members.shard(self.options.to));
+        let started = Instant::now();
+        let mut interval = FIRST_BACKUP_POLL_INTERVAL;
+        let tenant = self.tenant;
+        let shard = self.members.shard(self.options.to);
         let mut was_absent = false;
         while started.elapsed() < BACKUP_TIMEOUT {
             // The target may have lost its data meanwhile.
@@ -194,7 +198,9 @@ impl Mover<'_> {
     }
 
     async fn relocate(&self, shards: &[Shard]) -> Result<Ended> {
-        let (tenant, to, mut homes) = (self.tenant, self.options.to, Vec::new());
+        let tenant = self.tenant;
+        let to = self.options.to;
+        let mut homes = Vec::new();
         let mut had_move = false;
         for _ in 0..READS {
             let mut begun = None;

@@ -83,7 +83,8 @@ impl PendingMoves {
     }
 
     pub async fn run(&self, stop: impl Future<Output = ()>) {
-        let (urgent, others) = (self.work(&[Listed::Left]), self.work(&[Listed::Departing, Listed::Staged]));
+        let urgent = self.work(&[Listed::Left]);
+        let others = self.work(&[Listed::Departing, Listed::Staged]);
         tokio::select! {
             _ = Box::pin(join3(self.watch(), urgent, others)) => {}
             () = stop => {}
@@ -96,7 +97,8 @@ impl PendingMoves {
     async fn watch(&self) {
         let mut was_complete = true;
         loop {
-            let (topology, discovered) = (self.members.discover().await, Instant::now());
+            let topology = self.members.discover().await;
+            let discovered = Instant::now();
             if let Some(error) = topology.incomplete.as_ref().filter(|_| was_complete) {
                 tracing::warn!("continuing with the shards that respond: {error}");
             }
@@ -122,7 +124,9 @@ impl PendingMoves {
     async fn poll(&self, shards: &BTreeSet<u32>) {
         let list = async |shard: &u32| steps::list(&self.members, &self.members.shard(*shard).with_retry_timeout(ELECTION_TIMEOUT)).await;
         let results = join_all(shards.iter().map(list)).await;
-        let (state, mut listed, mut keys) = (&mut *self.state.lock(), Vec::new(), BTreeSet::new());
+        let state = &mut *self.state.lock();
+        let mut listed = Vec::new();
+        let mut keys = BTreeSet::new();
         for (shard, result) in shards.iter().zip(results) {
             state.shards.insert(*shard, result.map(|moves| listed.extend(moves)));
         }
@@ -165,7 +169,8 @@ impl PendingMoves {
 
     /// Chooses the move that has been due for the longest time.
     fn start_next(&self, kinds: &[Listed]) -> Option<Move> {
-        let (mut state, now) = (self.state.lock(), Instant::now());
+        let mut state = self.state.lock();
+        let now = Instant::now();
         let idle = state.moves.values_mut().filter(|entry| entry.running_since.is_none());
         let due = idle.filter(|entry| kinds.contains(&entry.listed) && entry.due <= now);
         let entry = due.min_by_key(|entry| entry.due)?;
@@ -191,7 +196,8 @@ impl Entry {
             return;
         };
         if previous != Some(blocked.cause) {
-            let (tenant, reason) = (&self.moving.tenant, blocked.cause);
+            let tenant = &self.moving.tenant;
+            let reason = blocked.cause;
             tracing::warn!(%tenant, ?reason, "the move is blocked and will be retried: {}", blocked.message);
         }
         let delay = match (self.listed, blocked.cause) {
@@ -201,6 +207,7 @@ impl Entry {
             _ => self.retry_delay.max(duration),
         };
         self.retry_delay = doubled(delay, 1, LONG_RETRY_DELAY);
-        (self.due, self.failure) = (Instant::now() + delay, Some((blocked, duration)));
+        self.due = Instant::now() + delay;
+        self.failure = Some((blocked, duration));
     }
 }

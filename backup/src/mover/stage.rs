@@ -160,7 +160,8 @@ impl<'a> Stage<'a> {
             let Some(expected) = increment.fingerprint.filter(|_| !increment.has_range_delete) else {
                 break;
             };
-            let (tenant, outlive_ms) = (self.target_id, increment.begin.read_at_ms.saturating_add(margin_ms));
+            let tenant = self.target_id;
+            let outlive_ms = increment.begin.read_at_ms.saturating_add(margin_ms);
             match self.moving.target.fingerprint(&FingerprintRequest { tenant, outlive_ms }).await {
                 Ok(found) if found == expected => return Ok(true),
                 Ok(found) => {
@@ -189,7 +190,9 @@ impl<'a> Stage<'a> {
             let page = self.moving.source.read_rows(&request).await?;
             if !page.rows.is_empty() {
                 self.round += 1;
-                let (storage_id, round, rows) = (self.target_id, self.round, page.rows);
+                let storage_id = self.target_id;
+                let round = self.round;
+                let rows = page.rows;
                 let request = LoadRowsRequest { storage_id, round, rows };
                 let number = self.next_number();
                 let state = self.moving.target.load_rows(&request, number).await?;
@@ -221,9 +224,13 @@ impl<'a> Stage<'a> {
     /// it broke and should be requested again.
     async fn load(&mut self, stream: CopyStream, pages: Option<&mut PageCursor>) -> MoveResult<Option<Copied>> {
         self.round += 1;
-        let (Move { target, tenant, .. }, storage_id, round) = (self.moving, self.target_id, self.round);
+        let Move { target, tenant, .. } = self.moving;
+        let storage_id = self.target_id;
+        let round = self.round;
         let mut reader = BatchReader::new(stream);
-        let (mut loads, mut is_reading, mut result) = (FuturesOrdered::new(), true, Ok(()));
+        let mut loads = FuturesOrdered::new();
+        let mut is_reading = true;
+        let mut result = Ok(());
         // No key repeats within a round, so the order of its loads does not matter. All of them are completed even if a stream breaks,
         // because their numbers must have no gap.
         {
@@ -322,7 +329,8 @@ impl BatchReader {
         while !self.has_ended && (self.line_start == 0 || self.buffer.len() <= LOAD_BYTES) {
             if self.unread.is_empty() {
                 let chunk = self.stream.next().await?;
-                (self.has_ended, self.unread) = (chunk.is_none(), chunk.unwrap_or_default());
+                self.has_ended = chunk.is_none();
+                self.unread = chunk.unwrap_or_default();
             } else {
                 self.read_line()?;
             }

@@ -78,7 +78,8 @@ impl Move {
     }
 
     pub(super) async fn send(&self, shard: &Shard, step: MoveStep) -> RequestResult<MoveState> {
-        let (id, tenant) = (self.id.clone(), self.tenant.clone());
+        let id = self.id.clone();
+        let tenant = self.tenant.clone();
         shard.move_step(&MoveRequest { id, tenant, step }).await
     }
 
@@ -91,7 +92,8 @@ impl Move {
     }
 
     pub(super) fn log(&self, step: &str) {
-        let (from, to) = (self.source.number(), self.target.number());
+        let from = self.source.number();
+        let to = self.target.number();
         tracing::info!(%step, tenant = %self.tenant, id = %self.id, from, to, "completed a step of a move");
     }
 
@@ -111,7 +113,8 @@ impl Move {
         let after_ms = self.source.moves().await?.read_at_ms;
         let skew_ms = before_ms.saturating_sub(target_ms).max(target_ms.saturating_sub(after_ms));
         if skew_ms > MAX_CLOCK_SKEW_MS {
-            let (from, to) = (self.source.number(), self.target.number());
+            let from = self.source.number();
+            let to = self.target.number();
             return Err(Cause::ClockSkew.with(format!(
                 "the clocks of shards {from} and {to} are more than {MAX_CLOCK_SKEW_MS} ms apart; synchronize the clocks of their members"
             )));
@@ -154,7 +157,9 @@ impl Move {
     }
 
     pub(super) fn source_lost(&self) -> Blocked {
-        let (id, from, to) = (&self.id, self.source.number(), self.target.number());
+        let id = &self.id;
+        let from = self.source.number();
+        let to = self.target.number();
         Cause::SourceLost.with(format!(
             "shard {from} has cancelled or lost the move {id}, so its stage on shard {to} is kept, and may be the only copy of some \
              writes; run `kvbackup move` with --keep {to} to serve that copy, or with --keep {from} to drop it"
@@ -164,7 +169,8 @@ impl Move {
     /// Fails if a third shard has a later copy of a tenant that has left. Old volumes can bring back the rows of a finished move.
     pub(super) async fn check_later_copies(&self) -> MoveResult<()> {
         let count = |listing: &ShardListing| listing.moves.as_ref()?.counts.get(&self.tenant).copied();
-        let (own, from) = (count(&self.source.listing().await?), self.source.number());
+        let own = count(&self.source.listing().await?);
+        let from = self.source.number();
         let mut others = self.members.topology().shards.clone();
         others.retain(|shard| ![from, self.target.number()].contains(shard));
         let list = async |shard| self.members.shard(shard).with_retry_timeout(ELECTION_TIMEOUT).listing().await;

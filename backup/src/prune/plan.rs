@@ -190,8 +190,10 @@ impl Plan {
     }
 
     fn add_tenant(&mut self, index: &TimelineIndex, history: &TenantHistory<'_>, protected: &[&Protected]) {
-        let (key, coverages) = (history.key(), history.coverages());
-        let (mut spans, mut intact) = (Vec::new(), coverages.clone());
+        let key = history.key();
+        let coverages = history.coverages();
+        let mut spans = Vec::new();
+        let mut intact = coverages.clone();
         intact.retain(|copy| !is_damaged(index, key, copy));
         for (id, full) in &history.tenant().fulls {
             let span = |to, until_ms| Span {

@@ -41,8 +41,10 @@ async fn restorable(timeline: &Names, name: &str, hour: u64) -> bool {
 
 #[tokio::test]
 async fn manifest_goes_first_and_its_data_a_day_later() {
-    let (timeline, acme) = (hourly(), tenant("acme", 1));
-    let (old_part, old_increment) = (timeline.full(&acme, 0, 0).await, timeline.point(0, 1).await);
+    let timeline = hourly();
+    let acme = tenant("acme", 1);
+    let old_part = timeline.full(&acme, 0, 0).await;
+    let old_increment = timeline.point(0, 1).await;
     timeline.full(&acme, 30, 30).await;
     points(&timeline, 1..60).await;
     let foreign = [format!("{}/changes/notes.txt", timeline.timeline), old_part.replacen('7', "8", 1)];
@@ -74,12 +76,14 @@ async fn manifest_goes_first_and_its_data_a_day_later() {
 
 #[tokio::test]
 async fn failing_fulls_leave_the_newest_chain_and_the_verified_one() {
-    let (timeline, acme) = (hourly(), tenant("acme", 1));
+    let timeline = hourly();
+    let acme = tenant("acme", 1);
     for hour in [0, 10, 20] {
         timeline.full(&acme, hour, hour).await;
     }
     timeline.full_file(&acme, 0, FullFile::Verified(timeline.moment(3))).await;
-    let (number, encrypted) = (0, false);
+    let number = 0;
+    let encrypted = false;
     let incomplete = timeline.full_file(&acme, 40, FullFile::Part { number, encrypted }).await;
     points(&timeline, 0..100).await;
     for hour in [500, 530, 560] {
@@ -94,7 +98,8 @@ async fn failing_fulls_leave_the_newest_chain_and_the_verified_one() {
 #[tokio::test]
 async fn deleted_tenant_is_removed_after_the_retention_and_a_replaced_one_only_after_its_successor() {
     let timeline = hourly();
-    let (deleted, replaced) = (tenant("deleted", 1), tenant("acme", 2));
+    let deleted = tenant("deleted", 1);
+    let replaced = tenant("acme", 2);
     timeline.full(&deleted, 0, 0).await;
     timeline.full(&replaced, 0, 0).await;
     timeline.end(&deleted, EndCause::Deleted, 5).await;
@@ -125,8 +130,10 @@ async fn deleted_tenant_is_removed_after_the_retention_and_a_replaced_one_only_a
 #[tokio::test]
 async fn random_backups_keep_every_point_within_the_retention() {
     for seed in 0..20 {
-        let (mut rng, timeline) = (fastrand::Rng::with_seed(seed), hourly());
-        let (tenants, retention): (Vec<TenantKey>, _) = ((1..3).map(|id| tenant(&format!("t{id}"), id)).collect(), rng.u64(1..30));
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let timeline = hourly();
+        let tenants: Vec<TenantKey> = (1..3).map(|id| tenant(&format!("t{id}"), id)).collect();
+        let retention: _ = rng.u64(1..30);
         for hour in 0..80 {
             let key = &tenants[rng.usize(..tenants.len())];
             match rng.u8(..20) {

@@ -43,7 +43,8 @@ pub struct ListedTenant<'a> {
 
 impl ListedTenant<'_> {
     pub fn no_backup(&self) -> Error {
-        let (id, shard) = (self.id, self.index.timeline.shard);
+        let id = self.id;
+        let shard = self.index.timeline.shard;
         let message = format!(
             "the tenant with the storage id {id} in shard {shard} has no backup, because its first full copy had not started; to restore \
              only the others, name them (--tenant, or tenants)"
@@ -66,7 +67,8 @@ pub fn parse_time(text: Option<&str>) -> Result<Option<u64>> {
             "--time {text:?} is not a time in RFC 3339; give the date, the time and the zone, such as 2026-12-01T09:30:00Z"
         ))
     };
-    let (time_ms, now_ms) = (clock::parse_typed(text).ok_or_else(malformed)?, clock::now_ms());
+    let time_ms = clock::parse_typed(text).ok_or_else(malformed)?;
+    let now_ms = clock::now_ms();
     if time_ms > now_ms + CLOCK_TOLERANCE_MS {
         let now = clock::format(now_ms);
         let message = format!("the time {text} is in the future (it is {now}); check its zone, or omit it for the newest recovery point");
@@ -78,7 +80,8 @@ pub fn parse_time(text: Option<&str>) -> Result<Option<u64>> {
 impl Backup {
     /// Returns the tenants at a time, or at the end of the backup. Fails if it has neither a tenant nor a recovery point there.
     pub async fn inventory(&self, time_ms: Option<u64>) -> Result<Inventory<'_>> {
-        let (names, points) = (self.catalog.names_at(time_ms), self.newest_points(time_ms));
+        let names = self.catalog.names_at(time_ms);
+        let points = self.newest_points(time_ms);
         if names.is_empty() && points.is_empty() {
             return Err(self.no_point(time_ms));
         }
@@ -164,7 +167,9 @@ impl Backup {
         let newest_ms = shard.filter_map(|index| index.last_point_ms(None)).max()?;
         let is_behind = newest_ms > chain.point_ms() + MAX_POINT_AGE_MS && !has_ended(chain.index.tenants.get(chain.tenant), None);
         is_behind.then(|| {
-            let (name, point, newest) = (&chain.tenant.name, clock::format(chain.point_ms()), clock::format(newest_ms));
+            let name = &chain.tenant.name;
+            let point = clock::format(chain.point_ms());
+            let newest = clock::format(newest_ms);
             format!("the newest recovery point of the tenant {name:?} is {point}, but that of its shard is {newest}")
         })
     }
@@ -182,7 +187,8 @@ impl Backup {
 
     /// Reads an increment of the whole shard, or of `owner`.
     pub async fn outline(&self, index: &TimelineIndex, increment: &Increment, owner: Option<&TenantKey>) -> Result<Outline> {
-        let (name, id) = (String::new(), 0);
+        let name = String::new();
+        let id = 0;
         let parts = increment.parts(&index.timeline, owner.unwrap_or(&TenantKey { name, id }));
         self.source.outline(increment, parts).await
     }
@@ -212,7 +218,8 @@ impl Backup {
             .filter_map(|coverage| coverage.points);
         match (time_ms, spans.map(|(first, _)| first.time_ms).min()) {
             (Some(time_ms), Some(earliest_ms)) => {
-                let (time, earliest) = (clock::format(time_ms), clock::format(earliest_ms));
+                let time = clock::format(time_ms);
+                let earliest = clock::format(earliest_ms);
                 let message = format!(
                     "the backup has no recovery point in the 2 minutes up to {time}; its earliest is {earliest}, and `kvbackup list` shows all"
                 );

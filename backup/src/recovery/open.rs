@@ -56,7 +56,8 @@ impl Backup {
 
     /// Fails if the user may mean a lost cluster that this one has replaced.
     async fn check_earlier_clusters(&self, selection: &Selection, scope: &Scope) -> Result<()> {
-        let (repository, indexes) = (&self.source.repository, &self.catalog.timelines);
+        let repository = &self.source.repository;
+        let indexes = &self.catalog.timelines;
         let started_ms = indexes.iter().map(|index| index.timeline.started_ms).min().unwrap_or(u64::MAX);
         let is_too_early = scope.time_ms.is_some_and(|time_ms| time_ms < started_ms);
         // Only a restore raises the revisions this far.

@@ -35,7 +35,8 @@ impl Backup {
         let Some(period) = times.find(|period| *period.start() <= chain.point_ms() && chain.completed.time_ms <= *period.end()) else {
             return Ok(());
         };
-        let (timeline, time) = (chain.timeline(), clock::format(*period.start()));
+        let timeline = chain.timeline();
+        let time = clock::format(*period.start());
         let message = format!(
             "two copies of the cluster wrote to the timeline {timeline} at {time}; choose a --time before the copy started, and give each \
              agent its own --writer"
@@ -51,14 +52,16 @@ impl Backup {
             return Ok(());
         };
         let describe = |copy: &TenantCopy<'_>| {
-            let (shard, directory) = (copy.shard(), copy.index.timeline.directory());
+            let shard = copy.shard();
+            let directory = copy.index.timeline.directory();
             let is_unique = own.index.timeline.directory() != rival.index.timeline.directory();
             let value = if is_unique { directory } else { format!("{shard}-{directory}") };
             let arrival = copy
                 .tenant
                 .arrived_ms
                 .map(|at_ms| format!("moved there at {}, ", clock::format(at_ms)));
-            let (arrival, last) = (arrival.unwrap_or_default(), clock::format(copy.last_ms));
+            let arrival = arrival.unwrap_or_default();
+            let last = clock::format(copy.last_ms);
             format!("--writer {value} for shard {shard} ({arrival}seen at {last})")
         };
         let choices = [own, rival].map(describe).join(" or ");
@@ -71,7 +74,8 @@ impl Backup {
 
     /// Warns if the tenant was on another shard at the requested time.
     fn warn_of_move(&self, chain: &Chain<'_>, time_ms: Option<u64>) {
-        let (name, point) = (&chain.tenant.name, clock::format(chain.point_ms()));
+        let name = &chain.tenant.name;
+        let point = clock::format(chain.point_ms());
         let copies = self.catalog.copies(name);
         let own = copies.get(chain.timeline(), chain.tenant);
         let later = copies.iter().find(|other| {
@@ -101,12 +105,11 @@ impl Backup {
             self.check_lost_arrival(chain, warn)?;
             return self.check_loss(chain, warn);
         };
-        let (offset_ms, shard) = (chain.index.clock_offset_ms(chain.point_ms()), chain.timeline().shard);
+        let offset_ms = chain.index.clock_offset_ms(chain.point_ms());
+        let shard = chain.timeline().shard;
         if offset_ms != 0 {
-            let (offset, corrected) = (
-                clock::describe_offset(offset_ms),
-                clock::format(time_ms.saturating_sub_signed(offset_ms)),
-            );
+            let offset = clock::describe_offset(offset_ms);
+            let corrected = clock::format(time_ms.saturating_sub_signed(offset_ms));
             findings.warn(format!(
                 "the time of shard {shard}, which dates its recovery points, was {offset}; if the requested time is by that clock, use \
                  --time {corrected} (time in a KvRestore)"
@@ -228,7 +231,8 @@ impl Backup {
 /// `points_ms` has the last recovery point before each loss.
 fn lost(tenant: &str, points_ms: &[u64], newest_ms: u64) -> Error {
     let times: Vec<_> = points_ms.iter().copied().map(clock::format).collect();
-    let (times, newest) = (times.join(" or --time "), clock::format(newest_ms));
+    let times = times.join(" or --time ");
+    let newest = clock::format(newest_ms);
     let message = format!(
         "the shard of the tenant {tenant:?} has lost data, and its backup has continued; choose --time {times} (time in a KvRestore) for \
          the last recovery point before a loss, or --time {newest} for the newest. Name the affected tenants, or all return to that time"

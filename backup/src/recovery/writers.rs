@@ -14,7 +14,8 @@ use crate::{
 pub(super) fn choose(backup: &mut Backup, chosen: &[String]) -> Result<()> {
     let catalog = &mut backup.catalog;
     let all: Vec<Timeline> = catalog.timelines.iter().map(|index| index.timeline.clone()).collect();
-    let (mut writers, mut timelines) = (Vec::new(), Vec::new());
+    let mut writers = Vec::new();
+    let mut timelines = Vec::new();
     for name in chosen.iter().map(|name| name.trim()) {
         let named = timelines.len();
         timelines.extend(
@@ -75,7 +76,8 @@ pub(super) fn resolve(backup: &mut Backup, scope: &Scope) -> Result<()> {
     let is_needed = |index: &TimelineIndex| scope.tenants.is_empty() || index.tenants.keys().any(|key| scope.tenants.contains(&key.name));
     let current = backup.catalog.current_timelines(time_ms);
     let current: Vec<_> = current.filter_map(|index| Some((index.last_point_ms(time_ms)?, index))).collect();
-    let (mut dropped, mut ambiguity) = (Vec::new(), None);
+    let mut dropped = Vec::new();
+    let mut ambiguity = None;
     for (other_ms, other) in &current {
         let of_shard = current.iter().filter(|(_, index)| index.timeline.shard == other.timeline.shard);
         let Some((newest_ms, newest)) = of_shard.max_by_key(|(point_ms, _)| *point_ms) else {
@@ -95,10 +97,8 @@ pub(super) fn resolve(backup: &mut Backup, scope: &Scope) -> Result<()> {
             }
             continue;
         }
-        let (shard, choices) = (
-            other.timeline.shard,
-            [describe(other, newest), describe(newest, other)].join(" or "),
-        );
+        let shard = other.timeline.shard;
+        let choices = [describe(other, newest), describe(newest, other)].join(" or ");
         let message = format!(
             "the backup has two histories of shard {shard}, for example of a cluster and of a copy of its volumes; choose one with --writer \
              (from.writer in a KvRestore): {choices}"

@@ -163,7 +163,8 @@ mod tests {
 
     #[test]
     fn bundle_replaces_the_public_cas_only_for_the_store() {
-        let (public, file) = (webpki_root_certs::TLS_SERVER_ROOT_CERTS, tempfile::NamedTempFile::new().unwrap());
+        let public = webpki_root_certs::TLS_SERVER_ROOT_CERTS;
+        let file = tempfile::NamedTempFile::new().unwrap();
         let pem = format!(
             "-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n",
             STANDARD.encode(&public[0])

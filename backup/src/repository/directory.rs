@@ -69,7 +69,8 @@ pub(super) fn list(root: &Path, directory: &str, after: &str) -> Listing {
     let directory = directory.trim_end_matches('/').to_owned();
     tokio::task::spawn_blocking(move || {
         if let Err(error) = walk.visit(&directory, MAX_DEPTH) {
-            let (store, source) = ("directory", error.into());
+            let store = "directory";
+            let source = error.into();
             walk.batch.push(Err(object_store::Error::Generic { store, source }));
         }
         // An error means that the listing was dropped.
@@ -91,7 +92,8 @@ impl Walk {
     fn visit(&mut self, directory: &str, depth: usize) -> io::Result<()> {
         let mut entries = Vec::new();
         for entry in unless_deleted(fs::read_dir(self.root.join(directory)))?.into_iter().flatten() {
-            let (entry, separator) = (entry?, if directory.is_empty() { "" } else { "/" });
+            let entry = entry?;
+            let separator = if directory.is_empty() { "" } else { "/" };
             let name = [directory, separator, &entry.file_name().to_string_lossy()].concat();
             if name > self.after || self.after.strip_prefix(&name).is_some_and(|rest| rest.starts_with('/')) {
                 entries.push(name);

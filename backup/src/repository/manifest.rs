@@ -25,7 +25,8 @@ pub(super) struct ManifestPart {
 
 impl Manifest {
     pub(super) fn new(name: &str, parts: Vec<ManifestPart>) -> Self {
-        let (format, name) = (FORMAT, name.to_owned());
+        let format = FORMAT;
+        let name = name.to_owned();
         Manifest { format, name, parts }
     }
 }

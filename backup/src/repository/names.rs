@@ -76,7 +76,8 @@ pub struct TenantKey {
 impl TenantKey {
     /// Returns the identity of a tenant that was created with this storage id.
     pub fn implied_origin(&self, shard: u32) -> Origin {
-        let (id, moves) = (self.id, 0);
+        let id = self.id;
+        let moves = 0;
         Origin { shard, id, moves }
     }
 }
@@ -200,11 +201,13 @@ impl Object {
             ["tenants", tenant, "changes", file] => parse_increment(Some(parse_tenant(tenant)?), file)?,
             ["tenants", tenant, "full", full, file] => {
                 let (from, nonce) = full.split_once('_')?;
-                let (from, nonce) = (parse_position(from)?, u32::from_str_radix(nonce, 16).ok()?);
+                let from = parse_position(from)?;
+                let nonce = u32::from_str_radix(nonce, 16).ok()?;
                 Object::Full(parse_tenant(tenant)?, FullId { from, nonce }, parse_full_file(file)?)
             }
             ["tenants", tenant, file] => {
-                let (tenant, (kind, moment)) = (parse_tenant(tenant)?, file.split_once('_')?);
+                let tenant = parse_tenant(tenant)?;
+                let (kind, moment) = file.split_once('_')?;
                 match kind {
                     "deleted" => Object::End(tenant, EndCause::Deleted, parse_moment(moment)?),
                     "replaced" => Object::End(tenant, EndCause::Replaced, parse_moment(moment)?),
@@ -234,7 +237,8 @@ pub(super) fn is_encrypted(name: &str) -> bool {
 
 fn parse_tenant(text: &str) -> Option<TenantKey> {
     let (name, id) = text.rsplit_once('.')?;
-    let (name, id) = (name.to_owned(), id.parse().ok()?);
+    let name = name.to_owned();
+    let id = id.parse().ok()?;
     Some(TenantKey { name, id })
 }
 
@@ -249,13 +253,15 @@ fn parse_origin(text: &str) -> Option<Origin> {
 
 fn parse_position(text: &str) -> Option<Position> {
     let (revision, time_ms) = text.split_once('-')?;
-    let (revision, time_ms) = (revision.parse().ok()?, time_ms.parse().ok()?);
+    let revision = revision.parse().ok()?;
+    let time_ms = time_ms.parse().ok()?;
     Some(Position { revision, time_ms })
 }
 
 fn parse_moment(text: &str) -> Option<Moment> {
     let (position, time_ms) = text.split_once('_')?;
-    let (position, time_ms) = (parse_position(position)?, time_ms.parse().ok()?);
+    let position = parse_position(position)?;
+    let time_ms = time_ms.parse().ok()?;
     Some(Moment { position, time_ms })
 }
 
@@ -327,7 +333,8 @@ impl fmt::Display for Object {
                 if let Some(tenant) = tenant {
                     write!(out, "tenants/{tenant}/")?;
                 }
-                let (from, to) = (position(id.from), position(id.to));
+                let from = position(id.from);
+                let to = position(id.to);
                 write!(out, "changes/{from}_{to}_{:013}_{:08x}_", id.read_at_ms, id.nonce)?;
                 match *file {
                     IncrementFile::Without(omitted) => write!(out, "without-{omitted}"),

@@ -19,7 +19,8 @@ pub enum Note {
 impl Note {
     pub(super) fn parse(name: &str) -> Option<Self> {
         let [kind, at_ms, value] = name.split('_').collect::<Vec<_>>().try_into().ok()?;
-        let (at_ms, text) = (at_ms.parse().ok()?, value.to_owned());
+        let at_ms = at_ms.parse().ok()?;
+        let text = value.to_owned();
         match kind {
             "clock" => value.parse().ok().map(|offset_ms| Note::Clock { at_ms, offset_ms }),
             "diverged" => Some(Note::Diverged { at_ms, from: text }),

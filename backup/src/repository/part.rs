@@ -46,7 +46,8 @@ impl PartRef {
         if self.checksum.is_some() {
             return self.verify_checksum(&content);
         }
-        let (mut decoder, mut line) = (PartDecoder::new(self, content, &Identities::default())?, Vec::new());
+        let mut decoder = PartDecoder::new(self, content, &Identities::default())?;
+        let mut line = Vec::new();
         while decoder.next_line(&mut line)? {}
         Ok(())
     }
@@ -152,7 +153,9 @@ impl PartDecoder {
             self.lines += 1;
             return Ok(true);
         }
-        let (name, lines, last) = (&self.part.name, self.lines, self.part.last);
+        let name = &self.part.name;
+        let lines = self.lines;
+        let last = self.part.last;
         // Reading to the end verifies the zstd checksum.
         let has_more = !self.input.fill_buf().map_err(|error| unreadable(name, &error))?.is_empty();
         if has_more || serde_json::from_slice(line).ok() != Some(Trailer { lines, last }) {

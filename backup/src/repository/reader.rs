@@ -33,7 +33,8 @@ impl LineReader {
     /// Must be called within a Tokio runtime.
     pub fn new(repository: &Repository, parts: Vec<PartRef>, identities: &Identities) -> Self {
         let (sender, downloads) = mpsc::channel(1);
-        let (repository, remaining) = (repository.clone(), parts.len());
+        let repository = repository.clone();
+        let remaining = parts.len();
         let is_full_copy = parts.first().is_some_and(|part| part.checksum.is_some());
         let concurrency = if is_full_copy {
             CONCURRENT_FULL_DOWNLOADS
@@ -93,7 +94,8 @@ impl LineReader {
             let interrupted = || Error::internal("the download was interrupted");
             let (part, content) = self.downloads.blocking_recv().ok_or_else(interrupted)??;
             self.decoder = Some(PartDecoder::new(part, content, &self.identities)?);
-            (self.remaining, self.is_verified) = (remaining, false);
+            self.remaining = remaining;
+            self.is_verified = false;
         }
     }
 

@@ -64,7 +64,8 @@ pub(super) struct Attempts<'a> {
 
 impl Attempts<'_> {
     pub(super) fn succeeded(&mut self) {
-        (self.failure, self.delay) = (None, FIRST_DELAY);
+        self.failure = None;
+        self.delay = FIRST_DELAY;
         self.policy.state.lock().contact = Contact::Established;
     }
 
@@ -72,7 +73,8 @@ impl Attempts<'_> {
     pub(super) async fn failed(&mut self, cause: Cause, error: Error) -> Result<(), Error> {
         let since = self.failure.as_ref().map_or_else(Instant::now, |(since, _)| *since);
         {
-            let (mut state, timeout) = (self.policy.state.lock(), self.policy.timeout);
+            let mut state = self.policy.state.lock();
+            let timeout = self.policy.timeout;
             match (cause, state.contact) {
                 (Cause::Overloaded, Contact::Unknown) | (Cause::Overloaded | Cause::Network, Contact::Established) => {}
                 _ => return Err(error),

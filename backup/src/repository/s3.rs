@@ -47,7 +47,8 @@ pub enum Addressing {
 
 /// Returns a client that sends no checksum header, and one that does.
 pub(super) fn open(bucket: &Bucket, options: &S3Options) -> Result<(AmazonS3, AmazonS3)> {
-    let (variable, endpoint) = (|name| bucket.variable(name), bucket.options.endpoint.as_deref());
+    let variable = |name| bucket.variable(name);
+    let endpoint = bucket.options.endpoint.as_deref();
     let endpoint = endpoint
         .or_else(|| variable("AWS_ENDPOINT_URL_S3"))
         .or_else(|| variable("AWS_ENDPOINT_URL"));
@@ -142,7 +143,9 @@ mod tests {
             ("AWS_SECRET_ACCESS_KEY".into(), " \n".into()),
         ]);
         for (environment, missing) in [(Environment::new(), "AWS_ACCESS_KEY_ID"), (only_id, "AWS_SECRET_ACCESS_KEY")] {
-            let (name, options, environment) = ("backups", &BucketOptions::default(), &environment);
+            let name = "backups";
+            let options = &BucketOptions::default();
+            let environment = &environment;
             let error = open(
                 &Bucket {
                     name,

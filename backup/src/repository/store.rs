@@ -78,7 +78,8 @@ impl Repository {
 
     /// Stores an object atomically and durably.
     pub async fn put(&self, name: &str, content: impl Into<Bytes>) -> Result<()> {
-        let (path, content) = (Path::from(name), content.into());
+        let path = Path::from(name);
+        let content = content.into();
         self.request("write to", || self.put_once(&path, &content)).await?;
         self.0.bytes_written.fetch_add(content.len() as u64, Ordering::Relaxed);
         Ok(())
@@ -202,7 +203,9 @@ impl Repository {
     }
 
     fn error(&self, action: &str, error: &object_store::Error) -> Error {
-        let (cause, summary, location) = (Cause::of(error), diagnosis::summarize(&describe(error)), self.location());
+        let cause = Cause::of(error);
+        let summary = diagnosis::summarize(&describe(error));
+        let location = self.location();
         let remedy = match self.0.backend.directory {
             Some(_) => cause.directory_remedy(),
             None => cause.bucket_remedy(),

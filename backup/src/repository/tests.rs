@@ -62,7 +62,8 @@ fn identity_file(directory: &tempfile::TempDir, content: &[u8]) -> PathBuf {
 }
 
 fn key_pair() -> (Recipients, Identities) {
-    let (identity, directory) = (age::pq::Identity::generate(), tempfile::tempdir().unwrap());
+    let identity = age::pq::Identity::generate();
+    let directory = tempfile::tempdir().unwrap();
     let file = identity_file(&directory, identity.to_string().expose_secret().as_bytes());
     (
         Recipients::parse(&[identity.to_public().to_string()]).unwrap(),
@@ -150,7 +151,8 @@ async fn object_under_another_name_is_damaged() {
 
 #[tokio::test]
 async fn encrypted_object_needs_its_identity() {
-    let ((recipients, identities), (_, others)) = (key_pair(), key_pair());
+    let (recipients, identities) = key_pair();
+    let (_, others) = key_pair();
     let repository = in_memory();
     let parts = write(&repository, &recipients, b"secret value\n", 5).await;
     assert!(repository.get(&parts[0].name).await.unwrap().starts_with(b"age-encryption.org/v1"));
@@ -162,7 +164,8 @@ async fn encrypted_object_needs_its_identity() {
 
 #[tokio::test]
 async fn full_copy_is_checked_against_its_manifest() {
-    let (repository, acme) = (in_memory(), tenant("acme", 1));
+    let repository = in_memory();
+    let acme = tenant("acme", 1);
     let mut writer = FullWriter::new(&repository, &timeline(1), &Recipients::default(), &acme, &begin()).unwrap();
     writer.write(b"line\n").await.unwrap();
     writer.finish(&begin()).await.unwrap();
@@ -182,7 +185,8 @@ async fn full_copy_is_checked_against_its_manifest() {
 
 #[test]
 fn names_are_stable_and_foreign_ones_are_ignored() {
-    let (from, to) = ("0000000000000007-1798312800000", "0000000000000042-1798312805000");
+    let from = "0000000000000007-1798312800000";
+    let to = "0000000000000042-1798312805000";
     let known = [
         format!("changes/{from}_{to}_1798312805010_00c0ffee_000000.ndjson.zst"),
         format!("changes/{from}_{to}_1798312805010_00c0ffee_000001.point.ndjson.zst.age"),
@@ -206,7 +210,8 @@ fn names_are_stable_and_foreign_ones_are_ignored() {
 
 #[test]
 fn identity_file_may_be_saved_in_any_encoding_and_is_never_quoted() {
-    let (identity, directory) = (age::pq::Identity::generate().to_string(), tempfile::tempdir().unwrap());
+    let identity = age::pq::Identity::generate().to_string();
+    let directory = tempfile::tempdir().unwrap();
     let key = identity.expose_secret();
     let text = format!("\u{feff}# created: today\r\n\r\n  {key} \r\n");
     let utf_16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
@@ -235,7 +240,8 @@ fn mistyped_location_never_becomes_a_directory() {
     let missing = directory.path().join("missing").display().to_string();
     let open = |repository: &str, endpoint: Option<&str>, access| {
         let mut options = RepositoryOptions::default();
-        (options.repository, options.bucket.endpoint) = (repository.to_owned(), endpoint.map(str::to_owned));
+        options.repository = repository.to_owned();
+        options.bucket.endpoint = endpoint.map(str::to_owned);
         Repository::open_with(&options, access, &Environment::new())
             .map(drop)
             .map_err(|error| error.reason)

@@ -60,7 +60,8 @@ impl Parts {
     }
 
     fn name(&self, last: Option<Ending>) -> String {
-        let (number, encrypted) = (u32::try_from(self.stored.len()).unwrap_or(u32::MAX), !self.recipients.is_empty());
+        let number = u32::try_from(self.stored.len()).unwrap_or(u32::MAX);
+        let encrypted = !self.recipients.is_empty();
         self.timeline.name(&match &self.target {
             Target::Increment(tenant, id) => Object::Increment(tenant.clone(), *id, IncrementFile::Part { number, last, encrypted }),
             Target::Full(tenant, id) => Object::Full(tenant.clone(), *id, FullFile::Part { number, encrypted }),
@@ -86,7 +87,9 @@ impl Parts {
                 let (line, rest) = slice.split_at(end);
                 encoder.write(line).map_err(internal)?;
                 self.store(encoder, None).await?;
-                (encoder, slice, self.at_line_start) = (self.take_encoder()?, rest, true);
+                encoder = self.take_encoder()?;
+                slice = rest;
+                self.at_line_start = true;
             }
             encoder.write(slice).map_err(internal)?;
             self.at_line_start = slice.last().map_or(self.at_line_start, |byte| *byte == b'\n');
@@ -109,7 +112,8 @@ impl Parts {
         if content.len() as u64 > MAX_OBJECT_BYTES {
             return Err(internal("it exceeds 16 MiB"));
         }
-        let (name, sha256) = (self.name(last), sha256(&content));
+        let name = self.name(last);
+        let sha256 = sha256(&content);
         self.repository.put(&name, content).await?;
         let file = name.rsplit('/').next().unwrap_or_default().to_owned();
         self.stored.push(ManifestPart { file, sha256 });
@@ -173,7 +177,8 @@ pub struct FullWriter {
 impl FullWriter {
     /// `first` is the `begin` line of the first page.
     pub fn new(repository: &Repository, timeline: &Timeline, recipients: &Recipients, tenant: &TenantKey, first: &Begin) -> Result<Self> {
-        let (from, nonce) = (first.view, nonce()?);
+        let from = first.view;
+        let nonce = nonce()?;
         let id = FullId { from, nonce };
         Ok(FullWriter {
             parts: Parts::new(repository, timeline, recipients, Target::Full(tenant.clone(), id)),
@@ -195,7 +200,8 @@ impl FullWriter {
         if count > 1 && self.parts.repository.list(&self.directory()).try_collect::<Vec<_>>().await?.len() < count {
             return Err(Error::internal("parts of the full copy were deleted before it was complete"));
         }
-        let (position, time_ms) = (last.view, last.read_at_ms);
+        let position = last.view;
+        let time_ms = last.read_at_ms;
         let manifest = Object::Full(self.tenant.clone(), self.id, FullFile::Manifest(Moment { position, time_ms }));
         let name = self.parts.timeline.name(&manifest);
         // A failed request may still store the manifest, so the parts are no longer discarded.

@@ -38,11 +38,13 @@ pub(super) struct TargetCluster {
 impl TargetCluster {
     /// Reads every shard, so that a tenant that is not found does not exist.
     pub(super) async fn read(members: &Members, transfer: &str) -> Result<Self> {
-        let (id, tenant) = (transfer.to_owned(), None);
+        let id = transfer.to_owned();
+        let tenant = None;
         let selector = TransferSelector { id, tenant };
         // The transfers are read last, so that a tenant that a concurrent commit has filled is known to be committed.
         let read = async |shard: &Shard| Ok::<_, Error>((shard.number(), shard.listing().await?, shard.transfers(&selector).await?));
-        let (shards, mut cluster) = (members.all_shards(DISCOVERY_TIMEOUT).await?, TargetCluster::default());
+        let shards = members.all_shards(DISCOVERY_TIMEOUT).await?;
+        let mut cluster = TargetCluster::default();
         for (shard, listing, transfers) in try_join_all(shards.iter().map(read)).await? {
             cluster.add(shard, listing.served.tenants, listing.moves.unwrap_or_default(), transfers);
             cluster.details.insert(shard, listing.details);

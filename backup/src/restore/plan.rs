@@ -74,7 +74,9 @@ impl TenantMapping {
             let mapping = TenantMapping { source, into };
             let known = by_target.entry(mapping.target().to_owned()).or_insert_with(|| mapping.clone());
             if known.source != mapping.source {
-                let (first, second, target) = (&known.source, &mapping.source, mapping.target());
+                let first = &known.source;
+                let second = &mapping.source;
+                let target = mapping.target();
                 return Err(Error::invalid(format!(
                     "--tenant restores both {first:?} and {second:?} into {target:?}; give each its own target"
                 )));
@@ -138,7 +140,8 @@ pub(super) async fn build(
         skipped: Vec::new(),
         is_refused: false,
     };
-    let (mappings, mut merge_plan) = (planner.mappings().await?, MergePlan::default());
+    let mappings = planner.mappings().await?;
+    let mut merge_plan = MergePlan::default();
     let selected = planner.select(mappings, &mut merge_plan);
     if planner.is_refused {
         return Ok(None);
@@ -221,10 +224,8 @@ impl Planner<'_> {
             points.chain(history.tenant().end.map(|(_, end)| end.time_ms))
         });
         let next_ms = times.filter(|at_ms| *at_ms > restored_ms).min();
-        let (certain, possible) = (
-            catalog.names_at(Some(restored_ms)),
-            next_ms.map(|next_ms| catalog.names_at(Some(next_ms))),
-        );
+        let certain = catalog.names_at(Some(restored_ms));
+        let possible = next_ms.map(|next_ms| catalog.names_at(Some(next_ms)));
         inventory.names.retain(|name| {
             let is_possible = possible.as_ref().is_none_or(|possible| possible.contains(name));
             let is_empty = self.existing(name).is_none_or(|tenant| tenant.keys == 0);
@@ -260,7 +261,9 @@ impl Planner<'_> {
 
     /// Makes the checks that read no object.
     fn select(&mut self, mappings: Vec<TenantMapping>, merge_plan: &mut MergePlan) -> Selected {
-        let (backup, time_ms, mut selected) = (self.backup, self.options.time_ms, Vec::new());
+        let backup = self.backup;
+        let time_ms = self.options.time_ms;
+        let mut selected = Vec::new();
         for mapping in mappings {
             let target = mapping.target();
             if let Some(summary) = self.cluster.transfers.get(target).and_then(|(_, transfer)| transfer.committed) {
@@ -293,7 +296,8 @@ impl Planner<'_> {
 
     fn check_chain(&self, chain: &Chain<'_>) -> Result<()> {
         self.backup.check_point(chain, self.options.time_ms)?;
-        let (name, is_same_cluster) = (&chain.tenant.name, self.backup.cluster == self.cluster_id);
+        let name = &chain.tenant.name;
+        let is_same_cluster = self.backup.cluster == self.cluster_id;
         let is_successor = |(shard, tenant): &&(u32, TenantSummary)| (*shard, tenant.id) != (chain.timeline().shard, chain.tenant.id);
         let successor = self.cluster.tenants.get(name).filter(is_successor);
         let successor = successor.filter(|_| is_same_cluster && !self.cluster.arrived.contains(name));
@@ -349,7 +353,8 @@ impl Planner<'_> {
     }
 
     fn acknowledgement(&self) -> String {
-        let (flag, cluster) = ("--overwrite (acknowledgeDataLoss in a KvRestore)", self.cluster_id);
+        let flag = "--overwrite (acknowledgeDataLoss in a KvRestore)";
+        let cluster = self.cluster_id;
         match &self.options.overwrite {
             None => format!("to accept their loss, set {flag} to the target cluster's id, {cluster}"),
             Some(id) => format!("{flag} is {id:?}, but the target cluster's id is {cluster}; check that this is the intended cluster"),

@@ -46,7 +46,8 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Returns once the standby is promoted, or after `stop` has completed.
 pub async fn run(members: &Members, options: &StandbyOptions<'_>, progress: &Progress, stop: impl Future<Output = ()>) -> Result<()> {
-    let (source, target) = (options.source_cluster(), members.cluster());
+    let source = options.source_cluster();
+    let target = members.cluster();
     if source == target {
         return Err(Error::invalid(
             "--cluster-id (from.clusterId) is the standby's own id; give that of the primary",
@@ -73,7 +74,8 @@ pub async fn run(members: &Members, options: &StandbyOptions<'_>, progress: &Pro
 }
 
 async fn work<'a>(context: &'a Context<'a>, jobs: &mut Jobs<'a>) {
-    let (mut ticks, mut planned) = (tokio::time::interval(PLAN_INTERVALS.0), Instant::now());
+    let mut ticks = tokio::time::interval(PLAN_INTERVALS.0);
+    let mut planned = Instant::now();
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut reporter = report::Reporter::default();
     loop {

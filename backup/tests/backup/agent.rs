@@ -48,7 +48,8 @@ async fn wait_until_current(agent: &Running, tenants: u64) -> AgentStatus {
 async fn wait_for_confirmation(agent: &Running) -> AgentStatus {
     let called = std::time::Instant::now();
     crate::harness::eventually(async || {
-        let (elapsed, status) = (called.elapsed(), agent.status::<AgentStatus>()?);
+        let elapsed = called.elapsed();
+        let status = agent.status::<AgentStatus>()?;
         anyhow::ensure!(status.lag_ms.is_some_and(|lag| u128::from(lag) < elapsed.as_millis()), "{status:?}");
         Ok(status)
     })

@@ -28,7 +28,8 @@ async fn encrypted_backup_is_listed_and_pruned_without_a_key() {
 
     let command = |name| Kvbackup::new(name).repository(repository(&cluster));
     let listing: Value = serde_json::from_str(&command("list").arg("--output=json").succeed().await).unwrap();
-    let (listed, tenants) = (&listing["clusters"][0], &listing["clusters"][0]["tenants"]);
+    let listed = &listing["clusters"][0];
+    let tenants = &listing["clusters"][0]["tenants"];
     assert_eq!(listed["id"], cluster.id);
     assert_eq!((&tenants[0]["name"], &tenants[0]["deleted"]), (&"acme".into(), &false.into()));
     assert_eq!((&tenants[1]["name"], &tenants[1]["deleted"]), (&"gone".into(), &true.into()));

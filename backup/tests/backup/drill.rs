@@ -22,7 +22,8 @@ async fn verified_ms(backup: &StoredBackup, tenant: &str) -> Option<u64> {
 /// Stores the shard's next increment after `edit` has changed its text, and returns its time. Unlike those of the agent, it overlaps with
 /// no other.
 async fn store_increment(backup: &StoredBackup, cluster: &Cluster, ending: Ending, edit: impl FnOnce(String) -> String) -> u64 {
-    let (members, backup) = (cluster.discover(Role::Backup).await, backup.open().await);
+    let members = cluster.discover(Role::Backup).await;
+    let backup = backup.open().await;
     let index = &backup.catalog.timelines[0];
     let ids = index.tenants.keys().map(|key| key.id);
     let request = IncrementRequest {
@@ -30,11 +31,13 @@ async fn store_increment(backup: &StoredBackup, cluster: &Cluster, ending: Endin
         fingerprints: ids.filter(|_| ending == Ending::Checked).collect(),
         ..IncrementRequest::default()
     };
-    let (mut stream, mut text) = (members.shard(0).increment(&request).await.unwrap(), Vec::new());
+    let mut stream = members.shard(0).increment(&request).await.unwrap();
+    let mut text = Vec::new();
     while let Some(chunk) = stream.next().await.unwrap() {
         text.extend(chunk);
     }
-    let (repository, begin) = (&backup.source.repository, stream.begin());
+    let repository = &backup.source.repository;
+    let begin = stream.begin();
     let mut writer = IncrementWriter::new(repository, &index.timeline, &Recipients::default(), None, begin).unwrap();
     writer.write(edit(String::from_utf8(text).unwrap()).as_bytes()).await.unwrap();
     writer.finish(!request.fingerprints.is_empty()).await.unwrap();
@@ -77,7 +80,8 @@ async fn drill_with_its_own_member_verifies_each_tenant_and_leaves_no_files() {
 #[tokio::test]
 async fn each_flipped_cut_or_missing_object_of_a_chain_fails_the_drill() {
     let (cluster, scratch) = tokio::join!(Cluster::start(1, 1), Cluster::start(1, 1));
-    let (acme, backup) = (cluster.create_tenant(0, "acme").await, StoredBackup::new(&cluster, "repository"));
+    let acme = cluster.create_tenant(0, "acme").await;
+    let backup = StoredBackup::new(&cluster, "repository");
     put(&cluster.create_tenant(0, "globex").await, "key", "value").await;
     put(&acme, "copied", "value").await;
     backup.take(&cluster).await;
@@ -118,7 +122,8 @@ async fn each_flipped_cut_or_missing_object_of_a_chain_fails_the_drill() {
 #[tokio::test]
 async fn increment_that_lacks_a_key_fails_the_drill() {
     let (cluster, scratch) = tokio::join!(Cluster::start(1, 1), Cluster::start(1, 1));
-    let (acme, backup) = (cluster.create_tenant(0, "acme").await, StoredBackup::new(&cluster, "repository"));
+    let acme = cluster.create_tenant(0, "acme").await;
+    let backup = StoredBackup::new(&cluster, "repository");
     put(&acme, "key", "value").await;
     backup.take(&cluster).await;
     put(&acme, "key", "value").await;
@@ -136,7 +141,8 @@ async fn increment_that_lacks_a_key_fails_the_drill() {
 #[tokio::test]
 async fn tenant_without_a_fingerprint_is_restored_but_not_marked() {
     let (cluster, scratch) = tokio::join!(Cluster::start(1, 1), Cluster::start(1, 1));
-    let (acme, backup) = (cluster.create_tenant(0, "acme").await, StoredBackup::new(&cluster, "repository"));
+    let acme = cluster.create_tenant(0, "acme").await;
+    let backup = StoredBackup::new(&cluster, "repository");
     backup.take(&cluster).await;
     put(&acme, "key", "value").await;
     store_increment(&backup, &cluster, Ending::Point, |text| text).await;

@@ -59,7 +59,8 @@ impl History {
     }
 
     async fn write(&mut self) {
-        let (key, timed_key) = (self.key(), format!("t{}", self.rng.u8(..3)));
+        let key = self.key();
+        let timed_key = format!("t{}", self.rng.u8(..3));
         self.timestamp += 1;
         let timed = format!("keys/{timed_key}?timestamp={}", self.timestamp);
         let rest = self.rest.clone();
@@ -99,9 +100,12 @@ async fn merge(source: &Source, chains: &[Chain<'_>]) -> Vec<String> {
     let mut plan = MergePlan::default();
     let ids: Vec<_> = chains.iter().map(|chain| plan.add(chain, Keep::Entries)).collect();
     let merger = Merger::read(source, plan, &TempSpace::new(None).unwrap()).await.unwrap();
-    let (expiry_ms, tombstones, mut states) = (0, Tombstones::Include, Vec::new());
+    let expiry_ms = 0;
+    let tombstones = Tombstones::Include;
+    let mut states = Vec::new();
     for id in ids {
-        let (mut stream, mut lines) = (merger.stream(id, MergeOptions { expiry_ms, tombstones }).unwrap(), Vec::new());
+        let mut stream = merger.stream(id, MergeOptions { expiry_ms, tombstones }).unwrap();
+        let mut lines = Vec::new();
         while let Some(batch) = stream.next_batch().await {
             lines.extend(batch.lines);
         }
@@ -138,7 +142,8 @@ async fn every_recovery_point_equals_the_tenant_at_its_revision() {
             timestamp: 0,
         });
     }
-    let (directory, flags) = (cluster.path("repository"), cluster.flags(Role::Backup));
+    let directory = cluster.path("repository");
+    let flags = cluster.flags(Role::Backup);
     let run = || Kvbackup::new("run").repository(&directory).args(&flags).arg("--interval=1s");
     let mut agent = Some(run().spawn());
     for round in 0..ROUNDS {
@@ -169,7 +174,8 @@ async fn every_recovery_point_equals_the_tenant_at_its_revision() {
     drop(agent);
 
     let Backup { repository, catalog } = Backup::load(&directory).await.unwrap();
-    let (source, mut points) = (Source::new(repository, Identities::default()), 0);
+    let source = Source::new(repository, Identities::default());
+    let mut points = 0;
     for group in histories.chunks(50) {
         let mut chains = Vec::new();
         for history in group {

@@ -41,7 +41,8 @@ async fn discovery_is_incomplete_while_a_shard_may_be_missing() {
 
 #[tokio::test]
 async fn wrong_certificates_are_named_and_replaced_ones_are_reloaded() {
-    let (cluster, other) = (Cluster::start(1, 1).await, Cluster::stopped(1, 1, &[]));
+    let cluster = Cluster::start(1, 1).await;
+    let other = Cluster::stopped(1, 1, &[]);
     let with_certs = |certs| MemberOptions {
         certs: Some(certs),
         ..cluster.member_options(Role::Operator, None)

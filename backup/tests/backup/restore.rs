@@ -42,25 +42,29 @@ fn code<T: std::fmt::Debug>(result: Result<T, Error>) -> Code {
 
 async fn transfers(cluster: &Cluster, id: &str) -> Vec<Transfer> {
     let members = cluster.discover(Role::Transfer).await;
-    let (id, tenant) = (id.to_owned(), None);
+    let id = id.to_owned();
+    let tenant = None;
     members.shard(0).transfers(&TransferSelector { id, tenant }).await.unwrap()
 }
 
 #[tokio::test]
 async fn restore_in_place_returns_one_tenant_to_a_time() {
     let mut cluster = Cluster::start(1, 3).await;
-    let (acme, globex) = (cluster.create_tenant(0, "acme").await, cluster.create_tenant(0, "globex").await);
+    let acme = cluster.create_tenant(0, "acme").await;
+    let globex = cluster.create_tenant(0, "globex").await;
     let backup = StoredBackup::new(&cluster, "repository");
     put(&acme, "deleted later", "old").await;
     backup.take(&cluster).await;
     fill(&acme).await;
     acme.delete("deleted later").await.unwrap();
-    let (time, expected) = (backup.take(&cluster).await, records(&acme).await);
+    let time = backup.take(&cluster).await;
+    let expected = records(&acme).await;
     acme.delete_all().await.unwrap();
     let revision = put(&acme, "later", "new").await;
     put(&globex, "neighbour", "new").await;
     backup.take(&cluster).await;
-    let (current, neighbour) = (records(&acme).await, records(&globex).await);
+    let current = records(&acme).await;
+    let neighbour = records(&globex).await;
     cluster.member(2).kill().unwrap();
 
     let overwrite = format!("--overwrite={}", cluster.id);
@@ -105,7 +109,8 @@ async fn restore_in_place_returns_one_tenant_to_a_time() {
 async fn refused_restore_changes_no_tenant() {
     let cluster = Cluster::start(1, 1).await;
     let backup = StoredBackup::new(&cluster, "repository");
-    let (acme, emptied) = (cluster.create_tenant(0, "acme").await, cluster.create_tenant(0, "emptied").await);
+    let acme = cluster.create_tenant(0, "acme").await;
+    let emptied = cluster.create_tenant(0, "emptied").await;
     for client in [&acme, &emptied, &cluster.create_tenant(0, "reused").await] {
         put(client, "key", "old").await;
     }
@@ -114,9 +119,11 @@ async fn refused_restore_changes_no_tenant() {
     emptied.delete("key").await.unwrap();
     let former = cluster.tenant(0, "reused").await.config;
     cluster.delete_tenant(0, "reused").await;
-    let (uid, owner) = ("other".to_owned(), "other/reused".to_owned());
+    let uid = "other".to_owned();
+    let owner = "other/reused".to_owned();
     let config = TenantConfig { uid, owner, ..former };
-    let (reused, current) = (cluster.put_tenant(0, "reused", &config).await, records(&acme).await);
+    let reused = cluster.put_tenant(0, "reused", &config).await;
+    let current = records(&acme).await;
 
     // `emptied` alone could be restored.
     let restore = || backup.restore_into(&cluster).args(["--transfer=refused", "--tenant=emptied"]);
@@ -158,12 +165,14 @@ async fn refused_restore_changes_no_tenant() {
 #[tokio::test]
 async fn new_cluster_gets_every_tenant_back_with_the_right_key() {
     let (lost, cluster) = tokio::join!(Cluster::start(1, 1), Cluster::start(2, 1));
-    let (acme, globex) = (lost.create_tenant(0, "acme").await, lost.create_tenant(0, "globex").await);
+    let acme = lost.create_tenant(0, "acme").await;
+    let globex = lost.create_tenant(0, "globex").await;
     fill(&acme).await;
     put(&globex, "key", "value").await;
     let user = NewUser::new("alice", "correct horse battery", Permissions::new(true, Vec::new()));
     lost.admin_client(0, "acme").await.register_user(&user).await.unwrap();
-    let (identity, backup) = (age::pq::Identity::generate(), StoredBackup::new(&cluster, "repository"));
+    let identity = age::pq::Identity::generate();
+    let backup = StoredBackup::new(&cluster, "repository");
     let run = backup
         .command("run")
         .args(["--once", "--recipient", &identity.to_public().to_string()]);
@@ -245,7 +254,8 @@ async fn tenant_without_a_complete_backup_is_reported_and_the_others_are_restore
 #[tokio::test]
 async fn interrupted_restore_leaves_nothing_staged_and_resumes() {
     let (lost, cluster) = tokio::join!(Cluster::start(1, 1), Cluster::start(1, 1));
-    let (quick, slow) = (lost.create_tenant(0, "quick").await, lost.create_tenant(0, "slow").await);
+    let quick = lost.create_tenant(0, "quick").await;
+    let slow = lost.create_tenant(0, "slow").await;
     put(&quick, "key", "value").await;
     fill(&slow).await;
     let backup = StoredBackup::new(&lost, "repository");
@@ -306,7 +316,8 @@ async fn repeated_restore_leaves_later_tenants_alone() {
     let restore = || backup.restore_into(&cluster).args([&overwrite, "--transfer=repeated"]);
     backup.report(restore(), 0).await;
 
-    let (later, emptied) = (cluster.create_tenant(0, "later").await, cluster.create_tenant(0, "emptied").await);
+    let later = cluster.create_tenant(0, "later").await;
+    let emptied = cluster.create_tenant(0, "emptied").await;
     put(&emptied, "key", "value").await;
     backup.take(&cluster).await;
     put(&later, "key", "kept").await;
@@ -380,13 +391,15 @@ async fn restore_after_a_loss_of_data_names_the_last_point_before_it() {
 #[tokio::test]
 async fn export_can_be_imported_and_has_no_end_line_if_the_chain_is_damaged() {
     let cluster = Cluster::start(1, 1).await;
-    let (acme, copy) = (cluster.create_tenant(0, "acme").await, cluster.create_tenant(0, "copy").await);
+    let acme = cluster.create_tenant(0, "acme").await;
+    let copy = cluster.create_tenant(0, "copy").await;
     let backup = StoredBackup::new(&cluster, "repository");
     fill(&acme).await;
     backup.take(&cluster).await;
     let export = || backup.command("export").arg("--tenant=acme");
 
-    let (rest, lines) = (Rest::new(&cluster, 0, "copy").await, export().succeed().await);
+    let rest = Rest::new(&cluster, 0, "copy").await;
+    let lines = export().succeed().await;
     let reply = rest.send(Method::POST, "import", "application/x-ndjson", lines.as_bytes()).await;
     let summary: Value = serde_json::from_str(&reply.body).unwrap();
     assert_eq!((&summary["imported"], &summary["end_seen"]), (&json!(6), &json!(true)), "{summary}");

@@ -59,7 +59,8 @@ fn read_with_age_and_zstd(bucket: &Bucket, cluster: &Cluster, identity: &Path) -
 async fn encrypted_backup_is_drilled_restored_and_read_without_kvfleet() {
     for key_type in [&[][..], &["-pq"]] {
         let (cluster, rest) = cluster_with_records().await;
-        let (bucket, identity) = (Bucket::start(&cluster).await, cluster.path("key.txt"));
+        let bucket = Bucket::start(&cluster).await;
+        let identity = cluster.path("key.txt");
         let recipient = age_keygen(&identity, key_type);
         let run = || {
             bucket
@@ -164,12 +165,14 @@ async fn agent_reports_a_bucket_outage_and_catches_up() {
 #[ignore = "needs an S3 server: make test-interop"]
 async fn workload_identity_gets_its_credentials_from_the_platform() {
     let cluster = Cluster::stopped(1, 1, &[]);
-    let (bucket, token_file) = (Bucket::start(&cluster).await, cluster.path("token"));
+    let bucket = Bucket::start(&cluster).await;
+    let token_file = cluster.path("token");
     fs::write(&token_file, "pod-token").unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let platform = format!("http://{}", listener.local_addr().unwrap());
     let request = tokio::spawn(async move {
-        let (mut socket, mut request) = (listener.accept().await.unwrap().0, Vec::new());
+        let mut socket = listener.accept().await.unwrap().0;
+        let mut request = Vec::new();
         while !request.ends_with(b"\r\n\r\n") {
             request.push(socket.read_u8().await.unwrap());
         }

@@ -17,7 +17,8 @@ pub const ALL: usize = 10_000;
 
 /// Returns the first `limit` entries of `resource`.
 pub async fn read<T: DeserializeOwned>(tenant: &TenantConnection, resource: &str, limit: usize) -> Result<Vec<T>> {
-    let (mut items, mut cursor) = (Vec::new(), None);
+    let mut items = Vec::new();
+    let mut cursor = None;
     loop {
         let page_size = (limit - items.len()).min(1_000).to_string();
         let page: Listing<T> = tenant

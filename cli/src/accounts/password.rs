@@ -87,7 +87,8 @@ fn prompt(purpose: Purpose) -> Result<String> {
 }
 
 fn check(password: &str, purpose: Purpose) -> Result<()> {
-    let (min, max) = (bounds::PASSWORD_MIN, bounds::PASSWORD_MAX);
+    let min = bounds::PASSWORD_MIN;
+    let max = bounds::PASSWORD_MAX;
     if purpose == Purpose::New && !(min..=max).contains(&password.chars().count()) {
         return Err(Error::usage(format!("the password must have {min} to {max} characters")));
     }

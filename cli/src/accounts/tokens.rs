@@ -72,7 +72,8 @@ pub async fn run(command: Command, tenant: &TenantConnection, output: Output) ->
             let mut tokens: Vec<TokenInfo> = listing::read(tenant, "tokens", listing::ALL).await?;
             tokens.sort_by(|left, right| (&left.name, &left.created_at).cmp(&(&right.name, &right.created_at)));
             listing::print(output, &tokens, ["NAME", "ID", "PERMISSIONS", "CREATED BY", "EXPIRES"], |token| {
-                let (permissions, expires) = (describe(&token.permissions), whole_seconds(&token.expires_at));
+                let permissions = describe(&token.permissions);
+                let expires = whole_seconds(&token.expires_at);
                 [token.name.clone(), token.id.clone(), permissions, token.created_by.clone(), expires]
             })
         }
@@ -88,7 +89,8 @@ async fn create(token: &NewToken, tenant: &TenantConnection, output: Output) -> 
     // The only copy of the token is lost, so even a closed pipe is an error.
     printed.map_err(|error| Error::other(format!("{error}; revoke the unused token {}", created.info.id)))?;
     if !output.is_json() {
-        let (token, expiry) = (summary(&created.info), whole_seconds(&created.info.expires_at));
+        let token = summary(&created.info);
+        let expiry = whole_seconds(&created.info.expires_at);
         output.note(format_args!(
             "Created token {token}. It expires at {expiry}, and cannot be shown again."
         ));

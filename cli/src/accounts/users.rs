@@ -98,7 +98,8 @@ pub async fn run(command: Command, tenant: &TenantConnection, output: Output) ->
             confirmation,
             ack,
         } => {
-            let (permissions, old) = (permissions.permissions(output)?, find(tenant, &user).await?);
+            let permissions = permissions.permissions(output)?;
+            let old = find(tenant, &user).await?;
             if opens_all_keys(&old.permissions, &permissions) {
                 confirmation.ask(&format!(
                     "give {} of {} the rules: {}",
@@ -107,7 +108,8 @@ pub async fn run(command: Command, tenant: &TenantConnection, output: Output) ->
                     describe(&permissions)
                 ))?;
             }
-            let (client, update) = (tenant.client().await?, UserUpdate::default().with_permissions(permissions));
+            let client = tenant.client().await?;
+            let update = UserUpdate::default().with_permissions(permissions);
             let new = client.update_user(&user, &update, ack.level).await.map_err(Error::of_write)?;
             output.result(
                 &new,
@@ -168,7 +170,8 @@ async fn change_password(name: Option<&str>, flags: PasswordFlags, ack: Ack, ten
         let message = format!("only an admin or {name} may change this password; you are {}", caller.subject);
         return Err(Error::new(ErrorKind::Denied, message));
     };
-    let (client, update) = (tenant.client().await?, update.with_password(password.clone()));
+    let client = tenant.client().await?;
+    let update = update.with_password(password.clone());
     let user = client.update_user(name, &update, ack).await.map_err(Error::of_write)?;
     // The change has ended the session that made it.
     if own_name == Some(name)

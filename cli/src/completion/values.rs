@@ -59,7 +59,8 @@ pub(super) fn attach(command: clap::Command, words: &[OsString]) -> clap::Comman
 /// Returns `None` on any error, because a message would garble the command line.
 fn complete(source: Source, words: &[OsString], typed: &str) -> Option<Vec<String>> {
     let context = Context::new(connect_options(words)?, Output::new(Format::Text));
-    let (text, (sender, receiver)) = (typed.to_owned(), std::sync::mpsc::channel());
+    let text = typed.to_owned();
+    let (sender, receiver) = std::sync::mpsc::channel();
     // In a thread, because a credential plugin of the kubeconfig blocks.
     std::thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().ok()?;

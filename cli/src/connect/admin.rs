@@ -142,7 +142,9 @@ impl Admin {
             let remedy = "name the directory of `kvnode certs`, with ca.crt, operator.crt and operator.key";
             read_text("--tls-dir", &directory.join(file)).map_err(|error| Error::usage(format!("{error}; {remedy}")))
         };
-        let (ca, certificate, key) = (read("ca.crt")?, read(&format!("{name}.crt"))?, read(&format!("{name}.key"))?);
+        let ca = read("ca.crt")?;
+        let certificate = read(&format!("{name}.crt"))?;
+        let key = read(&format!("{name}.key"))?;
         let identity = Certificate::all_in(&certificate)
             .next()
             .and_then(|own| own.identity?.parse::<Identity>().ok());
@@ -184,7 +186,9 @@ impl Admin {
         let addresses: BTreeSet<SocketAddr> = resolved.iter().flatten().flatten().copied().collect();
         let request = |address| async move { (address, Box::pin(self.client.members(address)).await) };
         let mut pending: FuturesUnordered<_> = addresses.into_iter().map(request).collect();
-        let (mut members, mut errors, mut deadline) = (Vec::new(), Vec::new(), Instant::now() + self.timeout);
+        let mut members = Vec::new();
+        let mut errors = Vec::new();
+        let mut deadline = Instant::now() + self.timeout;
         while let Ok(Some((address, response))) = timeout_at(deadline, pending.next()).await {
             match response {
                 Ok(report) => {

@@ -59,8 +59,10 @@ impl Selection {
         let pod_server = pod_server();
         if cluster.server.is_empty() && given(&flags.api_server).is_none() {
             if let Some(server) = &pod_server {
-                (cluster, user) = (Cluster::default(), User::default());
-                (cluster.server, cluster.ca_file) = (server.clone(), format!("{SERVICE_ACCOUNT}/ca.crt"));
+                cluster = Cluster::default();
+                user = User::default();
+                cluster.server = server.clone();
+                cluster.ca_file = format!("{SERVICE_ACCOUNT}/ca.crt");
                 user.token_file = format!("{SERVICE_ACCOUNT}/token");
             } else {
                 cluster.server = variable("KUBERNETES_MASTER").ok_or_else(|| match (context_name, found) {
@@ -142,7 +144,8 @@ fn no_context(config: &Kubeconfig) -> Error {
 
 /// Returns the URL of the API server, if this is a pod with a ServiceAccount token.
 fn pod_server() -> Option<String> {
-    let (host, port) = (variable("KUBERNETES_SERVICE_HOST")?, variable("KUBERNETES_SERVICE_PORT")?);
+    let host = variable("KUBERNETES_SERVICE_HOST")?;
+    let port = variable("KUBERNETES_SERVICE_PORT")?;
     let host = if host.contains(':') { format!("[{host}]") } else { host };
     let server = format!("https://{host}:{port}");
     let has_token = Path::new(SERVICE_ACCOUNT).join("token").is_file();
@@ -165,9 +168,11 @@ fn override_cluster(cluster: &mut Cluster, flags: &KubectlFlags) {
     }
     replace(&mut cluster.tls_server_name, &flags.tls_server_name);
     replace(&mut cluster.proxy_url, &flags.proxy_url);
-    let (is_insecure, ca_file) = (flags.insecure_skip_tls_verify == Some(true), given(&flags.certificate_authority));
+    let is_insecure = flags.insecure_skip_tls_verify == Some(true);
+    let ca_file = given(&flags.certificate_authority);
     if is_insecure || ca_file.is_some() {
-        (cluster.is_insecure, cluster.ca_file) = (is_insecure, ca_file.unwrap_or_default().to_owned());
+        cluster.is_insecure = is_insecure;
+        cluster.ca_file = ca_file.unwrap_or_default().to_owned();
         cluster.ca_data.clear();
     }
 }

@@ -221,8 +221,10 @@ impl Kubernetes {
         if let Scope::Namespace(namespace) = scope {
             check_name("the namespace", namespace)?;
         }
-        let (api, call) = (self.api::<K>(scope), ApiCall::new::<K>("list", scope));
-        let (mut params, mut objects) = (params.limit(PAGE_SIZE), Vec::new());
+        let api = self.api::<K>(scope);
+        let call = ApiCall::new::<K>("list", scope);
+        let mut params = params.limit(PAGE_SIZE);
+        let mut objects = Vec::new();
         loop {
             let page = self.call(&call, api.list(&params)).await?;
             objects.extend(page.items);
@@ -235,7 +237,8 @@ impl Kubernetes {
 
     /// Returns the named object of the namespace, or the only one. `argument` tells the user how to name one.
     pub async fn named_or_only<K: Kind>(&self, name: Option<&str>, argument: &str) -> Result<K> {
-        let (namespace, kind) = (&self.namespace, K::kind(&()));
+        let namespace = &self.namespace;
+        let kind = K::kind(&());
         if let Some(name) = name {
             // `kubectl get -o name` prints `kind.group/name`.
             let (prefix, rest) = name.trim().split_once('/').unwrap_or(("", name.trim()));
@@ -249,7 +252,8 @@ impl Kubernetes {
         })?;
         if objects.len() > 1 {
             let names: Vec<_> = objects.iter().map(ResourceExt::name_any).collect();
-            let (count, names) = (names.len(), output::names(&names));
+            let count = names.len();
+            let names = output::names(&names);
             let message = format!("namespace {namespace:?} has {count} {kind}s ({names}); choose one with {argument}");
             return Err(Error::usage(message));
         }

@@ -34,7 +34,8 @@ impl Kubernetes {
 
     /// Returns the arguments that select each object, or none after an error.
     async fn names<K: Kind>(&self, scope: Scope<'_>) -> Vec<String> {
-        let (api, params) = (self.api::<K>(scope), ListParams::default().limit(MAX_CANDIDATES));
+        let api = self.api::<K>(scope);
+        let params = ListParams::default().limit(MAX_CANDIDATES);
         let listed = self.call(&ApiCall::new::<K>("list", scope), api.list_metadata(&params)).await;
         let objects = listed.into_iter().flatten();
         objects

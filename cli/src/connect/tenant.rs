@@ -319,7 +319,8 @@ impl Connection {
             Credential::Secret(secret) => secret.token().await,
             Credential::Missing(error) => Err(error.clone()),
             Credential::Session(session) => {
-                let (session, request) = (session.clone(), self.anonymous_request(Method::POST, path::REFRESH));
+                let session = session.clone();
+                let request = self.anonymous_request(Method::POST, path::REFRESH);
                 // In a task, because a refresh that is cancelled halfway would lose the session.
                 let token = tokio::spawn(async move { session.access_token(|token| refresh(request.bearer_auth(token.expose()))).await });
                 Ok(token.await.map_err(Error::other)??.expose().to_owned())

@@ -110,7 +110,8 @@ impl Transport {
 
     /// Returns a client. If a request certainly had no effect, its `kube::Error::Service` holds an [`Error`].
     pub fn client(self: &Arc<Self>) -> Result<Client> {
-        let (mut config, transport) = (self.kube_config(), Arc::clone(self));
+        let mut config = self.kube_config();
+        let transport = Arc::clone(self);
         // The provider's error may quote a program's output.
         let no_token = |_| Error::usage("the user's auth-provider gave no token; log in again, or replace it with an exec plugin");
         let not_a_header = || Error::usage("--as, --as-group and --as-uid must not have control characters");
@@ -130,7 +131,8 @@ impl Transport {
     }
 
     fn kube_config(&self) -> Config {
-        let (mut config, user) = (Config::new(self.route.server.uri.clone()), &self.selection.user);
+        let mut config = Config::new(self.route.server.uri.clone());
+        let user = &self.selection.user;
         config.headers.push((
             USER_AGENT,
             HeaderValue::from_static(concat!("kubectl-kv/", env!("CARGO_PKG_VERSION"))),

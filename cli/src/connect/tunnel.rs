@@ -157,7 +157,9 @@ impl Drop for Tunnel {
 
 impl Forwarder {
     async fn serve(self: Arc<Self>, listener: TcpListener, first: Forward) {
-        let (mut spare, opened, mut connections) = (Some(first), Instant::now(), JoinSet::new());
+        let mut spare = Some(first);
+        let opened = Instant::now();
+        let mut connections = JoinSet::new();
         loop {
             while connections.try_join_next().is_some() {}
             if connections.len() >= MAX_CONNECTIONS {
@@ -185,7 +187,8 @@ impl Forwarder {
             return;
         };
         let _ = client.set_nodelay(true);
-        let ((mut from_pod, mut to_pod), (mut from_client, mut to_client)) = (tokio::io::split(stream), client.split());
+        let (mut from_pod, mut to_pod) = tokio::io::split(stream);
+        let (mut from_client, mut to_client) = client.split();
         let failure = async {
             if failure.await.is_none() {
                 std::future::pending::<()>().await;
@@ -237,7 +240,8 @@ impl Forwarder {
         let scope = Scope::Namespace(&self.namespace);
         // A WebSocket starts with a GET. Kubernetes 1.35 and later also check `create`.
         let call = ApiCall::new::<Pod>("get and create", scope).subresource("portforward").named(pod);
-        let (api, ports) = (self.kubernetes.api::<Pod>(scope), [self.port]);
+        let api = self.kubernetes.api::<Pod>(scope);
+        let ports = [self.port];
         // A third of --request-timeout leaves time for other members.
         let limit = MIN_OPEN_TIMEOUT.max(Duration::from_secs(retry_timeout(self.kubernetes.timeout).as_secs() / 3));
         let error = match timeout(limit, Box::pin(api.portforward(pod, &ports))).await {

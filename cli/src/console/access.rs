@@ -110,7 +110,8 @@ mod tests {
 
     #[test]
     fn code_works_once() {
-        let (access, now) = (access(), Instant::now());
+        let access = access();
+        let now = Instant::now();
         for code in [access.issue_printed_code().unwrap(), access.issue_browser_code().unwrap()] {
             assert_eq!(access.redeem("", now), None);
             assert!(!access.is_secret(&code));

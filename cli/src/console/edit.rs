@@ -227,11 +227,13 @@ impl Editor<'_> {
     }
 
     async fn save(&self, draft: Draft) -> Result<Reply> {
-        let (key, current) = (self.key()?, self.current().await?);
+        let key = self.key()?;
+        let current = self.current().await?;
         if !draft.is_based_on(&current) {
             return self.review(draft, current).await;
         }
-        let (edited, original) = (draft.clone(), current.value.clone());
+        let edited = draft.clone();
+        let original = current.value.clone();
         let value = compute(move || edited.to_bytes(&original)).await?;
         let (connection, _) = self.connect().await?;
         // A PATCH keeps the expiry, the metadata and the media type.
@@ -252,7 +254,8 @@ impl Editor<'_> {
                 "the TTL must be a duration of at least 1s; enter one such as 90s, 12h or 7d",
             ));
         }
-        let (key, (connection, _)) = (self.key()?, self.connect().await?);
+        let key = self.key()?;
+        let (connection, _) = self.connect().await?;
         let request = connection.request(Method::PATCH, "keys").await?;
         let request = request
             .query(&[("key", key), ("ttl", ttl.unwrap_or("0"))])
@@ -270,7 +273,8 @@ impl Editor<'_> {
     }
 
     async fn delete(&self, revision: &str) -> Result<Reply> {
-        let (key, (connection, _)) = (self.key()?, self.connect().await?);
+        let key = self.key()?;
+        let (connection, _) = self.connect().await?;
         let request = connection.request(Method::DELETE, "keys").await?.query(&[("key", key)]);
         match send(request.header("if-match", entity_tag(revision)?)).await {
             Err(error) if is_conflict(&error) => Err(Error::conflict(
@@ -282,7 +286,8 @@ impl Editor<'_> {
     }
 
     async fn open_delete_range(&self) -> Result<Reply> {
-        let (prefix, (connection, client)) = (self.prefix()?, self.connect().await?);
+        let prefix = self.prefix()?;
+        let (connection, client) = self.connect().await?;
         let all = data::ScanOptions {
             prefix: Some(prefix.to_owned()),
             ..data::ScanOptions::default()

@@ -219,12 +219,14 @@ impl Route {
             ["tenants"] => return Some(Route::Tenants { filter }),
             ["backups"] => return Some(Route::Backups { filter }),
             ["backups", namespace, name] => {
-                let (namespace, name) = (namespace.to_string(), name.to_string());
+                let namespace = namespace.to_string();
+                let name = name.to_string();
                 let [time, tenant, source] = ["time", "tenant", "source"].map(filled);
                 return Some(Route::Backup(BackupId { namespace, name }, RestoreQuery { time, tenant, source }));
             }
             ["clusters", namespace, name, rest @ ..] => {
-                let (namespace, name) = (namespace.to_string(), name.to_string());
+                let namespace = namespace.to_string();
+                let name = name.to_string();
                 return match rest {
                     [] => Some(Route::Cluster(ClusterId { namespace, name })),
                     ["members", pod] => Some(Route::Member(ClusterId { namespace, name }, pod.to_string())),
@@ -243,7 +245,8 @@ impl Route {
                 };
             }
             ["tenants", namespace, name, rest @ ..] => {
-                let (namespace, name) = (namespace.to_string(), name.to_string());
+                let namespace = namespace.to_string();
+                let name = name.to_string();
                 (Some(TenantId { namespace, name }), rest)
             }
             ["tenant", rest @ ..] => (None, rest),

@@ -49,7 +49,9 @@ pub fn frames(
 impl Tab {
     async fn render(&mut self) -> Option<Regions> {
         self.updates.mark_unchanged();
-        let (data, mode, route) = (Arc::clone(&self.data), self.mode, self.route.clone());
+        let data = Arc::clone(&self.data);
+        let mode = self.mode;
+        let route = self.route.clone();
         let rendered = tokio::task::spawn_blocking(move || page::render(&data, mode, route.as_ref()));
         rendered.await.ok()
     }

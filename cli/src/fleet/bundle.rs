@@ -44,7 +44,8 @@ pub struct Args {
 }
 
 pub async fn run(args: &Args, context: &Context) -> Result<()> {
-    let (deadline, output) = (Instant::now() + args.timeout, context.output);
+    let deadline = Instant::now() + args.timeout;
+    let output = context.output;
     let kubernetes = context.kubernetes().await?;
     let mut target = Box::pin(Target::in_kubernetes(
         kubernetes,

@@ -13,7 +13,8 @@ use crate::{context::Context, error::Result, output};
 pub const HEADER: [&str; 10] = ["MEMBER", "SHARD", "ROLE", "READY", "LAG", "USED", "FREE", "VERSION", "ID", "NOTE"];
 
 pub async fn run(target: &TargetOptions, context: &Context) -> Result<()> {
-    let (cluster, output) = (target.find(context).await?.summary, context.output);
+    let cluster = target.find(context).await?.summary;
+    let output = context.output;
     let mut warnings = cluster.warnings.clone();
     let verdict = &cluster.verdict;
     if verdict.health != Health::Healthy {

@@ -205,7 +205,8 @@ pub async fn admin_tenants(admin: &Admin, reports: &AdminReports) -> Tenants {
         .into_iter()
         .filter_map(|shard| reports.best_informed(shard).cloned())
         .collect();
-    let (mut tenants, mut copies) = (Tenants::default(), Vec::new());
+    let mut tenants = Tenants::default();
+    let mut copies = Vec::new();
     for (shard, listed) in futures::future::join_all(members.into_iter().map(read)).await {
         match listed {
             Ok(listed) => copies.extend(listed.into_iter().map(|tenant| (shard, tenant))),

@@ -60,7 +60,8 @@ struct ShardLoad<'a> {
 }
 
 pub async fn run(args: &Args, context: &Context) -> Result<()> {
-    let (target, output) = (args.target.find(context).await?, context.output);
+    let target = args.target.find(context).await?;
+    let output = context.output;
     let is_selected = |shard: &&ShardSummary| args.shard.is_none_or(|index| index == shard.index);
     let selected: Vec<_> = target.summary.shards.iter().filter(is_selected).collect();
     if selected.is_empty() {

@@ -130,7 +130,8 @@ impl<'a> Check<'a> {
 
     /// Describes the quota that the import exceeds in a tenant with this usage.
     fn excess(&self, used_keys: u64, used_bytes: u64) -> Option<String> {
-        let (keys, limits) = (used_keys + self.new_keys, &self.usage.limits);
+        let keys = used_keys + self.new_keys;
+        let limits = &self.usage.limits;
         let storage = (used_bytes + self.written_bytes + self.overlap_bytes).saturating_sub(self.replaced_bytes);
         let (needed, quota) = if keys > limits.quota_keys.max(used_keys) {
             (count(keys, "key"), count(limits.quota_keys, "key"))

@@ -191,7 +191,9 @@ impl Summary {
             format!(", {} unknown", HumanCount(self.unknown))
         };
         let verb = if self.dry_run { "would be written" } else { "written" };
-        let (written, skipped, refused) = (count(self.written, "record"), HumanCount(self.skipped), HumanCount(self.refused));
+        let written = count(self.written, "record");
+        let skipped = HumanCount(self.skipped);
+        let refused = HumanCount(self.refused);
         format!("{written} {verb}, {skipped} skipped{reasons}, {refused} refused{unknown}")
     }
 }

@@ -93,7 +93,8 @@ impl Request {
             request = request.header(header::IDEMPOTENCY_KEY, key);
         }
         let response = send(request).await?;
-        let (status, body) = (response.status().as_u16(), response.bytes().await?);
+        let status = response.status().as_u16();
+        let body = response.bytes().await?;
         // A create has no response body.
         let json: &[u8] = if body.is_empty() { b"null" } else { &body };
         serde_json::from_slice(json).map_err(|error| data::Error::Unexpected {

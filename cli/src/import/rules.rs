@@ -176,7 +176,8 @@ impl Rules {
 
     /// Returns the key in the tenant.
     pub fn key(&self, original: &str) -> Result<String, String> {
-        let (key, limit) = (format!("{}{original}", self.prefix), self.limits.max_key_length);
+        let key = format!("{}{original}", self.prefix);
+        let limit = self.limits.max_key_length;
         if original.is_empty() || key.contains('\0') {
             return Err("a key must not be empty or contain NUL; rename it in the source".to_owned());
         }
@@ -271,7 +272,10 @@ impl Rules {
 
 /// Returns the deepest nesting of valid JSON.
 fn json_depth(json: &[u8]) -> usize {
-    let (mut depth, mut deepest, mut in_string, mut bytes) = (0_usize, 0, false, json.iter());
+    let mut depth = 0_usize;
+    let mut deepest = 0;
+    let mut in_string = false;
+    let mut bytes = json.iter();
     while let Some(byte) = bytes.next() {
         match byte {
             b'\\' => drop(bytes.next()),

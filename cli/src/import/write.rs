@@ -72,14 +72,16 @@ impl<'a> Writer<'a> {
         let mut backoff = Backoff::new(self.retry_timeout);
         // Each round settles a record or uses up retry time.
         while let Some((first, _)) = batch.records.first() {
-            let (first, sent) = (*first, batch.records.len());
+            let first = *first;
+            let sent = batch.records.len();
             let outcomes = self.send(&batch, &mut backoff).await.map_err(|error| {
                 if error.kind == ErrorKind::OutcomeUnknown {
                     report.add_unknown(sent as u64);
                 }
                 error.context(format_args!("stopped at {first}"))
             })?;
-            let (mut stop, mut transient) = (None, None);
+            let mut stop = None;
+            let mut transient = None;
             for (pending, outcome) in std::mem::take(&mut batch.records).into_iter().zip(outcomes) {
                 match outcome {
                     Outcome::Written => report.add_written(1),

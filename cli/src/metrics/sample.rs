@@ -79,7 +79,9 @@ impl TenantMetrics {
 
 impl Sample {
     pub(super) fn between(previous: &Round, current: &Round, warnings: Vec<String>) -> Self {
-        let (mut members, mut total, mut tenants) = (Vec::new(), None::<Traffic>, BTreeMap::<&String, Traffic>::new());
+        let mut members = Vec::new();
+        let mut total = None::<Traffic>;
+        let mut tenants = BTreeMap::<&String, Traffic>::new();
         for (key @ (shard, name), scrape) in current {
             let mut member = MemberSample {
                 name: name.clone(),

@@ -46,7 +46,8 @@ pub struct Scrape {
 
 impl Scrape {
     pub fn parse(text: &str, time: Instant) -> Self {
-        let (mut traffic, mut tenants) = (Traffic::default(), BTreeMap::<String, Traffic>::new());
+        let mut traffic = Traffic::default();
+        let mut tenants = BTreeMap::<String, Traffic>::new();
         let mut values = BTreeMap::new();
         for line in text.lines().filter_map(Line::parse) {
             let tenant = || line.label("tenant").to_owned();

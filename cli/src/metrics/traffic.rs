@@ -90,7 +90,8 @@ impl Traffic {
     /// Interpolates within a bucket, as `histogram_quantile` of Prometheus does.
     fn quantile(&self, quantile: f64) -> Option<f64> {
         let rank = quantile * self.buckets.values().next_back().filter(|total| **total > 0.0)?;
-        let (mut lower, mut below) = (0.0, 0.0);
+        let mut lower = 0.0;
+        let mut below = 0.0;
         for (bound, count) in self.buckets.iter().map(|(bits, count)| (f64::from_bits(*bits), *count)) {
             if bound.is_infinite() {
                 break;
@@ -98,7 +99,8 @@ impl Traffic {
             if count >= rank {
                 return Some(lower + (bound - lower) * (rank - below) / (count - below));
             }
-            (lower, below) = (bound, count);
+            lower = bound;
+            below = count;
         }
         Some(lower)
     }

@@ -178,7 +178,8 @@ impl<'a> Endpoint<'a> {
         // Some servers refuse every transaction while their memory is full.
         let between_times = |command: &Cmd| [cmd("TIME"), command.clone(), cmd("TIME")];
         let parse = |server: &Self, replies: &mut std::vec::IntoIter<Value>| {
-            let (start, reply) = (milliseconds(server.require(replies.next())?), replies.next());
+            let start = milliseconds(server.require(replies.next())?);
+            let reply = replies.next();
             let end = milliseconds(server.require(replies.next())?);
             Ok::<_, Error>((end - start <= MAX_TIMING_GAP_MS).then_some((start.midpoint(end), reply)))
         };

@@ -271,7 +271,9 @@ impl Follower {
         let sample = pass::sample(pair)?;
         let lacks_keys =
             (!pair.has_same_keys(&sample)?).then(|| Doubt::Unproven(Side::Target, "has other keys than the source".to_owned()));
-        let (mut before, mut check, mut earlier) = (self.observed.clone(), Check::Notifications, self.doubt.clone().or(lacks_keys));
+        let mut before = self.observed.clone();
+        let mut check = Check::Notifications;
+        let mut earlier = self.doubt.clone().or(lacks_keys);
         let mut repaired = None;
         // At most one pass, because its verdict never asks for another.
         loop {
@@ -293,14 +295,12 @@ impl Follower {
             if let Some(cause) = self.settle(pair, Self::repair_changes)? {
                 return Ok(Some(cause));
             }
-            (before, check) = (
-                now,
-                if repaired.is_some() {
-                    Check::RepairingPass
-                } else {
-                    Check::RepeatedPass
-                },
-            );
+            before = now;
+            check = if repaired.is_some() {
+                Check::RepairingPass
+            } else {
+                Check::RepeatedPass
+            };
         }
     }
 }

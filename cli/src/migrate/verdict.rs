@@ -80,10 +80,8 @@ pub fn doubts(before: &Observations, after: &Observations, check: Check, scope: 
 }
 
 fn doubt(side: Side, before: &Observation, after: &Observation, check: Check, scope: Scope) -> Option<Doubt> {
-    let (replaced, unproven) = (
-        |cause| Some(Doubt::Replaced(side, cause)),
-        |cause: &str| Some(Doubt::Unproven(side, cause.to_owned())),
-    );
+    let replaced = |cause| Some(Doubt::Replaced(side, cause));
+    let unproven = |cause: &str| Some(Doubt::Unproven(side, cause.to_owned()));
     let is_followed = side == Side::Source && check == Check::Notifications;
     let (old, new) = match (&before.calls, &after.calls) {
         _ if before.outages != after.outages => return replaced("was unavailable, and may have lost data"),
@@ -196,7 +194,8 @@ mod tests {
                     "master_replid:a run_id:a connected_slaves:1 set=5 info={calls} {setup} {changes}"
                 ))
             };
-            let (before, after) = ([at(1, ""), at(1, "")], [at(2, source), at(2, target)]);
+            let before = [at(1, ""), at(1, "")];
+            let after = [at(2, source), at(2, target)];
             let scope = Scope {
                 is_source_shared: setup == "shared-source",
                 is_target_shared: setup == "shared-target",

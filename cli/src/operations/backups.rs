@@ -60,7 +60,8 @@ struct BackupSummary {
 }
 
 pub async fn run(args: Args, context: &Context) -> Result<()> {
-    let (kubernetes, output) = (context.kubernetes().await?, context.output);
+    let kubernetes = context.kubernetes().await?;
+    let output = context.output;
     if args.all_namespaces && context.options.tenant.is_some() {
         return Err(Error::usage("-t selects one cluster, and -A all; remove one of them"));
     }
@@ -111,7 +112,8 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
 }
 
 fn describe(summaries: &[BackupSummary], args: &Args) -> String {
-    let (now, hidden) = (Timestamp::now(), usize::from(!args.all_namespaces));
+    let now = Timestamp::now();
+    let hidden = usize::from(!args.all_namespaces);
     let row = |summary: &BackupSummary| summary.row(now).into_iter().skip(hidden).collect();
     let rows: Vec<_> = summaries.iter().map(row).collect();
     let mut text = table(HEADER.get(hidden..).unwrap_or_default(), &rows);
@@ -138,7 +140,9 @@ pub async fn of_cluster(kubernetes: &Kubernetes, cluster: &KvCluster) -> Result<
 /// Describes the backups of the clusters that this one may have replaced.
 pub fn earlier_clusters(status: &KvBackupStatus) -> impl Iterator<Item = String> {
     status.earlier_clusters.iter().map(|earlier| {
-        let (id, from, to) = (escape(&earlier.cluster_id), earlier.from.0, earlier.to.0);
+        let id = escape(&earlier.cluster_id);
+        let from = earlier.from.0;
+        let to = earlier.to.0;
         format!("the repository also has an earlier cluster, from {from} to {to}; to restore from it, use --cluster-id {id}")
     })
 }

@@ -62,7 +62,8 @@ pub fn true_condition(conditions: &[Condition], type_: ConditionType) -> Option<
 
 /// Fails if the operator would defer a request, and execute it at some later time.
 pub fn check_active(cluster: &KvCluster) -> Result<()> {
-    let (maintenance, label) = (&cluster.spec.maintenance, label(cluster));
+    let maintenance = &cluster.spec.maintenance;
+    let label = label(cluster);
     let state = match (maintenance.paused, maintenance.hibernated) {
         _ if cluster.metadata.deletion_timestamp.is_some() => return Err(Error::conflict(format!("{label} is being deleted"))),
         (true, _) => "paused",
@@ -146,8 +147,10 @@ impl<'a> ClusterApi<'a> {
     async fn patch(&self, mut params: PatchParams, patch: &Value) -> Result<Option<KvCluster>> {
         params.field_manager = Some(FIELD_MANAGER.to_owned());
         // Without strict validation, an older CRD drops an unknown field silently.
-        let (api, params) = (self.kubernetes.api::<KvCluster>(self.scope()), params.validation_strict());
-        let (call, patch) = (self.call("patch"), Patch::Merge(patch));
+        let api = self.kubernetes.api::<KvCluster>(self.scope());
+        let params = params.validation_strict();
+        let call = self.call("patch");
+        let patch = Patch::Merge(patch);
         let call = if params.dry_run { call.dry_run() } else { call };
         match self.kubernetes.call(&call, api.patch(&self.name, &params, &patch)).await {
             Ok(patched) => Ok(Some(patched)),

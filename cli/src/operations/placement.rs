@@ -51,10 +51,12 @@ pub struct Args {
 }
 
 pub async fn run(args: Args, context: &Context) -> Result<()> {
-    let (output, pin) = (context.output, args.shard.filter(|_| !args.unpin));
+    let output = context.output;
+    let pin = args.shard.filter(|_| !args.unpin);
     let selected = Box::pin(selection::find(context, args.tenant_name.as_deref(), args.cluster.as_deref(), pin)).await?;
     let Selected { cluster, tenant } = &selected;
-    let (api, name) = (ClusterApi::new(context.kubernetes().await?, cluster), &tenant.name);
+    let api = ClusterApi::new(context.kubernetes().await?, cluster);
+    let name = &tenant.name;
     let placement = write_pin(&api, name, &args).await?;
     let warning = manifest_warning(cluster).filter(|_| cluster.spec.tenancy.pinned_shard(name) != pin);
     if let Some(warning) = warning.as_ref().filter(|_| !output.is_json()) {
@@ -69,7 +71,8 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
         format!(", which moves {size} from shard {from} and ends its change feeds")
     });
     let verb = if args.dry_run { "would be" } else { "is" };
-    let (mut text, mut shard) = (format!("{subject} {verb} {state}{}", effect.unwrap_or_default()), tenant.shard);
+    let mut text = format!("{subject} {verb} {state}{}", effect.unwrap_or_default());
+    let mut shard = tenant.shard;
     let waits = !args.dry_run && !args.no_wait;
     if waits {
         if !output.is_json() {
@@ -130,7 +133,8 @@ async fn write_pin(api: &ClusterApi<'_>, tenant: &str, args: &Args) -> Result<Ve
 }
 
 fn check_new_pin(cluster: &KvCluster, shard: u32, other_pins: usize) -> Result<()> {
-    let (label, shards) = (label(cluster), cluster.spec.shards.unsigned_abs());
+    let label = label(cluster);
+    let shards = cluster.spec.shards.unsigned_abs();
     if shard >= shards {
         return Err(Error::not_found(format!(
             "--to {shard}: the last shard of {label} is {}; choose another, or raise spec.shards",

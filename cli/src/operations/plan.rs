@@ -36,7 +36,8 @@ pub struct Args {
 }
 
 pub async fn run(args: Args, context: &Context) -> Result<()> {
-    let (manifest, config) = (read_manifest(&args.filename)?, operator_config(args.node_image)?);
+    let manifest = read_manifest(&args.filename)?;
+    let config = operator_config(args.node_image)?;
     let kubernetes = context.kubernetes().await?;
     let limit = context.options.request_timeout * TIMEOUT_FACTOR;
     let previewed = Box::pin(plan_shards(&kubernetes.client, &config, &kubernetes.namespace, &manifest));
@@ -99,7 +100,9 @@ fn convert(error: &PreviewError) -> Error {
 fn missing_permission(message: &str) -> Option<String> {
     let (verb, rest) = message.split_once("\" cannot ")?.1.split_once(" resource ")?;
     let mut quoted = rest.split('"').skip(1).step_by(2);
-    let (resource, group, namespace) = (quoted.next()?, quoted.next()?, quoted.next()?);
+    let resource = quoted.next()?;
+    let group = quoted.next()?;
+    let namespace = quoted.next()?;
     let resource = format!("{resource}.{group}");
     Some(format!("{verb} {} in namespace {namespace:?}", resource.trim_end_matches('.')))
 }

@@ -52,7 +52,8 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
     if context.options.tenant.is_some() {
         return Err(Error::usage("a promotion includes all tenants of the standby; remove -t"));
     }
-    let (kubernetes, output) = (context.kubernetes().await?, context.output);
+    let kubernetes = context.kubernetes().await?;
+    let output = context.output;
     let mut restore: KvRestore = kubernetes.named_or_only(Some(&args.standby), "the argument NAME").await?;
     let subject = format!("KvRestore {}/{}", kubernetes.namespace, restore.name_any());
     let Some(present) = restore.spec.standby else {
@@ -160,7 +161,8 @@ fn forced_effects(standby: &StandbySummary) -> Vec<String> {
 
 /// Sets `spec.standby`. The precondition is the uid, because the status changes while the user reads the question.
 async fn request(kubernetes: &Kubernetes, shown: &KvRestore, mode: StandbyMode, mut params: PatchParams) -> Result<KvRestore> {
-    let (scope, name) = (Scope::Namespace(&kubernetes.namespace), shown.name_any());
+    let scope = Scope::Namespace(&kubernetes.namespace);
+    let name = shown.name_any();
     params.field_manager = Some(FIELD_MANAGER.to_owned());
     let call = ApiCall::new::<KvRestore>("patch", scope).named(&name);
     let call = if params.dry_run { call.dry_run() } else { call };

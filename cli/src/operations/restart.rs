@@ -42,7 +42,8 @@ pub struct Args {
 }
 
 pub async fn run(args: Args, context: &Context) -> Result<()> {
-    let (kubernetes, output) = (context.kubernetes().await?, context.output);
+    let kubernetes = context.kubernetes().await?;
+    let output = context.output;
     let tenant = cluster::selected_tenant(context).await?;
     let cluster = cluster::select(kubernetes, args.cluster.as_deref(), tenant.as_ref()).await?;
     let api = ClusterApi::new(kubernetes, &cluster);
@@ -76,7 +77,8 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
 
 fn check_restartable(cluster: &KvCluster) -> Result<()> {
     check_active(cluster)?;
-    let (spec, label) = (&cluster.spec, label(cluster));
+    let spec = &cluster.spec;
+    let label = label(cluster);
     if !spec.maintenance.fenced_members.is_empty() {
         let fenced = spec.maintenance.fenced_members.join(", ");
         return Err(Error::conflict(format!(
@@ -102,7 +104,8 @@ fn describe(cluster: &KvCluster, now: Timestamp) -> String {
     let window = closed_window(cluster).map(|window| format!(", in {}", window.description));
     let scheduled = spec.maintenance.restarted_at.as_ref().filter(|at| at.0 > now);
     let scheduled = scheduled.map(|at| format!(", instead of the restart scheduled for {}", at.0));
-    let (window, scheduled) = (window.unwrap_or_default(), scheduled.unwrap_or_default());
+    let window = window.unwrap_or_default();
+    let scheduled = scheduled.unwrap_or_default();
     format!("restart {members} of {}, {manner}{window}{scheduled}", label(cluster))
 }
 

@@ -80,7 +80,8 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
             "choose the tenants with exactly one of -t TENANT, --only NAME and --all",
         ));
     }
-    let (kubernetes, output) = (context.kubernetes().await?, context.output);
+    let kubernetes = context.kubernetes().await?;
+    let output = context.output;
     let tenant = cluster::selected_tenant(context).await?;
     let selection = args.selection(tenant.as_ref())?;
     let cluster = cluster::select(kubernetes, args.cluster.as_deref(), tenant.as_ref()).await?;
@@ -139,7 +140,8 @@ impl Args {
             return Ok(None);
         }
         if let Some(tenant) = tenant.filter(|tenant| !is_placed(tenant)) {
-            let (object, name) = (tenant.name_any(), tenant_name(tenant));
+            let object = tenant.name_any();
+            let name = tenant_name(tenant);
             return Err(Error::conflict(format!(
                 "Tenant {object} is not placed on its cluster: see its conditions, or restore by name with --only {name}"
             )));

@@ -101,7 +101,8 @@ async fn delete_range(args: &Args, tenant: &TenantConnection, output: Output) ->
         .as_ref()
         .map(|prefix| format!(" with the prefix {}", output::quoted(prefix)));
     let describe = |count| {
-        let (keys, selection) = (output::count(count, "key"), selection.as_deref().unwrap_or_default());
+        let keys = output::count(count, "key");
+        let selection = selection.as_deref().unwrap_or_default();
         format!("{keys}{selection} of {}", tenant.label())
     };
     if args.dry_run {

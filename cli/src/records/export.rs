@@ -124,7 +124,8 @@ impl Export<'_> {
         while let Err(error) = self.copy_response().await {
             self.wait(error, output).await?;
         }
-        let (count, revision) = (self.count, self.revision.unwrap_or_default());
+        let count = self.count;
+        let revision = self.revision.unwrap_or_default();
         let snapshot = loop {
             let error = match is_snapshot(self.tenant, self.prefix, revision, count).await {
                 Ok(is_snapshot) => break Some(is_snapshot),
@@ -219,7 +220,8 @@ impl Export<'_> {
 
 impl Summary {
     fn text(&self) -> String {
-        let (records, revision) = (output::count(self.count, "record"), self.revision);
+        let records = output::count(self.count, "record");
+        let revision = self.revision;
         match self.snapshot {
             Some(true) => format!("exported {records}: one snapshot"),
             Some(false) => {

@@ -62,7 +62,8 @@ impl Input {
         let mut value = Vec::new();
         let read = source.and_then(|source| source.take(self.max_bytes + 1).read_to_end(&mut value));
         if read.map_err(|error| Error::usage(format!("cannot read {name}: {error}")))? as u64 > self.max_bytes {
-            let (limit, noun) = (output::bytes(self.max_bytes), self.noun);
+            let limit = output::bytes(self.max_bytes);
+            let noun = self.noun;
             let remedy = "`kubectl kv usage -o json` shows this tenant's limits";
             return Err(Error::usage(format!(
                 "{name} is larger than {limit}, the maximum of any {noun}; {remedy}"

@@ -95,7 +95,8 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
         return output.result(&json!({"count": count}), count);
     }
     let limit = args.limit.map_or(u64::MAX, NonZeroU64::get);
-    let (mut cursor, mut listed) = (None, 0);
+    let mut cursor = None;
+    let mut listed = 0;
     loop {
         // One more than the limit shows whether the list is cut short.
         let page_size = (limit - listed).saturating_add(1).min(PAGE_SIZE);
@@ -133,11 +134,13 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
 }
 
 async fn count(args: &Args, tenant: &TenantConnection) -> Result<u64> {
-    let (mut cursor, mut total) = (None, 0);
+    let mut cursor = None;
+    let mut total = 0;
     loop {
         let query = args.query([("count", Some("true".to_owned())), ("cursor", cursor)]);
         let page: CountPage = tenant.read_json("keys", &query).await?;
-        (cursor, total) = (page.cursor, total + page.count);
+        cursor = page.cursor;
+        total = total + page.count;
         if cursor.is_none() {
             return Ok(total);
         }

@@ -85,7 +85,8 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
         with_type(meta.apply(request), args.value_type.as_ref().unwrap_or(&detected)).body(value.clone())
     };
     let response = tenant.write(Method::PUT, "keys", build).await?;
-    let (revision, created) = (revision_of(&response), response.status() == StatusCode::CREATED);
+    let revision = revision_of(&response);
+    let created = response.status() == StatusCode::CREATED;
     let action = if created { "created" } else { "replaced" };
     output.result(
         &json!({"key": args.key, "revision": revision, "created": created}),

@@ -40,7 +40,9 @@ impl Outage {
 
     /// Records progress.
     pub fn end(&mut self) {
-        (self.timeout, self.backoff, self.may_renew_token) = (self.options.resume_timeout, None, true);
+        self.timeout = self.options.resume_timeout;
+        self.backoff = None;
+        self.may_renew_token = true;
     }
 
     /// Waits until the stream may be requested again, or returns the error. `on_start` is called at the first failure of an outage.

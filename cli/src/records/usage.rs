@@ -23,7 +23,8 @@ pub async fn run(flags: &ReadFlags, tenant: &TenantConnection, output: Output) -
         format!("{} of {} ({percent}%)", format(gauge.used), format(gauge.provisioned))
     };
     let optional = |value: Option<u64>, format: fn(u64) -> String| value.map_or("none".to_owned(), format);
-    let (limits, rate) = (&usage.limits, &usage.limits.rate_limit);
+    let limits = &usage.limits;
+    let rate = &usage.limits.rate_limit;
     let rows = [
         ("Storage:", share(usage.storage, bytes)),
         ("Keys:", share(usage.keys, |keys| HumanCount(keys).to_string())),

@@ -107,7 +107,8 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
         wait: Some(POLL_WAIT),
     };
     if watch.revision > now.revision {
-        let (since, now) = (watch.revision, now.revision);
+        let since = watch.revision;
+        let now = now.revision;
         output.note(format_args!(
             "warning: --since {since} is ahead of the current revision {now}; check that it is from this tenant"
         ));
@@ -125,7 +126,8 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
 
 impl Watch<'_> {
     async fn follow(&mut self, options: ResumeOptions) -> Result<()> {
-        let (tenant, mut outage) = (self.tenant, Outage::new(options, self.tenant));
+        let tenant = self.tenant;
+        let mut outage = Outage::new(options, self.tenant);
         outage.end();
         loop {
             let result = match &self.phase {
@@ -151,7 +153,9 @@ impl Watch<'_> {
                 self.ahead.insert(&record)?;
             }
             lines.push(if self.output.is_json() {
-                let (key, revision, time) = (json!(record.key), record.revision, json!(record.updated_at));
+                let key = json!(record.key);
+                let revision = record.revision;
+                let time = json!(record.updated_at);
                 format!(r#"{{"type":"put","key":{key},"revision":{revision},"time":{time},"initial":true,"item":{item}}}"#)
             } else {
                 text_line(record.revision, "initial", &record.key, Some(&record))

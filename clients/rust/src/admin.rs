@@ -359,7 +359,8 @@ impl AdminClient {
             (false, true) => ("grants need", LEVEL_ACCESS),
             (_, false) => ("a weight above 1 needs", LEVEL_WEIGHT),
         };
-        let (tenant, body) = (path::of(path::admin::TENANT, name), Body { config, access, weight });
+        let tenant = path::of(path::admin::TENANT, name);
+        let body = Body { config, access, weight };
         let is_unknown = |detail: &str| detail.contains("unknown field") || detail.contains("unknown variant `oidcClaims`");
         match self.call(address, Method::PUT, &tenant, Some(&body)).await {
             Err(Error::Refused(problem)) if problem.code == Code::InvalidBody && is_unknown(&problem.detail) => {
@@ -455,10 +456,8 @@ impl AdminClient {
         body: Option<&impl Serialize>,
     ) -> Result<T, Error> {
         let transport = |source| Error::Transport { address, source };
-        let (mut request, mut timeout) = (
-            Request::builder().method(&method).uri(path).header(HOST, address.to_string()),
-            TIMEOUT,
-        );
+        let mut request = Request::builder().method(&method).uri(path).header(HOST, address.to_string());
+        let mut timeout = TIMEOUT;
         if let Some(fence) = &self.fence {
             request = request.header(EPOCH_HEADER, fence.epoch());
             if !method.is_safe() {

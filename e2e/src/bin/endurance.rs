@@ -55,7 +55,8 @@ fn writes(duration: Duration) -> Result<()> {
     let mut load = probe.load(&acme, "writes", 4, UNTIL_ENDED)?;
     namespace.await_settled("prod", 2)?;
 
-    let (start, before) = (Instant::now(), operator::writes(&namespace.name, None)?.len());
+    let start = Instant::now();
+    let before = operator::writes(&namespace.name, None)?.len();
     let changes = count_volume_changes(&namespace, duration)?;
     let written = operator::writes(&namespace.name, None)?.into_iter().skip(before);
     let allowed = usize::try_from(start.elapsed().as_secs() / 30 + 1)?;
@@ -64,7 +65,8 @@ fn writes(duration: Duration) -> Result<()> {
     namespace.set_rate("acme", READ_BACK_RATE)?;
     let report = load.report()?;
     report.assert_consistent();
-    let (usage, puts) = (usage.len(), report.acknowledged);
+    let usage = usage.len();
+    let puts = report.acknowledged;
     println!(
         "in {duration:?} with {puts} puts the tenant's usage was written {usage} times, the volumes' {changes} times (limit: {allowed} each)"
     );
@@ -80,7 +82,8 @@ fn writes(duration: Duration) -> Result<()> {
 /// Counts how often the volume statistics in status change during `duration`.
 fn count_volume_changes(namespace: &Namespace, duration: Duration) -> Result<usize> {
     let read_stats = || namespace.field(CLUSTER, ".status.shards[0].members[*]['storageUsed','storageRoom']");
-    let (start, mut samples) = (Instant::now(), vec![read_stats()?]);
+    let start = Instant::now();
+    let mut samples = vec![read_stats()?];
     while start.elapsed() < duration {
         sleep(Duration::from_secs(10));
         samples.push(read_stats()?);
@@ -96,7 +99,8 @@ fn outage(duration: Duration) -> Result<()> {
     namespace.set_rate("acme", RATE)?;
     let load = DetachedLoad::start(&namespace, &acme, duration + Duration::from_secs(90))?;
     let term = || Ok::<u64, anyhow::Error>(namespace.field(CLUSTER, ".status.shards[0].term")?.parse()?);
-    let (primary, first_term) = (namespace.primary("prod")?, term()?);
+    let primary = namespace.primary("prod")?;
+    let first_term = term()?;
     let process = PodProcess::find(&namespace.name, &primary, "kvnode")?;
     let before = containers(&namespace, &primary)?;
 

@@ -46,7 +46,9 @@ fn main() -> Result<()> {
     namespace.store_ready("bench")?;
     let acme = Credentials::of(&namespace, "acme")?;
 
-    let (mut gaps, mut requests, mut failed) = (Vec::new(), 0, 0);
+    let mut gaps = Vec::new();
+    let mut requests = 0;
+    let mut failed = 0;
     for run in 0..runs {
         let mut load = probe.load(&acme, &run.to_string(), workers, UNTIL_ENDED)?;
         namespace.patch("kvcluster/bench", &format!(r#"{{"spec":{{"podLabels":{{"run":"{run}"}}}}}}"#))?;
@@ -73,7 +75,8 @@ fn main() -> Result<()> {
 
 /// Measures the time from `kubectl apply` to Ready. Uses a watch, because polling would take CPU from the cluster.
 fn time_formation(namespace: &Namespace, number: u32) -> Result<Duration> {
-    let (name, start) = (format!("new{number}"), Instant::now());
+    let name = format!("new{number}");
+    let start = Instant::now();
     namespace.apply(&manifest::cluster(&name, 3))?;
     namespace.kubectl(&["wait", "kvcluster", &name, "--for=condition=Ready", "--timeout=120s"])?;
     let took = start.elapsed();

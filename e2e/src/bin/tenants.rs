@@ -197,7 +197,8 @@ fn promote(count: usize) -> Result<()> {
 
 /// Measures each edit from the start of kubectl until the new generation is Ready, which means that every member enforces it.
 fn edits(waiting: usize, count: usize) -> Result<()> {
-    let (lost, healthy) = (create_cluster("lost")?, Namespace::new("edits")?);
+    let lost = create_cluster("lost")?;
+    let healthy = Namespace::new("edits")?;
     let (probe, acme) = probe::deploy(&healthy, "prod", 3, "")?;
     apply_tenants(&lost, waiting, "")?;
     await_tenants(&lost, waiting, "Ready")?;
@@ -227,7 +228,8 @@ fn edits(waiting: usize, count: usize) -> Result<()> {
     await_tenants(&lost, waiting, "ClusterUnavailable")?;
     times.sort();
     let percentile = |percent: usize| times.get((count * percent).div_ceil(100).saturating_sub(1)).context("no edits");
-    let (median, p99) = (percentile(50)?, percentile(99)?);
+    let median = percentile(50)?;
+    let p99 = percentile(99)?;
     println!("{count} edits alongside {waiting} Tenants without quorum: median {median:.2?}, p99 {p99:.2?}; limit: 2 s");
     ensure!(*p99 <= Duration::from_secs(2), "limit exceeded");
     Ok(())

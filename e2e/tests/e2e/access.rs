@@ -85,7 +85,8 @@ fn no_request_fails_while_tls_is_enabled_and_the_ca_and_the_signing_key_are_repl
     namespace.ready(CLUSTER)?;
     namespace.ready("tenant/acme")?;
     let containers = || namespace.field_of_pods("app.kubernetes.io/instance=secure", ".status.containerStatuses[0].containerID");
-    let (before, first) = (containers()?, Credentials::of(&namespace, "acme")?);
+    let before = containers()?;
+    let first = Credentials::of(&namespace, "acme")?;
     let probe = Probe::start_with_account(&namespace, "secure")?;
     await_service_account(&probe, &first.endpoint)?;
     let loads = [probe.load_following_secret("own")?, probe.load_as_account("carts/load")?];
@@ -130,7 +131,8 @@ fn no_request_fails_while_tls_is_enabled_and_the_ca_and_the_signing_key_are_repl
 /// indistinguishable from someone else's.
 #[test]
 fn only_the_tenants_own_token_grants_access() -> Result<()> {
-    let (namespace, other) = (Namespace::new("tokens")?, Namespace::new("foreign")?);
+    let namespace = Namespace::new("tokens")?;
+    let other = Namespace::new("foreign")?;
     other.apply(&manifest::store("tokens", 1, ""))?;
     let (probe, acme) = probe::deploy(&namespace, "tokens", 1, "")?;
     namespace.apply(&manifest::tenant("other", "tokens", ""))?;

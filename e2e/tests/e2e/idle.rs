@@ -20,7 +20,10 @@ fn a_converged_cluster_causes_no_writes() -> Result<()> {
     namespace.await_settled("idle", 1)?;
     // On a busy machine, an election or a failed probe can happen at any time. The operator reports it at once or slightly later, so writes
     // are allowed in that minute and the next. Minutes with writes do not count as quiet.
-    let (mut quiet, mut state, mut before, mut was_changed) = (Duration::ZERO, state(&namespace)?, writes(&namespace.name, None)?, false);
+    let mut quiet = Duration::ZERO;
+    let mut state = state(&namespace)?;
+    let mut before = writes(&namespace.name, None)?;
+    let mut was_changed = false;
     // The writes from formation show that the audit log works.
     assert!(
         !before.is_empty(),
@@ -29,7 +32,8 @@ fn a_converged_cluster_causes_no_writes() -> Result<()> {
     for _ in 0..15 {
         // This test is about elapsed time, so it sleeps.
         std::thread::sleep(MINUTE);
-        let (now, after) = (self::state(&namespace)?, writes(&namespace.name, None)?);
+        let now = self::state(&namespace)?;
+        let after = writes(&namespace.name, None)?;
         let new_writes = after.get(before.len()..).unwrap_or_default();
         let is_changed = now != state;
         assert!(
@@ -42,7 +46,9 @@ fn a_converged_cluster_causes_no_writes() -> Result<()> {
         if quiet >= QUIET_PERIOD {
             return Ok(());
         }
-        (state, before, was_changed) = (now, after, is_changed);
+        state = now;
+        before = after;
+        was_changed = is_changed;
     }
     anyhow::bail!("only {quiet:?} without an election or a failed probe in a quarter of an hour: the machine is too busy for this test")
 }

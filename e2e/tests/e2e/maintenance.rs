@@ -24,7 +24,8 @@ fn a_lost_quorum_is_rebuilt_once() -> Result<()> {
     // Pause, or the operator would restore the pods' image.
     namespace.patch(CLUSTER, r#"{"spec":{"maintenance":{"paused":true}}}"#)?;
     namespace.await_reason(CLUSTER, "Progressing", "Paused", TIMEOUT)?;
-    let (survivor, lost) = (namespace.primary("prod")?, followers(&namespace)?);
+    let survivor = namespace.primary("prod")?;
+    let lost = followers(&namespace)?;
     for pod in &lost {
         namespace.kubectl(&["set", "image", &format!("pod/{pod}"), "kvnode=localhost/absent:0"])?;
     }

@@ -146,7 +146,8 @@ fn fixed_node_ports_serve_and_can_be_removed() -> Result<()> {
     namespace.apply(&manifest::cluster_with("fit", 1, fields))?;
     namespace.ready(CLUSTER)?;
     assert_eq!(namespace.field("service/fit", ".spec.ports[*].nodePort")?, "30011 30012");
-    let (probe, node) = (Probe::start(&namespace)?, namespace.pod_field("fit-s0-0", ".status.hostIP")?);
+    let probe = Probe::start(&namespace)?;
+    let node = namespace.pod_field("fit-s0-0", ".status.hostIP")?;
     wait::until_true("the node port serves", TIMEOUT, || {
         let response = probe.http("GET", &format!("http://{node}:30011/v1/tenants/acme/keys/a"), &[]);
         Ok(response.is_ok_and(|response| response.code().is_some()))

@@ -51,7 +51,8 @@ fn redis_url_runs_a_script_on_both_shards() -> Result<()> {
 
 /// Returns once the target serves the tenant with its first Secret. The source keeps its rows for another minute.
 fn move_first_tenant(namespace: &Namespace, probe: &Probe<'_>, service: &str, target: u32) -> Result<()> {
-    let (secret, credentials) = (namespace.secret("first-kv-credentials")?, Credentials::of(namespace, "first")?);
+    let secret = namespace.secret("first-kv-credentials")?;
+    let credentials = Credentials::of(namespace, "first")?;
     let before = probe.key(&credentials, "GET", "seen", &[])?;
     let pin = json!({ "spec": { "tenancy": { "placement": [{ "tenant": "first", "shard": target }] } } });
     namespace.patch("kvcluster/cache", &pin.to_string())?;

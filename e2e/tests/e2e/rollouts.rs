@@ -95,7 +95,8 @@ fn stateful_set_edits_are_reverted() -> Result<()> {
     namespace.apply(&manifest::cluster("edited", 1))?;
     namespace.ready("kvcluster/edited")?;
     let set = "statefulset/edited-s0";
-    let (spec, pod) = (namespace.field(set, ".spec")?, namespace.pod_field("edited-s0-0", ".metadata.uid")?);
+    let spec = namespace.field(set, ".spec")?;
+    let pod = namespace.pod_field("edited-s0-0", ".metadata.uid")?;
     let added = r#"{"spec":{"minReadySeconds":5,"template":{"spec":{"nodeSelector":{"no":"where"}}}}}"#;
     let edits: [&[&str]; 5] = [
         &["patch", set, "-p", added],
@@ -122,7 +123,8 @@ fn a_fenced_member_votes_and_does_not_serve() -> Result<()> {
     namespace.apply(&manifest::cluster("fenced", 3))?;
     let cluster = "kvcluster/fenced";
     namespace.ready(cluster)?;
-    let (pod, before) = (namespace.primary("fenced")?, pod_fields(&namespace, "fenced", ".metadata.uid")?);
+    let pod = namespace.primary("fenced")?;
+    let before = pod_fields(&namespace, "fenced", ".metadata.uid")?;
 
     namespace.patch(
         cluster,

@@ -156,7 +156,8 @@ fn run_operator_pods(platform: &Platform, namespace: &Namespace, bucket: &Bucket
     namespace.apply(&manifest::resource("KvCluster", "prod", &spec))?;
     namespace.apply(&manifest::tenant("acme", "prod", ""))?;
     namespace.store_ready("prod")?;
-    let (probe, acme) = (Probe::start(&platform.home)?, Credentials::of(namespace, "acme")?);
+    let probe = Probe::start(&platform.home)?;
+    let acme = Credentials::of(namespace, "acme")?;
     assert_eq!(probe.key(&acme, "PUT", "k", &["--body", "kept"])?.status, 201);
 
     let mut spec = json!({ "clusterRef": { "name": "prod" }, "interval": "1s", "repository": bucket.repository(namespace)? });
@@ -240,7 +241,8 @@ fn run_chart_pods(platform: &Platform, namespace: &Namespace) -> Result<()> {
 fn every_pod_is_admitted_and_ends_with_its_work() -> Result<()> {
     let bucket = Bucket::start()?;
     let platform = Platform::start(&bucket)?;
-    let (store, release) = (platform.namespace("strict")?, platform.namespace("release")?);
+    let store = platform.namespace("strict")?;
+    let release = platform.namespace("release")?;
     std::thread::scope(|scope| {
         scope.spawn(|| release.check(|| run_chart_pods(&platform, &release)));
         store.check(|| run_operator_pods(&platform, &store, &bucket));

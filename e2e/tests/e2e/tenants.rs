@@ -96,7 +96,9 @@ fn deletion_policy_retains_or_deletes_data() -> Result<()> {
 
 #[test]
 fn consent_is_given_and_withdrawn_by_a_label() -> Result<()> {
-    let (storage, apps, other) = (Namespace::new("storage")?, Namespace::new("apps")?, Namespace::new("foreign")?);
+    let storage = Namespace::new("storage")?;
+    let apps = Namespace::new("apps")?;
+    let other = Namespace::new("foreign")?;
     let label = |namespace: &Namespace, label: &str| namespace.kubectl(&["label", "namespace", &namespace.name, label]);
     let allowed = "  tenancy: {allowedNamespaces: {from: Selector, selector: {matchLabels: {kv: allowed}}}}";
     storage.apply(&manifest::cluster_with("prod", 1, allowed))?;

@@ -24,7 +24,8 @@ const REQUEST: &str = ".spec.resources.requests.storage";
 fn a_member_with_damaged_data_is_replaced() -> Result<()> {
     let namespace = Namespace::new("damaged")?;
     let (probe, acme) = probe::deploy(&namespace, "damaged", 3, "")?;
-    let (before, primary) = (namespace.voters("damaged")?, namespace.primary("damaged")?);
+    let before = namespace.voters("damaged")?;
+    let primary = namespace.primary("damaged")?;
     let pod = before.keys().find(|pod| **pod != primary).context("a follower")?;
     let volume = namespace.field(&format!("pvc/data-{pod}"), ".spec.volumeName")?;
     let path = namespace.field(&format!("pv/{volume}"), ".spec['hostPath','local'].path")?;
@@ -155,7 +156,8 @@ fn members_move_to_another_storage_class() -> Result<()> {
     namespace.await_reason(CLUSTER, "Degraded", "PodBlocked", TIMEOUT)?;
     set_storage(&namespace, &json!({ "storageClassName": "standard" }))?;
     namespace.store_ready("disk")?;
-    let (probe, acme) = (probe::Probe::start(&namespace)?, Credentials::of(&namespace, "acme")?);
+    let probe = probe::Probe::start(&namespace)?;
+    let acme = Credentials::of(&namespace, "acme")?;
     let load = probe.load(&acme, "class", 8, probe::UNTIL_ENDED)?;
 
     set_storage(&namespace, &json!({ "storageClassName": namespace.name }))?;
@@ -184,7 +186,8 @@ fn deleted_claims_are_replaced_one_at_a_time() -> Result<()> {
     let namespace = Namespace::new("claims")?;
     let (probe, acme) = probe::deploy(&namespace, "disk", 3, "")?;
     assert_eq!(probe.key(&acme, "PUT", "kept", &["--body", "x"])?.status, 201);
-    let (before, primary) = (namespace.voters("disk")?, namespace.primary("disk")?);
+    let before = namespace.voters("disk")?;
+    let primary = namespace.primary("disk")?;
     let replaced = |count: usize| {
         wait::until_true(&format!("{count} new members, and Ready"), 2 * TIMEOUT, || {
             let voters = namespace.voters("disk")?;
@@ -216,7 +219,8 @@ fn volume_on_a_deleted_node_is_replaced() -> Result<()> {
     let namespace = Namespace::new("stranded")?;
     namespace.apply(&manifest::cluster("disk", 1))?;
     namespace.ready(CLUSTER)?;
-    let (size, modes) = (json!({ "storage": "256Mi" }), json!(["ReadWriteOnce"]));
+    let size = json!({ "storage": "256Mi" });
+    let modes = json!(["ReadWriteOnce"]);
     let term = json!({ "matchExpressions": [{ "key": "kubernetes.io/hostname", "operator": "In", "values": ["gone"] }] });
     let volume = json!({
         "capacity": size, "accessModes": modes, "local": { "path": "/disk" },

@@ -58,7 +58,9 @@ pub fn add_floats(left: &[u8], right: &[u8]) -> Result<String, Error> {
     let Some(sum) = fixed_point(left).and_then(|left| left.checked_add(fixed_point(right)?)) else {
         return Ok(approximate.to_string());
     };
-    let (sign, units, one) = (if sum < 0 { "-" } else { "" }, sum.unsigned_abs(), 10_u128.pow(PLACES));
+    let sign = if sum < 0 { "-" } else { "" };
+    let units = sum.unsigned_abs();
+    let one = 10_u128.pow(PLACES);
     Ok(trim_fraction(&format!("{sign}{}.{:02$}", units / one, units % one, PLACES as usize)).to_owned())
 }
 

@@ -6,7 +6,9 @@ use crate::{command, escape, request};
 pub fn commands(bytes: &[u8]) {
     const MAX_BYTES: usize = 1024;
     let parse = |input: &[u8], chunk_bytes| {
-        let (mut parser, mut buffer, mut results) = (request::Parser::default(), bytes::BytesMut::new(), Vec::new());
+        let mut parser = request::Parser::default();
+        let mut buffer = bytes::BytesMut::new();
+        let mut results = Vec::new();
         for chunk in input.chunks(chunk_bytes) {
             buffer.extend_from_slice(chunk);
             while let Some(result) = parser.next(&mut buffer, MAX_BYTES).transpose() {

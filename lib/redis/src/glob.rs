@@ -21,11 +21,21 @@ pub fn matches(mut pattern: &[u8], mut text: &[u8]) -> bool {
     loop {
         match (pattern, text) {
             ([b'*'], _) => return true,
-            ([b'*', rest @ ..], _) => (pattern, last_star) = (rest, Some((rest, text))),
+            ([b'*', rest @ ..], _) => {
+                pattern = rest;
+                last_star = Some((rest, text));
+            }
             (_, []) => return pattern.is_empty(),
             (_, [byte, after @ ..]) => match (match_byte(pattern, *byte), last_star) {
-                (Some(rest), _) => (pattern, text) = (rest, after),
-                (None, Some((rest, [_, after @ ..]))) => (pattern, text, last_star) = (rest, after, Some((rest, after))),
+                (Some(rest), _) => {
+                    pattern = rest;
+                    text = after;
+                }
+                (None, Some((rest, [_, after @ ..]))) => {
+                    pattern = rest;
+                    text = after;
+                    last_star = Some((rest, after));
+                }
                 (None, _) => return false,
             },
         }

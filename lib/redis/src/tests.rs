@@ -25,7 +25,9 @@ fn binary(rng: &mut Rng) -> Bytes {
 }
 
 fn parse(input: &[u8], chunk_bytes: usize, max_bytes: usize) -> Result<Vec<Vec<Bytes>>, String> {
-    let (mut parser, mut buffer, mut commands) = (Parser::default(), BytesMut::new(), Vec::new());
+    let mut parser = Parser::default();
+    let mut buffer = BytesMut::new();
+    let mut commands = Vec::new();
     for chunk in input.chunks(chunk_bytes) {
         buffer.extend_from_slice(chunk);
         while let Some(command) = parser.next(&mut buffer, max_bytes)? {
@@ -78,7 +80,8 @@ fn error_text_cannot_forge_a_reply() {
 #[test]
 fn keys_map_back_and_keep_their_prefixes() {
     for (seed, mut rng) in seeds() {
-        let (database, key) = (rng.u8(..DATABASES), binary(&mut rng));
+        let database = rng.u8(..DATABASES);
+        let key = binary(&mut rng);
         let record = record_key(database, &key);
         assert!(
             record.starts_with(&record_prefix(database, &key[..rng.usize(..=key.len())])),

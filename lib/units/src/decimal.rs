@@ -31,7 +31,8 @@ impl<'a> Decimal<'a> {
     pub(crate) fn times(&self, factor: u64) -> Option<Scaled> {
         let factor = u128::from(factor);
         // Long multiplication from the last digit: the carry stays below `factor`, however many digits there are.
-        let (mut carry, mut has_remainder) = (0, false);
+        let mut carry = 0;
+        let mut has_remainder = false;
         for digit in self.fraction.bytes().rev() {
             let product = u128::from(digit - b'0') * factor + carry;
             has_remainder |= product % 10 != 0;

@@ -34,7 +34,8 @@ pub fn milliseconds(text: &str) -> Result<u64, UnitError> {
     let too_long = || error(TOO_LONG);
     let mut rest = text;
     let mut leading = LEADING_UNITS.iter();
-    let (mut nanos, mut has_remainder) = (0_u128, false);
+    let mut nanos = 0_u128;
+    let mut has_remainder = false;
     loop {
         let (number, tail) = Decimal::split(rest).ok_or_else(malformed)?;
         let strip = |(unit, factor): &(&str, u64)| Some((*factor, tail.strip_prefix(unit)?));

@@ -91,7 +91,8 @@ impl Authenticator {
     /// # Errors
     /// Fails if a file is unusable now. If it becomes unusable later, the error is logged and its last valid content stays in use.
     pub fn open(jwks: &Path, tls_dir: &Path, cluster: ClusterId) -> Result<Self, KeysError> {
-        let (files, cluster) = (Files::open(jwks, tls_dir)?, Arc::<str>::from(cluster.to_string()));
+        let files = Files::open(jwks, tls_dir)?;
+        let cluster = Arc::<str>::from(cluster.to_string());
         let inner = Arc::new(Inner {
             trust: ArcSwap::from_pointee(Trust::new(Arc::clone(&cluster), &files, None)),
             cluster,
@@ -249,7 +250,8 @@ impl Inner {
 
     fn publish(&self, files: &Files) {
         let trust = Trust::new(Arc::clone(&self.cluster), files, Some(&self.trust.load()));
-        let (tls, previous) = (trust.settings.tls, self.trust.swap(Arc::new(trust)).settings.tls);
+        let tls = trust.settings.tls;
+        let previous = self.trust.swap(Arc::new(trust)).settings.tls;
         if tls != previous {
             tracing::warn!(?tls, ?previous, "the TLS mode of the data port has changed");
         }

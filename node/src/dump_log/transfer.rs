@@ -109,7 +109,8 @@ impl From<TransferCommand> for ReadableTransfer {
                 bytes,
             },
             TransferCommand::Load { storage_id, entries } => {
-                let (mut records, mut tombstones) = (Vec::new(), Vec::new());
+                let mut records = Vec::new();
+                let mut tombstones = Vec::new();
                 for entry in entries {
                     match entry.row {
                         LoadedRow::Record { .. } | LoadedRow::List { .. } => records.push(entry.key),
@@ -243,7 +244,9 @@ mod tests {
             previous_credential_issued_at: None,
             limits: Default::default(),
         };
-        let (access, users, weight) = (Default::default(), vec![user], Weight::MAX);
+        let access = Default::default();
+        let users = vec![user];
+        let weight = Weight::MAX;
         let put = kvfleet_node_state::state::Command::put_tenant("acme".to_owned(), config.clone(), &TenantAccess::default(), weight);
         assert_eq!(serde_json::to_value(ReadableCommand::new(put, true)).unwrap()["weight"], 100);
         let target = Target::Missing(Box::new(NewTenant {

@@ -43,7 +43,8 @@ type Opened = (Server, Option<RedisServer>, Arc<Relay>, Arc<PortTls>);
 /// Starts serving. The listener, its connections and all requests run on the tenant runtime.
 pub(super) fn open(process: &Process, member: &AdminContext, feeds: Feeds) -> Result<Opened, LifecycleError> {
     let _entered = process.tenant_runtime.enter();
-    let (listener, limiter) = (process.ports.data.listen()?, Arc::clone(&process.ports.data.limiter));
+    let listener = process.ports.data.listen()?;
+    let limiter = Arc::clone(&process.ports.data.limiter);
     let AdminContext {
         group,
         views,
@@ -54,7 +55,8 @@ pub(super) fn open(process: &Process, member: &AdminContext, feeds: Feeds) -> Re
     } = member.clone();
     let keys = auth.clone();
     group.set_token_verifier(Box::new(move |token| keys.verify_join_token(token)));
-    let (shard, peer) = (process.config.shard, process.config.addresses.peer.as_ref());
+    let shard = process.config.shard;
+    let peer = process.config.addresses.peer.as_ref();
     let addresses = peer.and_then(|peer| relay::derive_addresses(&peer.advertise, shard, process.ports.data.local.port()));
     let tls = addresses.is_some().then_some(tls);
     let relay = Relay::new(shard, addresses.zip(tls.clone()), FdBudget::current().relay);
@@ -72,7 +74,8 @@ pub(super) fn open(process: &Process, member: &AdminContext, feeds: Feeds) -> Re
         let server = redis::serve(socket.listen()?, Arc::clone(&limiter), Arc::clone(&port), tls, &process.config);
         server.map_err(|error| LifecycleError::Failed(format!("cannot serve the Redis port: {error}")))
     });
-    let (redis, handler) = (redis.transpose()?, port.handler());
+    let redis = redis.transpose()?;
+    let handler = port.handler();
     Ok((
         http::serve_with_tls(listener, limiter, Some(Arc::clone(&tls)), handler),
         redis,

@@ -178,7 +178,8 @@ impl DiskMonitor {
     /// exit would interrupt reads and gain nothing.
     pub(super) fn start(space: DiskSpace, group: Group, timeout: Duration) -> std::io::Result<DiskMonitor> {
         let alive = Arc::new(());
-        let (weak, transport) = (Arc::downgrade(&alive), space.transport.clone());
+        let weak = Arc::downgrade(&alive);
+        let transport = space.transport.clone();
         std::thread::Builder::new().name("disk-space".to_owned()).spawn(move || {
             while weak.strong_count() > 0 {
                 std::thread::sleep(space.poll());

@@ -33,12 +33,10 @@ pub(super) fn source(
     port_tls: Arc<PortTls>,
 ) -> impl Fn() -> Vec<MetricSample> + use<> {
     // Capture only parts of the member. It holds the registry, so capturing all of it would create a reference cycle.
-    let (health, group, views, log) = (
-        member.health.clone(),
-        member.group.clone(),
-        member.views.clone(),
-        member.log.clone(),
-    );
+    let health = member.health.clone();
+    let group = member.group.clone();
+    let views = member.views.clone();
+    let log = member.log.clone();
     let copier = Arc::clone(&member.copier);
     move || {
         let mut metrics = state_metrics(false, health.is_ready(), &usage);

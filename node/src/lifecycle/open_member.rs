@@ -46,7 +46,8 @@ pub(super) struct OpenMember<'a> {
 impl OpenMember<'_> {
     /// Resolves with the error when storage or Raft fails.
     pub(super) async fn failed(&self) -> LifecycleError {
-        let (group, mut failures) = (&self.member.group, self.failures.lock().await);
+        let group = &self.member.group;
+        let mut failures = self.failures.lock().await;
         let reason = tokio::select! {
             Some(reason) = failures.recv() => reason,
             reason = group.failed() => reason,

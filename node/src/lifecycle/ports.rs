@@ -52,7 +52,8 @@ impl Port {
 
 impl Ports {
     pub(super) async fn bind(addresses: &Addresses, budget: FdBudget) -> Result<Ports, PortError> {
-        let (movable, clients) = (&addresses.movable, ConnectionLimiter::new("data", budget.data));
+        let movable = &addresses.movable;
+        let clients = ConnectionLimiter::new("data", budget.data);
         tokio::spawn(ConnectionLimiter::limit_memory(Arc::downgrade(&clients)));
         // Bind the health port first: it must respond when nothing else does.
         Ok(Ports {

@@ -44,7 +44,8 @@ impl Process {
     pub(super) async fn start(config: Config, tenant_runtime: Handle) -> Result<Process, LifecycleError> {
         let budget = descriptors::raise_limit()?;
         let ports = Ports::bind(&config.addresses, budget).await?;
-        let (health, member_metrics) = (Health::default(), MemberMetrics::default());
+        let health = Health::default();
+        let member_metrics = MemberMetrics::default();
         let mut requests = RequestMetrics::with_tenants(config.tenant_metrics);
         let registry = Arc::new(metrics::registry(&requests, ports.limiters(), &member_metrics));
         serve_plain(&ports.health, health::router(health.clone()))?;

@@ -128,7 +128,8 @@ impl PeerContext {
             return Err(LifecycleError::Failed("a single member cannot be quarantined".to_owned()));
         };
         let directory = lock.directory().to_owned();
-        let (cluster, shard) = (*cluster_id, config.shard);
+        let cluster = *cluster_id;
+        let shard = config.shard;
         let identity = tokio::task::spawn_blocking(move || DataDir::try_identity_for(&directory, cluster, shard)).await??;
         let member = identity.map(|identity| identity.member);
         let tls = TlsDirectory::open(tls_dir, *cluster_id).map_err(LifecycleError::Tls)?;
@@ -175,7 +176,9 @@ async fn release(
                 continue;
             }
         };
-        let (owned_lock, cluster, shard) = (lock.clone(), context.cluster, process.config.shard);
+        let owned_lock = lock.clone();
+        let cluster = context.cluster;
+        let shard = process.config.shard;
         let successor = Successor { cluster, shard, replaces };
         let identity = tokio::task::spawn_blocking(move || data_dir::move_aside(&owned_lock, AsideReason::Damaged, successor)).await??;
         tracing::warn!(

@@ -70,7 +70,8 @@ async fn sync_log_level(views: &Views, level: &LevelHandle, configured: LogLevel
 
 /// Waits for the feature level, configures the tenants, writes their tokens and then allows readiness. Never resolves.
 async fn provision_tenants(open: &OpenMember<'_>) -> std::convert::Infallible {
-    let (group, views) = (&open.member.group, &open.member.views);
+    let group = &open.member.group;
+    let views = &open.member.views;
     let may_have_operator = matches!(&open.process.config.mode, Mode::Cluster { standalone, .. } if standalone.members.is_empty());
     if !may_have_operator {
         group.expect_no_settings();
@@ -112,7 +113,8 @@ fn warn_of_unknown_issuers(spec: &TenantSpec, known: &[String]) {
         if let Holder::Oidc { issuer, .. } | Holder::OidcClaims { issuer, .. } = &grant.holder
             && !known.contains(issuer)
         {
-            let (tenant, grant) = (&spec.name, &grant.name);
+            let tenant = &spec.name;
+            let grant = &grant.name;
             tracing::warn!(
                 tenant,
                 grant,
@@ -126,7 +128,8 @@ fn warn_of_unknown_issuers(spec: &TenantSpec, known: &[String]) {
 
 /// Configures the tenants as far as the feature level allows, and writes their tokens.
 async fn apply_tenants<'a>(open: &OpenMember<'_>, tenants: Vec<&'a TenantSpec>) -> Provisioned<'a> {
-    let (cluster, shard) = (open.data_dir.identity().cluster, open.process.config.shard);
+    let cluster = open.data_dir.identity().cluster;
+    let shard = open.process.config.shard;
     let mut outcome = Provisioned::default();
     for spec in tenants {
         let tenant = spec.name.as_str();

@@ -118,7 +118,10 @@ async fn open_locked(
     let tls = TlsDirectory::open(&tls_dir, identity.cluster).map_err(LifecycleError::Tls)?;
     let data_dir = migrate(data_dir, health.clone()).await?;
     let stores = stores::open(&data_dir, config.levels.highest, cluster.is_some(), config.history).await?;
-    let (log, views, feeds, flushes) = (stores.log, stores.views, stores.feeds, stores.flushes);
+    let log = stores.log;
+    let views = stores.views;
+    let feeds = stores.feeds;
+    let flushes = stores.flushes;
 
     let self_address = MemberAddress {
         id: identity.member,

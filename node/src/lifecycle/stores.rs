@@ -62,7 +62,8 @@ pub(super) async fn open(
         block_in_place(|| storage::remove_damaged_journals(&store))?;
     }
     // Opened after the check, because opening drops history that does not match the state.
-    let (directory, view) = (data_dir.history_dir(), views.latest());
+    let directory = data_dir.history_dir();
+    let view = views.latest();
     let retention = Box::new(views.clone());
     let limits = changefeed::HistoryLimits {
         bytes: history.bytes.unwrap_or(budget.history_bytes()),

@@ -135,7 +135,8 @@ impl Decoder<'_> {
             return None;
         }
         self.budget.charge(size_of::<Reply>())?;
-        let (tag, word) = (self.rest.try_get_u8().ok()?, self.rest.try_get_u64().ok()?);
+        let tag = self.rest.try_get_u8().ok()?;
+        let word = self.rest.try_get_u64().ok()?;
         let mut item = || self.value(depth + 1);
         Some(match tag {
             b'_' => Reply::Nil,

@@ -62,7 +62,9 @@ impl Sandbox {
     /// Resets the limits for the next script.
     pub(super) fn begin(&mut self, deadline: Instant) {
         let channel = self.channel.get_mut();
-        (channel.deadline, channel.checked, channel.cpu_baseline) = (deadline, Instant::now(), None);
+        channel.deadline = deadline;
+        channel.checked = Instant::now();
+        channel.cpu_baseline = None;
         channel.commands = 0;
         channel.is_killed = None;
     }
@@ -167,7 +169,8 @@ struct Channel {
 
 impl Channel {
     fn open(deadline: Instant) -> io::Result<Self> {
-        let ((requests, input), (responses, output)) = (UnixStream::pair()?, UnixStream::pair()?);
+        let (requests, input) = UnixStream::pair()?;
+        let (responses, output) = UnixStream::pair()?;
         requests.set_write_timeout(Some(CHECK_INTERVAL))?;
         responses.set_read_timeout(Some(CHECK_INTERVAL))?;
         Ok(Self {

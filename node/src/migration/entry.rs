@@ -60,7 +60,8 @@ fn command(fields: &mut Decoder) -> Decoded<Command> {
         1 => Command::single(TenantId(fields.varint_u32("tenant")?), Operation::Put(put(fields)?)),
         2 => {
             let tenant = TenantId(fields.varint_u32("tenant")?);
-            let (key, condition) = (fields.text("key")?, condition(fields)?);
+            let key = fields.text("key")?;
+            let condition = condition(fields)?;
             Command::single(tenant, Operation::Delete(Delete { key, condition }))
         }
         3 => Command::Sweep { limit: limit(fields)? },

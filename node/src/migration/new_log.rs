@@ -107,7 +107,8 @@ impl StagedLog {
         if let Some(purged) = old.purged() {
             write_and_wait(&wal, |done| wal.purge_through(purged, done)).map_err(&failed)?;
         }
-        let (mut batch, mut bytes) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut bytes = 0;
         let mut entries = old.entries().peekable();
         while let Some(found) = entries.next() {
             let Entry { id, payload } = found.map_err(MigrationCause::io("read the log in", &self.live))?;

@@ -53,7 +53,8 @@ impl RowScan {
         }
         let expected = old.digest()?;
         if found.as_u128() != expected {
-            let (found, expected) = (found.to_string(), format!("{expected:032x}"));
+            let found = found.to_string();
+            let expected = format!("{expected:032x}");
             return Err(StoreError::DigestMismatch { found, expected });
         }
         Ok(scan)
@@ -96,7 +97,8 @@ fn write_keyspace(
     keyspace: Keyspace,
     rows: impl Iterator<Item = Result<Row, StoreError>>,
 ) -> Result<(), StoreError> {
-    let (mut batch, mut bytes) = (Vec::new(), 0);
+    let mut batch = Vec::new();
+    let mut bytes = 0;
     for row in rows {
         let (key, value) = row?;
         bytes += key.len() + value.len() + size_of::<Row>();

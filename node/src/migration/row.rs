@@ -95,7 +95,9 @@ fn number(row: &Bytes) -> Decoded<Bytes> {
 
 /// The leader was always 0, and format 2 omits it.
 fn log_id(fields: &mut Decoder) -> Decoded<EntryId> {
-    let (term, _leader, index) = (fields.varint("term")?, fields.varint("leader")?, fields.varint("index")?);
+    let term = fields.varint("term")?;
+    let _leader = fields.varint("leader")?;
+    let index = fields.varint("index")?;
     Ok(EntryId { term, index })
 }
 
@@ -104,7 +106,8 @@ fn membership(fields: &mut Decoder) -> Decoded<Bytes> {
 }
 
 fn settings(fields: &mut Decoder) -> Decoded<Bytes> {
-    let (revision, settings) = (fields.varint("revision")?, fields.settings()?);
+    let revision = fields.varint("revision")?;
+    let settings = fields.settings()?;
     Ok(meta::encode_settings(&SettingsStatus { revision, settings }))
 }
 

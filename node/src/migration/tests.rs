@@ -34,7 +34,8 @@ struct Contents {
 
 /// Reports a small volume, which keeps the log segments small.
 fn small_volume(_: &Path) -> std::io::Result<FsSpace> {
-    let (total, free) = (64 << 20, 32 << 20);
+    let total = 64 << 20;
+    let free = 32 << 20;
     Ok(FsSpace { total, free })
 }
 

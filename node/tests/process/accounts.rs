@@ -19,7 +19,8 @@ fn call(cluster: &Cluster, index: usize, token: &str, line: &str, body: &Value) 
     } else {
         "/api/v1/tenants/acme"
     };
-    let (address, path) = (cluster.address(index, Port::Data), format!("{base}/{path}"));
+    let address = cluster.address(index, Port::Data);
+    let path = format!("{base}/{path}");
     let authorization = format!("Bearer {token}");
     let headers = [("authorization", authorization.as_str()), ("kv-timeout", LONG_DEADLINE)];
     let body = if body.is_null() { String::new() } else { body.to_string() };
@@ -112,7 +113,8 @@ fn no_password_or_token_reaches_a_log_a_dump_or_the_disk() {
         (logs.contains("token.create") && logs.matches("login failed").count() >= 2).then_some(())
     });
 
-    let (mut files, mut output) = (Vec::new(), String::new());
+    let mut files = Vec::new();
+    let mut output = String::new();
     for index in 0..3 {
         cluster.kill(index);
         read_all(&cluster.members[index].data, &mut files);

@@ -106,7 +106,8 @@ fn roles_of_kvbackup_are_added_where_the_authority_has_its_key() {
     let directory = tempfile::tempdir().expect("a directory");
     let out = directory.path();
     let id = String::from_utf8(certs(out, &[]).stdout).unwrap();
-    let (before, backup) = (read_all(out), read_all(&out.join("backup")));
+    let before = read_all(out);
+    let backup = read_all(&out.join("backup"));
     fs::remove_dir_all(out.join("transfer")).unwrap();
 
     remove(out, &["ca.key"]);

@@ -59,7 +59,8 @@ fn terminate_under_load(cluster: &mut Cluster, leader: usize) -> Vec<Result<(Str
     let mut leaving = cluster.member(leader).take_process().unwrap();
     let progress = Progress::default();
     let write = |writer: usize| {
-        let (mut writes, mut via) = (Vec::new(), writer % 3);
+        let mut writes = Vec::new();
+        let mut via = writer % 3;
         while progress.is_running() {
             // Like a load balancer, use the terminating member until it reports not ready.
             if via == leader && !cluster.members[via].is_ready() {
@@ -114,7 +115,8 @@ fn replication_is_compressed_only_above_enabled_threshold() {
             assert_eq!(cluster.value(index, "text-4").len(), VALUE_BYTES / 28 * 28, "through {index}");
         }
         let after = sent_bytes(&cluster, leader);
-        let (wire, plain) = (after.0 - before.0, after.1 - before.1);
+        let wire = after.0 - before.0;
+        let plain = after.1 - before.1;
         println!("compressAbove {threshold}: {wire} bytes sent for {plain}");
         // Only one follower, which completes the quorum, is certain to have received the values.
         assert!(plain > 5 * VALUE_BYTES as u64 * 9 / 10, "{threshold}: {plain}");
@@ -128,7 +130,8 @@ fn replication_is_compressed_only_above_enabled_threshold() {
 
 #[test]
 fn example_script_forms_a_cluster_and_restarts_a_member() {
-    let (home, base_port) = (tempfile::tempdir().unwrap(), ports::find_free(40).unwrap());
+    let home = tempfile::tempdir().unwrap();
+    let base_port = ports::find_free(40).unwrap();
     let start = |name| {
         let mut script = command(concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/standalone/member"));
         script.env("KVFLEET_DIR", home.path()).env("KVFLEET_PORT", base_port.to_string());
@@ -137,7 +140,8 @@ fn example_script_forms_a_cluster_and_restarts_a_member() {
     };
     let address = |offset| SocketAddr::from(([127, 0, 0, 1], base_port + offset));
     let [first, _second, _third] = ["a", "b", "c"].map(start);
-    let (id, directory) = (String::new(), home.path().to_owned());
+    let id = String::new();
+    let directory = home.path().to_owned();
     let acme = Tenant::load(&GroupConfig { id, directory }, "acme");
     assert!(acme.send(address(10), "PUT", "keys/greeting", b"hello").status < 300);
 

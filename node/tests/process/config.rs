@@ -140,7 +140,8 @@ fn invalid_value_error_names_the_field() {
 fn flag_overrides_variable_overrides_file() {
     let flags = ["--shard".to_owned(), "3".to_owned()];
     let shard = |file: &[_], variables: &[_], flags: &[_]| printed_value(&print_config(file, variables, flags), "shard");
-    let (file, variable) = ([("shard", "1")], [("KVNODE_SHARD", "2")]);
+    let file = [("shard", "1")];
+    let variable = [("KVNODE_SHARD", "2")];
     assert_eq!(shard(&file, &variable, &flags), "\"3\"  # flag --shard");
     assert_eq!(shard(&file, &variable, &[]), "\"2\"  # variable KVNODE_SHARD");
     assert!(shard(&file, &[], &[]).starts_with("\"1\"  # file "));

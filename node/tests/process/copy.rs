@@ -37,14 +37,18 @@ struct Stream {
 #[track_caller]
 fn parse(response: &Response) -> Stream {
     assert_eq!(response.header("content-type"), Some("application/x-ndjson"), "{}", response.text());
-    let (mut text, mut rest) = (Vec::new(), response.body.as_slice());
+    let mut text = Vec::new();
+    let mut rest = response.body.as_slice();
     while rest != b"0\r\n\r\n" {
         let line_end = rest.iter().position(|byte| *byte == b'\r').unwrap();
         let length = usize::from_str_radix(std::str::from_utf8(&rest[..line_end]).unwrap(), 16).unwrap();
         text.extend_from_slice(&rest[line_end + 2..][..length]);
         rest = &rest[line_end + length + 4..];
     }
-    let (mut begin, mut entries, mut fingerprints, mut end) = (None, BTreeMap::new(), Vec::new(), None);
+    let mut begin = None;
+    let mut entries = BTreeMap::new();
+    let mut fingerprints = Vec::new();
+    let mut end = None;
     for line in String::from_utf8(text).unwrap().lines() {
         if line.starts_with(ENTRY_PREFIX) {
             let entry: Value = serde_json::from_str(line).unwrap();
@@ -172,7 +176,8 @@ fn chain_of_increments_continues_on_every_member() {
     let mut cluster = Cluster::stable();
     let mut from = cluster.admin_until_done(0, "POST", path::COPY_TENANTS, None)["view"].clone();
     for round in 0..6 {
-        let (index, key) = (round % 3, format!("k{round}"));
+        let index = round % 3;
+        let key = format!("k{round}");
         cluster.write_until_acknowledged(&[(index + 1) % 3], &key);
         if round == 4 {
             cluster.kill(index);
@@ -193,8 +198,11 @@ fn chain_of_increments_continues_on_every_member() {
 fn each_role_reaches_only_its_routes() {
     use Role::{Backup, Member, Operator, Transfer};
     let admin = start();
-    let (everyone, readers, operator) = (&[Operator, Member, Backup, Transfer][..], &[Operator, Member][..], &[Operator][..]);
-    let (copiers, loaders) = (&[Operator, Backup, Transfer][..], &[Operator, Transfer][..]);
+    let everyone = &[Operator, Member, Backup, Transfer][..];
+    let readers = &[Operator, Member][..];
+    let operator = &[Operator][..];
+    let copiers = &[Operator, Backup, Transfer][..];
+    let loaders = &[Operator, Transfer][..];
     let matrix = [
         ("GET", path::MEMBERS, everyone),
         ("POST", path::MEMBERS, operator),

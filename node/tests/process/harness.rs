@@ -71,7 +71,8 @@ impl Cluster {
 
     /// Like [`Cluster::with_founders`], but starts no member. `acme` has no token.
     pub fn stopped(builder: ClusterBuilder, founders: usize) -> Cluster {
-        let (mut inner, acme) = (builder.build().unwrap(), Tenant::default());
+        let mut inner = builder.build().unwrap();
+        let acme = Tenant::default();
         inner.members.iter_mut().skip(founders).for_each(|member| member.is_founder = false);
         Cluster { inner, acme, written: 0 }
     }
@@ -110,7 +111,8 @@ impl Cluster {
     }
 
     pub fn try_request(&self, index: usize, method: &str, key: &str, body: &str, deadline: &str) -> io::Result<Response> {
-        let (address, path) = (self.address(index, Port::Data), format!("keys/{key}"));
+        let address = self.address(index, Port::Data);
+        let path = format!("keys/{key}");
         let headers = [("kv-timeout", deadline)];
         self.acme.request(address, method, &path, &headers, body.as_bytes())
     }

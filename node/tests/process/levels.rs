@@ -101,7 +101,8 @@ fn new_cluster_serves_the_full_api_once_ready() {
 fn dev_member_is_ready_only_after_provisioning() {
     let logs = tempfile::tempdir().expect("a directory");
     let mut member = Member::dev(logs.path(), "dev", &["--log-level", "info"]);
-    let (health, metrics) = (member.logged_address("health"), member.logged_address("metrics"));
+    let health = member.logged_address("health");
+    let metrics = member.logged_address("metrics");
     let revision = || get(metrics, "/metrics").metric("kvfleet_revision");
     eventually("readiness", || is_ready(health).then_some(()));
     let at_readiness = revision();

@@ -56,7 +56,8 @@ fn group_grows_replaces_a_member_and_shrinks() {
 
     let written = std::thread::scope(|scope| {
         let load = progress.stop_on_drop();
-        let (port, acme) = (cluster.address(0, Port::Data), cluster.acme.clone());
+        let port = cluster.address(0, Port::Data);
+        let acme = cluster.acme.clone();
         let writer = scope.spawn(move || {
             let mut written = Vec::new();
             for number in (0..).take_while(|_| progress.is_running()) {

@@ -15,10 +15,8 @@ use crate::{
 
 /// Sends a request that must succeed, with timeouts that suit a large one on a busy machine. Retries after an election.
 fn send(address: SocketAddr, tenant: &Tenant, method: &str, path: &str, body: &str) -> Response {
-    let (token, path) = (
-        format!("Bearer {}", tenant.token),
-        format!("/api/v1/tenants/{}/{path}", tenant.name),
-    );
+    let token = format!("Bearer {}", tenant.token);
+    let path = format!("/api/v1/tenants/{}/{path}", tenant.name);
     let mut headers = vec![("authorization", token.as_str()), ("kv-timeout", "60s")];
     headers.extend((!body.is_empty()).then_some(("content-type", "application/json")));
     let attempt = || {

@@ -63,7 +63,9 @@ fn member_with_damaged_log_is_quarantined_and_never_votes() {
     let write = cluster.admin(victim, "PUT", "/admin/tenants/acme", None);
     write.assert_refused(503, "quarantined");
     // A pod of another shard may have had this address before.
-    let (address, tls, other_shard) = (cluster.address(victim, Port::Admin), cluster.operator_tls(), [("kv-shard", "1")]);
+    let address = cluster.address(victim, Port::Admin);
+    let tls = cluster.operator_tls();
+    let other_shard = [("kv-shard", "1")];
     let release = admin_request_with(address, &tls, "POST", "/admin/release", &other_shard, None).expect("a response");
     assert!(release.text().contains("this member belongs to shard 0"), "{release:?}");
 

@@ -74,7 +74,8 @@ fn isolated_member_serves_stale_reads_and_reports_staleness() {
     let put = cluster.request(0, "PUT", "k?ack=all", "v");
     let first = revision(&put);
     let leader = cluster.leader();
-    let (stopped, survivor) = ((leader + 1) % 3, (leader + 2) % 3);
+    let stopped = (leader + 1) % 3;
+    let survivor = (leader + 2) % 3;
 
     cluster.kill(stopped);
     // On a busy machine the deadline may pass before the write is committed.
@@ -151,7 +152,8 @@ fn check_leader_loss(signal: &str) {
     let leaving = cluster.member(leader).take_process().unwrap();
     let progress = Progress::default();
     let send = |client: usize| {
-        let (via, mut requests) = (others[client % 2], Vec::new());
+        let via = others[client % 2];
+        let mut requests = Vec::new();
         while progress.is_running() {
             let started = Instant::now();
             let (kind, response) = match client / 2 % 3 {
@@ -221,7 +223,8 @@ fn member_without_leader_closes_its_feeds() {
     let mut cluster = Cluster::start();
     cluster.write_until_acknowledged(&[0], "before");
     assert_eq!(cluster.value(0, "before"), "before");
-    let (acme, port) = (cluster.acme.clone(), cluster.address(0, Port::Data));
+    let acme = cluster.acme.clone();
+    let port = cluster.address(0, Port::Data);
     let ndjson = [("accept", "application/x-ndjson")];
     let subscribe = || {
         let acme = acme.clone();
@@ -242,7 +245,8 @@ fn member_without_leader_closes_its_feeds() {
     let alone_since = std::time::Instant::now();
     let refused = eventually("a refused poll", || {
         // A delay only makes the member more stale.
-        let (alone, response) = (alone_since.elapsed(), poll("changes?timeout=1s"));
+        let alone = alone_since.elapsed();
+        let response = poll("changes?timeout=1s");
         assert!(
             response.status != 200 || alone.as_secs() < 30,
             "served after {alone:?} without a leader"

@@ -141,7 +141,8 @@ fn operator_release_requires_all_other_voters() {
     let not_quarantined = cluster.admin(0, "POST", "/admin/release", None);
     assert_eq!(not_quarantined.status, 409, "{not_quarantined:?}");
     let leader = cluster.leader();
-    let (victim, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let victim = (leader + 1) % 3;
+    let other = (leader + 2) % 3;
     let old = id(&cluster, victim);
     restart_damaged(&mut cluster, victim);
     cluster.wait_for_report(victim, |report| report["state"] == "Quarantined");

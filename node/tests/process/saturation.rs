@@ -53,7 +53,8 @@ fn send_load(mut stream: TcpStream, stop: &AtomicBool, received: &AtomicU64) {
 fn saturated_data_port_affects_neither_leadership_nor_health_port() {
     let cluster = Cluster::start();
     let is_stable = (0..ATTEMPTS).any(|_| {
-        let (leader, before) = (cluster.leader(), terms(&cluster));
+        let leader = cluster.leader();
+        let before = terms(&cluster);
         let slowest = saturate(&cluster, leader);
         time_limit::check("slowest /livez beside a saturated data port", slowest, Duration::from_secs(2));
         terms(&cluster) == before && cluster.leader() == leader
@@ -63,7 +64,8 @@ fn saturated_data_port_affects_neither_leadership_nor_health_port() {
 
 /// Saturates the leader's data port, and returns the highest latency of its health port.
 fn saturate(cluster: &Cluster, leader: usize) -> Duration {
-    let (stop, received) = (AtomicBool::new(false), AtomicU64::new(0));
+    let stop = AtomicBool::new(false);
+    let received = AtomicU64::new(0);
     let slowest = std::thread::scope(|scope| {
         let load = kvfleet_harness::wait::SetOnDrop(&stop);
         for _ in 0..CONNECTIONS {
@@ -126,9 +128,11 @@ fn tenant_is_throttled_without_slowing_another() {
     });
     cluster.request(0, "PUT", "other", "");
 
-    let (served, refused) = (AtomicU64::new(0), AtomicU64::new(0));
+    let served = AtomicU64::new(0);
+    let refused = AtomicU64::new(0);
     let send = |thread: u64, until: Instant, rate: u64| {
-        let (member, method) = (thread as usize % 3, if thread < 3 { "GET" } else { "PUT" });
+        let member = thread as usize % 3;
+        let method = if thread < 3 { "GET" } else { "PUT" };
         while Instant::now() < until {
             let response = greedy
                 .request(cluster.address(member, Port::Data), method, "keys/k", &[], b"")
@@ -147,7 +151,8 @@ fn tenant_is_throttled_without_slowing_another() {
         }
     };
     // Alternate between the rates, so that other load on the machine affects both.
-    let (mut baseline, mut loaded) = (Vec::new(), Vec::new());
+    let mut baseline = Vec::new();
+    let mut loaded = Vec::new();
     let started = Instant::now();
     for _ in 0..ROUNDS {
         for (rate, latencies) in [(RATE, &mut baseline), (10 * RATE, &mut loaded)] {
@@ -162,8 +167,10 @@ fn tenant_is_throttled_without_slowing_another() {
         }
     }
     let max_served = 2 * RATE + RATE * (started.elapsed().as_secs() + 1);
-    let (served, refused) = (served.into_inner(), refused.into_inner());
-    let (baseline, loaded) = (median(baseline), median(loaded));
+    let served = served.into_inner();
+    let refused = refused.into_inner();
+    let baseline = median(baseline);
+    let loaded = median(loaded);
     println!("{served} served of at most {max_served}, {refused} refused; the other tenant's baseline median: {baseline:?}");
     assert!(refused > 0 && served <= max_served, "{served} of {max_served}, {refused} refused");
     // Queueing behind the throttled tenant would cost seconds. The margin allows for noise.

@@ -71,7 +71,8 @@ impl StoredData {
         if json["config"]["limits"].get("rateLimit").is_none() {
             expected.config.limits.rate_limit = RateLimit::HIGHEST;
         }
-        let (name, path) = (expected.name.clone(), format!("tenants/{}", expected.name));
+        let path = format!("tenants/{}", expected.name);
+        let name = expected.name.clone();
         // TTLs are at most ten years, so a stored record may have expired. It must then be absent.
         let records = self.expected["records"][&name].as_array().unwrap();
         let live: Vec<&Value> = records.iter().filter(|record| !has_expired(&record["envelope"])).collect();
@@ -147,7 +148,8 @@ fn data_of_every_release_is_served_unchanged_and_writable() {
         let mut stored = StoredData::unpack(version);
         stored.assert_served();
 
-        let (tenant, data) = (stored.tenant("kinds"), stored.cluster.address(0, Port::Data));
+        let tenant = stored.tenant("kinds");
+        let data = stored.cluster.address(0, Port::Data);
         let largest = vec![7; 8 << 20];
         assert_eq!(tenant.send(data, "PUT", "keys/new", &largest).status, 201);
         stored.cluster.kill(0);

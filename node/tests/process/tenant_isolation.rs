@@ -166,7 +166,8 @@ fn unread_json_pages_use_bounded_memory() {
     pages.extend((1..64).map(|_| shard.start_request(head, 0, b"")));
     // The member builds pages until the tenant's share of memory is used up, then stops.
     let limit = before + 400 * MIB;
-    let (mut last, mut stable_polls) = (before, 0);
+    let mut last = before;
+    let mut stable_polls = 0;
     eventually("stable memory use", || {
         std::thread::sleep(Duration::from_millis(250));
         let resident = shard.proc_bytes("status", "VmRSS");
@@ -238,7 +239,9 @@ fn keys_only_scan_reads_little_and_stops_with_its_client() {
         response.json()
     };
     let before = shard.bytes_read();
-    let (mut current, mut keys, mut pages) = (page(""), 0, 1);
+    let mut current = page("");
+    let mut keys = 0;
+    let mut pages = 1;
     let read = shard.bytes_read() - before;
     println!("a page of keys over {VALUES} values of 1 MiB has read {} KiB", read >> 10);
     assert!(read < 24 * MIB, "{} MiB", read / MIB);

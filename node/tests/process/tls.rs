@@ -90,8 +90,11 @@ struct Load {
 impl Load {
     /// Adds a client that opens a new connection after `rounds` writes.
     fn add(&mut self, address: SocketAddr, token: &str, tls: Option<Arc<ClientConfig>>, rounds: usize) {
-        let (stop, token, progress) = (Arc::clone(&self.stop), token.to_owned(), Arc::new(AtomicUsize::new(0)));
-        let (counter, path) = (Arc::clone(&progress), format!("/api/v1/tenants/acme/keys/{}", fastrand::u64(..)));
+        let stop = Arc::clone(&self.stop);
+        let token = token.to_owned();
+        let progress = Arc::new(AtomicUsize::new(0));
+        let counter = Arc::clone(&progress);
+        let path = format!("/api/v1/tenants/acme/keys/{}", fastrand::u64(..));
         let task = tokio::spawn(async move {
             let request = |method| tls_client::request(method, &path, &token).header("kv-timeout", http::LONG_DEADLINE);
             loop {
@@ -141,7 +144,9 @@ impl Load {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_request_fails_while_tls_is_introduced_and_the_certificate_is_replaced() {
     let cluster = Cluster::stable();
-    let (token, mut plain, mut encrypted) = (&cluster.acme.token, Load::default(), Load::default());
+    let token = &cluster.acme.token;
+    let mut plain = Load::default();
+    let mut encrypted = Load::default();
     for (index, rounds) in [(0, usize::MAX), (1, 2), (2, usize::MAX)] {
         plain.add(cluster.address(index, Port::Data), token, None, rounds);
     }
@@ -323,7 +328,8 @@ async fn draining_member_sends_goaway_and_finishes_open_streams() {
         panic!("no HTTP/2");
     };
     let (chunks, body) = futures::channel::mpsc::unbounded::<std::io::Result<Bytes>>();
-    let (mut uploader, mut reader) = (Connection::Http2(sender.clone()), Connection::Http2(sender));
+    let mut uploader = Connection::Http2(sender.clone());
+    let mut reader = Connection::Http2(sender);
     let mut upload = Box::pin(uploader.fetch(request("PUT"), Body::from_stream(body)));
     // The upload starts first, so the member has received it when it responds to the read.
     assert!(futures::poll!(upload.as_mut()).is_pending());

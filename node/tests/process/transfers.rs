@@ -71,7 +71,8 @@ fn assert_ok(response: &Response) {
 fn restore_through_a_follower_holds_on_every_member_and_after_restarts() {
     let mut cluster = Cluster::start();
     let leader = cluster.leader();
-    let (follower, paused) = ((leader + 1) % 3, (leader + 2) % 3);
+    let follower = (leader + 1) % 3;
+    let paused = (leader + 2) % 3;
     let transfers = Transfers(cluster.address(follower, Port::Admin), cluster.operator_tls());
     let mut admin = cluster.acme.clone();
     admin.token = eventually("the admin grant's token", || cluster.group.grant_token("acme", "admin").ok());
@@ -165,7 +166,8 @@ fn loaded_export_exports_the_same_lines() {
             .collect::<Vec<_>>()
             .join("\n")
     };
-    let (exported, storage_id) = (export(), transfers.stage("demo"));
+    let exported = export();
+    let storage_id = transfers.stage("demo");
     assert_eq!(transfers.load(storage_id, &exported).json(), json!({"entries": 7}));
     assert_ok(&admin.demo.request(admin.data, "DELETE", "keys/k0", &[], b"").unwrap());
     let status = admin.operator("GET", "/admin/tenants/demo", None);
@@ -176,7 +178,8 @@ fn loaded_export_exports_the_same_lines() {
 #[test]
 fn largest_records_are_loaded_regardless_of_the_tenant_limits() {
     let admin = start_with(&[]);
-    let (transfers, limit) = (Transfers::of(&admin), 8 << 20);
+    let transfers = Transfers::of(&admin);
+    let limit = 8 << 20;
     let storage_id = transfers.stage("demo");
     let string = format!("\"{}\"", "\\u0001".repeat(limit));
     // The most elements, with nearly 8 MiB of text and nearly 12 MiB of JSON.
@@ -248,7 +251,8 @@ fn invalid_requests_are_refused_and_load_nothing() {
     });
     full.assert_problem(507, "/bytes");
 
-    let (storage_id, line) = (transfers.stage("demo"), envelope("k", "string", "\"v\""));
+    let storage_id = transfers.stage("demo");
+    let line = envelope("k", "string", "\"v\"");
     transfers.send("load", line.as_bytes()).assert_problem(400, "storageId");
     transfers.load(storage_id + 1, &line).assert_problem(409, "/storageId");
     let bad = transfers.load(storage_id, &format!("{line}{}", envelope("n", "counter", "\"x\"")));

@@ -16,7 +16,8 @@ fn kill_before_the_commit_loses_neither_records_nor_history() {
             .tenants("  - name: acme\n  - name: quiet\n")
             .flags(&["--history-bytes=1Mi"]),
     );
-    let (quiet, large) = (Tenant::load(&cluster.group, "quiet"), "v".repeat(70_000));
+    let quiet = Tenant::load(&cluster.group, "quiet");
+    let large = "v".repeat(70_000);
     let mut keys = Vec::new();
     // The commit may win the race, so repeat until it has lost.
     eventually("a kill before the commit", || {

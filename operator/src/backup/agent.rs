@@ -183,7 +183,8 @@ async fn ensure_filled(context: &Context, namespace: &str, is_relevant: impl Fn(
 /// # Errors
 /// [`Error::Halted`] while Velero fills a volume through the agent's pod.
 pub async fn remove(context: &Context, backup: &KvBackup) -> Result<(), Error> {
-    let (namespace, name) = (backup.namespace().unwrap_or_default(), deployment_name(backup));
+    let namespace = backup.namespace().unwrap_or_default();
+    let name = deployment_name(backup);
     let caches = context.caches.workloads(&namespace);
     if caches.is_none_or(|caches| caches.deployments.get(&(namespace.clone(), name.clone())).is_none()) {
         return Ok(());
@@ -227,7 +228,9 @@ mod tests {
     #[test]
     fn each_request_for_a_full_copy_gives_the_agent_another_argument() {
         let [first, second] = ["first", "second"].map(|request| {
-            let (mut backup, cluster, config) = (backup(BUCKET), cluster(""), config());
+            let mut backup = backup(BUCKET);
+            let cluster = cluster("");
+            let config = config();
             backup
                 .annotations_mut()
                 .insert(ANNOTATION_FULL_REQUESTED.to_owned(), request.to_owned());
@@ -246,7 +249,8 @@ mod tests {
         let backup = backup(&format!(
             "{BUCKET}, encryption: {{recipients: [\"age1x\\r\\n\"], identitySecret: key}}"
         ));
-        let (cluster, config) = (cluster(""), config());
+        let cluster = cluster("");
+        let config = config();
         let agent = Agent::build(&validate(&backup).unwrap(), &cluster, &[], &config).unwrap();
         let text = serde_yaml::to_string(&agent.deployment).unwrap();
         assert!(!text.contains("identity"));

@@ -119,7 +119,8 @@ pub fn time(at: Timestamp) -> Time {
 
 /// Writes the status, and fails with a conflict if the KvBackup has changed since it was cached.
 pub async fn write(context: &Context, backup: &KvBackup, status: &KvBackupStatus) -> Result<(), Error> {
-    let (namespace, name) = (backup.namespace().unwrap_or_default(), backup.name_any());
+    let namespace = backup.namespace().unwrap_or_default();
+    let name = backup.name_any();
     let patch = json!({
         "apiVersion": format!("{GROUP}/{VERSION}"),
         "kind": "KvBackup",
@@ -187,7 +188,8 @@ mod tests {
 
     #[test]
     fn facts_are_dropped_with_their_repository_or_cluster() {
-        let (mut backup, mut cluster) = (backup(BUCKET), cluster(""));
+        let mut backup = backup(BUCKET);
+        let mut cluster = cluster("");
         backup.status = Some(KvBackupStatus {
             last_full: Some(Time(Timestamp::UNIX_EPOCH)),
             ..baseline(&backup, Some(&cluster))

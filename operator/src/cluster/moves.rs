@@ -106,7 +106,8 @@ impl Moves {
         shards: &[&Observed],
         access: Option<&AccessState>,
     ) -> Option<Poll> {
-        let (recorded, kept) = (&status.moves, kept_count(cluster, status, shards.last()?.shard + 1));
+        let recorded = &status.moves;
+        let kept = kept_count(cluster, status, shards.last()?.shard + 1);
         let has_surplus = shards.len() > kept as usize;
         self.is_restored |= shards.len() > 1 && shards.iter().any(|observed| claims::awaits_adoption(observed));
         // The status that shows all shards as available must list the moves, or a tenant that is only staged would be created empty.
@@ -162,13 +163,16 @@ impl Moves {
             && let Err(error) = job.remove(context, cluster).await
         {
             // The entries stay, so that the deletion is repeated.
-            (plan.listed, plan.steps, self.problem) = (recorded.clone(), Vec::new(), Some(chain(&error)));
+            plan.listed = recorded.clone();
+            plan.steps = Vec::new();
+            self.problem = Some(chain(&error));
             self.is_restored |= is_search_due;
         }
         let is_silent = |observed: &&Observed| reports.of(observed.shard).err() == Some(Blocker::unavailable(observed.shard));
         let is_incomplete = plan.waiting.is_none() || (shards.iter().any(is_silent) && !cluster.spec.maintenance.hibernated);
         self.is_unsettled = has_surplus || is_incomplete || !plan.listed.is_empty();
-        (self.commits, self.waiting) = (reports.commits, plan.waiting.unwrap_or(self.waiting));
+        self.commits = reports.commits;
+        self.waiting = plan.waiting.unwrap_or(self.waiting);
         Some(Poll {
             removed: self.remove_if_due(context, shards.last()?, &plan.empty).await,
             // The Job's certificate follows status, so it exists from the second poll on.

@@ -159,7 +159,9 @@ fn change_members(input: &PlanInput) -> Option<MemberChange> {
 }
 
 fn pending(input: &PlanInput) -> Step {
-    let (blank, in_group, undetermined) = (input.blank(), input.in_group(), input.undetermined());
+    let blank = input.blank();
+    let in_group = input.in_group();
+    let undetermined = input.undetermined();
     if input.has_quorum(&in_group) {
         // The KvCluster was recreated: its status is lost, but the data remains.
         return Step::MarkFormed;

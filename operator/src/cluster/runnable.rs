@@ -26,7 +26,8 @@ pub fn check(spec: &KvClusterSpec) -> Result<(), Error> {
         let problem = format!("{problem}. The change is not rolled out");
         Err(Error::InvalidSpec { field, problem })
     };
-    let (requests, limits) = (&spec.resources.requests, &spec.resources.limits);
+    let requests = &spec.resources.requests;
+    let limits = &spec.resources.limits;
     let min_limit = (MIN_LIMIT_MIB << 20) as f64;
     for (field, name) in [
         ("resources.limits.memory", "memory"),

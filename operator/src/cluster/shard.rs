@@ -56,7 +56,8 @@ pub fn widen(mut whole: KvClusterStatus, mut narrowed: KvClusterStatus) -> KvClu
     if let Some(mut own) = narrowed.shards.pop() {
         if let Some(position) = shards.iter().position(|shard| shard.index == index) {
             let before = shards.remove(position);
-            (own.conditions, own.tenants) = (before.conditions, before.tenants);
+            own.conditions = before.conditions;
+            own.tenants = before.tenants;
         }
         shards.push(own);
         shards.sort_by_key(|shard| shard.index);

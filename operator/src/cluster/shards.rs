@@ -99,7 +99,8 @@ impl Shards {
             first.status.initial_restore = initial_restore::status(first, &restores);
             first.status.initial_restore.clone()
         });
-        let (mut results, mut parts) = (Vec::new(), Vec::new());
+        let mut results = Vec::new();
+        let mut parts = Vec::new();
         let mut rolling = None;
         for (observed, state) in shards.into_iter().zip(&mut self.states) {
             state.written.clone_from(&self.written);

@@ -121,7 +121,8 @@ pub struct Decision {
 
 impl SimStatefulSet {
     pub fn of(set: &StatefulSet) -> Self {
-        let (spec, info) = (set.spec.as_ref(), StatefulSetInfo::of(set));
+        let spec = set.spec.as_ref();
+        let info = StatefulSetInfo::of(set);
         SimStatefulSet {
             image: info.image.clone(),
             info,

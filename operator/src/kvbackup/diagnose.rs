@@ -11,7 +11,8 @@ use crate::{
 
 /// Returns the reason why the pod does not run, if one is known. It lists events if the pod's status shows none, as for a missing Secret.
 pub async fn pod(context: &Context, pod: &Pod) -> Option<String> {
-    let (namespace, name) = (pod.namespace().unwrap_or_default(), pod.name_any());
+    let namespace = pod.namespace().unwrap_or_default();
+    let name = pod.name_any();
     let cause = match state(pod) {
         PodState::Running => None,
         PodState::Blocked(cause) => Some(cause),
@@ -25,7 +26,8 @@ pub async fn job(context: &Context, job: &Job, last_pod: Option<&Pod>) -> Option
     if let Some(last_pod) = last_pod {
         return pod(context, last_pod).await;
     }
-    let (namespace, name) = (job.namespace().unwrap_or_default(), job.name_any());
+    let namespace = job.namespace().unwrap_or_default();
+    let name = job.name_any();
     let warning = latest_warning(context, &namespace, "Job", &name, job.metadata.uid.as_deref()).await;
     warning.map(|warning| truncated(&format!("Job {name}: {warning}")))
 }

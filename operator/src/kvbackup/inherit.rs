@@ -8,7 +8,8 @@ use crate::cluster::objects::{placement, pod::shared_spec};
 
 /// Returns the pod's spec, without containers and volumes.
 pub fn spec(workload: &Workload, image: &str) -> PodSpec {
-    let (settings, config) = (&workload.settings, workload.config);
+    let settings = &workload.settings;
+    let config = workload.config;
     let mut pod = shared_spec(&workload.cluster.spec, &workload.cluster_names(), &config.node_image_pull_secrets);
     // The namespace's default account may have the cloud identity, or the pull secret of the image.
     let has_identity = bucket::of(workload.repository).is_some_and(|bucket| bucket.workload_identity);

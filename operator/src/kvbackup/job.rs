@@ -159,7 +159,8 @@ fn require_node(pod: &mut PodSpec, node: String) {
 
 /// Creates the Job unless one with its name exists. A Job's template is immutable, so it is never updated.
 pub async fn create(context: &Context, job: &Job) -> Result<(), Error> {
-    let (namespace, name) = (job.namespace().unwrap_or_default(), job.name_any());
+    let namespace = job.namespace().unwrap_or_default();
+    let name = job.name_any();
     let parameters = PostParams {
         field_manager: Some(MANAGER.to_owned()),
         dry_run: false,
@@ -181,7 +182,8 @@ pub async fn delete_pod(context: &Context, pod: &Pod) -> Result<(), Error> {
         return Ok(());
     }
 
-    let (namespace, name) = (pod.namespace().unwrap_or_default(), pod.name_any());
+    let namespace = pod.namespace().unwrap_or_default();
+    let name = pod.name_any();
     let parameters = DeleteParams::default().preconditions(Preconditions {
         uid: pod.uid(),
         resource_version: None,
@@ -196,7 +198,8 @@ pub async fn delete_pod(context: &Context, pod: &Pod) -> Result<(), Error> {
 
 /// Deletes the Job and its pods, unless it is gone or has been replaced.
 pub async fn delete(context: &Context, job: &Job) -> Result<(), Error> {
-    let (namespace, name) = (job.namespace().unwrap_or_default(), job.name_any());
+    let namespace = job.namespace().unwrap_or_default();
+    let name = job.name_any();
     let parameters = DeleteParams::background().preconditions(Preconditions {
         uid: job.uid(),
         resource_version: None,

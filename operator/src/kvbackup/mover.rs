@@ -193,7 +193,8 @@ async fn run(context: &Context, cluster: &KvCluster) -> Result<MoverStatus, Erro
     match polled {
         Ok(mut status) => {
             for blocked in &mut status.blocked {
-                (blocked.reason, blocked.message) = (outcome::truncated(&blocked.reason), outcome::truncated(&blocked.message));
+                blocked.reason = outcome::truncated(&blocked.reason);
+                blocked.message = outcome::truncated(&blocked.message);
             }
             Ok(status)
         }
@@ -217,7 +218,9 @@ mod tests {
 
     #[test]
     fn job_reaches_only_members_and_outlasts_a_change_of_shards() {
-        let (config, two, three) = (config(), cluster("shards: 2"), cluster("shards: 3"));
+        let config = config();
+        let two = cluster("shards: 2");
+        let three = cluster("shards: 3");
         let [two, three] = [&two, &three].map(|cluster| workload(cluster, &config).unwrap());
         let job = build(&two).unwrap();
         assert_eq!(job, build(&three).unwrap());

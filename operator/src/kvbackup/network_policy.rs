@@ -49,7 +49,8 @@ pub async fn apply(context: &Context, workload: &Workload<'_>) -> Result<(), Err
     if let Some(policy) = build(workload) {
         return apply::apply(context, policy).await;
     }
-    let (namespace, name) = (workload.namespace(), workload.policy_name());
+    let namespace = workload.namespace();
+    let name = workload.policy_name();
     let caches = context.caches.workloads(&namespace);
     if caches.is_none_or(|caches| caches.network_policies.get(&(namespace.clone(), name.clone())).is_none()) {
         return Ok(());

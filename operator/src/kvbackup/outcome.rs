@@ -62,7 +62,8 @@ pub fn outcome(job: &Job, pods: &[Arc<Pod>]) -> Option<JobOutcome> {
 
 /// Ignores the exit codes of other containers, which can fail a Job whose work is done.
 fn of_exit(pod: &Pod) -> Option<JobOutcome> {
-    let (exit, report) = (termination(pod)?, report(pod));
+    let exit = termination(pod)?;
+    let report = report(pod);
     let reported = report.as_ref().and_then(|report| report.failures.first()).cloned();
     Some(JobOutcome {
         time: exit.finished_at.clone(),

@@ -47,7 +47,8 @@ struct Inputs {
 /// # Errors
 /// See [`Workload::image`].
 pub fn template(workload: &Workload, flags: Vec<String>) -> Result<PodTemplateSpec, Error> {
-    let (cluster, image) = (&workload.cluster.spec, workload.image()?);
+    let cluster = &workload.cluster.spec;
+    let image = workload.image()?;
     let mut inputs = Inputs::of(workload);
     inputs.args.extend(flags);
     let container = Container {
@@ -157,7 +158,8 @@ impl Inputs {
             inputs.mount("identity", IDENTITY_DIR, secret_volume(workload, secret, &[IDENTITY_KEY]), None);
         }
         if let Some(secret) = &workload.certificate_secret {
-            let (service, namespace) = (workload.cluster_names().peers_service(), workload.namespace());
+            let service = workload.cluster_names().peers_service();
+            let namespace = workload.namespace();
             inputs.flag("member", &format!("{service}.{namespace}.svc:{PORT_ADMIN}"));
             // A surplus shard has tenants until it is removed.
             let running = workload.cluster.status.as_ref().map_or(0, |status| status.shards.len());

@@ -151,7 +151,8 @@ impl Bounds {
         // A limit of 0 means none.
         let number = |amounts: &Amounts| amount(&json!(amounts.get(name)?)).filter(|number| *number > 0.0);
         let read = |amounts: &Amounts| number(amounts).map(|number| if name == CPU { number * 1_000.0 } else { number }.round());
-        let (members, ranges) = (&workload.cluster.spec.resources, || workload.limit_ranges.iter());
+        let members = &workload.cluster.spec.resources;
+        let ranges = || workload.limit_ranges.iter();
         let default_limit = ranges().find_map(|range| read(range.default.as_ref()?));
         let member_limit = read(&members.limits).or(default_limit);
         let of_pods = ranges().filter(|range| range.type_ == "Pod");

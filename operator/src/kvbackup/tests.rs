@@ -16,7 +16,9 @@ use super::{
 use crate::cluster::fixtures::config;
 
 fn template(spec: &str, flags: &[&str]) -> Result<Value, String> {
-    let (backup, cluster, config) = (backup(spec), cluster(""), config());
+    let backup = backup(spec);
+    let cluster = cluster("");
+    let config = config();
     let flags = flags.iter().map(ToString::to_string).collect();
     let built = pod::template(&workload(Component::Restore, &backup, &cluster, &config), flags);
     built.map(|built| json!(built)).map_err(|error| error.to_string())
@@ -88,7 +90,9 @@ fn foreign_image_gets_no_volume() {
 #[test]
 fn egress_is_open_only_while_unset() {
     let egress = |cluster_spec, pod| {
-        let (backup, cluster, config) = (backup(&format!("{BUCKET}, pod: {pod}")), cluster(cluster_spec), config());
+        let backup = backup(&format!("{BUCKET}, pod: {pod}"));
+        let cluster = cluster(cluster_spec);
+        let config = config();
         let policy = network_policy::build(&workload(Component::Backup, &backup, &cluster, &config));
         policy.map(|policy| json!(policy)["spec"]["egress"].as_array().unwrap().contains(&json!({})))
     };
@@ -126,14 +130,17 @@ fn outcome_is_read_from_the_termination_message() {
 
 #[test]
 fn job_follows_the_live_agent_until_its_pod_starts() {
-    let (backup, cluster, config) = (backup("repository: {volume: {claimName: c}}"), cluster(""), config());
+    let backup = backup("repository: {volume: {claimName: c}}");
+    let cluster = cluster("");
+    let config = config();
     let agent = |node: &str, phase: &str, deleted: Option<&str>| -> Arc<Pod> {
         let metadata = json!({ "labels": Component::Backup.selector("prod", "daily"), "deletionTimestamp": deleted });
         let volume = json!({ "name": "repository", "persistentVolumeClaim": { "claimName": "c" } });
         let spec = json!({ "nodeName": node, "containers": [], "volumes": [volume] });
         Arc::new(serde_json::from_value(json!({ "metadata": metadata, "spec": spec, "status": { "phase": phase } })).unwrap())
     };
-    let (pending, running) = (agent("c", "Pending", None), agent("c", "Running", None));
+    let pending = agent("c", "Pending", None);
+    let running = agent("c", "Running", None);
     let pods = [
         agent("a", "Failed", None),
         agent("b", "Running", Some("2026-01-01T00:00:00Z")),
@@ -219,7 +226,8 @@ fn every_pod_inherits_the_platform_settings_of_the_members() {
             pod["spec"]["affinity"],
             json!({ "nodeAffinity": members["affinity"]["nodeAffinity"] })
         );
-        let (labels, annotations) = (&pod["metadata"]["labels"], pod["metadata"]["annotations"].as_object().unwrap());
+        let labels = &pod["metadata"]["labels"];
+        let annotations = pod["metadata"]["annotations"].as_object().unwrap();
         assert!(labels["team"] == "a" && labels["app.kubernetes.io/name"] == "kvbackup", "{labels}");
         let inherited: Vec<_> = annotations.keys().filter(|key| !key.starts_with("kvfleet.dev/")).collect();
         assert_eq!(inherited, ["container.apparmor.security.beta.kubernetes.io/kvbackup", "owner"]);
@@ -278,7 +286,8 @@ fn resources_fit_a_limit_range_that_the_members_fit() {
         (Drill, "256Mi", "type: Pod, max: {memory: 8Gi}", "", "64Mi of 512Mi, 256Mi of 256Mi"),
     ] {
         let backup = backup(&format!("{BUCKET}, pod: {{resources: {{{own}}}}}"));
-        let (cluster, config) = (cluster(&format!("resources: {{limits: {{memory: '{member}'}}}}")), config());
+        let cluster = cluster(&format!("resources: {{limits: {{memory: '{member}'}}}}"));
+        let config = config();
         let workload = Workload {
             limit_ranges: &[serde_yaml::from_str(&format!("{{{range}}}")).unwrap()],
             ..workload(component, &backup, &cluster, &config)
@@ -330,7 +339,8 @@ fn memory_limit_of_a_restore_covers_a_load_on_every_shard() {
         (3, "512Mi", "type: Container, default: {memory: 256Mi}", "320Mi"),
         (16, "512Mi", "type: Container, max: {memory: 600Mi}", "600Mi"),
     ] {
-        let (backup, config) = (backup(BUCKET), config());
+        let backup = backup(BUCKET);
+        let config = config();
         let cluster = cluster(&format!("shards: {shards}, resources: {{limits: {{memory: {member}}}}}"));
         let workload = Workload {
             limit_ranges: &[serde_yaml::from_str(&format!("{{{range}}}")).unwrap()],

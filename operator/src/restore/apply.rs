@@ -106,7 +106,8 @@ async fn finish_promotion(context: &Context, observed: &Observed, result: Box<Jo
 /// Creates the Job in place of a failed one, unless a Job of another restore of the cluster is unfinished.
 async fn start(context: &Context, observed: &Observed, validated: &Validated<'_>) -> Result<Outcome, Error> {
     let restore = &*observed.restore;
-    let ((namespace, name), workload) = (key(restore), &validated.workload);
+    let (namespace, name) = key(restore);
+    let workload = &validated.workload;
     // A stale KvRestore may since have completed or been refused.
     let live = Api::<KvRestore>::namespaced(context.client.clone(), &namespace)
         .get_metadata_opt(&name)
@@ -129,7 +130,8 @@ async fn start(context: &Context, observed: &Observed, validated: &Validated<'_>
         );
         return Ok(Outcome::Blocked(Blocker::waiting(message)));
     }
-    let (name, started) = (job_name(restore), Outcome::Started(validated.cluster_id.to_owned()));
+    let name = job_name(restore);
+    let started = Outcome::Started(validated.cluster_id.to_owned());
     let existing = api.get_opt(&name).await;
     match existing.map_err(Error::kubernetes(format!("read Job {namespace}/{name}")))? {
         None => {}

@@ -74,7 +74,8 @@ pub fn is_confirmed(restore: &KvRestore) -> bool {
 /// Explains how to confirm a restore after this number of failures.
 pub fn remedy(restore: &KvRestore, failed_attempts: u32) -> String {
     let namespace = restore.namespace().unwrap_or_default();
-    let (name, token) = (restore.name_any(), token(restore, failed_attempts));
+    let name = restore.name_any();
+    let token = token(restore, failed_attempts);
     format!(
         "To keep the current records, delete this KvRestore. To replace them, run `kubectl annotate --overwrite -n {namespace} kvrestore \
          {name} {ANNOTATION_CONFIRM}={token}`"

@@ -88,7 +88,8 @@ fn flags(restore: &KvRestore, validated: &Validated) -> Vec<String> {
 /// Hashes the name and the fields that decide the result. The members remember the id, so it must be the same in every release: another
 /// one would repeat a completed restore that is applied again. It omits `standby`, because a promotion continues the same transfer.
 pub fn transfer_id(restore: &KvRestore) -> String {
-    let (spec, from) = (&restore.spec, &restore.spec.from);
+    let spec = &restore.spec;
+    let from = &restore.spec.from;
     let source = (
         &from.backup_ref,
         from.repository.as_ref().map(ToString::to_string),
@@ -132,10 +133,8 @@ mod tests {
             let observed = observed(spec);
             json!(build(&observed.restore, &validate(&observed, &config()).unwrap(), None).unwrap()).to_string()
         };
-        let (implied, chosen) = (
-            job(FROM_BACKUP),
-            job(&format!("from: {{backupRef: daily, clusterId: {ID}, writer: w}}")),
-        );
+        let implied = job(FROM_BACKUP);
+        let chosen = job(&format!("from: {{backupRef: daily, clusterId: {ID}, writer: w}}"));
         assert!(implied.contains(IMPLIED_CLUSTER_VARIABLE) && implied.contains(r#"PREFERRED_WRITER","value":"backup-uid""#));
         assert!(!chosen.contains(IMPLIED_CLUSTER_VARIABLE) && chosen.contains("--writer=w"));
     }

@@ -97,7 +97,8 @@ impl StandbyMetrics {
 
 impl Collector for StandbyMetrics {
     fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
-        let (standbys, now) = (self.standbys(), Timestamp::now());
+        let standbys = self.standbys();
+        let now = Timestamp::now();
         if standbys.is_empty() {
             return Ok(());
         }

@@ -159,7 +159,9 @@ pub fn is_own(restore: &KvRestore, job: &Job) -> bool {
 
 /// Returns `None` until the caches have synced.
 pub async fn observe(context: &Context, restore: &Arc<KvRestore>, orphans: &Orphans, claim: Claim) -> Result<Option<Observed>, Error> {
-    let (caches, spec, (namespace, _)) = (&context.caches, &restore.spec, key(&**restore));
+    let caches = &context.caches;
+    let spec = &restore.spec;
+    let (namespace, _) = key(&**restore);
     let named = |name: &str| (namespace.clone(), name.to_owned());
     let cluster = named(&spec.cluster_ref.name);
     let (Some(workloads), Some(restores)) = (caches.workloads(&namespace), caches.restores_of(&cluster)) else {
@@ -225,7 +227,8 @@ impl ProgressPoller {
     /// Returns the pod's report, which is at most [`POLL_INTERVAL`] old.
     pub async fn get(&mut self, pod: &Pod) -> Result<RestoreStatus, PollError> {
         if self.pod_uid != pod.metadata.uid {
-            (self.pod_uid, self.last) = (pod.uid(), None);
+            self.pod_uid = pod.uid();
+            self.last = None;
         }
         if let Some((_, result)) = self.last.as_ref().filter(|(time, _)| time.elapsed() < POLL_INTERVAL) {
             return result.clone();

@@ -216,7 +216,8 @@ mod tests {
     /// A restore without a Job, whose last attempt has just failed.
     fn failed(reasons: &[&str], count: u32) -> Observed {
         let mut observed = observed(FROM_BACKUP);
-        let (time, hash) = (observed.now.to_string(), validate(&observed, &config()).unwrap().inputs_hash);
+        let time = observed.now.to_string();
+        let hash = validate(&observed, &config()).unwrap().inputs_hash;
         let failures: Vec<_> = reasons.iter().map(|reason| json!({"reason": reason, "message": "m"})).collect();
         let ready = json!({"type": "Ready", "status": "False", "reason": reasons.last(), "message": "", "lastTransitionTime": time});
         let attempts = json!({"count": count, "lastTime": time, "inputsHash": hash});
@@ -258,7 +259,8 @@ mod tests {
             ("first", "Damaged", "start"),
             ("zzz", "AccessDenied", "start"),
         ] {
-            let (mut observed, mut other) = (observed(FROM_BACKUP), failed(&[reason], 1).restore);
+            let mut observed = observed(FROM_BACKUP);
+            let mut other = failed(&[reason], 1).restore;
             Arc::make_mut(&mut other).metadata.name = Some(name.to_owned());
             observed.restores = vec![observed.restore.clone(), other];
             assert!(next(&observed).starts_with(expected), "{name} {reason}");

@@ -35,7 +35,8 @@ fn following() -> Observed {
     job.metadata.uid = Some("j".to_owned());
     let owner = json!({"apiVersion": "batch/v1", "kind": "Job", "name": job.name_any(), "uid": "j", "controller": true});
     let pod = json!({"metadata": {"ownerReferences": [owner]}, "status": {"phase": "Running"}});
-    (observed.job, observed.pods) = (Some(Arc::new(job)), vec![Arc::new(serde_json::from_value(pod).unwrap())]);
+    observed.job = Some(Arc::new(job));
+    observed.pods = vec![Arc::new(serde_json::from_value(pod).unwrap())];
     assert_eq!(
         poll(&mut observed, &[Some(5)], &json!({})),
         "Ready=False/Following Current=True/UpToDate"
@@ -205,7 +206,8 @@ fn standby_without_a_report_is_not_current_and_keeps_its_points() {
 
 #[test]
 fn status_of_a_standby_is_bounded_in_size_and_rate() {
-    let (mut observed, mut lags) = (following(), vec![Some(1); 500]);
+    let mut observed = following();
+    let mut lags = vec![Some(1); 500];
     let before = observed.status();
     lags[499] = Some(60);
     observed.now += Duration::from_secs(14);

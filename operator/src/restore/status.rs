@@ -65,7 +65,9 @@ pub enum Outcome {
 
 /// Writes the status if it has changed, and publishes an event for a new reason.
 pub async fn report(context: &Context, observed: &Observed, outcome: Outcome) -> Result<(), Error> {
-    let (restore, old, new) = (&*observed.restore, observed.status(), compose(observed, outcome));
+    let restore = &*observed.restore;
+    let old = observed.status();
+    let new = compose(observed, outcome);
     if new == old {
         return Ok(());
     }
@@ -104,7 +106,8 @@ pub async fn report(context: &Context, observed: &Observed, outcome: Outcome) ->
 }
 
 pub fn compose(observed: &Observed, outcome: Outcome) -> KvRestoreStatus {
-    let (mut status, job) = (observed.status(), job_name(&observed.restore));
+    let mut status = observed.status();
+    let job = job_name(&observed.restore);
     // The stored time has whole seconds.
     let now = Time(Timestamp::from_second(observed.now.as_second()).unwrap_or(observed.now));
     status.consent = consent::current(observed);
@@ -119,7 +122,8 @@ pub fn compose(observed: &Observed, outcome: Outcome) -> KvRestoreStatus {
             .and_then(|cluster| cluster.status.as_ref()?.cluster_id.clone());
     }
     let starting = format!("the Job {job} is starting");
-    let (mode, mut current) = (observed.restore.spec.standby, None);
+    let mode = observed.restore.spec.standby;
+    let mut current = None;
     if mode.is_some() && !matches!(outcome, Outcome::Promoted { .. }) {
         standby::forget_outdated(&mut status, observed);
     }
@@ -225,8 +229,10 @@ fn set_progress(status: &mut KvRestoreStatus, report: &RestoreStatus) {
     }
     // The schema's integers are signed.
     let count = |count: u64| Some(count.min(i64::MAX.unsigned_abs()));
-    (status.total, status.restored) = (count(report.total), count(report.restored));
-    (status.records, status.expired) = (count(report.records), count(report.expired));
+    status.total = count(report.total);
+    status.restored = count(report.restored);
+    status.records = count(report.records);
+    status.expired = count(report.expired);
     let second = report.oldest_point_ms.and_then(|time| i64::try_from(time / 1_000).ok());
     status.oldest_point = second.and_then(|second| Timestamp::from_second(second).ok()).map(Time);
 }
@@ -236,7 +242,10 @@ fn set_result(status: &mut KvRestoreStatus, JobOutcome { report, failure, .. }: 
         Some(report) => set_progress(status, report),
         // The last polled numbers are too low.
         None if failure.is_none() => {
-            (status.restored, status.records, status.expired, status.oldest_point) = (status.total, None, None, None)
+            status.restored = status.total;
+            status.records = None;
+            status.expired = None;
+            status.oldest_point = None;
         }
         None => {}
     }
@@ -314,7 +323,8 @@ mod tests {
                        TenantNotEmpty OtherOwner TargetNotFound WrongKey Damaged InsufficientSpace InvalidArgument Internal";
         for reason in reasons.split_whitespace() {
             let report: RestoreStatus = serde_json::from_value(json!({"failures": [{"reason": reason, "message": "m"}]})).unwrap();
-            let (is_transient, observed) = (report.failures[0].reason.is_transient(), observed(FROM_BACKUP));
+            let is_transient = report.failures[0].reason.is_transient();
+            let observed = observed(FROM_BACKUP);
             let mut restore = KvRestore::clone(&observed.restore);
             let status = restore.status.insert(compose(&observed, ended(Some(report))));
             assert_eq!(

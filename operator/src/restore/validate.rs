@@ -157,7 +157,8 @@ pub fn is_repeated_promotion(observed: &Observed) -> bool {
 }
 
 fn check_standby(observed: &Observed, cluster: &KvCluster, cluster_id: &str) -> Result<(), Blocker> {
-    let (name, own) = (cluster.name_any(), observed.restore.name_any());
+    let name = cluster.name_any();
+    let own = observed.restore.name_any();
     let message = if observed.restore.spec.from.cluster_id.as_deref().map(normalized).as_deref() == Some(cluster_id) {
         format!("from.clusterId is the id of the KvCluster {name} itself: create the KvRestore again with status.clusterId of the primary")
     } else if observed.is_standby() {
@@ -188,7 +189,8 @@ fn check_running(cluster: &KvCluster) -> Result<(), Blocker> {
 
 /// Requires every shard, because any of them may hold a target tenant.
 fn check_serving(cluster: &KvCluster, level: u32) -> Result<(), Blocker> {
-    let (name, status) = (cluster.name_any(), cluster.status.clone().unwrap_or_default());
+    let name = cluster.name_any();
+    let status = cluster.status.clone().unwrap_or_default();
     let is_available = find(&status.conditions, ConditionType::AVAILABLE).is_some_and(|own| own.status == ConditionStatus::True.as_str());
     let formed = status
         .shards

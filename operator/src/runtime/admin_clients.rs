@@ -91,7 +91,8 @@ impl AdminClients {
     /// # Errors
     /// [`Error::Pending`] with the reason while there is no usable certificate.
     pub async fn get(&self, cluster: &KvCluster) -> Result<AdminClient, Error> {
-        let (key, cluster) = (key(cluster), cluster.uid());
+        let key = key(cluster);
+        let cluster = cluster.uid();
         if let Some(cached) = self.cached.lock().get(&key)
             && cached.cluster_uid == cluster
             && cached.is_fresh(&self.secrets, &key)
@@ -109,7 +110,9 @@ impl AdminClients {
             last_error: None,
         });
         if cached.cluster_uid != cluster {
-            (cached.client, cached.version, cached.cluster_uid) = (None, None, cluster);
+            cached.client = None;
+            cached.version = None;
+            cached.cluster_uid = cluster;
         }
         // Use the start time, so that a change during the read is noticed. After a failure use the current time, so that a read that timed
         // out is not retried immediately.
@@ -121,7 +124,11 @@ impl AdminClients {
             Ok((client, secret.resource_version()))
         });
         match built {
-            Ok((client, version)) => (cached.client, cached.version, cached.last_error) = (Some(client), version, None),
+            Ok((client, version)) => {
+                cached.client = Some(client);
+                cached.version = version;
+                cached.last_error = None;
+            }
             Err(error) => {
                 let error = crate::error::chain(&error);
                 if cached.last_error.as_ref() != Some(&error) {
@@ -216,7 +223,8 @@ mod tests {
         let material = TlsMaterial::from_pem(&member_tls.ca_pem, &member_tls.cert_pem, &member_tls.key_pem).unwrap();
         let acceptor = TlsAcceptor::from(Arc::new(material.server(CLUSTER, &[Role::Operator]).unwrap()));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (address, calls) = (listener.local_addr().unwrap(), Calls::default());
+        let address = listener.local_addr().unwrap();
+        let calls = Calls::default();
         let recorded = calls.clone();
         tokio::spawn(async move {
             for number in 0.. {

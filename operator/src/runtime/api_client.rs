@@ -72,7 +72,8 @@ impl Purpose {
             Purpose::Term(guard) if !request.method().is_safe() => {
                 let timeout = guard.check()?;
                 // Makes the API server abort the write too, even if it never notices that the connection was closed.
-                let (path, query) = (request.uri().path(), request.uri().query().unwrap_or_default());
+                let path = request.uri().path();
+                let query = request.uri().query().unwrap_or_default();
                 *request.uri_mut() = format!("{path}?{query}&timeout={}ms", timeout.as_millis()).parse()?;
                 Ok(timeout)
             }
@@ -104,7 +105,8 @@ where
             Ok(timeout) => timeout,
             Err(error) => return std::future::ready(Err(error)).boxed(),
         };
-        let (method, metrics) = (request.method().clone(), self.metrics.clone());
+        let method = request.method().clone();
+        let metrics = self.metrics.clone();
         let response = match has_parameter(&request, "watch=true") {
             true => self.inner.call(request).boxed(),
             false => buffer_body(self.inner.call(request).boxed()),

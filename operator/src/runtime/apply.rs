@@ -83,7 +83,8 @@ pub async fn adopt_if_orphan<K: Object>(context: &Context, desired: &K) -> Resul
 
 /// Deletes an object and its dependents, if the KvCluster `owner` is its controller or could adopt it. Bypasses the cache.
 pub async fn delete_owned<K: Object>(context: &Context, owner: &impl Object, name: &str) -> Result<(), Error> {
-    let (kind, namespace) = (K::kind(&()), owner.namespace().unwrap_or_default());
+    let kind = K::kind(&());
+    let namespace = owner.namespace().unwrap_or_default();
     let failed = || Error::kubernetes(format!("delete {kind} {namespace}/{name}"));
     let api: Api<K> = Api::namespaced(context.client.clone(), &namespace);
     let live = api.get_metadata_opt(name).await.map_err(failed())?;
@@ -185,7 +186,8 @@ async fn diff<K: Object>(context: &Context, desired: &K) -> Result<Option<Pendin
         Some(live) => ("uid", live.uid()),
         None => ("resourceVersion", Some(ABSENT_VERSION.to_owned())),
     };
-    let (mut pre_patch, mut orphan) = (None, None);
+    let mut pre_patch = None;
+    let mut orphan = None;
     if let Some(live) = live {
         if !is_ours(live.meta(), desired.meta())
             && !is_left_behind(live.meta(), desired.meta())
@@ -220,7 +222,8 @@ async fn diff<K: Object>(context: &Context, desired: &K) -> Result<Option<Pendin
 /// Builds a merge patch for edits that an apply cannot revert. An apply keeps what others have added, and the result would be invalid: a
 /// Service port with our name but another number, or a PodDisruptionBudget's `minAvailable` next to our `maxUnavailable`.
 fn repair_patch(live: &Value, desired: &Value) -> Option<Value> {
-    let (stored, desired_spec) = (live.get("spec")?, desired.get("spec")?);
+    let stored = live.get("spec")?;
+    let desired_spec = desired.get("spec")?;
     // The chart's admission policies reject any write that leaves an object without its labels and selector.
     let metadata = json!({ "uid": live.pointer("/metadata/uid"), "labels": desired.pointer("/metadata/labels") });
     let selector = desired_spec.get("selector")?;
@@ -279,7 +282,8 @@ fn is_left_behind(live: &ObjectMeta, desired: &ObjectMeta) -> bool {
 /// Returns the kind of the controller of `live` if that is a deleted predecessor with the same kind and name. The garbage collector then
 /// removes the object.
 fn deleted_owner_kind(live: &ObjectMeta, desired: &ObjectMeta) -> Option<String> {
-    let (owner, expected) = (controller(live)?, controller(desired)?);
+    let owner = controller(live)?;
+    let expected = controller(desired)?;
     (owner.kind == expected.kind && owner.name == expected.name).then(|| owner.kind.clone())
 }
 
@@ -379,7 +383,8 @@ mod tests {
     #[test]
     fn changed_port_is_restored_and_added_port_is_kept() {
         let port = |name: &str, number: u16| json!({ "name": name, "port": number, "protocol": "TCP" });
-        let (own, added) = ([port("data", 8080)], port("tls", 443));
+        let own = [port("data", 8080)];
+        let added = port("tls", 443);
         assert_eq!(repaired_ports(&[port("data", 8080), added.clone()], &own), None);
         let edited = [port("data", 80), added.clone(), port("in-its-place", 8080)];
         assert_eq!(repaired_ports(&edited, &own), Some(vec![&own[0], &added]));

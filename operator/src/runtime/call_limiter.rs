@@ -93,7 +93,8 @@ impl CallLimiter {
     pub fn acquire(self: &Arc<Self>, cluster: &Key, target: CallTarget, tenant: Key, now: Instant) -> PermitResult {
         let mut clusters = self.clusters.lock();
         let ClusterCalls { in_flight, queues } = clusters.entry(cluster.clone()).or_default();
-        let (queue, tenant) = (queues.entry(target).or_default(), Arc::new(tenant));
+        let queue = queues.entry(target).or_default();
+        let tenant = Arc::new(tenant);
         if let Some((until, reason)) = &queue.paused
             && now < *until
         {
@@ -344,7 +345,9 @@ mod tests {
     #[test]
     fn a_shard_that_hangs_or_fails_delays_no_other() {
         let (limiter, _triggers) = setup();
-        let (prod, now, bad) = (cluster("prod"), Instant::now(), CallTarget::Shard(1));
+        let prod = cluster("prod");
+        let now = Instant::now();
+        let bad = CallTarget::Shard(1);
         let _hanging = ["apps", "b", "c", "d"].map(|namespace| flood(&limiter, bad, namespace));
         limiter.record_failure(&prod, bad, "no quorum", now);
         limiter.record_failure(&prod, CallTarget::All, "no quorum", now);

@@ -226,7 +226,8 @@ impl<R: Reconciler> Controller<R> {
 
     /// Logs a failed reconcile and returns the retry delay.
     fn handle_error(&self, object: &R::Object, error: &Error, state: &ObjectState<R::State>) -> Duration {
-        let (context, key) = (&self.context, key(object));
+        let context = &self.context;
+        let key = key(object);
         if error.is_namespace_terminating() {
             context.terminating.record(object, &context.caches, Instant::now());
         }

@@ -161,7 +161,8 @@ impl IssuerCache {
     pub async fn refresh(&self, source: &Source) -> Option<Arc<IssuerKeys>> {
         let now = Instant::now();
         let not_before = self.entries.lock().get_mut(source).map(|entry| {
-            (entry.is_requested, entry.due) = (true, entry.due.map(|due| due.min(entry.not_before.max(now))));
+            entry.is_requested = true;
+            entry.due = entry.due.map(|due| due.min(entry.not_before.max(now)));
             entry.not_before
         })?;
         self.added.notify_one();
@@ -222,7 +223,8 @@ impl IssuerCache {
 
     /// Marks up to `limit` due sources as running, the most overdue first. Removes those that no cluster uses.
     fn take_due(&self, limit: usize, subscribers: &impl Subscribers) -> Vec<Source> {
-        let (mut entries, now) = (self.entries.lock(), Instant::now());
+        let mut entries = self.entries.lock();
+        let now = Instant::now();
         let is_due = |entry: &Entry| entry.due.is_some_and(|due| due <= now);
         entries.retain(|source, entry| {
             if is_due(entry) {

@@ -25,7 +25,8 @@ const UNSUPPORTED_DELAY: Duration = Duration::from_secs(60);
 
 /// Keeps one task for each member. Never returns.
 pub async fn run(context: Arc<Context>) {
-    let (mut tasks, mut running) = (JoinSet::new(), HashMap::<_, AbortHandle>::new());
+    let mut tasks = JoinSet::new();
+    let mut running = HashMap::<_, AbortHandle>::new();
     loop {
         let mut previous = std::mem::take(&mut running);
         for member in members(&context) {

@@ -100,7 +100,8 @@ impl LeaderElector {
     /// Renews the Lease until it is lost. While renewals fail, the guard blocks writes, but the term continues for a grace period unless
     /// another replica takes the Lease. This avoids relisting everything from an overloaded API server.
     pub async fn renew_loop(&mut self, guard: &LeaseGuard) -> LeaseError {
-        let (mut delay, mut renewed) = (self.duration / RENEWALS_PER_LEASE, Instant::now());
+        let mut delay = self.duration / RENEWALS_PER_LEASE;
+        let mut renewed = Instant::now();
         loop {
             tokio::time::sleep(delay).await;
             if renewed.elapsed() > self.duration + RENEW_GRACE {

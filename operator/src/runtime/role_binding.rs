@@ -16,7 +16,8 @@ use crate::{config::Config, error::Error};
 
 /// Applies the binding and then adds [`LABEL_ADMITTED`], which the chart's policies forbid the operator to set at creation.
 pub async fn apply_binding(context: &Context, binding: RoleBinding) -> Result<(), Error> {
-    let (namespace, name) = (binding.namespace().unwrap_or_default(), binding.name_any());
+    let namespace = binding.namespace().unwrap_or_default();
+    let name = binding.name_any();
     apply(context, binding).await?;
     let api: Api<RoleBinding> = Api::namespaced(context.client.clone(), &namespace);
     let failed = || Error::kubernetes(format!("label RoleBinding {namespace}/{name}"));

@@ -31,7 +31,9 @@ use crate::{error::Error, runtime::key::key};
 
 /// Runs one cleanup step. Returns the requeue delay, if a retry is needed.
 pub async fn clean_up(input: &ReconcileInput<'_>) -> Result<Option<Duration>, Error> {
-    let (shared, tenant, names) = (input.shared, &*input.tenant, &input.names);
+    let shared = input.shared;
+    let tenant = &*input.tenant;
+    let names = &input.names;
     if !finalizer::is_present(tenant) {
         return Ok(None);
     }

@@ -242,7 +242,8 @@ mod tests {
     #[test]
     fn stored_owner_wins_over_an_older_tenant() {
         let cluster = cluster("", "");
-        let (x, y) = (tenant("x", "u3", LATE, ""), tenant("y", "u2", EARLY, "tenantName: x"));
+        let x = tenant("x", "u3", LATE, "");
+        let y = tenant("y", "u2", EARLY, "tenantName: x");
         assert!(verdict(&x, Some(&cluster), &[Arc::new(y.clone())], NameOwner::Own).is_ok());
         let rejection = verdict(&y, Some(&cluster), &[Arc::new(x)], NameOwner::Other("apps/x")).unwrap_err();
         assert_eq!(rejection.reason, Reason::TENANT_NAME_TAKEN);

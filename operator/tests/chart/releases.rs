@@ -43,7 +43,8 @@ pub fn source(version: &str) -> Result<TempDir> {
 async fn released_values_render_the_same_from_file_and_reused() -> Result<()> {
     let _guard = CRD_LOCK.lock().await;
     for version in versions()? {
-        let (env, source) = (TestEnv::new("values").await?, source(&version)?);
+        let env = TestEnv::new("values").await?;
+        let source = source(&version)?;
         let values = source.path().join("charts/kvfleet/values.yaml");
         let defaults = fs::read(format!("{CHART}/defaults/{version}.yaml"))?;
         ensure!(
@@ -54,7 +55,8 @@ async fn released_values_render_the_same_from_file_and_reused() -> Result<()> {
         let reuse_chart = source.path().join("reusing");
         ensure!(Command::new("cp").arg("-R").arg(CHART).arg(&reuse_chart).status()?.success());
         fs::copy(&values, reuse_chart.join("values.yaml"))?;
-        let (reuse_chart, file) = (reuse_chart.to_str().unwrap(), format!("--values={}", values.display()));
+        let reuse_chart = reuse_chart.to_str().unwrap();
+        let file = format!("--values={}", values.display());
         for overrides in [
             "--set=logLevel=info",
             ALL_VALUES,
@@ -82,7 +84,8 @@ async fn released_values_render_the_same_from_file_and_reused() -> Result<()> {
 async fn installed_release_upgrades_with_reused_values() -> Result<()> {
     let _guard = CRD_LOCK.lock().await;
     for version in versions()? {
-        let (env, source) = (TestEnv::new("reuse").await?, source(&version)?);
+        let env = TestEnv::new("reuse").await?;
+        let source = source(&version)?;
         let helm = |arguments: &[&str]| helm(&env.namespace, arguments);
         let chart = format!("{}/charts/kvfleet", source.path().display());
         let overrides = format!(

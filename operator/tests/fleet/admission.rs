@@ -71,7 +71,8 @@ async fn mutating_webhook_restarts_no_member() -> Result<()> {
 /// It listens on loopback, rewrites images to a mirror, sets a CPU limit and injects a sidecar.
 async fn start_webhook(rest: &RestClient, statefulset_namespace: &str) -> Result<()> {
     let ca = Authority::create("webhook", None)?;
-    let (acceptor, listener) = (loopback_acceptor(&ca), TcpListener::bind("127.0.0.1:0").await?);
+    let acceptor = loopback_acceptor(&ca);
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
     let client = json!({
         "url": format!("https://{}/", listener.local_addr()?), "caBundle": BASE64_STANDARD.encode(&ca.pair().certificate),
     });

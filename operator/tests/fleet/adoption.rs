@@ -33,7 +33,8 @@ fn identity(run: &TestRun<'_>) -> Result<Value> {
     let secrets = [CREDENTIALS, "prod-ca", "prod-jwt"].map(|name| run.get(SECRET, name).map(|secret| secret["data"].clone()));
     let secrets = secrets.into_iter().collect::<Result<Vec<_>>>()?;
     let state = run.state.borrow();
-    let (members, tenant): (Vec<_>, _) = (state.groups[&0].members.keys().collect(), state.stored_tenant("acme"));
+    let members: Vec<_> = state.groups[&0].members.keys().collect();
+    let tenant: _ = state.stored_tenant("acme");
     let token_fields = ["/id", "/state", "/credentialIssuedAt", "/config/credentialGeneration"].map(|field| tenant.at(field));
     Ok(json!([state.cluster().at("/status/clusterId"), members, secrets, token_fields]))
 }
@@ -107,7 +108,8 @@ async fn delete_and_restore(fleet: &Fleet, number: u64, edit: fn(&mut Vec<SavedO
 #[tokio::test]
 async fn operator_cannot_label_a_role_binding_as_restored() -> Result<()> {
     let fleet = Fleet::start().await?;
-    let ((run, _), empty) = (start_cluster(&fleet, 0).await?, TestRun::new(&fleet, 1).await?);
+    let (run, _) = start_cluster(&fleet, 0).await?;
+    let empty = TestRun::new(&fleet, 1).await?;
     let operator = RestClient(client(fleet.plane.kubeconfig(None).await?).await?);
     let saved = run.get(ROLE_BINDING, "kvfleet-tenants")?;
     for label in ["kvfleet.dev/admitted", "velero.io/restore-name", "example.org/other"] {

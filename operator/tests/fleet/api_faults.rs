@@ -20,7 +20,8 @@ const CONCURRENCY: usize = 20;
 #[test]
 fn random_faults_lead_to_the_same_fixed_point() -> Result<()> {
     with_baseline(async {
-        let (fleet, runs) = (Fleet::start().await?, env_or("KVFLEET_RUNS", 4));
+        let fleet = Fleet::start().await?;
+        let runs = env_or("KVFLEET_RUNS", 4);
         fleet.proxy.faults.lock().unwrap().rng = Some(seeded_rng());
         // A failed run does not stop the others: failures are rare, and a second attempt would take just as long.
         let failed = stream::iter(0..usize::try_from(runs)?)

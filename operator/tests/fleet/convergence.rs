@@ -82,7 +82,8 @@ fn check_members(state: &SimState) -> Result<()> {
     for (index, group) in &state.groups {
         let status = cluster.at(&format!("/status/shards/{index}"));
         for (id, member) in &group.members {
-            let (name, is_leader) = (&member.name, group.leader == Some(*id));
+            let name = &member.name;
+            let is_leader = group.leader == Some(*id);
             ensure!(
                 status.items("/members").any(|status| status.number("/id") == *id),
                 "status lacks the id of {name}"

@@ -131,7 +131,8 @@ async fn wait_for_mounted(run: &TestRun<'_>, predicate: impl Fn(&SimState) -> bo
 async fn roll_out_bad_ca(run: &TestRun<'_>, bundle_after: fn(&str, &str) -> String) -> Result<Pair> {
     let stored = run.get(SECRET, "prod-ca")?;
     let [certificate, key] = ["tls.crt", "tls.key"].map(|key| file(&stored["data"], key));
-    let (old, bad) = (Pair { certificate, key }, Authority::load(create_ca(PKCS8, NAME_CONSTRAINED)?)?);
+    let old = Pair { certificate, key };
+    let bad = Authority::load(create_ca(PKCS8, NAME_CONSTRAINED)?)?;
     let id = run.state.borrow().cluster().text("/status/clusterId").to_owned();
     let bundle = BASE64_STANDARD.encode(bundle_after(&old.certificate, &bad.pair().certificate));
     for (secret, role, hosts) in [

@@ -30,7 +30,8 @@ impl FixedPoint {
         for kind in KINDS {
             lines.push(format!("{}: {}", kind.name, state.all(kind).count()));
             for object in state.all(kind) {
-                let (path, metadata) = (format!("{} {}", kind.name, object.name()), &object["metadata"]);
+                let path = format!("{} {}", kind.name, object.name());
+                let metadata = &object["metadata"];
                 let mut labels = metadata["labels"].as_object().cloned().unwrap_or_default();
                 labels.remove("kvfleet.dev/role");
                 // A namespace restore drops two owners that nothing needs: a pod's second one, and those of the CA after TLS is turned off.
@@ -88,10 +89,8 @@ impl FixedPoint {
     }
 
     pub fn ensure_equals(&self, expected: &Self) -> Result<()> {
-        let (missing, extra): (Vec<_>, Vec<_>) = (
-            expected.0.difference(&self.0).take(8).collect(),
-            self.0.difference(&expected.0).take(8).collect(),
-        );
+        let missing: Vec<_> = expected.0.difference(&self.0).take(8).collect();
+        let extra: Vec<_> = self.0.difference(&expected.0).take(8).collect();
         ensure!(self == expected, "the fixed point differs: missing {missing:#?}, extra {extra:#?}");
         Ok(())
     }

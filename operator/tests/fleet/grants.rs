@@ -118,7 +118,8 @@ async fn grants_wait_for_the_feature_level(run: &TestRun<'_>) -> Result<()> {
     let state = run.state.borrow();
     ensure!(entry(&state, OWN, "token") == Some(own), "the own token has changed");
     ensure!(entry(&state, "ops", "endpoint") == entry(&state, OWN, "endpoint"));
-    let (stored, claims) = (state.stored_tenant("acme"), claims(&state, "ops"));
+    let stored = state.stored_tenant("acme");
+    let claims = claims(&state, "ops");
     ensure!(
         claims["grant"] == "ops" && claims["rev"] == stored["grantRevisions"]["ops"],
         "{claims}"
@@ -129,7 +130,8 @@ async fn grants_wait_for_the_feature_level(run: &TestRun<'_>) -> Result<()> {
 
 async fn equivalent_edit_adds_no_log_entry(run: &TestRun<'_>) -> Result<()> {
     let stored = || run.state.borrow().stored_tenant("acme").clone();
-    let (before, token) = (stored(), entry(&run.state.borrow(), "ops", "token"));
+    let before = stored();
+    let token = entry(&run.state.borrow(), "ops", "token");
     let mut renamed = admin("ops");
     renamed["secretName"] = json!("renamed");
     set_grants(run, json!([web(), renamed])).await?;
@@ -219,7 +221,8 @@ async fn secret_of_a_grant_proves_the_predecessor(run: &TestRun<'_>) -> Result<(
     ensure!(entry(&run.state.borrow(), OWN, "token").is_none() && entry(&run.state.borrow(), OWN, "endpoint").is_some());
     run.edit_tenant(json!({ "deletionPolicy": "Retain" })).await?;
     run.wait_until(&converged).await?;
-    let (predecessor, token) = (run.get(TENANT, "acme")?, entry(&run.state.borrow(), "ops", "token"));
+    let predecessor = run.get(TENANT, "acme")?;
+    let token = entry(&run.state.borrow(), "ops", "token");
     run.orphan(TENANT, "acme").await?;
     let mut spec = predecessor["spec"].clone();
     spec["deletionPolicy"] = json!("Delete");

@@ -52,7 +52,8 @@ async fn published_keys_verify_a_service_account_token_and_outlast_an_rbac_denia
             .rest
             .call("POST", &path, &json!({ "spec": { "audiences": [audience] } }))
             .await?;
-        let (keys, now) = (ExternalKeys::from_jwks(&issuer.jwks)?, Timestamp::now().as_second().cast_unsigned());
+        let keys = ExternalKeys::from_jwks(&issuer.jwks)?;
+        let now = Timestamp::now().as_second().cast_unsigned();
         anyhow::Ok(keys.verify(response.text("/status/token"), &issuer.url, &issuer.audience, now))
     };
     let subject = format!("system:serviceaccount:{}:prod", run.namespace);
@@ -79,8 +80,11 @@ async fn published_keys_verify_a_service_account_token_and_outlast_an_rbac_denia
 #[tokio::test]
 #[ignore = "slow"]
 async fn oidc_keys_follow_the_issuer_and_outlast_its_outage() -> Result<()> {
-    let (fleet, first, second) = (Fleet::start().await?, new_jwks(), new_jwks());
-    let (run, issuer) = (TestRun::with_tenant(&fleet, 0).await?, TestIssuer::start(&first).await);
+    let fleet = Fleet::start().await?;
+    let first = new_jwks();
+    let second = new_jwks();
+    let run = TestRun::with_tenant(&fleet, 0).await?;
+    let issuer = TestIssuer::start(&first).await;
     let list = |url: &str| json!({ "auth": { "issuers": [{ "name": "corp", "url": url, "audience": "kv", "caBundle": issuer.ca }] } });
     run.edit_cluster(list(&issuer.url)).await?;
     run.wait_for_degraded("IssuerUnreachable", "oidc.allowedHosts").await?;

@@ -28,7 +28,8 @@ pub const USER_INTERVAL: Duration = Duration::from_millis(100);
 #[ignore = "slow"]
 fn restore_after_any_step_leads_to_the_same_fixed_point() -> Result<()> {
     with_baseline(async {
-        let (fleet, mut rng) = (Fleet::start().await?, seeded_rng());
+        let fleet = Fleet::start().await?;
+        let mut rng = seeded_rng();
         let results = join_all((0..SCENARIOS.len()).map(|scenario| run_scenario(&fleet, scenario, rng.fork()))).await;
         let failures: Vec<_> = results
             .into_iter()

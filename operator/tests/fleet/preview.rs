@@ -13,7 +13,8 @@ use crate::{
 
 /// Runs `plan`. Returns whether it succeeded, and its stdout and stderr.
 pub async fn plan(run: &TestRun<'_>, spec: &str) -> Result<(bool, String)> {
-    let (mut command, manifest) = (command(&run.fleet.plane.file("kubeconfig")), run.fleet.plane.file("edit.yaml"));
+    let mut command = command(&run.fleet.plane.file("kubeconfig"));
+    let manifest = run.fleet.plane.file("edit.yaml");
     std::fs::write(
         &manifest,
         format!(

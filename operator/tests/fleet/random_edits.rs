@@ -155,7 +155,8 @@ async fn random_walk(fleet: &Fleet, number: u64, mut rng: Rng) -> Result<Vec<Out
 
 #[tokio::test]
 async fn every_edit_is_applied_rejected_or_revertible() -> Result<()> {
-    let (fleet, mut rng) = (Fleet::start().await?, seeded_rng());
+    let fleet = Fleet::start().await?;
+    let mut rng = seeded_rng();
     let outcomes = try_join_all((0..CONCURRENCY).map(|number| random_walk(&fleet, number, rng.fork())))
         .await?
         .concat();

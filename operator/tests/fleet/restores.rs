@@ -76,8 +76,10 @@ pub async fn start_pod(run: &TestRun<'_>, job: &Value, report: Value) -> Result<
 /// Creates the pod of a Job or Deployment without starting it. Returns the pod's path.
 pub async fn create_pod(run: &TestRun<'_>, job: &Value) -> Result<String> {
     let mut pod = job["spec"]["template"].clone();
-    (pod["apiVersion"], pod["kind"]) = (json!("v1"), json!("Pod"));
-    (pod["metadata"]["name"], pod["metadata"]["namespace"]) = (json!(job.uid()), json!(run.namespace));
+    pod["apiVersion"] = json!("v1");
+    pod["kind"] = json!("Pod");
+    pod["metadata"]["name"] = json!(job.uid());
+    pod["metadata"]["namespace"] = json!(run.namespace);
     pod["metadata"]["labels"][FOREIGN] = json!("true");
     let kind = if job["kind"] == DEPLOYMENT.name { DEPLOYMENT } else { JOB };
     pod["metadata"]["ownerReferences"] =
@@ -87,7 +89,8 @@ pub async fn create_pod(run: &TestRun<'_>, job: &Value) -> Result<String> {
 }
 
 pub async fn end_job(run: &TestRun<'_>, job: &Value, pod: &str, exit_code: u8, report: Value) -> Result<()> {
-    let (rest, now) = (run.rest, format!("{:.0}", Timestamp::now()));
+    let rest = run.rest;
+    let now = format!("{:.0}", Timestamp::now());
     let state = json!({ "terminated": { "exitCode": exit_code, "message": report.to_string() } });
     let container = json!({ "name": "kvbackup", "image": "i", "imageID": "", "ready": false, "restartCount": 0, "state": state });
     let (phase, types, completed) = match exit_code {
@@ -237,7 +240,8 @@ async fn new_cluster_waits_for_its_initial_restore_once() -> Result<()> {
 
 /// Checks that the members accept the certificate of the Job's pod, and that their NetworkPolicy admits it to the admin port only.
 fn check_access_of(run: &TestRun<'_>, job: &Value) -> Result<()> {
-    let (own, members) = (run.get(SECRET, TRANSFER_SECRET)?, run.get(SECRET, "prod-peer-tls")?);
+    let own = run.get(SECRET, TRANSFER_SECRET)?;
+    let members = run.get(SECRET, "prod-peer-tls")?;
     let identity = certificate(&own["data"]).and_then(|own| own.identity).unwrap_or_default();
     ensure!(identity.ends_with("/transfer") && trusts(&members["data"], &own["data"]) && trusts(&own["data"], &members["data"]));
     let selects_pod = |peer: &Value| {
@@ -421,10 +425,8 @@ async fn returned_restore_overwrites_only_after_a_confirmation() -> Result<()> {
 async fn ca_rotation_waits_for_the_backup_agent_while_there_is_one() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
-    let (metadata, spec) = (
-        json!({ "name": "daily", "namespace": run.namespace }),
-        json!({ "clusterRef": { "name": PROD }, "repository": repository(), "suspend": true }),
-    );
+    let metadata = json!({ "name": "daily", "namespace": run.namespace });
+    let spec = json!({ "clusterRef": { "name": PROD }, "repository": repository(), "suspend": true });
     let backup = json!({ "apiVersion": CLUSTER.version, "kind": "KvBackup", "metadata": metadata, "spec": spec });
     fleet.plane.rest.create(&backup).await?;
     run.wait_for("the certificate is issued", &|state| state.get(SECRET, "prod-backup-tls").is_some())
@@ -442,7 +444,8 @@ async fn ca_rotation_waits_for_the_backup_agent_while_there_is_one() -> Result<(
         step.starts_with("step 1 of 3") && step.contains("the pods of backups and restores")
     })
     .await?;
-    let (written, members) = (run.get(SECRET, "prod-backup-tls")?, run.get(SECRET, "prod-peer-tls")?);
+    let written = run.get(SECRET, "prod-backup-tls")?;
+    let members = run.get(SECRET, "prod-peer-tls")?;
     ensure!(file(&written["data"], "ca.crt") == file(&members["data"], "ca.crt") && written["data"] != loaded);
     ensure!(
         trusts(&loaded, &members["data"]) && trusts(&members["data"], &loaded),

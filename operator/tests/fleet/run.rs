@@ -186,8 +186,10 @@ impl<'a> TestRun<'a> {
     }
 
     pub async fn wait_until(&self, target: &dyn Fn(&SimState) -> Result<()>) -> Result<()> {
-        let (start, limit) = (Instant::now(), wait_timeout());
-        let (mut deadline, mut operator) = (start + limit, self.fleet.operator.pid());
+        let start = Instant::now();
+        let limit = wait_timeout();
+        let mut deadline = start + limit;
+        let mut operator = self.fleet.operator.pid();
         let mut changes = self.state.subscribe();
         loop {
             // Concurrent runs share the operator, so a kill at another run's write delays this one too.

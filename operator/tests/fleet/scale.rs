@@ -49,13 +49,15 @@ impl Measurements {
 #[tokio::test]
 #[ignore = "slow"]
 async fn fleet_converges_and_writes_nothing_when_idle() -> Result<()> {
-    let (clusters, tenants) = (env_or("KVFLEET_CLUSTERS", 4), env_or("KVFLEET_TENANTS", 20));
+    let clusters = env_or("KVFLEET_CLUSTERS", 4);
+    let tenants = env_or("KVFLEET_TENANTS", 20);
     ensure!(
         clusters > 0 && tenants >= clusters,
         "the test needs at least one cluster, and one tenant per cluster"
     );
     let idle_time = Duration::from_secs(env_or("KVFLEET_IDLE_SECONDS", 3));
-    let (fleet, mut measurements) = (Fleet::start_with(ApiRoute::Direct).await?, Measurements::default());
+    let fleet = Fleet::start_with(ApiRoute::Direct).await?;
+    let mut measurements = Measurements::default();
     let operator = &fleet.operator;
     // No other test uses this address, so the port stays free across restarts.
     let metrics = TcpListener::bind("127.0.9.1:0")?.local_addr()?;
@@ -69,10 +71,12 @@ async fn fleet_converges_and_writes_nothing_when_idle() -> Result<()> {
     sleep(idle_time / 6).await;
     measurements.record("idle among foreign objects, MiB resident", operator.memory_mib("VmRSS"), 20.0);
 
-    let (start, since) = (Instant::now(), now());
+    let start = Instant::now();
+    let since = now();
     let runs = stream::iter(0..clusters).map(|number| populate(&fleet, number, (tenants + number) / clusters));
     let runs: Vec<TestRun> = runs.buffer_unordered(CONCURRENCY).try_collect().await?;
-    let (elapsed, writes) = (start.elapsed(), fleet.plane.writes_since(&since)?.len());
+    let elapsed = start.elapsed();
+    let writes = fleet.plane.writes_since(&since)?.len();
     println!("{clusters} clusters and {tenants} tenants: Ready after {elapsed:.1?} and at least {writes} writes");
     ensure!(writes > 0, "the audit log does not show the operator's writes");
     for run in &runs {
@@ -81,7 +85,8 @@ async fn fleet_converges_and_writes_nothing_when_idle() -> Result<()> {
     }
     runs[runs.len() - 1].fixed_point(converged).await?;
 
-    let (since, cpu_before) = (now(), operator.cpu_time());
+    let since = now();
+    let cpu_before = operator.cpu_time();
     sleep(idle_time).await;
     measurements.record(
         "steady state, % of a core",
@@ -123,7 +128,8 @@ async fn fleet_converges_and_writes_nothing_when_idle() -> Result<()> {
 }
 
 async fn scrape(address: SocketAddr) -> Result<String> {
-    let (mut stream, mut response) = (TcpStream::connect(address).await?, String::new());
+    let mut stream = TcpStream::connect(address).await?;
+    let mut response = String::new();
     stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await?;
     stream.read_to_string(&mut response).await?;
     Ok(response)
@@ -178,7 +184,8 @@ async fn populate(fleet: &Fleet, number: u64, tenants: u64) -> Result<TestRun<'_
     let run = TestRun::new(fleet, number).await?;
     run.create_cluster().await?;
     run.wait_until(&converged).await?;
-    let (start, run_ref) = (Instant::now(), &run);
+    let start = Instant::now();
+    let run_ref = &run;
     let created = stream::iter(0..tenants).map(|tenant| async move { run_ref.create_tenant(&format!("t{tenant}"), "Retain").await });
     created.buffer_unordered(CONCURRENCY).try_collect::<()>().await?;
     run.wait_for("there are as many Secrets as Tenants", &|state| {
@@ -187,7 +194,8 @@ async fn populate(fleet: &Fleet, number: u64, tenants: u64) -> Result<TestRun<'_
     .await?;
     run.wait_until(&converged).await?;
     if number.is_multiple_of(50) {
-        let (elapsed, memory) = (start.elapsed(), fleet.operator.memory_mib("VmRSS"));
+        let elapsed = start.elapsed();
+        let memory = fleet.operator.memory_mib("VmRSS");
         println!("cluster {number}: its {tenants} tenants are Ready after {elapsed:.1?}; {memory:.1} MiB resident");
     }
     Ok(run)
@@ -195,7 +203,8 @@ async fn populate(fleet: &Fleet, number: u64, tenants: u64) -> Result<TestRun<'_
 
 /// Returns the p99 latencies of KvCluster and Tenant edits in seconds, measured from before the edit is sent.
 async fn latencies(runs: &[TestRun<'_>]) -> Result<[f64; 2]> {
-    let (mut rng, mut times) = (seeded_rng(), [Vec::new(), Vec::new()]);
+    let mut rng = seeded_rng();
+    let mut times = [Vec::new(), Vec::new()];
     for value in 200..200 + if enforces_limits() { 300 } else { 3 } {
         let run = &runs[rng.usize(..runs.len())];
         let start = Instant::now();

@@ -81,10 +81,8 @@ async fn rotation_on_two_shards_survives_a_crash_at_every_write() -> Result<()> 
     run.create_tenant("acme", "Retain").await?;
     run.create(TENANT, "shop", tenant_with_grant("shop-ops")).await?;
     run.wait_until(&converged).await?;
-    let (old_token, token_key) = (
-        file(&run.get(SECRET, "shop-ops")?["data"], "token"),
-        stored(&run.state.borrow(), "token.key"),
-    );
+    let old_token = file(&run.get(SECRET, "shop-ops")?["data"], "token");
+    let token_key = stored(&run.state.borrow(), "token.key");
     ensure!(accepting_members(&run, &old_token) == 6 && !token_key.is_empty());
 
     fleet.crash_points.arm(fastrand::Rng::new(), 1).await;

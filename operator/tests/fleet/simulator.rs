@@ -105,7 +105,8 @@ impl Simulator {
         let shared = self.namespace_state(object.text("/metadata/namespace"));
         shared.send_modify(|state| {
             let before = state.get(kind, object.name()).filter(|before| before.uid() == object.uid());
-            let (is_new, was_ready) = (before.is_none(), before.is_some_and(JsonExt::is_ready));
+            let is_new = before.is_none();
+            let was_ready = before.is_some_and(JsonExt::is_ready);
             if kind == TENANT && before.is_some_and(|before| before.has_reason("Ready")) && !object.has_reason("Ready") {
                 state.lost_readiness.insert(object.name().to_owned());
             }
@@ -155,7 +156,8 @@ async fn provision(rest: RestClient, shared: SharedState, claim: Value) {
     }
     let path = format!("{}/status", PVC.path(claim.text("/metadata/namespace"), claim.name()));
     let requested = |state: &SimState| state.current(PVC, &claim).map(|claim| claim.at(REQUESTED_SIZE).clone());
-    let (mut changes, mut handled) = (shared.subscribe(), Value::Null);
+    let mut changes = shared.subscribe();
+    let mut handled = Value::Null;
     loop {
         let size = requested(&changes.wait_for(|state| requested(state).as_ref() != Some(&handled)).await.unwrap());
         let Some(size) = size else { return };

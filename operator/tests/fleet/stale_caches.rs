@@ -134,7 +134,8 @@ async fn stale_pod_does_not_get_its_replacement_evicted() -> Result<()> {
 #[ignore = "slow"]
 async fn stale_labels_do_not_lift_suspension() -> Result<()> {
     let fleet = Fleet::start().await?;
-    let (run, apps) = (TestRun::with_tenant(&fleet, 0).await?, TestRun::new(&fleet, 1).await?);
+    let run = TestRun::with_tenant(&fleet, 0).await?;
+    let apps = TestRun::new(&fleet, 1).await?;
     let selector = json!({ "matchExpressions": [{ "key": "banned", "operator": "DoesNotExist" }] });
     run.edit_cluster(json!({ "tenancy": { "allowedNamespaces": { "from": "Selector", "selector": selector } } }))
         .await?;

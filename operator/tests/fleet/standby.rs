@@ -125,7 +125,9 @@ async fn tenants_are_adopted_as_they_are_promoted_and_never_before() -> Result<(
 
     ensure!(!has_agent(&run).await, "the backup started before the promotion");
 
-    let (start, cpu, reads) = (Instant::now(), fleet.operator.cpu_time(), run.state.borrow().tenant_reads);
+    let start = Instant::now();
+    let cpu = fleet.operator.cpu_time();
+    let reads = run.state.borrow().tenant_reads;
     run.edit(RESTORE, "dr", &json!({ "spec": { "standby": "Force" } })).await?;
     let forced = next_job(&run, &planned).await?;
     println!("the Job was replaced after {:.1?}", start.elapsed());
@@ -143,10 +145,8 @@ async fn tenants_are_adopted_as_they_are_promoted_and_never_before() -> Result<(
     let ready = |state: &SimState| state.all(TENANT).filter(|tenant| tenant.is_ready()).count() as u64;
     run.wait_for("the promoted Tenants are ready", &|state| ready(state) == count)
         .await?;
-    let (cpu, reads) = (
-        fleet.operator.cpu_time().saturating_sub(cpu),
-        run.state.borrow().tenant_reads - reads,
-    );
+    let cpu = fleet.operator.cpu_time().saturating_sub(cpu);
+    let reads = run.state.borrow().tenant_reads - reads;
     println!(
         "{count} Tenants were ready after {:.1?}, {cpu:.1?} of the operator's CPU and {reads} reads of a tenant",
         start.elapsed()

@@ -16,7 +16,8 @@ async fn switchover_is_refused_while_paused_and_otherwise_runs_once() -> Result<
     let fleet = Fleet::start().await?;
     let run = TestRun::with_cluster(&fleet, 0).await?;
     let before = run.get(CLUSTER, PROD)?;
-    let (primary, term) = (before.text("/status/shards/0/primary"), before.number("/status/shards/0/term"));
+    let primary = before.text("/status/shards/0/primary");
+    let term = before.number("/status/shards/0/term");
 
     run.edit_cluster(json!({ "maintenance": { "paused": true, "switchover": { "term": term } } }))
         .await?;

@@ -157,7 +157,8 @@ fn leave(state: &mut SimState, from: u64) {
 
 fn commit(state: &mut SimState, from: u64, to: u64) {
     let mut moved = row(state, from).clone();
-    let (departure, origin) = (moved["departure"].take(), moved["origin"].take());
+    let departure = moved["departure"].take();
+    let origin = moved["origin"].take();
     moved["origin"] = json!({ "shard": origin["shard"].as_u64().unwrap_or(from), "id": moved["id"], "moves": origin.number("/moves") + 1 });
     let target = state.groups.get_mut(&to).unwrap();
     target.revision += moved.number("/revision");

@@ -46,7 +46,8 @@ async fn weight_follows_the_spec_the_feature_level_and_the_ceiling() -> Result<(
         let group = state.groups.get_mut(&0).unwrap();
         group.revision += 1;
         let tenant = group.tenants.get_mut("acme").unwrap();
-        (tenant["weight"], tenant["revision"]) = (json!(100), json!(group.revision));
+        tenant["weight"] = json!(100);
+        tenant["revision"] = json!(group.revision);
     });
     run.wait_for_stored("acme", "/weight", json!(5)).await?;
 
@@ -104,7 +105,8 @@ async fn deleting_unplaced_successor_erases_retained_data(run: &TestRun<'_>) -> 
 
 /// The Tenant's status is erased too, so only the members' state shows that there is a tenant to suspend.
 async fn consent_withdrawn_during_downtime_suspends_tenant(run: &TestRun<'_>) -> Result<()> {
-    let (apps, rest) = (TestRun::new(run.fleet, 1).await?, run.rest);
+    let apps = TestRun::new(run.fleet, 1).await?;
+    let rest = run.rest;
     let label = async |value: &str| {
         let change = json!({ "metadata": { "labels": { "kv": value } } });
         rest.merge(&format!("/api/v1/namespaces/{}", apps.namespace), &change).await

@@ -75,11 +75,13 @@ async fn users_certificate_replaces_the_own_one_and_back() -> Result<()> {
         .await?;
     run.wait_until(&own_ca_is_served).await?;
 
-    let (own, authority) = (run.get(SECRET, "prod-peer-tls")?["data"].clone(), Authority::create("user", YEAR)?);
+    let own = run.get(SECRET, "prod-peer-tls")?["data"].clone();
+    let authority = Authority::create("user", YEAR)?;
     run.edit_cluster(json!({ "tls": { "secretName": "mine" } })).await?;
     run.wait_for_degraded("CertificateUnusable", "the Secret mine cannot be used: it does not exist")
         .await?;
-    let (good, other) = (issue(&run, &authority)?, issue(&run, &authority)?);
+    let good = issue(&run, &authority)?;
+    let other = issue(&run, &authority)?;
     let mismatched = Pair {
         key: other.key,
         ..good.clone()

@@ -62,7 +62,8 @@ pub const SCENARIOS: [&[Workflow]; 5] = {
 
 /// Runs the scenario `number % SCENARIOS.len()`, and checks that each workflow reaches the fixed point of the baseline run.
 pub async fn run_scenario(fleet: &Fleet, number: usize) -> Result<()> {
-    let (run, scenario) = (TestRun::new(fleet, number as u64).await?, number % SCENARIOS.len());
+    let run = TestRun::new(fleet, number as u64).await?;
+    let scenario = number % SCENARIOS.len();
     for workflow in SCENARIOS[scenario] {
         workflow.run_and_compare(&run, scenario).await?;
     }

@@ -52,7 +52,8 @@ impl AgentServer {
     async fn start(host: u8, status: Value) -> Result<Self> {
         let address = loopback(host);
         let listener = TcpListener::bind((address, STATUS_PORT)).await?;
-        let ((status, current), (count, polls)) = (watch::channel(status), watch::channel(0));
+        let (status, current) = watch::channel(status);
+        let (count, polls) = watch::channel(0);
         let task = tokio::spawn(async move {
             while let Ok((mut stream, _)) = listener.accept().await {
                 let mut lines = BufReader::new(&mut stream).lines();
@@ -114,7 +115,8 @@ impl TestEnv {
 
     async fn create_pod_from(&self, name: &str, template: PodTemplateSpec, owner: Value, status: Value) -> Result<Pod> {
         let mut pod = json!(template);
-        (pod["metadata"]["name"], pod["metadata"]["ownerReferences"]) = (json!(name), json!([owner]));
+        pod["metadata"]["name"] = json!(name);
+        pod["metadata"]["ownerReferences"] = json!([owner]);
         pod["spec"]["nodeName"] = json!("worker-1");
         self.wait_for("prod", "creation", |account: Option<&ServiceAccount>| account.is_some())
             .await?;
@@ -140,7 +142,9 @@ impl TestEnv {
 
     /// Ends a drill as the kubelet and the Job controller would.
     async fn end_drill(&self, job: Job, exit_code: i32, report: Value) -> Result<()> {
-        let (name, owner, now) = (job.name_any(), json!(job.controller_owner_ref(&())), Timestamp::now().to_string());
+        let name = job.name_any();
+        let owner = json!(job.controller_owner_ref(&()));
+        let now = Timestamp::now().to_string();
         let (phase, types) = match exit_code {
             0 => ("Succeeded", ["SuccessCriteriaMet", "Complete"]),
             _ => ("Failed", ["FailureTarget", "Failed"]),
@@ -184,7 +188,8 @@ async fn eventually<T>(description: &str, attempt: impl AsyncFn() -> Result<Opti
 }
 
 async fn metric(address: SocketAddr, name: &str) -> Result<Option<f64>> {
-    let (mut stream, mut text) = (TcpStream::connect(address).await?, String::new());
+    let mut stream = TcpStream::connect(address).await?;
+    let mut text = String::new();
     stream
         .write_all(b"GET /metrics HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n")
         .await?;
@@ -205,7 +210,8 @@ fn with_metrics(env: &TestEnv, host: u8) -> Config {
 async fn healthy_backup_causes_no_writes_and_a_silent_agent_is_reported() -> Result<()> {
     let env = TestEnv::new("backups").await?;
     let config = with_metrics(&env, 1);
-    let (metrics, operator) = (config.metrics_listen, env.start_operator_with(config));
+    let metrics = config.metrics_listen;
+    let operator = env.start_operator_with(config);
     env.create_cluster(json!({})).await?;
     let backup = env
         .create_backup(json!({ "interval": "1s", "maxLag": "5s", "drill": { "every": "0s" } }))
@@ -267,7 +273,8 @@ async fn stopped_backup_is_not_current_after_an_operator_restart_or_a_new_reposi
 
     agent.status.send_replace(json!({ "lagMs": "not a number" }));
     let config = with_metrics(&env, 2);
-    let (metrics, operator) = (config.metrics_listen, env.start_operator_with(config));
+    let metrics = config.metrics_listen;
+    let operator = env.start_operator_with(config);
     env.wait_for_backup(READY, "AgentSilent", &["not a status of kvbackup"]).await?;
     let exceeds_max_lag = async || Ok(metric(metrics, "lag_seconds").await?.filter(|lag| *lag >= 3_600.0));
     eventually("a lag above maxLag", exceeds_max_lag).await?;
@@ -344,7 +351,8 @@ async fn drills_run_one_at_a_time_and_their_results_are_reported() -> Result<()>
         .patch(&env.namespace, &PatchParams::default(), &restricted)
         .await?;
     let config = with_metrics(&env, 3);
-    let (metrics, operator) = (config.metrics_listen, env.start_operator_with(config));
+    let metrics = config.metrics_listen;
+    let operator = env.start_operator_with(config);
     env.create_forming_cluster(json!({})).await?;
     let recipients = [format!("age1pq1{}", "q".repeat(1_952)), format!("age1{}", "q".repeat(58))];
     env.create_backup(json!({ "encryption": { "recipients": recipients[..1] } }))
@@ -461,7 +469,8 @@ async fn clusters_and_tenants_are_reconciled_without_permissions_for_backups() -
 async fn lasting_problem_and_earlier_clusters_are_reported_while_the_lag_is_low() -> Result<()> {
     let env = TestEnv::new("backups").await?;
     let config = with_metrics(&env, 20);
-    let (metrics, _operator) = (config.metrics_listen, env.start_operator_with(config));
+    let metrics = config.metrics_listen;
+    let _operator = env.start_operator_with(config);
     env.create_cluster(json!({})).await?;
     env.create_backup(json!({ "drill": { "every": "0s" } })).await?;
     let mut status = healthy();

@@ -89,7 +89,8 @@ async fn invalid_manifests_are_rejected_with_expected_message() -> Result<()> {
     let env = TestEnv::new("invalid-manifests").await?;
     let files = manifests("operator/tests/integration/invalid_manifests")?;
     let cases: Vec<&str> = files.iter().flat_map(|(_, text)| text.split("# case: ").skip(1)).collect();
-    let (count, mut failures) = (cases.len(), Vec::new());
+    let count = cases.len();
+    let mut failures = Vec::new();
     for case in cases {
         let (name, text) = case.split_once('\n').context("a case is empty")?;
         if let Err(failure) = assert_rejected(&env, text).await {

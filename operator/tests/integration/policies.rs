@@ -45,7 +45,8 @@ async fn apply_rbac_and_policies(env: &TestEnv, release: &str) -> Result<()> {
         let object = Option::<Value>::deserialize(document)?;
         let Some(object) = object else { continue };
         let text = |pointer: &str| object.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned();
-        let (version, kind) = (text("/apiVersion"), text("/kind"));
+        let version = text("/apiVersion");
+        let kind = text("/kind");
         let (group, version) = version.split_once('/').unwrap_or(("", &version));
         if !["rbac.authorization.k8s.io", "admissionregistration.k8s.io"].contains(&group) {
             continue;
@@ -251,7 +252,8 @@ async fn policies_allow_only_what_the_operator_needs() -> Result<()> {
     env.api::<KvCluster>().patch("prod", &merge, &protect(true)).await?;
     let as_user = env.api::<PersistentVolumeClaim>();
     assert_rejected("a protected claim", || as_user.delete("data-prod-s0-0", &dry.2)).await?;
-    let (clusters, namespaces) = (env.api::<KvCluster>(), Api::<Namespace>::all(env.client.clone()));
+    let clusters = env.api::<KvCluster>();
+    let namespaces = Api::<Namespace>::all(env.client.clone());
     assert_rejected("a protected KvCluster", || clusters.delete("prod", &dry.2)).await?;
     assert_rejected("the namespace of a protected KvCluster", || {
         namespaces.delete(&env.namespace, &dry.2)

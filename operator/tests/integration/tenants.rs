@@ -126,7 +126,8 @@ async fn lift_finalizers_removes_only_own_finalizer() -> Result<()> {
 
 #[tokio::test]
 async fn allowed_namespaces_work_with_watch_namespaces_except_selector() -> Result<()> {
-    let (storage, apps) = (TestEnv::new("storage").await?, TestEnv::new("apps").await?);
+    let storage = TestEnv::new("storage").await?;
+    let apps = TestEnv::new("apps").await?;
     let mut config = storage.config();
     config.watch_namespaces.push(apps.namespace.clone());
     let operator = storage.start_operator_with(config);

@@ -63,14 +63,18 @@ impl TestIssuer {
         let acceptor = loopback_acceptor(&authority);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let (responses, connections) = (Arc::<Mutex<HashMap<String, String>>>::default(), Arc::<AtomicUsize>::default());
-        let (served, counted, mut server) = (responses.clone(), connections.clone(), JoinSet::new());
+        let responses = Arc::<Mutex<HashMap<String, String>>>::default();
+        let connections = Arc::<AtomicUsize>::default();
+        let served = responses.clone();
+        let counted = connections.clone();
+        let mut server = JoinSet::new();
         server.spawn(async move {
             let mut open = Vec::new();
             while let Ok((stream, _)) = listener.accept().await {
                 counted.fetch_add(1, SeqCst);
                 let Ok(stream) = acceptor.accept(stream).await else { continue };
-                let (mut stream, mut line) = (BufReader::new(stream), String::new());
+                let mut stream = BufReader::new(stream);
+                let mut line = String::new();
                 stream.read_line(&mut line).await.unwrap();
                 let response = served.lock().unwrap()[line.split(' ').nth(1).unwrap()].clone();
                 // The client closes the connection early if it rejects the response.

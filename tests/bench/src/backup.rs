@@ -64,14 +64,13 @@ pub(crate) fn time_restore(launcher: &Launcher, kvbackup: &Path, records: usize)
 
 /// Writes the records of `acme`, and returns the seconds that it took.
 fn fill(cluster: &Cluster, records: usize) -> Result<f64> {
-    let (template, port, started) = (
-        cluster.template(Operation::Batches, records),
-        cluster.address.port(),
-        Instant::now(),
-    );
+    let template = cluster.template(Operation::Batches, records);
+    let port = cluster.address.port();
+    let started = Instant::now();
     thread::scope(|scope| {
         let writer = |thread: usize| {
-            let (mut template, mut rng) = (template.clone(), fastrand::Rng::new());
+            let mut template = template.clone();
+            let mut rng = fastrand::Rng::new();
             let mut firsts = (thread * BATCH_SIZE..records).step_by(FILL_THREADS * BATCH_SIZE);
             scope.spawn(move || firsts.try_for_each(|first| send_request(port, template.fill(first, &mut rng)).map(drop)))
         };

@@ -161,7 +161,8 @@ impl ImportFile {
         let records = keys.len();
         let path = directory.join(format!("{records}.ndjson"));
         let mut lines = BufWriter::new(File::create(&path)?);
-        let (mut rng, mut value) = (fastrand::Rng::new(), [0; VALUE_BYTES]);
+        let mut rng = fastrand::Rng::new();
+        let mut value = [0; VALUE_BYTES];
         for key in keys {
             rng.fill(&mut value);
             writeln!(lines, r#"{{"key":"{key:08}","value_base64":"{}"}}"#, STANDARD.encode(value))?;

@@ -113,7 +113,8 @@ impl Cluster {
     pub fn template(&self, operation: Operation, keys: usize) -> Template {
         match self.system {
             System::Kvfleet | System::Bare => {
-                let (name, token) = ("acme", self.token.as_str());
+                let name = "acme";
+                let token = self.token.as_str();
                 Template::kvfleet(operation, &TenantAuth { name, token }, keys)
             }
             System::Etcd => Template::etcd(operation, keys),

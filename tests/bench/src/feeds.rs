@@ -132,7 +132,8 @@ fn measure_following(cluster: &Cluster, options: &FeedOptions) -> Result<String>
     let (base_rate, _) = write_load(cluster, options, origin)?;
     let mut reader = FeedReader::open(cluster.address, "acme", &cluster.token, options.following)?;
     let cpu = || -> Result<(f64, f64)> { Ok((cluster.usage()?.iter().map(|usage| usage.cpu).sum(), process::own_usage()?.cpu)) };
-    let (started, before) = (Instant::now(), cpu()?);
+    let started = Instant::now();
+    let before = cpu()?;
     let probes_sent = OnceLock::new();
     let (written, max_lag) = thread::scope(|scope| {
         let follower = scope.spawn(|| follow(&mut reader, options.following, origin, &probes_sent));
@@ -140,8 +141,10 @@ fn measure_following(cluster: &Cluster, options: &FeedOptions) -> Result<String>
         probes_sent.get_or_init(|| written.as_ref().map_or(0, |(_, probes)| *probes));
         (written, follower.join().map_err(|_| anyhow!("the feed reader panicked")))
     });
-    let ((rate, probes), max_lag) = (written?, max_lag??);
-    let (seconds, after) = (started.elapsed().as_secs_f64(), cpu()?);
+    let (rate, probes) = written?;
+    let max_lag = max_lag??;
+    let seconds = started.elapsed().as_secs_f64();
+    let after = cpu()?;
     Ok(format!(
         "writes: {base_rate:.0}/s without feeds, {rate:.0}/s with {} active feeds ({:.0}%)\n\
          the slowest feed lagged by {} ms; every feed received all {probes} probes\n\
@@ -169,7 +172,8 @@ fn connect(address: SocketAddr) -> Result<TcpStream> {
 /// Reads until `probes_sent` is set and every feed has received that many probes. Returns the maximum lag of a probe.
 fn follow(reader: &mut FeedReader, feeds: usize, origin: Instant, probes_sent: &OnceLock<u64>) -> Result<Duration> {
     let finder = Finder::new(PROBE_VALUE);
-    let (mut max_lag, mut received) = (Duration::ZERO, vec![0_u64; feeds]);
+    let mut max_lag = Duration::ZERO;
+    let mut received = vec![0_u64; feeds];
     let mut writes_ended = None;
     loop {
         reader.poll(|feed, lines| {
@@ -226,7 +230,8 @@ fn write_load(cluster: &Cluster, options: &FeedOptions, origin: Instant) -> Resu
             Ok(())
         }));
     }
-    let (mut stream, mut probes_sent) = (connect(cluster.address)?, 0);
+    let mut stream = connect(cluster.address)?;
+    let mut probes_sent = 0;
     while Instant::now() < deadline {
         send_probe(&mut stream, &cluster.token, origin)?;
         probes_sent += 1;

@@ -37,7 +37,8 @@ mod tests {
 
     #[test]
     fn merged_quantiles_are_within_one_percent() {
-        let (mut first, mut second) = (Latencies::default(), Latencies::default());
+        let mut first = Latencies::default();
+        let mut second = Latencies::default();
         for ms in 1..=500 {
             first.record(Duration::from_millis(ms));
             second.record(Duration::from_millis(500 + ms));

@@ -97,7 +97,9 @@ pub fn run_as<T>(load: &Load, callers: &Callers, mut sample: impl FnMut() -> Res
     let mut workers = Vec::new();
     for thread in 0..threads {
         let ids: Vec<usize> = (thread..load.connections).step_by(threads).collect();
-        let (load, callers, ready) = (load.clone(), callers.clone(), Arc::clone(&ready));
+        let load = load.clone();
+        let callers = callers.clone();
+        let ready = Arc::clone(&ready);
         workers.push(thread::spawn(move || drive(&ids, &load, &callers, &ready)));
     }
     ready.wait();

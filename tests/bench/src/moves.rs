@@ -84,13 +84,16 @@ pub fn run(launcher: &Launcher, options: &MoveOptions) -> Result<()> {
 
 fn move_large(testbed: &Testbed, records: usize) -> Result<()> {
     testbed.each_key(TENANT, 0, Operation::Puts, records)?;
-    let (started, mut mover, mut steps) = (Instant::now(), testbed.mover(1)?, Vec::new());
+    let started = Instant::now();
+    let mut mover = testbed.mover(1)?;
+    let mut steps = Vec::new();
     for step in STEPS {
         mover.wait_for(step)?;
         steps.push(format!("{step} {:.2}", started.elapsed().as_secs_f64()));
     }
     mover.finish()?;
-    let (seconds, steps) = (started.elapsed().as_secs_f64(), steps.join(", "));
+    let seconds = started.elapsed().as_secs_f64();
+    let steps = steps.join(", ");
     testbed.each_key(TENANT, 1, Operation::Gets, records)?;
     println!("move of {records} records: {seconds:.1} s (target: 1,000,000 in 90 s); seconds after each step: {steps}");
     Ok(())
@@ -140,7 +143,8 @@ fn move_many(testbed: &Testbed, names: &[String]) -> Result<()> {
     let mut mover = testbed.shards.mover(&["--pending"])?;
     names.iter().try_for_each(|_| mover.wait_for("commit"))?;
     send(MoveStep::Finish)?;
-    let (seconds, count) = (started.elapsed().as_secs_f64(), names.len());
+    let seconds = started.elapsed().as_secs_f64();
+    let count = names.len();
     each_key(1, Operation::Gets)?;
     println!("moves of {count} tenants of {SMALL_RECORDS} records: {seconds:.1} s (target: 1,000 in 600 s)");
     Ok(())

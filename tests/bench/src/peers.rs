@@ -152,7 +152,8 @@ mod tests {
 
     #[test]
     fn row_is_a_compared_operation_and_a_number_of_clients() {
-        let (operation, clients) = (Operation::Puts, 64);
+        let operation = Operation::Puts;
+        let clients = 64;
         for text in ["puts-64", " Puts-64 "] {
             assert_eq!(text.parse(), Ok(Row { operation, clients }));
         }

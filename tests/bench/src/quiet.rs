@@ -46,7 +46,8 @@ impl QuietTenant {
         }
         let (running, stopped) = mpsc::channel::<()>();
         let sender = thread::spawn(move || -> Result<Latencies> {
-            let (mut latencies, mut due) = (Latencies::default(), Instant::now());
+            let mut latencies = Latencies::default();
+            let mut due = Instant::now();
             while stopped.recv_timeout(due.saturating_duration_since(Instant::now())) == Err(RecvTimeoutError::Timeout) {
                 let sent = Instant::now();
                 client.expect(self.command, self.reply)?;

@@ -63,7 +63,9 @@ mod tests {
             assert!(head.ends_with(&format!("Content-Length: {}", body.len())), "{head}");
             serde_json::from_str::<serde_json::Value>(body).unwrap()
         };
-        let (first, second, third) = (body(), body(), body());
+        let first = body();
+        let second = body();
+        let third = body();
         assert_eq!((&first["op"], first["values"].as_array().map(Vec::len)), (&"push".into(), Some(1)));
         assert_eq!((&second["op"], &second["end"]), (&"pop".into(), &"head".into()));
         assert_eq!(third, first);

@@ -16,7 +16,8 @@ pub fn run_again(milliseconds: u32) -> Result<Option<ExitStatus>> {
         return Ok(None);
     }
     let directory = tempfile::tempdir()?;
-    let (source, program) = (directory.path().join("slow_flushes.c"), directory.path().join("slow_flushes"));
+    let source = directory.path().join("slow_flushes.c");
+    let program = directory.path().join("slow_flushes");
     fs::write(&source, include_str!("slow_flushes.c"))?;
     let compiled = Command::new("cc").args(["-O2", "-o"]).args([&program, &source]).status();
     ensure!(

@@ -174,7 +174,8 @@ pub fn prepare(cluster: &mut Cluster, operation: Operation, keys: usize) -> Resu
     }
     if let Some(elements) = operation.list_len() {
         cluster.refresh_leader()?;
-        let (lists, token) = (operation.record_count(keys), cluster.token.clone());
+        let lists = operation.record_count(keys);
+        let token = cluster.token.clone();
         let tenant = TenantAuth {
             name: "acme",
             token: &token,

@@ -85,7 +85,8 @@ mod tests {
     #[test]
     fn values_stay_within_bounds() {
         let mut rng = SeededRng::new(3);
-        let (min, max) = (Duration::from_millis(10), Duration::from_millis(12));
+        let min = Duration::from_millis(10);
+        let max = Duration::from_millis(12);
         let mut distinct = std::collections::BTreeSet::new();
         for _ in 0..200 {
             let value = rng.between(min, max);

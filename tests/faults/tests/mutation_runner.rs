@@ -43,7 +43,8 @@ const CASES: [[&str; 6]; 9] = [
 
 #[test]
 fn mutant_is_caught_only_by_an_assertion_that_holds_without_it() -> Result<()> {
-    let (root, target) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let root = tempfile::tempdir()?;
+    let target = tempfile::tempdir()?;
     let mutants = CASES.map(|[name, find, replace, test, more, _]| {
         let check = format!("[cargo, test, --locked, -p, sample, --lib, --, {test}]");
         format!("---\nname: {name}\nproves: p\nfile: src/lib.rs\nfind: {find:?}\nreplace: {replace:?}\ncheck: {check}\n{more}\n")

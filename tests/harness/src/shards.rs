@@ -32,7 +32,8 @@ impl Shards {
         let count = u32::try_from(tenants.len())?;
         let mut cluster = builder.shards(count).build()?;
         cluster.group.edit_access(|settings| settings.shards = count)?;
-        let (resolver, first_port) = (cluster.path("loopback_names.so"), ports::find_free(6)?);
+        let resolver = cluster.path("loopback_names.so");
+        let first_port = ports::find_free(6)?;
         build_resolver(&resolver)?;
         let shard_size = cluster.size().checked_div(tenants.len()).context("a cluster needs a shard")?;
         for (index, member) in cluster.members.iter_mut().enumerate() {
@@ -41,7 +42,8 @@ impl Shards {
             member.env.push(("LD_PRELOAD".to_owned(), resolver.display().to_string()));
         }
         for (shard, names) in tenants.iter().enumerate() {
-            let (first, file) = (shard * shard_size, format!("tenants-{shard}.yaml"));
+            let first = shard * shard_size;
+            let file = format!("tenants-{shard}.yaml");
             let item = |name| format!("{{name: {name}, quota: {{storage: 100Gi, keys: 100000000}}}},");
             fs::write(
                 cluster.path(&file),
@@ -100,8 +102,10 @@ impl Shards {
 
     /// Sends a step of a move as the operator, and retries until it succeeds.
     pub async fn step(&self, shard: u32, id: &str, tenant: &str, step: MoveStep) -> Result<()> {
-        let (id, tenant) = (id.to_owned(), tenant.to_owned());
-        let (request, address) = (MoveRequest { id, tenant, step }, self.address(shard, Port::Admin)?);
+        let id = id.to_owned();
+        let tenant = tenant.to_owned();
+        let request = MoveRequest { id, tenant, step };
+        let address = self.address(shard, Port::Admin)?;
         wait::until(TIMEOUT, async || Ok(self.admin.move_step(address, &request).await.map(drop)?)).await
     }
 }

@@ -29,7 +29,8 @@ pub(super) enum Action {
 /// The stages are those of one shard.
 pub(super) async fn run(context: &Context<'_>, actions: Vec<(Action, Stage)>) {
     let perform = async |(action, stage): (Action, Stage)| {
-        let (name, is_available) = (&stage.stored.tenant, context.state().knows_shard(stage.shard, None));
+        let name = &stage.stored.tenant;
+        let is_available = context.state().knows_shard(stage.shard, None);
         match action {
             _ if !is_available => context.release(name, Ok(())),
             Action::Commit => context.release(name, commit(context, &stage).await),
@@ -45,7 +46,8 @@ async fn commit(context: &Context<'_>, stage: &Stage) -> Result<()> {
     if context.options.mode == Mode::Promote && !promotion::may_commit(&context.state(), stage) {
         return Ok(());
     }
-    let (tenant, warning) = (stage.stored.tenant.clone(), warnings::of_stage(&context.state(), stage));
+    let tenant = stage.stored.tenant.clone();
+    let warning = warnings::of_stage(&context.state(), stage);
     let step = StandbyStep::Commit {
         tenant: tenant.clone(),
         storage_id: stage.stored.storage_id,
@@ -113,7 +115,9 @@ async fn reseal(context: &Context<'_>, stage: Stage) {
         ..
     } = stage.stored.clone();
     seal.note = stage.note.encode();
-    let (continues, entries, settings) = (Some(seal.round), 0, None);
+    let continues = Some(seal.round);
+    let entries = 0;
+    let settings = None;
     let request = SealRequest {
         tenant,
         storage_id,
@@ -130,12 +134,15 @@ async fn drop_deleted(context: &Context<'_>, stage: &Stage) -> Result<()> {
         tracing::info!(tenant = stage.stored.tenant, shard = stage.shard, "dropped");
     }
     let mut tenant = context.tenant(&stage.stored.tenant);
-    (tenant.stage, tenant.unreadable, tenant.failed_verification) = (None, None, None);
+    tenant.stage = None;
+    tenant.unreadable = None;
+    tenant.failed_verification = None;
     Ok(())
 }
 
 async fn drop_stage(shard: &Shard, stage: &SealedStage) -> Result<Vec<Transfer>> {
-    let (tenant, storage_id) = (stage.tenant.clone(), stage.storage_id);
+    let tenant = stage.tenant.clone();
+    let storage_id = stage.storage_id;
     Ok(shard.standby(&stage.id, StandbyStep::Drop { tenant, storage_id }).await?)
 }
 

@@ -126,7 +126,8 @@ impl<'a> Context<'a> {
     /// Ends the tenant's job. After an error its stage is unknown, so the next job waits for a read of the shard.
     pub(super) fn release(&self, name: &str, result: Result<()>) {
         let mut tenant = self.tenant(name);
-        (tenant.is_busy, tenant.released) = (false, Some(Instant::now()));
+        tenant.is_busy = false;
+        tenant.released = Some(Instant::now());
         tenant.failed = result.err().map(|error| Failed::after(tenant.failed.take(), error));
         if tenant.failed.is_some() {
             self.outdated.notify_one();
@@ -170,7 +171,8 @@ impl<'a> Context<'a> {
         for (mut stage, SealRequest { tenant, seal, .. }) in seals {
             let result = match &response {
                 Ok(accepted) if accepted.iter().any(|transfer| transfer.tenant == tenant) => {
-                    (stage.stored.round, stage.stored.seal) = (seal.round, seal);
+                    stage.stored.round = seal.round;
+                    stage.stored.seal = seal;
                     self.tenant(&tenant).set_stage(stage);
                     Ok(())
                 }

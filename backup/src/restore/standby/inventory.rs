@@ -52,7 +52,8 @@ pub(super) async fn in_background<T: Send + 'static>(backup: &Arc<Backup>, work:
 
 impl Inventory {
     pub(super) async fn read(source: Source, selection: &Selection, scope: &Scope) -> Result<Self> {
-        let (started, backup) = (Instant::now(), Arc::new(Box::pin(Backup::open(source, selection, scope)).await?));
+        let started = Instant::now();
+        let backup = Arc::new(Box::pin(Backup::open(source, selection, scope)).await?);
         backup.check_history()?;
         let found = backup.inventory(None).await?;
         let names: Vec<_> = found.names.iter().map(|name| (*name).to_owned()).collect();

@@ -48,7 +48,8 @@ pub(super) async fn run(context: &Context<'_>, backup: Arc<Backup>, names: Vec<S
         context.progress.end_load(&planned.name);
         match result {
             Ok((stage, request)) => {
-                let (point, records) = (clock::format(planned.point.time_ms), stage.stored.keys);
+                let point = clock::format(planned.point.time_ms);
+                let records = stage.stored.keys;
                 tracing::info!(tenant = planned.name, shard, point, records, "loaded");
                 let shard = context.shard(shard).with_retry_timeout(RETRY_TIMEOUT);
                 Box::pin(context.seal(&shard, vec![(stage, request)])).await;
@@ -62,10 +63,12 @@ pub(super) async fn run(context: &Context<'_>, backup: Arc<Backup>, names: Vec<S
 
 async fn read(context: &Context<'_>, backup: &Arc<Backup>, names: Vec<String>) -> Result<(Merger, Vec<Planned>)> {
     let choose = |backup: &Backup| {
-        let (mut plan, mut planned) = (MergePlan::default(), Vec::new());
+        let mut plan = MergePlan::default();
+        let mut planned = Vec::new();
         for name in names {
             let chain = backup.catalog.select(&name, None)?;
-            let (source, point) = (SourcePoint::of(&chain), RecoveryPoint::plan(&mut plan, &chain));
+            let source = SourcePoint::of(&chain);
+            let point = RecoveryPoint::plan(&mut plan, &chain);
             planned.push(Planned { name, source, point });
         }
         Ok::<_, Error>((plan, planned))
@@ -89,10 +92,8 @@ fn place(state: &mut State, mut planned: Vec<Planned>, merger: &Merger) -> Vec<(
     }
     planned.sort_by_key(|planned| Reverse(merger.estimated_bytes(planned.point.chain)));
     let place = |planned: Planned| {
-        let (served, bytes) = (
-            state.served(&planned.name).map(|(shard, _)| shard),
-            merger.estimated_bytes(planned.point.chain),
-        );
+        let served = state.served(&planned.name).map(|(shard, _)| shard);
+        let bytes = merger.estimated_bytes(planned.point.chain);
         let tenant = state.tenants.entry(planned.name.clone()).or_default();
         let smallest = sizes.iter().min_by_key(|(_, size)| **size).map(|(shard, _)| *shard);
         let shard = tenant
@@ -116,7 +117,9 @@ async fn load(context: &Context<'_>, backup: &Backup, merger: &Merger, shard: u3
             format!("shard {shard} is unavailable; check its members"),
         ));
     }
-    let (id, tenant, point) = (&context.options.transfer, &planned.name, planned.point);
+    let id = &context.options.transfer;
+    let tenant = &planned.name;
+    let point = planned.point;
     let transfer = TenantTransfer {
         shard: &context.members.shard(shard).with_retry_timeout(RETRY_TIMEOUT),
         id,

@@ -29,7 +29,8 @@ pub(super) enum Step<'a> {
 }
 
 pub(super) fn next<'a>(state: &'a State, name: &str, tenant: &Tenant) -> Step<'a> {
-    let (is_forced, failed) = (state.mode == Mode::Force, tenant.failed.as_ref());
+    let is_forced = state.mode == Mode::Force;
+    let failed = tenant.failed.as_ref();
     let is_known = match &tenant.stage {
         Some(stage) => state.knows_shard(stage.shard, failed.map(|failed| failed.last)),
         None => state.knows_all_shards(failed.map(|failed| failed.last)),
@@ -74,7 +75,8 @@ fn blocked(state: &State) -> Step<'_> {
 }
 
 fn follow<'a>(state: &'a State, name: &str, tenant: &Tenant, stage: &Stage) -> Step<'a> {
-    let (own, is_forced) = (stage.point(), state.mode == Mode::Force);
+    let own = stage.point();
+    let is_forced = state.mode == Mode::Force;
     let newest = match state.newest(name) {
         Some(Err(error)) if is_ambiguous(error) => return blocked(state),
         found => found.and_then(|newest| newest.as_ref().ok()),

@@ -25,7 +25,9 @@ const NEXT_STEP: &str = "Check the primary and its backup. To promote without th
 pub(super) fn decide(state: &mut State) -> Option<String> {
     if state.mode == Mode::Promote {
         if let Some(obstacle) = obstacle(state) {
-            (state.is_promoting, state.fresh, state.ready_since) = (false, None, None);
+            state.is_promoting = false;
+            state.fresh = None;
+            state.ready_since = None;
             return Some(format!("{obstacle}. {NEXT_STEP}"));
         }
         if !state.is_promoting {
@@ -39,7 +41,8 @@ pub(super) fn decide(state: &mut State) -> Option<String> {
         .pending()
         .find_map(|(name, tenant)| Some((name, tenant.stage.as_ref().filter(|_| tenant.is_early)?)));
     early.map(|(name, stage)| {
-        let (point, shard) = (clock::format(stage.point().time_ms), stage.shard);
+        let point = clock::format(stage.point().time_ms);
+let shard = stage.shard;
         format!(
             "the recovery point of the tenant {name:?}, {point}, is ahead of the clock of shard {shard}; the commit waits for that time, so \
              that no expired record returns. Check the clocks of both clusters"

@@ -26,7 +26,8 @@ pub(super) struct Reporter {
 
 impl Reporter {
     pub(super) fn publish(&mut self, context: &Context<'_>, waiting: Option<String>) {
-        let (state, mut report) = (context.state(), StandbyReport::default());
+        let state = context.state();
+        let mut report = StandbyReport::default();
         let interrupted = (state.mode == Mode::Follow && state.has_promoted && state.stages().next().is_some())
             .then(|| Error::internal("a promotion was interrupted, and some tenants no longer follow; promote the standby again"));
         let general = state.problems().cloned().chain(interrupted).map(|error| error.into_failure(None));
@@ -37,7 +38,8 @@ impl Reporter {
                 .map(|error| error.into_failure(Some(name)))
         });
         report.problems = general.chain(specific).take(MAX_LISTED).collect();
-        (report.listed, report.waiting) = (state.is_listed(), waiting);
+        report.listed = state.is_listed();
+        report.waiting = waiting;
         report.tenants = state.tenants.iter().map(describe).collect();
         report.tenants.sort_by_key(|tenant| tenant.point_ms);
         self.log(&report, &state);
@@ -76,7 +78,8 @@ fn describe((name, tenant): (&String, &Tenant)) -> StandbyTenant {
     let mut described = StandbyTenant::default();
     described.name.clone_from(name);
     if let Some(promotion) = &tenant.promoted {
-        (described.promoted, described.point_ms) = (true, Some(promotion.summary.point_ms));
+        described.promoted = true;
+        described.point_ms = Some(promotion.summary.point_ms);
     } else if let Some(stage) = &tenant.stage {
         described.point_ms = Some(stage.point().time_ms);
         described.verified_ms = Some(stage.note.verified_ms);
@@ -100,7 +103,8 @@ fn problem(state: &State, name: &str, tenant: &Tenant, verify_interval: Duration
     {
         return Some(error.clone());
     }
-    let (stage, now_ms) = (tenant.stage.as_ref()?, clock::now_ms());
+    let stage = tenant.stage.as_ref()?;
+    let now_ms = clock::now_ms();
     let point_ms = stage.point().time_ms;
     let (reason, problem) = if stage.note.differs {
         (

@@ -74,7 +74,8 @@ impl Round {
                     .for_each(|(stage, _)| context.release(&stage.stored.tenant, Err(error.clone())));
             }
         };
-        let (mut by_shard, mut listings) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::new());
+        let mut by_shard = BTreeMap::<_, Vec<_>>::new();
+        let mut listings = BTreeMap::new();
         for (stage, chain) in self.stages {
             match merger.point(chain) {
                 Ok(point) => {
@@ -130,9 +131,11 @@ impl Loader<'_> {
         let size = |(_, chain): &(Stage, ChainId)| self.merger.changed_bytes(*chain);
         stages.sort_by_cached_key(size);
         // If the shard is down, its other tenants do not each wait as long again.
-        let (mut stages, outage) = (stages.into_iter().peekable(), OnceCell::<Error>::new());
+        let mut stages = stages.into_iter().peekable();
+        let outage = OnceCell::<Error>::new();
         while let Some(first) = stages.next() {
-            let (mut bytes, mut group) = (size(&first), vec![first]);
+            let mut bytes = size(&first);
+            let mut group = vec![first];
             while let Some(next) = stages.next_if(|next| group.len() < MAX_SEALS && bytes + size(next) <= GROUP_BYTES) {
                 bytes += size(&next);
                 group.push(next);
@@ -157,9 +160,12 @@ impl Loader<'_> {
     }
 
     async fn load(&self, stage: &mut Stage, chain: ChainId) -> Result<SealRequest> {
-        let (shard, round) = (self.context.shard(stage.shard), round_of(stage.point().position));
-        let (tenant, storage_id) = (stage.stored.tenant.clone(), stage.stored.storage_id);
-        let (mut entries, mut settings) = (0, None);
+        let shard = self.context.shard(stage.shard);
+        let round = round_of(stage.point().position);
+        let tenant = stage.stored.tenant.clone();
+        let storage_id = stage.stored.storage_id;
+        let mut entries = 0;
+        let mut settings = None;
         if self.merger.changed_bytes(chain) > 0 {
             let mut changes = self.merger.changes(chain)?;
             // No key repeats, so the order of the loads does not matter.
@@ -180,10 +186,8 @@ impl Loader<'_> {
         if let Some(settings) = &settings {
             stage.note.settings = SettingsSummary::of(settings);
         }
-        let (previous, newest_revision) = (
-            &stage.stored.seal,
-            self.backup.catalog.newest_revision(stage.point().timeline.shard),
-        );
+        let previous = &stage.stored.seal;
+        let newest_revision = self.backup.catalog.newest_revision(stage.point().timeline.shard);
         Ok(SealRequest {
             tenant,
             storage_id,

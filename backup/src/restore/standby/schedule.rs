@@ -53,16 +53,17 @@ fn forget_deleted(state: &mut State) {
 }
 
 fn start<'a>(context: &'a Context<'a>, state: &State, jobs: &Jobs<'a>) -> Outcome {
-    let (mut outcome, mut rounds, mut loads) = (Outcome::default(), BTreeMap::new(), Vec::new());
-    let (load_permit, mut actions) = (context.admit(JobClass::Load), BTreeMap::<_, Vec<_>>::new());
+    let mut outcome = Outcome::default();
+    let mut rounds = BTreeMap::new();
+    let mut loads = Vec::new();
+    let load_permit = context.admit(JobClass::Load);
+    let mut actions = BTreeMap::<_, Vec<_>>::new();
     for (name, tenant) in &state.tenants {
         match (plan::next(state, name, tenant), &tenant.stage) {
             (Step::Load, _) if load_permit.is_some() => loads.push(name.clone()),
             (Step::Advance(history, point), Some(stage)) => {
-                let (shard, is_far) = (
-                    history.timeline().shard,
-                    point.id.read_at_ms > stage.point().time_ms + MAX_POINT_AGE_MS,
-                );
+                let shard = history.timeline().shard;
+                let is_far = point.id.read_at_ms > stage.point().time_ms + MAX_POINT_AGE_MS;
                 let class = if is_far { JobClass::CatchUp(shard) } else { JobClass::Round(shard) };
                 match rounds
                     .entry(class)

@@ -56,13 +56,17 @@ async fn read_inventories(context: &Context<'_>) -> Error {
     }
     // The stages decide which increments are needed.
     context.wait_until(|state| state.discovery.is_some()).await;
-    let (findings, mut marked, mut failed, mut pause) = (Findings::default(), BTreeSet::new(), None, Duration::ZERO);
+    let findings = Findings::default();
+    let mut marked = BTreeSet::new();
+    let mut failed = None;
+    let mut pause = Duration::ZERO;
     let is_forced = context.options.mode == Mode::Force;
     loop {
         let started = Instant::now();
         match read_inventory(context, &findings).await {
             Ok(inventory) => {
-                let (damage, backup) = (confirmed_damage(&context.state(), &inventory), inventory.backup.clone());
+                let damage = confirmed_damage(&context.state(), &inventory);
+                let backup = inventory.backup.clone();
                 set_inventory(&mut context.change(), inventory);
                 if context.state().inventories.is_multiple_of(MARK_EVERY) {
                     marked.clear();
@@ -95,7 +99,8 @@ async fn read_inventories(context: &Context<'_>) -> Error {
 }
 
 async fn read_inventory(context: &Context<'_>, findings: &Findings) -> Result<Inventory> {
-    let (mut source, mut scope) = ((context.options.connect)(findings.clone())?, Scope::default());
+    let mut source = (context.options.connect)(findings.clone())?;
+    let mut scope = Scope::default();
     {
         let state = context.state();
         for point in state.stages().map(|stage| stage.point()) {
@@ -116,7 +121,9 @@ fn repository(state: &State) -> Option<Repository> {
 
 fn set_inventory(state: &mut State, inventory: Inventory) {
     let followed = |index: &TimelineIndex| {
-        let (index, conflicts, error) = (index.clone(), index.conflicts(), None);
+        let conflicts = index.conflicts();
+        let index = index.clone();
+        let error = None;
         (index.timeline.clone(), FollowedTimeline { index, conflicts, error })
     };
     state.timelines = inventory.backup.catalog.timelines.iter().map(followed).collect();
@@ -124,7 +131,9 @@ fn set_inventory(state: &mut State, inventory: Inventory) {
         state.tenants.entry(name.clone()).or_default();
     }
     state.inventories += 1;
-    (state.inventory, state.inventory_error, state.inventory_requested) = (Some(inventory), None, None);
+    state.inventory = Some(inventory);
+    state.inventory_error = None;
+    state.inventory_requested = None;
 }
 
 /// Returns the damage that was found again after a new listing. An outdated listing can name a pruned object, or lack a new one.
@@ -148,7 +157,8 @@ fn confirmed_damage(state: &State, next: &Inventory) -> Vec<Error> {
 
 async fn list_increments(context: &Context<'_>) -> Infallible {
     loop {
-        let (next, repository) = (sleep(INCREMENT_INTERVAL), repository(&context.state()));
+        let next = sleep(INCREMENT_INTERVAL);
+        let repository = repository(&context.state());
         let timelines: Vec<_> = context.state().timelines.keys().cloned().collect();
         if let Some(repository) = repository {
             join_all(timelines.iter().map(|timeline| extend(context, &repository, timeline))).await;

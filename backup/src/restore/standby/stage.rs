@@ -35,12 +35,14 @@ impl SourcePoint {
     }
 
     pub(super) fn key(&self, name: &str) -> TenantKey {
-        let (name, id) = (name.to_owned(), self.id);
+        let name = name.to_owned();
+        let id = self.id;
         TenantKey { name, id }
     }
 
     pub(super) fn moment(&self) -> Moment {
-        let (position, time_ms) = (self.position, self.time_ms);
+        let position = self.position;
+        let time_ms = self.time_ms;
         Moment { position, time_ms }
     }
 

@@ -108,7 +108,8 @@ pub(super) struct Failed {
 
 impl Failed {
     pub(super) fn after(previous: Option<Failed>, error: Error) -> Self {
-        let (last, previous) = (Instant::now(), previous.filter(|previous| previous.error.reason == error.reason));
+        let last = Instant::now();
+        let previous = previous.filter(|previous| previous.error.reason == error.reason);
         let (count, first) = previous.map_or((1, last), |previous| (previous.count.saturating_add(1), previous.first));
         Failed { error, count, first, last }
     }
@@ -133,7 +134,10 @@ impl Tenant {
                 stage.note.verified_ms = stage.note.verified_ms.max(old.note.verified_ms);
                 stage.note.differs |= old.note.differs;
             }
-            None => (self.unreadable, self.failed_verification) = (None, None),
+            None => {
+                self.unreadable = None;
+                self.failed_verification = None;
+            }
         }
         let point = stage.point();
         self.unreadable

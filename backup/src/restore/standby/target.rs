@@ -65,7 +65,9 @@ async fn observe(context: &Context<'_>, number: u32) -> Result<()> {
 }
 
 async fn read(context: &Context<'_>, number: u32) -> Result<()> {
-    let (shard, id, started) = (context.shard(number), &context.options.transfer, Instant::now());
+    let shard = context.shard(number);
+    let id = &context.options.transfer;
+    let started = Instant::now();
     // The tenants are read first, so that one that a concurrent commit has created is known to be promoted.
     let ShardListing { served, details, .. } = shard.listing().await?;
     if !shard.has_level(LEVEL_STANDBY).await {
@@ -81,7 +83,8 @@ async fn read(context: &Context<'_>, number: u32) -> Result<()> {
     let mut stages = BTreeMap::new();
     for stored in listing.stages {
         let note = Note::decode(&stored.seal.note)?;
-        let (cluster, other) = (&note.point.timeline.cluster, &stored.id);
+        let cluster = &note.point.timeline.cluster;
+        let other = &stored.id;
         if *cluster != context.options.source_cluster() {
             return Err(Error::invalid(format!(
                 "this cluster is a standby of the cluster {cluster}; give that as --cluster-id (from.clusterId), or use an empty cluster. \
@@ -106,7 +109,8 @@ async fn read(context: &Context<'_>, number: u32) -> Result<()> {
     let mut state = context.change();
     set_stages(&mut state, number, started, stages);
     let served = served.tenants.into_iter().map(|tenant| (tenant.name.clone(), tenant)).collect();
-    let (read, error) = (Some(started), None);
+    let read = Some(started);
+    let error = None;
     state.shards.insert(
         number,
         TargetShard {
@@ -127,7 +131,8 @@ fn set_stages(state: &mut State, shard: u32, read: Instant, mut stages: BTreeMap
         let is_outdated = tenant.is_busy || tenant.released >= Some(read);
         match (stages.remove(name), &mut tenant.stage) {
             (Some(Stage { stored, .. }), Some(known)) if is_outdated => {
-                (known.stored.bytes, known.stored.keys) = (stored.bytes, stored.keys)
+                known.stored.bytes = stored.bytes;
+                known.stored.keys = stored.keys;
             }
             _ if is_outdated => {}
             // Two followers may have chosen different shards. The unused stage is dropped after the other one.

@@ -95,7 +95,8 @@ fn due(state: &State, interval: Duration) -> Vec<Stage> {
 /// Returns `None` if the stage stays incomplete, or no longer exists.
 async fn sample(context: &Context<'_>, stage: &Stage) -> Result<Option<Sample>> {
     for _ in 0..ATTEMPTS {
-        let (tenant, outlive_ms) = (stage.stored.storage_id, clock::now_ms() + EXPIRY_MARGIN_MS);
+        let tenant = stage.stored.storage_id;
+        let outlive_ms = clock::now_ms() + EXPIRY_MARGIN_MS;
         let step = StandbyStep::Fingerprint(FingerprintRequest { tenant, outlive_ms });
         if let Some(SealedFingerprint { value, seal }) = context.shard(stage.shard).standby(&context.options.transfer, step).await? {
             return Ok(Some(Sample {
@@ -151,7 +152,8 @@ fn add_chain(backup: &Backup, name: &str, point: &SourcePoint, plan: &mut MergeP
 }
 
 async fn matches(merger: &Merger, chain: ChainId, sample: &Sample) -> Result<bool> {
-    let (expiry_ms, tombstones) = (sample.outlive_ms, Tombstones::Omit);
+    let expiry_ms = sample.outlive_ms;
+    let tombstones = Tombstones::Omit;
     let merged = merger.stream(chain, MergeOptions { expiry_ms, tombstones })?.finish().await?;
     Ok(merged.fingerprint == sample.fingerprint)
 }

@@ -29,7 +29,8 @@ const MAX_NAME_BYTES: usize = 300;
 
 /// Returns the words for a stage that is about to be committed.
 pub(super) fn of_stage(state: &State, stage: &Stage) -> String {
-    let (is_forced, point_ms) = (state.mode == Mode::Force, stage.point().time_ms);
+    let is_forced = state.mode == Mode::Force;
+    let point_ms = stage.point().time_ms;
     let applies = [
         !stage.is_complete() && !stage.is_atomic,
         stage.note.differs,
@@ -54,7 +55,8 @@ pub(super) fn finish(state: &State, progress: &Progress) -> Result<()> {
     if state.is_promoting {
         return Ok(());
     }
-    let (mut missing, mut first_cause) = (Vec::new(), state.problems().next());
+    let mut missing = Vec::new();
+    let mut first_cause = state.problems().next();
     for (name, tenant) in state.pending() {
         if let Some(conflict) = state.conflict(name).filter(|_| state.mode == Mode::Force) {
             progress.fail(Some(name), conflict);
@@ -93,7 +95,8 @@ pub(super) fn finish(state: &State, progress: &Progress) -> Result<()> {
 }
 
 fn warn(progress: &Progress, meaning: &str, names: &[&String]) {
-    let (mut listed, mut names) = (Vec::new(), names.iter());
+    let mut listed = Vec::new();
+    let mut names = names.iter();
     while listed.iter().map(String::len).sum::<usize>() < MAX_NAME_BYTES
         && let Some(name) = names.next()
     {

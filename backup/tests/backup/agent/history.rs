@@ -100,7 +100,8 @@ async fn agent_leaves_a_member_that_hangs() {
 #[tokio::test]
 async fn full_copy_continues_on_another_member_and_includes_concurrent_writes() {
     let mut cluster = Cluster::start(1, 3).await;
-    let (acme, value) = (cluster.create_tenant(0, "acme").await, "x".repeat(1_000_000));
+    let acme = cluster.create_tenant(0, "acme").await;
+    let value = "x".repeat(1_000_000);
     for number in 0..9 {
         put(&acme, &format!("k{number}"), &value).await;
     }

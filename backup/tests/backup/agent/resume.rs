@@ -7,7 +7,8 @@ use super::*;
 #[tokio::test]
 async fn single_run_gives_every_tenant_of_every_shard_a_fingerprinted_point() {
     let cluster = Cluster::start(3, 1).await;
-    let (acme, _empty) = (cluster.create_tenant(0, "acme").await, cluster.create_tenant(0, "empty").await);
+    let acme = cluster.create_tenant(0, "acme").await;
+    let _empty = cluster.create_tenant(0, "empty").await;
     put(&acme, "a", "1").await;
     put(&cluster.create_tenant(1, "other").await, "a", "2").await;
     assert!(run(&cluster).arg("--once").succeed().await.contains("Tenants: 3."));
@@ -27,7 +28,8 @@ async fn single_run_gives_every_tenant_of_every_shard_a_fingerprinted_point() {
 #[tokio::test]
 #[ignore = "slow"]
 async fn more_shards_than_slots_catch_up_with_large_increments() {
-    let (cluster, value) = (Cluster::start(4, 1).await, "x".repeat(1_000_000));
+    let cluster = Cluster::start(4, 1).await;
+    let value = "x".repeat(1_000_000);
     let mut clients = Vec::new();
     for shard in 0..4 {
         clients.push(cluster.create_tenant(shard, &format!("t{shard}")).await);

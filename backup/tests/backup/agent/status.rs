@@ -12,7 +12,8 @@ async fn wait_for_problem(agent: &Running, reason: FailureReason, since: Instant
     agent
         .wait_for(|status| has_problem(status) && status.lag_ms >= Some(min_lag_ms))
         .await;
-    let (elapsed, status) = (since.elapsed(), agent.status::<AgentStatus>().unwrap());
+    let elapsed = since.elapsed();
+    let status = agent.status::<AgentStatus>().unwrap();
     assert!(
         u128::from(status.lag_ms.unwrap()) + 1 >= elapsed.as_millis(),
         "{elapsed:?} {status:?}"
@@ -24,7 +25,8 @@ async fn wait_for_problem(agent: &Running, reason: FailureReason, since: Instant
 async fn lag_grows_while_the_repository_is_down_and_the_chain_continues_afterwards() {
     let cluster = Cluster::start(1, 1).await;
     let acme = cluster.create_tenant(0, "acme").await;
-    let (directory, aside) = (repository(&cluster), cluster.path("aside"));
+    let directory = repository(&cluster);
+    let aside = cluster.path("aside");
     // A link can be replaced atomically, so that the agent cannot create the directory again.
     let link_to = |target: &str| {
         std::os::unix::fs::symlink(target, &aside).unwrap();
@@ -38,7 +40,8 @@ async fn lag_grows_while_the_repository_is_down_and_the_chain_continues_afterwar
     link_to("volume");
     wait_until_current(&agent, 1).await;
 
-    let (cluster_directory, moved) = (cluster.path("volume").join(&cluster.id), cluster.path("moved"));
+    let cluster_directory = cluster.path("volume").join(&cluster.id);
+    let moved = cluster.path("moved");
     agent.process.signal("STOP").unwrap();
     fs::rename(&cluster_directory, &moved).unwrap();
     fs::write(&cluster_directory, "").unwrap();
@@ -61,7 +64,8 @@ async fn lag_grows_while_the_repository_is_down_and_the_chain_continues_afterwar
 #[tokio::test]
 async fn lag_grows_while_a_shard_is_down_and_the_other_shard_is_still_copied() {
     let mut cluster = Cluster::start(2, 1).await;
-    let (up, _down) = (cluster.create_tenant(0, "up").await, cluster.create_tenant(1, "down").await);
+    let up = cluster.create_tenant(0, "up").await;
+    let _down = cluster.create_tenant(1, "down").await;
     let agent = start(&cluster);
     wait_until_current(&agent, 2).await;
     cluster.member(1).kill().unwrap();
@@ -98,7 +102,8 @@ async fn lag_after_a_restart_counts_from_the_last_point_in_the_repository() {
     agent
         .wait_for(|status: &AgentStatus| status.bytes_written > 0 && status.lag_ms.is_some())
         .await;
-    let (elapsed, status) = (stored.elapsed(), agent.status::<AgentStatus>().unwrap());
+    let elapsed = stored.elapsed();
+    let status = agent.status::<AgentStatus>().unwrap();
     assert!(u128::from(status.lag_ms.unwrap()) >= elapsed.as_millis(), "{elapsed:?} {status:?}");
     assert_eq!((status.tenants_without_point, status.slowest_tenant.as_deref()), (0, Some("acme")));
 }

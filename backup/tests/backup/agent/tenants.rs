@@ -47,7 +47,8 @@ async fn many_busy_tenants_cost_one_object_per_interval() {
     let clients: Vec<Client> = stream::iter(0..TENANTS).map(create).buffered(8).collect().await;
     let before = run_once(&cluster).await;
     let count_objects = async |backup: &Backup| backup.repository.list(&cluster.id).count().await;
-    let (objects, started) = (count_objects(&before).await, std::time::Instant::now());
+    let objects = count_objects(&before).await;
+    let started = std::time::Instant::now();
     let agent = start(&cluster);
     for round in ["1", "2", "3"] {
         stream::iter(&clients)
@@ -93,13 +94,12 @@ async fn tenant_that_is_too_large_for_an_increment_gets_its_own_and_joins_again(
         max_value_size: 8 << 20,
         ..TenantLimits::default()
     };
-    let (large, small) = (
-        cluster.create_tenant_with(0, "large", limits).await,
-        cluster.create_tenant(0, "small").await,
-    );
+    let large = cluster.create_tenant_with(0, "large", limits).await;
+    let small = cluster.create_tenant(0, "small").await;
     run_once(&cluster).await;
     // Not text: a debug build needs over 10 s of CPU to escape that much, and on a busy machine exceeds the member's timeout.
-    let (value, options) = (vec![0xff; (15 << 20) / 2], PutOptions::default());
+    let value = vec![0xff; (15 << 20) / 2];
+    let options = PutOptions::default();
     for number in 0..9 {
         large.put(&format!("k{number}"), value.clone(), &options).await.unwrap();
     }
@@ -127,7 +127,8 @@ async fn tenant_that_is_too_large_for_an_increment_gets_its_own_and_joins_again(
 #[tokio::test]
 async fn restored_tenant_gets_a_new_full_copy_and_its_neighbour_does_not() {
     let cluster = Cluster::start(1, 1).await;
-    let (acme, other) = (cluster.create_tenant(0, "acme").await, cluster.create_tenant(0, "other").await);
+    let acme = cluster.create_tenant(0, "acme").await;
+    let other = cluster.create_tenant(0, "other").await;
     put(&acme, "a", "1").await;
     let time = clock::format(run_once(&cluster).await.catalog.select("acme", None).unwrap().point_ms());
     let agent = start(&cluster);

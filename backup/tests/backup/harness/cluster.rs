@@ -65,7 +65,8 @@ impl Cluster {
         let builder = cluster::Cluster::builder(members_per_shard).shards(shards).flags(arguments);
         let builder = if members_per_shard > 1 { builder.stable_leader() } else { builder };
         let inner = builder.build().unwrap();
-        let (id, admin) = (inner.group.id.clone(), inner.group.admin().unwrap());
+        let id = inner.group.id.clone();
+        let admin = inner.group.admin().unwrap();
         Cluster { id, admin, inner }
     }
 
@@ -125,7 +126,8 @@ impl Cluster {
 
     /// Writes a new certificate and key, and the CA.
     pub fn issue(&self, role: Role, directory: &Path) {
-        let (certificate, key) = (self.text("ca.crt"), self.text("ca.key"));
+        let certificate = self.text("ca.crt");
+        let key = self.text("ca.key");
         let authority = Authority::load(Pair { certificate, key }).unwrap();
         let pair = authority.issue(role.identity(&self.id), &[], None).unwrap();
         fs::create_dir_all(directory).unwrap();
@@ -176,7 +178,8 @@ impl Cluster {
     }
 
     pub async fn delete_tenant(&self, shard: u32, name: &str) {
-        let (address, uid) = (self.shard_address(shard, Port::Admin), self.tenant(shard, name).await.config.uid);
+        let address = self.shard_address(shard, Port::Admin);
+        let uid = self.tenant(shard, name).await.config.uid;
         eventually(async || Ok(self.admin.delete_tenant(address, name, &uid, DeleteMode::Delete).await?)).await;
     }
 
@@ -193,11 +196,14 @@ impl Cluster {
 
     /// Gives a tenant the grant `admin`, and returns a client that holds it.
     pub async fn admin_client(&self, shard: u32, name: &str) -> Client {
-        let (address, config) = (self.shard_address(shard, Port::Admin), self.tenant(shard, name).await.config);
+        let address = self.shard_address(shard, Port::Admin);
+        let config = self.tenant(shard, name).await.config;
         let access = TenantAccess::new(vec![Grant::new("admin", Holder::Token, Permissions::new(true, Vec::new()))]);
         let report = eventually(async || Ok(self.admin.put_tenant_with_access(address, name, &config, &access).await?)).await;
         let mut claims = serde_json::json!(self.claims(shard, &report.status));
-        (claims["scope"], claims["grant"], claims["rev"]) = ("".into(), "admin".into(), report.grant_revisions["admin"].into());
+        claims["scope"] = "".into();
+        claims["grant"] = "admin".into();
+        claims["rev"] = report.grant_revisions["admin"].into();
         self.client_with(shard, name, &self.sign(&claims))
     }
 

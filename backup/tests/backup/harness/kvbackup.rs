@@ -77,7 +77,8 @@ impl Kvbackup {
 
     /// Starts the command in the background, with a status server.
     pub fn spawn(mut self) -> Running {
-        let (directory, port) = (TempDir::with_prefix("kvbackup-log-").unwrap(), ports::find_free(1).unwrap());
+        let directory = TempDir::with_prefix("kvbackup-log-").unwrap();
+        let port = ports::find_free(1).unwrap();
         self.0.arg(format!("--status-address=127.0.0.1:{port}"));
         Running {
             process: Process::start(&mut self.0, &directory.path().join("log")).unwrap(),

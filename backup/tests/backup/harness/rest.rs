@@ -67,7 +67,8 @@ impl Rest {
                 .headers()
                 .get("kv-revision")
                 .and_then(|value| value.to_str().ok()?.parse().ok());
-            let (status, body) = (response.status().as_u16(), response.text().await?);
+            let status = response.status().as_u16();
+            let body = response.text().await?;
             anyhow::ensure!(status < 500 && status != 429, "{status}: {body}");
             let revision = serde_json::from_str::<Value>(&body).ok().and_then(|json| json["revision"].as_u64());
             let revision = revision.or(header);

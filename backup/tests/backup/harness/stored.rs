@@ -96,7 +96,8 @@ impl StoredBackup {
 
 /// Returns all records of a tenant, with their revisions and times.
 pub async fn records(client: &Client) -> Vec<ExportedRecord> {
-    let (mut export, mut records) = (client.export_records(ExportOptions::default()), Vec::new());
+    let mut export = client.export_records(ExportOptions::default());
+    let mut records = Vec::new();
     while let Some(record) = export.next_with_timestamp().await.unwrap() {
         records.push(record);
     }

@@ -75,7 +75,8 @@ impl Pager {
         let Some(position) = self.next.take().filter(|_| !matches!(reply, Value::Nil | Value::ServerError(_))) else {
             return session.convert::<()>(Some(reply)).map(|_| None);
         };
-        let (requested, reply) = (self.count, Some(reply));
+        let requested = self.count;
+        let reply = Some(reply);
         self.next = match position {
             Position::String => {
                 page.words.extend(session.convert::<Bytes>(reply)?);

@@ -29,7 +29,8 @@ impl Address {
     fn parse(field: &str, text: &str, schemes: &[&str]) -> Result<Self> {
         let invalid = || Error::usage(format!("{field} must be a URL with one of the schemes {}", schemes.join(", ")));
         let (scheme, rest) = text.split_once("://").unwrap_or(("http", text));
-        let (scheme, rest) = (scheme.to_lowercase(), rest.split(['?', '#']).next().unwrap_or_default());
+        let scheme = scheme.to_lowercase();
+        let rest = rest.split(['?', '#']).next().unwrap_or_default();
         let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
         let (login, host) = authority.rsplit_once('@').unwrap_or(("", authority));
         let uri: Uri = format!("{scheme}://{host}/{path}").parse().map_err(|_| invalid())?;
@@ -108,7 +109,8 @@ impl std::fmt::Display for Route {
 
 /// Whether the server is on loopback, or matches an entry of `NO_PROXY`. An invalid entry matches nothing.
 fn bypasses_proxy(server: &Address, no_proxy: &str) -> bool {
-    let (host, port) = (server.host().to_lowercase(), format!(":{}", server.port()));
+    let host = server.host().to_lowercase();
+    let port = format!(":{}", server.port());
     let address = host.parse::<IpAddr>().ok().map(|address| address.to_canonical());
     let matches = |entry: &str| {
         let name = entry.strip_suffix(&port).unwrap_or(entry);

@@ -46,7 +46,9 @@ struct FeedPage {
 
 impl Data {
     pub fn keys(self: &Arc<Self>, tenant: &TenantRef, query: &KeyQuery) -> Loaded<Page> {
-        let (data, tenant, query) = (Arc::clone(self), tenant.clone(), query.select(None));
+        let data = Arc::clone(self);
+        let tenant = tenant.clone();
+        let query = query.select(None);
         self.sources.read(format!("{tenant:?} {query:?}"), |publisher| async move {
             let mut changes = data.record_changes.subscribe();
             loop {
@@ -60,7 +62,9 @@ impl Data {
 
     /// The value is `None` if the key does not exist.
     pub fn record(self: &Arc<Self>, tenant: &TenantRef, key: &str) -> Loaded<Option<SizedRecord>> {
-        let (data, tenant, key) = (Arc::clone(self), tenant.clone(), key.to_owned());
+        let data = Arc::clone(self);
+        let tenant = tenant.clone();
+        let key = key.to_owned();
         self.sources.read(format!("{tenant:?} {key:?}"), |publisher| async move {
             let mut changes = data.record_changes.subscribe();
             loop {
@@ -74,9 +78,12 @@ impl Data {
     }
 
     pub fn activity(self: &Arc<Self>, tenant: &TenantRef, prefix: &str) -> Loaded<Activity> {
-        let (data, tenant, prefix) = (Arc::clone(self), tenant.clone(), prefix.to_owned());
+        let data = Arc::clone(self);
+        let tenant = tenant.clone();
+        let prefix = prefix.to_owned();
         self.sources.read(format!("{tenant:?} {prefix:?}"), |publisher| async move {
-            let (mut activity, mut since) = (Activity::default(), None);
+            let mut activity = Activity::default();
+            let mut since = None;
             loop {
                 match data.request(&tenant, |connection| poll(connection, &prefix, since)).await {
                     Ok((page, size)) => {

@@ -34,14 +34,14 @@ pub struct LogLine {
 impl Data {
     /// Returns the lines, newest first.
     pub fn log(&self, kubernetes: &Kubernetes, namespace: &str, pod: &str, container: Container) -> Loaded<VecDeque<LogLine>> {
-        let (kubernetes, namespace, pod) = (kubernetes.clone(), namespace.to_owned(), pod.to_owned());
+        let kubernetes = kubernetes.clone();
+        let namespace = namespace.to_owned();
+        let pod = pod.to_owned();
         let key = format!("{namespace}/{pod} {container:?}");
         self.sources.read(key, |publisher| async move {
             let scope = Scope::Namespace(&namespace);
-            let (api, call) = (
-                kubernetes.api::<Pod>(scope),
-                ApiCall::new::<Pod>("get", scope).subresource("log").named(&pod),
-            );
+            let api = kubernetes.api::<Pod>(scope);
+            let call = ApiCall::new::<Pod>("get", scope).subresource("log").named(&pod);
             let params = LogParams {
                 container: Some(NODE_APPLICATION.to_owned()),
                 previous: container == Container::Previous,
@@ -61,7 +61,9 @@ impl Data {
 }
 
 async fn read_lines(mut stream: impl AsyncBufRead + Unpin) -> io::Result<VecDeque<LogLine>> {
-    let (mut lines, mut part, mut starts_line) = (VecDeque::new(), Vec::new(), true);
+    let mut lines = VecDeque::new();
+    let mut part = Vec::new();
+    let mut starts_line = true;
     while (&mut stream).take(MAX_LINE_BYTES).read_until(b'\n', &mut part).await? > 0 {
         let is_cut = part.len() as u64 == MAX_LINE_BYTES && !part.ends_with(b"\n");
         if starts_line {

@@ -66,7 +66,8 @@ impl Data {
     }
 
     pub fn backups_in(&self, kubernetes: &Kubernetes, namespace: &str) -> Loaded<Objects<DeserializeGuard<KvBackup>>> {
-        let (namespace, fields) = (namespace.to_owned(), String::new());
+        let namespace = namespace.to_owned();
+        let fields = String::new();
         self.watch(kubernetes, Selection::Matching { namespace, fields })
     }
 
@@ -76,7 +77,8 @@ impl Data {
     }
 
     pub fn restores_in(&self, kubernetes: &Kubernetes, namespace: &str) -> Loaded<Objects<DeserializeGuard<KvRestore>>> {
-        let (namespace, fields) = (namespace.to_owned(), String::new());
+        let namespace = namespace.to_owned();
+        let fields = String::new();
         self.watch(kubernetes, Selection::Matching { namespace, fields })
     }
 
@@ -98,18 +100,21 @@ impl Data {
 
     /// Has no items if the cluster does not exist.
     pub fn cluster(&self, kubernetes: &Kubernetes, id: &ClusterId) -> Loaded<Objects<DeserializeGuard<KvCluster>>> {
-        let (namespace, fields) = (id.namespace.clone(), format!("metadata.name={}", id.name));
+        let namespace = id.namespace.clone();
+        let fields = format!("metadata.name={}", id.name);
         self.watch(kubernetes, Selection::Matching { namespace, fields })
     }
 
     pub fn events(&self, kubernetes: &Kubernetes, namespace: &str) -> Loaded<Objects<Event>> {
-        let (namespace, fields) = (namespace.to_owned(), String::new());
+        let namespace = namespace.to_owned();
+        let fields = String::new();
         self.watch(kubernetes, Selection::Matching { namespace, fields })
     }
 
     /// Polls, because a tenant's team may have only the permission to get its Tenant.
     pub fn tenant_object(&self, tenant: &TenantRef) -> Option<Loaded<Tenant>> {
-        let (kubernetes, id) = (self.kubernetes()?.clone(), tenant.id.clone()?);
+        let kubernetes = self.kubernetes()?.clone();
+        let id = tenant.id.clone()?;
         Some(self.sources.read(format!("{id:?}"), |publisher| async move {
             loop {
                 publisher.refresh(kubernetes.get::<Tenant>(&id.namespace, &id.name)).await;
@@ -146,9 +151,11 @@ async fn follow<K: Kind + Send + Sync + 'static>(
     limited_to: Option<(String, Error)>,
     publisher: &Publisher<Objects<K>>,
 ) -> Error {
-    let (api, list) = (kubernetes.api::<K>(scope), ApiCall::new::<K>("list", scope));
+    let api = kubernetes.api::<K>(scope);
+    let list = ApiCall::new::<K>("list", scope);
     let mut events = pin!(watcher(api.clone(), watcher::Config::default().fields(fields)));
-    let (mut objects, mut is_listed) = (BTreeMap::new(), false);
+    let mut objects = BTreeMap::new();
+    let mut is_listed = false;
     let probe = ListParams::default().fields(fields).limit(1);
     let name = |object: &K| (object.namespace(), object.name_any());
     loop {
@@ -157,7 +164,10 @@ async fn follow<K: Kind + Send + Sync + 'static>(
             Ok(None) => Err(Error::unavailable("the watch has ended")),
             Ok(Some(Ok(event))) => {
                 match event {
-                    watcher::Event::Init => (objects, is_listed) = (BTreeMap::new(), false),
+                    watcher::Event::Init => {
+                        objects = BTreeMap::new();
+                        is_listed = false;
+                    }
                     watcher::Event::InitDone => is_listed = true,
                     watcher::Event::Delete(object) => drop(objects.remove(&name(&object))),
                     watcher::Event::InitApply(mut object) | watcher::Event::Apply(mut object) => {

@@ -82,7 +82,8 @@ impl Data {
         T: Send + Sync + 'static,
         F: Future<Output = std::result::Result<T, data::Error>> + Send + 'static,
     {
-        let (data, tenant) = (Arc::clone(self), tenant.clone());
+        let data = Arc::clone(self);
+        let tenant = tenant.clone();
         self.sources.read(format!("{tenant:?}"), |publisher| async move {
             let read =
                 |connection: TenantConnection| async move { Ok(read(connection.client().await?.with_retries(REFRESH_RETRIES)).await?) };

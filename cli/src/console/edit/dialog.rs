@@ -79,7 +79,8 @@ pub fn edit(key: &str, draft: &Draft) -> Markup {
 }
 
 pub fn review(key: &str, draft: &Draft, current: &Stored) -> Result<Markup> {
-    let (value, is_conflict) = (draft.to_bytes(&current.value)?, !draft.is_based_on(current));
+    let value = draft.to_bytes(&current.value)?;
+    let is_conflict = !draft.is_based_on(current);
     if value == current.value && !is_conflict {
         return Err(Error::usage("the value is unchanged"));
     }
@@ -88,7 +89,8 @@ pub fn review(key: &str, draft: &Draft, current: &Stored) -> Result<Markup> {
         Some(Err(error)) if current.requires_json() => return Err(error),
         result => result.and_then(Result::err),
     };
-    let (revision, has_warning) = (current.revision.to_string(), is_conflict || syntax_error.is_some());
+    let revision = current.revision.to_string();
+    let has_warning = is_conflict || syntax_error.is_some();
     let body = html! {
         @if let Some(error) = &syntax_error {
             (callout(Tone::Warning, "The stored value is JSON, but your draft is not", &message(&error.message)))
@@ -170,7 +172,8 @@ fn render_diff(old: &str, new: &str) -> Markup {
     let rows = |operation: &DiffOp| {
         let changes: Vec<_> = diff.iter_changes(operation).collect();
         // A replacement lists its old lines, and then its new ones.
-        let (removed, added) = (operation.old_range().len(), operation.new_range().len());
+        let removed = operation.old_range().len();
+        let added = operation.new_range().len();
         let counterpart = |position: usize| changes.get((position + removed) % changes.len()).filter(|_| removed == added);
         html! { @for (position, change) in changes.iter().enumerate() {
             @let (class, sign, other) = match change.tag() {
@@ -202,7 +205,8 @@ fn split_changed<'a>(line: &'a str, other: &str) -> [&'a str; 3] {
         a.zip(b).take_while(|(a, b)| a == b).map(|(a, _)| a.len_utf8()).sum()
     }
     let start = shared(line.chars(), other.chars());
-    let ((before, rest), (_, other)) = (line.split_at(start), other.split_at(start));
+    let (before, rest) = line.split_at(start);
+    let (_, other) = other.split_at(start);
     let (changed, after) = rest.split_at(rest.len() - shared(rest.chars().rev(), other.chars().rev()));
     [before, changed, after]
 }

@@ -91,7 +91,8 @@ impl Draft {
             None => (Encoding::Hex, MAX_BINARY_BYTES),
         };
         if item.value.len() > limit {
-            let (size, limit) = (bytes(item.value.len() as u64), bytes(limit as u64));
+            let size = bytes(item.value.len() as u64);
+            let limit = bytes(limit as u64);
             return Err(Error::usage(format!(
                 "the value has {size}, and the editor takes {limit}; download it, and write it with `kubectl kv put -f`"
             )));
@@ -158,7 +159,8 @@ pub fn parse_hex(text: &str) -> Result<Vec<u8>> {
 
 /// Splits text into lines and their endings. The last line has no ending, and may be empty.
 fn split_lines(mut text: &str) -> (Vec<&str>, Vec<&str>) {
-    let (mut lines, mut endings) = (Vec::new(), Vec::new());
+    let mut lines = Vec::new();
+    let mut endings = Vec::new();
     while let Some(end) = text.find(['\r', '\n']) {
         let (line, rest) = text.split_at(end);
         let (ending, rest) = rest.split_at(if rest.starts_with("\r\n") { 2 } else { 1 });
@@ -171,7 +173,8 @@ fn split_lines(mut text: &str) -> (Vec<&str>, Vec<&str>) {
 }
 
 fn restore_line_endings(original: &str, edited: &str) -> String {
-    let ((old_lines, old_endings), (new_lines, _)) = (split_lines(original), split_lines(edited));
+    let (old_lines, old_endings) = split_lines(original);
+    let (new_lines, _) = split_lines(edited);
     let frequency = |ending: &&str| old_endings.iter().filter(|other| *other == ending).count();
     let common = ["\r", "\r\n", "\n"].into_iter().max_by_key(frequency).unwrap_or("\n");
     if frequency(&common) == old_endings.len() {

@@ -22,7 +22,8 @@ use crate::{
 };
 
 pub fn render(data: &Arc<Data>, tenant: &TenantRef) -> Markup {
-    let (caller, object) = (data.caller(tenant), data.tenant_object(tenant));
+    let caller = data.caller(tenant);
+    let object = data.tenant_object(tenant);
     let subtitle = html! { @match &caller.value {
         Some(caller) => { "You act as " strong { (caller.subject) } " " (permissions(&caller.permissions)) },
         None => "Grants, tokens, users and the audit trail.",

@@ -32,7 +32,8 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &BackupId, query: &Resto
 }
 
 fn with_object(data: &Data, kubernetes: &Kubernetes, id: &BackupId, query: &RestoreQuery, backup: &KvBackup) -> Markup {
-    let (summary, status) = (&BackupSummary::of(backup), &backup.status.clone().unwrap_or_default());
+    let summary = &BackupSummary::of(backup);
+    let status = &backup.status.clone().unwrap_or_default();
     let (tone, reason, message) = backups::state(summary);
     let cluster = &ClusterId {
         namespace: id.namespace.clone(),
@@ -61,12 +62,11 @@ fn with_object(data: &Data, kubernetes: &Kubernetes, id: &BackupId, query: &Rest
 }
 
 fn tiles(backup: &KvBackup, status: &KvBackupStatus, summary: &BackupSummary) -> Markup {
-    let (spec, (tone, drill)) = (&backup.spec, backups::drill(backup));
+    let spec = &backup.spec;
+    let (tone, drill) = backups::drill(backup);
     let earliest = units::or_none(status.earliest_point.as_ref(), |time| units::relative(time.0));
-    let (lag, full) = (
-        summary.lag.as_deref().unwrap_or(units::NONE),
-        units::or_none(summary.last_full, units::relative),
-    );
+    let lag = summary.lag.as_deref().unwrap_or(units::NONE);
+    let full = units::or_none(summary.last_full, units::relative);
     html! { .tiles #tiles {
         (view::tile("Lag", lag, &html! { "The limit is " (spec.max_lag.as_str()) }))
         (view::tile("Earliest point", &earliest, &html! { "Points are kept for " (spec.retention.as_str()) }))

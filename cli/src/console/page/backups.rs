@@ -112,7 +112,8 @@ fn row(summary: &BackupSummary, backup: Option<&KvBackup>) -> Markup {
         namespace: id.namespace.clone(),
         name,
     });
-    let (url, (tone, reason, message)) = (id.url(RestoreQuery::default()), state(summary));
+    let url = id.url(RestoreQuery::default());
+    let (tone, reason, message) = state(summary);
     let earliest = backup.and_then(|backup| Some(backup.status.as_ref()?.earliest_point.as_ref()?.0));
     html! { tr data-key=(url) {
         td { a.row href=(url) { (id.name) } span.sub { (id.namespace) } }

@@ -41,9 +41,12 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId) -> Markup {
         let mut cluster = cluster.clone();
         cluster.add_standbys(&standbys);
         cluster.add_backups(&backups::summaries(&backups));
-        let (cluster, has_backups) = (&cluster, cluster.backups.as_ref().is_some_and(|own| !own.is_empty()));
-        let (history, verdict) = (data.history(kubernetes, id), &cluster.verdict);
-        let (sample, tone) = (load::current(&history), health::tone(verdict.health));
+        let has_backups = cluster.backups.as_ref().is_some_and(|own| !own.is_empty());
+        let cluster = &cluster;
+        let history = data.history(kubernetes, id);
+        let verdict = &cluster.verdict;
+        let sample = load::current(&history);
+        let tone = health::tone(verdict.health);
         let subtitle = html! {
             span { "Namespace " (id.namespace) }
             @if let Some(version) = &cluster.version { span { "Version " (version) } }
@@ -122,7 +125,8 @@ fn shard(id: &ClusterId, cluster: &ClusterSummary, shard: &ShardSummary, sample:
 
 fn member(id: &ClusterId, cluster: &ClusterSummary, member: &MemberSummary, sample: Option<&Sample>) -> Markup {
     let measured = sample.and_then(|sample| sample.members.iter().find(|one| one.name == member.name));
-    let ((tone, state), (used, free)) = (health::of_member(member), member_disk(cluster, member, sample));
+    let (tone, state) = health::of_member(member);
+    let (used, free) = member_disk(cluster, member, sample);
     html! { a.member.row.(tone.class()) href=(id.member_url(&member.name)) data-key=(member.name) {
         .line { strong { (member.name) } (health::role(member)) }
         .line {

@@ -18,7 +18,8 @@ use crate::{
 const MAX_PIPS: usize = 9;
 
 pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
-    let (mut objects, backups) = (data.clusters(kubernetes), data.backups(kubernetes));
+    let mut objects = data.clusters(kubernetes);
+    let backups = data.backups(kubernetes);
     let restores = data.restores(kubernetes);
     let standbys = standby::summaries(data, kubernetes, &restores);
     // Without its backups and standbys, a cluster could appear healthy for a moment.
@@ -81,10 +82,8 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
 fn tiles(clusters: &[ClusterSummary]) -> Markup {
     let with = |health| clusters.iter().filter(|cluster| cluster.verdict.health == health).count() as u64;
     let sum = |field: fn(&ClusterSummary) -> u64| clusters.iter().map(field).sum::<u64>();
-    let (ready, desired) = (
-        sum(|cluster| cluster.ready_members.into()),
-        sum(|cluster| cluster.desired_members.into()),
-    );
+    let ready = sum(|cluster| cluster.ready_members.into());
+    let desired = sum(|cluster| cluster.desired_members.into());
     let problems = [Health::Unavailable, Health::Degraded, Health::Unknown].map(|health| (health, with(health)));
     let affected = problems.iter().map(|(_, count)| count).sum();
     html! { .tiles #tiles {
@@ -105,8 +104,10 @@ fn tiles(clusters: &[ClusterSummary]) -> Markup {
 }
 
 fn row(cluster: &ClusterSummary) -> Markup {
-    let (namespace, name) = (cluster.namespace.clone().unwrap_or_default(), cluster.name.clone());
-    let (id, verdict) = (ClusterId { namespace, name }, &cluster.verdict);
+    let namespace = cluster.namespace.clone().unwrap_or_default();
+    let name = cluster.name.clone();
+    let id = ClusterId { namespace, name };
+    let verdict = &cluster.verdict;
     html! { tr data-key=(id.url()) {
         td { a.row href=(id.url()) { (id.name) } span.sub { (id.namespace) } }
         td { (view::status(health::tone(verdict.health), &verdict.health.to_string())) }

@@ -99,7 +99,8 @@ fn cluster_section(data: &Data, id: &ClusterId) -> Section {
     let members = summary.iter().flat_map(ClusterSummary::members);
     let mut links = vec![Link::new(Icon::Gauge, "Overview", id.url())];
     links.extend(members.map(|member| Link::new(Icon::Member, &member.name, id.member_url(&member.name))));
-    let (kind, name) = ("Cluster", id.name.clone());
+    let kind = "Cluster";
+    let name = id.name.clone();
     Section { kind, name, links }
 }
 

@@ -94,7 +94,8 @@ impl Restore<'_> {
             });
         }
         let event = |label, icon, tone, time: Option<&Time>| time.map(|&Time(time)| TimelineEvent { label, icon, tone, time });
-        let (passed, failed) = (status.last_drill.as_ref(), status.drills.failure.as_ref());
+        let passed = status.last_drill.as_ref();
+        let failed = status.drills.failure.as_ref();
         let events = [
             event("Last full copy", Icon::Backup, Tone::Info, status.last_full.as_ref()),
             event("Drill passed", Icon::Check, Tone::Good, passed.map(|drill| &drill.time)),
@@ -112,7 +113,8 @@ impl Restore<'_> {
     }
 
     fn fields(&self, data: &Data, kubernetes: &Kubernetes) -> Markup {
-        let (query, objects) = (self.query, data.tenants(kubernetes, &self.id.namespace).value);
+        let query = self.query;
+        let objects = data.tenants(kubernetes, &self.id.namespace).value;
         let readable = objects
             .iter()
             .flat_map(|objects| &objects.items)

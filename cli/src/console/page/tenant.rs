@@ -57,16 +57,15 @@ fn with_usage(summary: TenantSummary, usage: &Usage) -> TenantSummary {
 }
 
 fn with_object(data: &Arc<Data>, kubernetes: &Kubernetes, tenant: &TenantRef, object: &Tenant) -> Markup {
-    let (usage, cluster, namespace) = (
-        data.usage(tenant),
-        ClusterId::of_tenant(object),
-        object.namespace().unwrap_or_default(),
-    );
+    let usage = data.usage(tenant);
+    let cluster = ClusterId::of_tenant(object);
+    let namespace = object.namespace().unwrap_or_default();
     let mut summary = TenantSummary::of(object);
     if let Some(usage) = usage.value.as_ref().filter(|_| usage.error.is_none()) {
         summary = with_usage(summary, usage);
     }
-    let (history, (tone, state)) = (data.history(kubernetes, &cluster), health::of_tenant(&summary.readiness));
+    let history = data.history(kubernetes, &cluster);
+    let (tone, state) = health::of_tenant(&summary.readiness);
     let sample = load::current(&history);
     // An absent tenant is idle, unless the members count some tenants together.
     let rates = |sample: &Sample| {
@@ -127,9 +126,11 @@ fn quota_tiles(summary: &TenantSummary) -> Markup {
 }
 
 fn limits(usage: &Usage) -> Markup {
-    let (limits, rate) = (&usage.limits, &usage.limits.rate_limit);
+    let limits = &usage.limits;
+    let rate = &usage.limits.rate_limit;
     let ttl = |milliseconds: Option<u64>| Some(milliseconds.map_or_else(|| "None".to_owned(), |ms| age(Duration::from_millis(ms))));
-    let (requests, burst) = (units::number(rate.requests_per_second), units::number(rate.burst));
+    let requests = units::number(rate.requests_per_second);
+    let burst = units::number(rate.burst);
     let batch = format!(
         "{} operations, {}",
         units::number(limits.max_batch_operations),

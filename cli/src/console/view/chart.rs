@@ -149,7 +149,8 @@ impl Chart<'_> {
     /// Returns the paths of a line, and of the area below it.
     fn paths(&self, series: &Series, scale: &Scale) -> (String, String) {
         let points: Vec<_> = self.points(series, scale.window).collect();
-        let (mut line, mut area) = (String::new(), String::new());
+        let mut line = String::new();
+        let mut area = String::new();
         for run in points.chunk_by(|a, b| a.1.is_some() && b.1.is_some() && a.0 - b.0 <= MAX_GAP) {
             let (Some((first, Some(_))), Some((last, _))) = (run.first(), run.last()) else {
                 continue;

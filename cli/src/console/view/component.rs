@@ -156,7 +156,8 @@ pub fn quota(used: Option<u64>, limit: Option<u64>, format: fn(u64) -> String) -
     let tone = [(0.95, Tone::Bad), (0.8, Tone::Warning)]
         .into_iter()
         .find(|(from, _)| fraction >= *from);
-    let (tone, percent) = (tone.map(|(_, tone)| tone), format!("{:.0}%", (fraction * 100.0).floor()));
+    let tone = tone.map(|(_, tone)| tone);
+    let percent = format!("{:.0}%", (fraction * 100.0).floor());
     html! { .quota {
         .numbers {
             span { span.used { (format(used)) } span.muted { " of " (format(limit)) } }

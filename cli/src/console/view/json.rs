@@ -26,7 +26,8 @@ pub fn validate(text: &str) -> Result<()> {
     let Err(error) = serde_json::from_str::<IgnoredAny>(text) else {
         return Ok(());
     };
-    let (number, message) = (error.line(), error.to_string());
+    let number = error.line();
+    let message = error.to_string();
     let line = text.lines().nth(number.saturating_sub(1)).unwrap_or_default();
     let column = line.char_indices().take_while(|(index, _)| *index < error.column()).count().max(1);
     let cause = message.split(" at line ").next().unwrap_or_default();
@@ -37,14 +38,18 @@ pub fn validate(text: &str) -> Result<()> {
 
 /// Splits valid JSON, or the start of it.
 pub fn tokens(text: &str) -> impl Iterator<Item = Token<'_>> {
-    let (mut rest, mut depth, mut next_spaces) = (text.trim_start(), 0_usize, 0);
+    let mut rest = text.trim_start();
+    let mut depth = 0_usize;
+    let mut next_spaces = 0;
     std::iter::from_fn(move || {
         let (text, after) = (!rest.is_empty()).then(|| split_token(rest))?;
         rest = after.trim_start();
-        let (opens, is_last) = (matches!(text, "{" | "["), rest.starts_with(['}', ']']));
+        let opens = matches!(text, "{" | "[");
+        let is_last = rest.starts_with(['}', ']']);
         depth = (depth + usize::from(opens)).saturating_sub(usize::from(is_last));
         // An empty object or array stays on one line.
-        let (spaces, ends_line) = (next_spaces, text == "," || opens != is_last || rest.is_empty());
+        let spaces = next_spaces;
+        let ends_line = text == "," || opens != is_last || rest.is_empty();
         next_spaces = if ends_line {
             2 * depth.min(MAX_INDENT)
         } else {

@@ -54,9 +54,11 @@ impl Timeline {
 
     /// `url` returns the link that chooses a time.
     pub fn render(&self, url: impl Fn(Timestamp) -> String) -> Markup {
-        let (tick_step, link_step) = (self.step(MAX_TICKS), self.step(MAX_LINKS));
+        let tick_step = self.step(MAX_TICKS);
+        let link_step = self.step(MAX_LINKS);
         let remaining = |time: Timestamp| self.covered_until.as_second() - time.as_second();
-        let (missing, axis) = (-remaining(self.end), self.start..=self.end);
+        let missing = -remaining(self.end);
+        let axis = self.start..=self.end;
         let minute = |time: Timestamp| time.strftime("%b %-d, %R").to_string();
         html! { figure.timeline {
             // The legend and the form have the same content for a keyboard or a screen reader.

@@ -20,7 +20,8 @@ fn significant(value: f64) -> String {
 }
 
 fn scaled(mut value: f64, step: f64, suffixes: &[&str]) -> String {
-    let (mut suffixes, mut suffix) = (suffixes.iter().peekable(), "");
+    let mut suffixes = suffixes.iter().peekable();
+    let mut suffix = "";
     while let Some(next) = suffixes.next() {
         suffix = next;
         if value < step - 0.5 || suffixes.peek().is_none() {

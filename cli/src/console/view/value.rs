@@ -77,7 +77,8 @@ fn hex_lines(value: &[u8]) -> (Vec<Markup>, usize) {
 }
 
 fn json_lines(text: &str) -> (Vec<Markup>, usize) {
-    let (mut lines, mut line) = (Vec::new(), Vec::new());
+    let mut lines = Vec::new();
+    let mut line = Vec::new();
     for token in json::tokens(text) {
         let class = match token.text.as_bytes().first() {
             Some(b'"') if token.rest.starts_with(':') => Some("name"),

@@ -60,7 +60,8 @@ fn has_restarted(pod: &Pod, container: &Container) -> bool {
 }
 
 async fn metrics(collector: &Collector<'_>, pod: &Pod, port: u16, path: String) -> Entry {
-    let (namespace, name) = (pod.namespace().unwrap_or_default(), pod.name_any());
+    let namespace = pod.namespace().unwrap_or_default();
+    let name = pod.name_any();
     let scrape = async {
         PodMetrics::open(collector.kubernetes, &namespace, &name, port)
             .await?
@@ -74,12 +75,15 @@ async fn log(collector: &Collector<'_>, pod: &Pod, params: LogParams, path: Stri
     if pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_none()) {
         return Entry::text(path, Err(Error::unavailable("the pod is not scheduled")));
     }
-    let (kubernetes, namespace, name) = (collector.kubernetes, pod.namespace().unwrap_or_default(), pod.name_any());
+    let kubernetes = collector.kubernetes;
+    let namespace = pod.namespace().unwrap_or_default();
+    let name = pod.name_any();
     let scope = Scope::Namespace(&namespace);
     let call = ApiCall::new::<Pod>("get", scope).subresource("log").named(&name);
     let read = async {
         let mut stream = Box::pin(kubernetes.api::<Pod>(scope).log_stream(&name, &params).await?);
-        let (mut tail, mut chunk) = (Tail::default(), vec![0; 64 << 10]);
+        let mut tail = Tail::default();
+        let mut chunk = vec![0; 64 << 10];
         loop {
             match stream.read(&mut chunk).await.map_err(kube::Error::ReadEvents)? {
                 0 => return Ok(tail.into_text()),

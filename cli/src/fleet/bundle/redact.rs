@@ -95,7 +95,8 @@ pub fn text(text: &str) -> String {
 
 /// Calls `replacement` with the text from each `marker` on. It returns the number of bytes to replace, at least 1, and the new text.
 fn replace_from(text: &str, marker: &str, replacement: impl Fn(&str) -> Option<(usize, String)>) -> String {
-    let (mut result, mut rest) = (String::with_capacity(text.len()), text);
+    let mut result = String::with_capacity(text.len());
+    let mut rest = text;
     while let Some(start) = rest.find(marker) {
         let (before, found) = rest.split_at(start);
         let (length, new) = replacement(found).unwrap_or_else(|| (marker.len(), marker.to_owned()));

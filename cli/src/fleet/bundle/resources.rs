@@ -38,7 +38,8 @@ pub fn as_list(items: Vec<impl Serialize>) -> Value {
 /// Returns one entry per kind, and the pods.
 pub async fn of_cluster(collector: &Collector<'_>) -> (Vec<Entry>, Vec<Pod>) {
     let Collector { kubernetes, cluster, .. } = *collector;
-    let (namespace, all) = (&kubernetes.namespace, ListParams::default());
+    let namespace = &kubernetes.namespace;
+    let all = ListParams::default();
     let owned = all
         .clone()
         .labels(&format!("{LABEL_INSTANCE}={cluster},{LABEL_MANAGED_BY}={MANAGER}"));
@@ -90,7 +91,8 @@ pub async fn of_cluster(collector: &Collector<'_>) -> (Vec<Entry>, Vec<Pod>) {
 
 /// Returns the plural of the kind, and its objects without those that refer to another cluster.
 async fn list<K: Kind>(collector: &Collector<'_>, params: &ListParams) -> (String, Result<Vec<DynamicObject>>) {
-    let (kubernetes, resource) = (collector.kubernetes, ApiResource::erase::<K>(&()));
+    let kubernetes = collector.kubernetes;
+    let resource = ApiResource::erase::<K>(&());
     let api = Api::<DynamicObject>::namespaced_with(kubernetes.client.clone(), &kubernetes.namespace, &resource);
     let call = ApiCall::new::<K>("list", Scope::Namespace(&kubernetes.namespace));
     let listed = collector.within_deadline(kubernetes.call(&call, api.list(params))).await;

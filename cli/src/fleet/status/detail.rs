@@ -25,7 +25,8 @@ const SHOWN_MOVES: usize = 10;
 const SHOWN_EVENTS: usize = 5;
 
 pub fn page(report: &StatusReport) -> Page {
-    let (mut page, cluster) = (Page::default(), &report.cluster);
+    let mut page = Page::default();
+    let cluster = &report.cluster;
     page.table(&[], overview::rows(report));
     page.section(
         &["CONDITION", "STATUS", "REASON", "AGE", "MESSAGE"],

@@ -66,13 +66,17 @@ pub fn print(
 
 /// Reports a backup whose cluster does not exist, because no row would show it.
 fn orphan_warning(backup: &BackupSummary, clusters: &[ClusterSummary]) -> Option<String> {
-    let (namespace, name, cluster) = (backup.namespace.as_ref()?, &backup.name, backup.cluster.as_ref()?);
+    let namespace = backup.namespace.as_ref()?;
+    let name = &backup.name;
+    let cluster = backup.cluster.as_ref()?;
     let is_orphan = backup.failure.is_some() && !clusters.iter().any(|cluster| backup.is_of(cluster));
     is_orphan.then(|| format!("backup {namespace}/{name} is failing: its KvCluster {cluster} does not exist"))
 }
 
 fn orphan_standby_warning(standby: &StandbySummary, clusters: &[ClusterSummary]) -> Option<String> {
-    let (namespace, name, cluster) = (&standby.namespace, &standby.name, standby.cluster.as_ref()?);
+    let namespace = &standby.namespace;
+    let name = &standby.name;
+    let cluster = standby.cluster.as_ref()?;
     let is_orphan = !clusters.iter().any(|cluster| standby.is_of(cluster));
     is_orphan.then(|| format!("standby {namespace}/{name} is not current: its KvCluster {cluster} does not exist"))
 }

@@ -74,7 +74,8 @@ fn standby(cluster: &ClusterSummary) -> Fact {
 }
 
 fn members(cluster: &ClusterSummary) -> Fact {
-    let (ready, desired) = (cluster.ready_members, cluster.desired_members);
+    let ready = cluster.ready_members;
+    let desired = cluster.desired_members;
     let tone = if ready < desired { Tone::Warning } else { Tone::Plain };
     (desired > 0).then(|| (tone, format!("{ready} of {desired} ready")))
 }

@@ -42,7 +42,8 @@ impl BackupSummary {
     }
 
     pub fn of(backup: &KvBackup) -> Self {
-        let (status, generation) = (backup.status.clone().unwrap_or_default(), backup.metadata.generation);
+        let status = backup.status.clone().unwrap_or_default();
+        let generation = backup.metadata.generation;
         let behind_since = status.behind_since.map(|time| time.0);
         let has_point = status.earliest_point.is_some() || status.last_full.is_some();
         let age = |time| output::age(Timestamp::now().duration_since(time).try_into().unwrap_or_default());

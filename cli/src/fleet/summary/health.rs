@@ -71,7 +71,8 @@ impl Verdict {
         let all = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
         let with = |type_, status: &str| conditions::find(all, type_).filter(|condition| condition.status == status);
         let has = |condition: &Condition, reasons: &[Reason]| reasons.iter().any(|reason| condition.reason == reason.as_str());
-        let (degraded, progressing) = (with(ConditionType::DEGRADED, "True"), with(ConditionType::PROGRESSING, "True"));
+        let degraded = with(ConditionType::DEGRADED, "True");
+        let progressing = with(ConditionType::PROGRESSING, "True");
         if let Some(unavailable) = with(ConditionType::AVAILABLE, "False") {
             let is_expected = |step: &&Condition| has(step, &[Reason::FORMING, Reason::WAKING, Reason::HIBERNATING]) && degraded.is_none();
             return match (progressing.filter(is_expected), degraded) {
@@ -120,7 +121,8 @@ impl Verdict {
 /// Returns a warning if the status does not describe the current spec.
 pub(super) fn staleness(cluster: &KvCluster) -> Option<String> {
     let status = cluster.status.as_ref().filter(|status| !status.conditions.is_empty())?;
-    let (observed, current) = (status.observed_generation.unwrap_or(-1), cluster.metadata.generation?);
+    let observed = status.observed_generation.unwrap_or(-1);
+    let current = cluster.metadata.generation?;
     (observed != current).then(|| {
         format!("the status is stale: it describes generation {observed}, and the spec is at {current}; if this lasts, check the operator")
     })

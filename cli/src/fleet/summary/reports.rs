@@ -132,7 +132,8 @@ fn note(report: &MemberReport, info: Option<&MemberInfo>) -> Option<String> {
 }
 
 fn judge(reports: &AdminReports, shard: &ShardSummary) -> Verdict {
-    let (index, members) = (shard.index, &shard.members);
+    let index = shard.index;
+    let members = &shard.members;
     let Some(leader) = &shard.primary else {
         let message = format!("no member of shard {index} that responded knows a primary");
         let voters = members.iter().filter(|member| member.voter);

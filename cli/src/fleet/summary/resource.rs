@@ -45,9 +45,11 @@ impl ClusterSummary {
     }
 
     pub fn of(cluster: &KvCluster) -> Self {
-        let (spec, absent) = (&cluster.spec, KvClusterStatus::default());
+        let spec = &cluster.spec;
+        let absent = KvClusterStatus::default();
         let status = cluster.status.as_ref().unwrap_or(&absent);
-        let (verdict, certificates) = (Verdict::of(cluster), certificates(status));
+        let verdict = Verdict::of(cluster);
+        let certificates = certificates(status);
         let mut warnings = Vec::from_iter(staleness(cluster));
         if spec.maintenance.paused && verdict.health != Health::Paused {
             warnings.push("maintenance.paused is set: the operator changes and repairs nothing".to_owned());
@@ -107,7 +109,8 @@ fn bytes(quantity: Option<&Quantity>) -> Option<u64> {
 }
 
 fn summarise_shard(shard: &ShardStatus, spec: &KvClusterSpec) -> ShardSummary {
-    let (rollout, fenced) = (shard.rollout.clone().unwrap_or_default(), &spec.maintenance.fenced_members);
+    let rollout = shard.rollout.clone().unwrap_or_default();
+    let fenced = &spec.maintenance.fenced_members;
     let member = |member: &MemberStatus| {
         let is_restarting = rollout.restarting.as_ref().is_some_and(|restart| restart.pod == member.pod);
         let note = fenced

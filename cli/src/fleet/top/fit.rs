@@ -98,7 +98,8 @@ fn table_width(header: &[&str], rows: &[Row], gap: usize) -> usize {
 fn shorten(name: &mut String, limit: usize) {
     let length = name.chars().count();
     if length > limit {
-        let (start, end) = (name.chars().take((limit - 1) / 2), name.chars().skip(length - limit / 2));
+        let start = name.chars().take((limit - 1) / 2);
+        let end = name.chars().skip(length - limit / 2);
         *name = start.chain(['…']).chain(end).collect();
     }
 }

@@ -72,7 +72,8 @@ impl<'a> Frames<'a> {
         if self.listed.is_some() {
             tokio::time::sleep(self.interval).await;
         }
-        let (target, listed) = (&mut self.target, self.listed);
+        let target = &mut self.target;
+        let listed = self.listed;
         let list = async {
             match listed {
                 Some(time) if time.elapsed() < USAGE_INTERVAL => return None,
@@ -83,7 +84,8 @@ impl<'a> Frames<'a> {
         };
         let (sample, tenants) = tokio::join!(Box::pin(self.sampler.sample()), Box::pin(list));
         if let Some(tenants) = tenants {
-            (self.tenants, self.listed) = (tenants, Some(Instant::now()));
+            self.tenants = tenants;
+            self.listed = Some(Instant::now());
         }
         let sample = sample?;
         let incomplete = self

@@ -28,7 +28,8 @@ pub fn page(frame: &Frame, mut page: FittedPage) -> Page {
         .join("/");
     let total = frame.total.map(|total| {
         let bound = if frame.complete { "" } else { "at least " };
-        let (requests, errors) = (rate(total.requests_per_second), rate(total.errors_per_second));
+        let requests = rate(total.requests_per_second);
+        let errors = rate(total.errors_per_second);
         let p99 = total
             .p99_seconds
             .map(|seconds| format!(", p99 {}", latency(seconds)))
@@ -84,10 +85,12 @@ pub fn rate(per_second: f64) -> String {
 
 /// Formats bytes in at most five characters, such as `1.5Gi` or `120Mi`.
 fn size(bytes: u64) -> String {
-    let (mut value, mut unit) = (bytes as f64, "");
+    let mut value = bytes as f64;
+    let mut unit = "";
     for larger in ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"] {
         if value >= 999.5 {
-            (value, unit) = (value / 1024.0, larger);
+            value = value / 1024.0;
+            unit = larger;
         }
     }
     let decimals = usize::from(value < 9.95 && !unit.is_empty());

@@ -47,7 +47,10 @@ fn is_spaced(row: &ByteRecord) -> bool {
 
 /// Lines are examined one by one, so that a quotation mark in a title has no effect.
 fn find_header(head: &[u8]) -> Option<Header> {
-    let (mut offset, mut line, mut titles, mut delimiters) = (0, 1, 0, DELIMITERS.to_vec());
+    let mut offset = 0;
+    let mut line = 1;
+    let mut titles = 0;
+    let mut delimiters = DELIMITERS.to_vec();
     for text in head.split_inclusive(|byte| b"\r\n".contains(byte)) {
         if let Some(&[delimiter]) = normalize(text).strip_prefix("sep=").map(str::as_bytes) {
             delimiters.insert(0, delimiter);

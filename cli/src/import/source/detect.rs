@@ -102,7 +102,8 @@ fn of_object(text: &[u8], extension: &str) -> Result<Format> {
 
 /// Returns the field names of the first object, as far as the text goes.
 fn names(text: &[u8]) -> Vec<String> {
-    let (mut reader, mut names) = (JsonStreamReader::new(text), Vec::new());
+    let mut reader = JsonStreamReader::new(text);
+    let mut names = Vec::new();
     if reader.peek().is_ok_and(|next| next == ValueType::Object) && reader.begin_object().is_ok() {
         while reader.has_next().unwrap_or(false)
             && let Ok(name) = reader.next_name_owned()

@@ -87,7 +87,8 @@ impl Reader<'_, '_> {
     }
 
     fn page(&mut self) -> Result<()> {
-        let (mut page, before) = (Page::default(), self.entries);
+        let mut page = Page::default();
+        let before = self.entries;
         self.tokens.begin_object()?;
         while self.tokens.has_next()? {
             let name = self.tokens.next_name_owned()?;

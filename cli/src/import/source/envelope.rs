@@ -103,7 +103,8 @@ impl<'a> Envelope<'a> {
                 "end, count, start_after and problem belong to the end line; remove them".to_owned(),
             ));
         }
-        let ((kind, value), expiry) = (self.value().map_err(invalid)?, self.expiry().map_err(invalid)?);
+        let (kind, value) = self.value().map_err(invalid)?;
+        let expiry = self.expiry().map_err(invalid)?;
         let timestamp = not_null(self.fields.timestamp).map(|raw| timestamp(&time_text(raw)));
         Ok(Record {
             extent,

@@ -22,7 +22,9 @@ type Entry = std::result::Result<Record, Invalid>;
 
 pub fn read(text: Text<'_>, sink: &mut Sink) -> Result<()> {
     let mut tokens = tokens::open(text);
-    let (mut entries, mut count, mut more) = (0, None, false);
+    let mut entries = 0;
+    let mut count = None;
+    let mut more = false;
     tokens.begin_object()?;
     while tokens.has_next()? {
         match tokens.next_name()?.to_lowercase().as_str() {

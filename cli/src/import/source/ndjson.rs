@@ -24,8 +24,10 @@ pub fn read(text: Text<'_>, sink: &mut Sink) -> Result<()> {
         after_cr: false,
     };
     // Both describe the records since the last end line.
-    let (mut records, mut needs_end) = (0, false);
-    let (mut line, mut number) = (Vec::new(), 0);
+    let mut records = 0;
+    let mut needs_end = false;
+    let mut line = Vec::new();
+    let mut number = 0;
     while lines
         .next(&mut line)
         .map_err(|error| read_error(error).context(Position::Line(number + 1)))?
@@ -77,7 +79,8 @@ impl<R: BufRead> Lines<R> {
                 return Ok(!line.is_empty());
             }
             let part = buffer.split(|byte| matches!(byte, b'\n' | b'\r')).next().unwrap_or_default();
-            let (length, terminator) = (part.len(), buffer.get(part.len()).copied());
+            let length = part.len();
+            let terminator = buffer.get(part.len()).copied();
             if line.len() <= self.max_bytes {
                 line.extend_from_slice(part);
             }

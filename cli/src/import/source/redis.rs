@@ -33,7 +33,8 @@ pub fn read(server: &RedisServer, pattern: Option<&str>, sink: &mut Sink, progre
     let mut session = server.connect()?;
     check_scope(&mut session, server.database(), sink, progress)?;
     let filter = pattern.map(|pattern| ("MATCH", pattern));
-    let (mut cursor, mut number) = (0_u64, 0);
+    let mut cursor = 0_u64;
+    let mut number = 0;
     loop {
         let names: Vec<Vec<u8>>;
         (cursor, names) = session.query(cmd("SCAN").arg(cursor).arg(filter).arg("COUNT").arg(SCAN_COUNT))?;

@@ -13,7 +13,8 @@ const MAX_DEPTH: usize = 80;
 /// Returns the top-level values up to the end of `head`, or up to a syntax error. Every number is 0.
 pub fn documents(head: &[u8]) -> Vec<Value> {
     let text = format!("{}{CUT}\"", String::from_utf8_lossy(head));
-    let (mut tokens, mut documents) = (tokens::open_sequence(Box::new(text.as_bytes())), Vec::new());
+    let mut tokens = tokens::open_sequence(Box::new(text.as_bytes()));
+    let mut documents = Vec::new();
     loop {
         let mut document = None;
         let is_whole = read(&mut tokens, &mut document, 0).is_some();
@@ -30,7 +31,8 @@ fn read(tokens: &mut Tokens<'_>, value: &mut Option<Value>, depth: usize) -> Opt
         ValueType::Object if depth < MAX_DEPTH => {
             tokens.begin_object().ok()?;
             while tokens.has_next().ok()? {
-                let (name, mut field) = (tokens.next_name_owned().ok()?, None);
+                let name = tokens.next_name_owned().ok()?;
+                let mut field = None;
                 let result = read(tokens, &mut field, depth + 1);
                 let field = field?;
                 value.get_or_insert_with(|| Map::new().into()).as_object_mut()?.insert(name, field);

@@ -108,7 +108,8 @@ impl<R: BufRead> Read for Utf16<R> {
         while self.decoded.fill_buf()?.is_empty()
             && let Some(decoder) = &mut self.decoder
         {
-            let (bytes, mut decoded) = (self.bytes.fill_buf()?, vec![0; 16 << 10]);
+            let bytes = self.bytes.fill_buf()?;
+            let mut decoded = vec![0; 16 << 10];
             let (result, read, written) = decoder.decode_to_utf8_without_replacement(bytes, &mut decoded, bytes.is_empty());
             if matches!(result, DecoderResult::Malformed(..)) {
                 return Err(io::Error::other("this is truncated or damaged UTF-16; save it again as UTF-8"));

@@ -12,7 +12,8 @@ use crate::{
 };
 
 pub(super) async fn run(args: &Args, admin: &Admin, output: Output) -> Result<Handover> {
-    let (reports, target) = (admin.reports().await?, args.target());
+    let reports = admin.reports().await?;
+    let target = args.target();
     let shard = select_shard(&reports, args)?;
     let AdminMember { address, report } = find_primary(&reports, shard)?;
     let handover = |primary: &str, term| Handover {
@@ -93,7 +94,8 @@ fn find_primary(reports: &AdminReports, shard: u32) -> Result<&AdminMember> {
 /// Returns the ids of the members that can take over from `primary`.
 fn candidates(reports: &AdminReports, primary: &MemberReport, target: Option<&str>) -> Result<Vec<u64>> {
     let is_candidate = |member: &&MemberInfo| member.id != primary.id && target.is_none_or(|target| target == member.name);
-    let (mut ids, mut obstacles) = (Vec::new(), Vec::new());
+    let mut ids = Vec::new();
+    let mut obstacles = Vec::new();
     for member in primary.members.iter().filter(is_candidate) {
         match obstacle(reports, member) {
             Some(problem) => obstacles.push(format!("{} {problem}", member.name)),
@@ -108,7 +110,8 @@ fn candidates(reports: &AdminReports, primary: &MemberReport, target: Option<&st
         Some(target) => {
             let mut names: Vec<_> = primary.members.iter().map(|member| member.name.as_str()).collect();
             names.sort_unstable();
-            let (shard, names) = (primary.shard, names.join(", "));
+            let shard = primary.shard;
+            let names = names.join(", ");
             Err(Error::not_found(format!(
                 "shard {shard} has no member {target:?}; --to must be one of {names}"
             )))

@@ -52,7 +52,8 @@ fn obstacle(cluster: &KvCluster, member: &MemberStatus) -> Option<String> {
 }
 
 fn select_shard<'a>(cluster: &KvCluster, status: &'a KvClusterStatus, index: Option<u32>, target: Option<&str>) -> Result<&'a ShardStatus> {
-    let (label, shards) = (label(cluster), &status.shards);
+    let label = label(cluster);
+    let shards = &status.shards;
     let Some(last) = shards.iter().map(|shard| shard.index).max() else {
         return Err(Error::conflict(format!("{label} has no members yet; see `kubectl kv status`")));
     };

@@ -33,7 +33,9 @@ struct Request<'a> {
 }
 
 pub(super) async fn run(args: &Args, context: &Context) -> Result<Handover> {
-    let (kubernetes, output, target) = (context.kubernetes().await?, context.output, args.target());
+    let kubernetes = context.kubernetes().await?;
+    let output = context.output;
+    let target = args.target();
     let tenant = cluster::selected_tenant(context).await?;
     let api = ClusterApi::new(
         kubernetes,
@@ -82,7 +84,8 @@ fn before_request<T>(progress: Progress<T>) -> Result<T> {
 /// Returns a future that completes at Ctrl-C, at SIGTERM, or when the terminal closes. These signals no longer end the process.
 fn interruption() -> Result<impl Future<Output = ()>> {
     let listen = |kind| signal(kind).map_err(|error| Error::other(format!("cannot listen for signals: {error}")));
-    let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
+    let mut interrupt = listen(SignalKind::interrupt())?;
+    let mut terminate = listen(SignalKind::terminate())?;
     let mut hangup = listen(SignalKind::hangup())?;
     Ok(async move {
         tokio::select! {
@@ -111,7 +114,8 @@ fn is_pending(cluster: &KvCluster, object: &Value, field: &Value) -> bool {
 
 impl Request<'_> {
     fn field(&self) -> Value {
-        let (shard, term) = (self.before.shard, self.before.term);
+        let shard = self.before.shard;
+        let term = self.before.term;
         match self.target {
             Some(target) => json!({"shard": shard, "term": term, "to": target}),
             None => json!({"shard": shard, "term": term}),

@@ -23,7 +23,8 @@ pub(super) async fn find(context: &Context, typed: Option<&str>, cluster: Option
     if typed.is_some() == context.options.tenant.is_some() {
         return Err(Error::usage("choose the tenant with exactly one of the argument TENANT and -t"));
     }
-    let (kubernetes, name) = (context.kubernetes().await?, typed.unwrap_or_default().trim());
+    let kubernetes = context.kubernetes().await?;
+    let name = typed.unwrap_or_default().trim();
     let object = match (typed, cluster) {
         (Some(_), None) => tenant_of_same_name(kubernetes, name).await?,
         _ => cluster::selected_tenant(context).await?,
@@ -52,7 +53,8 @@ fn placed(tenant: TenantSummary) -> Result<TenantSummary> {
     if tenant.shard.is_some() {
         return Ok(tenant);
     }
-    let (object, cause) = (tenant.object.unwrap_or_default(), tenant.readiness.message);
+    let object = tenant.object.unwrap_or_default();
+    let cause = tenant.readiness.message;
     Err(Error::conflict(format!(
         "Tenant {object} is not placed on its cluster ({cause}); to choose its first shard, edit spec.tenancy.placement"
     )))
@@ -70,7 +72,8 @@ async fn search(kubernetes: &Kubernetes, cluster: &KvCluster, name: &str, pin: O
     }
     found.unwrap_or_else(|| {
         let others = || output::alternatives(name, tenants.items.iter().map(|tenant| tenant.name.clone()));
-        let (label, remedy) = (label(cluster), tenants.incomplete.clone().unwrap_or_else(others));
+        let label = label(cluster);
+        let remedy = tenants.incomplete.clone().unwrap_or_else(others);
         Err(Error::not_found(format!(
             "no Tenant of {label} has the name {name:?} in URLs; {remedy}"
         )))

@@ -18,7 +18,8 @@ use crate::{
 
 /// Returns the completed KvRestore.
 pub async fn follow(kubernetes: &Kubernetes, created: &KvRestore, limit: Duration, output: Output) -> Result<KvRestore> {
-    let (namespace, name) = (created.namespace().unwrap_or_default(), created.name_any());
+    let namespace = created.namespace().unwrap_or_default();
+    let name = created.name_any();
     let followed = poll(output, limit, async || match kubernetes.get::<KvRestore>(&namespace, &name).await {
         Ok(restore) if restore.uid() != created.uid() => Err(cancelled(&name)),
         Ok(restore) => assess(restore),
@@ -72,7 +73,8 @@ fn assess(restore: KvRestore) -> Result<Progress<KvRestore>> {
     if restore.is_completed() {
         return Ok(Progress::Done(restore));
     }
-    let (namespace, name) = (restore.namespace().unwrap_or_default(), restore.name_any());
+    let namespace = restore.namespace().unwrap_or_default();
+    let name = restore.name_any();
     if restore.metadata.deletion_timestamp.is_some() {
         return Err(cancelled(&name));
     }

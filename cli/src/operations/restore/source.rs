@@ -20,7 +20,8 @@ pub(super) async fn select(kubernetes: &Kubernetes, cluster: &KvCluster, name: O
             .get_or_suggest(&cluster.namespace().unwrap_or_default(), name.trim())
             .await;
     }
-    let (mut backups, label) = (backups::of_cluster(kubernetes, cluster).await?, label(cluster));
+    let mut backups = backups::of_cluster(kubernetes, cluster).await?;
+    let label = label(cluster);
     if backups.len() > 1 {
         let names = backups.iter().map(ResourceExt::name_any).collect::<Vec<_>>().join(", ");
         return Err(Error::usage(format!(
@@ -60,7 +61,8 @@ pub(super) fn check_time(backup: &KvBackup, from: &RestoreSource, time: Option<T
 
 /// Warns about a `--cluster-id` that may be mistyped. The repository can have more clusters than the status lists.
 fn unknown_cluster(backup: &KvBackup, from: &RestoreSource) -> Option<String> {
-    let (typed, status) = (from.cluster_id.as_ref()?, backup.status.as_ref()?);
+    let typed = from.cluster_id.as_ref()?;
+    let status = backup.status.as_ref()?;
     let earlier = status.earlier_clusters.iter().map(|earlier| &earlier.cluster_id);
     let known: Vec<_> = earlier.chain(&status.cluster_id).cloned().collect();
     let is_unknown = !known.is_empty() && !known.contains(typed);

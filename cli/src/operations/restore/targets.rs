@@ -59,7 +59,8 @@ impl Targets {
             let target = into.as_ref().unwrap_or(name);
             let tenant = tenants.iter().find(|tenant| tenant_name(tenant) == *target);
             if tenant.is_none() && is_complete {
-                let (label, existing) = (label(cluster), alternatives(target, tenants.iter().map(tenant_name)));
+                let label = label(cluster);
+                let existing = alternatives(target, tenants.iter().map(tenant_name));
                 if into.is_some() {
                     return Err(Error::not_found(format!(
                         "--into {target}: {label} has no tenant of that name in its URLs ({existing}); for a new one, create the Tenant first"
@@ -135,7 +136,8 @@ async fn placed_tenants(kubernetes: &Kubernetes, cluster: &KvCluster, selected: 
         Err(error) if error.kind == ErrorKind::Denied => Ok(None),
         listed => listed.map(Some),
     };
-    let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
+    let namespace = cluster.namespace().unwrap_or_default();
+    let name = cluster.name_any();
     let everywhere = list(Scope::AllNamespaces).await?;
     let is_complete = everywhere.is_some();
     let mut tenants = match everywhere {

@@ -63,7 +63,8 @@ pub async fn push(args: &PushArgs, tenant: &TenantConnection, output: Output) ->
     if output.is_json() {
         return output.json_response(&body);
     }
-    let (key, length) = (output::key(&record.key), output::count(list.count, "element"));
+    let key = output::key(&record.key);
+    let length = output::count(list.count, "element");
     output.text(format_args!("{key} has {length}{}", at_revision(list.revision)))
 }
 

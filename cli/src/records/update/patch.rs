@@ -73,7 +73,8 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
     };
     let explain = |error: Error| if media_type.is_some() { error.needing(Kind::Json) } else { error };
     let response = args.record.patch(tenant, build).await.map_err(explain)?;
-    let (key, revision) = (&args.record.key, response.revision);
+    let key = &args.record.key;
+    let revision = response.revision;
     output.result(
         &json!({"key": key, "revision": revision}),
         format_args!("{} patched{}", output::key(key), at_revision(revision)),

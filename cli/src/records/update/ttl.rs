@@ -61,7 +61,8 @@ pub async fn show(args: &get::Args, tenant: &TenantConnection, output: Output) -
 }
 
 pub async fn expire(args: ExpireArgs, tenant: &TenantConnection, output: Output) -> Result<()> {
-    let (ttl, expires_at) = (args.duration, args.expires_at);
+    let ttl = args.duration;
+    let expires_at = args.expires_at;
     set(&args.record, ExpiryFlags { ttl, expires_at }, tenant, output).await
 }
 

@@ -27,7 +27,8 @@ fn mock_member(responses: &[(u16, &str)]) -> (AdminClient, SocketAddr, mpsc::Rec
     let material = TlsMaterial::from_pem(ca, own.certificate.as_bytes(), own.key.as_bytes()).unwrap();
     let config = Arc::new(material.server("one", &[Role::Operator]).unwrap());
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (address, (sender, bodies)) = (listener.local_addr().unwrap(), mpsc::channel());
+    let address = listener.local_addr().unwrap();
+    let (sender, bodies) = mpsc::channel();
     let responses: Vec<_> = responses.iter().map(|(status, body)| (*status, (*body).to_owned())).collect();
     std::thread::spawn(move || {
         for (status, response) in responses {
@@ -96,7 +97,8 @@ async fn put_tenant_falls_back_to_0_1_0_format() {
 async fn a_newer_limit_is_never_dropped_for_a_member_of_0_1_0() {
     let (client, address, bodies) = mock_member(&[(400, UNKNOWN_LIMIT), (400, UNKNOWN_LIMIT)]);
     let mut config = default_config();
-    (config.limits.eviction, config.limits.rate_limit) = (Eviction::LeastRecentlyUsed, RateLimit::DEFAULT_0_2);
+    config.limits.eviction = Eviction::LeastRecentlyUsed;
+    config.limits.rate_limit = RateLimit::DEFAULT_0_2;
     let error = client.put_tenant(address, "acme", &config).await.unwrap_err();
     assert_eq!(error.code(), Some(Code::InvalidBody));
     let mut expected = field(TENANT, "config");
@@ -126,10 +128,8 @@ async fn put_tenant_waits_for_feature_level_of_new_0_2_0_group() {
 
 #[tokio::test]
 async fn held_0_2_0_group_gets_its_default_only_instead_of_highest_rate() {
-    let (rejection, held) = (
-        not_yet_supported(),
-        SETTINGS.replace(r#""logLevel""#, r#""holdLevel":true,"logLevel""#),
-    );
+    let rejection = not_yet_supported();
+    let held = SETTINGS.replace(r#""logLevel""#, r#""holdLevel":true,"logLevel""#);
     let (client, address, bodies) = mock_member(&[(501, &rejection), (200, &held), (200, TENANT), (501, &rejection)]);
     let mut config = default_config();
     client.put_tenant(address, "acme", &config).await.unwrap();
@@ -143,7 +143,8 @@ async fn held_0_2_0_group_gets_its_default_only_instead_of_highest_rate() {
 async fn weight_is_never_dropped_for_an_older_member() {
     let problem = Problem::new(Code::InvalidBody, "unknown field `weight`", "");
     let (client, address, bodies) = mock_member(&[(400, &json!(problem).to_string())]);
-    let (config, access) = (default_config(), TenantAccess::default());
+    let config = default_config();
+    let access = TenantAccess::default();
     let put = client.put_tenant_with_weight(address, "acme", &config, &access, Weight::MAX);
     assert_eq!(put.await.unwrap_err().code(), Some(Code::NotYetSupported));
     let sent: Vec<Value> = bodies.try_iter().collect();

@@ -36,7 +36,8 @@ impl Client {
     /// # Errors
     /// [`Error::Refused`] with the problem of the first failing operation, which its `pointer` identifies (`/ops/3`).
     pub async fn batch(&self, operations: &[Operation]) -> Result<BatchResponse, Error> {
-        let (atomic, ops) = (true, operations);
+        let atomic = true;
+        let ops = operations;
         self.post("batch", &BatchRequest { atomic, ops }).await
     }
 
@@ -45,7 +46,8 @@ impl Client {
     /// # Errors
     /// [`Error::Refused`] if nothing was executed.
     pub async fn batch_non_atomic(&self, operations: &[Operation]) -> Result<BatchResponse, Error> {
-        let (atomic, ops) = (false, operations);
+        let atomic = false;
+        let ops = operations;
         self.post("batch", &BatchRequest { atomic, ops }).await
     }
 

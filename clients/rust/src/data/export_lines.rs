@@ -88,7 +88,9 @@ impl ExportLines {
     pub fn restart(&mut self) {
         if self.sent.is_none() {
             self.buffer.clear();
-            (self.searched, self.received, self.parts) = (0, 0, 0);
+            self.searched = 0;
+            self.received = 0;
+            self.parts = 0;
         }
     }
 

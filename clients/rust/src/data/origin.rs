@@ -34,7 +34,8 @@ impl SecretOrigin {
         if self.state.lock().read_at.is_none_or(|time| time.elapsed() >= POLL_INTERVAL) {
             let read = self.read().await;
             let mut state = self.state.lock();
-            (state.url, state.read_at) = (read.or(state.url.take()), Some(Instant::now()));
+            state.url = read.or(state.url.take());
+            state.read_at = Some(Instant::now());
         }
         let own = request.url();
         let differs = |url: &&Url| (url.scheme(), url.authority()) != (own.scheme(), own.authority());

@@ -201,7 +201,8 @@ impl Client {
     pub async fn count(&self, options: &ScanOptions) -> Result<u64, Error> {
         let bounds = [("prefix", &options.prefix), ("start", &options.start), ("end", &options.end)];
         let bounds: Vec<_> = bounds.into_iter().filter_map(|(name, text)| Some((name, text.as_ref()?))).collect();
-        let (mut count, mut cursor) = (0, None);
+        let mut count = 0;
+        let mut cursor = None;
         loop {
             let request = self.request(Method::GET, "keys").query(&bounds).query(&[("count", "true")]);
             let request = request.query(cursor.map(|cursor: String| ("cursor", cursor)).as_slice());

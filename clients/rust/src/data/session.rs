@@ -47,7 +47,8 @@ struct Tokens {
 
 impl From<SessionTokens> for Tokens {
     fn from(tokens: SessionTokens) -> Self {
-        let (now, lifetime) = (Instant::now(), Duration::from_secs(tokens.expires_in.min(bounds::SESSION_TTL)));
+        let now = Instant::now();
+        let lifetime = Duration::from_secs(tokens.expires_in.min(bounds::SESSION_TTL));
         Tokens {
             access: tokens.access_token.expose().into(),
             refresh: tokens.refresh_token,
@@ -76,7 +77,8 @@ impl Session {
     /// Refreshes in the background during the last third of the access token's lifetime. Waits only if the token has expired.
     pub(super) async fn refresh_if_due(self: &Arc<Self>) -> Result<(), Error> {
         let expired = {
-            let (tokens, now) = (self.tokens.lock(), Instant::now());
+            let tokens = self.tokens.lock();
+            let now = Instant::now();
             let is_expired = tokens.expires_at <= now;
             if !is_expired
                 && tokens.refresh_at <= now
@@ -105,7 +107,8 @@ impl Session {
 
     /// Refreshes once and reports the result. If the outcome is unknown, keeps trying for as long as the server accepts a repetition.
     async fn run_refresh(self: Arc<Self>, permit: OwnedMutexGuard<()>, caller: Option<oneshot::Sender<Result<(), Error>>>) {
-        let (stale, start) = (self.access_token(), Instant::now());
+        let stale = self.access_token();
+        let start = Instant::now();
         let mut result = self.exchange().await;
         let is_uncertain = result.as_ref().is_err_and(|error| error.outcome() == Outcome::Unknown);
         // Only the first such task repeats the refresh.

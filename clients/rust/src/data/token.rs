@@ -91,7 +91,8 @@ impl TokenFile {
 
     /// Returns whether a poll is due, and if so schedules the next one.
     fn take_poll(&self) -> bool {
-        let (mut state, now) = (self.state.lock(), Instant::now());
+        let mut state = self.state.lock();
+        let now = Instant::now();
         let is_due = state.next_poll.is_some_and(|due| due <= now);
         if is_due {
             state.next_poll = Some(now + POLL_INTERVAL);

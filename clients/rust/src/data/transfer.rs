@@ -370,7 +370,8 @@ impl Import {
 
     /// Writes the first lines that fit one request. A line above the size limit gets a request of its own, and so does each part.
     async fn write(&mut self) -> Result<(), Error> {
-        let (mut body, mut count) = (String::new(), 0);
+        let mut body = String::new();
+        let mut count = 0;
         let mut upload = None;
         for BufferedRecord { line, parts } in self.lines.iter().take(MAX_IMPORT_RECORDS) {
             if count > 0 && (body.len() + line.len() > MAX_IMPORT_BYTES || !parts.is_empty()) {

@@ -86,7 +86,8 @@ fn collections_with_tiny_pages_match_a_model() {
                     model.drain(ranks);
                     continue;
                 }
-                let (name, number) = (name(&mut rng), rng.i64(0..2000));
+                let name = name(&mut rng);
+                let number = rng.i64(0..2000);
                 let id = format!("{}-{}", number / 20, number % 20).into_bytes();
                 let (number, item) = match value_type {
                     Type::Hash => (0, Item::field(&name, &id.repeat(rng.usize(..9)))),

@@ -97,7 +97,9 @@ impl Leaf {
                 .map_or(self.weight(), |span: &Item<[u32; 2]>| span.json[0] as usize)
         };
         let range = range.start.min(self.len())..range.end.min(self.len());
-        let (start, end, added) = (start_of(range.start), start_of(range.end), item.map_or(0, Item::weight));
+        let start = start_of(range.start);
+        let end = start_of(range.end);
+        let added = item.map_or(0, Item::weight);
         let before = start.checked_sub(1).and_then(|comma| self.text.get(..comma));
         let after = self.text.get(end..).filter(|after| !after.is_empty());
         let mut text = Vec::with_capacity((self.weight() + added + start - end).saturating_sub(1));

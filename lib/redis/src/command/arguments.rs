@@ -88,7 +88,8 @@ pub(super) fn parse_end(argument: &[u8], [head, tail]: [&str; 2]) -> Result<End,
 pub(super) fn index_range(start: i64, stop: i64, length: usize) -> Range<usize> {
     let length = length as i64;
     let absolute = |index: i64| if index < 0 { index + length } else { index };
-    let (start, stop) = (absolute(start).max(0), absolute(stop).min(length - 1));
+    let start = absolute(start).max(0);
+    let stop = absolute(stop).min(length - 1);
     if start > stop { 0..0 } else { start as usize..stop as usize + 1 }
 }
 
@@ -125,7 +126,8 @@ impl TimeFormat {
 
     /// Converts an argument of at least `minimum` to Unix milliseconds. Times before 1970 become 0.
     pub(super) fn parse(self, argument: &[u8], minimum: i64, now_ms: u64, command: &str) -> Result<u64, Error> {
-        let (amount, (unit, origin)) = (parse_integer(argument)?, self.scale(now_ms));
+        let amount = parse_integer(argument)?;
+        let (unit, origin) = self.scale(now_ms);
         match amount.checked_mul(unit).and_then(|offset| offset.checked_add(origin)) {
             Some(at_ms) if amount >= minimum => Ok(at_ms.try_into().unwrap_or(0)),
             _ => Err(Error::new(format_args!("invalid expire time in '{command}' command"))),

@@ -143,7 +143,8 @@ impl Combination {
         'members: for member in first.members.iter() {
             db.spend(1)?;
             let member = member?;
-            let (name, mut total) = (member.name()?, defined(first.score(&member)?));
+            let name = member.name()?;
+            let mut total = defined(first.score(&member)?);
             for other in others {
                 db.spend(1)?;
                 match (self.operator, other.members.find(&name)?) {

@@ -36,11 +36,15 @@ fn same_key() -> Error {
 
 pub(super) fn copy(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let ([from, to], mut options) = split(arguments)?;
-    let (mut database, mut replaces) = (db.database(), false);
+    let mut database = db.database();
+    let mut replaces = false;
     while let Some(word) = options.split_off_first() {
         match options {
             _ if is(word, "REPLACE") => replaces = true,
-            [number, rest @ ..] if is(word, "DB") => (database, options) = (parse_database(number)?, rest),
+            [number, rest @ ..] if is(word, "DB") => {
+                database = parse_database(number)?;
+                options = rest;
+            }
             _ => return Err(Error::syntax()),
         }
     }

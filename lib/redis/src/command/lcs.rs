@@ -39,7 +39,8 @@ impl<'a> Table<'a> {
         let mut lengths = vec![0_u16; second.len()];
         let mut cell = 0_usize;
         for byte in first {
-            let (mut left, mut diagonal) = (0, 0);
+            let mut left = 0;
+            let mut diagonal = 0;
             for (other, above) in second.iter().zip(&mut lengths) {
                 if cell.is_multiple_of(CELLS_PER_CHECKPOINT) {
                     db.spend(CELLS_PER_CHECKPOINT)?;
@@ -58,7 +59,8 @@ impl<'a> Table<'a> {
 
     /// Returns the matches from last to first.
     fn matches(&self) -> Vec<Match> {
-        let (mut first, mut second) = (self.first, self.second);
+        let mut first = self.first;
+        let mut second = self.second;
         let mut matches = Vec::new();
         while let ([first_rest @ .., _], [second_rest @ .., _]) = (first, second) {
             let length = first.iter().rev().zip(second.iter().rev()).take_while(|(a, b)| a == b).count();
@@ -98,7 +100,10 @@ impl Options {
         let mut options = Options::default();
         while let Some(word) = words.split_off_first() {
             match words {
-                [minimum, rest @ ..] if is(word, "MINMATCHLEN") => (options.min_match_length, words) = (parse_integer(minimum)?, rest),
+                [minimum, rest @ ..] if is(word, "MINMATCHLEN") => {
+                    options.min_match_length = parse_integer(minimum)?;
+                    words = rest;
+                }
                 _ if is(word, "LEN") => options.only_length = true,
                 _ if is(word, "IDX") => options.indexes = true,
                 _ if is(word, "WITHMATCHLEN") => options.with_match_length = true,

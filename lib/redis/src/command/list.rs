@@ -127,7 +127,9 @@ pub(super) fn lindex(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply
 
 pub(super) fn lrange(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let [key, start, stop] = exactly(arguments)?;
-    let (start, stop, list) = (parse_integer(start)?, parse_integer(stop)?, read(db, key, List)?);
+    let start = parse_integer(start)?;
+    let stop = parse_integer(stop)?;
+    let list = read(db, key, List)?;
     names(list.elements.range(index_range(start, stop, list.len()))).map(Reply::Array)
 }
 
@@ -166,7 +168,9 @@ fn direction(count: i64) -> (End, usize) {
 
 pub(super) fn lpos(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let ([key, element], options) = split(arguments)?;
-    let (mut rank, mut count, mut compared) = (1, None, usize::MAX);
+    let mut rank = 1;
+    let mut count = None;
+    let mut compared = usize::MAX;
     for option in options.chunks(2) {
         let [option, value] = exactly(option)?;
         match option.to_ascii_uppercase().as_slice() {
@@ -222,7 +226,9 @@ pub(super) fn lrem(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, 
 
 pub(super) fn ltrim(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let [key, start, stop] = exactly(arguments)?;
-    let (start, stop, length) = (parse_integer(start)?, parse_integer(stop)?, read(db, key, List)?.len());
+    let start = parse_integer(start)?;
+    let stop = parse_integer(stop)?;
+    let length = read(db, key, List)?.len();
     let kept = index_range(start, stop, length);
     // A trim to a length removes the rest of its range when it runs again.
     if (start == 0 && stop >= 0) || (start < 0 && stop == -1) {

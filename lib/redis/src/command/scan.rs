@@ -75,7 +75,8 @@ pub(super) fn keys(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, 
 
 pub(super) fn scan(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let ([cursor], options) = split(arguments)?;
-    let (cursor, options) = (parse_cursor(cursor)?, Options::parse(options, &["MATCH", "COUNT", "TYPE"])?);
+    let cursor = parse_cursor(cursor)?;
+    let options = Options::parse(options, &["MATCH", "COUNT", "TYPE"])?;
     let (next, mut keys) = db.scan(cursor, options.pattern, Some(options.count))?;
     keys.retain(|(_, value_type)| options.type_name.is_none_or(|name| is(name, value_type.name())));
     Ok(page(next, keys.into_iter().map(|(key, _)| Reply::Bulk(key)).collect()))

@@ -75,7 +75,8 @@ fn combination(db: &mut dyn Keyspace, keys: &[Bytes], operator: Operator) -> Res
 
 /// SUNION, SINTER and SDIFF.
 pub(super) fn combine(db: &mut dyn Keyspace, arguments: &[Bytes], operator: Operator) -> Result<Reply, Error> {
-    let (mut members, mut bytes) = (Vec::new(), 0);
+    let mut members = Vec::new();
+    let mut bytes = 0;
     combination(db, arguments, operator)?.run(db, &mut |_, member, _| {
         let name = name(&member)?;
         bytes += name.size();

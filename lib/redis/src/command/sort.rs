@@ -75,12 +75,17 @@ impl<'a> Options<'a> {
                 [offset, count, rest @ ..] if is(word, "LIMIT") => {
                     let offset = usize::try_from(parse_integer(offset)?).unwrap_or(0);
                     let count = usize::try_from(parse_integer(count)?).unwrap_or(usize::MAX);
-                    (options.limit, words) = (offset..offset.saturating_add(count), rest);
+                    options.limit = offset..offset.saturating_add(count);
+                    words = rest;
                 }
-                [key, rest @ ..] if is(word, "STORE") && access != Access::Read => (options.store, words) = (Some(key), rest),
+                [key, rest @ ..] if is(word, "STORE") && access != Access::Read => {
+                    options.store = Some(key);
+                    words = rest;
+                }
                 [pattern, rest @ ..] if is(word, "BY") => {
                     options.keeps_order |= !pattern.contains(&b'*');
-                    (options.by, words) = (Some(pattern), rest);
+                    options.by = Some(pattern);
+                    words = rest;
                 }
                 [pattern, rest @ ..] if is(word, "GET") => {
                     options.get.push(pattern);
@@ -115,8 +120,11 @@ impl<'a> Options<'a> {
 
     /// Returns the rows up to the end of the limit, in order.
     fn sorted(&self, db: &mut dyn Keyspace, elements: &Tree) -> Result<Vec<Row>, Error> {
-        let (mut rows, mut bytes, mut held) = (Vec::new(), 0, 0);
-        let (kept, order) = (self.limit.end, |left: &Row, right: &Row| self.compare(left, right));
+        let mut rows = Vec::new();
+        let mut bytes = 0;
+        let mut held = 0;
+        let kept = self.limit.end;
+        let order = |left: &Row, right: &Row| self.compare(left, right);
         for (rank, item) in elements.iter().enumerate() {
             db.spend(1)?;
             let element: Box<[u8]> = item?.name()?.into();
@@ -171,7 +179,9 @@ pub(super) fn sort(db: &mut dyn Keyspace, arguments: &[Bytes], access: Access) -
     let options = Options::parse(options, access)?;
     db.require(Access::Read);
     let elements = read_any(db, key, &[Type::List, Type::Set, Type::SortedSet])?.ranked().clone();
-    let (mut replies, mut bytes, mut list) = (Vec::new(), 0, Stored::new(Type::List));
+    let mut replies = Vec::new();
+    let mut bytes = 0;
+    let mut list = Stored::new(Type::List);
     let mut output = |db: &mut dyn Keyspace, element: &[u8]| {
         options.get.iter().try_for_each(|pattern| {
             db.spend(1)?;

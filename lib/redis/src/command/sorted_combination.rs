@@ -64,7 +64,8 @@ fn parse(db: &mut dyn Keyspace, arguments: &[Bytes], operator: Operator, output:
 pub(super) fn members(db: &mut dyn Keyspace, arguments: &[Bytes], operator: Operator, command: &str) -> Result<Reply, Error> {
     let mut output = Output::Members;
     let combination = parse(db, arguments, operator, &mut output, command)?;
-    let (mut members, mut bytes) = (Vec::new(), 0);
+    let mut members = Vec::new();
+    let mut bytes = 0;
     combination.run(db, &mut |_, member, score| {
         let name = member.name()?.into_owned();
         bytes += name.len() + size_of::<Reply>() * if output == Output::Scores { 2 } else { 1 };

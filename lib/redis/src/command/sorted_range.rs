@@ -53,7 +53,9 @@ fn select<'a>(db: &'a mut dyn Keyspace, [key, from, to]: &[Bytes; 3], by: By, or
     let (min, max) = if order == End::Head { (from, to) } else { (to, from) };
     let bounds = match by {
         By::Rank => {
-            let (from, to, set) = (parse_integer(from)?, parse_integer(to)?, read(db, key, SortedSet)?);
+            let from = parse_integer(from)?;
+            let to = parse_integer(to)?;
+            let set = read(db, key, SortedSet)?;
             return Ok((&set.index, window(0..set.len(), order, index_range(from, to, set.len()))));
         }
         By::Score => [score_bound(min, 1)?, score_bound(max, -1)? + 1].map(|bound| Some(score_key(bound, b""))),
@@ -86,11 +88,15 @@ struct Selection {
 fn selection(db: &mut dyn Keyspace, arguments: &[Bytes], preset: Option<(By, End)>, access: Access) -> Result<Selection, Error> {
     let (bounds, mut options) = split(arguments)?;
     let (mut by, mut order) = preset.unzip();
-    let (mut has_scores, mut offset, mut count) = (false, 0, -1);
+    let mut has_scores = false;
+    let mut offset = 0;
+    let mut count = -1;
     while let Some(word) = options.split_off_first() {
         match options {
             [first, second, rest @ ..] if is(word, "LIMIT") => {
-                (offset, count, options) = (parse_integer(first)?, parse_integer(second)?, rest)
+                offset = parse_integer(first)?;
+                count = parse_integer(second)?;
+                options = rest;
             }
             _ if is(word, "WITHSCORES") && access == Access::Read => has_scores = true,
             _ if is(word, "REV") && order.is_none() => order = Some(End::Tail),

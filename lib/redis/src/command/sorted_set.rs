@@ -30,7 +30,9 @@ pub(super) fn zadd(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, 
         return Err(Error::new("INCR option supports a single increment-element pair"));
     }
     let scores: Vec<f64> = pairs.iter().map(|[score, _]| parse_float(score)).collect::<Result<_, _>>()?;
-    let (mut count, mut last_score, mut has_changed) = (0, Reply::Nil, false);
+    let mut count = 0;
+    let mut last_score = Reply::Nil;
+    let mut has_changed = false;
     for ([_, member], score) in pairs.iter().zip(scores) {
         db.spend(1)?;
         let stored = read(db, key, SortedSet)?.elements.find(member)?;

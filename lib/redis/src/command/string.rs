@@ -74,7 +74,8 @@ impl<'a> Options<'a> {
     fn parse(arguments: &'a [Bytes]) -> Result<Self, Error> {
         use TimeFormat::{Millis, Seconds, UnixMillis, UnixSeconds};
         let formats = [("EX", Seconds), ("PX", Millis), ("EXAT", UnixSeconds), ("PXAT", UnixMillis)];
-        let (mut options, mut words) = (Options::default(), arguments.iter());
+        let mut options = Options::default();
+        let mut words = arguments.iter();
         while let Some(word) = words.next() {
             match formats.into_iter().find(|(name, _)| is(word, name)) {
                 Some((_, format)) if options.expiry.is_none_or(|(earlier, _)| earlier == format) => {
@@ -245,7 +246,8 @@ pub(super) fn strlen(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply
 
 pub(super) fn getrange(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> {
     let [key, start, stop] = exactly(arguments)?;
-    let (start, stop) = (parse_integer(start)?, parse_integer(stop)?);
+    let start = parse_integer(start)?;
+    let stop = parse_integer(stop)?;
     let value = read(db, key)?.unwrap_or_default();
     if start < 0 && start > stop {
         return Ok(Reply::bulk(""));

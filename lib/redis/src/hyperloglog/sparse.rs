@@ -69,11 +69,13 @@ pub(super) fn merge_into(body: &[u8], mut union: &mut [u8]) -> Option<()> {
 
 /// Splits the run that has the register `index`, unless that would grow `body` beyond `max_bytes`.
 pub(super) fn raise(body: &mut Vec<u8>, mut index: usize, value: u8, max_bytes: usize) -> Option<Outcome> {
-    let (mut previous, mut start) = (0, 0);
+    let mut previous = 0;
+    let mut start = 0;
     let (mut run, mut end) = Run::read(body, start)?;
     while index >= run.length {
         index -= run.length;
-        (previous, start) = (start, end);
+        previous = start;
+        start = end;
         (run, end) = Run::read(body, start)?;
     }
     if value <= run.value {

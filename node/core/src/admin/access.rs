@@ -31,7 +31,8 @@ pub(super) async fn check(State(cluster): State<ClusterId>, request: Request, ne
 /// Returns the reason if the role does not allow the request. The router matches `route` as sent, without resolving dot segments.
 fn authorize(role: Role, method: &Method, route: &str) -> Result<(), &'static str> {
     let is_read = matches!(*method, Method::GET | Method::HEAD);
-    let (is_copy, is_transfer) = (route.starts_with(COPY_PREFIX), route.starts_with(TRANSFERS_PREFIX));
+    let is_copy = route.starts_with(COPY_PREFIX);
+    let is_transfer = route.starts_with(TRANSFERS_PREFIX);
     let is_discovery = is_read && route == path::MEMBERS;
     match role {
         Role::Operator => Ok(()),

@@ -126,7 +126,8 @@ pub(super) async fn increment(State(member): State<AdminContext>, RawQuery(query
     let margin_ms = parse_margin(&query.unwrap_or_default())?;
     let slot = member.copier.acquire(CopyClass::Increment).await?;
     let point = read_point(&member).await?;
-    let (feeds, views) = (member.copier.feeds.clone(), member.views.clone());
+    let feeds = member.copier.feeds.clone();
+    let views = member.views.clone();
     let pacer = pacer(&member, FINGERPRINT_TIMEOUT);
     stream::respond(&member.copier, slot, ENTRIES_TIMEOUT, move |output| {
         let mut increment = Increment::collect(&point, &feeds, &views, &request, IncrementLimits::DEFAULT)?;
@@ -165,7 +166,8 @@ pub(super) async fn sealed_fingerprint(member: &AdminContext, request: Fingerpri
 }
 
 async fn scan(member: &AdminContext, slot: CopySlot, point: ReadPoint, request: FingerprintRequest) -> Result<Fingerprint, Failure> {
-    let (view, FingerprintRequest { tenant, outlive_ms }) = (point.view, request);
+    let view = point.view;
+    let FingerprintRequest { tenant, outlive_ms } = request;
     let id = TenantId(tenant);
     if view.tenant_by_id(id).is_none() && !view.is_staged(id) {
         return Err(CopyError::UnknownTenant(tenant).into());
@@ -190,7 +192,8 @@ async fn scan(member: &AdminContext, slot: CopySlot, point: ReadPoint, request: 
 
 /// Paces a scan while light tenants wait. A follower cannot measure that, so it paces while it serves requests or replicates writes.
 fn pacer(member: &AdminContext, timeout: Duration) -> Pacer<impl Fn() -> bool + use<>> {
-    let (group, views) = (member.group.clone(), member.views.clone());
+    let group = member.group.clone();
+    let views = member.views.clone();
     Pacer::new(timeout, move || {
         if group.leader_locator().own_term().is_some() {
             return !group.scheduler().charge_background(STEP).is_zero();
@@ -222,7 +225,8 @@ async fn read_point(member: &AdminContext) -> Result<ReadPoint, Failure> {
         point.view = later.ok_or_else(|| crate::app::refused(Refusal::TenantLocked))?;
         point.now_ms = point.now_ms.max(point.view.clock_ms());
     }
-    let (needs, level) = (Level::BACKUP, point.view.level());
+    let needs = Level::BACKUP;
+    let level = point.view.level();
     if level < needs {
         return Err(ProposeError::NotYetSupported { needs, level }.into());
     }

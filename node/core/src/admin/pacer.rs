@@ -48,7 +48,8 @@ mod tests {
 
     #[test]
     fn pauses_only_when_needed_and_within_its_budget() {
-        let (is_needed, checks) = (Cell::new(false), Cell::new(0));
+        let is_needed = Cell::new(false);
+        let checks = Cell::new(0);
         let pacer = Pacer::new(10 * STEP, || {
             checks.update(|checks| checks + 1);
             is_needed.get()

@@ -25,7 +25,8 @@ pub(super) async fn schedule(State(member): State<AdminContext>, body: Bytes) ->
         let detail = "term must be the next multiple of 1000000000 above the term in GET /admin/members";
         return Err(Failure::new(Code::InvalidBody, detail).pointer("/term"));
     }
-    let (cluster, id) = (member.identity.cluster, member.identity.member);
+    let cluster = member.identity.cluster;
+    let id = member.identity.member;
     if cluster_id.parse() != Ok(cluster) {
         return Err(failure::conflict(format!(
             "this member belongs to cluster {cluster}, not {cluster_id}"
@@ -55,7 +56,8 @@ pub(super) async fn schedule(State(member): State<AdminContext>, body: Bytes) ->
         ));
     }
     // Write and notify in one task. Otherwise a client that disconnects could leave a request behind for a much later start to find.
-    let (directory, requested) = (Arc::clone(&member.data_dir), Arc::clone(&member.rebuild_requested));
+    let directory = Arc::clone(&member.data_dir);
+    let requested = Arc::clone(&member.rebuild_requested);
     let written = tokio::task::spawn_blocking(move || PendingRebuild::write(&directory, term).map(|()| requested.notify_one())).await;
     let written = written.map_err(|error| failure::internal(error.to_string()))?;
     written.map_err(|error| failure::internal(error.to_string()))?;

@@ -67,7 +67,9 @@ pub async fn serve(
             accepted = limiter.accept(&listener) => accepted,
             () = &mut stop => break,
         };
-        let (id, server, watcher) = (slot.id(), Arc::clone(&server), graceful.watcher());
+        let id = slot.id();
+        let server = Arc::clone(&server);
+        let watcher = graceful.watcher();
         let task = tokio::spawn(async move { server.serve_connection(stream, address, slot, watcher).await });
         limiter.set_task(id, task.abort_handle());
     }

@@ -108,7 +108,8 @@ pub(super) async fn delete(
 
 fn parse_delete_query(query: &str) -> Result<(DeleteMode, String), Failure> {
     let invalid = |name: &str, detail: &str| Failure::new(Code::InvalidParameter, format!("{name}: {detail}")).pointer(name);
-    let (mut mode, mut uid) = (None, None);
+    let mut mode = None;
+    let mut uid = None;
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
         let value = percent_encoding::percent_decode_str(value)

@@ -73,7 +73,8 @@ async fn commit(State(member): State<AdminContext>, RawQuery(query): RawQuery, b
 async fn drop_staged(State(member): State<AdminContext>, body: Bytes) -> Result<Json<Vec<Transfer>>, Failure> {
     require_level(&member, Level::BACKUP).await?;
     let selector = requests::selector(&json::to_utf8(body)?)?;
-    let (id, tenant) = (selector.id, selector.tenant);
+    let id = selector.id;
+    let tenant = selector.tenant;
     propose(&member, TransferCommand::Drop { id, tenant }).await.map(Json)
 }
 

@@ -119,7 +119,8 @@ impl App {
     }
 
     fn check_access_level(&self) -> Result<(), Failure> {
-        let (level, needs) = (self.views.peek().level(), Level::ACCESS);
+        let level = self.views.peek().level();
+        let needs = Level::ACCESS;
         if level < needs {
             Err(ProposeError::NotYetSupported { needs, level }.into())
         } else {
@@ -141,7 +142,9 @@ impl App {
         call: &AccountCall,
         read: impl FnOnce(&View, TenantId, u64) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, Failure> {
-        let (principal, tenant, deadline) = (call.admission.principal(), call.admission.tenant(), call.options.deadline);
+        let principal = call.admission.principal();
+        let tenant = call.admission.tenant();
+        let deadline = call.options.deadline;
         let action = Action::new(&tenant.name, call.verb, Keys::None, 0);
         let (_, point) = self.read_point(principal, &action, ReadOptions::default(), deadline).await?;
         let id = tenant.permanent_id();
@@ -150,11 +153,13 @@ impl App {
 
     /// Proposes a change on behalf of the caller.
     async fn change_account(&self, call: &AccountCall, change: AccountChange) -> Result<AccountOutcome, Failure> {
-        let (principal, deadline) = (call.admission.principal(), call.options.deadline);
+        let principal = call.admission.principal();
+        let deadline = call.options.deadline;
         for _ in 0..MAX_ATTEMPTS {
             let action = Action::new(&call.admission.tenant().name, call.verb, Keys::None, 0);
             let admission = self.admit_part(principal, action, deadline).await?;
-            let (tenant, subject) = (admission.tenant(), admission.actor()?);
+            let tenant = admission.tenant();
+            let subject = admission.actor()?;
             match self
                 .propose_account(
                     tenant.permanent_id(),

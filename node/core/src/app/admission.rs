@@ -185,7 +185,10 @@ impl App {
         let (Some(token), Ok(tenant)) = (principal.issued(), principal.tenant(view)) else {
             return Ok(None);
         };
-        let (reader, id, hash, tenant) = (Arc::clone(view), token.id.clone(), token.hash, tenant.permanent_id());
+        let reader = Arc::clone(view);
+        let id = token.id.clone();
+        let hash = token.hash;
+        let tenant = tenant.permanent_id();
         let found = blocking(&self.pools.points, tenant, deadline, move || reader.credential(tenant, &id, &hash)).await?;
         let revocations = view.revocations(tenant);
         let row = match (found, freshness) {
@@ -241,7 +244,8 @@ pub fn admit_blocking(view: &View, principal: &Principal, action: &Action<'_>) -
     if let (None, Some(token)) = (&row, principal.issued())
         && let Some(permissions) = view.credential(principal.claimed_id(), &token.id, &token.hash)?
     {
-        let (tenant, revocations) = (principal.claimed_id(), view.revocations(principal.claimed_id()));
+        let tenant = principal.claimed_id();
+        let revocations = view.revocations(principal.claimed_id());
         row = Some(Arc::new(CachedRow::Present {
             tenant,
             revocations,

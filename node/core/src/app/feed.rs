@@ -237,7 +237,8 @@ impl Feed {
             builder = self.app.run_blocking(&self.admission, deadline, finish).await?;
         }
         self.through = builder.through();
-        let (is_truncated, mut page) = (builder.is_truncated(), builder.page);
+        let is_truncated = builder.is_truncated();
+        let mut page = builder.page;
         self.read_ahead = if is_truncated {
             page.events.len() + page.events.len() / 8 + 1
         } else {
@@ -288,12 +289,14 @@ impl Feed {
 
     /// Checks that the caller may still read the records under the prefix, and that no restore or move has replaced them.
     async fn check_access(&self) -> Result<(), Failure> {
-        let (principal, action) = (self.admission.principal(), action(&self.admission.tenant().name, &self.prefix));
+        let principal = self.admission.principal();
+        let action = action(&self.admission.tenant().name, &self.prefix);
         let cached = self.app.admit_cached(principal, &action).ok();
         let current = match cached {
             Some(admission) => admission,
             None => {
-                let (view, deadline) = (self.app.views.latest(), Instant::now() + READ_TIMEOUT);
+                let view = self.app.views.latest();
+                let deadline = Instant::now() + READ_TIMEOUT;
                 if by_permanent_id(&view, principal.claimed_id()).is_some_and(|tenant| tenant.left_for().is_some()) {
                     return Err(failure::history_left_behind());
                 }
@@ -323,7 +326,9 @@ impl Feed {
     async fn read_files(&self, limits: ReadLimits) -> Result<ChangePage, Failure> {
         let deadline = Instant::now() + READ_TIMEOUT;
         let slot = acquire_slot(&self.app.pools.scans, self.admission.tenant().id, deadline).await?;
-        let (reader, prefix, through) = (self.subscriber.reader(), Arc::clone(&self.prefix), self.through);
+        let reader = self.subscriber.reader();
+        let prefix = Arc::clone(&self.prefix);
+        let through = self.through;
         let read = read_in_slot(slot, deadline, move |waiter| {
             Ok::<_, StoreError>(Some(reader.read(&prefix, through, limits, &|| waiter.is_waiting())))
         });

@@ -155,7 +155,8 @@ impl App {
         patch: impl Fn(&str) -> Result<String, Failure>,
         deadline: Instant,
     ) -> Result<OpResponse, Failure> {
-        let (tenant, request) = (admission.tenant().id, options.request);
+        let tenant = admission.tenant().id;
+        let request = options.request;
         match (
             self.patch_latest(principal, admission, key, options, patch, deadline).await,
             request,
@@ -186,7 +187,8 @@ impl App {
         patch: impl Fn(&str) -> Result<String, Failure>,
         deadline: Instant,
     ) -> Result<OpResponse, Failure> {
-        let (tenant, patch_bytes) = (admission.tenant(), options.patch_bytes);
+        let tenant = admission.tenant();
+        let patch_bytes = options.patch_bytes;
         let mut count_as = CountAs::Request;
         for _ in 0..MAX_PATCH_ATTEMPTS {
             // Covers the old value, the new value and the parsed form. Many small JSON members take far more memory than their text.

@@ -113,11 +113,9 @@ impl App {
             return Err(failure::range_delete_not_applied(revision, applied));
         }
         let (admission, point) = self.read_point(principal, &action, options, deadline).await?;
-        let (info, id, view) = (
-            ReadInfo::new(&point, admission.tenant().id),
-            admission.tenant().id,
-            Arc::clone(&point.view),
-        );
+        let info = ReadInfo::new(&point, admission.tenant().id);
+        let id = admission.tenant().id;
+        let view = Arc::clone(&point.view);
         let backlog = blocking(&self.pools.scans, id, deadline, move || view.range_backlog(id, revision)).await?;
         Ok((backlog, info))
     }

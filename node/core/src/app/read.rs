@@ -228,7 +228,8 @@ impl App {
                 return Ok(record);
             }
         }
-        let (view, key) = (Arc::clone(&point.view), key.to_owned());
+        let view = Arc::clone(&point.view);
+        let key = key.to_owned();
         blocking(&self.pools.points, tenant, deadline, move || {
             view.get(tenant, &key, view.clock_ms())
         })
@@ -245,7 +246,9 @@ impl App {
     ) -> Result<(Admission, ReadPoint), Failure> {
         let (admission, mut point) = self.read_point(principal, action, options, deadline).await?;
         if options.consistency == Consistency::Linearizable && point.view.may_have_unrecorded_expiry(point.now_ms) {
-            let (view, tenant, now_ms) = (Arc::clone(&point.view), admission.tenant().id, point.now_ms);
+            let view = Arc::clone(&point.view);
+            let tenant = admission.tenant().id;
+            let now_ms = point.now_ms;
             let search = move || view.has_unrecorded_expiry(tenant, now_ms);
             if Box::pin(blocking(&self.pools.scans, tenant, deadline, search)).await? {
                 point = Box::pin(self.record_time(&admission, point, deadline)).await?;
@@ -437,7 +440,8 @@ impl App {
         };
         // Apply the rate limit before anything slow. If the latest view does not admit the request, it is counted once a newer view has.
         let mut uncounted = count_as == CountAs::Request;
-        let (mut payer, mut early) = (None, None);
+        let mut payer = None;
+        let mut early = None;
         if (uncounted && scope == RateScope::Leader) || min_revision.is_some() {
             early = match self.admit_cached(principal, action) {
                 Ok(admission) => Some(admission),

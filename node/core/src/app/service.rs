@@ -44,7 +44,8 @@ pub struct App {
 impl App {
     /// Creates the service for `group`. Its read queues run on the current runtime.
     pub fn new(group: Group, views: Views, feeds: Feeds) -> Self {
-        let (group, pools) = (group.with_read_queues(), Arc::new(ReadPools::new()));
+        let group = group.with_read_queues();
+        let pools = Arc::new(ReadPools::new());
         group.serve_history(feeds.clone());
         App {
             sweeper: Arc::new(Sweeper::new(group.clone(), Arc::clone(&pools))),

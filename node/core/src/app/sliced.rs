@@ -55,7 +55,8 @@ impl App {
         let mut next_len = |operations: &[Operation]| slicer.next_len(operations.iter().map(Operation::charge));
         // The leader charges the whole request with the first slice, so the rate limit cannot reject a later one.
         let mut cost = ForwardCost::request(whole.all_operations().map(Operation::charge).sum());
-        let (tenant, mut remaining) = (admission.tenant(), whole.operations.as_slice());
+        let tenant = admission.tenant();
+        let mut remaining = whole.operations.as_slice();
         let mut length = next_len(remaining);
         if slicing == Slicing::Forbidden || length == remaining.len() || !self.is_divisible(whole) {
             return self.execute(cost, tenant, whole, whole, deadline).await;
@@ -70,7 +71,8 @@ impl App {
                 WriteOutcome::Applied { results, .. } => done.extend(results),
                 refused @ WriteOutcome::Refused { .. } => return Ok(refused),
             }
-            (remaining, length) = (later, next_len(later));
+            remaining = later;
+            length = next_len(later);
             cost = ForwardCost::part(later.iter().take(length).map(Operation::charge).sum());
         }
         let results = std::mem::take(done);

@@ -132,7 +132,8 @@ async fn precheck_quota(
     else {
         return Ok(Ok(()));
     };
-    let (id, put) = (tenant.id, put.clone());
+    let id = tenant.id;
+    let put = put.clone();
     let check = blocking(&pools.points, id, deadline, move || put.precheck_quota(&view, &tenant, now_ms));
     check.await.map_err(failure::not_applied)
 }

@@ -73,7 +73,8 @@ pub struct ClaimedTenant<'a> {
 impl<'a> ClaimedTenant<'a> {
     /// Names a tenant of this member's shard in a new token.
     pub fn of(tenant: &'a Tenant, own_shard: u32) -> Self {
-        let (name, (shard, id)) = (&tenant.name, tenant.token_identity(own_shard));
+        let name = &tenant.name;
+        let (shard, id) = tenant.token_identity(own_shard);
         ClaimedTenant { name, id, shard }
     }
 }

@@ -111,7 +111,8 @@ impl Files {
             self.settings.read = read_existing_settings;
         }
         let has_changed = [self.cluster_keys.reload(), self.token_key.reload(), self.settings.reload()].contains(&true);
-        let (count, issuers) = (self.pushed.len(), &self.settings.content.issuers);
+        let count = self.pushed.len();
+        let issuers = &self.settings.content.issuers;
         self.pushed
             .retain(|pushed| pushed.since.elapsed() < PUSHED_KEYS_TTL && issuers.iter().any(|known| known.issuer == pushed.replaces));
         has_changed || self.pushed.len() < count
@@ -189,7 +190,8 @@ impl<T> Watched<T> {
         match (self.read)(&self.path) {
             Ok(content) => {
                 tracing::info!(path = %self.path.display(), "an access file has changed; the new content is in use");
-                (self.content, self.error) = (Arc::new(content), None);
+                self.content = Arc::new(content);
+                self.error = None;
                 true
             }
             Err(error) => {
@@ -300,7 +302,8 @@ pub(super) fn parse_settings(text: &str) -> Result<Settings, String> {
     for previous in settings.previous_kubernetes {
         let current = issuers.first().filter(|first| first.is_kubernetes).cloned();
         let mut known = current.ok_or("previousKubernetes: needs the keys of `kubernetes`; add that, or remove this field")?;
-        (known.issuer.url, known.valid_until) = (previous.url, previous.valid_until);
+        known.issuer.url = previous.url;
+        known.valid_until = previous.valid_until;
         issuers.push(known);
     }
     Ok(Settings {

@@ -129,13 +129,15 @@ impl Queue {
 impl PasswordHasher {
     /// Hashes a password with a random salt.
     pub async fn hash(&self, lane: Lane, password: &Secret) -> Result<PasswordHash, HasherBusy> {
-        let (password, salt) = (normalize(password), random_u128().ok_or(HasherBusy)?);
+        let password = normalize(password);
+        let salt = random_u128().ok_or(HasherBusy)?;
         self.run(lane, move || hash(&password, salt)).await?.ok_or(HasherBusy)
     }
 
     /// Returns whether the password matches. Without a hash it does not, but takes as long, so that the time reveals no user names.
     pub async fn verify(&self, lane: Lane, password: &Secret, stored: Option<&PasswordHash>) -> Result<bool, HasherBusy> {
-        let (password, stored) = (normalize(password), stored.cloned());
+        let password = normalize(password);
+        let stored = stored.cloned();
         let verify = move || match stored {
             Some(PasswordHash(stored)) => Argon2::default().verify_password(password.as_bytes(), stored.as_str()).ok(),
             None => std::hint::black_box(hash(&password, 0)).and(None),

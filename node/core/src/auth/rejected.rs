@@ -38,7 +38,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn rejected_token_is_verified_again_only_after_the_ttl() {
-        let (rejected, hash) = (RejectedTokens::new(), TokenHash([1; 32]));
+        let rejected = RejectedTokens::new();
+        let hash = TokenHash([1; 32]);
         assert_eq!(rejected.check(hash, || FORGED), FORGED);
         tokio::time::advance(TTL / 2).await;
         assert_eq!(rejected.check(hash, || panic!("verified twice")), FORGED);

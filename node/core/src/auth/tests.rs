@@ -116,7 +116,8 @@ impl Fixture {
 #[tokio::test]
 async fn token_cache_is_bounded_and_keeps_tokens_in_use() {
     let fixture = Fixture::new();
-    let (trusted, credential) = (&fixture.auth.inner, Credential::from_claims(claims()));
+    let trusted = &fixture.auth.inner;
+    let credential = Credential::from_claims(claims());
     let capacity = (CACHE_BYTES / credential.bytes()) as usize;
     let digest = |number: usize| {
         let mut digest = [0; 32];
@@ -255,7 +256,8 @@ async fn keys_are_reloaded_without_restart() {
 
 #[tokio::test(start_paused = true)]
 async fn rejected_token_is_accepted_as_soon_as_its_key_is_added() {
-    let (fixture, next) = (Fixture::new(), Signer::new("two"));
+    let fixture = Fixture::new();
+    let next = Signer::new("two");
     let token = next.token(&claims());
     let error = fixture.check(&token).unwrap_err();
     assert_eq!(fixture.auth.trust().rejected.check(hash_token(&token), || Ok(())), Err(error));
@@ -295,7 +297,8 @@ async fn connection_remembers_only_the_exact_token() {
 async fn remembered_token_ends_with_its_expiry_or_its_key() {
     let fixture = Fixture::new();
     let expired = Claims { exp: Some(1), ..claims() };
-    let (token, credential) = (fixture.signer.token(&expired), Credential::from_claims(expired));
+    let token = fixture.signer.token(&expired);
+    let credential = Credential::from_claims(expired);
     fixture.last.set(format!("Bearer {token}").as_bytes(), &credential);
     assert_eq!(fixture.check(&token), Err(AuthError::Expired));
 
@@ -308,7 +311,8 @@ async fn remembered_token_ends_with_its_expiry_or_its_key() {
 
 #[test]
 fn remembered_token_differs_from_its_permutation() {
-    let (last, credential) = (LastToken::default(), Credential::from_claims(claims()));
+    let last = LastToken::default();
+    let credential = Credential::from_claims(claims());
     last.set(b"Bearer ab", &credential);
     assert!(last.get(b"Bearer ab").is_some() && last.get(b"Bearer ba").is_none());
 }
@@ -344,7 +348,9 @@ fn issuer(name: &str, signer: &Signer) -> Value {
 
 /// Returns the headers of a request with a token of `issuer`, which also has these claims.
 fn external_token(issuer: &str, signer: &Signer, mut claims: Value) -> HeaderMap {
-    (claims["iss"], claims["aud"], claims["exp"]) = (issuer.into(), issuer.into(), (unix_seconds() + 3_600).into());
+    claims["iss"] = issuer.into();
+    claims["aud"] = issuer.into();
+    claims["exp"] = (unix_seconds() + 3_600).into();
     authorization(&format!("Bearer {}", signer.token(&claims)))
 }
 
@@ -363,11 +369,14 @@ impl Fixture {
 
 #[tokio::test]
 async fn replacing_the_token_key_ends_its_cached_tokens() {
-    let (fixture, new_key) = (Fixture::new(), || kvfleet_identity::Signer::generate().unwrap());
+    let fixture = Fixture::new();
+    let new_key = || kvfleet_identity::Signer::generate().unwrap();
     fixture.write("token.key", new_key());
-    let (own, id) = (Credential::from_claims(claims()), crate::state::accounts::CredentialId::Token(1));
+    let own = Credential::from_claims(claims());
+    let id = crate::state::accounts::CredentialId::Token(1);
     let mut permissions = Permissions::default();
-    let (scopes, prefix) = (Vec::new(), "x".repeat(256));
+    let scopes = Vec::new();
+    let prefix = "x".repeat(256);
     permissions.rules.resize(16, Rule { scopes, prefix });
     let template = TokenTemplate::new(own.tenant().unwrap(), &id, &permissions, u64::MAX, 1);
     let token = fixture.auth.trust().signer().unwrap().token(&template, 1);
@@ -381,7 +390,8 @@ async fn replacing_the_token_key_ends_its_cached_tokens() {
 
 #[tokio::test(start_paused = true)]
 async fn pushed_keys_replace_earlier_ones_of_their_issuer_and_expire() {
-    let (fixture, signers) = (Fixture::new(), ["stored", "first", "second"].map(Signer::new));
+    let fixture = Fixture::new();
+    let signers = ["stored", "first", "second"].map(Signer::new);
     fixture.write(
         "access.json",
         json!({"issuers": [issuer("a", &signers[0]), issuer("b", &signers[0])]}),
@@ -400,7 +410,8 @@ async fn pushed_keys_replace_earlier_ones_of_their_issuer_and_expire() {
 
 #[tokio::test(start_paused = true)]
 async fn request_waits_for_an_unknown_key_until_it_arrives() {
-    let (fixture, [old, new]) = (Fixture::new(), ["old", "new"].map(Signer::new));
+    let fixture = Fixture::new();
+    let [old, new] = ["old", "new"].map(Signer::new);
     // This entry has the new key, but rejects the audience.
     let mut other = issuer("other", &new);
     other["url"] = "corp".into();
@@ -408,7 +419,8 @@ async fn request_waits_for_an_unknown_key_until_it_arrives() {
         "access.json",
         json!({"kubernetes": issuer("pods", &old), "issuers": [issuer("corp", &old), other]}),
     );
-    let (auth, token) = (&fixture.auth, external_token("corp", &new, json!({})));
+    let auth = &fixture.auth;
+    let token = external_token("corp", &new, json!({}));
     let wait = async || {
         let started = Instant::now();
         auth.wait_for_key(&token, started + 2 * KEY_WAIT).await;
@@ -423,7 +435,9 @@ async fn request_waits_for_an_unknown_key_until_it_arrives() {
 
 #[tokio::test]
 async fn oidc_grant_needs_its_issuer_and_all_claims_of_any_scalar_type() {
-    let (fixture, signer, longest) = (Fixture::new(), Signer::new("key"), "n".repeat(256));
+    let fixture = Fixture::new();
+    let signer = Signer::new("key");
+    let longest = "n".repeat(256);
     fixture.write("access.json", json!({"issuers": [issuer("corp", &signer)]}));
     let claims = json!({"id": 7, "staff": true, &longest: "x", "nested": {&longest: "x"}, "sub": "x".repeat(8_000)});
     let credential = fixture.auth.authenticate(&external_token("corp", &signer, claims)).unwrap();
@@ -439,7 +453,8 @@ async fn oidc_grant_needs_its_issuer_and_all_claims_of_any_scalar_type() {
             claim: claim.into(),
             value: value.into(),
         });
-        let (issuer, claims) = (issuer.into(), claims.into());
+        let issuer = issuer.into();
+        let claims = claims.into();
         identity.is(&Holder::OidcClaims { issuer, claims })
     };
     assert!(is("corp", "staff", "true") && is("corp", &longest, "x"));

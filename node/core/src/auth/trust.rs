@@ -159,13 +159,17 @@ impl Trust {
 
     /// Verifies the token with every entry of its issuer, because each may have grants.
     fn verify_external(&self, token: &str, iss: &str) -> Result<Credential, AuthError> {
-        let (now, all) = (unix_seconds(), &self.settings.issuers);
-        let (mut issuers, mut first, mut error) = (Vec::new(), None, None);
+        let now = unix_seconds();
+        let all = &self.settings.issuers;
+        let mut issuers = Vec::new();
+        let mut first = None;
+        let mut error = None;
         for known in all
             .iter()
             .filter(|known| ExternalKeys::names_issuer(iss, &known.issuer.url) && now < known.valid_until)
         {
-            let (issuer, claim) = (&known.issuer, known.issuer.audience_claim.as_deref().unwrap_or("aud"));
+            let issuer = &known.issuer;
+            let claim = known.issuer.audience_claim.as_deref().unwrap_or("aud");
             match known.keys.verify_with_claim(token, &issuer.url, claim, &issuer.audience, now) {
                 Ok(verified) => {
                     let key = self

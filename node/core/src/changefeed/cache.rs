@@ -117,7 +117,8 @@ impl ChangeCache {
         let mut woken = Vec::new();
         let mut changes = batch.changes.into_iter().peekable();
         while let Some(tenant) = changes.peek().map(|change| change.tenant) {
-            let (queue, mut bytes) = (self.queue(tenant), 0);
+            let queue = self.queue(tenant);
+            let mut bytes = 0;
             while let Some(mut change) = changes.next_if(|change| change.tenant == tenant) {
                 change.value = change.value.map(detach);
                 bytes += cost(&change);
@@ -185,7 +186,8 @@ impl ChangeCache {
         self.evicted.clear();
         self.order.clear();
         self.bytes = 0;
-        (self.complete_after, self.end) = (revision, revision);
+        self.complete_after = revision;
+        self.end = revision;
         self.queues.retain(|_, queue| queue.subscribers > 0);
         for queue in self.queues.values_mut() {
             queue.changes.clear();
@@ -306,7 +308,8 @@ impl ChangeCache {
         }
         let mut page = ChangePage::after(after);
         let Some(queue) = self.queues.get(&tenant) else {
-            (page.through, page.is_last) = (after.max(self.end), true);
+            page.through = after.max(self.end);
+            page.is_last = true;
             return CacheRead::Page(page);
         };
         let first = queue.changes.partition_point(|change| change.revision <= after);
@@ -320,7 +323,8 @@ impl ChangeCache {
                 page.through = change.revision;
             }
         }
-        (page.through, page.is_last) = (after.max(self.end), true);
+        page.through = after.max(self.end);
+        page.is_last = true;
         CacheRead::Page(page)
     }
 }

@@ -69,7 +69,8 @@ impl Feeds {
             time_ms: from.time_ms,
         };
         self.wait_for_commit(through)?;
-        let (mut cached, mut uncached) = (Vec::new(), Vec::new());
+        let mut cached = Vec::new();
+        let mut uncached = Vec::new();
         let is_from_checked = {
             let cache = self.0.cache();
             if cache.contradicts(from) {

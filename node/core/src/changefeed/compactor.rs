@@ -53,7 +53,8 @@ impl Compactor {
     /// `segment_bytes` is the target size of a segment and `max_bytes` the limit for all segments.
     pub(super) fn start(shared: Arc<FeedState>, directory: PathBuf, segment_bytes: u64, max_bytes: u64) -> io::Result<Compactor> {
         let (wake, woken) = mpsc::sync_channel(1);
-        let (stop, retention_ms) = (Arc::<AtomicBool>::default(), Arc::new(AtomicU64::new(u64::MAX)));
+        let stop = Arc::<AtomicBool>::default();
+        let retention_ms = Arc::new(AtomicU64::new(u64::MAX));
         let commits = Arc::default();
         let worker = Worker {
             commits: Arc::clone(&commits),

@@ -75,7 +75,8 @@ impl Footer {
             return None;
         }
         let mut fields = content;
-        let (extents, gaps) = (fields.try_get_u32().ok()?, fields.try_get_u32().ok()?);
+        let extents = fields.try_get_u32().ok()?;
+        let gaps = fields.try_get_u32().ok()?;
         let extent = |fields: &mut &[u8]| {
             let tenant = TenantId(fields.try_get_u32().ok()?);
             let bytes = fields.try_get_u64().ok()?;

@@ -136,7 +136,8 @@ pub(super) fn encoded_len(change: &Change) -> u64 {
 
 /// Encodes a batch for transfer to another member.
 pub(crate) fn encode_batch(changes: &ChangeBatch) -> Bytes {
-    let (mut encoded, mut buffer) = (Vec::new(), Vec::new());
+    let mut encoded = Vec::new();
+    let mut buffer = Vec::new();
     let written = write(changes, &mut buffer, |chunk| {
         encoded.extend_from_slice(chunk);
         Ok::<_, Infallible>(())

@@ -475,7 +475,8 @@ impl SegmentIndex {
     pub(super) fn replace(&mut self, index: usize, rewrite: &Rewrite, new: Arc<Segment>) {
         let first = new.first.revision;
         let mut entry = Entry::new(new);
-        (entry.through, entry.has_footer) = (rewrite.through, true);
+        entry.through = rewrite.through;
+        entry.has_footer = true;
         for old in self.entries.drain(index..index + rewrite.old.len()) {
             entry.live += old.live;
             merge_gaps(&mut entry.gaps, old.gaps);

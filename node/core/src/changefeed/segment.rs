@@ -113,7 +113,8 @@ impl Segment {
         if !is_valid || fields.get_u32() != FORMAT {
             return Ok(None);
         }
-        let (revision, time_ms) = (fields.get_u64(), fields.get_u64());
+        let revision = fields.get_u64();
+        let time_ms = fields.get_u64();
         let segment = Segment::new(path, file, revision, time_ms);
         segment.publish(segment.file.metadata()?.len().max(FILE_HEADER_BYTES));
         let footer = segment.read_footer()?;

@@ -114,7 +114,8 @@ impl Fixture {
             revision,
             revision * 1_000,
         );
-        (self.writer, self.feeds) = (Some(writer), feeds);
+        self.writer = Some(writer);
+        self.feeds = feeds;
     }
 
     /// Reads all pages after a revision from the files, and returns the revisions of their changes.
@@ -226,7 +227,8 @@ fn uncommitted_changes_are_discarded() {
 
 #[test]
 fn segments_are_not_compacted_before_the_store_commits_them() {
-    let (directory, status) = (tempfile::tempdir().unwrap(), Arc::default());
+    let directory = tempfile::tempdir().unwrap();
+    let status = Arc::default();
     let mut store = FjallStore::open(directory.path()).unwrap();
     let _control = store.control();
     store.set_commit_status(&status);
@@ -255,8 +257,10 @@ fn segments_are_not_compacted_before_the_store_commits_them() {
 
 #[test]
 fn buffered_changes_reach_the_file_before_a_read_and_before_their_rows() {
-    let (directory, status) = (tempfile::tempdir().unwrap(), Arc::default());
-    let (mut store, mut fixture) = (FjallStore::open(directory.path()).unwrap(), Fixture::new(LIMITS));
+    let directory = tempfile::tempdir().unwrap();
+    let status = Arc::default();
+    let mut store = FjallStore::open(directory.path()).unwrap();
+    let mut fixture = Fixture::new(LIMITS);
     store.set_commit_status(&status);
     fixture.writer().set_commit_status(status);
     fixture.writer().prepare(batch(ACME, 0, 1, 5));

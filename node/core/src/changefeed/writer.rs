@@ -335,7 +335,8 @@ impl ChangeSink for HistoryWriter {
     }
 
     fn flusher(&self) -> Box<dyn FnOnce() + Send> {
-        let (shared, directory) = (Arc::clone(&self.shared), self.directory.clone());
+        let shared = Arc::clone(&self.shared);
+        let directory = self.directory.clone();
         Box::new(move || shared.files.flush(&directory))
     }
 }

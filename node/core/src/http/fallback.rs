@@ -23,7 +23,9 @@ pub(super) async fn run(ctx: &mut RequestContext, route: &str, failure: Failure,
     if let Some(destination) = ctx.forward.take() {
         return forward(ctx, route, destination, start).await;
     }
-    let (relay, app, deadline) = (&ctx.port.relay, &ctx.port.app, ctx.deadline());
+    let relay = &ctx.port.relay;
+    let app = &ctx.port.app;
+    let deadline = ctx.deadline();
     if is_moving(&failure.0) {
         let deadline = start + deadline?.duration_since(Instant::now());
         // This member may not have applied the step of the move for which the leader has refused a write.

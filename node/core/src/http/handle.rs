@@ -167,7 +167,8 @@ fn compress(ctx: &RequestContext, response: Response) -> impl Future<Output = Re
 
 /// Logs at most one line per second for each code; `left_out` counts the lines suppressed since the last one.
 fn log_failure(ctx: &RequestContext, tenant: &str, code: Code, extended: Option<&ExtendedCode>, observation: Observation) {
-    let (name, trace_id) = (extended.map_or(code.as_str(), |extended| extended.text), ctx.trace.id());
+    let name = extended.map_or(code.as_str(), |extended| extended.text);
+    let trace_id = ctx.trace.id();
     let Observation { method, route, status, .. } = observation;
     // These are expected outcomes, like a cache miss.
     if matches!(code, Code::KeyNotFound | Code::PreconditionFailed) {

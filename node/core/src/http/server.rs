@@ -312,7 +312,8 @@ async fn serve_requests<S, A, F>(
     A: Fn(Request<Body>) -> F + Send + Sync + 'static,
     F: Future<Output = Response> + Send + 'static,
 {
-    let (activity, body) = (Arc::clone(slot.activity()), Arc::<BodyState>::default());
+    let activity = Arc::clone(slot.activity());
+    let body = Arc::<BodyState>::default();
     let socket = Socket::new(stream, Arc::clone(&activity), Arc::clone(&body));
     let throttle = (caller == Caller::Client).then(|| slot.throttle(Allowance::SEQUENTIAL));
     let shared = Arc::new(ConnectionState {

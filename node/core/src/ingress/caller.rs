@@ -62,7 +62,8 @@ pub fn claimed_tenant<'c>(
     if let Some(password) = credential.password() {
         return Some(TenantRef::named(password.tenant()));
     }
-    let (claimed, own) = (credential.tenant()?, port.relay.shard());
+    let claimed = credential.tenant()?;
+    let own = port.relay.shard();
     let mut shard = claimed.shard;
     if shard != own && port.relay.ignores_shard_claim(shard, || forwarded().is_some()) {
         let tenant = port.app.latest_view().tenant(claimed.name);
@@ -76,7 +77,8 @@ pub fn claimed_tenant<'c>(
 
 /// Identifies the bearer of a token without I/O. Returns `None` if that needs [`by_search`].
 pub fn by_token(port: &DataPort, credential: &Arc<Credential>, forwarded: impl Fn() -> Option<Forwarded>) -> Option<Caller> {
-    let (tenant, own) = (claimed_tenant(port, credential, &forwarded)?, port.relay.shard());
+    let tenant = claimed_tenant(port, credential, &forwarded)?;
+    let own = port.relay.shard();
     let row = port.app.find_tenant(tenant, own);
     if let Some(row) = row.as_ref().filter(|row| row.left_for().is_none()) {
         let principal = Principal::new(credential, row);
@@ -126,7 +128,9 @@ pub(crate) async fn locate(
     mut routing: Routing,
     deadline: Instant,
 ) -> Result<Location, Failure> {
-    let (app, relay, own) = (&port.app, &port.relay, port.relay.shard());
+    let app = &port.app;
+    let relay = &port.relay;
+    let own = port.relay.shard();
     loop {
         if let Some(row) = app.find_tenant(tenant, own).filter(|row| row.left_for().is_none()) {
             return Ok(Location::Here(row));

@@ -88,10 +88,12 @@ impl PlainRequests {
         let Some((tenant, resource)) = target else {
             return Either::Left(handler(request));
         };
-        let (is_feed, is_key) = (resource == "changes", resource.starts_with("keys/"));
+        let is_feed = resource == "changes";
+        let is_key = resource.starts_with("keys/");
         let own = matches!(tenant, "@me" | "%40me").then(|| subject(request.headers()));
         let tenant = own.flatten().unwrap_or_else(|| tenant.to_owned());
-        let (this, responding) = (Arc::clone(self), handler(request));
+        let this = Arc::clone(self);
+        let responding = handler(request);
         Either::Right(Box::pin(async move {
             let response = responding.await;
             // These statuses prove that the caller belongs to the tenant, so nobody else can put a name in the log.

@@ -279,7 +279,8 @@ impl Relay {
     /// # Errors
     /// `overloaded` or `draining`; `no-leader`, with the outcome, if that shard does not respond. After `not-applied`, `body` is intact.
     pub async fn forward(&self, destination: Destination, head: &Parts, body: &mut Body, kind: ResponseKind) -> Result<Response, Failure> {
-        let (shard, is_forwarded) = (destination.shard, head.extensions.get::<Forwarded>().is_some());
+        let shard = destination.shard;
+        let is_forwarded = head.extensions.get::<Forwarded>().is_some();
         // Allow two hops at most, so that no request can loop.
         if is_forwarded && (head.headers.contains_key(SECOND_HOP) || self.links.is_none()) {
             return Err(shard_unavailable(shard, Outcome::NotApplied));

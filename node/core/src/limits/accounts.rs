@@ -87,7 +87,8 @@ impl Default for AccountLimits {
 impl AccountLimits {
     /// Counts a request, or returns false if its bucket is empty.
     pub fn try_acquire(&self, bucket: Bucket) -> bool {
-        let (now, cost) = (Instant::now(), Duration::from_secs(1) / ACCOUNT_RATE);
+        let now = Instant::now();
+        let cost = Duration::from_secs(1) / ACCOUNT_RATE;
         let mut buckets = self.buckets.lock();
         let full_at = buckets.get(&bucket).map_or(now, |full_at| now.max(*full_at)) + cost;
         let is_allowed = full_at <= now + cost * BURST;
@@ -136,7 +137,8 @@ impl AccountLimits {
             .take(MAX_REMEMBERED)
             .copied()
             .collect();
-        let (stored, last) = (attempt.stored, Instant::now());
+        let stored = attempt.stored;
+        let last = Instant::now();
         table.insert(attempt.name, Failures { stored, passwords, last });
     }
 

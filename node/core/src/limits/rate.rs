@@ -126,7 +126,8 @@ impl RateLimiter {
             let exceeded = RateExceeded::until_below(debt, SECOND);
             return Err(PartialGrant { granted: 0, exceeded });
         }
-        let (cost, capacity) = (cost(limit), capacity(limit));
+        let cost = cost(limit);
+        let capacity = capacity(limit);
         let granted = buckets.requests.acquire(now, cost, capacity, count);
         if granted == count {
             return Ok(());
@@ -195,7 +196,8 @@ impl RateLimiter {
         let now = self.now();
         let buckets = self.buckets(tenant, scope);
         let debt = |select: fn(&Buckets) -> &Bucket| buckets.map_or(0, |buckets| select(buckets).debt(now));
-        let (cost, capacity) = (cost(limit), capacity(limit));
+        let cost = cost(limit);
+        let capacity = capacity(limit);
         let debts = (debt(|buckets| &buckets.requests), debt(|buckets| &buckets.bytes));
         RateStatus {
             limit: *limit,

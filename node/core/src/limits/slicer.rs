@@ -25,7 +25,8 @@ impl<'a> Slicer<'a> {
     /// Returns the number of records to propose now, given the sizes of the remaining ones in bytes: all of them for a tenant that is
     /// alone. A slice exceeds [`Scheduler::slice`] if the write would otherwise time out partly applied.
     pub fn next_len(&mut self, sizes: impl ExactSizeIterator<Item = u64>) -> usize {
-        let (remaining, now) = (sizes.len(), Instant::now());
+        let remaining = sizes.len();
+        let now = Instant::now();
         let took = self.previous_start.replace(now).map(|start| now - start);
         if !self.scheduler.is_contended() {
             return remaining;
@@ -57,7 +58,8 @@ mod tests {
     async fn lengths(level: Option<u32>, mut sizes: &[u64], slice_ms: u64) -> Vec<usize> {
         let scheduler = Scheduler::for_this_process();
         scheduler.mark_active(TenantId(1));
-        let (mut slicer, mut lengths) = (Slicer::new(&scheduler, Instant::now() + Duration::from_secs(4)), Vec::new());
+        let mut slicer = Slicer::new(&scheduler, Instant::now() + Duration::from_secs(4));
+        let mut lengths = Vec::new();
         while !sizes.is_empty() {
             level.into_iter().for_each(|level| scheduler.follow_leader(level));
             let length = slicer.next_len(sizes.iter().copied());

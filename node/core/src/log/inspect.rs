@@ -158,7 +158,8 @@ impl LogInspection {
     }
 
     fn read(&self, source: EntrySource) -> io::Result<InspectedEntry> {
-        let (segment, offset) = (segment::name(source.segment), source.offset);
+        let segment = segment::name(source.segment);
+        let offset = source.offset;
         let changed = || {
             let reason = format!("{segment} changed at byte {offset} while it was read; is a member using this log?");
             io::Error::new(io::ErrorKind::InvalidData, reason)

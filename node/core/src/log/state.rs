@@ -187,7 +187,8 @@ impl WalState {
             self.cache_bytes += cache_cost(entry);
             self.cache.push_back(entry.clone());
         }
-        let (entries, epoch) = (entries.into(), self.epoch);
+        let entries = entries.into();
+        let epoch = self.epoch;
         Ok(LogChange::Entries { entries, epoch })
     }
 
@@ -280,7 +281,8 @@ impl WalState {
     /// entries that follow them.
     pub(super) fn find(&self, range: Range<u64>, max_bytes: usize) -> (Vec<StoredEntry>, Vec<Entry>) {
         let cached_from = self.cached_from();
-        let (mut stored, mut cached) = (Vec::new(), Vec::new());
+        let mut stored = Vec::new();
+        let mut cached = Vec::new();
         let mut bytes = 0_usize;
         for index in range.start.max(self.table.first())..range.end.min(self.table.end()) {
             let entry = index

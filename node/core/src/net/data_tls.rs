@@ -222,7 +222,8 @@ mod tests {
 
     #[tokio::test]
     async fn unusable_files_are_reported_and_the_last_usable_pair_stays() {
-        let (directory, authority) = (tempfile::tempdir().unwrap(), Authority::create("test", None).unwrap());
+        let directory = tempfile::tempdir().unwrap();
+        let authority = Authority::create("test", None).unwrap();
         let issue = |validity| authority.issue("kvfleet://test/data", &[], validity).unwrap();
         let tls = DataTls::open(directory.path(), || TlsMode::Optional).unwrap();
         let report = || {
@@ -238,7 +239,9 @@ mod tests {
         };
         assert!(matches!(report(), (None, error) if error.contains("data.crt and data.key are missing")));
 
-        let (good, other, expired) = (issue(None), issue(None), issue(Some(Duration::ZERO)));
+        let good = issue(None);
+        let other = issue(None);
+        let expired = issue(Some(Duration::ZERO));
         let served = Some(fingerprint(good.certificate.as_bytes()));
         install(&good.certificate, &good.key);
         assert_eq!(report(), (served.clone(), String::new()));

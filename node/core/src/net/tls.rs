@@ -104,7 +104,8 @@ impl TlsDirectory {
     }
 
     fn current_configs(&self) -> TlsConfigs {
-        let (directory, cluster) = (&self.inner.directory, self.inner.cluster);
+        let directory = &self.inner.directory;
+        let cluster = self.inner.cluster;
         let mut current = self.inner.current.lock();
         let versions = file_versions(directory);
         if versions != current.0 {
@@ -145,7 +146,8 @@ impl TlsConfigs {
             directory: directory.to_owned(),
             source,
         };
-        let (authority, certificate) = (authority?, certificate?);
+        let authority = authority?;
+        let certificate = certificate?;
         let material = TlsMaterial::from_pem(&authority, &certificate, &key?).map_err(unusable)?;
         let port = |roles: &[Role]| material.server(cluster, roles).map(Arc::new).map_err(unusable);
         Ok(TlsConfigs {

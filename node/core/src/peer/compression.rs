@@ -154,7 +154,8 @@ pub(super) async fn compress_async(compressor: &Arc<Compressor>, raw: Bytes) -> 
     if !compressor.should_offload(&raw) {
         return compressor.compress(raw);
     }
-    let (compressor, fallback) = (Arc::clone(compressor), raw.clone());
+    let compressor = Arc::clone(compressor);
+    let fallback = raw.clone();
     // This fails only if the runtime is shutting down, and then the body is not sent anyway.
     let compressed = runtime::blocking(move || compressor.compress(raw)).await;
     compressed.unwrap_or_else(|_| WireBody::raw(fallback))

@@ -189,7 +189,8 @@ mod tests {
 
     #[test]
     fn stall_is_advertised_and_keeps_the_last_free_space() {
-        let (sender, receiver) = (DiskSpace::default(), DiskSpace::default());
+        let sender = DiskSpace::default();
+        let receiver = DiskSpace::default();
         sender.set_local_free(0);
         for stalled in [false, true, false] {
             sender.set_stalled(stalled);

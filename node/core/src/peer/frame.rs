@@ -223,7 +223,9 @@ pub(super) fn read(bytes: &mut BytesMut) -> Result<Option<(FrameHeader, Bytes)>,
     if !(MIN_FORMAT..=MAX_FORMAT).contains(&format) {
         return Err(FrameError::Format { found: format });
     }
-    let (kind, method, detail) = (frame.get_u8(), frame.get_u8(), frame.get_u8());
+    let kind = frame.get_u8();
+    let method = frame.get_u8();
+    let detail = frame.get_u8();
     let header = usize::from(frame.get_u16());
     if !(MIN_HEADER_BYTES..=length).contains(&header) {
         return Err(FrameError::FrameHeader { header, length });

@@ -199,7 +199,8 @@ impl Greeter {
             .unwrap_or(Err(HelloError::TimedOut));
         match received {
             Ok(remote) => {
-                let (format, member) = (self.negotiate(&remote), remote.sender);
+                let format = self.negotiate(&remote);
+                let member = remote.sender;
                 self.remember(remote, format.as_ref().err().cloned());
                 format.map(|format| Negotiated { format, member })
             }

@@ -49,7 +49,8 @@ pub(super) async fn run(listener: TcpListener, tls: TlsDirectory, local: Arc<Loc
     loop {
         while sessions.try_join_next().is_some() {}
         let (stream, caller, slot) = unauthenticated.accept(&listener).await;
-        let (id, acceptor) = (slot.id(), Arc::clone(&acceptor));
+        let id = slot.id();
+        let acceptor = Arc::clone(&acceptor);
         let task = sessions.spawn(async move { acceptor.session(stream, caller, slot).await });
         unauthenticated.set_task(id, task);
     }

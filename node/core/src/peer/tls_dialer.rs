@@ -40,7 +40,8 @@ impl TlsDialer {
 
 impl Dialer for TlsDialer {
     fn dial(&self, address: String, params: DialParams) -> BoxFuture<'static, DialResult> {
-        let (tls, lookups) = (TlsConnector::from(self.tls.client()), Arc::clone(&self.lookups));
+        let tls = TlsConnector::from(self.tls.client());
+        let lookups = Arc::clone(&self.lookups);
         let hellos = params.context.greeter.hellos_of(params.endpoints.target);
         async move {
             let resolve = || {
@@ -89,7 +90,8 @@ async fn dial_source(tls: &TlsConnector, address: &str, params: &DialParams) -> 
     if address.parse::<SocketAddr>().is_ok() {
         return None;
     }
-    let (greeter, member) = (&params.context.greeter, params.endpoints.target);
+    let greeter = &params.context.greeter;
+    let member = params.endpoints.target;
     let source = SocketAddr::new(greeter.source_of(member)?, address.rsplit_once(':')?.1.parse().ok()?);
     let open = match tokio::time::timeout(SOURCE_TIMEOUT, TcpStream::connect(source)).await {
         Ok(Ok(tcp)) => handshake(tls, tcp, params.clone()).await.ok().filter(Established::reaches_target),
@@ -165,8 +167,10 @@ mod tests {
         // Linux drops packets to a port whose backlog is full.
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
-        let (silent, listening) = (socket.listen(0).unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap());
-        let (old, new) = (silent.local_addr().unwrap(), listening.local_addr().unwrap());
+        let silent = socket.listen(0).unwrap();
+        let listening = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let old = silent.local_addr().unwrap();
+        let new = listening.local_addr().unwrap();
         let _backlog = TcpStream::connect(old).await.unwrap();
 
         let results = [Ok(vec![old]), Ok(vec![old]), Err(io::ErrorKind::NotFound.into())];

@@ -21,7 +21,8 @@ pub(crate) fn parse<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, Failure
 /// Like [`parse`], for a body with a password. The error quotes no value and no unknown field, because either may be the password.
 pub(crate) fn parse_confidential<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, Failure> {
     parse_with(body, |error, path| {
-        let (message, mut pointer) = (describe(error, body), json_pointer(path));
+        let message = describe(error, body);
+        let mut pointer = json_pointer(path);
         let starts = |starts: &[&str]| starts.iter().any(|start| message.starts_with(start));
         if !error.is_data() || starts(&["missing field", "duplicate field"]) {
             return (message, pointer);

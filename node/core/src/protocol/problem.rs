@@ -135,7 +135,8 @@ pub fn to_response(mut problem: Problem) -> Response {
         problem.trace_id = new_trace_id();
     }
     // Both capacities suffice for a typical refusal, so that it needs no reallocation.
-    let (mut body, mut headers) = (Vec::with_capacity(512), HeaderMap::with_capacity(12));
+    let mut body = Vec::with_capacity(512);
+    let mut headers = HeaderMap::with_capacity(12);
     body.put_json(&problem);
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/problem+json"));
     let mut response = Response::new(body.into());

@@ -75,7 +75,8 @@ impl Evictor {
 
     /// On the leader: returns the next keys to evict from a cache whose quota was lowered.
     pub(super) async fn victims_over_quota(&self, tenant: TenantId, deadline: Instant) -> Option<Vec<String>> {
-        let (space, protected) = (Capacity::default(), Vec::new());
+        let space = Capacity::default();
+        let protected = Vec::new();
         self.choose(VictimQuery { tenant, space, protected }, deadline).await
     }
 

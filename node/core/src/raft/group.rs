@@ -87,7 +87,8 @@ impl Group {
         }
         transport.clock().observe_timestamp(views.latest().clock_ms());
         let faults = Arc::new(DataFaults::new(machine.max_level()));
-        let (cluster, shard) = (settings.cluster_id, settings.shard);
+        let cluster = settings.cluster_id;
+        let shard = settings.shard;
         let transfers = Arc::new(SnapshotTransfers::new(
             Origin { cluster, shard },
             StagingArea::of(&machine),

@@ -31,7 +31,8 @@ impl LeaderLocator<'_> {
 
     /// Resolves when this member does not lead in `term`, or has been without a quorum for so long that another member may.
     pub fn deposed(&self, term: u64) -> impl Future<Output = ()> + Send + use<> {
-        let (mut leadership, grace) = (self.0.parts.core.leadership.subscribe(), 5 * self.0.election_timeout());
+        let mut leadership = self.0.parts.core.leadership.subscribe();
+        let grace = 5 * self.0.election_timeout();
         async move {
             loop {
                 wait_until(&mut leadership, |now| now.own_term() != Some(term) || !now.has_quorum).await;
@@ -74,7 +75,8 @@ impl LeaderLocator<'_> {
             .transport
             .call(&peer, Lane::Calls, RpcMethod::RedisPort, bytes::Bytes::new(), deadline)
             .await;
-        let (port, (host, _)) = (RedisPortResponse::decode(response.ok()?).ok()?.port, peer.address.rsplit_once(':')?);
+        let port = RedisPortResponse::decode(response.ok()?).ok()?.port;
+        let (host, _) = peer.address.rsplit_once(':')?;
         (port != 0).then(|| format!("{host}:{port}"))
     }
 }

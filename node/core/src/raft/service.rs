@@ -124,7 +124,8 @@ async fn dispatch(
             };
             let deadline = deadline_after(rpc.timeout_ms);
             let attempt = parts.writes.propose_forwarded(prepared, command, cost, deadline).await;
-            let (contended, throttle_level) = (core.scheduler.is_contended(), core.scheduler.throttle_level());
+            let contended = core.scheduler.is_contended();
+            let throttle_level = core.scheduler.throttle_level();
             Some(
                 ForwardResponse {
                     attempt,
@@ -140,7 +141,8 @@ async fn dispatch(
                 return Ok(Some(ReadIndex::Retry.encode()));
             }
             let throttled = charge_reads(core, &rpc.usage);
-            let (readers, started) = (rpc.usage.iter().map(|usage| TenantId(usage.tenant)), Instant::now());
+            let readers = rpc.usage.iter().map(|usage| TenantId(usage.tenant));
+            let started = Instant::now();
             readers.clone().for_each(|tenant| core.scheduler.mark_active(tenant));
             let read = tokio::time::timeout_at(deadline_after(rpc.timeout_ms), read_index(core, &parts.terms, rpc.barrier()));
             let result = read.await.unwrap_or(ReadIndex::Retry);

@@ -40,7 +40,8 @@ impl Banner<'_> {
     /// ends with `Ctrl-C`.
     pub fn text(&self) -> String {
         let Banner { token, .. } = self;
-        let (address, data_ca) = (reachable(self.data), quoted(self.data_ca));
+        let address = reachable(self.data);
+        let data_ca = quoted(self.data_ca);
         let trust = format!("--cacert {data_ca}");
         let (scheme, options, tls) = match self.tls {
             TlsMode::Off => ("http", String::new(), String::new()),
@@ -48,13 +49,15 @@ impl Banner<'_> {
             _ => ("https", format!("{trust} "), String::new()),
         };
         let endpoint = format!("{scheme}://{address}/api/v1/tenants/{DEMO_TENANT}");
-        let (url, cli_token) = (format!("{endpoint}/keys/greeting"), self.admin_token.unwrap_or(token));
+        let url = format!("{endpoint}/keys/greeting");
+        let cli_token = self.admin_token.unwrap_or(token);
         let ca = if options.is_empty() {
             String::new()
         } else {
             format!(" KVFLEET_CA={data_ca}")
         };
-        let (admin_address, certs) = (reachable(self.admin), quoted(self.data_ca.parent().unwrap_or(self.data_ca)));
+        let admin_address = reachable(self.admin);
+        let certs = quoted(self.data_ca.parent().unwrap_or(self.data_ca));
         let admin = self
             .admin_token
             .map(|token| format!("Admin token, which also manages tokens and users: {token}\n"));

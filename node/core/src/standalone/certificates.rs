@@ -165,7 +165,8 @@ fn missing_role_files(
     if missing.is_empty() {
         return Ok(Vec::new());
     }
-    let (authority, mut files) = (authority()?, Vec::new());
+    let authority = authority()?;
+    let mut files = Vec::new();
     for (role, [bundle, certificate, key]) in missing {
         if !directory.join(bundle).exists() {
             files.push((bundle, authority.pair().certificate.clone()));
@@ -179,7 +180,8 @@ fn missing_role_files(
 fn load_authority(directory: &Path, certificate: &str, key: &str) -> Result<Authority, CertificatesError> {
     let path = directory.join(certificate);
     let problem = format!("it must be a certificate in PEM form, and {key} its unencrypted private key");
-    let (certificate, key) = (read(&path)?, read(&directory.join(key))?);
+    let certificate = read(&path)?;
+    let key = read(&directory.join(key))?;
     Authority::load(Pair { certificate, key }).map_err(|_| unusable(&path, problem))
 }
 
@@ -273,7 +275,8 @@ pub fn ensure_in_data_dir(data_dir: &Path, cluster: ClusterId) -> Result<PathBuf
 
 /// Sets the TLS mode in `access.json`, and keeps the other settings.
 pub fn set_tls_mode(directory: &Path, mode: TlsMode) -> Result<(), CertificatesError> {
-    let (path, temporary) = (directory.join(file::SETTINGS), directory.join(".access.json.tmp"));
+    let path = directory.join(file::SETTINGS);
+    let temporary = directory.join(".access.json.tmp");
     let mut settings: AccessSettings = serde_json::from_str(&read(&path)?).map_err(|error| unusable(&path, error))?;
     if settings.tls == mode {
         return Ok(());

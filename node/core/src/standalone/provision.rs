@@ -53,7 +53,10 @@ pub enum ProvisionError {
 /// # Errors
 /// Fails if the group rejects the tenant, another shard has it, or this member stops.
 pub async fn put(group: &Group, views: &Views, spec: &TenantSpec) -> Result<TenantReport, ProvisionError> {
-    let (name, mut config, mut access, mut weight) = (&spec.name, spec.config.clone(), spec.access.clone(), spec.weight);
+    let name = &spec.name;
+    let mut config = spec.config.clone();
+    let mut access = spec.access.clone();
+    let mut weight = spec.weight;
     loop {
         let command = Command::put_tenant(name.clone(), config.clone(), &access, weight);
         match group.propose(command, tokio::time::Instant::now() + ATTEMPT_TIMEOUT).await {
@@ -137,7 +140,8 @@ pub fn write_token(directory: &Path, name: &str, Credential { grant, token }: &C
         Some(grant) => format!("{name}.{grant}.token"),
         None => format!("{name}.token"),
     };
-    let (path, temporary) = (directory.join(&file), directory.join(format!(".{file}.{}.tmp", std::process::id())));
+    let path = directory.join(&file);
+    let temporary = directory.join(format!(".{file}.{}.tmp", std::process::id()));
     let write = || -> std::io::Result<()> {
         fs::create_dir_all(directory)?;
         let mut file = OpenOptions::new()

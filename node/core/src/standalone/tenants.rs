@@ -260,7 +260,8 @@ fn parse_rate_limit(raw: Rate) -> Result<RateLimit, String> {
     let requests = |field, raw, default| size(field, raw, default, 1, bounds::REQUESTS_MAX);
     let requests_per_second = requests("rateLimit.requestsPerSecond", raw.requests_per_second, bounds::REQUESTS_PER_SECOND)?;
     let bytes_per_second = raw.bytes_per_second.map(|raw| {
-        let (min, max) = (bounds::BYTES_PER_SECOND_MIN, bounds::BYTES_PER_SECOND_MAX);
+        let min = bounds::BYTES_PER_SECOND_MIN;
+        let max = bounds::BYTES_PER_SECOND_MAX;
         size("rateLimit.bytesPerSecond", Some(raw), max, min, max)
     });
     Ok(RateLimit {

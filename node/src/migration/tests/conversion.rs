@@ -42,7 +42,8 @@ fn input(Entry { id, payload }: Entry) -> CommittedEntry {
         LoggedEntry::Membership { .. } => EntryBody::Membership(payload),
         other => panic!("{other:?}"),
     };
-    let (term, index) = (id.term, id.index);
+    let term = id.term;
+    let index = id.index;
     let id = EntryId { term, index };
     CommittedEntry { id, body }
 }
@@ -71,7 +72,8 @@ fn rows_converted_at_any_index_equal_the_replay_of_the_converted_log() {
     let (mut machine, views) = Machine::open(FjallStore::open(folder.path()).unwrap()).unwrap();
     let log = ReadOnlyLog::open(&old.path("raft")).unwrap();
     let mut inputs = log.entries().map(|entry| input(entry.unwrap())).peekable();
-    let (mut in_reap, mut compared) = (false, 0);
+    let mut in_reap = false;
+    let mut compared = 0;
     for number in (1..ends.len()).filter(|number| is_chosen(*number)) {
         fs::write(&journal_path, &journal[..ends[number]]).unwrap();
         let rows = OldRows::open(&old.path("sm")).unwrap();
@@ -80,7 +82,8 @@ fn rows_converted_at_any_index_equal_the_replay_of_the_converted_log() {
         machine.apply(batch.collect()).unwrap();
         let scan = RowScan::of(&rows).unwrap();
         for keyspace in Keyspace::ALL {
-            let (converted, replayed) = (comparable(scan.rows(&rows, keyspace)), comparable(views.latest().rows(keyspace)));
+            let converted = comparable(scan.rows(&rows, keyspace));
+            let replayed = comparable(views.latest().rows(keyspace));
             assert_eq!(converted, replayed, "{keyspace:?} after entry {applied}");
             in_reap |= keyspace == Keyspace::Tenants && converted.iter().any(|(key, next)| key[0] == b'g' && next.len() > 4);
         }

@@ -58,7 +58,8 @@ fn undecodable_entry_is_reported() {
     directory.edit_log(|wal| {
         let last = wal.last().unwrap();
         index = last.index + 1;
-        let (id, payload) = (LogId { index, ..last }, Bytes::from_static(b"\x01\x05\x63"));
+        let id = LogId { index, ..last };
+        let payload = Bytes::from_static(b"\x01\x05\x63");
         wal.append(vec![Entry { id, payload }], must_succeed());
     });
     assert_damaged_and_unchanged(&directory, &format!("log entry {index} cannot be decoded"));
@@ -103,7 +104,8 @@ fn damage_in_format_2_does_not_start_a_migration() {
 fn lack_of_space_is_detected_before_any_write() {
     let directory = TestDir::release_0_1();
     let before = directory.old_contents();
-    let (total, free) = (8 << 30, 5 << 20);
+    let total = 8 << 30;
+    let free = 5 << 20;
     let error = migration::run(&directory.open(), |_| Ok(FsSpace { total, free }), |_| {}).unwrap_err();
     let message = with_sources(&error);
     assert!(matches!(error, MigrationError::DiskFull { .. }), "{message}");

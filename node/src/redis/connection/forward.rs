@@ -64,7 +64,8 @@ pub(super) struct Upstream {
 impl Forwarder {
     /// Reads the opening of another member.
     pub(super) async fn accept(&self, stream: &mut Box<dyn Stream>) -> io::Result<Origin> {
-        let (shard, expects_leader) = (stream.read_u32().await?, stream.read_u8().await? != 0);
+        let shard = stream.read_u32().await?;
+        let expects_leader = stream.read_u8().await? != 0;
         if shard != self.port.data.relay.shard() || (expects_leader && self.port.data.app.leader().own_term().is_none()) {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
@@ -151,7 +152,8 @@ impl Forwarder {
             return Some((stream, lost.boxed()));
         }
         let leader = locator.id()?;
-        let (mut lost, known) = (locator.replaced(leader).boxed(), self.leader.lock().filter(|(id, _)| *id == leader));
+        let mut lost = locator.replaced(leader).boxed();
+        let known = self.leader.lock().filter(|(id, _)| *id == leader);
         let open = async {
             let address = match known {
                 Some((_, address)) => address.to_string(),
@@ -177,10 +179,8 @@ impl Forwarder {
     ) -> io::Result<(Box<dyn Stream>, SocketAddr)> {
         let tcp = TcpStream::connect(address).await?;
         tcp.set_nodelay(true)?;
-        let (address, name) = (
-            tcp.peer_addr()?,
-            ServerName::try_from(MEMBER_SERVER_NAME).map_err(io::Error::other)?,
-        );
+        let address = tcp.peer_addr()?;
+        let name = ServerName::try_from(MEMBER_SERVER_NAME).map_err(io::Error::other)?;
         limit_buffers(&tcp)?;
         let tcp = TrackedStream::measured(tcp, Arc::clone(slot.activity()));
         let mut stream = Box::new(Box::pin(TlsConnector::from(self.tls.client()).connect(name, tcp)).await?);

@@ -92,10 +92,12 @@ impl Greeting {
             match rest {
                 [] => return Ok(greeting),
                 [option, user, token, more @ ..] if option.eq_ignore_ascii_case(b"auth") => {
-                    (greeting.password, rest) = (password(user, token), more)
+                    greeting.password = password(user, token);
+                    rest = more;
                 }
                 [option, name, more @ ..] if option.eq_ignore_ascii_case(b"setname") => {
-                    (greeting.name, rest) = (Some(client_name(name)?), more)
+                    greeting.name = Some(client_name(name)?);
+                    rest = more;
                 }
                 [option, ..] => return Err(Reply::error(format!("ERR Syntax error in HELLO option '{}'", excerpt(option)))),
             }
@@ -130,7 +132,8 @@ impl Password {
 
     /// Verifies the token. A caller of this shard is also admitted.
     pub(super) async fn authenticate(&self, port: &RedisPort, origin: Origin) -> Result<Caller, Failure> {
-        let (data, deadline) = (&port.data, port.data.app.deadline(None)?);
+        let data = &port.data;
+        let deadline = port.data.app.deadline(None)?;
         let invalid = |detail: &str| Failure::new(Code::TokenInvalid, detail);
         let token = self.token.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&self.token).trim_ascii();
         let bearer = HeaderValue::from_bytes(&[b"Bearer ", token].concat())
@@ -176,7 +179,8 @@ async fn identify(
     origin: Origin,
     deadline: Instant,
 ) -> Result<Caller, Failure> {
-    let (data, forwarded) = (&port.data, || (origin == Origin::OtherShard).then_some(Forwarded));
+    let data = &port.data;
+    let forwarded = || (origin == Origin::OtherShard).then_some(Forwarded);
     let tenant = claimed_tenant(data, credential, forwarded).unwrap_or(TenantRef::named(user));
     let search = |routing| Box::pin(by_search(data, credential, tenant, routing, deadline));
     let mut caller = match (by_token(data, credential, forwarded), origin) {
@@ -232,7 +236,8 @@ pub(super) async fn login(port: &RedisPort, origin: Origin, wire: &mut Wire, thr
             timeout_at(deadline, wire.output.flush()).await??;
             continue;
         }
-        let (call, started) = (command::lookup(&words).map(|command| Call { command, words }), Instant::now());
+        let call = command::lookup(&words).map(|command| Call { command, words });
+        let started = Instant::now();
         let name = call.as_ref().map_or("OTHER", |call| call.command.name);
         let outcome = match call {
             Err(text) => Ok(Reply::error(text)),

@@ -132,7 +132,8 @@ impl RedisPort {
             }
         };
         tokio::spawn(Executor::new(Arc::clone(&state)).run(inbox, remove_if_unused));
-        let (app, (presence, present)) = (self.data.app.clone(), watch::channel(()));
+        let app = self.data.app.clone();
+        let (presence, present) = watch::channel(());
         tokio::spawn(async move {
             tokio::select! {
                 () = app.moved(tenant) => {}
@@ -198,7 +199,8 @@ impl RedisPort {
         let is_served = || status != 401 && !outcome.as_ref().is_err_and(|problem| is_moving(problem));
         metrics.tenants().observe(observation, || tenant.filter(|_| is_served()));
         outcome.unwrap_or_else(|problem| {
-            let (code, route) = (problem.code.as_str(), observation.route);
+            let code = problem.code.as_str();
+            let route = observation.route;
             match metrics.sample_log(problem.code) {
                 Some(left_out) if status >= 500 => tracing::warn!(tenant, code, method, route, status, left_out, "request failed"),
                 // Many libraries hide this error, and retry forever.

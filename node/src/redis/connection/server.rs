@@ -50,7 +50,8 @@ pub fn serve(
     (members, clients): (TlsDirectory, &PortTls),
     config: &Config,
 ) -> io::Result<RedisServer> {
-    let (own_port, (stop, stopping)) = (listener.local_addr()?.port(), watch::channel(false));
+    let own_port = listener.local_addr()?.port();
+    let (stop, stopping) = watch::channel(false);
     data.app.leader().set_redis_port(own_port);
     let tls = clients.with_members(members.clone());
     let forwarder = Arc::new(Forwarder {
@@ -130,7 +131,9 @@ async fn serve_commands(
     slot: &ConnectionSlot,
     stopping: &watch::Receiver<bool>,
 ) -> io::Result<()> {
-    let (port, throttle, activity) = (&forwarder.port, slot.throttle(Allowance::SEQUENTIAL), slot.activity());
+    let port = &forwarder.port;
+    let throttle = slot.throttle(Allowance::SEQUENTIAL);
+    let activity = slot.activity();
     if port.lacks_tls(origin) {
         wire.output.push(&Reply::error(
             "ERR this cluster requires TLS; use a rediss:// URL, and trust the cluster's ca.crt",

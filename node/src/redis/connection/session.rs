@@ -183,7 +183,8 @@ impl<'a> Session<'a> {
         self.accept(login).await?;
         let mut checks = tokio::time::interval_at(Instant::now() + RECHECK_INTERVAL, RECHECK_INTERVAL);
         while self.peer.activity.begin_request() && !self.port.lacks_tls(self.peer.origin) {
-            let (mut work, held) = (self.app.begin_work(&self.principal), self.wire.input.bytes());
+            let mut work = self.app.begin_work(&self.principal);
+            let held = self.wire.input.bytes();
             work.run(pin!(self.serve_received())).await?;
             work.finish_handler(held.saturating_sub(self.wire.input.bytes()) as u64);
             drop(work);
@@ -226,7 +227,8 @@ impl<'a> Session<'a> {
 
     /// Sends replies and messages until more bytes arrive. Returns false if the connection must end.
     async fn wait_for_input(&mut self, checks: &mut tokio::time::Interval) -> io::Result<bool> {
-        let (since, mut is_flushed) = (Instant::now(), false);
+        let since = Instant::now();
+        let mut is_flushed = false;
         while !self.peer.ended.is_terminated() {
             let may_send_more = self.wire.output.is_empty();
             tokio::select! {
@@ -313,7 +315,8 @@ impl<'a> Session<'a> {
                 if let Some(subscriptions) = &self.subscriptions {
                     *subscriptions.mailbox.principal.lock() = principal.clone();
                 }
-                (self.principal, self.password) = (principal, password);
+                self.principal = principal;
+                self.password = password;
                 self.register_credential();
                 Ok(())
             }
@@ -358,7 +361,8 @@ impl<'a> Session<'a> {
                 // More may arrive while a pop waits.
                 Ok(None) if !self.pending.is_empty() => self.run_pending().await?,
                 Ok(None) => {
-                    (self.pending_bytes, self.pending_memory) = (0, None);
+                    self.pending_bytes = 0;
+                    self.pending_memory = None;
                     return self.account_memory().await;
                 }
                 Err(error) => {

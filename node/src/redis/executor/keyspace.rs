@@ -219,7 +219,8 @@ impl<'a> Context<'a> {
     /// Applies the tenant's TTL policy as a PUT does, but without a minimum. Clients use a far expiry to mean none, so a TTL
     /// beyond the longest that a record can have is shortened.
     fn expiry(&mut self, ttl: Ttl) -> Result<Option<u64>, Error> {
-        let (now_ms, limits) = (self.overlay.now_ms, &self.overlay.tenant.config.limits);
+        let now_ms = self.overlay.now_ms;
+        let limits = &self.overlay.tenant.config.limits;
         let checked = match ttl {
             Ttl::At(at_ms) if limits.ttl_max_ms.is_none() => Ok(Some(at_ms.min(now_ms + bounds::TTL_MAX_MS))),
             Ttl::At(at_ms) => checks::expiry(Ttl::Until(at_ms.max(now_ms + bounds::TTL_MIN_MS)), now_ms, limits).map(|_| Some(at_ms)),
@@ -318,7 +319,8 @@ impl Keyspace for Context<'_> {
         if at_ms.is_some_and(|at_ms| at_ms <= self.overlay.now_ms) {
             return self.delete(key).map(drop);
         }
-        let (key, expires_at_ms) = (self.key(key)?, self.expiry(at_ms.map_or(Ttl::Never, Ttl::At))?);
+        let key = self.key(key)?;
+        let expires_at_ms = self.expiry(at_ms.map_or(Ttl::Never, Ttl::At))?;
         Ok(self.overlay.set_expiry(&key, expires_at_ms)?)
     }
 
@@ -328,7 +330,8 @@ impl Keyspace for Context<'_> {
     }
 
     fn rename(&mut self, from: &[u8], database: u8, to: &[u8]) -> Result<(), Error> {
-        let (from, to) = (self.key(from)?, self.key_in(database, to)?);
+        let from = self.key(from)?;
+        let to = self.key_in(database, to)?;
         self.check_size(&to, 0)?;
         self.notify_record(Class::New, "new", &to)?;
         Ok(self.overlay.rename(&from, &to)?)

@@ -140,7 +140,8 @@ impl Overlay {
 
     pub(crate) fn begin_unit(&mut self) {
         self.unit += 1;
-        (self.unit_written_keys, self.unit_exempt_keys) = (0, 0);
+        self.unit_written_keys = 0;
+        self.unit_exempt_keys = 0;
     }
 
     pub(crate) fn has_unit_written(&self) -> bool {
@@ -252,7 +253,8 @@ impl Overlay {
             return Ok(());
         };
         let version = entry.stored.as_ref().map(|header| (tenant, header.revision));
-        let (value_type, paged) = (entry.info.value_type, entry.paged);
+        let value_type = entry.info.value_type;
+        let paged = entry.paged;
         let is_large = value_type != Type::String && entry.bytes() > MAX_INLINE_BYTES as u64;
         let cached = || {
             Some(
@@ -331,7 +333,8 @@ impl Overlay {
             return Ok(None);
         }
         Ok(self.write(key)?.entry.as_mut().and_then(|entry| {
-            (entry.is_modified, entry.moved) = (true, None);
+            entry.is_modified = true;
+            entry.moved = None;
             entry.value.as_mut()
         }))
     }
@@ -418,7 +421,8 @@ fn decoded_bytes(collection: &Collection) -> u64 {
 
 /// Counts the strings of a JSON document, so that their memory is known before they are decoded.
 fn count_strings(json: &[u8]) -> u64 {
-    let (mut quotes, mut is_escaped) = (0, false);
+    let mut quotes = 0;
+    let mut is_escaped = false;
     for byte in json {
         quotes += u64::from(*byte == b'"' && !is_escaped);
         is_escaped = *byte == b'\\' && !is_escaped;

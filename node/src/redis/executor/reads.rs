@@ -91,12 +91,15 @@ impl Run {
         // Without its units, the job can only close the connection.
         job.is_unconfirmed = true;
         let (run, units) = on_thread(slot, move || (Run::of(&state, &lent, overlay), lent.units)).await?;
-        (job.units, job.is_unconfirmed) = (units, false);
+        job.units = units;
+        job.is_unconfirmed = false;
         Ok(run)
     }
 
     fn of(state: &TenantState, job: &Job, mut overlay: Overlay) -> Run {
-        let (mut effects, mut events, mut draining) = (Vec::new(), RoundEvents::new(overlay.tenant.notifications), Draining::default());
+        let mut effects = Vec::new();
+        let mut events = RoundEvents::new(overlay.tenant.notifications);
+        let mut draining = Draining::default();
         let started = (overlay.budget.place == Place::Thread).then(Instant::now);
         let principal = job.principal();
         let mut outcomes = Vec::with_capacity(job.units.len());

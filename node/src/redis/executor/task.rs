@@ -93,7 +93,8 @@ impl Executor {
 
     /// Runs until `inbox` is closed. `on_idle` may close it.
     pub(crate) async fn run(mut self, mut inbox: mpsc::UnboundedReceiver<Queued>, on_idle: impl Fn()) {
-        let (mut poll_at, mut last_round) = (Instant::now(), Instant::now());
+        let mut poll_at = Instant::now();
+        let mut last_round = Instant::now();
         let mut trim = tokio::time::interval_at(Instant::now() + TRIM_INTERVAL, TRIM_INTERVAL);
         loop {
             tokio::select! {
@@ -225,7 +226,8 @@ impl Executor {
     }
 
     async fn prepare_rerun(&mut self, mut round: Round) {
-        let (spoiled, units) = (round.spoiled.take(), round.units);
+        let spoiled = round.spoiled.take();
+        let units = round.units;
         self.discard(round);
         match spoiled {
             Some(Spoiled::Overtakes(keys)) => keys.into_iter().for_each(|key| self.backlog.blocked.ready.add(key)),
@@ -260,7 +262,8 @@ impl Executor {
 
     /// Runs the units, and plans their write. Returns `None` if a limit refuses it, or if they must run later.
     async fn execute(&mut self, point: ReadPoint, basis: Basis) -> Result<Option<(Round, Write)>, Failure> {
-        let (state, deadline) = (Arc::clone(&self.state), self.app.deadline(None)?);
+        let state = Arc::clone(&self.state);
+        let deadline = self.app.deadline(None)?;
         self.thread_rounds = self.thread_rounds.saturating_sub(1);
         let mut place = if self.thread_rounds == 0 && self.backlog.is_short() {
             Place::Task
@@ -273,7 +276,8 @@ impl Executor {
                 self.had_conflict = true;
                 return Ok(None);
             };
-            let (limits, slice) = (&overlay.tenant.config.limits, self.app.slice());
+            let limits = &overlay.tenant.config.limits;
+            let slice = self.app.slice();
             let limits = RoundLimits {
                 units: self.max_units,
                 size: WorkLimit {
@@ -298,7 +302,10 @@ impl Executor {
             }
             match run(&state, &mut self.backlog) {
                 (round, Ok(write)) if round.spoiled.is_none() => break (round, Ok(write)),
-                _ => (place, self.thread_rounds) = (Place::Thread, THREAD_ROUNDS),
+                _ => {
+                    place = Place::Thread;
+                    self.thread_rounds = THREAD_ROUNDS;
+                }
             }
         };
         match write {
@@ -468,7 +475,9 @@ impl Executor {
             if must_wait {
                 blocked.add(queued);
             } else {
-                (job.database, job.watches, job.memory) = (progress.database, progress.watches, memory.clone());
+                job.database = progress.database;
+                job.watches = progress.watches;
+                job.memory = memory.clone();
                 queued.hand_back();
             }
         }
@@ -478,7 +487,8 @@ impl Executor {
 
     async fn poll_blocked(&mut self) {
         let view = self.app.latest_view();
-        let (tenant, revision) = (view.storage_id(self.tenant), view.revision());
+        let tenant = view.storage_id(self.tenant);
+        let revision = view.revision();
         let Backlog { queue, blocked, .. } = &mut self.backlog;
         if blocked.polled_revision != Some(revision) {
             let keys = blocked.keys();

@@ -175,7 +175,8 @@ impl Context<'_> {
             return Ok(error);
         }
         for database in databases {
-            let (prefix, mut after) = (record_prefix(database, b""), None);
+            let prefix = record_prefix(database, b"");
+            let mut after = None;
             self.admit(Keys::Prefix(&prefix))?;
             loop {
                 let page = self.overlay.scan(database, &prefix, after.as_deref(), usize::MAX)?;

@@ -27,7 +27,8 @@ impl SystemMemory {
     fn read(root: &Path) -> io::Result<Self> {
         let read = |path: &str| read_or_empty(&root.join(path));
         let machine = machine_bytes(&read("proc/meminfo")?);
-        let (mounts, cgroups) = (read("proc/self/mountinfo")?, read("proc/self/cgroup")?);
+        let mounts = read("proc/self/mountinfo")?;
+        let cgroups = read("proc/self/cgroup")?;
         let directories = mounts.lines().filter_map(|mount| cgroup_directories(mount, &cgroups)).flatten();
         let files = directories.flat_map(|directory| LIMIT_FILES.map(|file| root.join(&directory).join(file)));
         let texts = files.map(|file| read_or_empty(&file)).collect::<io::Result<Vec<_>>>()?;
@@ -71,7 +72,8 @@ fn cgroup_directories(mount: &str, cgroups: &str) -> Option<Vec<PathBuf>> {
         .split(' ')
         .skip(3)
         .map(|path| path.replace("\\040", " ").replace("\\134", "\\"));
-    let (mounted, mount_point) = (paths.next()?, paths.next()?);
+    let mounted = paths.next()?;
+    let mount_point = paths.next()?;
     // A container often has only its own part of the hierarchy mounted.
     let relative = own.strip_prefix(mounted).ok()?;
     let is_visible = relative.components().all(|component| component != Component::ParentDir);

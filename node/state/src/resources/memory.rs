@@ -114,7 +114,8 @@ impl MemoryBudget {
 
     /// Returns the sizes for the limit of this process.
     pub fn current() -> Self {
-        let (initial, index_bytes) = (INITIAL_LIMIT.load(Ordering::Relaxed), INDEX_BYTES.load(Ordering::Relaxed));
+        let initial = INITIAL_LIMIT.load(Ordering::Relaxed);
+        let index_bytes = INDEX_BYTES.load(Ordering::Relaxed);
         MemoryBudget::resized(initial, limit().unwrap_or(DEFAULT_LIMIT), index_bytes)
     }
 

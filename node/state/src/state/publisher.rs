@@ -135,7 +135,8 @@ impl Publisher {
 
     /// Stores the view before notifying, so that a woken reader finds it.
     pub(super) fn publish(&self, view: Arc<View>) {
-        let (index, revision) = (view.applied().map(|applied| applied.index), view.revision());
+        let index = view.applied().map(|applied| applied.index);
+        let revision = view.revision();
         let is_newly_enabled = view.has_notifications() && !self.latest.load().has_notifications();
         self.latest.store(view);
         self.applied.send_replace(index);

@@ -170,7 +170,8 @@ impl Tables {
     }
 
     fn load_tenants(&mut self, reader: &dyn Reader) -> Result<(), StoreError> {
-        let (mut tenants, mut ranges) = (Tenants::default(), RangeDeletes::default());
+        let mut tenants = Tenants::default();
+        let mut ranges = RangeDeletes::default();
         for row in reader.range(Keyspace::Tenants, KeyRange::ALL, Direction::Ascending) {
             let (key, value) = row?;
             match keys::parse_tenant(&key)? {
@@ -222,7 +223,10 @@ impl Tables {
     /// Counts exactly the expired rows that the other members have counted, because quota decisions depend on the count.
     fn load_expired(&mut self, reader: &dyn Reader) -> Result<(), StoreError> {
         match reader.get(Keyspace::Meta, keys::TTL_COUNTED)? {
-            Some(counted) => (self.ttl_counted, self.next_expiry_ms) = (counted.to_vec(), self.clock_ms),
+            Some(counted) => {
+                self.ttl_counted = counted.to_vec();
+                self.next_expiry_ms = self.clock_ms;
+            }
             None => self.mark_all_counted(),
         }
         let counted = KeyRange {
@@ -280,7 +284,8 @@ impl Tables {
     }
 
     pub(super) fn move_state(&self, name: &TransferName) -> MoveState {
-        let (departing, incoming) = (self.tenants.departing(&name.tenant, &name.id), self.transfers.incoming(name));
+        let departing = self.tenants.departing(&name.tenant, &name.id);
+        let incoming = self.transfers.incoming(name);
         let storage_id = departing.map(|(tenant, _)| tenant.id).or(incoming.map(|(id, ..)| id));
         let used = storage_id.map(|id| self.usage.get(id)).unwrap_or_default().used();
         let page_bytes = incoming
@@ -349,7 +354,8 @@ impl Tables {
                 bytes: limit,
             };
         };
-        let (used, budget) = (self.usage.get(tenant).tombstones, tombstone::budget(&owner.config.limits));
+        let used = self.usage.get(tenant).tombstones;
+        let budget = tombstone::budget(&owner.config.limits);
         let bytes = if used > budget { used - budget + budget / 16 } else { 0 };
         TombstoneCutoff {
             time_ms: self.clock_ms.saturating_sub(self.settings.settings.tombstone_retention_ms),

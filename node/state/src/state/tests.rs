@@ -313,12 +313,14 @@ fn put_weight(weight: Weight) -> Command {
 }
 
 fn release_tenant(name: &str, uid: &str) -> Command {
-    let (name, uid) = (name.to_owned(), uid.to_owned());
+    let name = name.to_owned();
+    let uid = uid.to_owned();
     Command::ReleaseTenant { name, uid }
 }
 
 fn delete_tenant(name: &str, uid: &str) -> Command {
-    let (name, uid) = (name.to_owned(), uid.to_owned());
+    let name = name.to_owned();
+    let uid = uid.to_owned();
     Command::DeleteTenant { name, uid }
 }
 

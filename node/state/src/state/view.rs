@@ -126,7 +126,8 @@ impl View {
     /// Returns a function that scans like [`View::scrub`], and returns the drift: the digest of the rows minus the stored one. It does not
     /// hold the view, which would keep all later writes in memory.
     pub fn begin_scrub(&self) -> impl FnOnce() -> Result<u128, StoreError> + Send + use<> {
-        let (stored, scan) = (self.tables.digest, Digest::begin_scan(self.reader.as_ref()));
+        let stored = self.tables.digest;
+        let scan = Digest::begin_scan(self.reader.as_ref());
         move || Ok(stored.drift(scan()?))
     }
 
@@ -234,7 +235,8 @@ impl View {
 
     fn report(&self, tenant: &Tenant) -> TenantReport {
         let mut report = tenant.access.report(self.status(tenant), tenant.weight);
-        (report.origin, report.departure) = (tenant.origin, tenant.departure.clone());
+        report.origin = tenant.origin;
+        report.departure = tenant.departure.clone();
         report
     }
 

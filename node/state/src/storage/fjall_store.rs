@@ -69,7 +69,8 @@ impl FjallStore {
 
     /// Makes the store one of `manager`'s generations, which share `monitor`.
     pub(super) fn with_manager(mut self, manager: Arc<dyn StoreManager<Store = FjallStore>>, monitor: FlushMonitor) -> Self {
-        (self.monitor, self.manager) = (monitor, Some(manager));
+        self.monitor = monitor;
+        self.manager = Some(manager);
         self.attach_monitor();
         self
     }
@@ -231,7 +232,8 @@ mod tests {
             let mut store = FjallStore::open(directory.path()).unwrap();
             let tree = store.tree(keyspace).unwrap().clone();
             let write = |store: &mut FjallStore, key: u8, byte: u8| {
-                let (key, value) = (vec![key], Some(Bytes::from(vec![byte; VALUE_BYTES])));
+                let key = vec![key];
+                let value = Some(Bytes::from(vec![byte; VALUE_BYTES]));
                 store.write(vec![RowWrite { keyspace, key, value }]);
                 store.commit();
             };

@@ -83,7 +83,8 @@ impl FlushMonitor {
     /// Starts the polling thread. While `is_disk_stalled` returns true, missing flushes are the disk's fault and do not count.
     pub fn start(&self, is_disk_stalled: impl Fn() -> bool + Send + 'static) -> std::io::Result<FlushMonitorGuard> {
         let stop = Arc::new(AtomicBool::new(false));
-        let (monitor, stopped) = (self.clone(), Arc::clone(&stop));
+        let monitor = self.clone();
+        let stopped = Arc::clone(&stop);
         std::thread::Builder::new().name("flush-watch".to_owned()).spawn(move || {
             let mut detector = StallDetector::default();
             // Advances once per poll, which excludes time in which the process was paused or the disk was stalled.
@@ -213,7 +214,9 @@ mod tests {
 
     /// Polls once per simulated second, and returns whether each poll reported a stall.
     fn poll_30_seconds(sample_at: impl Fn(u64) -> Sample) -> (FlushMonitor, Vec<bool>) {
-        let (monitor, mut detector, start) = (FlushMonitor::default(), StallDetector::default(), Instant::now());
+        let monitor = FlushMonitor::default();
+        let mut detector = StallDetector::default();
+        let start = Instant::now();
         let stalled = (0..30).map(|second| {
             monitor.record(&mut detector, &sample_at(second), start + Duration::from_secs(second));
             monitor.check().is_err()

@@ -174,7 +174,8 @@ fn list_generations(root: &Path) -> Result<Vec<u64>, StoreError> {
 
 /// Atomically and durably sets `CURRENT` to `generation`.
 fn write_current(root: &Path, generation: u64) -> Result<(), StoreError> {
-    let (pointer, next) = (root.join(CURRENT_FILE), root.join(CURRENT_TEMP_FILE));
+    let pointer = root.join(CURRENT_FILE);
+    let next = root.join(CURRENT_TEMP_FILE);
     let mut file = File::create(&next).map_err(io_error("create", &next))?;
     file.write_all(generation.to_string().as_bytes())
         .map_err(io_error("write", &next))?;

@@ -87,7 +87,8 @@ mod tests {
         let tracker = IoTracker::default();
         assert_eq!(tracker.pending(), None);
         let pending_id = || tracker.pending().map(|io| io.id);
-        let (first, second) = (tracker.track(pending_id), tracker.track(pending_id));
+        let first = tracker.track(pending_id);
+        let second = tracker.track(pending_id);
         assert!(first.is_some() && second.is_some() && first != second, "{first:?} {second:?}");
         assert_eq!(tracker.pending(), None);
     }

@@ -82,7 +82,8 @@ impl Maintenance {
             let is_small = budget.is_small() || budget.memtable_bytes() < MEMTABLE_BYTES;
             Ok(if is_small { SHORT_INTERVAL } else { INTERVAL })
         })?;
-        let (this, stopped) = (self.clone(), Arc::clone(&guard.0));
+        let this = self.clone();
+        let stopped = Arc::clone(&guard.0);
         let mut reclaimer = Reclaimer::new(Instant::now());
         let first_run = std::sync::Once::new();
         self.spawn("store-reclaimer", &guard, move |engine| {
@@ -100,7 +101,8 @@ impl Maintenance {
         guard: &MaintenanceGuard,
         mut run: impl FnMut(&Engine) -> fjall::Result<Duration> + Send + 'static,
     ) -> std::io::Result<()> {
-        let (monitor, stopped) = (self.monitor.clone(), Arc::clone(&guard.0));
+        let monitor = self.monitor.clone();
+        let stopped = Arc::clone(&guard.0);
         let thread = std::thread::Builder::new().name(name.to_owned()).spawn(move || {
             while !stopped.load(Ordering::Relaxed) {
                 let pause = monitor.engine().map_or(Ok(INTERVAL), |engine| run(&engine));

@@ -14,7 +14,8 @@ pub(crate) fn merge_rows<P>(pending: P, stored: Rows, direction: Direction) -> i
 where
     P: Iterator<Item = (Bytes, Option<Bytes>)>,
 {
-    let (mut pending, mut stored) = (pending.peekable(), stored.fuse().peekable());
+    let mut pending = pending.peekable();
+    let mut stored = stored.fuse().peekable();
     std::iter::from_fn(move || {
         loop {
             let Some((key, _)) = pending.peek() else { return stored.next() };

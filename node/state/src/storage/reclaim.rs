@@ -110,7 +110,8 @@ impl Compactor<'_> {
     pub(super) fn reclaim_blobs(&self) -> fjall::Result<bool> {
         for _ in 0..MAX_BLOB_ROUNDS {
             let Some(limits) = (self.limits)() else { break };
-            let (blobs, stale) = (BlobUsage::of(self.tree())?, self.tree().fragmented_blob_bytes());
+            let blobs = BlobUsage::of(self.tree())?;
+            let stale = self.tree().fragmented_blob_bytes();
             if !limits.allows_full_compaction(TreeUsage::of(self.tree()).table_bytes, &blobs) {
                 break;
             }
@@ -175,7 +176,8 @@ impl Compactor<'_> {
 
     /// Rewrites all tables. Returns false instead if they are too large for that.
     pub(super) fn compact_fully(&self) -> fjall::Result<bool> {
-        let (bytes, blobs) = (TreeUsage::of(self.tree()).table_bytes, BlobUsage::of(self.tree())?);
+        let bytes = TreeUsage::of(self.tree()).table_bytes;
+        let blobs = BlobUsage::of(self.tree())?;
         let is_allowed = (self.limits)().is_some_and(|limits| limits.allows_full_compaction(bytes, &blobs));
         Ok(is_allowed && self.step(|| self.tree().major_compact())?)
     }
@@ -204,7 +206,8 @@ impl Compactor<'_> {
     /// whether the keyspace changed.
     fn step(&self, compact: impl FnOnce() -> fjall::Result<()>) -> fjall::Result<bool> {
         let version = || self.tree().tree.current_version().id();
-        let (before, started) = (version(), Instant::now());
+        let before = version();
+        let started = Instant::now();
         compact()?;
         if version() == before {
             return Ok(false);

@@ -132,7 +132,8 @@ mod tests {
     fn drill_builds_expected_job_without_access_to_the_cluster() {
         let backup =
             backup("repository: {volume: {claimName: backups}}, encryption: {recipients: [age1x], identitySecret: key}, pod: {egress: []}");
-        let (cluster, config) = (cluster(""), config());
+        let cluster = cluster("");
+        let config = config();
         let workload = workload(&validate(&backup).unwrap(), &cluster, &config);
         let job = build(
             &workload,

@@ -111,7 +111,8 @@ impl Schedule {
 
 /// Records the result of the Job `job`, which was started while the KvBackup's annotation had the value `request`.
 pub fn record(status: &mut KvBackupStatus, job: &str, outcome: JobOutcome, request: Option<String>, now: Timestamp) {
-    let (drills, ended) = (&mut status.drills, outcome.time.unwrap_or_else(|| time(now)));
+    let drills = &mut status.drills;
+    let ended = outcome.time.unwrap_or_else(|| time(now));
     drills.finished = drills.finished.saturating_add(1);
     drills.requested_at = request;
     let failures = drills.failure.take().map_or(0, |failure| failure.count);
@@ -193,14 +194,16 @@ mod tests {
     fn first_drill_waits_until_every_tenant_has_a_point() {
         let mut status = after_first_full();
         assert_eq!(next_due(&status), Some(0));
-        (status.behind_since, status.drills.first_due) = (Some(Time(at(0))), None);
+        status.behind_since = Some(Time(at(0)));
+        status.drills.first_due = None;
         DAILY.note_first_due(&mut status, at(0));
         assert_eq!((next_due(&status), reason(DAILY, &status, 9 * DAY)), (None, "NotYet"));
     }
 
     #[test]
     fn failed_drill_is_retried_with_bounded_backoff_until_one_passes() {
-        let (mut status, mut delays) = (after_first_full(), Vec::new());
+        let mut status = after_first_full();
+        let mut delays = Vec::new();
         finish(&mut status, 0, None, None);
         for _ in 0..40 {
             finish(&mut status, 0, Some(FailureReason::Damaged), None);
@@ -246,7 +249,8 @@ mod tests {
 
     #[test]
     fn request_starts_one_drill_unless_there_is_no_identity() {
-        let (mut status, request) = (after_first_full(), Some(&"now".to_owned()));
+        let mut status = after_first_full();
+        let request = Some(&"now".to_owned());
         let disabled = Schedule {
             every: Duration::ZERO,
             ..DAILY

@@ -71,7 +71,8 @@ pub async fn ensure(
         return Ok(applier.drifted);
     }
     applier.remove_disabled(spec_hash).await?;
-    let (spec, generation) = (&validated.spec, observed.cluster.metadata.generation);
+    let spec = &validated.spec;
+    let generation = observed.cluster.metadata.generation;
     let is_used = spec.monitoring.pod_monitor || spec.inherited_metadata != InheritedMetadata::default();
     let is_fresh = |last_check: &LastCheck| last_check.generation == generation && (!is_used || last_check.at.elapsed() < RECHECK_INTERVAL);
     if !last_check.as_ref().is_some_and(is_fresh) {
@@ -94,7 +95,8 @@ impl Applier<'_> {
             observed,
             ..
         } = *self;
-        let (inherited, for_pods) = (&validated.spec.inherited_metadata, inherited::for_pods(&validated.spec));
+        let for_pods = inherited::for_pods(&validated.spec);
+        let inherited = &validated.spec.inherited_metadata;
         let set = context
             .caches
             .stateful_set(&(validated.namespace.clone(), validated.names.stateful_set(observed.shard)));

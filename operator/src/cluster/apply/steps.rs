@@ -35,7 +35,8 @@ pub async fn run(
     let recorded = observed.status.shards.clone();
     if let Some(last_good) = decide::update_status(observed, validated, state.blockers.last_found()) {
         let fallback = build(&last_good);
-        (objects.stateful_set, objects.config_map) = (fallback.stateful_set, fallback.config_map);
+        objects.stateful_set = fallback.stateful_set;
+        objects.config_map = fallback.config_map;
     }
     stateful_set::keep_claim_template(&mut objects.stateful_set, observed.stateful_set.as_ref());
     let is_formed = observed.formation() == Formation::Formed;
@@ -107,7 +108,8 @@ pub async fn run(
         )
         .await;
     }
-    (outcome.step, outcome.error) = (steps.pop(), result.err());
+    outcome.step = steps.pop();
+    outcome.error = result.err();
     outcome
 }
 

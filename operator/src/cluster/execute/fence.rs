@@ -124,7 +124,8 @@ pub async fn propagate(context: &Context, validated: &Validated, claims: &[Claim
 
 /// Writes these files to the members' Secret, and keeps its other keys.
 pub async fn publish(context: &Context, validated: &Validated, files: &FenceFiles) -> Result<(), Error> {
-    let (namespace, name) = (&validated.namespace, validated.names.peer_tls_secret());
+    let namespace = &validated.namespace;
+    let name = validated.names.peer_tls_secret();
     let api: Api<Secret> = Api::namespaced(context.client.clone(), namespace);
     let written = api
         .patch(&name, &PatchParams::default(), &Patch::Merge(json!({ "data": files })))

@@ -87,7 +87,8 @@ pub async fn execute(
     let mut status = state.status(&observed.cluster);
     for shard in &mut status.shards {
         let Some(record) = &mut shard.rebuild else { continue };
-        (record.phase, record.message) = (phase, action.to_string());
+        record.phase = phase;
+        record.message = action.to_string();
         match action {
             Action::Choose(source) => record.source = Some(source.clone()),
             // A new bootstrap id signals to the Tenant controller that its writes may be lost.

@@ -110,7 +110,8 @@ mod tests {
 
     /// The delays after eight consecutive rejections.
     fn delays(action: &Action, retryable: bool) -> Vec<Duration> {
-        let (mut backoff, mut now) = (RejectionBackoff::default(), Instant::now());
+        let mut backoff = RejectionBackoff::default();
+        let mut now = Instant::now();
         let mut delays = Vec::new();
         for _ in 0..8 {
             backoff.record(action, "p0", &rejection(retryable), now);

@@ -64,7 +64,8 @@ pub async fn differs(context: &Context, desired: &StatefulSet, info: Option<&Sta
 /// [`Error::Stale`] if it was replaced or scaled up after the observation. Status must record `mostPods` before that is reverted, or the
 /// new PVCs would never be deleted.
 pub(super) async fn read_observed(context: &Context, observed: &Observed) -> Result<Option<StatefulSet>, Error> {
-    let (namespace, name) = (observed.namespace(), observed.names().stateful_set(observed.shard));
+    let namespace = observed.namespace();
+    let name = observed.names().stateful_set(observed.shard);
     let live = Api::<StatefulSet>::namespaced(context.client.clone(), &namespace)
         .get_opt(&name)
         .await;
@@ -90,7 +91,8 @@ pub async fn write(context: &Context, observed: &Observed, desired: &StatefulSet
     // Revert only if another field manager owns fields. A webhook that has changed since the last write is not an edit, and restarts
     // nothing.
     if let Some((info, live)) = info.as_mut().filter(|info| info.edited).zip(live) {
-        let (namespace, name) = (desired.namespace().unwrap_or_default(), desired.name_any());
+        let namespace = desired.namespace().unwrap_or_default();
+        let name = desired.name_any();
         let failed = || Error::kubernetes(format!("revert StatefulSet {namespace}/{name}"));
         let api: Api<StatefulSet> = Api::namespaced(context.client.clone(), &namespace);
         // Mark the pods first: after the revert, nothing shows that the template was edited.
@@ -142,7 +144,8 @@ async fn mark_edited_pods(context: &Context, desired: &StatefulSet, live: &State
     if !was_applied(live, desired) {
         return Ok(());
     }
-    let (namespace, name) = (desired.namespace().unwrap_or_default(), desired.name_any());
+    let namespace = desired.namespace().unwrap_or_default();
+    let name = desired.name_any();
     let sets: Api<StatefulSet> = Api::namespaced(context.client.clone(), &namespace);
     // A dry run fills in the defaults and the changes of webhooks.
     let patch = Patch::Strategic(revert_patch(desired, live));

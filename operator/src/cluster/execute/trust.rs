@@ -28,7 +28,8 @@ pub struct ClientDemand {
 
 impl ClientDemand {
     pub fn of(context: &Context, observed: &Observed) -> Self {
-        let (caches, cluster) = (&context.caches, observed.key());
+        let caches = &context.caches;
+        let cluster = observed.key();
         let restores = caches.restores_of(&cluster);
         ClientDemand {
             backup: caches.backups_of(&cluster).map(|backups| !backups.is_empty()),
@@ -119,7 +120,8 @@ pub async fn track_rotation(context: &Context, observed: &Observed, input: &Trus
         signing_key: None,
     });
     if step.is_some() {
-        let (files, pods) = (input.peer.files(), input.lagging().map(|(pod, _)| pod).collect::<Vec<_>>());
+        let files = input.peer.files();
+        let pods = input.lagging().map(|(pod, _)| pod).collect::<Vec<_>>();
         state
             .refresh
             .trigger(context, observed, files.bundle + &files.certificate, &pods)

@@ -145,7 +145,9 @@ fn track_resize(observed: &Observed, tracker: &mut InfraTracker, result: Result<
 
 /// The write is conditional on the resource version, because a user may have requested more in the meantime.
 async fn grow(context: &Context, observed: &Observed, claim: &Claim, to: u64) -> Result<(), Error> {
-    let (namespace, name, size) = (observed.namespace(), claim.name_any(), quantity::format(to));
+    let namespace = observed.namespace();
+    let name = claim.name_any();
+    let size = quantity::format(to);
     let volumes = Volumes::of(observed);
     let is_automatic = volumes.size < to && to == growth::target(&volumes);
     let patch = json!({
@@ -190,7 +192,8 @@ async fn add_cluster_as_owner(context: &Context, observed: &Observed, set: &Stat
 
 async fn orphan_pods(context: &Context, observed: &Observed) -> Result<(), Error> {
     let Some(set) = &observed.stateful_set else { return Ok(()) };
-    let (namespace, name) = (observed.namespace(), observed.names().stateful_set(observed.shard));
+    let namespace = observed.namespace();
+    let name = observed.names().stateful_set(observed.shard);
     Box::pin(add_cluster_as_owner(context, observed, set)).await?;
     let Some(live) = Box::pin(read_observed(context, observed)).await? else {
         return Ok(());
@@ -210,7 +213,9 @@ async fn orphan_pods(context: &Context, observed: &Observed) -> Result<(), Error
 }
 
 async fn delete(context: &Context, observed: &Observed, claim: &Claim, severity: EventType, action: &Action) -> Result<(), Error> {
-    let (namespace, name, cluster) = (observed.namespace(), claim.name_any(), observed.cluster.as_ref());
+    let namespace = observed.namespace();
+    let name = claim.name_any();
+    let cluster = observed.cluster.as_ref();
     // The cache may not show yet that the cluster was paused, scaled up again, or set to retain its PVCs.
     let clusters: Api<KvCluster> = Api::namespaced(context.client.clone(), &namespace);
     let live = clusters.get_metadata(&cluster.name_any()).await;

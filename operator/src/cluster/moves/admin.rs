@@ -67,7 +67,8 @@ pub async fn read_moves(shards: &[&Observed], known: &BTreeMap<MoveKey, Commit>)
 
 /// Adds the tenants of each shard. Those of a shard that does not respond come from the Tenants' status, and yield only blocked entries.
 pub async fn list_tenants(caches: &Caches, shards: &[&Observed], reports: &mut Reports) {
-    let (mut all, mut copies) = (Vec::new(), Copies::default());
+    let mut all = Vec::new();
+    let mut copies = Copies::default();
     // One shard at a time, because a list can take megabytes.
     for (observed, view) in shards.iter().zip(&mut reports.shards) {
         let is_silent = view.report.as_ref().err() == Some(&Blocker::unavailable(observed.shard));

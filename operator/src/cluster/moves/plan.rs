@@ -58,7 +58,8 @@ impl Move {
     }
 
     fn request(&self) -> Option<(u32, MoveRequest)> {
-        let (step, (tenant, id)) = (self.step?, key_of(&self.entry));
+        let step = self.step?;
+        let (tenant, id) = key_of(&self.entry);
         let is_for_target = matches!(step, MoveStep::Commit(_) | MoveStep::Drop);
         Some((
             if is_for_target { self.entry.to } else { self.entry.from },
@@ -119,7 +120,8 @@ impl MoveInput<'_> {
                     ..MoveStatus::default()
                 };
                 let found = all.entry(key_of(&adopted)).or_insert_with(|| new(adopted));
-                (found.entry.from, found.entry.to) = (from, to);
+                found.entry.from = from;
+                found.entry.to = to;
                 match state.departure {
                     Some(_) => found.source = Some(state),
                     None => found.stage = Some(state),
@@ -141,7 +143,8 @@ impl MoveInput<'_> {
             entry.bytes = source.map_or(0, |source| source.bytes);
         }
         entry.copied_bytes = stage.map_or(entry.copied_bytes, |stage| stage.bytes.min(entry.bytes));
-        let (phase, arrival) = (entry.phase, stage.and_then(|stage| stage.arrival));
+        let phase = entry.phase;
+        let arrival = stage.and_then(|stage| stage.arrival);
         let report = match self.reports.of(entry.from) {
             Ok(report) => report,
             Err(blocker) => return Some(Move::new(entry, phase, Some(blocker))),
@@ -281,7 +284,8 @@ impl MoveInput<'_> {
             }
         }
         let unfinished = || moves.iter().filter(|one| one.entry.phase != MovePhase::Finishing);
-        let (mut listed, mut queued) = (unfinished().count(), unfinished().filter(|one| one.entry.reason.is_none()).count());
+        let mut listed = unfinished().count();
+        let mut queued = unfinished().filter(|one| one.entry.reason.is_none()).count();
         let mut waiting = 0;
         for planned in plan_moves(self.spec, &projected) {
             let is_full = match self.spec.tenancy.pinned_shard(&planned.tenant) {
@@ -293,7 +297,8 @@ impl MoveInput<'_> {
                 continue;
             }
             let new = self.begin(planned);
-            (listed, queued) = (listed + 1, queued + usize::from(new.step.is_some()));
+            listed = listed + 1;
+            queued = queued + usize::from(new.step.is_some());
             moves.push(new);
         }
         waiting

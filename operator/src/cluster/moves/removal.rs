@@ -40,7 +40,9 @@ pub async fn remove(context: &Context, observed: &Observed) -> Result<bool, Erro
     if mark(context, observed, Some("true")).await? {
         return Ok(false);
     }
-    let (cluster, names, shard) = (observed.cluster.as_ref(), observed.names(), observed.shard);
+    let cluster = observed.cluster.as_ref();
+    let names = observed.names();
+    let shard = observed.shard;
     confirm_spec(context, cluster).await?;
     delete_owned::<PodDisruptionBudget>(context, cluster, &names.disruption_budget(shard)).await?;
     for map in context.caches.config_maps(&observed.key()) {
@@ -98,7 +100,8 @@ pub fn is_unfinished(context: &Context, cluster: &KvCluster, claims: &[Claim], s
 /// Returns the number of shards that covers every StatefulSet and pod without an owner. A restore of the namespace can bring them back
 /// with retired PVCs. That shard runs again, as after any other interruption.
 pub fn restored_count(context: &Context, cluster: &KvCluster) -> u32 {
-    let (key, names) = (key(cluster), ClusterNames::new(cluster.name_any()));
+    let key = key(cluster);
+    let names = ClusterNames::new(cluster.name_any());
     let is_restored =
         |object: &ObjectMeta| object.deletion_timestamp.is_none() && object.owner_references.as_ref().is_none_or(Vec::is_empty);
     let mut pods = context.caches.pods(&key);

@@ -133,7 +133,8 @@ impl Collector for MovesCollector {
                     ("reason", reason.collect()),
                 ];
                 let [moves, bytes] = series.entry(labels).or_default();
-                (*moves, *bytes) = (*moves + 1, bytes.saturating_add(entry.bytes.saturating_sub(entry.copied_bytes)));
+                *moves = *moves + 1;
+                *bytes = bytes.saturating_add(entry.bytes.saturating_sub(entry.copied_bytes));
             }
         }
         let metrics = [
@@ -164,7 +165,8 @@ mod tests {
     use super::*;
 
     fn amended(progressing: Reason, blocked: Option<&str>, before: &KvClusterStatus, second: i64) -> (KvClusterStatus, String) {
-        let (now, is_busy) = (Time(Timestamp::from_second(second).unwrap()), progressing == Reason::ROLLING_OUT);
+        let now = Time(Timestamp::from_second(second).unwrap());
+        let is_busy = progressing == Reason::ROLLING_OUT;
         let of_shards = vec![
             Observation::new(ConditionType::PROGRESSING, is_busy, progressing, ""),
             Observation::new(ConditionType::DEGRADED, false, Reason::HEALTHY, ""),

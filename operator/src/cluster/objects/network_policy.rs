@@ -24,7 +24,8 @@ const LABEL_NAMESPACE: &str = "kubernetes.io/metadata.name";
 const DNS_PORTS: [u16; 2] = [53, 5353];
 
 pub(super) fn build(validated: &Validated) -> Option<NetworkPolicy> {
-    let (names, policy) = (&validated.names, &validated.spec.network_policy);
+    let names = &validated.names;
+    let policy = &validated.spec.network_policy;
     if !policy.enabled {
         return None;
     }

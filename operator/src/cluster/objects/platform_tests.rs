@@ -122,7 +122,8 @@ fn digest_is_used_and_kept_like_a_tag() {
 
 #[test]
 fn data_port_is_open_only_to_allowed_clients() {
-    let (own, office) = (json!({"podSelector": {}}), json!([{"ipBlock": {"cidr": "10.0.0.0/8"}}]));
+    let own = json!({"podSelector": {}});
+    let office = json!([{"ipBlock": {"cidr": "10.0.0.0/8"}}]);
     let clients = |fields: &str| built(fields, "/network_policy/spec/ingress/0/from");
     assert_eq!(clients(""), json!([own]));
     assert_eq!(

@@ -151,7 +151,8 @@ fn image_for(spec: &str, recorded: Option<&str>, image: &str, ready: bool) -> St
     }];
     for member in &mut shard.members {
         let mut pod = pod("h");
-        (pod.image, pod.ready) = (Some(image.to_owned()), ready);
+        pod.image = Some(image.to_owned());
+        pod.ready = ready;
         member.pod_info = Some(pod);
     }
     validate(&shard, &config()).unwrap().image

@@ -126,7 +126,8 @@ fn not_running(observed: &Observed, count: u32) -> impl Iterator<Item = &Member>
 }
 
 async fn diagnose(context: &Context, observed: &Observed, pending: &[&Member]) -> Vec<PodBlocker> {
-    let (namespace, names) = (observed.namespace(), observed.names());
+    let namespace = observed.namespace();
+    let names = observed.names();
     let warnings = async |kind: &str, name: &str, uid: Option<&str>| latest_warning(context, &namespace, kind, name, uid).await;
     let mut set_warning: Option<Option<String>> = None;
     let mut found = Vec::new();

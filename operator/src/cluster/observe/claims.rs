@@ -251,7 +251,8 @@ mod tests {
         let mut observed = observed(spec);
         observed.status.cluster_id = Some("one".to_owned());
         observed.status.shards = vec![ShardStatus::new(0, formation)];
-        (observed.size, observed.claims) = (size, claims);
+        observed.size = size;
+        observed.claims = claims;
         observed
     }
 

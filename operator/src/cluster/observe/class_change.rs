@@ -80,7 +80,8 @@ impl ClassChange {
     }
 
     pub fn drift(&self, observed: &Observed, claim: &PersistentVolumeClaim) -> Option<ClassDrift> {
-        let (classes, status) = (VolumeClasses::of_claim(claim), claim.status.as_ref());
+        let classes = VolumeClasses::of_claim(claim);
+        let status = claim.status.as_ref();
         let created = claim.metadata.creation_timestamp.as_ref().map(|at| at.0);
         let set_created = observed.stateful_set.as_ref().and_then(|set| set.created);
         let is_from_template = self.is_template_current() && created.zip(set_created).is_some_and(|(claim, set)| claim > set);

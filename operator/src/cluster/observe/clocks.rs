@@ -59,7 +59,9 @@ mod tests {
 
     #[test]
     fn only_persistent_skew_is_reported() {
-        let (mut clocks, start, mut members) = (SkewedClocks::default(), Instant::now(), report(0, Role::Primary).members);
+        let mut clocks = SkewedClocks::default();
+        let start = Instant::now();
+        let mut members = report(0, Role::Primary).members;
         let mut status = KvClusterStatus::default();
         for (second, skew, expected) in [
             (0, Some(-5_000), ""),

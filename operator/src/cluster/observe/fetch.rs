@@ -36,7 +36,8 @@ use crate::{
 pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, state: &mut ReconcileState) -> Observed {
     let status = state.status(cluster);
     let key = key(&**cluster);
-    let (namespace, names) = (&key.0, ClusterNames::new(&key.1).in_shard(state.shard));
+    let namespace = &key.0;
+    let names = ClusterNames::new(&key.1).in_shard(state.shard);
     let replicas = replicas(cluster);
     // An in-memory cluster mounts no PVCs, so any with matching names belong to another cluster.
     let in_memory = cluster.spec.storage.is_in_memory();

@@ -88,8 +88,10 @@ mod tests {
 
     #[test]
     fn force_deleted_pod_is_not_reported_again() {
-        let (mut member, mut info) = (Member::empty("p".to_owned()), pod("h"));
-        (info.node, info.deleting) = (Some("n".to_owned()), true);
+        let mut member = Member::empty("p".to_owned());
+        let mut info = pod("h");
+        info.node = Some("n".to_owned());
+        info.deleting = true;
         member.pod_info = Some(info.clone());
         assert_eq!(unresponsive_node(&member), Some(("p", "n")));
         info.force_deleted = true;
@@ -99,7 +101,8 @@ mod tests {
 
     #[test]
     fn node_is_deleted_after_ten_seconds_of_continuous_absence() {
-        let (mut nodes, start) = (MissingNodes::default(), Instant::now());
+        let mut nodes = MissingNodes::default();
+        let start = Instant::now();
         for (second, is_missing, is_deleted) in [
             (0, true, false),
             (5, false, false),

@@ -68,7 +68,8 @@ pub fn template_image<'a>(observed: &'a Observed, pod: &'a PodInfo) -> Option<&'
     if let Some(image) = &pod.image {
         return Some(image);
     }
-    let (hash, status) = (pod.spec_hash.as_ref()?, shard(&observed.status));
+    let hash = pod.spec_hash.as_ref()?;
+    let status = shard(&observed.status);
     let last_good = status.and_then(|status| status.rollout.as_ref()?.last_good.as_ref());
     if let Some(good) = last_good.filter(|good| good.hash == *hash) {
         return Some(&good.image);
@@ -157,7 +158,8 @@ mod tests {
             .filter_map(|(member, pod)| Some((member, pod?)))
         {
             let mut pod = pod("h");
-            (pod.image, pod.ready) = (Some(image.to_owned()), ready);
+            pod.image = Some(image.to_owned());
+            pod.ready = ready;
             member.pod_info = Some(pod);
         }
         observed
@@ -165,7 +167,9 @@ mod tests {
 
     #[test]
     fn running_image_is_that_of_majority_of_ready_members() {
-        let (old, new, bad) = (Some(("a:1", true)), Some(("a:2", true)), Some(("a:nope", false)));
+        let old = Some(("a:1", true));
+        let new = Some(("a:2", true));
+        let bad = Some(("a:nope", false));
         for (recorded, pods, expected) in [
             (None, [None, None, None], None),
             // The image was applied, but never started.
@@ -274,7 +278,8 @@ mod tests {
             Arc::make_mut(&mut observed.cluster).metadata.generation = Some(generation);
             observed.claims = vec![claim("data-prod-s0-0", Some("id"), is_formed)];
             let mut pod = pod("h");
-            (pod.image, pod.ready) = (Some("example.org/kvnode:0.9.0".to_owned()), false);
+            pod.image = Some("example.org/kvnode:0.9.0".to_owned());
+            pod.ready = false;
             observed.members[0].pod_info = Some(pod);
             assert_eq!(validate(&observed, &config()).unwrap().image, format!("example.org/kvnode:{tag}"));
         }

@@ -39,7 +39,8 @@ pub fn translate(observed: &mut Observed) {
         let written = || [&applied, &recorded, &set_image].into_iter().flatten();
         let mut candidates = written().chain(&pod.container_image);
         if let Some(image) = candidates.find(|image| pod.spec_hash.as_ref() == Some(&spec_hash_of_0_1(spec, image))) {
-            (pod.spec_hash, pod.image) = (Some(spec_hash(&pod_fields_of_0_1(spec), image)), Some(image.clone()));
+            pod.spec_hash = Some(spec_hash(&pod_fields_of_0_1(spec), image));
+            pod.image = Some(image.clone());
         } else if is_old && let Some(running) = &pod.container_image {
             let same_tag = written().find(|image| split_image(image).1 == split_image(running).1);
             pod.image = Some(same_tag.unwrap_or(running).clone());

@@ -19,7 +19,8 @@ pub fn size_and_slots(
     set_size: Option<u32>,
     existing: u32,
 ) -> (u32, u32) {
-    let (replicas, shard) = (replicas(cluster), shard(status));
+    let replicas = replicas(cluster);
+    let shard = shard(status);
     match shard.map(|shard| shard.formation).unwrap_or_default() {
         Formation::Pending => {
             // The group of an earlier, larger KvCluster may need all its volumes. If the PVCs disagree, `validate` reports it.
@@ -184,7 +185,8 @@ mod tests {
     fn reported_members_get_slots_while_pending() {
         let names = ClusterNames::new("prod");
         let mut recreated = observed(ONE);
-        (recreated.size, recreated.members[0].report) = (1, Some(report(0, Role::Follower)));
+        recreated.size = 1;
+        recreated.members[0].report = Some(report(0, Role::Follower));
         recreated.members.truncate(1);
         fit_to_membership(&mut recreated, &names);
         let pods: Vec<&str> = recreated.members.iter().map(|member| member.pod.as_str()).collect();

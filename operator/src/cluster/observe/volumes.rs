@@ -87,7 +87,8 @@ impl fmt::Display for VolumeLoss {
 
 impl Volumes {
     pub fn of(observed: &Observed) -> Self {
-        let (names, storage) = (observed.names(), &observed.cluster.spec.storage);
+        let names = observed.names();
+        let storage = &observed.cluster.spec.storage;
         let id = claims::cluster_id(observed).ok();
         let classes = ClassChange::of(observed);
         let own = observed

@@ -78,14 +78,18 @@ impl SecretManager<'_> {
     /// # Errors
     /// [`Error::Halted`] if a new cluster requires TLS and has no certificate. Its pods then wait for their Secret.
     pub async fn plan_access(&self, peer: &StoredSecret, token_key: Option<String>) -> Result<AccessPlan, Error> {
-        let (observed, served) = (self.observed, served_in(peer));
-        let (spec, now) = (&observed.cluster.spec.tls, observed.now.as_second());
+        let observed = self.observed;
+        let served = served_in(peer);
+        let spec = &observed.cluster.spec.tls;
+        let now = observed.now.as_second();
         let phase = match self.origin {
             _ if observed.cluster.spec.maintenance.paused => Phase::Paused,
             Origin::New => Phase::New,
             Origin::Running => Phase::Running,
         };
-        let (mut target, mut problem, mut source_version) = (None, None, None);
+        let mut target = None;
+        let mut problem = None;
+        let mut source_version = None;
         let mut renewal = Renewal::Standard;
         if spec.mode != TlsMode::Off && (phase != Phase::Paused || served.mode != TlsMode::Off) {
             let found = self.target_certificate(served.certificate.as_ref()).await?;
@@ -159,7 +163,8 @@ impl SecretManager<'_> {
         let mut settings = AccessSettings::default();
         settings.tls = tls::member_mode(mode);
         settings.shards = u32::try_from(shards).unwrap_or(u32::MAX);
-        (settings.kubernetes, settings.issuers) = (issuers.kubernetes.clone(), issuers.oidc.clone());
+        settings.kubernetes = issuers.kubernetes.clone();
+        settings.issuers = issuers.oidc.clone();
         settings.previous_kubernetes.clone_from(&issuers.previous_kubernetes);
         let text = serde_json::to_string(&settings).expect("the settings have only string keys");
         bytes([(file::SETTINGS, text)])
@@ -225,12 +230,14 @@ impl AccessState {
 
     /// Records a plan whose files are written, and triggers a refresh of the pods that have others.
     pub(super) async fn record(&mut self, context: &Context, observed: &Observed, plan: AccessPlan) {
-        let (expected, now) = (expected_report(&plan.files), observed.now.as_second());
+        let expected = expected_report(&plan.files);
+        let now = observed.now.as_second();
         let stale: Vec<&String> = stale_pods(observed, &expected).collect();
         let files = [&expected.settings, &expected.certificate, &expected.token_key];
         let version = files.into_iter().flatten().map(String::as_str).collect();
         self.refresh.trigger(context, observed, version, &stale).await;
-        (self.auth, self.stale_pods) = (Some(plan.auth), stale.iter().copied().cloned().collect());
+        self.auth = Some(plan.auth);
+        self.stale_pods = stale.iter().copied().cloned().collect();
         self.last = Some(LastCheck {
             outcome: plan.outcome,
             inputs: inputs(observed),
@@ -318,7 +325,8 @@ fn expected_report(files: &Files) -> AccessReport {
         .get(file::TOKEN_KEY)
         .and_then(|key| Signer::from_pem(str::from_utf8(&key.0).ok()?).ok());
     let mut report = AccessReport::default();
-    (report.settings, report.certificate) = (hash(file::SETTINGS), hash(file::DATA_CERTIFICATE));
+    report.settings = hash(file::SETTINGS);
+    report.certificate = hash(file::DATA_CERTIFICATE);
     report.token_key = key.map(|key| key.key_id().to_owned());
     report
 }

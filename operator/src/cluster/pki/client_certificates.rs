@@ -97,7 +97,10 @@ impl SecretManager<'_> {
                 Ok(pair)
             };
             match write.await {
-                Ok(pair) => (leaf.bundle, leaf.pair) = (bundle, pair),
+                Ok(pair) => {
+                    leaf.bundle = bundle;
+                    leaf.pair = pair;
+                }
                 Err(error) => _ = clients.error.get_or_insert(error),
             }
         }

@@ -71,7 +71,8 @@ impl SecretManager<'_> {
     }
 
     async fn own_certificate(&self, served: Option<&ServerCertificate>) -> Result<ServerCertificate, Error> {
-        let (authority, now) = (self.ensure_data_authority().await?, self.observed.now.as_second());
+        let authority = self.ensure_data_authority().await?;
+        let now = self.observed.now.as_second();
         let trusted: Vec<Certificate> = Certificate::all_in(&authority.pair().certificate).take(1).collect();
         let hosts = own_hosts(
             &self.validated.names,
@@ -191,7 +192,8 @@ mod tests {
 
     #[test]
     fn unusable_secret_is_rejected_with_its_cause() {
-        let (hosts, now) = (["prod.apps.svc", "kv.example.org"].map(str::to_owned), Timestamp::now().as_second());
+        let hosts = ["prod.apps.svc", "kv.example.org"].map(str::to_owned);
+        let now = Timestamp::now().as_second();
         let problem = |secret: Option<&Secret>, now| from_secret(secret, &hosts, now).err().unwrap_or_default();
         for host in ["prod.apps.svc", "*.apps.svc", "*.example.org"] {
             assert_eq!(problem(Some(&secret(&[host.to_owned()])), now), "", "{host}");
@@ -230,7 +232,8 @@ mod tests {
 
     #[test]
     fn files_saved_as_utf16_with_crlf_are_read() {
-        let (hosts, now) = (["prod.apps.svc".to_owned()], Timestamp::now().as_second());
+        let hosts = ["prod.apps.svc".to_owned()];
+        let now = Timestamp::now().as_second();
         let clean = secret(&hosts);
         let mut saved = clean.clone();
         for file in saved.data.as_mut().unwrap().values_mut() {
@@ -246,7 +249,8 @@ mod tests {
             let extra: Vec<String> = extra.iter().map(|name| (*name).to_owned()).collect();
             own_hosts(&ClusterNames::new("prod"), "apps", &extra)
         };
-        let (all, now) = (hosts(&["kv.example.org", "prod", "192.0.2.7"]), Timestamp::now().as_second());
+        let all = hosts(&["kv.example.org", "prod", "192.0.2.7"]);
+        let now = Timestamp::now().as_second();
         let [served, other] = [(); 2].map(|()| from_secret(Some(&secret(&all)), &all, now).unwrap());
         for host in ["prod", "prod.apps", "prod.apps.svc", "prod-primary.apps.svc.cluster.local"] {
             assert!(served.covers(host), "{host}");

@@ -206,7 +206,8 @@ mod tests {
         let restarted = resolve(&corp(URL), &stored, Some(&failed.status), |_| Fetched::default());
         assert_eq!((&restarted.oidc, &restarted.status), (&stored.issuers, &failed.status));
 
-        let (url, jwks) = (URL.to_owned(), new_jwks());
+        let url = URL.to_owned();
+        let jwks = new_jwks();
         let keys = Some(IssuerKeys { url, jwks: jwks.clone() }.into());
         let fresh = Fetched { keys, error: None };
         let recovered = resolve(&corp(URL), &stored, Some(&failed.status), |_| fresh.clone());
@@ -236,7 +237,8 @@ mod tests {
             });
             resolved.keep_previous(&stored, now);
             assert_eq!(resolved.previous_kubernetes, expected, "{now}");
-            (stored.kubernetes, stored.previous_kubernetes) = (resolved.kubernetes, resolved.previous_kubernetes);
+            stored.kubernetes = resolved.kubernetes;
+            stored.previous_kubernetes = resolved.previous_kubernetes;
         }
     }
 
@@ -274,7 +276,8 @@ mod tests {
 
     #[test]
     fn inline_keys_are_not_fetched_and_bad_ones_keep_the_last_good() {
-        let (stored, jwks) = (stored(), new_jwks());
+        let stored = stored();
+        let jwks = new_jwks();
         let with = |text: String| {
             let cluster = cluster(json!([{ "name": "corp", "url": URL, "audience": "kvfleet", "jwks": text }]));
             resolve(&cluster, &stored, None, |source| {

@@ -34,7 +34,8 @@ impl SecretManager<'_> {
         let (keyring, token_key) = match stored {
             None => {
                 self.check_may_create(&name)?;
-                let (keyring, token_key) = (Keyring::generate(rotation::requested(self.observed))?, Signer::generate()?);
+                let keyring = Keyring::generate(rotation::requested(self.observed))?;
+                let token_key = Signer::generate()?;
                 self.write_keyring(&keyring, &token_key).await?;
                 let effect = "existing tokens are invalid, and every Tenant gets a new one";
                 self.report_regenerated(&name, effect).await;

@@ -286,7 +286,8 @@ mod tests {
         let other = "app.kubernetes.io/managed-by: kvfleet-operator, kvfleet.dev/cluster-id: another";
         let owner = |uid: &str| format!("{{apiVersion: kvfleet.dev/v1alpha1, kind: KvCluster, name: prod, uid: {uid}, controller: true}}");
         let claim = "{apiVersion: v1, kind: PersistentVolumeClaim, name: data-prod-s0-0, uid: c}";
-        let (live, gone) = (owner(&own), owner("gone"));
+        let live = owner(&own);
+        let gone = owner("gone");
         for (secret, expected) in [
             (secret(&ours, &[&live]), "used"),
             (secret(&ours, &[claim]), "used"),

@@ -25,7 +25,8 @@ pub fn state(caches: &Caches, observed: &Observed) -> TenantSecrets {
     if !caches.all_tenants_synced() {
         return TenantSecrets::Outdated("the list of Tenants".to_owned());
     }
-    let (tenants, expected) = (caches.tenants(&observed.key()), hash::of_tls(observed.status.tls.as_ref()));
+    let tenants = caches.tenants(&observed.key());
+    let expected = hash::of_tls(observed.status.tls.as_ref());
     match tenants.iter().find(|tenant| is_outdated(tenant, expected.as_deref())) {
         Some(tenant) => TenantSecrets::Outdated(format!("Tenant {}/{}", tenant.namespace().unwrap_or_default(), tenant.name_any())),
         None if tenants.is_empty() => TenantSecrets::None,

@@ -80,7 +80,8 @@ impl SecretManager<'_> {
 
     /// Rejects a rotation to a certificate that is not a valid CA. A CA that members already trust stays until it is due for replacement.
     fn check_new_authority(&self, input: &TrustInput) -> Result<(), Error> {
-        let (authority, trusted) = (&input.authority, Certificate::all_in(&input.peer.bundle).collect::<Vec<_>>());
+        let authority = &input.authority;
+        let trusted = Certificate::all_in(&input.peer.bundle).collect::<Vec<_>>();
         if trusted.is_empty() || trusted.contains(authority) {
             Ok(())
         } else if !authority.may_sign() {

@@ -128,7 +128,8 @@ impl PlanInput {
             }
             None => recorded.filter_map(to_ref).collect(),
         };
-        let (desired, scale_up_blocker) = (sizing::desired(observed), claims::scale_up_blocker(observed));
+        let desired = sizing::desired(observed);
+        let scale_up_blocker = claims::scale_up_blocker(observed);
         // While a scale-up is blocked, the pods that it would add get no slots.
         let has_slot = |ordinal: usize, member: &Member| {
             scale_up_blocker.is_none() || member.pod_info.is_some() || u32::try_from(ordinal).is_ok_and(|ordinal| ordinal < desired)

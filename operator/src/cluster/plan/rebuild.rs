@@ -217,7 +217,8 @@ mod tests {
                     ..report.members[0].clone()
                 })
                 .collect();
-            (report.ready, report.leader) = (false, None);
+            report.ready = false;
+            report.leader = None;
             Member {
                 pod_info: (ordinal < responding).then(|| pod("hash")),
                 report: (ordinal < responding).then_some(report),
@@ -246,7 +247,8 @@ mod tests {
     fn newest_log_wins_over_longest() {
         let mut observed = group(2, RebuildPhase::Accepted);
         let longest = report_mut(&mut observed, 1);
-        (longest.last_log_term, longest.last_log_index) = (Some(3), Some(900));
+        longest.last_log_term = Some(3);
+        longest.last_log_index = Some(900);
         assert_eq!(next(&observed), Some(Action::Choose(source())));
     }
 
@@ -285,7 +287,8 @@ mod tests {
             "the pod runs a different member"
         );
         let rebuilt = report_mut(&mut observed, 0);
-        (rebuilt.term, rebuilt.role) = (TERM_STEP + 1, Some(Role::Primary));
+        rebuilt.term = TERM_STEP + 1;
+        rebuilt.role = Some(Role::Primary);
         assert_eq!(next(&observed), Some(Action::Complete { founder: 9 }));
     }
 
@@ -300,7 +303,8 @@ mod tests {
     fn running_member_of_the_old_group_is_fenced_again() {
         let mut observed = group(2, RebuildPhase::Completed);
         let leader = report_mut(&mut observed, 0);
-        (leader.term, leader.role) = (TERM_STEP + 7, Some(Role::Primary));
+        leader.term = TERM_STEP + 7;
+        leader.role = Some(Role::Primary);
         assert_eq!(next(&observed), None, "it is in the leader's membership");
         report_mut(&mut observed, 0).members.truncate(1);
         assert_eq!(

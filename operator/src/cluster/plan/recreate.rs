@@ -107,7 +107,9 @@ mod tests {
         let mut observed = observed("{storage: {size: 1Gi}}");
         observed.status.shards = vec![ShardStatus::new(0, formation)];
         let mut info = pod("old");
-        (info.state, info.never_ready, info.ready) = (state, never_ready, false);
+        info.state = state;
+        info.never_ready = never_ready;
+        info.ready = false;
         observed.members[1].pod_info = Some(info);
         observed.members[1].report = reported.map(|state| {
             let mut report = report(1, Role::Follower);
@@ -180,7 +182,8 @@ mod tests {
             for filling in [false, true] {
                 let mut observed = observed_with(Formation::Formed, state.clone(), true, None);
                 let pod = observed.members[1].pod_info.as_mut().unwrap();
-                (pod.filling, pod.created) = (filling, Some(observed.now - std::time::Duration::from_secs(3_600)));
+                pod.filling = filling;
+                pod.created = Some(observed.now - std::time::Duration::from_secs(3_600));
                 assert_eq!(recreatable(&observed, "new").is_empty(), filling, "{state:?}");
             }
         }

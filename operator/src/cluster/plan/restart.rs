@@ -242,7 +242,8 @@ mod tests {
         for (reported, caught_up) in [(false, true), (true, false)] {
             input = group_of(&[OLD, OLD, GOOD]);
             let lagging = &mut input.group.as_mut().unwrap().members[2];
-            (lagging.reachable, lagging.caught_up) = (reported, caught_up);
+            lagging.reachable = reported;
+            lagging.caught_up = caught_up;
             assert_waits(&input, "p2 has caught up");
         }
         input = group_of(&[OLD, OLD, GOOD]);

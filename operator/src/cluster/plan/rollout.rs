@@ -83,7 +83,8 @@ pub(super) fn wait_for_turn(observed: &Observed) -> Option<String> {
         .window
         .as_ref()
         .filter(|_| is_window_closed(observed))?;
-    let (schedule, zone) = (&window.schedule, window.time_zone.as_deref().unwrap_or("UTC"));
+    let schedule = &window.schedule;
+    let zone = window.time_zone.as_deref().unwrap_or("UTC");
     let next = Window::parse(window).ok().and_then(|window| window.next_opening(observed.now));
     let opens = next.map(|next| format!(", which opens at {next}")).unwrap_or_default();
     Some(format!(
@@ -161,7 +162,8 @@ pub fn advance(observed: &Observed, desired: &Template, blockers: &[PodBlocker])
     rollout.images.drain(..rollout.images.len().saturating_sub(MAX_KNOWN_IMAGES));
     if !observed.members.is_empty() && observed.members.iter().all(is_up) {
         record_image(observed, &desired.image, &mut rollout.images);
-        (rollout.last_good, rollout.stuck) = (Some(desired.clone()), None);
+        rollout.last_good = Some(desired.clone());
+        rollout.stuck = None;
         return rollout;
     }
     rollout

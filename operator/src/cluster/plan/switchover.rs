@@ -68,15 +68,22 @@ fn decide(observed: &Observed) -> Option<(SwitchoverStatus, Option<Transfer>)> {
         return Some((status, None));
     }
     match progress(observed, request, status.from.as_deref()) {
-        Err(reason) => (status.phase, status.message) = (SwitchoverPhase::Refused, reason),
-        Ok(Progress::Completed(result)) => (status.phase, status.message) = (SwitchoverPhase::Completed, result),
+        Err(reason) => {
+            status.phase = SwitchoverPhase::Refused;
+            status.message = reason;
+        }
+        Ok(Progress::Completed(result)) => {
+            status.phase = SwitchoverPhase::Completed;
+            status.message = result;
+        }
         Ok(_) if observed.now.duration_since(status.requested_at.0) > TIMEOUT => {
             status.phase = SwitchoverPhase::Refused;
             status.message = format!("timed out after {} s while {}", TIMEOUT.as_secs(), status.message);
         }
         Ok(Progress::AwaitPrimary) => {}
         Ok(Progress::Transfer(transfer)) => {
-            (status.from, status.message) = (Some(transfer.from.clone()), transfer.to_string());
+            status.from = Some(transfer.from.clone());
+            status.message = transfer.to_string();
             return Some((status, Some(transfer)));
         }
     }
@@ -89,7 +96,8 @@ fn progress(observed: &Observed, request: &Switchover, from: Option<&str>) -> Re
     let Some((leader, term)) = primary(observed) else {
         return Ok(Progress::AwaitPrimary);
     };
-    let (leader, index) = (&leader.pod, request.shard);
+    let leader = &leader.pod;
+    let index = request.shard;
     if term != request.term {
         let is_requested = |from| request.to.as_ref().map_or(leader != from, |to| to == leader);
         return match from {
@@ -124,7 +132,8 @@ fn progress(observed: &Observed, request: &Switchover, from: Option<&str>) -> Re
 }
 
 fn check_shard(observed: &Observed, request: &Switchover) -> Result<(), String> {
-    let (maintenance, index) = (&observed.cluster.spec.maintenance, request.shard);
+    let maintenance = &observed.cluster.spec.maintenance;
+    let index = request.shard;
     if index != observed.shard {
         Err(format!("the cluster has no shard {index}: see status.shards"))
     } else if maintenance.paused {
@@ -144,7 +153,8 @@ fn candidates(observed: &Observed, group: &GroupView, leader: &str, request: &Sw
         return Err(format!("a transfer would abort a membership change: {}", change.progress));
     }
     let is_target = |member: &&Member| member.pod != leader && request.to.as_ref().is_none_or(|to| *to == member.pod);
-    let (mut ids, mut obstacles) = (Vec::new(), Vec::new());
+    let mut ids = Vec::new();
+    let mut obstacles = Vec::new();
     for member in observed.members.iter().filter(is_target) {
         match successor_id(observed, group, member) {
             Ok(id) => ids.push(id),

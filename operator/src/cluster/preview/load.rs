@@ -53,7 +53,8 @@ pub(super) async fn load_shard(client: &Client, config: &Config, cluster: &KvClu
 
 /// Omits released tenants, which have no object, and other namespaces if the user may not list their Tenants.
 pub(super) async fn load_tenants(client: &Client, cluster: &KvCluster) -> Result<Vec<ShardTenants>, Error> {
-    let (own, all) = (Api::<Tenant>::namespaced(client.clone(), &key(cluster).0), ListParams::default());
+    let own = Api::<Tenant>::namespaced(client.clone(), &key(cluster).0);
+    let all = ListParams::default();
     let listed = match cluster.spec.tenancy.allowed_namespaces.from {
         FromNamespaces::Same => own.list(&all).await,
         FromNamespaces::All | FromNamespaces::Selector => match Api::all(client.clone()).list(&all).await {
@@ -105,13 +106,17 @@ fn load_members(sim: &mut Simulator) {
         let new_id = sim.wipe(ordinal);
         let id = member.and_then(|member| member.id.as_ref()?.parse().ok()).unwrap_or(new_id);
         let fenced = sim.cluster.spec.maintenance.fenced_members.contains(&name);
-        sim.disks.entry(ordinal).and_modify(|disk| (disk.id, disk.fenced) = (id, fenced));
+        sim.disks.entry(ordinal).and_modify(|disk| {
+            disk.id = id;
+            disk.fenced = fenced;
+        });
         let voter = match status.formation {
             Formation::Formed => member.is_some_and(|member| member.voter),
             Formation::Intended => false,
             Formation::Pending => sim.claims.get(&ordinal).is_some_and(|claim| is_formed(&claim.clone().into())),
         };
-        let (simulated, role) = (SimMember { id, ordinal, voter }, member.and_then(|member| member.role));
+        let simulated = SimMember { id, ordinal, voter };
+        let role = member.and_then(|member| member.role);
         if voter || role == Some(MemberRole::Learner) {
             sim.group.push(simulated);
         }

@@ -36,12 +36,15 @@ pub(super) fn describe_steps(mut sim: Simulator, config: &Config) -> Result<Vec<
     // Checked first, because the simulation assumes that a new image has the current feature level.
     let image = sim.decide(config)?.validated.image;
     let unsupported = check_redis(&sim.cluster.spec, shard(&sim.status), &image).err();
-    let (mut lines, mut waiting, mut idle) = (Vec::new(), None, 0);
+    let mut lines = Vec::new();
+    let mut waiting = None;
+    let mut idle = 0;
     for _ in 0..MAX_RECONCILES {
         let decision = sim.decide(config)?;
         lines.extend(switchover_refusal(&decision));
         let held_back = decision.validated.check_held_back(&decision.observed).err();
-        (waiting, idle) = (held_back.map(|error| format!("stops here: {error}")), idle + 1);
+        waiting = held_back.map(|error| format!("stops here: {error}"));
+        idle = idle + 1;
         for step in &decision.steps {
             match to_line(step, &decision) {
                 Line::Action(text) => {

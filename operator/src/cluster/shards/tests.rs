@@ -85,7 +85,8 @@ fn shard_reads_and_writes_only_its_own_status() {
         let mut own = narrow(whole.clone(), index);
         assert_eq!((&own.shards, &own.conditions), (&part.status.shards, &part.status.conditions));
         let mut expected = whole.clone();
-        (own.shards[0].term, expected.shards[index as usize].term) = (Some(7), Some(7));
+        own.shards[0].term = Some(7);
+        expected.shards[index as usize].term = Some(7);
         assert_eq!(widen(whole.clone(), own), expected);
     }
     let new = narrow(whole, 2);
@@ -168,7 +169,9 @@ fn crashing_member_waits_for_neither_earlier_shards_nor_window() {
         shards[1].siblings[0].is_rolling = is_rolling;
         for never_ran in [true, false] {
             let down = shards[1].members[0].pod_info.insert(pod("old"));
-            (down.state, down.ready, down.never_ran) = (PodState::Blocked(String::new()), false, never_ran);
+            down.state = PodState::Blocked(String::new());
+            down.ready = false;
+            down.never_ran = never_ran;
             assert_eq!(PlanInput::of(&shards[1], "new").restart_hold.is_some(), never_ran);
         }
     }

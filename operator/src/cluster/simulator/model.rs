@@ -67,7 +67,8 @@ impl Simulator {
     fn reconcile(&mut self, writes: usize) -> Vec<Step> {
         self.elect(None);
         let decision = self.decide(&config()).unwrap();
-        let (steps, before) = (decision.steps.clone(), self.clone());
+        let steps = decision.steps.clone();
+        let before = self.clone();
         self.execute(decision, writes);
         before.check_invariants(self, &steps);
         self.tick();
@@ -114,7 +115,8 @@ impl Simulator {
 
     /// Reconciles until the plan has been idle six times in a row. Returns the number of reconciles before that.
     fn converge(&mut self) -> usize {
-        let (mut idle, mut steps) = (0, Vec::new());
+        let mut idle = 0;
+        let mut steps = Vec::new();
         for index in 0..400 {
             steps = self.reconcile(ALL);
             let is_halted = matches!(
@@ -211,7 +213,8 @@ impl Simulator {
     }
 
     fn inject_fault(&mut self, rng: &mut Rng) {
-        let (ordinal, now) = (rng.u32(..self.pods.len().max(1) as u32), Time(self.now));
+        let ordinal = rng.u32(..self.pods.len().max(1) as u32);
+        let now = Time(self.now);
         let pod = self.pod_name(ordinal);
         match rng.u32(..26) {
             0 | 1 => self.down.extend(self.pods.get(&ordinal).map(|pod| pod.uid.clone())),
@@ -222,7 +225,10 @@ impl Simulator {
             8 if self.can_lose_data() => drop(self.disks.entry(ordinal).and_modify(|disk| disk.quarantined = true)),
             9 => self.set.iter_mut().for_each(|set| set.info.deleting = true),
             10 => self.set.iter_mut().for_each(|set| set.info.replicas = rng.u32(..8)),
-            11 => self.edit(|spec| (spec.replicas, spec.maintenance.fenced_members) = ([1, 3, 5, 7][rng.usize(..4)], Vec::new())),
+            11 => self.edit(|spec| {
+                spec.replicas = [1, 3, 5, 7][rng.usize(..4)];
+                spec.maintenance.fenced_members = Vec::new();
+            }),
             12 => self.set_tag(BAD_TAGS[rng.usize(..3)]),
             13 | 14 => self.set_tag(&rng.u32(..3).to_string()),
             15 => self.edit(|spec| spec.maintenance.restarted_at = Some(now)),
@@ -264,7 +270,8 @@ fn run_seed(seed: u64) {
     sim.down.clear();
     sim.set_tag(&rng.u32(..4).to_string());
     sim.edit(|spec| {
-        (spec.maintenance.hibernated, spec.maintenance.fenced_members) = (false, Vec::new());
+        spec.maintenance.hibernated = false;
+        spec.maintenance.fenced_members = Vec::new();
         // A single member on a deleted claim can only be replaced after a scale-out.
         spec.replicas = spec.replicas.max(3);
     });
@@ -290,7 +297,8 @@ fn run_seed(seed: u64) {
         WhenScaled::Retain => sim.status.shards[0].pods,
     };
     sim.claims.retain(|ordinal, _| Some(*ordinal) < checked_pods);
-    let (spec, state) = (&sim.cluster.spec, sim.summary());
+    let spec = &sim.cluster.spec;
+    let state = sim.summary();
     let replicas = spec.replicas as usize;
     assert!(sim.ready_text().starts_with("Ready"), "{state}");
     assert_eq!(sim.tags(), vec![spec.image.tag.as_deref().unwrap(); replicas], "{state}");

@@ -134,7 +134,8 @@ impl Simulator {
             }
             Action::Start(source) => {
                 let id = self.wipe(self.ordinal(&source.pod));
-                (self.group, self.term) = (vec![self.voter(&source.pod, id)], source.term + 1);
+                self.group = vec![self.voter(&source.pod, id)];
+                self.term = source.term + 1;
                 return;
             }
             Action::Complete { .. } => RebuildPhase::Completed,

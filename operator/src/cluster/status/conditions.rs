@@ -194,7 +194,9 @@ impl ConditionInputs {
 
     /// Returns the conditions in display order.
     pub fn observations(&self) -> Vec<Observation> {
-        let (mut available, mut progressing, mut degraded) = (self.available(), self.progressing(), self.degraded());
+        let mut available = self.available();
+        let mut progressing = self.progressing();
+        let mut degraded = self.degraded();
         self.maintenance.amend(&mut available, &mut progressing, &mut degraded);
         self.auth.amend(&mut progressing, &mut degraded);
         self.certificates.amend(&mut available, &mut degraded);

@@ -140,7 +140,8 @@ fn shard_events(old: &ShardStatus, new: &ShardStatus) -> Vec<(&'static str, Stri
             let voters = shard.members.iter().filter(|member| member.voter);
             voters.filter_map(|member| Some((member.pod.clone(), member.id.clone()?))).collect()
         };
-        let (old_voters, new_voters) = (voters(old), voters(new));
+        let old_voters = voters(old);
+        let new_voters = voters(new);
         for (pod, id) in old_voters.iter().filter(|voter| !new_voters.contains(voter)) {
             events.push(("MemberLeft", format!("member {id} in {pod} is no longer a voter")));
         }

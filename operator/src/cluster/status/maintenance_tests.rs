@@ -16,7 +16,8 @@ fn running() -> Observed {
     observed.status.shards = vec![ShardStatus::new(0, Formation::Formed)];
     for (ordinal, member) in (0..).zip(&mut observed.members) {
         let role = if ordinal == 0 { Role::Primary } else { Role::Follower };
-        (member.pod_info, member.report) = (Some(fixtures::pod("hash")), Some(fixtures::report(ordinal, role)));
+        member.pod_info = Some(fixtures::pod("hash"));
+        member.report = Some(fixtures::report(ordinal, role));
     }
     observed
 }
@@ -51,7 +52,8 @@ fn hibernated_members_are_lost_only_if_they_fail_to_wake() {
     hibernate(&mut observed, true);
     assert_eq!(reconcile(&mut observed), "QuorumAvailable Hibernating Healthy");
     for member in &mut observed.members {
-        (member.pod_info, member.report) = (None, None);
+        member.pod_info = None;
+        member.report = None;
     }
     assert_eq!(reconcile(&mut observed), "Hibernated Hibernated Healthy");
     assert_eq!((size(&observed), plan(&PlanInput::of(&observed, "hash"))), (0, Step::Hibernate));
@@ -100,7 +102,8 @@ fn lost_claim_blocks_hibernation_and_is_reported() {
     hibernate(&mut observed, true);
     assert_eq!(size(&observed), 3);
     for member in &mut observed.members {
-        (member.pod_info, member.report) = (None, None);
+        member.pod_info = None;
+        member.report = None;
     }
     observed.claims.pop();
     assert!(!reconcile(&mut observed).ends_with("Healthy"));

@@ -141,7 +141,8 @@ fn one_lost_member_degrades_and_two_lose_the_quorum() {
     case.observed.members[1].pod_info.as_mut().unwrap().ready = false;
     case.assert_is("False QuorumLost, False Converged, True MemberMissing, False QuorumLost");
     for report in case.reports() {
-        (report.role, report.leader) = (Some(Role::Follower), None);
+        report.role = Some(Role::Follower);
+        report.leader = None;
     }
     assert_eq!(case.status().shards[0].primary, None);
     assert_eq!(case.conditions()[0], "False QuorumLost");
@@ -166,7 +167,10 @@ fn rebuild_is_not_advised_for_pods_that_cannot_start() {
         let mut case = recorded();
         let waiting = serde_json::json!({"status": {"containerStatuses": [{"state": {"waiting": {"reason": reason}}}]}});
         let state = PodState::of(&serde_json::from_value(waiting).unwrap());
-        case.pods().for_each(|pod| (pod.ready, pod.state) = (false, state.clone()));
+        case.pods().for_each(|pod| {
+            pod.ready = false;
+            pod.state = state.clone();
+        });
         (0..3).for_each(|ordinal| case.time_out(ordinal));
 
         let message = case.message(ConditionType::AVAILABLE);
@@ -308,7 +312,9 @@ fn quarantine_and_clock_skew_are_reported() {
     case.outcome.skewed = vec!["prod-s0-1".to_owned()];
     case.assert_is("True QuorumAvailable, False Converged, True ClockSkew, False ClockSkew");
     let damaged = case.report(2);
-    (damaged.state, damaged.role, damaged.ready) = (MemberState::Quarantined, None, false);
+    damaged.state = MemberState::Quarantined;
+    damaged.role = None;
+    damaged.ready = false;
     case.assert_is("True QuorumAvailable, False Converged, True Quarantined, False Quarantined");
     assert!(case.message(ConditionType::READY).starts_with("the data of prod-s0-2 is damaged"));
 }
@@ -330,7 +336,8 @@ fn new_group_is_forming_until_its_first_probes() {
     case.observed.status.shards.clear();
     case.observed.status = case.status();
     case.pods().for_each(|pod| pod.ready = false);
-    (case.outcome.step, case.outcome.is_just_formed) = (Some(Step::MarkFormed), true);
+    case.outcome.step = Some(Step::MarkFormed);
+    case.outcome.is_just_formed = true;
     case.assert_is("False NotFormed, True Forming, False Healthy, False Forming");
     case.outcome.is_just_formed = false;
     assert_eq!(case.conditions()[0], "False QuorumLost");
@@ -368,7 +375,8 @@ fn image_of_ready_pods_is_recorded() {
     assert_eq!(image(&case).as_deref(), Some("example.org/kvnode:1"));
     case.observed.status = case.status();
     for pod in case.pods() {
-        (pod.ready, pod.image) = (false, Some("example.org/kvnode:nope".to_owned()));
+        pod.ready = false;
+        pod.image = Some("example.org/kvnode:nope".to_owned());
     }
     assert_eq!(image(&case).as_deref(), Some("example.org/kvnode:1"));
 }
@@ -395,7 +403,8 @@ fn joining_member_is_not_missing_but_lost_voter_is() {
     // prod-s0-2 is joining. There are two voters, and both are ready.
     case.reports().for_each(|report| report.members.truncate(2));
     let learner = case.report(2);
-    (learner.role, learner.ready) = (Some(Role::Learner), false);
+    learner.role = Some(Role::Learner);
+    learner.ready = false;
     case.outcome.step = change(
         ChangeCause::Scaling,
         Action::Wait("prod-s0-2 is a learner and catches up".to_owned()),
@@ -408,7 +417,9 @@ fn joining_member_is_not_missing_but_lost_voter_is() {
     // prod-s0-2 was a voter, and its pod runs a different member.
     let mut case = healthy();
     let other = case.report(2);
-    (other.id, other.role, other.ready) = (9, None, false);
+    other.id = 9;
+    other.role = None;
+    other.ready = false;
     case.outcome.step = change(ChangeCause::Replacing, Action::Wait("prod-s0-2 catches up".to_owned()));
     case.assert_is("True QuorumAvailable, True ReplacingMember, True MemberMissing, False MemberMissing");
     assert!(case.message(ConditionType::AVAILABLE).contains("2 of 3 members are ready"));
@@ -418,7 +429,9 @@ fn joining_member_is_not_missing_but_lost_voter_is() {
 fn voter_ids_are_kept_without_a_leader() {
     let mut case = recorded();
     for (id, report) in (50..).zip(case.reports()) {
-        (report.id, report.state, report.role) = (id, MemberState::Blank, None);
+        report.id = id;
+        report.state = MemberState::Blank;
+        report.role = None;
         report.members.clear();
     }
     for _ in 0..2 {
@@ -576,7 +589,8 @@ fn one_late_response_does_not_change_the_status() {
         );
         // The member has been unresponsive for longer, and its pod is not ready.
         let member = &mut case.observed.members[late];
-        (member.responded_recently, member.pod_info.as_mut().unwrap().ready) = (false, false);
+        member.responded_recently = false;
+        member.pod_info.as_mut().unwrap().ready = false;
         assert_eq!(case.conditions()[2], "True MemberMissing", "{late}");
     }
 }
@@ -585,7 +599,9 @@ fn one_late_response_does_not_change_the_status() {
 fn election_keeps_available_for_the_grace_period() {
     let mut case = recorded();
     for report in case.reports() {
-        (report.role, report.leader, report.ready) = (Some(Role::Follower), None, false);
+        report.role = Some(Role::Follower);
+        report.leader = None;
+        report.ready = false;
     }
     case.outcome.unavailable_for = Duration::from_secs(1);
     // Reconcile twice, so that the second run reads the status of the first.
@@ -650,7 +666,9 @@ fn unreachable_member_is_not_reported_as_missing() {
 fn shard_does_not_become_converged_without_a_leader() {
     let mut case = healthy();
     for report in case.reports() {
-        (report.role, report.leader, report.ready) = (Some(Role::Follower), None, false);
+        report.role = Some(Role::Follower);
+        report.leader = None;
+        report.ready = false;
     }
     assert_eq!(case.conditions()[1], "True Applying");
 }
@@ -721,7 +739,8 @@ fn level_is_reported_once_raised_or_held() {
     let mut case = healthy();
     let mut update = |levels: [(Option<u32>, u32); 3], held_by: &[&str]| {
         for (report, (level, highest)) in case.reports().zip(levels) {
-            (report.level, report.supported_levels.highest) = (level, highest);
+            report.level = level;
+            report.supported_levels.highest = highest;
             report.level_held_by = held_by.iter().map(|by| (*by).to_owned()).collect();
         }
         case.observed.status = case.status();

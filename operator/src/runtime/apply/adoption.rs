@@ -45,7 +45,8 @@ where
 {
     let [namespace, name] = [&live.namespace, &live.name].map(|text| text.as_deref().unwrap_or_default());
     confirm_owner(context, namespace, owner).await?;
-    let (kind, patch) = (K::kind(&()), Patch::Merge(patch(live, owner, &K::api_version(&()))));
+    let kind = K::kind(&());
+    let patch = Patch::Merge(patch(live, owner, &K::api_version(&())));
     Api::<K>::namespaced(context.client.clone(), namespace)
         .patch_metadata(name, &PatchParams::apply(MANAGER), &patch)
         .await
@@ -60,7 +61,8 @@ where
 /// # Errors
 /// [`Error::Pending`] if the owner is deleted or being deleted.
 pub async fn confirm_owner(context: &Context, namespace: &str, owner: &OwnerReference) -> Result<(), Error> {
-    let (client, OwnerReference { kind, name, uid, .. }) = (context.client.clone(), owner);
+    let client = context.client.clone();
+    let OwnerReference { kind, name, uid, .. } = owner;
     let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(GROUP, VERSION, kind));
     let read = Api::<DynamicObject>::namespaced_with(client, namespace, &resource)
         .get_metadata_opt(name)

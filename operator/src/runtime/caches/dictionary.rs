@@ -66,7 +66,8 @@ impl Compressed {
     }
 
     pub fn json(&self) -> Vec<u8> {
-        let (mut json, mut codes) = (Vec::with_capacity(4 * self.codes.len()), &*self.codes);
+        let mut json = Vec::with_capacity(4 * self.codes.len());
+        let mut codes = &*self.codes;
         while let Some(code) = codes.split_off_first() {
             let fragment = match self.dictionary.get(usize::from(*code)) {
                 Some(known) => Some(&**known),
@@ -88,7 +89,8 @@ mod tests {
 
     #[test]
     fn any_bytes_are_restored() {
-        let (mut rng, mut compressor) = (fastrand::Rng::with_seed(1), Compressor::default());
+        let mut rng = fastrand::Rng::with_seed(1);
+        let mut compressor = Compressor::default();
         let mut document = |length| (0..length).map(|_| b",:ab\"\0\xff"[rng.usize(..7)]).collect::<Vec<u8>>();
         let documents: Vec<_> = (0..400)
             .map(|number| document(if number % 64 == 0 { 4_000 } else { number - 1 }))

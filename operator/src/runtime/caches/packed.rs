@@ -225,7 +225,8 @@ mod tests {
     #[test]
     fn relist_reports_only_changes_and_drops_deleted_objects() {
         let cache = Arc::new(PackedCache::empty());
-        let (retained, deleted) = (pod("a", "x", "prod"), pod("a", "y", "test"));
+        let retained = pod("a", "x", "prod");
+        let deleted = pod("a", "y", "test");
         for event in [
             Event::Init,
             Event::InitApply(retained.clone()),

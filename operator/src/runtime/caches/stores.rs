@@ -157,12 +157,10 @@ where
 /// Keeps only the metadata needed to detect a change and to find the owning cluster.
 fn keep_version_only<K: Resource<DynamicType = ()>>(object: &mut PartialObjectMeta<K>) {
     let metadata = &mut object.metadata;
-    (
-        object.types,
-        metadata.managed_fields,
-        metadata.annotations,
-        metadata.owner_references,
-    ) = (None, None, None, None);
+    object.types = None;
+    metadata.managed_fields = None;
+    metadata.annotations = None;
+    metadata.owner_references = None;
     if let Some(labels) = &mut metadata.labels {
         labels.retain(|name, _| name == LABEL_INSTANCE);
     }
@@ -201,7 +199,9 @@ fn trim_pod(pod: &mut Pod) {
         let conditions = status.conditions.take().unwrap_or_default();
         let is_used = |condition: &PodCondition| matches!(condition.type_.as_str(), "Ready" | "PodScheduled");
         for container in status.container_statuses.iter_mut().flatten() {
-            (container.resources, container.allocated_resources, container.volume_mounts) = (None, None, None);
+            container.resources = None;
+            container.allocated_resources = None;
+            container.volume_mounts = None;
         }
         *status = PodStatus {
             pod_ip: status.pod_ip.take(),

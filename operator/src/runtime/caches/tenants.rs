@@ -30,7 +30,8 @@ pub fn tenant_name(tenant: &Tenant) -> String {
 /// shows a rule that lost its prefix.
 pub fn trim(tenant: &mut Tenant) {
     let metadata = &mut tenant.metadata;
-    (metadata.managed_fields, metadata.owner_references) = (None, None);
+    metadata.managed_fields = None;
+    metadata.owner_references = None;
     metadata.labels = None;
     let applied = metadata.annotations.take().and_then(|mut all| all.remove_entry(LAST_APPLIED));
     metadata.annotations = applied
@@ -40,7 +41,8 @@ pub fn trim(tenant: &mut Tenant) {
 
 impl TenantIndex {
     pub fn update(&mut self, tenant: &Tenant, presence: Presence) {
-        let (cluster, entry) = (cluster_of(tenant), (tenant_name(tenant), key(tenant)));
+        let cluster = cluster_of(tenant);
+        let entry = (tenant_name(tenant), key(tenant));
         let entries = self.by_cluster.entry(cluster.clone()).or_default();
         match presence {
             Presence::Present => entries.insert(entry),

@@ -109,7 +109,8 @@ impl<K: Storable, F: Fn(&K, Presence)> CacheWriter<K, F> {
     /// The initial list becomes visible when it is complete. A relist is applied incrementally, because a second copy would double the
     /// memory.
     fn apply(&mut self, event: Event<K>) {
-        let (store, is_first) = (&self.cache.store, !self.cache.listed.load(Ordering::Relaxed));
+        let store = &self.cache.store;
+        let is_first = !self.cache.listed.load(Ordering::Relaxed);
         match event {
             Event::Init if is_first => self.initial = Store::default(),
             Event::InitApply(object) if is_first => self.initial.insert(&object),

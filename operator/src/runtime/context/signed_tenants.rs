@@ -71,7 +71,8 @@ mod tests {
 
     #[test]
     fn only_secrets_of_the_new_key_count() {
-        let (signed, cluster) = (SignedTenants::default(), Key::default());
+        let signed = SignedTenants::default();
+        let cluster = Key::default();
         assert!(signed.start(&cluster, "new") && !signed.start(&cluster, "new"));
         signed.record(&cluster, "done", "new");
         signed.record(&cluster, "late", "old");

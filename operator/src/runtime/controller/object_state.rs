@@ -70,7 +70,8 @@ mod tests {
     fn recreated_object_starts_with_fresh_state() {
         let states = ObjectStates::<u32>::default();
         let mut state = states.take(&key(0), Some("u1".to_owned()));
-        (state.failures, state.data) = (3, 7);
+        state.failures = 3;
+        state.data = 7;
         states.put(key(0), state, 1, |_| true);
         let state = states.take(&key(0), Some("u1".to_owned()));
         assert_eq!((state.failures, state.data), (3, 7));

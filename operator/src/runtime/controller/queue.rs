@@ -92,7 +92,8 @@ impl WorkQueue {
         }
         for cause in self.order {
             self.order.rotate_left(1);
-            let (free, running) = (self.free_workers(cause), self.running.clone());
+            let free = self.free_workers(cause);
+            let running = self.running.clone();
             let has_capacity = |namespace: &str| {
                 let held = running.iter().filter(|(_, key)| key.0 == namespace).count();
                 held < max_share(held + free)
@@ -168,7 +169,8 @@ mod tests {
 
     #[test]
     fn changes_during_a_reconcile_requeue_once() {
-        let (mut queue, now) = (WorkQueue::new(8), Instant::now());
+        let mut queue = WorkQueue::new(8);
+        let now = Instant::now();
         let later = now + Duration::from_secs(60);
         queue.add(key(0), Cause::Timer, now);
         assert!(queue.take(now).is_some());
@@ -187,7 +189,8 @@ mod tests {
 
     #[test]
     fn edit_overtakes_a_backlog_of_hung_reconciles() {
-        let (mut queue, now) = (WorkQueue::new(8), Instant::now());
+        let mut queue = WorkQueue::new(8);
+        let now = Instant::now();
         (0..1_000).for_each(|number| queue.add(key(number), Cause::Change, now));
         assert_eq!(std::iter::from_fn(|| queue.take(now)).count(), 5);
         queue.add(key(999), Cause::Edit, now);
@@ -197,7 +200,8 @@ mod tests {
 
     #[test]
     fn a_backlog_of_edits_starves_no_timer() {
-        let (mut queue, now) = (WorkQueue::new(8), Instant::now());
+        let mut queue = WorkQueue::new(8);
+        let now = Instant::now();
         (1..1_000).for_each(|number| queue.add(key(number), Cause::Edit, now));
         let running: Vec<_> = std::iter::from_fn(|| queue.take(now)).collect();
         queue.add(key(0), Cause::Timer, now);
@@ -207,7 +211,8 @@ mod tests {
 
     #[test]
     fn hung_namespace_leaves_workers_for_others() {
-        let (mut queue, now) = (WorkQueue::new(64), Instant::now());
+        let mut queue = WorkQueue::new(64);
+        let now = Instant::now();
         let causes = [Cause::Timer, Cause::Change, Cause::Edit];
         for (index, cause) in causes.into_iter().enumerate() {
             (0..1_000).for_each(|number| queue.add(key(index * 1_000 + number), cause, now));
@@ -224,7 +229,8 @@ mod tests {
     #[test]
     fn namespaces_are_served_round_robin_oldest_first() {
         for cause in [Cause::Timer, Cause::Change, Cause::Edit] {
-            let (mut queue, mut now) = (WorkQueue::new(1), Instant::now());
+            let mut queue = WorkQueue::new(1);
+            let mut now = Instant::now();
             for name in ["a4", "a3", "a2", "a1", "b1", "b2", "c1"] {
                 now += Duration::from_secs(1);
                 queue.add((name[..1].to_owned(), name.to_owned()), cause, now);

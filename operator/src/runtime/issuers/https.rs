@@ -80,7 +80,8 @@ impl<'a> HttpsClient<'a> {
         let authority = authority
             .filter(|_| uri.scheme_str() == Some("https"))
             .ok_or(HttpsError::NotHttps)?;
-        let (host, port) = (authority.host().to_ascii_lowercase(), authority.port_u16().unwrap_or(HTTPS_PORT));
+        let host = authority.host().to_ascii_lowercase();
+        let port = authority.port_u16().unwrap_or(HTTPS_PORT);
         if !self.allowed_hosts.contains(&format!("{host}:{port}")) {
             return Err(HttpsError::HostNotAllowed);
         }

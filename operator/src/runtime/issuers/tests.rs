@@ -26,12 +26,14 @@ impl TestIssuer {
 
 #[tokio::test]
 async fn fetched_keys_change_only_when_the_issuer_changes_a_key() {
-    let (first, second) = (new_jwks(), new_jwks());
+    let first = new_jwks();
+    let second = new_jwks();
     let issuer = TestIssuer::start(&first).await;
     let fetched = issuer.fetch().await.unwrap();
     assert_eq!((&fetched.url, &fetched.jwks), (&issuer.url, &first));
 
-    let (mut one, two) = (first["keys"][0].clone(), &second["keys"][0]);
+    let mut one = first["keys"][0].clone();
+    let two = &second["keys"][0];
     issuer.respond("/keys", "200 OK", &json!({ "keys": [one, two] }).to_string());
     let both = issuer.fetch().await.unwrap();
     assert_eq!(both.jwks["keys"].as_array().unwrap().len(), 2);
@@ -53,7 +55,8 @@ async fn url_with_trailing_slash_and_edited_ca_bundle_work() {
 
 #[tokio::test]
 async fn host_that_is_not_allowed_is_never_contacted() {
-    let (issuer, other) = (TestIssuer::start(&new_jwks()).await, TestIssuer::start(&new_jwks()).await);
+    let issuer = TestIssuer::start(&new_jwks()).await;
+    let other = TestIssuer::start(&new_jwks()).await;
     for allowed in [Vec::new(), vec![issuer.address.clone()]] {
         let error = discovery::oidc(&other.url, Some(&other.ca), &allowed).await.unwrap_err();
         assert!(error.to_string().contains("oidc.allowedHosts"), "{error}");
@@ -147,10 +150,13 @@ impl Subscribers for Clusters {
 
 #[tokio::test(start_paused = true)]
 async fn cache_shares_fetches_keeps_good_keys_and_notifies_only_of_changes() {
-    let (cache, clusters, fetches) = (IssuerCache::default(), Clusters::default(), AtomicUsize::new(0));
+    let cache = IssuerCache::default();
+    let clusters = Clusters::default();
+    let fetches = AtomicUsize::new(0);
     let served = Locked::new(Some(json!(1)));
     let fetch = |source| {
-        let (served, fetches) = (&served, &fetches);
+        let served = &served;
+        let fetches = &fetches;
         async move {
             // A source that hangs delays no other.
             let Source::Oidc { url, .. } = source else {
@@ -162,7 +168,8 @@ async fn cache_shares_fetches_keeps_good_keys_and_notifies_only_of_changes() {
         }
     };
     let get = |name: &str| {
-        let (url, ca_bundle) = ("https://id.example.org".to_owned(), None);
+        let url = "https://id.example.org".to_owned();
+        let ca_bundle = None;
         let fetched = cache.get(&("apps".to_owned(), name.to_owned()), Source::Oidc { url, ca_bundle });
         (fetched.keys.map(|keys| keys.jwks.clone()), fetched.error.is_some())
     };
@@ -186,7 +193,8 @@ async fn cache_shares_fetches_keeps_good_keys_and_notifies_only_of_changes() {
         assert_eq!((get("one"), counts().1), ((Some(json!(2)), false), 6));
 
         *served.lock() = Some(json!(3));
-        let (url, before) = ("https://id.example.org".to_owned(), counts().0);
+        let url = "https://id.example.org".to_owned();
+        let before = counts().0;
         let source = Source::Oidc { url, ca_bundle: None };
         for _ in 0..250 {
             assert_eq!(cache.refresh(&source).await.unwrap().jwks, json!(3));

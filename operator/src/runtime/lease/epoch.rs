@@ -63,7 +63,8 @@ mod tests {
     #[test]
     fn epoch_rises_only_after_a_later_renewal() {
         let guard = LeaseGuard::new(Duration::from_secs(60), ClockReading::now());
-        let (epoch, initial) = (Epoch::new(guard.clone()), guard.epoch());
+        let epoch = Epoch::new(guard.clone());
+        let initial = guard.epoch();
         let sent_before = ClockReading::now();
         epoch.observe(initial + 500);
         guard.renew(sent_before);

@@ -25,7 +25,8 @@ pub struct Scrape {
 
 impl Scrape {
     fn end_line(&mut self) {
-        let (line, last) = (&self.unfinished, &self.last_written);
+        let line = &self.unfinished;
+        let last = &self.last_written;
         let prefix = common_length(line.iter().zip(last));
         let rest = line.iter().skip(prefix.into());
         let suffix = common_length(rest.clone().rev().zip(last.iter().skip(prefix.into()).rev()));
@@ -37,7 +38,8 @@ impl Scrape {
     }
 
     fn next_line(&mut self) -> Option<&[u8]> {
-        let (prefix, suffix) = (self.encoded.pop_front()?, self.encoded.pop_front()?);
+        let prefix = self.encoded.pop_front()?;
+        let suffix = self.encoded.pop_front()?;
         let between = std::iter::from_fn(|| self.encoded.pop_front().filter(|byte| *byte != b'\n'));
         let changed = usize::from(prefix)..self.last_read.len() - usize::from(suffix);
         self.last_read.splice(changed, between);

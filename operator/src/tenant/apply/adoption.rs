@@ -185,7 +185,8 @@ mod tests {
 
     #[test]
     fn the_secret_of_another_tenant_or_controller_is_not_adopted() {
-        let (acme, stored) = (TenantNames::of(&tenant("name: acme", "")), stored_with_grants(""));
+        let acme = TenantNames::of(&tenant("name: acme", ""));
+        let stored = stored_with_grants("");
         let mut secret = orphans(&acme, &stored).own();
         assert!(is_orphan(&secret, &acme));
         for (host, tenant, expected) in [
@@ -208,7 +209,9 @@ mod tests {
 
     #[test]
     fn token_of_the_previous_signing_key_is_inherited_only_while_that_is_published() {
-        let (names, stored, new) = (TenantNames::of(&tenant("name: acme", "")), stored_with_grants(""), signer());
+        let names = TenantNames::of(&tenant("name: acme", ""));
+        let stored = stored_with_grants("");
+        let new = signer();
         let old = orphans(&names, &stored);
         for (published, expected) in [(old.signer.key_set(), true), (new.key_set(), false)] {
             let mut secret = old.own();
@@ -228,9 +231,11 @@ mod tests {
                 .each_ref()
                 .map(|secret| holds_any(secret, &valid_tokens(stored, "id", 0, key)))
         };
-        let (mut stored, key) = (original.clone(), &orphans.signer);
+        let mut stored = original.clone();
+        let key = &orphans.signer;
         assert_eq!((hold(&stored, key), hold(&stored, &signer())), ([true, true], [false, false]));
-        (stored.status.config.credential_generation, stored.status.credential_issued_at) = (2, 50);
+        stored.status.config.credential_generation = 2;
+        stored.status.credential_issued_at = 50;
         assert_eq!(hold(&stored, key), [false, false], "revoked");
         stored.status.config.previous_credential_issued_at = Some(0);
         assert_eq!(hold(&stored, key), [true, true], "in the overlap of a rotation");

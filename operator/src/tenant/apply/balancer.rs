@@ -70,7 +70,8 @@ impl Balancer {
 
     pub fn update(&mut self, loads: Vec<ShardLoad>, now: Instant) {
         self.assignments.retain(|_, (_, time)| now - *time < ASSIGNMENT_TTL);
-        (self.loads, self.updated_at) = (loads, Some(now));
+        self.loads = loads;
+        self.updated_at = Some(now);
     }
 
     /// Drops the assignment of a deleted tenant.
@@ -115,7 +116,8 @@ mod tests {
 
     #[test]
     fn burst_of_tenants_is_balanced_over_shards_with_free_space() {
-        let (mut balancer, now) = (Balancer::default(), Instant::now());
+        let mut balancer = Balancer::default();
+        let now = Instant::now();
         balancer.update(vec![load(0, 200, 50), load(1, 0, 50), load(2, 0, 10), ShardLoad::of(3, &[])], now);
         let mut counts = [0; 4];
         for number in 0..1_000 {
@@ -126,7 +128,8 @@ mod tests {
 
     #[test]
     fn name_keeps_its_shard_when_loads_change() {
-        let (mut balancer, now) = (Balancer::default(), Instant::now());
+        let mut balancer = Balancer::default();
+        let now = Instant::now();
         balancer.update(vec![load(0, 1, 50), load(1, 0, 50)], now);
         assert_eq!(balancer.choose("acme", None, now), 1);
         balancer.update(vec![load(0, 1, 50), load(1, 9, 50)], now + LOAD_TTL);

@@ -34,7 +34,8 @@ pub type SecretNames = BTreeMap<String, String>;
 /// A grant whose edit is not stored keeps its previous Secret. Its token still has the old permissions, which were not meant for the
 /// readers of the new one.
 pub fn secret_names(tenant: &Tenant, names: &TenantNames, stored: &TenantReport) -> SecretNames {
-    let (resolved, specs) = (resolve(tenant, &stored.access), &tenant.spec.grants);
+    let resolved = resolve(tenant, &stored.access);
+    let specs = &tenant.spec.grants;
     let with_token = stored.access.grants.iter().filter(|grant| grant.holder == Holder::Token);
     let entries = with_token.filter_map(|grant| {
         let spec = specs.iter().find(|spec| spec.name == grant.name)?;
@@ -72,7 +73,8 @@ pub async fn apply(
         };
         (grant, name, result)
     });
-    let (mut secrets, mut failure) = (GrantSecrets::default(), None);
+    let mut secrets = GrantSecrets::default();
+    let mut failure = None;
     for (grant, name, result) in join_all(writes).await {
         let state = result.unwrap_or_else(|error| {
             let state = CredentialsState::Failed(chain(&error));

@@ -149,7 +149,9 @@ mod tests {
     fn stored() -> TenantReport {
         let mut stored =
             fixtures::stored_with_grants("{name: ops, secretName: ops, admin: true}, {name: web, serviceAccount: web, admin: true}");
-        (stored.status.name, stored.status.id, stored.status.credential_issued_at) = ("shop".to_owned(), 7, 1_790_000_000);
+        stored.status.name = "shop".to_owned();
+        stored.status.id = 7;
+        stored.status.credential_issued_at = 1_790_000_000;
         stored
     }
 
@@ -186,7 +188,8 @@ mod tests {
 
     #[test]
     fn grant_token_names_its_grant_and_has_no_scope() {
-        let (names, stored) = (names(), stored());
+        let names = names();
+        let stored = stored();
         let builder = builder(&names, &stored, &fixtures::cluster(""));
         let token = entry(&builder.grant("ops", "keys").unwrap(), "token").unwrap();
         let claims: GrantClaims = builder.signer.key_set().verify(&token).unwrap();
@@ -196,7 +199,8 @@ mod tests {
 
     #[test]
     fn revoked_own_token_is_left_out() {
-        let (names, mut stored) = (names(), stored());
+        let names = names();
+        let mut stored = stored();
         stored.access.own_token = false;
         let secret = builder(&names, &stored, &fixtures::cluster("")).own();
         assert_eq!(Vec::from_iter(secret.data.unwrap().into_keys()), ["endpoint", "tenant"]);
@@ -204,9 +208,11 @@ mod tests {
 
     #[test]
     fn every_secret_follows_the_tls_mode() {
-        let (names, stored) = (names(), stored());
+        let names = names();
+        let stored = stored();
         let [http, https] = ["http", "https"].map(|scheme| format!("{scheme}://prod.apps.svc:8080/api/v1/tenants/shop"));
-        let (http, https) = (Some(http.as_str()), Some(https.as_str()));
+        let http = Some(http.as_str());
+        let https = Some(https.as_str());
         for (mode, bundle, expected) in [
             (TlsMode::Off, Some("pem"), [http, None, None]),
             (TlsMode::Optional, Some("pem"), [http, https, Some("pem")]),
@@ -226,7 +232,8 @@ mod tests {
 
     #[test]
     fn redis_url_has_the_token_of_its_secret_and_follows_the_tls_mode() {
-        let (names, stored) = (names(), stored());
+        let names = names();
+        let stored = stored();
         for (mode, scheme, host) in [
             (TlsMode::Off, "redis", "prod.apps.svc"),
             (TlsMode::Optional, "redis", "prod.apps.svc"),

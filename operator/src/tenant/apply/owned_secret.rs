@@ -20,7 +20,8 @@ use crate::{
 
 /// Creates, repairs or adopts the Secret. `field` is the spec field that names it.
 pub async fn write(input: &ReconcileInput<'_>, desired: Secret, field: &str) -> Result<CredentialsState, Error> {
-    let (context, name) = (&input.shared.context, desired.name_any());
+    let context = &input.shared.context;
+    let name = desired.name_any();
     let mut applied = Box::pin(apply_after(context, desired.clone(), input.confirm())).await;
     if matches!(applied, Err(Error::NotOwned { .. })) && Box::pin(adopt_secret(input, &name)).await? {
         applied = Box::pin(apply_after(context, desired, input.confirm())).await;

@@ -60,7 +60,8 @@ fn moves_of<'a>(cluster: &'a KvCluster, name: &'a str) -> impl Iterator<Item = &
 
 /// Returns the recorded shard, or the target of a committed move from there, so that a moved tenant does not depend on its source.
 fn expected_shard(cluster: &KvCluster, tenant: &Tenant) -> Option<u32> {
-    let (recorded, name) = (recorded_shard(tenant)?, tenant_name(tenant));
+    let recorded = recorded_shard(tenant)?;
+    let name = tenant_name(tenant);
     let committed = moves_of(cluster, &name).find(|entry| entry.from == recorded && entry.phase == MovePhase::Finishing);
     Some(committed.map_or(recorded, |entry| entry.to))
 }
@@ -206,7 +207,8 @@ async fn read(context: &Context, cluster: &KvCluster, shard: u32, name: &str) ->
 /// them. That also overrides a pin, to which the tenant then moves. A surplus shard is never assigned, because it may be removed.
 pub async fn assign(input: &ReconcileInput<'_>, cluster: &KvCluster) -> Result<ShardMembers, Error> {
     let ReconcileInput { shared, tenant, names, .. } = input;
-    let (context, mut serving) = (&*shared.context, available_shards(cluster));
+    let context = &*shared.context;
+    let mut serving = available_shards(cluster);
     if shards(cluster).len() == 1 {
         return ShardMembers::of(context, cluster, 0).await;
     }
@@ -298,7 +300,8 @@ mod tests {
 
     #[test]
     fn a_tenant_needs_its_source_only_until_the_commit() {
-        let (mut cluster, mut tenant) = (cluster("Formed", "False", "True"), tenant("name: acme", ""));
+        let mut cluster = cluster("Formed", "False", "True");
+        let mut tenant = tenant("name: acme", "");
         tenant.status.get_or_insert_default().shard = Some(1);
         for (name, phase, waits) in [
             ("acme", "Switching", true),
@@ -313,7 +316,8 @@ mod tests {
 
     #[test]
     fn a_placed_tenant_needs_its_own_shard_only() {
-        let (cluster, mut tenant) = (cluster("Formed", "False", "True"), tenant("name: acme", ""));
+        let cluster = cluster("Formed", "False", "True");
+        let mut tenant = tenant("name: acme", "");
         for (shard, cause) in [(0, None), (1, Some("shard 1 of the KvCluster prod is not available: m"))] {
             tenant.status.get_or_insert_default().shard = Some(shard);
             assert_eq!(unavailable_reason(&cluster, &tenant).as_deref(), cause);

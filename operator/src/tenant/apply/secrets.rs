@@ -31,7 +31,8 @@ use crate::{
 pub async fn apply(observed: &TenantObservation<'_>, outcome: &mut ApplyOutcome, state: &mut ReconcileState) {
     let ReconcileInput { shared, tenant, names, .. } = observed.input;
     if shared.dirty_secrets.lock().remove(&key(&**tenant)) {
-        (state.secret, state.grant_secrets) = (CachedSecret::Unknown, None);
+        state.secret = CachedSecret::Unknown;
+        state.grant_secrets = None;
     }
     outcome.report.endpoint = observed.cluster.as_ref().map(|cluster| Connection::of(names, cluster).endpoint);
     match (&observed.cluster, outcome.report.stored.clone()) {

@@ -21,7 +21,8 @@ pub async fn release(context: &Context, cluster: &KvCluster, members: &ShardMemb
     let Some(confirmation) = confirm_cluster(context, cluster).await? else {
         return Ok(());
     };
-    let (name, shard) = (&current.report.status.name, members.shard());
+    let name = &current.report.status.name;
+    let shard = members.shard();
     // Shards are listed at different times, so a normal move can look like two copies. A read that follows that of `current` cannot.
     let Some(report) = &members.tenant(name).await? else {
         return Ok(());

@@ -126,7 +126,8 @@ mod tests {
             let spec = json!({ "storage": { "size": "1Gi" }, "tenancy": { "allowedNamespaces": { "from": from } } });
             let cluster = serde_json::from_value(json!({ "metadata": metadata, "spec": spec })).unwrap();
             let mut stored = stored_tenant();
-            (stored.config.uid, stored.config.limits.access) = (uid.to_owned(), access);
+            stored.config.uid = uid.to_owned();
+            stored.config.limits.access = access;
             assert_eq!(next_step(&shared, &cluster, &stored).await.unwrap(), expected, "{from} {uid}");
         }
         let frozen = cluster("maintenance: {readOnly: true}, tenancy: {allowedNamespaces: {from: All}}");

@@ -174,7 +174,8 @@ mod tests {
     /// Returns the report of a member that has applied `applied` and knows `member_count` of the three members.
     fn report(ordinal: u64, applied: u64, member_count: usize) -> MemberReport {
         let mut report = fixtures::report(ordinal, Role::Follower);
-        (report.applied_index, report.applied_revision) = (Some(applied), applied);
+        report.applied_index = Some(applied);
+        report.applied_revision = applied;
         report.members.truncate(member_count);
         report
     }

@@ -77,7 +77,8 @@ mod tests {
     #[test]
     fn copy_with_more_moves_is_current_unless_it_is_another_tenant() {
         let mut deleted = row(5, 9, None);
-        (deleted.status.config.uid, deleted.origin.as_mut().unwrap().id) = ("u0".to_owned(), 7);
+        deleted.status.config.uid = "u0".to_owned();
+        deleted.origin.as_mut().unwrap().id = 7;
         for (case, rows, expected) in [
             ("committed", [row(0, 9, Some(1)), row(1, 1, None)], 1),
             ("moved back", [row(2, 1, None), row(1, 9, Some(0))], 0),

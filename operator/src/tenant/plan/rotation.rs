@@ -128,7 +128,8 @@ mod tests {
 
     fn stored(generation: u64, previous: Option<u64>) -> TenantStatus {
         let mut stored = fixtures::stored_tenant();
-        (stored.config.credential_generation, stored.config.previous_credential_issued_at) = (generation, previous);
+        stored.config.credential_generation = generation;
+        stored.config.previous_credential_issued_at = previous;
         stored.credential_issued_at = 77;
         stored
     }
@@ -159,7 +160,8 @@ mod tests {
     /// The operator was down for a long time between the write to the log and the write to the Secret.
     #[test]
     fn the_token_in_the_secret_is_never_revoked_by_time() {
-        let (tenant, second) = (tenant("rotateEvery: 10h", &stored(1, None)), stored(2, Some(5)));
+        let tenant = tenant("rotateEvery: 10h", &stored(1, None));
+        let second = stored(2, Some(5));
         assert_eq!(desired(&tenant, Some(&second), hour(1_000)), ValidTokens::of(&second));
         assert_eq!(
             delivered_status(&tenant, &second, &[], hour(1_000)).previous_valid_until,

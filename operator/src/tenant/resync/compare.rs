@@ -109,13 +109,11 @@ pub async fn resync_cluster(shared: &SharedState, cluster_key: &Key) -> Result<O
     let mut has_changes = requeue_outdated(shared, cluster_key, &cluster, &mut listing);
     for (members, tenants) in &lists {
         for report in tenants {
-            let (copy, name) = (
-                TenantCopy {
-                    shard: members.shard(),
-                    report,
-                },
-                report.status.name.as_str(),
-            );
+            let copy = TenantCopy {
+                shard: members.shard(),
+                report,
+            };
+            let name = report.status.name.as_str();
             let current = listing
                 .copies(name)
                 .iter()
@@ -153,13 +151,17 @@ impl<'a> Listing<'a> {
 
 /// Compares each Tenant with the listing, and marks its copies as claimed. Returns whether any Tenant was requeued.
 fn requeue_outdated(shared: &SharedState, cluster_key: &Key, cluster: &KvCluster, listing: &mut Listing<'_>) -> bool {
-    let (context, paused) = (&shared.context, cluster.spec.maintenance.paused);
-    let (mut stats, mut relocated, mut outdated) = (HashMap::new(), HashSet::new(), Vec::new());
+    let context = &shared.context;
+    let paused = cluster.spec.maintenance.paused;
+    let mut stats = HashMap::new();
+    let mut relocated = HashSet::new();
+    let mut outdated = Vec::new();
     for key in context.caches.tenant_keys(cluster_key, None) {
         let Some(tenant) = &context.caches.tenant(&key).filter(|tenant| !has_only_foreign_finalizers(tenant)) else {
             continue;
         };
-        let (name, is_allowed) = (tenant_name(tenant), shared.consents.is_allowed(cluster, &key.0));
+        let name = tenant_name(tenant);
+        let is_allowed = shared.consents.is_allowed(cluster, &key.0);
         let found = listing.copies(&name).to_vec();
         for copy in &found {
             let stored = &copy.report.status;
@@ -265,14 +267,13 @@ mod tests {
 
     #[test]
     fn only_changed_tenants_are_reconciled() {
-        let (same, other) = (
-            stored_tenant(),
-            TenantStatus {
-                revision: 9,
-                ..stored_tenant()
-            },
-        );
-        let (ready, waiting) = (tenant("True", "Accepted"), tenant("False", "TenantNameTaken"));
+        let same = stored_tenant();
+        let other = TenantStatus {
+            revision: 9,
+            ..stored_tenant()
+        };
+        let ready = tenant("True", "Accepted");
+        let waiting = tenant("False", "TenantNameTaken");
         assert!(!needs_reconcile(&ready, Some(&same), Some(&same)));
         assert!(needs_reconcile(&ready, Some(&other), Some(&other)));
         assert!(needs_reconcile(&ready, None, None), "the members have lost the tenant");

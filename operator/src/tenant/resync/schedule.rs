@@ -60,7 +60,8 @@ pub async fn run(shared: &SharedState, mut changes: UnboundedReceiver<ClusterCha
     let caches = &shared.context.caches;
     // Until the caches have synced, clusters and pods would appear to be missing. Changes stay queued meanwhile.
     caches.wait_for_sync().await;
-    let (mut tick, mut cleanup) = (interval(TICK), interval(ACTIVE_INTERVAL));
+    let mut tick = interval(TICK);
+    let mut cleanup = interval(ACTIVE_INTERVAL);
     let mut filter = ClusterFilter::default();
     let mut scheduler = Scheduler {
         shared,
@@ -185,7 +186,8 @@ mod tests {
 
     #[test]
     fn namespace_with_many_clusters_does_not_starve_others() {
-        let (now, other) = (Instant::now(), ("other".to_owned(), "prod".to_owned()));
+        let now = Instant::now();
+        let other = ("other".to_owned(), "prod".to_owned());
         let periodic = |at| Due { is_periodic: true, at };
         let mut due: HashMap<_, _> = (0..1_000)
             .map(|number| (("apps".to_owned(), number.to_string()), periodic(now)))

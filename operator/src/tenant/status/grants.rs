@@ -202,7 +202,8 @@ mod tests {
         let grants = "{name: a, secretName: a, admin: true}, {name: b, secretName: b, admin: true}, {name: c, secretName: c, admin: true}, \
                       {name: d, oidc: {issuer: corp, claim: sub, value: x}, admin: true}, \
                       {name: e, oidc: {issuer: typo, claim: sub, value: x}, admin: true}, {name: f, serviceAccount: f}";
-        let (tenant, stored) = (tenant("name: acme", &format!("grants: [{grants}]")), stored_with_grants(grants));
+        let tenant = tenant("name: acme", &format!("grants: [{grants}]"));
+        let stored = stored_with_grants(grants);
         let mut secrets = GrantSecrets::default();
         for (name, state) in [
             ("a", CredentialsState::Written),
@@ -245,7 +246,8 @@ mod tests {
     fn grant_expires_at_its_time() {
         let grants =
             "{name: a, serviceAccount: a, admin: true, expiresAt: '1970-01-01T00:01:00Z'}, {name: b, serviceAccount: b, admin: true}";
-        let (tenant, stored) = (tenant("name: acme", &format!("grants: [{grants}]")), stored_with_grants(grants));
+        let tenant = tenant("name: acme", &format!("grants: [{grants}]"));
+        let stored = stored_with_grants(grants);
         let report = report(&tenant, &cluster(""), &stored, &GrantSecrets::default(), &accepted(&tenant));
         assert_eq!(report.problem, None);
         for (second, state, next) in [

@@ -138,16 +138,16 @@ mod tests {
 
     impl Collector for TwoTenants {
         fn encode(&self, encoder: DescriptorEncoder) -> fmt::Result {
-            let (acme, mut odd) = (
-                tenant("name: acme, uid: u1", ""),
-                tenant("name: odd, uid: u2", "eviction: LeastRecentlyUsed"),
-            );
+            let acme = tenant("name: acme, uid: u1", "");
+            let mut odd = tenant("name: odd, uid: u2", "eviction: LeastRecentlyUsed");
             let hibernated = "conditions: [{type: Ready, status: 'False', reason: ClusterHibernated, message: m, \
                               lastTransitionTime: '2026-01-01T00:00:00Z'}]";
             odd.status = serde_yaml::from_str(hibernated).unwrap();
             odd.spec.cluster_ref.name = "a\"} 1\n".to_owned();
-            let (cache, mut stored) = (StatsCache::default(), stored_tenant());
-            (stored.usage.storage, stored.usage.keys) = (12, 3);
+            let cache = StatsCache::default();
+            let mut stored = stored_tenant();
+            stored.usage.storage = 12;
+            stored.usage.keys = 3;
             cache.replace(&cluster_of(&acme), [("u1".to_owned(), TenantStats::of(&stored))].into());
             encode([acme, odd].into_iter().map(Arc::new), &cache, encoder)
         }
@@ -155,7 +155,8 @@ mod tests {
 
     #[test]
     fn only_resynced_tenants_have_usage_metrics() {
-        let (mut registry, mut scraped) = (Registry::default(), String::new());
+        let mut registry = Registry::default();
+        let mut scraped = String::new();
         registry.register_collector(Box::new(TwoTenants));
         text::encode(&mut scraped, &registry).unwrap();
         let scraped = scraped.replace(r#"{namespace="apps",name="acme",cluster="prod"}"#, "");

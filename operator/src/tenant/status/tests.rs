@@ -21,7 +21,8 @@ fn build_status(tenant: &Tenant, report: &StatusReport, now: &Time) -> TenantSta
 fn with_usage(storage: u64, keys: u64) -> api::TenantStatus {
     let mut stored = fixtures::stored_tenant();
     let limits = &mut stored.config.limits;
-    (limits.quota_storage, limits.quota_keys) = (1_000, 10);
+    limits.quota_storage = 1_000;
+    limits.quota_keys = 10;
     stored.usage = Used { storage, keys };
     stored
 }
@@ -146,7 +147,10 @@ fn varying_cluster_errors_do_not_change_status() {
 
 #[test]
 fn usage_is_written_at_most_every_thirty_seconds() {
-    let (start, mut state, mut status, mut writes) = (Instant::now(), ReconcileState::default(), TenantStatus::default(), Vec::new());
+    let start = Instant::now();
+    let mut state = ReconcileState::default();
+    let mut status = TenantStatus::default();
+    let mut writes = Vec::new();
     for second in 0..90 {
         let now = start + Duration::from_secs(second);
         let report = StatusReport {
@@ -157,7 +161,8 @@ fn usage_is_written_at_most_every_thirty_seconds() {
         let requeue = throttle_usage(&status, &mut new, &state, now);
         assert_eq!(requeue.is_some(), new == status, "a throttled update is requeued");
         if new != status {
-            (status, state.usage_written) = (new, Some(now));
+            status = new;
+            state.usage_written = Some(now);
             writes.push(second);
         }
     }

@@ -62,7 +62,9 @@ impl FaultProxy {
     async fn serve(self: Arc<Self>, listener: TcpListener) {
         while let Ok((stream, _)) = listener.accept().await {
             let _ = stream.set_nodelay(true);
-            let (proxy, sender, mut is_down) = (self.clone(), self.crash_points.operator.pid(), self.is_down.subscribe());
+            let proxy = self.clone();
+            let sender = self.crash_points.operator.pid();
+            let mut is_down = self.is_down.subscribe();
             let service = service_fn(move |request| Box::pin(proxy.clone().handle(sender, request)));
             tokio::spawn(async move {
                 tokio::select! {
@@ -79,7 +81,8 @@ impl FaultProxy {
         let body = body.collect().await?.to_bytes();
         head.headers.remove("host");
         let (uri, target) = (head.uri.to_string(), format!("{} {}", head.method, head.uri.path()));
-        let (is_write, is_watch) = (head.method != Method::GET, uri.contains("watch=true"));
+        let is_write = head.method != Method::GET;
+        let is_watch = uri.contains("watch=true");
         // Only lists that fill a cache may be stale. The API guarantees that other reads are consistent, and the operator relies on that
         // before it deletes.
         let fills_cache = !is_watch && uri.contains("limit=") && !uri.contains("continue=") && !uri.contains("/namespaces/");

@@ -52,7 +52,8 @@ impl TestRun<'_> {
         let steps = async {
             self.gate.close().await;
             self.state.send_modify(|state| {
-                (state.is_restoring, state.is_terminating) = (true, true);
+                state.is_restoring = true;
+                state.is_terminating = true;
                 state.are_clients_down = true;
                 state.processes.clear();
                 state.advance();
@@ -126,7 +127,8 @@ impl TestRun<'_> {
     }
 
     async fn restore_object(&self, saved: &SavedObject) -> Result<()> {
-        let (kind, old) = (saved.kind, &saved.object);
+        let kind = saved.kind;
+        let old = &saved.object;
         let may_be_rejected = [ROLE_BINDING, STS].contains(&kind) && old.at("/metadata/labels/kvfleet.dev~1admitted").is_null();
         let created = match self.rest.create(&manifest(saved)).await {
             // The operator has created it already, or will (docs/operations/adoption.md).
@@ -164,7 +166,8 @@ fn is_restored(object: &Value) -> bool {
 /// Returns the object with only the fields that a backup tool keeps.
 fn manifest(SavedObject { kind, object }: &SavedObject) -> Value {
     let mut object = object.clone();
-    (object["apiVersion"], object["kind"]) = (json!(kind.version), json!(kind.name));
+    object["apiVersion"] = json!(kind.version);
+    object["kind"] = json!(kind.name);
     let headless = object["spec"]["clusterIP"] == "None";
     let mut retain = |pointer: &str, is_kept: &dyn Fn(&str) -> bool| {
         if let Some(Value::Object(fields)) = object.pointer_mut(pointer) {

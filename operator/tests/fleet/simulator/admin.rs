@@ -186,7 +186,9 @@ fn initialize(state: &mut SimState, process: &SimProcess, body: &Value) -> Admin
 
 /// Fencing is not simulated: the other members of the old group are blank in every test.
 fn rebuild(state: &mut SimState, process: &SimProcess, body: &Value) -> AdminResult {
-    let (old, new, term) = (state.id_of(process), fastrand::u64(1..), body.number("/term"));
+    let old = state.id_of(process);
+    let new = fastrand::u64(1..);
+    let term = body.number("/term");
     let group = state.groups.get_mut(&process.shard).unwrap();
     if group.term >= term {
         return Ok(Value::Null);
@@ -233,7 +235,8 @@ fn put_tenant(group: &mut SimGroup, name: &str, body: &Value) -> AdminResult {
     if !access.is_null() && !serde_json::from_value::<TenantAccess>(access.clone()).is_ok_and(|access| access.validate().is_ok()) {
         return reject(Code::InvalidBody, "`access` is invalid");
     }
-    let (mut id, mut issued) = (group.revision + 1, json!(Timestamp::now().as_second()));
+    let mut id = group.revision + 1;
+    let mut issued = json!(Timestamp::now().as_second());
     if let Some(stored) = group.tenants.get(name) {
         let old = &stored["config"];
         let is_lower = |field: &&str| config.number(field) < old.number(field);
@@ -298,7 +301,8 @@ fn delete_tenant(state: &mut SimState, shard: u64, name: &str, query: &str) -> A
         group.tenants.remove(name);
         &state.erasable
     } else {
-        (stored["state"], stored["revision"]) = (json!("Released"), json!(group.revision));
+        stored["state"] = json!("Released");
+        stored["revision"] = json!(group.revision);
         &state.deletable
     };
     if !allowed.contains(&uid) {

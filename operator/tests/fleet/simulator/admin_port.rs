@@ -56,7 +56,8 @@ pub fn open(shared: SharedState, crash_points: Arc<CrashPoints>, pod: &Value) ->
 
 impl AdminPort {
     async fn serve(self, listener: TcpListener) {
-        let (mut changes, mut connections) = (self.shared.subscribe(), FuturesUnordered::new());
+        let mut changes = self.shared.subscribe();
+        let mut connections = FuturesUnordered::new();
         while changes.borrow_and_update().processes.contains_key(&self.pod) {
             tokio::select! {
                 accepted = listener.accept() => connections.push(self.serve_connection(accepted.unwrap().0)),
@@ -87,7 +88,8 @@ impl AdminPort {
         let body = body.collect().await?.to_bytes();
         let is_write = head.method != Method::GET;
         let call = async {
-            let (content, mut result) = (serde_json::from_slice(&body).unwrap_or_default(), None);
+            let content = serde_json::from_slice(&body).unwrap_or_default();
+            let mut result = None;
             self.shared.send_if_modified(|state| {
                 let process = state.processes.get(&self.pod).cloned();
                 result = process.map(|process| admin::handle(state, &process, &head, &content));

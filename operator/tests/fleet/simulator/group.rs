@@ -125,7 +125,8 @@ impl SimGroup {
             .voters()
             .filter(|(id, member)| member.running_since.is_some() && Some(*id) != self.leader);
         if let Some((id, _)) = others.max_by_key(|(_, member)| member.caught_up) {
-            (self.leader, self.term) = (Some(id), self.term + 1);
+            self.leader = Some(id);
+            self.term = self.term + 1;
         }
     }
 }

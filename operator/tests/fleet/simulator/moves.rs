@@ -39,7 +39,8 @@ impl SimMoves {
     pub fn step(&mut self, tenants: &mut Tenants, body: &Value) -> Option<Value> {
         let MoveRequest { id, tenant, step } = serde_json::from_value(body.clone()).unwrap();
         let departure = tenants.get(&tenant).map(|row| row["departure"].clone()).unwrap_or_default();
-        let (is_departing, has_left) = (departure["id"] == id, departure["left"].is_object());
+        let is_departing = departure["id"] == id;
+        let has_left = departure["left"].is_object();
         let is_staged = self.stages.get(&tenant).is_some_and(|stage| stage.text("/id") == id);
         match step {
             MoveStep::Begin { to } if departure.is_null() => tenants.get_mut(&tenant)?["departure"] = json!({ "id": id, "to": to }),

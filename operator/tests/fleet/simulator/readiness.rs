@@ -50,7 +50,8 @@ pub fn check_cluster_applied(state: &SimState, cluster: &Value) -> Result<()> {
 }
 
 pub fn check_tenant_applied(state: &SimState, tenant: &Value) -> Result<()> {
-    let (name, spec) = (tenant.name(), &tenant["spec"]);
+    let name = tenant.name();
+    let spec = &tenant["spec"];
     let stored = state.stored_tenant(name);
     ensure!(
         stored["state"] == "Active" && [tenant.uid(), tenant.text("/status/predecessorUid")].contains(&stored.text("/config/uid")),

@@ -134,10 +134,8 @@ async fn recreated_cluster_with_fewer_replicas_starts_a_pod_per_volume() -> Resu
 async fn copy_of_a_claim_is_not_adopted() -> Result<()> {
     let spec = json!({ "storage": { "retention": { "whenDeleted": "Delete" } } });
     let (env, id) = env_with_forming_cluster("1.0.0", spec).await?;
-    let (own, copies) = (
-        ["data-prod-s0-0", "data-prod-s0-1", "data-prod-s0-2"],
-        ["backup-0", "data-prod-s0-2-copy"],
-    );
+    let own = ["data-prod-s0-0", "data-prod-s0-1", "data-prod-s0-2"];
+    let copies = ["backup-0", "data-prod-s0-2-copy"];
     for name in own.iter().chain(&copies) {
         env.create_claim(name, claim_labels(&id)).await?;
     }

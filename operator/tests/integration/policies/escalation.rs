@@ -27,7 +27,8 @@ const DRY_RUN: PostParams = PostParams {
 async fn install_account(env: &TestEnv) -> Result<Client> {
     let (_, mut kube_config) = install_release(env).await?;
     kube_config.default_namespace.clone_from(&env.namespace);
-    let (account, start) = (Client::try_from(kube_config)?, Instant::now());
+    let account = Client::try_from(kube_config)?;
+    let start = Instant::now();
     let secrets: Api<Secret> = Api::default_namespaced(account.clone());
     let jobs: Api<Job> = Api::default_namespaced(account.clone());
     while let Err(error) = secrets.get_opt("any").await.and(jobs.get_opt("any").await) {
@@ -44,7 +45,8 @@ async fn assert_fields_rejected<K: Object>(account: &Client, object: Value, fiel
         let mut changed = object.clone();
         let (parent, field) = path.rsplit_once('/').unwrap();
         changed.pointer_mut(parent).unwrap()[field] = value.clone();
-        let (changed, dry): (K, _) = (from_json(changed), DRY_RUN);
+        let changed: K = from_json(changed);
+        let dry: _ = DRY_RUN;
         assert_rejected(&format!("{path}: {value}"), || api.create(&dry, &changed)).await?;
     }
     api.create(&DRY_RUN, &from_json(object))
@@ -62,7 +64,8 @@ async fn operator_token_cannot_reach_accounts_nodes_or_traffic() -> Result<()> {
     env.create::<Secret>(json!({ "metadata": { "name": "theirs" } })).await?;
     let owned_with = |spec| owned("own-0123456789abcdef", &cluster, spec);
 
-    let (patch, delete) = (PatchParams::default().dry_run(), DeleteParams::default().dry_run());
+    let patch = PatchParams::default().dry_run();
+    let delete = DeleteParams::default().dry_run();
     let adoption = Patch::Merge(json!({ "metadata": owned("theirs", &cluster, Value::Null)["metadata"] }));
     assert_rejected("adopting a foreign Secret", || secrets.patch("theirs", &patch, &adoption)).await?;
     assert_rejected("deleting a foreign Secret", || secrets.delete("theirs", &delete)).await?;
@@ -162,10 +165,8 @@ async fn operator_token_runs_only_unprivileged_backup_workloads() -> Result<()> 
     let env = TestEnv::new("workloads").await?;
     let cluster = env.create_cluster(json!({})).await?;
     let account = install_account(&env).await?;
-    let (deployments, jobs) = (
-        Api::<Deployment>::default_namespaced(account.clone()),
-        Api::<Job>::default_namespaced(account.clone()),
-    );
+    let deployments = Api::<Deployment>::default_namespaced(account.clone());
+    let jobs = Api::<Job>::default_namespaced(account.clone());
 
     let labels = json!({ "app.kubernetes.io/name": "kvbackup", "a": "b" });
     let mut template = json!({ "metadata": { "labels": labels }, "spec": pod_spec() });
@@ -184,7 +185,8 @@ async fn operator_token_runs_only_unprivileged_backup_workloads() -> Result<()> 
     let foreign = |object: &Value| json!({ "metadata": { "name": "theirs", "labels": { "a": "b" } }, "spec": object["spec"] });
     env.create::<Deployment>(foreign(&deployment)).await?;
     env.create::<Job>(foreign(&job)).await?;
-    let (patch, delete) = (PatchParams::default().dry_run(), DeleteParams::default().dry_run());
+    let patch = PatchParams::default().dry_run();
+    let delete = DeleteParams::default().dry_run();
     let adoption =
         Patch::Merge(json!({ "metadata": { "labels": job["metadata"]["labels"], "ownerReferences": job["metadata"]["ownerReferences"] } }));
     assert_rejected("adopting a foreign Deployment", || deployments.patch("theirs", &patch, &adoption)).await?;
@@ -213,7 +215,9 @@ async fn operator_token_runs_only_unprivileged_backup_workloads() -> Result<()> 
     let mut selecting = job.clone();
     selecting["spec"]["manualSelector"] = json!(true);
     selecting["spec"]["selector"] = json!({ "matchLabels": { "a": "b" } });
-    let (selecting, job, dry): (Job, Job, _) = (from_json(selecting), from_json(job), DRY_RUN);
+    let selecting: Job = from_json(selecting);
+    let job: Job = from_json(job);
+    let dry: _ = DRY_RUN;
     assert_rejected("a Job with its own selector", || jobs.create(&dry, &selecting)).await?;
 
     // The Job is admitted above, so only the missing KvCluster rejects it here.

@@ -115,7 +115,8 @@ async fn disabled_objects_are_deleted() -> Result<()> {
     env.wait_for_cluster(ConditionType::DEGRADED, "InvalidSpec", &fragments).await?;
     env.wait_for_deletion::<NetworkPolicy>("prod").await?;
 
-    let (group, name) = ("monitoring.coreos.com", "podmonitors.monitoring.coreos.com");
+    let group = "monitoring.coreos.com";
+    let name = "podmonitors.monitoring.coreos.com";
     let schema = json!({ "openAPIV3Schema": { "type": "object", "x-kubernetes-preserve-unknown-fields": true } });
     let crd = from_json(json!({ "metadata": { "name": name }, "spec": {
         "group": group, "scope": "Namespaced", "names": { "kind": "PodMonitor", "plural": "podmonitors" },

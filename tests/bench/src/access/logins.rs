@@ -19,14 +19,19 @@ const DURATION: Duration = Duration::from_secs(2);
 
 pub(super) fn run(cluster: &Cluster, tenants: &[AdminTenant], rounds: usize) -> Result<()> {
     let resident = || Ok::<_, anyhow::Error>(cluster.usage()?.get(cluster.leader).context("no leader")?.resident);
-    let (mut statuses, mut growth) = (BTreeMap::new(), 0);
+    let mut statuses = BTreeMap::new();
+    let mut growth = 0;
     for operation in [Operation::Gets, Operation::Puts] {
-        let (load, callers) = (load_of(cluster, operation, 4, DURATION), Callers::default());
+        let load = load_of(cluster, operation, 4, DURATION);
+        let callers = Callers::default();
         let flooded = || {
-            let (before, is_done, port) = (resident()?, AtomicBool::new(false), cluster.address.port());
+            let before = resident()?;
+            let is_done = AtomicBool::new(false);
+            let port = cluster.address.port();
             thread::scope(|scope| {
                 let flood = scope.spawn(|| flood(port, tenants, &is_done));
-                let (stats, during) = (measure(&load, &callers), resident());
+                let stats = measure(&load, &callers);
+                let during = resident();
                 is_done.store(true, Ordering::Relaxed);
                 for status in flood.join().unwrap_or_default() {
                     *statuses.entry(status).or_insert(0) += 1;
@@ -59,7 +64,8 @@ pub(super) fn run(cluster: &Cluster, tenants: &[AdminTenant], rounds: usize) -> 
 /// Starts logins at a fixed rate until `is_done`, each on its own thread and connection. Returns their statuses once all have ended.
 fn flood(port: u16, tenants: &[AdminTenant], is_done: &AtomicBool) -> Vec<String> {
     thread::scope(|scope| {
-        let (started, mut attempts) = (Instant::now(), Vec::new());
+        let started = Instant::now();
+        let mut attempts = Vec::new();
         for (number, tenant) in (0..).zip(tenants.iter().cycle()) {
             thread::sleep((Duration::from_secs(1) * number / RATE).saturating_sub(started.elapsed()));
             if is_done.load(Ordering::Relaxed) {

@@ -23,7 +23,8 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Creates a token that may read and write the benchmark's keys, and returns its id and its text. Waits out the rate limit.
 fn create(port: u16, tenant: &AdminTenant) -> Result<(String, String)> {
-    let (request, started) = (format!("POST /api/v1/tenants/{}/tokens", tenant.name), Instant::now());
+    let request = format!("POST /api/v1/tenants/{}/tokens", tenant.name);
+    let started = Instant::now();
     loop {
         match call(
             port,
@@ -88,7 +89,8 @@ pub(super) fn reads(cluster: &Cluster, tenants: &[AdminTenant], rounds: usize) -
                 ..Callers::default()
             }
         };
-        let (own, issued) = (callers(|tenant, _| &tenant.own), callers(|_, issued| issued));
+        let own = callers(|tenant, _| &tenant.own);
+        let issued = callers(|_, issued| issued);
         // The first use of a token verifies its signature and reads its row.
         measure(&super::load_of(cluster, operation, CONNECTIONS, Duration::from_secs(3)), &issued)?;
         compare_rates("10,000 tokens relative to own tokens", cluster, operation, &own, &issued, rounds)?;
@@ -98,7 +100,8 @@ pub(super) fn reads(cluster: &Cluster, tenants: &[AdminTenant], rounds: usize) -
 
 /// Measures from sending the revocation until local reads with the token fail on every member.
 pub(super) fn revocation(cluster: &Cluster, tenants: &[AdminTenant]) -> Result<()> {
-    let (ports, mut delays) = (cluster.data_ports.clone(), Vec::new());
+    let ports = cluster.data_ports.clone();
+    let mut delays = Vec::new();
     for tenant in tenants.iter().cycle().take(REVOCATIONS) {
         let (id, token) = create(cluster.address.port(), tenant)?;
         let base = format!("/api/v1/tenants/{}", tenant.name);

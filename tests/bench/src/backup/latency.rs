@@ -32,11 +32,13 @@ pub(super) fn run(cluster: &mut Cluster, kvbackup: &Kvbackup, rounds: usize) -> 
 }
 
 fn compare(label: &str, cluster: &mut Cluster, rounds: usize, max_steps: usize, start: impl Fn(usize) -> Result<Run>) -> Result<()> {
-    let (mut pairs, token) = (Vec::new(), kvfleet::token(cluster, OTHER)?);
+    let mut pairs = Vec::new();
+    let token = kvfleet::token(cluster, OTHER)?;
     for round in 0..rounds {
         cluster.wait_idle()?;
         cluster.refresh_leader()?;
-        let (name, token) = (OTHER, token.as_str());
+        let name = OTHER;
+        let token = token.as_str();
         let load = Load {
             address: cluster.address,
             template: Template::kvfleet(Operation::Puts, &TenantAuth { name, token }, 1_000),

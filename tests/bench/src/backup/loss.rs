@@ -23,7 +23,8 @@ const CLOCK_KEYS: [&str; 2] = ["a-clock", "z-clock"];
 
 pub(super) fn run(launcher: &Launcher, options: &BackupOptions) -> Result<()> {
     for interval in [5_u32, 1] {
-        let (mut losses, mut lowest_rate) = (Vec::new(), f64::INFINITY);
+        let mut losses = Vec::new();
+        let mut lowest_rate = f64::INFINITY;
         for round in 0..options.rounds {
             // The kills are spread evenly over one interval.
             let seconds = 2.0 + f64::from(interval) * (1.0 + round as f64 / options.rounds as f64);
@@ -52,7 +53,8 @@ fn kill_after(launcher: &Launcher, options: &BackupOptions, interval: u32, durat
             duration,
         },
     };
-    let (started, mut acknowledged_ms) = (Instant::now(), 0);
+    let started = Instant::now();
+    let mut acknowledged_ms = 0;
     let writer = thread::spawn(move || load::run(&load, || Ok(())));
     while !writer.is_finished() {
         let now_ms = u64::try_from(started.elapsed().as_millis())?;

@@ -79,7 +79,8 @@ pub(super) fn measure(store: &Store, part: Part, records: usize, read_ms: u64, o
         Part::Overwrites => (store.batches(), KeyPattern::Existing, options.writers, LARGE_BATCH_SIZE),
         Part::Gets => (store.cluster.template(Operation::Gets, 1), KeyPattern::Existing, options.readers, 1),
     };
-    let (address, template) = (store.cluster.address, template.with_keys(pattern, records));
+    let address = store.cluster.address;
+    let template = template.with_keys(pattern, records);
     let run = |duration| {
         let load = Load {
             address,

@@ -22,7 +22,8 @@ pub(super) struct SlowReads {
 impl SlowReads {
     /// Compiles the library into `directory`. Reads are not delayed at first.
     pub fn build(directory: &Path) -> Result<Self> {
-        let (source, library) = (directory.join("slow_reads.c"), directory.join("slow_reads.so"));
+        let source = directory.join("slow_reads.c");
+        let library = directory.join("slow_reads.so");
         fs::write(&source, include_str!("slow_reads.c"))?;
         files::run(Command::new("cc").args(["-O2", "-shared", "-fPIC", "-o"]).args([&library, &source]))?;
         // On a disk, an update of a counter could wait for the file system's journal.

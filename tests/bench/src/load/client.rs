@@ -40,7 +40,8 @@ pub enum Client {
 impl Client {
     /// Opens a new connection, and retries for up to ten seconds.
     pub async fn connect(address: SocketAddr, tls: Option<Arc<ClientConfig>>, template: &Template) -> Result<Client> {
-        let (mut stream, protocol) = (connect(address, tls).await?, template.protocol);
+        let mut stream = connect(address, tls).await?;
+        let protocol = template.protocol;
         if let Protocol::Grpc { uri } = protocol {
             return Ok(Client::Grpc(Box::new(Channel::open(stream, uri).await?)));
         }

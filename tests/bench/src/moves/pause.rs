@@ -33,7 +33,8 @@ struct Pause {
 
 pub(super) fn of_moves(testbed: &Testbed, rate: u32, moves: u32) -> Result<()> {
     testbed.each_key(TENANT, 0, Operation::Puts, RECORDS)?;
-    let (mut pauses, mut baseline) = (Vec::new(), Vec::new());
+    let mut pauses = Vec::new();
+    let mut baseline = Vec::new();
     for number in 1..=moves {
         baseline.push(measure(testbed, rate, || Ok(()))?.0);
         pauses.push(measure(testbed, rate, || testbed.mover(number % 2)?.finish())?.0);
@@ -65,7 +66,8 @@ pub(super) fn of_kills(testbed: &Testbed, rate: u32, kills: u32) -> Result<()> {
         testbed.mover(to)?.finish()?;
     }
     ensure!(!pauses.is_empty(), "every kill was too late: raise --rounds");
-    let (kills, summary) = (pauses.len(), summary(&pauses));
+    let kills = pauses.len();
+    let summary = summary(&pauses);
     println!("pause after {kills} kills of the mover during a freeze: {summary} (target: maximum of 5,000 ms)");
     Ok(())
 }
@@ -80,14 +82,17 @@ fn summary(pauses: &[Pause]) -> String {
 
 /// Runs `action` under load, and waits until every write that was due has been acknowledged.
 fn measure<T>(testbed: &Testbed, rate: u32, action: impl FnOnce() -> Result<T>) -> Result<(Pause, T)> {
-    let (template, mut clients) = (testbed.template(TENANT, Operation::Puts, RECORDS)?, Vec::new());
+    let template = testbed.template(TENANT, Operation::Puts, RECORDS)?;
+    let mut clients = Vec::new();
     for member in testbed.shards.cluster.members.iter().cycle().take(CONNECTIONS as usize) {
         let client = testbed
             .runtime
             .block_on(Client::connect(member.address(Port::Data), None, &template))?;
         clients.push((client, template.clone()));
     }
-    let (started, interval, end) = (Instant::now(), Duration::from_secs(1) / rate, Arc::new(OnceLock::new()));
+    let started = Instant::now();
+    let interval = Duration::from_secs(1) / rate;
+    let end = Arc::new(OnceLock::new());
     let mut writers = Vec::new();
     for (first, (client, template)) in (0..).zip(clients) {
         let end = Arc::clone(&end);
@@ -108,7 +113,8 @@ fn measure<T>(testbed: &Testbed, rate: u32, action: impl FnOnce() -> Result<T>) 
 }
 
 async fn write(mut client: Client, mut template: Template, schedule: impl Iterator<Item = Instant>) -> Result<Pause> {
-    let (mut pause, mut rng) = (Pause::default(), fastrand::Rng::new());
+    let mut pause = Pause::default();
+    let mut rng = fastrand::Rng::new();
     for due in schedule {
         tokio::time::sleep_until(due.into()).await;
         let request = template.fill(rng.usize(..RECORDS), &mut rng);

@@ -231,7 +231,8 @@ impl Run<'_> {
             tenants.iter().for_each(BusyTenant::end_measurement);
             eprintln!("{WEIGHTS}, {}: {}", load.name, self.testbed.describe_usage(&meter));
             let [low, high] = tenants.map(BusyTenant::join);
-            let (low, high) = (low?, high?);
+            let low = low?;
+            let high = high?;
             let mut incidents = Incidents::default();
             incidents.add_errors("lower weight", &low.errors);
             incidents.add_errors("higher weight", &high.errors);

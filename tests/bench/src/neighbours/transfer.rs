@@ -28,7 +28,8 @@ pub(super) fn run(cluster: &mut Cluster, options: &NeighbourOptions) -> Result<(
     workload::fill(cluster, options.records)?;
     cluster.wait_idle()?;
     let file = cluster.directory.path().join("export.ndjson");
-    let (acme, other) = (cluster.token.clone(), token(cluster, OTHER)?);
+    let acme = cluster.token.clone();
+    let other = token(cluster, OTHER)?;
     let address = cluster.address;
     let connect = || TcpStream::connect(address).context("cannot connect to the leader");
     timed("export", options, &cluster.members, || export(connect()?, &acme, &file))?;
@@ -42,7 +43,9 @@ pub(super) fn run(cluster: &mut Cluster, options: &NeighbourOptions) -> Result<(
 /// Runs `work`, and prints its duration and the peak memory growth of any member.
 fn timed(label: &str, options: &NeighbourOptions, members: &[Process], work: impl FnOnce() -> Result<u64>) -> Result<()> {
     let resident = || -> Result<Vec<u64>> { members.iter().map(|member| Ok(member.usage()?.resident)).collect() };
-    let (before, started, finished) = (resident()?, Instant::now(), AtomicBool::new(false));
+    let before = resident()?;
+    let started = Instant::now();
+    let finished = AtomicBool::new(false);
     let (bytes, peak) = thread::scope(|scope| {
         let poller = scope.spawn(|| -> Result<u64> {
             let mut peak = 0;

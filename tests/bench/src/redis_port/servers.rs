@@ -79,18 +79,18 @@ pub fn compare(launcher: &Launcher, rounds: u32, duration: Duration, filter: &st
         "--load must be a part of one of {:?}",
         LOADS.map(|load| load.title())
     );
-    let (mut flat, mut paged) = (
-        Server::kvfleet(launcher, None)?,
-        Server::kvfleet(launcher, Some("--redis-page-above=16Ki"))?,
-    );
-    let (mut redis, mut kvrocks) = (Server::redis(launcher)?, Server::kvrocks(launcher)?);
+    let mut flat = Server::kvfleet(launcher, None)?;
+    let mut paged = Server::kvfleet(launcher, Some("--redis-page-above=16Ki"))?;
+    let mut redis = Server::redis(launcher)?;
+    let mut kvrocks = Server::kvrocks(launcher)?;
     let mut lines = Vec::new();
     for load in loads {
         let servers = [if load.has_page_above { &mut paged } else { &mut flat }, &mut redis, &mut kvrocks];
         let mut runs = servers.map(|server| (server, Vec::new()));
         for _ in 0..rounds {
             for (server, rates) in &mut runs {
-                let (options, command) = (server.options(), load.prepare(server)?);
+                let options = server.options();
+                let command = load.prepare(server)?;
                 let run = |requests| load.run(&options, &command, requests).with_context(|| load.title());
                 // A short run warms the server up, and gives the number of requests for the duration.
                 let estimate = rates

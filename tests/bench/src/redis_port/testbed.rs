@@ -128,7 +128,8 @@ impl Testbed {
     pub fn measure(&mut self, case: Case) -> Result<Sample> {
         self.kvfleet.refresh_leader()?;
         let redis = self.redis.as_ref().filter(|_| case.runs_on_redis());
-        let (cluster, keys) = (redis.unwrap_or(&self.kvfleet), self.keys);
+        let cluster = redis.unwrap_or(&self.kvfleet);
+        let keys = self.keys;
         let baseline = |template| self.load(cluster.address, template, CLIENTS);
         let pipeline = |words: &[&[u8]], commands| Template::redis_pipelines(&[words], commands, keys);
         let load = match case {

@@ -46,7 +46,8 @@ impl TenantAuth<'_> {
     }
 
     fn batch(&self, width: usize, puts: usize) -> Request {
-        let (before_key, before_value) = (r#"{"op":"put","key":""#, r#"","value_base64":""#);
+        let before_key = r#"{"op":"put","key":""#;
+        let before_value = r#"","value_base64":""#;
         let (body, slots) = batch_body(r#"{"ops":["#, before_key, before_value, r#""}"#, "]}", (KEY_BYTES, width), puts);
         let TenantAuth { name, token } = self;
         let head = format!(
@@ -66,7 +67,8 @@ fn push_body(elements: usize) -> String {
 impl Template {
     /// Builds a template for kvfleet's REST API.
     pub fn kvfleet(operation: Operation, tenant: &TenantAuth<'_>, keys: usize) -> Template {
-        let (octets, value) = ("application/octet-stream", "v".repeat(VALUE_BYTES));
+        let octets = "application/octet-stream";
+        let value = "v".repeat(VALUE_BYTES);
         let read = |query| tenant.request(("GET", "keys", query), "", "", false);
         let write = |method, query| tenant.request((method, "keys", query), octets, &value, true);
         let mut values = StringTable::new(random_values());

@@ -29,7 +29,8 @@ async fn main() -> Result<()> {
     let arguments = Arguments::parse();
     let client = Client::new(&arguments.endpoint, &arguments.token)?.with_retries(std::time::Duration::from_secs(90));
     if let Command::Put { key, content_type } = arguments.command {
-        let (mut value, content_type) = (Vec::new(), Some(content_type));
+        let mut value = Vec::new();
+        let content_type = Some(content_type);
         io::stdin().read_to_end(&mut value)?;
         client
             .put(
@@ -43,7 +44,8 @@ async fn main() -> Result<()> {
             .await?;
         return Ok(());
     }
-    let (mut options, mut output) = (ScanOptions::default(), io::BufWriter::new(io::stdout()));
+    let mut options = ScanOptions::default();
+    let mut output = io::BufWriter::new(io::stdout());
     loop {
         let page = client.scan(&options).await?;
         for record in page.items {

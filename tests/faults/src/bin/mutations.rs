@@ -41,7 +41,8 @@ fn main() -> Result<ExitCode> {
     let is_selected = |mutant: &&Mutant| names.is_empty() || names.iter().any(|name| mutant.name.contains(name));
     let selected: Vec<_> = all.iter().filter(is_selected).collect();
     let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from);
-    let (directory, caught) = (path::absolute(target.join("mutations"))?, AtomicUsize::new(0));
+    let directory = path::absolute(target.join("mutations"))?;
+    let caught = AtomicUsize::new(0);
     println!("building in {}", directory.display());
     run::run(&root, &directory, &all, &selected, |mutant, result| match result {
         Ok(failure) => {

@@ -205,14 +205,16 @@ impl Load {
     /// no fault can explain.
     pub async fn wait_for(&mut self, count: u64) -> Result<()> {
         let target = self.completed() + count;
-        let (mut since, mut last) = (Instant::now(), self.completed());
+        let mut since = Instant::now();
+        let mut last = self.completed();
         while self.completed() < target {
             if let Some(ended) = self.clients.iter().position(JoinHandle::is_finished) {
                 self.clients.swap_remove(ended).await??;
             }
             let completed = self.completed();
             if completed > last && !crate::time_limit::is_enforced() {
-                (since, last) = (Instant::now(), completed);
+                since = Instant::now();
+                last = completed;
             }
             anyhow::ensure!(
                 since.elapsed() < PROGRESS_TIMEOUT,

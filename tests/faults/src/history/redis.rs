@@ -119,7 +119,8 @@ impl RedisClients {
 
     /// The timeout also requires progress of the REST clients, so that it is longer on a busy machine.
     async fn wait_until(&self, load: &mut Load, condition: impl Fn(&Successes) -> bool) -> Result<()> {
-        let (started, limit) = (Instant::now(), load.completed() + MIN_REST_OPERATIONS);
+        let started = Instant::now();
+        let limit = load.completed() + MIN_REST_OPERATIONS;
         while !condition(&self.snapshot()) {
             ensure!(
                 started.elapsed() < wait::TIMEOUT || load.completed() < limit,
@@ -181,7 +182,8 @@ impl Worker {
     async fn execute(&mut self, action: Action) -> Result<OpResult> {
         let key = &self.shared.key(KeyMode::Shared, self.id, &mut self.rng);
         self.last_value += 1;
-        let (value, text) = (self.last_value, &self.last_value.to_string());
+        let value = self.last_value;
+        let text = &self.last_value.to_string();
         match action {
             Action::Get => self.call(key, Request::Get, &["GET", key]).await,
             Action::Mget => self.mget(key).await,
@@ -218,7 +220,8 @@ impl Worker {
             OpResult::Absent => (Condition::Absent, String::new()),
             _ => return Ok(OpResult::NotApplied),
         };
-        let (request, text) = (Request::Put(value, condition), value.to_string());
+        let request = Request::Put(value, condition);
+        let text = value.to_string();
         if action == Action::Script {
             return self
                 .call(key, request, &["EVAL", COMPARE_AND_SET, "1", key, &expected, &text])

@@ -27,7 +27,8 @@ pub fn sync_tree(root: &Path, to: &Path, changed: &BTreeMap<PathBuf, String>) ->
         .map(PathBuf::from)
         .collect();
     for name in &names {
-        let (from, to) = (root.join(name), to.join(name));
+        let from = root.join(name);
+        let to = to.join(name);
         let bytes = match changed.get(name) {
             Some(text) => text.clone().into_bytes(),
             None => fs::read(&from)?,

@@ -125,7 +125,8 @@ pub fn load_all(directory: &Path, root: &Path) -> Result<Vec<Mutant>> {
         let path = file?.path();
         for (index, document) in serde_yaml::Deserializer::from_str(&fs::read_to_string(&path)?).enumerate() {
             let mutant = Mutant::parse(document).with_context(|| format!("{}, document {}", path.display(), index + 1))?;
-            let (name, source) = (&mutant.name, root.join(&mutant.file));
+            let name = &mutant.name;
+            let source = root.join(&mutant.file);
             mutant.apply(&fs::read_to_string(&source).with_context(|| format!("{name}: cannot read {}", source.display()))?)?;
             if let Some(first) = mutants.insert(name.clone(), mutant) {
                 bail!("two mutants have the name {}: rename one", first.name);

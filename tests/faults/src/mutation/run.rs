@@ -51,7 +51,8 @@ pub fn run(
         fs::remove_dir_all(&sandbox.active)?;
     }
     fs::create_dir_all(&sandbox.active)?;
-    let (mut switched, mut separate) = (BTreeMap::new(), Vec::new());
+    let mut switched = BTreeMap::new();
+    let mut separate = Vec::new();
     for file in all.iter().map(|mutant| &mutant.file).collect::<BTreeSet<_>>() {
         let mutants: Vec<_> = all.iter().filter(|mutant| mutant.file == *file).collect();
         let source = fs::read_to_string(root.join(file))?;

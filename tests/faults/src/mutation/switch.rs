@@ -11,9 +11,12 @@ pub const VARIABLE: &str = "KVFLEET_MUTANT";
 
 /// Returns `source` with a switch for each mutant, and the mutants that need their own build. The switches look for files in `active`.
 pub fn insert<'a>(source: &str, mutants: &[&'a Mutant], active: &Path) -> Result<(String, Vec<&'a Mutant>)> {
-    let (bodies, mut branches, mut separate) = (bodies(source), BTreeMap::<_, String>::new(), Vec::new());
+    let bodies = bodies(source);
+    let mut branches = BTreeMap::<_, String>::new();
+    let mut separate = Vec::new();
     for &mutant in mutants {
-        let (mutated, name) = (mutant.apply(source)?, &mutant.name);
+        let mutated = mutant.apply(source)?;
+        let name = &mutant.name;
         let changed = bodies.iter().find_map(|body| {
             let text = mutated.strip_prefix(&source[..body.start])?.strip_suffix(&source[body.end..])?;
             Some((body, text))
@@ -38,7 +41,8 @@ pub fn insert<'a>(source: &str, mutants: &[&'a Mutant], active: &Path) -> Result
 /// Finds the bodies of the outermost functions by the indentation that rustfmt gives them. Leaves out `const` functions, which cannot read
 /// a switch, and those that return `impl Trait`, whose copies would have different types.
 fn bodies(source: &str) -> Vec<Range<usize>> {
-    let (mut bodies, mut offset) = (Vec::<Range<usize>>::new(), 0);
+    let mut bodies = Vec::<Range<usize>>::new();
+    let mut offset = 0;
     for line in source.split_inclusive('\n') {
         let start = offset;
         offset += line.len();

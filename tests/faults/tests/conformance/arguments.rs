@@ -27,7 +27,8 @@ impl StepArgs {
     }
 
     pub fn permissions(&mut self) -> Option<Permissions> {
-        let (admin, rules) = (self.take("admin"), self.take("rules"));
+        let admin = self.take("admin");
+        let rules = self.take("rules");
         (admin.is_some() || rules.is_some()).then(|| Permissions::new(admin.unwrap_or_default(), rules.unwrap_or_default()))
     }
 
@@ -138,7 +139,8 @@ impl StepArgs {
     }
 
     pub fn patch(&mut self) -> Patch {
-        let (merge, steps) = (self.0.remove("merge"), self.0.remove("steps"));
+        let merge = self.0.remove("merge");
+        let steps = self.0.remove("steps");
         match (merge, steps, self.0.contains_key("value")) {
             (None, None, false) => Patch::Keep,
             (None, None, true) => Patch::Value(self.bytes().into()),

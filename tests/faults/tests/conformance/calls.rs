@@ -16,23 +16,32 @@ use crate::{
 pub async fn call(client: &Client, name: &str, args: &mut StepArgs) -> Result<Json> {
     Ok(match name {
         "put" => {
-            let (key, value, options) = (args.key(), args.bytes(), args.options());
+            let key = args.key();
+            let value = args.bytes();
+            let options = args.options();
             written_json(client.put(&key, value, &options).await?)
         }
         "create" => {
-            let (key, value, options) = (args.key(), args.value().context("a value")?, args.options());
+            let key = args.key();
+            let value = args.value().context("a value")?;
+            let options = args.options();
             written_json(client.create(&key, value, &options).await?)
         }
         "update" => {
-            let (key, value, options) = (args.key(), args.bytes(), args.options());
+            let key = args.key();
+            let value = args.bytes();
+            let options = args.options();
             patched_json(&client.update(&key, value, &options).await?)
         }
         "patch" => {
-            let (key, patch, options) = (args.key(), args.patch(), args.options());
+            let key = args.key();
+            let patch = args.patch();
+            let options = args.options();
             patched_json(&client.patch(&key, &patch, &options).await?)
         }
         "get" => {
-            let (key, options) = (args.key(), args.read());
+            let key = args.key();
+            let options = args.read();
             let item = client.get_with(&key, &options).await?;
             item.map_or(Json::Null, |item| {
                 let staleness = item.staleness.map(|age| age.as_secs_f64());
@@ -40,11 +49,14 @@ pub async fn call(client: &Client, name: &str, args: &mut StepArgs) -> Result<Js
             })
         }
         "delete" => {
-            let (key, timestamp, ack) = (args.key(), args.take("timestamp"), args.ack());
+            let key = args.key();
+            let timestamp = args.take("timestamp");
+            let ack = args.ack();
             client.delete_with(&key, DeleteOptions { timestamp, ack }).await?.into()
         }
         "add" => {
-            let (key, amount) = (args.key(), args.take("amount").context("an amount")?);
+            let key = args.key();
+            let amount = args.take("amount").context("an amount")?;
             let options = AddOptions {
                 min: args.take("min"),
                 max: args.take("max"),
@@ -57,12 +69,14 @@ pub async fn call(client: &Client, name: &str, args: &mut StepArgs) -> Result<Js
             json!({"value": counted.value, "revision": counted.revision})
         }
         "push" => {
-            let (key, values) = (args.key(), args.take::<Vec<String>>("values").context("values")?);
+            let key = args.key();
+            let values = args.take::<Vec<String>>("values").context("values")?;
             let values: Vec<_> = values.iter().map(String::as_str).collect();
             list_json(&client.push_with(&key, &values, &args.list()).await?)
         }
         "pop" => {
-            let (key, count) = (args.key(), args.take("count").unwrap_or(1));
+            let key = args.key();
+            let count = args.take("count").unwrap_or(1);
             list_json(&client.pop_with(&key, count, &args.list()).await?)
         }
         "delete_range" => delete_range(client, args).await?,
@@ -72,7 +86,8 @@ pub async fn call(client: &Client, name: &str, args: &mut StepArgs) -> Result<Js
         }
         "changes" => changes(client, args).await?,
         "get_many" => {
-            let (keys, options) = (args.take::<Vec<String>>("keys").context("keys")?, args.read());
+            let keys = args.take::<Vec<String>>("keys").context("keys")?;
+            let options = args.read();
             let result = client.get_many(&keys, &options).await?;
             json!({"items": records(&result.items), "left": result.left, "revision": result.revision})
         }
@@ -84,7 +99,9 @@ pub async fn call(client: &Client, name: &str, args: &mut StepArgs) -> Result<Js
         "batch" => json!(client.batch(&args.operations("operations")).await?),
         "batch_of_each" => json!(client.batch_non_atomic(&args.operations("operations")).await?),
         "transaction" => {
-            let (checks, then, otherwise) = (args.checks(), args.operations("then"), args.operations("otherwise"));
+            let checks = args.checks();
+            let then = args.operations("then");
+            let otherwise = args.operations("otherwise");
             json!(client.transaction(&Transaction { checks, then, otherwise }).await?)
         }
         "export_records" => {

@@ -40,7 +40,8 @@ fn tour_runs_and_a_read_with_retries_survives_a_restart() {
         client.put("a", "1", &plain).await?;
         let first = client.patch("a", &Patch::Keep, &PutOptions { ttl, ..plain.clone() }).await?;
         let second = client.patch("a", &Patch::Value("2".into()), &plain).await?;
-        let (before, after) = (first.record.unwrap(), second.record.unwrap());
+        let before = first.record.unwrap();
+        let after = second.record.unwrap();
         ensure!(before.expires_at.is_some() && after.expires_at == before.expires_at && after.revision == second.revision);
 
         member.cluster.member(0).kill()?;
@@ -108,7 +109,8 @@ fn feeds_over_tls_lose_and_repeat_nothing_across_20_renewals() {
     harness::run(async {
         let member = Member::start(Route::Direct)?;
         let admin = member.client_as("team", &json!({"grant": "admin"}), &Sessions::new()).await?;
-        let (ca, token_file) = (member.cluster.path("certs/data-ca.crt"), member.cluster.path("token"));
+        let ca = member.cluster.path("certs/data-ca.crt");
+        let token_file = member.cluster.path("token");
         fs::write(member.cluster.path("certs/access.json"), r#"{"tls": "Optional"}"#)?;
         let endpoint = member.endpoint("team").replace("http:", "https:");
         let rotate = async || -> Result<String> {
@@ -125,13 +127,11 @@ fn feeds_over_tls_lose_and_repeat_nothing_across_20_renewals() {
         let since = Some(admin.put("start", "", &PutOptions::default()).await?.revision);
         let (sender, mut seen) = tokio::sync::mpsc::channel(64);
         for client in [&from_file, &session] {
-            let (mut feed, sender) = (
-                client.changes(ChangesOptions {
-                    since,
-                    ..ChangesOptions::default()
-                }),
-                sender.clone(),
-            );
+            let mut feed = client.changes(ChangesOptions {
+                since,
+                ..ChangesOptions::default()
+            });
+            let sender = sender.clone();
             tokio::spawn(async move { while sender.send(feed.next().await).await.is_ok() {} });
         }
         for round in 0..=20 {

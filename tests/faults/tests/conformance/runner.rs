@@ -137,7 +137,8 @@ impl Member {
         let tenant = scenario["tenant"].as_str().unwrap_or("acme");
         let client = self.client(tenant).await?.with_retries(TIMEOUT);
         clear(&client).await?;
-        let (mut variables, mut sessions) = (BTreeMap::new(), Sessions::new());
+        let mut variables = BTreeMap::new();
+        let mut sessions = Sessions::new();
         for (number, step) in scenario["steps"].as_array().context("steps")?.iter().enumerate() {
             let step = substitute(step, &variables);
             let deadline = Instant::now() + Duration::from_secs(step["within"].as_u64().unwrap_or(0));

@@ -99,7 +99,8 @@ fn careless_tenant_exhausts_neither_memory_nor_connections() {
     };
     harness::on_cluster_exclusive(spec, async |cluster| {
         cluster.tenant_client("quiet", 0, TIMEOUT).await?;
-        let (leader, token) = (cluster.leader().await?, cluster.group.token("quiet")?);
+        let leader = cluster.leader().await?;
+        let token = cluster.group.token("quiet")?;
         let members = [leader, (leader + 1) % 3].map(|index| SocketAddr::new(cluster.address(index, Port::Data).ip(), 6379));
         let mut idle = Connection::pool(members[0], &token, 10).await?;
         idle.extend(Connection::pool(members[1], &token, 10).await?);
@@ -108,7 +109,8 @@ fn careless_tenant_exhausts_neither_memory_nor_connections() {
         let mut rest = Connection::open(cluster.address(leader, Port::Data)).await?;
         rest.put(&token).await?;
 
-        let (careless, peak) = (cluster.group.token(TENANT)?, Cell::new(0));
+        let careless = cluster.group.token(TENANT)?;
+        let peak = Cell::new(0);
         let loads = async {
             let _leaked = Connection::pool(members[0], &careless, 9_000).await?;
             rest.put(&token).await.context("the quiet tenant's idle HTTP connection")?;

@@ -73,10 +73,8 @@ fn increments_apply_once_and_batches_are_atomic() {
             increments.extend(client.await??);
         }
         increments.sort_unstable();
-        let (total, tries) = (
-            i64::try_from(increments.len())?,
-            increments.iter().map(|(_, tries)| tries).sum::<u64>(),
-        );
+        let total = i64::try_from(increments.len())?;
+        let tries = increments.iter().map(|(_, tries)| tries).sum::<u64>();
         ensure!(
             increments.iter().map(|(value, _)| *value).eq(1..=total),
             "{total} idempotent increments did not return consecutive values from 1: {increments:?}"

@@ -61,7 +61,8 @@ fn member_frees_deleted_files_and_holds_none_when_space_is_low() {
             .await?;
         }
         let segment = File::open(wait_for_held("history").await?)?;
-        let (admin, port) = (cluster.group.admin()?, cluster.admin_port(0));
+        let admin = cluster.group.admin()?;
+        let port = cluster.admin_port(0);
         admin.delete_tenant(port, "doomed", "standalone", DeleteMode::Delete).await?;
         wait_for_none_held("history").await?;
         ensure!(segment.metadata()?.len() == 0, "the segment was closed without being truncated");

@@ -91,7 +91,8 @@ fn run_deletion(scenario: Scenario) {
         writers.slowest.store(0, Ordering::Relaxed);
         let leader = cluster.leader().await?;
         let deleted = Instant::now();
-        let (admin, port) = (cluster.group.admin()?, cluster.admin_port(leader));
+        let admin = cluster.group.admin()?;
+        let port = cluster.admin_port(leader);
         admin.delete_tenant(port, "doomed", "standalone", DeleteMode::Delete).await?;
         // The members reap the rows during these writes, 500 per step. The leader's log stops growing when they are done.
         writers.progress.wait_for(1_000).await?;
@@ -148,7 +149,8 @@ async fn wait_for_freed_space(cluster: &mut FaultCluster, scenario: Scenario) ->
 /// Waits until the log has not grown for a second, which means that the deletion is complete.
 async fn wait_for_idle_log(cluster: &FaultCluster, member: usize) -> Result<()> {
     let started = Instant::now();
-    let (mut last, mut since) = (0, Instant::now());
+    let mut last = 0;
+    let mut since = Instant::now();
     while since.elapsed() < Duration::from_secs(1) {
         ensure!(
             started.elapsed() < TIMEOUT,
@@ -157,7 +159,8 @@ async fn wait_for_idle_log(cluster: &FaultCluster, member: usize) -> Result<()> 
         tokio::time::sleep(Duration::from_millis(50)).await;
         let now = cluster.metrics(member).await.map_or(0, |metrics| metrics.last_log_index);
         if now != last {
-            (last, since) = (now, Instant::now());
+            last = now;
+            since = Instant::now();
         }
     }
     Ok(())
@@ -197,11 +200,13 @@ impl Writers {
         let mut writers = Writers::default();
         for number in 0..WRITERS {
             let client = cluster.client(number % cluster.size(), Duration::from_secs(30))?;
-            let (progress, slowest) = (Arc::clone(&writers.progress), Arc::clone(&writers.slowest));
+            let progress = Arc::clone(&writers.progress);
+            let slowest = Arc::clone(&writers.slowest);
             writers.clients.push(tokio::spawn(async move {
                 let mut acked = BTreeMap::new();
                 for round in (0_u64..).take_while(|_| progress.is_running()) {
-                    let (key, value) = (format!("w{number}/{}", round % 50), format!("{round}"));
+                    let key = format!("w{number}/{}", round % 50);
+                    let value = format!("{round}");
                     let started = Instant::now();
                     // No retries: the deletion must not cause any write of this tenant to fail.
                     client

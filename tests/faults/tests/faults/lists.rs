@@ -35,7 +35,8 @@ fn pushed_elements_are_popped_once_and_in_order() {
         // A new group supports lists only after it has raised its feature level.
         wait::until(wait::TIMEOUT, async || Ok(client.push(QUEUE, &[]).await?)).await?;
         let progress = Arc::new(Progress::default());
-        let (mut pushers, mut poppers) = (Vec::new(), Vec::new());
+        let mut pushers = Vec::new();
+        let mut poppers = Vec::new();
         for number in 0..PUSHERS {
             let client = cluster.client(number % cluster.size(), TIMEOUT)?;
             pushers.push(tokio::spawn(push(client, number, Arc::clone(&progress))));
@@ -53,7 +54,8 @@ fn pushed_elements_are_popped_once_and_in_order() {
         for pusher in pushers {
             pushed.push(pusher.await?);
         }
-        let (mut all, mut unknown) = (Vec::new(), 0);
+        let mut all = Vec::new();
+        let mut unknown = 0;
         for popper in poppers {
             let (elements, unknown_pops) = popper.await??;
             all.push(elements);
@@ -67,7 +69,8 @@ fn pushed_elements_are_popped_once_and_in_order() {
             .context("the queue is missing")?;
         all.push(serde_json::from_slice(&rest.value)?);
         verify(&pushed, &all, unknown)?;
-        let (pushes, pops) = (pushed.iter().map(Vec::len).sum::<usize>(), all.iter().map(Vec::len).sum::<usize>());
+        let pushes = pushed.iter().map(Vec::len).sum::<usize>();
+        let pops = all.iter().map(Vec::len).sum::<usize>();
         println!("{pushes} pushed, {pops} found, {unknown} pops with unknown outcome, {FAULTS} faults");
         Ok(())
     });
@@ -97,7 +100,8 @@ async fn pop(client: Client, progress: Arc<Progress>) -> Result<(Vec<String>, us
         end: End::Head,
         ..ListOptions::default()
     };
-    let (mut popped, mut unknown) = (Vec::new(), 0);
+    let mut popped = Vec::new();
+    let mut unknown = 0;
     while progress.is_running() {
         match client.pop_with(QUEUE, 1, &head).await {
             Ok(list) if list.values.is_empty() => tokio::time::sleep(Duration::from_millis(2)).await,

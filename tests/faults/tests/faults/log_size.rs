@@ -72,7 +72,8 @@ fn overwriting_one_key_keeps_the_log_bounded() {
         for number in 0..3 {
             let log = cluster.member(number).data.join("raft");
             wait::until(TIMEOUT.saturating_sub(ended.elapsed()), async || {
-                let (bytes, after) = (disk_usage(&log)?, ended.elapsed());
+                let bytes = disk_usage(&log)?;
+                let after = ended.elapsed();
                 ensure!(bytes <= limit, "member {number} still has {} MiB of log", bytes >> 20);
                 println!("member {number}: {} MiB of log after {after:.1?}", bytes >> 20);
                 Ok(())

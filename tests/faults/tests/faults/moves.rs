@@ -107,7 +107,8 @@ impl Run<'_> {
         };
         wait_for_clients().await?;
         for (count, case) in (1..).zip(first_case..).take(moves) {
-            let (victim, step) = (VICTIMS[case % VICTIMS.len()], STEPS[case % STEPS.len()]);
+            let victim = VICTIMS[case % VICTIMS.len()];
+            let step = STEPS[case % STEPS.len()];
             println!(
                 "{:>6} ms: move {count} from shard {}, {victim:?} killed after {step}",
                 self.recorder.now() / 1_000_000,
@@ -144,7 +145,8 @@ impl Run<'_> {
             Victim::SourceLeader => Some(self.shards.leader(self.source)?),
             Victim::TargetLeader => Some(self.shards.leader(1 - self.source)?),
         };
-        let (to, wait_for_thaw) = (format!("--to={}", 1 - self.source), self.rng.percent(50));
+        let to = format!("--to={}", 1 - self.source);
+        let wait_for_thaw = self.rng.percent(50);
         let arguments = [self.tenant, &to, ["--linger=0s", "--linger=200ms"][self.rng.index(2)]];
         let mut mover = retry_blocked(|| {
             let mut mover = self.shards.mover(&arguments)?;
@@ -209,7 +211,9 @@ impl Run<'_> {
     }
 
     async fn read_all(&self, member: usize) -> Result<()> {
-        let (client, invoked, mut values) = (self.client(member)?.with_retries(TIMEOUT), self.recorder.now(), Vec::new());
+        let client = self.client(member)?.with_retries(TIMEOUT);
+        let invoked = self.recorder.now();
+        let mut values = Vec::new();
         let mut options = ScanOptions {
             limit: Some(1_000),
             ..ScanOptions::default()

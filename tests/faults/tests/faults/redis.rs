@@ -53,7 +53,8 @@ async fn run_history(cluster: &mut FaultCluster, seed: u64) -> Result<()> {
     let mut load = Load::start(cluster, &workload, &rng.fork(0), &recorder)?;
     let redis = RedisClients::join(&mut load, cluster, &rng.fork(1))?;
     redis.wait_for_each_member(&mut load).await?;
-    let (mut kinds, mut faults) = (FAULT_KINDS.to_vec(), Vec::new());
+    let mut kinds = FAULT_KINDS.to_vec();
+    let mut faults = Vec::new();
     while !kinds.is_empty() {
         let kind = kinds.swap_remove(rng.index(kinds.len()));
         let fault = kind[rng.index(kind.len())];

@@ -39,7 +39,8 @@ async fn resize(cluster: &FaultCluster, limit_mib: u64) -> Result<()> {
 async fn fill(cluster: &FaultCluster) -> Result<()> {
     let client = cluster.tenant_client(TENANT, 0, TIMEOUT).await?;
     let put = async |row: u32| {
-        let (key, options) = (format!("k{row:05}"), PutOptions::default());
+        let key = format!("k{row:05}");
+        let options = PutOptions::default();
         wait::until(TIMEOUT, async || Ok(client.put(&key, vec![7; 30_000], &options).await.map(drop)?)).await
     };
     stream::iter(0..20_000).map(put).buffer_unordered(32).try_collect().await

@@ -130,7 +130,8 @@ fn three_members_keep_their_data_and_agree_after_sigterm_sigkill_and_a_power_cut
 fn a_member_behind_a_purged_log_that_migrates_late_catches_up() {
     harness::on_cluster(old_cluster(3), async |cluster| {
         let leader = cluster.leader().await?;
-        let (late, running) = ((leader + 1) % 3, [leader, (leader + 2) % 3]);
+        let late = (leader + 1) % 3;
+        let running = [leader, (leader + 2) % 3];
         let mut load = MigrationLoad::start(cluster, leader).await?;
         load.wait_for_writes(200).await?;
         stop(cluster, &[late], StopMode::Kill)?;

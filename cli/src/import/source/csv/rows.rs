@@ -69,7 +69,8 @@ impl<'a> Rows<'a> {
             return Ok(None);
         }
         // The parser removes a byte order mark from the first row.
-        let (is_first, end) = (self.offset == 0, self.reader.position().byte());
+        let is_first = self.offset == 0;
+        let end = self.reader.position().byte();
         let recorded = &mut self.reader.get_mut().recorded;
         let length = usize::try_from(end - std::mem::replace(&mut self.offset, end)).unwrap_or(usize::MAX);
         let raw = recorded.split_to(length.min(recorded.len()));

@@ -171,7 +171,8 @@ fn has_escaped_bytes(text: &str) -> bool {
 pub fn text(head: &[u8]) -> Option<String> {
     let text = String::from_utf8_lossy(head);
     let mut lines = text.trim_start().lines();
-    let (first, second) = (lines.next().unwrap_or_default(), lines.next().unwrap_or_default());
+    let first = lines.next().unwrap_or_default();
+    let second = lines.next().unwrap_or_default();
     let starts_with = |prefixes: &[&str]| prefixes.iter().any(|prefix| first.trim_start_matches("- ").starts_with(prefix));
     let is_number = |text: &str| text.parse::<u64>().is_ok();
     let (name, remedy) = match head {

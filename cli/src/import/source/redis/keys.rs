@@ -26,7 +26,8 @@ const ASSUMED_ELEMENT_BYTES: u64 = 64 << 10;
 
 pub fn read(session: &mut Session<'_>, keys: Vec<Key>, sink: &mut Sink) -> Result<()> {
     let keys = with_types(session, keys, sink)?;
-    let (mut group, mut group_bytes) = (Vec::new(), 0);
+    let mut group = Vec::new();
+    let mut group_bytes = 0;
     for (key, kind, bytes) in with_sizes(session, keys, sink)? {
         let needs_steps = kind == Type::Stream || bytes > MAX_ATOMIC_BYTES;
         if needs_steps || group_bytes + bytes > MAX_GROUP_BYTES {

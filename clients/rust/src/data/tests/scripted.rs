@@ -27,7 +27,8 @@ impl Server {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let endpoint = format!("http://{}/api/v1/tenants/acme", listener.local_addr().unwrap());
         let requests = Arc::new(Mutex::new(Vec::new()));
-        let (received, responses) = (Arc::clone(&requests), Vec::from_iter(responses));
+        let received = Arc::clone(&requests);
+        let responses = Vec::from_iter(responses);
         tokio::spawn(async move {
             for response in responses {
                 let mut connection = BufReader::new(listener.accept().await.unwrap().0);

@@ -74,7 +74,8 @@ async fn connects(client: &Client) -> bool {
 
 #[tokio::test]
 async fn certificate_must_match_the_ca_and_the_host() {
-    let ((ca, acceptor), (other_ca, other_host)) = (certificate("127.0.0.1"), certificate("kv.example"));
+    let (ca, acceptor) = certificate("127.0.0.1");
+    let (other_ca, other_host) = certificate("kv.example");
     let (endpoint, served) = serve(acceptor).await;
     let client = |ca: &str| Client::builder(&endpoint).ca_pem(ca).build().unwrap();
     assert!(connects(&client(&ca)).await);
@@ -87,7 +88,8 @@ async fn certificate_must_match_the_ca_and_the_host() {
 
 #[tokio::test]
 async fn secret_prefers_tls_and_follows_a_rotation_of_the_ca() {
-    let ((old_ca, old), (new_ca, new)) = (certificate("127.0.0.1"), certificate("127.0.0.1"));
+    let (old_ca, old) = certificate("127.0.0.1");
+    let (new_ca, new) = certificate("127.0.0.1");
     let (endpoint, served) = serve(old.clone()).await;
     let directory = directory("rotation");
     let write = |name: &str, text: &str| fs::write(directory.join(name), text).unwrap();

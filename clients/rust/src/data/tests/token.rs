@@ -110,7 +110,8 @@ async fn rotated_token_is_used_before_the_old_one_is_rejected() {
 }
 
 fn pair(number: u32, expires_in: u64) -> String {
-    let (access, refresh) = (format!("access-{number}"), format!("refresh-{number}"));
+    let access = format!("access-{number}");
+    let refresh = format!("refresh-{number}");
     let body = json!({"access_token": access, "token_type": "Bearer", "expires_in": expires_in, "refresh_token": refresh});
     response(200, &[], &body.to_string())
 }
@@ -136,7 +137,8 @@ async fn wait_for_token(client: &Client, token: &str) {
 async fn clones_share_one_refresh_of_an_expired_token() {
     let server = Server::start([pair(1, 0), pair(2, 900), deleted(), deleted(), deleted()]).await;
     let client = login(&server).await;
-    let (second, third) = (client.clone(), client.clone());
+    let second = client.clone();
+    let third = client.clone();
     tokio::try_join!(client.delete("a"), second.delete("b"), third.delete("c")).unwrap();
     assert_eq!(tokens(&server), ["refresh-1", "access-2", "access-2", "access-2"]);
     let debug = format!("{client:?}");

@@ -7,7 +7,8 @@ use crate::number::{parse_float, trim_fraction};
 use crate::reply::Reply;
 
 pub(super) fn parse_point(longitude: &[u8], latitude: &[u8]) -> Result<Point, Error> {
-    let (longitude, latitude) = (parse_float(longitude)?, parse_float(latitude)?);
+    let longitude = parse_float(longitude)?;
+    let latitude = parse_float(latitude)?;
     let point = Some(Point { longitude, latitude }).filter(|point| is_on_grid(*point));
     point.ok_or_else(|| Error::new(format_args!("invalid longitude,latitude pair {longitude:.6},{latitude:.6}")))
 }

@@ -67,7 +67,9 @@ impl<'p> Increment<'p> {
         request: &IncrementRequest,
         limits: IncrementLimits,
     ) -> Result<Self, CopyError> {
-        let (view, from, position) = (&point.view, request.from, point.view.position());
+        let view = &point.view;
+        let from = request.from;
+        let position = point.view.position();
         if position.revision < from.revision || position.time_ms < from.time_ms {
             return Err(CopyError::Diverged);
         }
@@ -113,7 +115,8 @@ impl<'p> Increment<'p> {
                 self.omitted.insert(tenant.id, OmissionReason::History);
             }
         }
-        let (tenants, through) = (self.covered(), self.view().revision());
+        let tenants = self.covered();
+        let through = self.view().revision();
         let history = feeds.changed_keys(
             &tenants,
             self.from,
@@ -178,7 +181,8 @@ impl<'p> Increment<'p> {
 
     /// Writes the first line and the sections, and frees the keys. Blocks.
     pub(super) fn write_sections(&mut self, lines: &mut LineWriter<impl Write>) -> Result<(), CopyError> {
-        let (view, now_ms) = (self.view(), self.point.now_ms);
+        let view = self.view();
+        let now_ms = self.point.now_ms;
         let omitted = self.omitted.iter().map(|(id, reason)| Omitted { id: id.0, reason: *reason });
         lines.control(&ControlLine::Begin(Begin {
             from: self.from,

@@ -19,7 +19,8 @@ pub(super) fn write(
     before_entry: impl Fn(),
     lines: &mut LineWriter<impl Write>,
 ) -> Result<(), CopyError> {
-    let (view, position) = (&point.view, point.view.position());
+    let view = &point.view;
+    let position = point.view.position();
     let mut section = lines::section(view, tenant)?;
     if after.is_none() {
         section.settings = Some(Box::new(view.tenant_settings(tenant)?));

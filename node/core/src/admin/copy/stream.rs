@@ -43,7 +43,8 @@ impl ChunkWriter {
 
     /// Returns a function that tells whether a write could still succeed.
     pub(super) fn watch(&self) -> impl Fn() -> bool + use<> {
-        let (sender, deadline) = (self.sender.clone(), self.deadline);
+        let sender = self.sender.clone();
+        let deadline = self.deadline;
         move || !sender.is_closed() && Instant::now() < deadline
     }
 }

@@ -47,8 +47,11 @@ impl Shard {
     }
 
     fn is_diverged(&self, from: Position) -> bool {
-        let (mut request, mut probe) = (since(from), since(from));
-        (request.from_is_view, probe.from_is_view, probe.tenant) = (true, true, Some(u32::MAX));
+        let mut request = since(from);
+        let mut probe = since(from);
+        request.from_is_view = true;
+        probe.from_is_view = true;
+        probe.tenant = Some(u32::MAX);
         let [shard, probe] =
             [request, probe].map(|request| matches!(self.increment(&request, IncrementLimits::DEFAULT), Err(CopyError::Diverged)));
         assert_eq!(shard, probe, "a request for no tenant has the same result");
@@ -102,7 +105,8 @@ fn tenant_that_is_deleted_after_the_view_is_omitted() {
     let from = shard.position();
     shard.run(put(acme, "k", 1));
     let point = shard.point();
-    let (name, uid) = ("acme".to_owned(), "uid-1".to_owned());
+    let name = "acme".to_owned();
+    let uid = "uid-1".to_owned();
     shard.run(Command::DeleteTenant { name, uid });
     let mut increment = Increment::collect(&point, &shard.feeds, &shard.views, &since(from), IncrementLimits::DEFAULT).unwrap();
     let stream = Stream::record(|lines| increment.write_sections(lines).and_then(|()| lines.end(None))).unwrap();
@@ -186,7 +190,8 @@ fn cut_among_tombstones_with_a_low_revision_is_not_a_conflict() {
     let [acme, other] = ["acme", "other"].map(|name| shard.create(name));
     shard.feeds.set_cache_bytes(0);
     let mut request = since(shard.position());
-    (request.tenant, request.max_bytes) = (Some(acme.0), Some(0));
+    request.tenant = Some(acme.0);
+    request.max_bytes = Some(0);
     shard.run_apart(2_000, (0..3).map(|_| put(other, "k", 1)));
     shard.run_apart(2_000, [timed_delete(acme, "absent", 1), put(other, "k", 1)]);
     let cut = shard.increment(&request, IncrementLimits::DEFAULT).unwrap().begin.to;
@@ -208,7 +213,8 @@ fn requested_size_is_clamped_and_permits_progress() {
         ..IncrementLimits::DEFAULT
     };
     for (max_bytes, most_entries) in [(0, 1), (10_000, 2), (u64::MAX, 3)] {
-        let (mut request, mut parts) = (since(start), Vec::new());
+        let mut request = since(start);
+        let mut parts = Vec::new();
         request.max_bytes = Some(max_bytes);
         while request.from != shard.position() {
             let increment = shard.increment(&request, limits).unwrap();

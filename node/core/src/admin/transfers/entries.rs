@@ -223,7 +223,8 @@ fn check_value(kind: Kind, value: &[u8]) -> Result<(), Failure> {
 }
 
 fn parse_elements(json: &[u8]) -> Result<Vec<String>, Failure> {
-    let (mut elements, mut bytes) = (Vec::new(), 0);
+    let mut elements = Vec::new();
+    let mut bytes = 0;
     let parsed = each_element(json, |element| {
         bytes += element.len() as u64;
         if bytes <= bounds::VALUE_SIZE_MAX {
@@ -294,7 +295,8 @@ mod tests {
 
     #[test]
     fn byte_order_mark_crlf_and_blank_lines_are_accepted() {
-        let (record, tombstone) = (line(json!({})), r#"{"key":"t","tombstone":{"timestampMs":1,"sinceMs":2}}"#);
+        let record = line(json!({}));
+        let tombstone = r#"{"key":"t","tombstone":{"timestampMs":1,"sinceMs":2}}"#;
         let clean = parse(format!("{record}\n{tombstone}").into(), || ()).unwrap();
         assert_eq!(clean.len(), 2);
         assert_eq!(

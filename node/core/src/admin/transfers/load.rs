@@ -96,7 +96,8 @@ impl Loader {
             ));
         }
         let count = parsed.len() as u64;
-        let (scheduler, mut remaining) = (member.group.scheduler(), parsed.into_iter());
+        let scheduler = member.group.scheduler();
+        let mut remaining = parsed.into_iter();
         let mut slicer = Slicer::new(scheduler, member.deadline());
         // An empty load is proposed too, because it keeps its transfer from timing out.
         loop {

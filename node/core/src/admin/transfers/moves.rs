@@ -65,7 +65,8 @@ pub(super) async fn read_rows(State(member): State<AdminContext>, body: Bytes) -
         .transpose()?
         .unwrap_or_default();
     let slot = member.copier.acquire(CopyClass::Increment).await?;
-    let (view, shard) = (member.group.read_barrier(member.deadline()).await?.view, member.identity.shard);
+    let view = member.group.read_barrier(member.deadline()).await?.view;
+    let shard = member.identity.shard;
     let (sender, page) = tokio::sync::oneshot::channel();
     // The client may have disconnected.
     slot.spawn(move || drop(sender.send(view.carried_rows(TransferName { id, tenant }, shard, freeze, cursor))))?;
@@ -89,7 +90,8 @@ pub(super) async fn load_rows(
     require_level(&member, Level::MOVES).await?;
     let (_, number) = split_number(query.as_deref().unwrap_or_default())?;
     let LoadRowsRequest { storage_id, round, rows } = json::parse(&json::to_utf8(body)?)?;
-    let (storage_id, rows) = (TenantId(storage_id), Box::new(decode("/rows", &rows, CarriedRows::is_valid)?));
+    let storage_id = TenantId(storage_id);
+    let rows = Box::new(decode("/rows", &rows, CarriedRows::is_valid)?);
     propose(
         &member,
         TransferCommand::LoadRows {

@@ -40,7 +40,8 @@ pub(super) fn stage(body: &[u8]) -> Result<TransferCommand, Failure> {
 
 pub(super) fn commit(body: &[u8]) -> Result<TransferCommand, Failure> {
     let request: CommitRequest = json::parse(body)?;
-    let (id, tenant) = (request.id, request.tenant);
+    let id = request.id;
+    let tenant = request.tenant;
     check_names(&id, Some(&tenant))?;
     let target = match request.target {
         CommitTarget::Existing { uid, replace } => Target::Existing { uid, replace },

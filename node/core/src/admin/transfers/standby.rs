@@ -42,7 +42,8 @@ pub(super) async fn step(State(member): State<AdminContext>, body: Bytes) -> Res
             warning,
         } => {
             check_length("/step/commit/warning", warning.len(), MAX_NOTE_BYTES)?;
-            let (name, storage_id) = (TransferName { id, tenant }, TenantId(storage_id));
+            let name = TransferName { id, tenant };
+            let storage_id = TenantId(storage_id);
             apply_queued(&member, vec![storage_id]).await?;
             TransferCommand::CommitSealed {
                 name,
@@ -84,7 +85,8 @@ async fn apply_queued(member: &AdminContext, mut stages: Vec<TenantId>) -> Resul
 }
 
 fn stage_seal((index, request): (usize, SealRequest)) -> Result<StageSeal, Failure> {
-    let (seal, pointer) = (request.seal, |field: &str| format!("/step/seal/{index}/{field}"));
+    let seal = request.seal;
+    let pointer = |field: &str| format!("/step/seal/{index}/{field}");
     check_length(&pointer("seal/note"), seal.note.len(), MAX_NOTE_BYTES)?;
     check_length(&pointer("seal/ranges"), seal.ranges.len(), MAX_SEALED_RANGES)?;
     // Such a range delete could hide writes after the commit.

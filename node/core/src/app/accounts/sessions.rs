@@ -43,7 +43,8 @@ impl App {
         shard: u32,
         options: AccountOptions,
     ) -> Result<SignedPair, Failure> {
-        let (signer, deadline) = (trust.signer().ok_or_else(failure::no_token_key)?, options.deadline);
+        let signer = trust.signer().ok_or_else(failure::no_token_key)?;
+        let deadline = options.deadline;
         let mut found = None;
         if let Some(id) = tenant {
             let view = self
@@ -54,14 +55,16 @@ impl App {
                 .view;
             self.check_not_moved(&view, id)?;
             if let Some(tenant) = active_tenant(&view, &login.tenant) {
-                let (id, name) = (tenant.permanent_id(), login.username.clone());
+                let id = tenant.permanent_id();
+                let name = login.username.clone();
                 let user = blocking(&self.pools.points, id, deadline, move || view.user(id, &name)).await?;
                 found = Some((tenant, user));
             }
         }
         let lane = Lane::Login(found.as_ref().map(|(tenant, _)| tenant.id));
         let found = found.and_then(|(tenant, user)| Some((tenant, user?)));
-        let (name, hash) = ((login.tenant, login.username), found.as_ref().map(|(_, user)| &user.password));
+        let name = (login.tenant, login.username);
+        let hash = found.as_ref().map(|(_, user)| &user.password);
         let is_match = self.check_password(name.clone(), lane, &login.password, hash, deadline).await?;
         let (tenant, user) = match found {
             Some(found) if is_match => found,
@@ -77,14 +80,13 @@ impl App {
             return Err(refusal(Refusal::TenantSuspended));
         }
 
-        let (now, session) = (unix_seconds(), random()?);
-        let (expires_at, id) = (
-            now + bounds::SESSION_TTL,
-            CredentialId::Session {
-                user: user.name.clone(),
-                session,
-            },
-        );
+        let now = unix_seconds();
+        let session = random()?;
+        let expires_at = now + bounds::SESSION_TTL;
+        let id = CredentialId::Session {
+            user: user.name.clone(),
+            session,
+        };
         let claimed = ClaimedTenant::of(&tenant, shard);
         let pair = signer.pair(&TokenTemplate::new(claimed, &id, &user.permissions, expires_at, random()?), now, 0);
         let subject = format!("user:{}", user.name);

@@ -25,11 +25,14 @@ impl App {
         request: TokenRequest,
     ) -> Result<(Token, Secret), Failure> {
         let signer = trust.signer().ok_or_else(failure::no_token_key)?;
-        let (tenant, id, now) = (call.admission.tenant(), new_id()?, wall_clock());
+        let tenant = call.admission.tenant();
+        let id = new_id()?;
+        let now = wall_clock();
         // A JWT counts whole seconds. Round up, so that the token lasts at least as long as requested.
         let expires_at = to_ms(now + request.ttl).div_ceil(1_000);
         let claimed = ClaimedTenant::of(tenant, shard);
-        let (row, seed) = (CredentialId::Token(id), random_u128().ok_or_else(failure::no_randomness)?);
+        let row = CredentialId::Token(id);
+        let seed = random_u128().ok_or_else(failure::no_randomness)?;
         let secret = signer.token(
             &TokenTemplate::new(claimed, &row, &request.permissions, expires_at, seed),
             now.as_secs(),

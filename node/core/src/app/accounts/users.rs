@@ -50,7 +50,8 @@ impl App {
     /// # Errors
     /// `user-not-found`; `login-failed` for a wrong current password; `scope-missing` if a user who is not an admin changes permissions.
     pub async fn update_user(&self, call: &AccountCall, name: &str, change: UserChange) -> Result<(u128, Permissions, u64), Failure> {
-        let (tenant, deadline) = (call.admission.tenant(), call.options.deadline);
+        let tenant = call.admission.tenant();
+        let deadline = call.options.deadline;
         // Without admin rights, the only allowed change is the caller's own password, and only with the current one.
         if change.permissions.is_some() || change.current_password.is_none() {
             let action = Action::new(&tenant.name, Verb::Manage, Keys::None, 0);

@@ -68,7 +68,8 @@ impl StagedWrite<'_> {
                 && is_large_and_new(put)
             {
                 let id = self.stage(put, drafts).await.map_err(failure::not_applied)?;
-                (put.paged.id, put.pages) = (id, Vec::new());
+                put.paged.id = id;
+                put.pages = Vec::new();
             }
         }
         write.operations.splice(..0, drafts.iter().cloned().map(Operation::Delete));
@@ -83,7 +84,9 @@ impl StagedWrite<'_> {
         let remaining = self.deadline.saturating_duration_since(Instant::now());
         let ttl = Ttl::At(self.app.now_ms() + remaining.as_millis() as u64 + DRAFT_GRACE_MS);
         let mut slicer = Slicer::new(self.app.group.scheduler(), self.deadline - remaining / 2);
-        let (mut rest, mut id, mut condition) = (put.pages.as_slice(), None, Condition::None);
+        let mut rest = put.pages.as_slice();
+        let mut id = None;
+        let mut condition = Condition::None;
         while !rest.is_empty() {
             let (pages, later) = rest.split_at(slicer.next_len(sizes(rest)).min(count_within(MAX_SLICE, sizes(rest))));
             let slice = PutPaged {
@@ -104,7 +107,9 @@ impl StagedWrite<'_> {
                 growth: sizes(pages).sum(),
             };
             let revision = self.write_slice(slice).await?;
-            (rest, id, condition) = (later, id.or(Some(revision)), Condition::Revision(revision));
+            rest = later;
+            id = id.or(Some(revision));
+            condition = Condition::Revision(revision);
             drafts.truncate(number);
             drafts.push(Delete {
                 key: key.clone(),

@@ -72,7 +72,8 @@ mod tests {
 
     /// Records `reads` reads with `gap` between them. Returns each wait in simulated milliseconds.
     async fn waits(progress: Progress, feeds: usize, gap: Duration, reads: usize) -> Vec<u128> {
-        let (mut pacer, mut waits) = (Pacer::new(), Vec::new());
+        let mut pacer = Pacer::new();
+        let mut waits = Vec::new();
         for _ in 0..reads {
             pacer.record(progress, feeds);
             tokio::time::advance(gap).await;

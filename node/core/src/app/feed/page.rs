@@ -136,7 +136,8 @@ impl<F: EventFormat> PageBuilder<F> {
                 && let Some(written) = change.fillable_header()
             {
                 let fits = filled == 0 || bytes + written.value_length() <= self.limits.bytes;
-                let (tenant, key) = (change.tenant, Arc::clone(&change.key));
+                let tenant = change.tenant;
+                let key = Arc::clone(&change.key);
                 let view = app.unlocked_view(app.latest_view(), tenant, Instant::now() + timeout).await?;
                 let read = move || match view.header(tenant, &key)?.filter(|current| current.has_value_of(&written)) {
                     None => Ok(ControlFlow::Continue(None)),
@@ -162,7 +163,8 @@ impl<F: EventFormat> PageBuilder<F> {
 
     /// Adds changes until the page is complete or encoding would exceed `budget`, in the unit of [`INLINE_WORK`].
     pub(super) fn encode(&mut self, mut budget: u64) {
-        let (mut buffer, mut new_events) = (Vec::new(), Vec::new());
+        let mut buffer = Vec::new();
+        let mut new_events = Vec::new();
         while let Some(pending) = self.pending.pop_front() {
             let work = pending.change.bytes() + WORK_PER_CHANGE;
             if pending.encoded.is_none() && work > budget {
@@ -174,7 +176,8 @@ impl<F: EventFormat> PageBuilder<F> {
                 encoded,
                 is_shared,
             } = pending;
-            let (revision, event_count) = (change.revision, change.event_count());
+            let revision = change.revision;
+            let event_count = change.event_count();
             let (size, event) = match encoded {
                 Some(EncodedEvent { text, size }) => (size, FeedEvent::Encoded(text)),
                 None if change.bytes() > MAX_SHARED_BYTES => (self.format.size(&change, None), FeedEvent::Large(Box::new(change))),
@@ -182,7 +185,8 @@ impl<F: EventFormat> PageBuilder<F> {
                     budget -= work;
                     buffer.clear();
                     self.format.write(&mut buffer, &change);
-                    let (text, size) = (Arc::<[u8]>::from(buffer.as_slice()), self.format.size(&change, Some(&buffer)));
+                    let text = Arc::<[u8]>::from(buffer.as_slice());
+                    let size = self.format.size(&change, Some(&buffer));
                     if is_shared {
                         let text = Arc::clone(&text);
                         new_events.push((revision, EncodedEvent { text, size }));

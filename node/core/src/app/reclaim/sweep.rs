@@ -179,7 +179,8 @@ mod tests {
         let sweeps = Arc::new(AtomicU64::new(0));
         let deadline = Instant::now() + Duration::from_secs(60);
         let spawn_sweep = |outcome: SweepResult| {
-            let (flight, sweeps) = (Arc::clone(&flight), Arc::clone(&sweeps));
+            let flight = Arc::clone(&flight);
+            let sweeps = Arc::clone(&sweeps);
             tokio::spawn(async move {
                 let sweep = async {
                     sweeps.fetch_add(1, Ordering::Relaxed);

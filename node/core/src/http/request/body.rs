@@ -174,7 +174,8 @@ impl RequestBody {
         }
         let mut buffer = BodyBuffer::new(&SizeHint::new(), limit);
         let mut decoder = None;
-        let (mut wait_slot, mut arrived) = (None, 0);
+        let mut wait_slot = None;
+        let mut arrived = 0;
         while let Some(mut data) = self.read_chunk(deadline, memory, &mut wait_slot).await? {
             arrived += data.len() as u64;
             if arrived > max_encoded {
@@ -410,7 +411,8 @@ mod tests {
     #[tokio::test]
     async fn large_body_holds_memory_until_dropped() {
         const LENGTH: u64 = 100_000;
-        let (memory, waiting) = (SharePool::new(4 * LENGTH), SharePool::new(2));
+        let memory = SharePool::new(4 * LENGTH);
+        let waiting = SharePool::new(2);
         let tenant = TenantMemory::new(&memory, &waiting, TenantId(1));
         let held = || memory.held();
         let (sender, body) = futures::channel::mpsc::unbounded::<Result<Bytes, std::io::Error>>();
@@ -447,7 +449,8 @@ mod tests {
         let mut encoded = Vec::with_capacity(1 << 20);
         zstd_safe::compress(&mut encoded, &vec![0u8; 1 << 20], 1).unwrap();
         let bomb = Bytes::from(encoded.repeat(1_000));
-        let (memory, waiting) = (SharePool::new(64 << 20), SharePool::new(2));
+        let memory = SharePool::new(64 << 20);
+        let waiting = SharePool::new(2);
         let headers = [(axum::http::header::CONTENT_ENCODING, axum::http::HeaderValue::from_static("zstd"))];
         let mut request_body = RequestBody::new(Body::from(bomb), &headers.into_iter().collect());
         let mut reading = Box::pin(request_body.read(LIMIT, Some(TenantMemory::new(&memory, &waiting, TenantId(1))), too_large));
@@ -467,9 +470,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn slow_uploads_do_not_starve_other_tenants() {
-        let (memory, waiting) = (SharePool::new(8 << 20), SharePool::new(256));
+        let memory = SharePool::new(8 << 20);
+        let waiting = SharePool::new(256);
         let memory_of = |tenant| TenantMemory::new(&memory, &waiting, TenantId(tenant));
-        let (busy, other) = (memory_of(1), memory_of(2));
+        let busy = memory_of(1);
+        let other = memory_of(2);
         // Enough to fill the memory many times over, if uploads were charged up front.
         let mut slow: Vec<_> = (0..128)
             .map(|_| {

@@ -66,7 +66,10 @@ impl Coding {
 
     /// The weights of gzip and zstd in `Accept-Encoding`; 0 for a coding that ranks below `identity`.
     fn weights(headers: &HeaderMap) -> (u16, u16) {
-        let (mut gzip, mut zstd, mut identity, mut others) = (None, None, None, None);
+        let mut gzip = None;
+        let mut zstd = None;
+        let mut identity = None;
+        let mut others = None;
         for item in list_items(headers, &header::ACCEPT_ENCODING) {
             let (name, quality) = item.split_once(';').unwrap_or((item, ""));
             let quality = Some(parse_quality(quality));

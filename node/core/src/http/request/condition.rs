@@ -66,7 +66,8 @@ impl WriteConditions {
 
 /// Parses the conditions of a write. Equal single conditions are merged; conflicting ones are rejected.
 pub(in crate::http) fn for_write(headers: &HeaderMap) -> Result<WriteConditions, Failure> {
-    let (mut one_of, mut none_of) = (Vec::new(), Vec::new());
+    let mut one_of = Vec::new();
+    let mut none_of = Vec::new();
     let mut merged = Condition::None;
     let mut add = |name: &str, condition: Condition| {
         if merged != Condition::None && merged != condition {

@@ -126,7 +126,9 @@ impl RequestContext {
             };
         }
         self.credential = Some(Arc::clone(&credential));
-        let (tenant, routing, deadline) = (self.tenant_ref(), self.routing(), self.deadline()?);
+        let tenant = self.tenant_ref();
+        let routing = self.routing();
+        let deadline = self.deadline()?;
         caller::by_search(&self.port, &credential, tenant, routing, deadline).await
     }
 
@@ -151,8 +153,12 @@ impl RequestContext {
         if !self.body.rewind(&self.head.headers) {
             return false;
         }
-        (self.rerouting, self.caller) = (Some(routing), None);
-        (self.revision, self.tenant, self.local_read, self.memory_tenant) = (None, None, None, None);
+        self.rerouting = Some(routing);
+        self.caller = None;
+        self.revision = None;
+        self.tenant = None;
+        self.local_read = None;
+        self.memory_tenant = None;
         true
     }
 

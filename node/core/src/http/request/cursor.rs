@@ -114,7 +114,10 @@ mod tests {
             |range| range.delimiter = Some("/".into()),
             |range| range.prefix = None,
             |range| range.reverse = true,
-            |range| (range.prefix, range.start) = (None, Some("a/".into())),
+            |range| {
+                range.prefix = None;
+                range.start = Some("a/".into());
+            },
             |range| range.start = Some(String::new()),
         ];
         for edit in others {

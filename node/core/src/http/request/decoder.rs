@@ -64,7 +64,8 @@ impl Decoder {
     pub(in crate::http) fn next(&mut self, input: &mut Bytes) -> Result<Option<Bytes>, Failure> {
         let mut chunk = Vec::with_capacity(CHUNK_BYTES);
         while chunk.len() < CHUNK_BYTES && (self.has_more || !input.is_empty()) {
-            let (input_len, before) = (input.len(), chunk.len());
+            let input_len = input.len();
+            let before = chunk.len();
             self.step(input, &mut chunk)?;
             self.has_more = chunk.len() >= CHUNK_BYTES;
             if input.len() == input_len && chunk.len() == before && !input.is_empty() {

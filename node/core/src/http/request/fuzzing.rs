@@ -116,7 +116,8 @@ fn cursor(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
     let mut lines = text.split('\n');
     let mut line = || lines.next().unwrap_or_default();
-    let (sent, tenant) = (line(), line());
+    let sent = line();
+    let tenant = line();
     let mut optional = || Some(line().to_owned()).filter(|text| !text.is_empty());
     let range = ScanRange {
         prefix: optional(),
@@ -273,7 +274,8 @@ fn lines(bytes: &[u8]) {
     };
     let text = [start.as_ref(), end.as_slice()].concat();
     let mut body = RequestBody::new(Body::from_stream(futures::stream::iter(parts)), &HeaderMap::new());
-    let (memory, waiting) = (SharePool::new(1 << 30), SharePool::new(10));
+    let memory = SharePool::new(1 << 30);
+    let waiting = SharePool::new(10);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
     runtime.block_on(async {
         let mut lines = LineReader::new(&mut body, TenantMemory::new(&memory, &waiting, TenantId(1)), MAX_LINE_BYTES).unwrap();

@@ -85,7 +85,8 @@ impl RequestContext {
         let Some(key) = parse_key(self.headers())? else {
             return Ok(RequestIds(Vec::new()));
         };
-        let (key, uri) = (hash_parts([key.as_bytes()]), &self.head.uri);
+        let key = hash_parts([key.as_bytes()]);
+        let uri = &self.head.uri;
         let contents = content_hashes(&self.head.method, uri.path(), uri.query(), self.headers(), body, payload).into_iter();
         Ok(RequestIds(
             contents

@@ -133,7 +133,9 @@ pub(in crate::http) fn is_too_deep(json: &[u8]) -> bool {
     if json.iter().filter(|byte| matches!(byte, b'[' | b'{')).count() <= MAX_DEPTH {
         return false;
     }
-    let (mut depth, mut in_string, mut is_escaped) = (0_usize, false, false);
+    let mut depth = 0_usize;
+    let mut in_string = false;
+    let mut is_escaped = false;
     json.iter().any(|byte| {
         match byte {
             _ if is_escaped => is_escaped = false,

@@ -181,7 +181,8 @@ mod tests {
         let text = expected.join(&b'\n');
         let chunks: Vec<std::io::Result<_>> = text.chunks(4_096).map(|chunk| Ok(chunk.to_vec())).collect();
         let mut body = RequestBody::new(axum::body::Body::from_stream(futures::stream::iter(chunks)), &HeaderMap::new());
-        let (memory, waiting) = (SharePool::new(64 << 20), SharePool::new(2));
+        let memory = SharePool::new(64 << 20);
+        let waiting = SharePool::new(2);
         let mut lines = LineReader::new(&mut body, TenantMemory::new(&memory, &waiting, TenantId(1)), 1 << 20).unwrap();
         for line in expected {
             assert!(lines.next(|_| panic!("too long")).await.unwrap().unwrap() == line);
@@ -195,18 +196,22 @@ mod tests {
     async fn zstd_window_is_charged_to_the_tenant() {
         let text = ("x".repeat(1_023) + "\n").repeat(10 << 10);
         for window_log in [20, 23] {
-            let (mut encoder, mut encoded) = (CCtx::create(), Vec::with_capacity(1 << 20));
+            let mut encoder = CCtx::create();
+            let mut encoded = Vec::with_capacity(1 << 20);
             encoder.set_parameter(CParameter::WindowLog(window_log)).unwrap();
             encoder.compress2(&mut encoded, text.as_bytes()).unwrap();
             let headers = [(header::CONTENT_ENCODING, HeaderValue::from_static("zstd"))];
             let mut body = RequestBody::new(encoded.into(), &headers.into_iter().collect());
-            let (memory, waiting) = (SharePool::new(64 << 20), SharePool::new(2));
+            let memory = SharePool::new(64 << 20);
+            let waiting = SharePool::new(2);
             let mut lines = LineReader::new(&mut body, TenantMemory::new(&memory, &waiting, TenantId(1)), 1_024).unwrap();
             let mut held = Vec::new();
             while lines.next(|_| panic!("too long")).await.unwrap().is_some() {
                 held.push(memory.held());
             }
-            let (window, first, last) = (1_u64 << window_log, held[0], held[held.len() - 1]);
+            let window = 1_u64 << window_log;
+            let first = held[0];
+            let last = held[held.len() - 1];
             assert!(first < 1 << 20, "only the written part counts: {first}");
             assert!((window..window + (2 << 20)).contains(&last), "{last} for a window of {window}");
             drop(lines);

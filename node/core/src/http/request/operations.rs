@@ -341,7 +341,8 @@ impl RawAdd<'_> {
 
 /// Parses the `ttl` and `expires_at` fields of the object at `pointer`.
 fn parse_expiry(ttl: Option<&RawValue>, expires_at: Option<&RawValue>, pointer: &str, now_ms: u64) -> Result<Ttl, Failure> {
-    let (ttl, expires_at) = (ttl.map(unquote), expires_at.map(unquote));
+    let ttl = ttl.map(unquote);
+    let expires_at = expires_at.map(unquote);
     expiry::parse(ttl.as_deref(), expires_at.as_deref(), || now_ms).map_err(|Failure(mut problem)| {
         problem.pointer = problem.pointer.map(|name| format!("{pointer}/{name}"));
         Failure(problem)

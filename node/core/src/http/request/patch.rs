@@ -427,7 +427,8 @@ fn is_equal(one: &str, other: &str, depth: usize, budget: &mut Budget) -> Result
     match (kind(one), kind(other)) {
         (Some(b'{'), Some(b'{')) => {
             let members = |text| serde_json::from_str::<Members<'_, &RawValue>>(text).map_err(|_| PatchError::InvalidName);
-            let (one, other) = (members(one)?, members(other)?);
+            let one = members(one)?;
+            let other = members(other)?;
             if one.len() != other.len() {
                 return Ok(false);
             }
@@ -441,7 +442,8 @@ fn is_equal(one: &str, other: &str, depth: usize, budget: &mut Budget) -> Result
         }
         (Some(b'['), Some(b'[')) => {
             let items = |text| serde_json::from_str::<Vec<&RawValue>>(text).map_err(|_| PatchError::InvalidName);
-            let (one, other) = (items(one)?, items(other)?);
+            let one = items(one)?;
+            let other = items(other)?;
             if one.len() != other.len() {
                 return Ok(false);
             }

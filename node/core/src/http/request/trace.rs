@@ -62,7 +62,10 @@ impl TraceContext {
 /// sampled, the parent span id.
 fn parse(header: &str) -> Option<(&str, Option<u64>)> {
     let mut fields = header.split('-');
-    let (version, trace, parent, flags) = (fields.next()?, fields.next()?, fields.next()?, fields.next()?);
+    let version = fields.next()?;
+    let trace = fields.next()?;
+    let parent = fields.next()?;
+    let flags = fields.next()?;
     let hex = |text: &str, length: usize| text.len() == length && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
     let zero = |text: &str| text.bytes().all(|byte| byte == b'0');
     let well_formed = hex(version, 2) && version != "ff" && hex(trace, 32) && hex(parent, 16) && hex(flags, 2);

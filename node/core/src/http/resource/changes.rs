@@ -129,7 +129,8 @@ fn last_event_id(ctx: &RequestContext, format: FeedFormat) -> Result<Option<&str
 
 /// Parses the start position. A browser that reconnects repeats its original query, so `Last-Event-ID` takes precedence.
 fn parse_since(ctx: &RequestContext, query: &mut Query, format: FeedFormat) -> Result<FeedStart, Failure> {
-    let (revision, time) = (query.number("since")?, query.take("since_time")?);
+    let revision = query.number("since")?;
+    let time = query.take("since_time")?;
     if revision.is_some() && time.is_some() {
         return Err(reject::parameter("since_time", "give since= or since_time=, not both"));
     }

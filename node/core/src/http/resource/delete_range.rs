@@ -25,8 +25,10 @@ use crate::{
 pub(in crate::http) async fn delete(ctx: &mut RequestContext, tenant: String) -> Result<Response, Failure> {
     let principal = ctx.principal()?;
     let mut query = ctx.query()?;
-    let (prefix, all) = (query.take("prefix")?.unwrap_or_default(), query.flag("all")?);
-    let (dry_run, ack) = (query.flag("dry_run")?, ctx.ack(&mut query)?);
+    let prefix = query.take("prefix")?.unwrap_or_default();
+    let all = query.flag("all")?;
+    let dry_run = query.flag("dry_run")?;
+    let ack = ctx.ack(&mut query)?;
     // Check this first, so that a misspelled `prefix` is reported and not treated as absent.
     query.finish()?;
     check_all(&prefix, all)?;
@@ -107,7 +109,8 @@ fn check_all(prefix: &str, all: bool) -> Result<(), Failure> {
 
 /// Counts the records page by page, until the deadline. Each page is a separate read, as in a scan.
 async fn count(app: &App, principal: &Principal, tenant: &str, range: &ScanRange, deadline: Instant) -> Result<u64, Failure> {
-    let (mut count, mut rest) = (0, range.clone());
+    let mut count = 0;
+    let mut rest = range.clone();
     let limits = PageLimits {
         items: usize::MAX,
         memory: PAGE_OVERHEAD,

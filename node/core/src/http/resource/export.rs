@@ -173,7 +173,8 @@ impl Export {
                 ..range
             }),
             _ => {
-                let (count, revision) = (self.count, self.revision);
+                let count = self.count;
+                let revision = self.revision;
                 lines.extend_from_slice(&to_line(&match &self.start_after {
                     None => json!({"end": true, "count": count, "revision": revision}),
                     Some(key) => json!({"end": true, "count": count, "revision": revision, "start_after": key}),

@@ -72,7 +72,8 @@ pub(in crate::http) async fn get(ctx: &mut RequestContext, tenant: &str, path_ke
         }
         // Only a large envelope is encoded on another thread. For a small one, the handoff would cost more than the work.
         ReadVerdict::Send if envelope && found.share.is_some() => {
-            let (key, record) = (key.to_string(), record.clone());
+            let key = key.to_string();
+            let record = record.clone();
             let write = move || item::encode(&key, &record, now_ms);
             let json = Box::pin(ctx.port.app.run_blocking(&found.admission, deadline, write)).await?;
             body::with_type(kind::ITEM_TYPE, body::from_bytes(json, found.share))

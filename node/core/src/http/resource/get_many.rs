@@ -41,7 +41,8 @@ pub(in crate::http) async fn from_query(ctx: &mut RequestContext, tenant: String
     let principal = ctx.principal()?;
     let mut query = ctx.query()?;
     let keys = key::parse_all(&mut query)?;
-    let (max_bytes, options) = (parse_max_bytes(ctx, &mut query)?, ctx.read_options(&mut query)?);
+    let max_bytes = parse_max_bytes(ctx, &mut query)?;
+    let options = ctx.read_options(&mut query)?;
     query.finish()?;
     headers::check(ctx.headers(), &[], &[])?;
     let request = GetManyRequest {

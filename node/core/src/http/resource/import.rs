@@ -298,7 +298,8 @@ impl ImportBatch {
         while let Some(first) = self.records.first().map(|record| record.line) {
             let outcome = pacer.write(self.command(tenant, conflict), slicing).await;
             let SlicedOutcome { prefix, rest } = outcome.map_err(|failure| at_line(failure, first, summary))?;
-            let (written, tallied) = (prefix.len(), self.tally(prefix, summary));
+            let written = prefix.len();
+            let tallied = self.tally(prefix, summary);
             self.records.drain(..written);
             let first = self.records.first().map_or(first, |record| record.line);
             let rest = rest.map_err(|failure| at_line(failure, first, summary))?;
@@ -317,7 +318,8 @@ impl ImportBatch {
                 return Err(at_line(to_failure(refusal), line, summary));
             }
             pacer.acquire().await.map_err(|failure| at_line(failure, line, summary))?;
-            let (before, now_ms) = (self.records.len(), app.now_ms());
+            let before = self.records.len();
+            let now_ms = app.now_ms();
             let has_expired = |record: &PendingRecord| record.expires_at.as_ref().is_some_and(|expiry| expiry::has_passed(expiry, now_ms));
             self.records.retain(|record| record.line != line && !has_expired(record));
             summary.skipped += (before - self.records.len()) as u64;

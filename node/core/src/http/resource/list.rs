@@ -31,7 +31,8 @@ pub(in crate::http) async fn change(ctx: &mut RequestContext, tenant: String, pa
     if !may_read {
         result.header.metadata = Default::default();
     }
-    let (created, revision) = (result.created && result.changed, result.header.revision);
+    let created = result.created && result.changed;
+    let revision = result.header.revision;
     // Use the time of the change, so that a retry gets the same response.
     let now_ms = if result.changed {
         result.header.updated_at_ms

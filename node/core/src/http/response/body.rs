@@ -97,7 +97,9 @@ impl ChunkedBuf {
     /// Builds the body from this buffer followed by `suffix`, and shrinks the share to the memory that both use.
     pub(in crate::http) fn into_body(self, suffix: Option<ChunkedBuf>, mut share: Share) -> Body {
         let parts = [Some(self), suffix].into_iter().flatten();
-        let (mut written, mut remaining, mut spare) = (Vec::new(), 0, 0);
+        let mut written = Vec::new();
+        let mut remaining = 0;
+        let mut spare = 0;
         for ChunkedBuf { full, last, length } in parts {
             remaining += length;
             spare += (last.capacity() - last.len()) as u64;

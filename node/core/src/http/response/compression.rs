@@ -170,7 +170,8 @@ impl Encoder {
                     } else {
                         ZSTD_EndDirective::ZSTD_e_continue
                     };
-                    let (filled, mut source) = (output.len(), InBuffer::around(input));
+                    let filled = output.len();
+                    let mut source = InBuffer::around(input);
                     let mut sink = OutBuffer::around_pos(output, filled);
                     let remaining = context.compress_stream2(&mut sink, &mut source, directive).ok()?;
                     let consumed = source.pos();
@@ -316,7 +317,8 @@ mod tests {
 
     #[tokio::test]
     async fn unsuitable_bodies_stay_uncompressed() {
-        let (memory, waiting) = (SharePool::new(8 << 20), SharePool::new(1));
+        let memory = SharePool::new(8 << 20);
+        let waiting = SharePool::new(1);
         let tenant = TenantMemory::new(&memory, &waiting, TenantId(1));
         let random: Vec<u8> = std::iter::repeat_with(|| fastrand::u8(..)).take(4_096).collect();
         for (media, body, codings) in [

@@ -54,7 +54,8 @@ pub(super) async fn serve<S, A, F>(
     A: Fn(Request<Body>) -> F + Send + Sync + 'static,
     F: Future<Output = Response> + Send + 'static,
 {
-    let (streams, reconnect) = (Streams::new(Arc::clone(&activity)), Arc::new(Notify::new()));
+    let streams = Streams::new(Arc::clone(&activity));
+    let reconnect = Arc::new(Notify::new());
     let throttle = Arc::new(throttle);
     // GOAWAY before the first response would leave a client that connects during the drain without service.
     let is_late = *stopped.borrow() >= Shutdown::Announced;
@@ -62,7 +63,8 @@ pub(super) async fn serve<S, A, F>(
         super::head::offer_connection(&mut request, &activity);
         let body_bytes = request.body().size_hint().lower();
         let started = streams.open().map(|stream| (stream, handler(request.map(request_body::wrap))));
-        let (reconnect, throttle) = (Arc::clone(&reconnect), Arc::clone(&throttle));
+        let reconnect = Arc::clone(&reconnect);
+        let throttle = Arc::clone(&throttle);
         async move {
             // The connection was shed while this head arrived, and the request has not started.
             let Some((stream, responding)) = started else { return Err(Shed) };

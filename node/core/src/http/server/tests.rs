@@ -37,10 +37,12 @@ impl TestConnection {
 
     /// Opens the only connection that its port has a slot for.
     async fn from_caller(caller: Caller) -> Self {
-        let ((stream, client), (stop, stopped)) = (tokio::io::duplex(4 << 20), watch::channel(Shutdown::None));
+        let (stream, client) = tokio::io::duplex(4 << 20);
+        let (stop, stopped) = watch::channel(Shutdown::None);
         let limiter = ConnectionLimiter::new("data", 1);
         let slot = limiter.acquire_slot(Ipv4Addr::LOCALHOST.into()).await;
-        let (id, stream) = (slot.id(), TrackedStream::new(stream, Arc::clone(slot.activity())));
+        let id = slot.id();
+        let stream = TrackedStream::new(stream, Arc::clone(slot.activity()));
         let task = tokio::spawn(serve_requests(stream, caller, respond, Arc::default(), stopped, slot));
         limiter.set_task(id, task.abort_handle());
         TestConnection {
@@ -97,9 +99,11 @@ fn chunked(body: &str) -> String {
 
 #[tokio::test(start_paused = true)]
 async fn refused_write_keeps_its_connection() {
-    let (mut connection, start) = (TestConnection::open().await, Instant::now());
+    let mut connection = TestConnection::open().await;
+    let start = Instant::now();
     // The body must never be taken for a request.
-    let (request, largest) = ("GET /500 HTTP/1.1\r\nhost: t\r\n\r\n", "x".repeat(1 << 20));
+    let request = "GET /500 HTTP/1.1\r\nhost: t\r\n\r\n";
+    let largest = "x".repeat(1 << 20);
     let trailers = "transfer-encoding: chunked\r\n\r\n1\r\nx\r\n0\r\na: b\r\n\r\n".to_owned();
     for rest in [
         with_length(request),
@@ -136,7 +140,8 @@ async fn body_that_cannot_be_discarded_closes_the_connection() {
         ("408", "content-length: 1\r\n\r\n", 0),
         ("200", "content-length: 1\r\n\r\n", 0),
     ] {
-        let (mut connection, start) = (TestConnection::open().await, Instant::now());
+        let mut connection = TestConnection::open().await;
+        let start = Instant::now();
         assert!(connection.exchange(path, rest).await.contains(CLOSE), "{path} {rest:.50}");
         connection.assert_closed().await;
         assert_eq!(start.elapsed().as_millis(), waited_ms, "{path} {rest:.50}");
@@ -145,7 +150,8 @@ async fn body_that_cannot_be_discarded_closes_the_connection() {
 
 #[tokio::test(start_paused = true)]
 async fn pipelined_flood_is_read_slowly() {
-    let (mut connection, start) = (TestConnection::open().await, Instant::now());
+    let mut connection = TestConnection::open().await;
+    let start = Instant::now();
     for _ in 0..1_000 {
         connection.send("429", &with_length("value")).await;
     }
@@ -170,7 +176,8 @@ async fn other_caller_on_a_flooded_connection_is_not_delayed() {
 
 #[tokio::test(start_paused = true)]
 async fn member_is_never_delayed() {
-    let (mut connection, start) = (TestConnection::from_caller(Caller::Member).await, Instant::now());
+    let mut connection = TestConnection::from_caller(Caller::Member).await;
+    let start = Instant::now();
     for _ in 0..100 {
         assert!(!connection.exchange("429", &with_length("value")).await.contains(CLOSE));
     }

@@ -38,7 +38,8 @@ async fn token_is_valid_only_for_its_own_tenant() {
 async fn claims_must_match_the_current_tenant() {
     type Change = fn(&mut Claims);
     let client = Client::new().await;
-    let (admitted, invalid) = ((404, Code::KeyNotFound), (401, Code::TokenInvalid));
+    let admitted = (404, Code::KeyNotFound);
+    let invalid = (401, Code::TokenInvalid);
     let cases: [(&str, Change, (u16, Code)); 8] = [
         ("unchanged", |_| (), admitted),
         ("another id", |claims| claims.tid += 1, invalid),

@@ -32,7 +32,8 @@ async fn is_accepted(client: &Client) -> bool {
 
 /// Follows the cursors of a list, and returns one field of each entry.
 async fn list(client: &Client, path: &str, field: &str) -> Vec<String> {
-    let (mut values, mut query) = (Vec::new(), String::new());
+    let mut values = Vec::new();
+    let mut query = String::new();
     loop {
         let page = client.run(&format!("GET {path}?limit=2{query}")).await.json();
         values.extend(
@@ -53,7 +54,8 @@ async fn token_is_shown_once_and_works_until_it_is_revoked() {
     let body = json!({"name": "ci", "ttl": "1h", "rules": [{"scopes": ["read"]}]});
     let created = tenant.admin.post("tokens", body).await;
     assert_eq!((created.status.as_u16(), created.header("cache-control")), (201, Some("no-store")));
-    let (first, id) = (tenant.with_token(text(&created, "token")), text(&created, "id"));
+    let first = tenant.with_token(text(&created, "token"));
+    let id = text(&created, "id");
     let whoami = first.run("GET /api/v1/whoami").await.json();
     assert_eq!(
         (&whoami["subject"], &whoami["expires_at"]),
@@ -91,7 +93,8 @@ async fn token_is_shown_once_and_works_until_it_is_revoked() {
 #[tokio::test]
 async fn invalid_body_names_its_field_and_changes_nothing() {
     let (tenant, _) = TestTenant::start(Vec::new()).await;
-    let (revision, rules) = (tenant.revision(), json!([{"scopes": ["read"]}]));
+    let revision = tenant.revision();
+    let rules = json!([{"scopes": ["read"]}]);
     for (path, body, pointer) in [
         ("tokens", json!({"name": "A b", "rules": rules}), "/name"),
         ("tokens", json!({"name": "a"}), "/rules"),
@@ -192,7 +195,8 @@ async fn wrong_tenant_user_and_password_get_one_response_and_are_throttled() {
 async fn refresh_may_be_repeated_once_and_later_reuse_ends_the_session() {
     let (tenant, _) = TestTenant::start(Vec::new()).await;
     tenant.register("ada", &writer()).await;
-    let ((access, first), (other, other_refresh)) = (tenant.login("ada").await, tenant.login("ada").await);
+    let (access, first) = tenant.login("ada").await;
+    let (other, other_refresh) = tenant.login("ada").await;
     assert_eq!(access.run(REFRESH).await.error(), (401, Code::TokenInvalid));
 
     let (renewed, second) = tenant.session(&first.run(REFRESH).await);
@@ -220,7 +224,8 @@ async fn user_changes_only_their_own_password_and_every_change_ends_their_sessio
         tenant.register(name, &writer()).await;
     }
     assert_eq!(list(&tenant.admin, "users", "username").await, ["ada", "bob", "eve@example.org"]);
-    let (ada, new) = (tenant.login("ada").await.0, "another long password");
+    let ada = tenant.login("ada").await.0;
+    let new = "another long password";
     for (name, body, expected) in [
         ("ada", json!({"password": new}), problem(400, "invalid-body")),
         (
@@ -265,7 +270,8 @@ async fn audit_trail_lists_changes_and_logins_newest_first() {
     let (tenant, _) = TestTenant::start(Vec::new()).await;
     tenant.register("ada", &Permissions::admin()).await;
     let ada = tenant.login("ada").await.0;
-    let (trace, body) = ("4bf92f3577b34da6a3ce929d0e0e4736", json!({"name": "ci", "admin": true}));
+    let trace = "4bf92f3577b34da6a3ce929d0e0e4736";
+    let body = json!({"name": "ci", "admin": true});
     let parent = format!("00-{trace}-00f067aa0ba902b7-01");
     let created = ada.call("POST", "tokens", &[("traceparent", &parent)], body.to_string()).await;
     tenant.try_login("ada", "wrong").await;

@@ -74,7 +74,8 @@ async fn hostile_bodies_are_refused_and_change_nothing() {
         Body::from_stream(parts.map(Ok::<_, std::io::Error>))
     };
     // Two gzip headers: one with the FNAME flag, for a name that never ends, and one without flags, for endless empty blocks.
-    let (named, bare) = (b"\x1f\x8b\x08\x08\0\0\0\0\0\xff", b"\x1f\x8b\x08\0\0\0\0\0\0\xff");
+    let named = b"\x1f\x8b\x08\x08\0\0\0\0\0\xff";
+    let bare = b"\x1f\x8b\x08\0\0\0\0\0\0\xff";
     for (what, coding, body, expected) in [
         ("a bomb", "gzip", bomb(gzip(&zeros)).into(), (413, Code::ValueTooLarge)),
         ("a bomb", "zstd", bomb(zstd(&zeros)).into(), (413, Code::ValueTooLarge)),

@@ -85,13 +85,16 @@ pub(super) fn token_grant(name: &str, permissions: Permissions) -> Grant {
 
 /// A grant for the ServiceAccount `apps/<name>`.
 pub(super) fn service_account_grant(name: &str, permissions: Permissions) -> Grant {
-    let (namespace, account) = ("apps".to_owned(), name.to_owned());
+    let namespace = "apps".to_owned();
+    let account = name.to_owned();
     Grant::new(name, Holder::ServiceAccount { namespace, name: account }, permissions)
 }
 
 /// A grant for the group `<name>` of the issuer `corp`.
 pub(super) fn group_grant(name: &str, permissions: Permissions) -> Grant {
-    let (issuer, claim, value) = ("corp".to_owned(), "groups".to_owned(), name.to_owned());
+    let issuer = "corp".to_owned();
+    let claim = "groups".to_owned();
+    let value = name.to_owned();
     Grant::new(name, Holder::Oidc { issuer, claim, value }, permissions)
 }
 

@@ -27,7 +27,8 @@ fn encodings(text: &str) -> [Vec<u8>; 5] {
 async fn json_bodies_may_have_a_bom_or_be_utf16() {
     let client = Client::upgraded().await;
     let put = r#"[{"op":"put","key":"doc","value":{"a":"ü😀"}}]"#;
-    let (merge, json_patch) = ("application/merge-patch+json", "application/json-patch+json");
+    let merge = "application/merge-patch+json";
+    let json_patch = "application/json-patch+json";
     for encoding in 0..5 {
         for (method, path, media, body) in [
             ("POST", "txn", JSON, format!(r#"{{"then":{put}}}"#).as_str()),
@@ -108,7 +109,8 @@ async fn common_syntax_errors_are_named() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn json_that_strict_parsers_reject_is_returned_as_base64() {
     let client = Client::upgraded().await;
-    let (deep, long) = ("[".repeat(128) + &"]".repeat(128), "9".repeat(400));
+    let deep = "[".repeat(128) + &"]".repeat(128);
+    let long = "9".repeat(400);
     let rejected = [
         r#""\ud800""#,
         r#"{"\uDC00":1}"#,

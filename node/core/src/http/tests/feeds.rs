@@ -31,7 +31,8 @@ impl FeedStream {
     async fn line(&mut self) -> Option<String> {
         loop {
             if let Some((line, rest)) = self.text.split_once('\n') {
-                let (line, rest) = (line.to_owned(), rest.to_owned());
+                let line = line.to_owned();
+                let rest = rest.to_owned();
                 self.text = rest;
                 if !line.is_empty() {
                     return Some(line);
@@ -397,7 +398,8 @@ async fn write_over_an_expired_record_is_preceded_by_its_expire() {
         assert!(rest.ends_with(&all[position + 1..]), "after {revision}: {rest:?}");
     }
     for limit in [1, 2, 3] {
-        let (mut paged, mut since) = (Vec::new(), begin);
+        let mut paged = Vec::new();
+        let mut since = begin;
         while paged.len() < all.len() {
             let page = client.run(&format!("GET changes?since={since}&limit={limit}&timeout=0s")).await;
             assert!((1..=limit.max(2)).contains(&events_of(&page).len()), "{:?}", page.body);

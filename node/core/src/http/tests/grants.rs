@@ -87,7 +87,8 @@ async fn matching_grants_add_up_and_external_requests_write_no_entry() {
     );
 
     let applied = || tenant.home.app.latest_view().applied();
-    let (pod, before) = (tenant.with_token(issuers.service_account("web")), applied());
+    let pod = tenant.with_token(issuers.service_account("web"));
+    let before = applied();
     for _ in 0..kvfleet_harness::cases::count(500, 10_000) {
         assert_eq!(pod.run("GET keys/a/n?consistency=leader").await.status, 200);
     }
@@ -112,7 +113,8 @@ async fn matching_grants_add_up_and_external_requests_write_no_entry() {
 async fn each_key_verifies_only_its_own_kind_of_token() {
     let grants = vec![service_account_grant("web", reader()), group_grant("readers", reader())];
     let (tenant, issuers) = TestTenant::start(grants).await;
-    let (pod, member) = (Issuers::service_account_claims("apps", "web"), &tenant.admin.member);
+    let pod = Issuers::service_account_claims("apps", "web");
+    let member = &tenant.admin.member;
     let own = tenant_claims(&member.app.latest_view().tenant_status("acme").unwrap());
     let changed = |field: &str, value: &str| {
         let mut claims = pod.clone();
@@ -193,7 +195,8 @@ async fn push_returns_metadata_only_to_a_reader() {
 #[tokio::test]
 async fn refusal_points_to_the_first_operation_or_line_and_precedes_a_replay() {
     let (tenant, _) = TestTenant::start(vec![token_grant("web", Permissions::rules([Rule::read_write("a/")]))]).await;
-    let (web, put) = (tenant.grant("web"), |key: &str| json!({"op": "put", "key": key, "value": "v"}));
+    let web = tenant.grant("web");
+    let put = |key: &str| json!({"op": "put", "key": key, "value": "v"});
     let pointer = |response: TestResponse| (response.error(), response.problem().pointer.unwrap());
     let refused = |at: &str| ((403, Code::ScopeMissing), at.to_owned());
     assert_eq!(
@@ -209,10 +212,8 @@ async fn refusal_points_to_the_first_operation_or_line_and_precedes_a_replay() {
     let lines = "{\"key\":\"a/1\",\"value\":\"v\"}\n{\"key\":\"b\",\"value\":\"v\"}\n";
     assert_eq!(pointer(web.call("POST", "import", &[], lines).await), refused("/2/key"));
 
-    let (headers, body) = (
-        [("idempotency-key", "once")],
-        json!({"ops": [{"op": "add", "key": "b", "add": 1}]}).to_string(),
-    );
+    let headers = [("idempotency-key", "once")];
+    let body = json!({"ops": [{"op": "add", "key": "b", "add": 1}]}).to_string();
     assert_eq!(tenant.admin.call("POST", "batch", &headers, body.clone()).await.status, 200);
     assert_eq!(pointer(web.call("POST", "batch", &headers, body).await), refused("/ops/0"));
 }
@@ -248,7 +249,8 @@ async fn sleep_until(seconds: u64) {
 #[tokio::test]
 async fn write_is_refused_if_its_grant_expires_during_the_upload() {
     let (mut tenant, _) = TestTenant::start(Vec::new()).await;
-    let (mut grant, expiry) = (token_grant("web", Permissions::admin()), unix_seconds() + 3);
+    let mut grant = token_grant("web", Permissions::admin());
+    let expiry = unix_seconds() + 3;
     grant.expires_at = Some(expiry);
     tenant.declare(vec![grant], |_, _| {}).await;
     let body = futures::stream::once(Box::pin(async move {
@@ -263,14 +265,16 @@ async fn write_is_refused_if_its_grant_expires_during_the_upload() {
 #[tokio::test]
 async fn released_tenant_accepts_no_credential() {
     let (tenant, issuers) = TestTenant::start(vec![service_account_grant("web", reader())]).await;
-    let (issued, pod) = (tenant.issue(&reader()).await.0, tenant.with_token(issuers.service_account("web")));
+    let issued = tenant.issue(&reader()).await.0;
+    let pod = tenant.with_token(issuers.service_account("web"));
     let clients = [(tenant.own(), 401), (tenant.admin.clone(), 401), (issued, 401), (pod, 403)];
     assert_eq!(tenant.admin.put("a/1", "v").await.status, 201);
     for (client, _) in &clients {
         assert_eq!(client.get("a/1").await.status, 200);
     }
     let status = tenant.home.app.latest_view().tenant_status("acme").unwrap();
-    let (name, uid) = (status.name, status.config.uid);
+    let name = status.name;
+    let uid = status.config.uid;
     let open = tenant.admin.request("GET", "changes", &[("accept", "application/x-ndjson")], "");
     let feed = Arc::clone(&tenant.admin.port).handle(open).await;
     assert_eq!(feed.status(), 200);
@@ -289,7 +293,9 @@ async fn end_of_feed(client: Client, writer: Client, lapse: impl Future<Output =
     assert_eq!(response.status(), 200);
     lapse.await;
     assert!(writer.put("a/late", "v").await.status.is_success());
-    let (mut body, mut text, deadline) = (response.into_body(), String::new(), tokio::time::Instant::now() + TEST_TIMEOUT);
+    let mut body = response.into_body();
+    let mut text = String::new();
+    let deadline = tokio::time::Instant::now() + TEST_TIMEOUT;
     while let Some(frame) = tokio::time::timeout_at(deadline, body.frame()).await.unwrap() {
         text += std::str::from_utf8(&frame.unwrap().into_data().unwrap()).unwrap();
         assert!(!text.contains("a/late"), "{text}");
@@ -309,15 +315,14 @@ async fn feed_ends_before_the_next_change_when_its_credential_lapses() {
     let revoke = async { assert_eq!(admin.run(&format!("DELETE tokens/{id}")).await.status, 204) };
     assert_eq!(Box::pin(end_of_feed(issued, admin.clone(), revoke)).await, "token-invalid");
 
-    let (report, narrower) = (
-        tenant.grant("report"),
-        token_grant("report", Permissions::rules([Rule::read("a/b")])),
-    );
+    let report = tenant.grant("report");
+    let narrower = token_grant("report", Permissions::rules([Rule::read("a/b")]));
     let narrow = tenant.declare(vec![narrower, pod], |_, _| {});
     assert_eq!(Box::pin(end_of_feed(report, admin.clone(), narrow)).await, "scope-missing");
 
     // With the leeway of 60 s, this token lasts for a few more seconds.
-    let (mut claims, valid_until) = (Issuers::service_account_claims("apps", "web"), unix_seconds() + 5);
+    let mut claims = Issuers::service_account_claims("apps", "web");
+    let valid_until = unix_seconds() + 5;
     claims["exp"] = (valid_until - 60).into();
     let expire = sleep_until(valid_until);
     let expiring = tenant.with_token(issuers.kubernetes.sign(&claims));
@@ -331,10 +336,8 @@ async fn feed_ends_before_the_next_change_when_its_credential_lapses() {
 #[tokio::test]
 async fn unusable_settings_are_reported_and_the_last_ones_stay() {
     let (tenant, issuers) = TestTenant::start(vec![service_account_grant("web", reader())]).await;
-    let (pod, path) = (
-        tenant.with_token(issuers.service_account("web")),
-        tenant.home.data_dir().join("access.json"),
-    );
+    let pod = tenant.with_token(issuers.service_account("web"));
+    let path = tenant.home.data_dir().join("access.json");
     for (text, expected) in [
         (r#"{"tsl": "Required"}"#, "unknown field `tsl`"),
         (r#"{"shards": 0}"#, "shards: must be"),

@@ -157,7 +157,9 @@ async fn other_routes_refuse_the_header() {
 async fn retry_may_be_serialized_differently() {
     let client = Client::upgraded().await;
     client.call("PUT", "keys/doc", &[JSON], "{}").await;
-    let (json, merge, json_patch) = (JSON.1, "application/merge-patch+json", "application/json-patch+json");
+    let json = JSON.1;
+    let merge = "application/merge-patch+json";
+    let json_patch = "application/json-patch+json";
     let counter = [
         r#"{"add": 1, "max": 9}"#,
         r#"{"max":9,"add":1}"#,

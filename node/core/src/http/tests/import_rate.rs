@@ -83,7 +83,8 @@ async fn import_is_throttled_by_its_decoded_bytes() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn too_many_blank_lines_are_refused() {
     let client = Client::upgraded().await;
-    let (record, blank) = (records(1), "\n".repeat(1_000));
+    let record = records(1);
+    let blank = "\n".repeat(1_000);
     let response = import(&client, &format!("{record}{blank}{record}{blank}")).await;
     assert_eq!((response.status.as_u16(), &response.json()["imported"]), (200, &2.into()));
     let response = import(&client, &format!("{record}{blank} \t\r\n{record}")).await;

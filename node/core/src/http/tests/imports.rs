@@ -76,7 +76,8 @@ async fn ttl_seconds_sets_the_expiry_unless_expires_at_does() {
         (json!({"ttl_seconds": null, "ttl": "1m"}), 30..=60),
         (json!({"ttl_seconds": 60, "expires_at": in_an_hour}), 3_500..=3_601),
     ] {
-        (line["key"], line["value"]) = (json!("s"), json!("x"));
+        line["key"] = json!("s");
+        line["value"] = json!("x");
         assert_eq!(import(&client, line.to_string()).await.status, 200, "{line}");
         let remaining = client.run("GET keys").await.json()["items"][0]["ttl_seconds"].as_u64();
         assert!(

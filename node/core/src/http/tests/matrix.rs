@@ -63,10 +63,15 @@ fn put_operation(key: &str) -> Value {
 /// The requests on one key or prefix.
 #[rustfmt::skip]
 fn record_cases(key: &str) -> Vec<Case> {
-    let (read, write, either) = (&Need::Read(key.into()), &Need::Write(key.into()), &Need::ReadOrWrite(key.into()));
-    let (read_inside, write_inside) = (&Need::Read("a/x".into()), &Need::Write("a/x".into()));
-    let (encoded, value) = (key.replace('/', "%2F"), &record(key)["value"]);
-    let (put, inside) = (put_operation(key), put_operation("a/x"));
+    let read = &Need::Read(key.into());
+let write = &Need::Write(key.into());
+let either = &Need::ReadOrWrite(key.into());
+    let read_inside = &Need::Read("a/x".into());
+let write_inside = &Need::Write("a/x".into());
+    let encoded = key.replace('/', "%2F");
+let value = &record(key)["value"];
+    let put = put_operation(key);
+let inside = put_operation("a/x");
     let batch = |operation: Value| json!({"atomic": false, "ops": [inside, operation]});
     vec![
         case(("GET", path::KEY), format!("keys/{key}"), "", &[read]),
@@ -104,7 +109,9 @@ fn record_cases(key: &str) -> Vec<Case> {
 /// The requests that name no key. Those that end a session come last.
 #[rustfmt::skip]
 fn other_cases(tenant: &str) -> Vec<Case> {
-    let (admin, any, nothing) = (&Need::Admin, &Need::AnyCredential, &Need::Nothing);
+    let admin = &Need::Admin;
+let any = &Need::AnyCredential;
+let nothing = &Need::Nothing;
     vec![
         case(("GET", path::OPENAPI), path::OPENAPI, "", &[nothing]),
         case(("GET", path::ERROR), path::of(path::ERROR, "login-failed"), "", &[nothing]),
@@ -265,7 +272,8 @@ async fn check(tenant: &TestTenant, caller: &Caller, case: &Case) -> bool {
             200
         );
     }
-    let (revision, records) = (tenant.revision(), revisions(tenant));
+    let revision = tenant.revision();
+    let records = revisions(tenant);
     let media_type = if route == path::IMPORT {
         "application/x-ndjson"
     } else {

@@ -102,8 +102,10 @@ async fn too_many_headers_get_a_problem_that_names_the_limit() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn malformed_head_gets_a_problem() {
     let server = TestServer::start().await;
-    let (large, long) = ("x".repeat(200_000), "x".repeat(70_000));
-    let (too_large, malformed) = (Code::RequestTooLarge, (400, Code::InvalidParameter, None));
+    let large = "x".repeat(200_000);
+    let long = "x".repeat(70_000);
+    let too_large = Code::RequestTooLarge;
+    let malformed = (400, Code::InvalidParameter, None);
     for (head, expected) in [
         (format!("GET / HTTP/1.1\r\nx: {large}"), (431, too_large, Some(32 << 10))),
         (format!("GET /{long} HTTP/1.1"), (414, too_large, Some(32 << 10))),

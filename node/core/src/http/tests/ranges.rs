@@ -162,7 +162,8 @@ async fn range_is_paginated_in_bytewise_order() {
 
     for reverse in [false, true] {
         let base = format!("prefix=a/&limit=2&reverse={reverse}");
-        let (mut all, mut query) = (Vec::new(), base.clone());
+        let mut all = Vec::new();
+        let mut query = base.clone();
         loop {
             let page = scan(&query).await;
             assert!(keys(&page).len() <= 2);
@@ -252,7 +253,8 @@ async fn max_bytes_counts_keys_values_and_metadata_and_the_json_has_its_own_limi
         assert_eq!(put.await.status, 201);
     }
     let scan = async |query: &str| client.call("GET", &format!("keys?{query}"), &[("kv-timeout", "60s")], "").await;
-    let (mut pages, mut query) = (Vec::new(), "max_bytes=8000000".to_owned());
+    let mut pages = Vec::new();
+    let mut query = "max_bytes=8000000".to_owned();
     loop {
         let page = scan(&query).await;
         assert_eq!(page.header("content-type"), Some("application/json"));

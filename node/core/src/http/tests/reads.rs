@@ -22,7 +22,8 @@ fn strings(response: &Value, list: &str, field: &str) -> Vec<String> {
 
 /// Returns all pages of a scan by following its cursors.
 async fn pages(client: &Client, query: &str) -> Vec<Value> {
-    let (mut pages, mut cursor) = (Vec::new(), String::new());
+    let mut pages = Vec::new();
+    let mut cursor = String::new();
     loop {
         let page = client.run(&format!("GET keys?{query}{cursor}")).await.json();
         let next = page["cursor"].as_str().map(|next| format!("&cursor={next}"));
@@ -63,7 +64,8 @@ async fn multi_get_keeps_request_order_and_omits_absent_keys() {
     assert_eq!(none["items"], json!([]));
 
     // Keys that do not fit are listed in `left` and can be requested again.
-    let (mut left, mut returned) = (json!(["b", "none", "a", "c/d"]), Vec::new());
+    let mut left = json!(["b", "none", "a", "c/d"]);
+    let mut returned = Vec::new();
     while left.is_array() {
         let page = reader.post("batch/get?max_bytes=1", json!({"keys": left})).await.json();
         returned.extend(strings(&page, "items", "key"));
@@ -81,7 +83,8 @@ async fn multi_get_reads_one_revision() {
     let client = Client::upgraded().await;
     let keys: Vec<_> = (0..100).map(|number| format!("k{number}")).collect();
     fill(&client, &keys, "0").await;
-    let (other, written) = (client.clone(), keys.clone());
+    let other = client.clone();
+    let written = keys.clone();
     let writer = tokio::spawn(async move {
         for round in 1..=50 {
             fill(&other, &written, &round.to_string()).await;
@@ -157,14 +160,17 @@ async fn delimited_scan_matches_a_plain_scan_grouped_by_prefix() {
     keys.extend(["/".to_owned(), "a/".to_owned(), word(3) + "/"]);
     fill(&client, &keys.into_iter().collect::<Vec<_>>(), "v").await;
     for round in 0..60 {
-        let (prefix, delimiter) = (word(2), ["/", "a/", "ü"][round % 3]);
-        let (reverse, limit) = (round % 2 == 1, 1 + round % 7);
+        let prefix = word(2);
+        let delimiter = ["/", "a/", "ü"][round % 3];
+        let reverse = round % 2 == 1;
+        let limit = 1 + round % 7;
         let mut query = format!("keys_only=true&reverse={reverse}");
         let bounds = [("prefix", prefix.clone()), ("start", word(2)), ("start_after", word(4))];
         for (name, bound) in bounds.iter().filter(|(_, bound)| !bound.is_empty()) {
             query += &format!("&{name}={}", utf8_percent_encode(bound, NON_ALPHANUMERIC));
         }
-        let (mut items, mut prefixes) = (Vec::new(), Vec::new());
+        let mut items = Vec::new();
+        let mut prefixes = Vec::new();
         for key in pages(&client, &format!("{query}&limit=1000"))
             .await
             .iter()

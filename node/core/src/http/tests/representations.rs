@@ -15,7 +15,8 @@ async fn vary_names_the_headers_that_select_the_body() {
     client
         .call("PUT", "keys/a", &[("content-type", "text/plain")], "a".repeat(2_000))
         .await;
-    let (both, coding) = ("accept, accept-encoding", "accept-encoding");
+    let both = "accept, accept-encoding";
+    let coding = "accept-encoding";
     for (path, expected) in [
         ("keys/a", both),
         ("keys?key=a", both),
@@ -63,7 +64,9 @@ async fn accept_selects_value_or_envelope_by_weight() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn accept_selects_the_format_of_the_feed_by_weight() {
     let client = Client::upgraded().await;
-    let (json, lines, events) = ("application/json", "application/x-ndjson", "text/event-stream");
+    let json = "application/json";
+    let lines = "application/x-ndjson";
+    let events = "text/event-stream";
     for (accept, expected) in [
         ("text/event-stream;q=0, application/json", json),
         ("application/x-ndjson;q=0", json),

@@ -54,7 +54,8 @@ fn put_and_get_stay_within_their_allocations() {
 async fn body_that_arrives_with_its_head_needs_no_wait_slot() {
     let server = TestServer::start().await;
     let _slots = server.client.member.app.take_all_wait_slots(TenantId(1));
-    let (mut stream, request) = (server.connect().await, raw_request("PUT", &server.client.token, "v"));
+    let mut stream = server.connect().await;
+    let request = raw_request("PUT", &server.client.token, "v");
     stream.write_all(request.as_bytes()).await.unwrap();
     let response = read_response(&mut stream).await;
     assert!(response.starts_with("HTTP/1.1 201"), "{response}");

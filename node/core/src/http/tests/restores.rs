@@ -19,7 +19,8 @@ impl Client {
         let Response::Transfers { transfers } = self.member.command(stage(id, "acme")).await else {
             panic!()
         };
-        let (storage_id, uid) = (TenantId(transfers[0].storage_id), self.acme().config.uid.clone());
+        let storage_id = TenantId(transfers[0].storage_id);
+        let uid = self.acme().config.uid.clone();
         for command in [
             load(storage_id, entries),
             commit(name(id, "acme"), storage_id, 100, existing(&uid, true)),
@@ -75,12 +76,14 @@ async fn idempotency_keys_are_forgotten() {
 #[tokio::test]
 async fn writes_admitted_before_the_commit_fail_as_retryable() {
     let client = Client::upgraded().await;
-    let (app, deadline) = (&client.member.app, tokio::time::Instant::now() + TEST_TIMEOUT);
+    let app = &client.member.app;
+    let deadline = tokio::time::Instant::now() + TEST_TIMEOUT;
     let action = Action::new("acme", Verb::Put, Keys::One("k"), 0);
     let admission = app.admit(&client.own_principal(), action, deadline).await.unwrap();
     client.restore("t", [record("k", "v", 7)]).await;
 
-    let (key, condition) = ("k".to_owned(), Condition::None);
+    let key = "k".to_owned();
+    let condition = Condition::None;
     let delete = Operation::Delete(Delete { key, condition });
     let failures = [
         app.delete(&admission, delete.clone(), deadline).await.unwrap_err(),
@@ -100,7 +103,8 @@ async fn writes_admitted_before_the_commit_fail_as_retryable() {
 #[tokio::test]
 async fn feeds_end_at_the_commit_and_start_only_after_it() {
     let client = Client::upgraded().await;
-    let (before, before_ms) = (client.put("current", "v").await.revision(), client.member.app.now_ms() - 1_000);
+    let before = client.put("current", "v").await.revision();
+    let before_ms = client.member.app.now_ms() - 1_000;
     let deadline = tokio::time::Instant::now() + TEST_TIMEOUT;
     let principal = client.own_principal();
     let mut feed = client

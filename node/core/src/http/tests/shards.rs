@@ -60,11 +60,13 @@ impl Shards {
         let remote_port = port(&remote, Relay::new(1, None, 0));
         // Forwarded requests are not plain, so they pass.
         let port_tls = PortTls::new(Some(tls.clone()), DataTls::open(&directory, || TlsMode::Required).unwrap());
-        let (mut servers, mut addresses) = (Vec::new(), Vec::new());
+        let mut servers = Vec::new();
+        let mut addresses = Vec::new();
         for _ in 0..2 {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             addresses.push(listener.local_addr().unwrap().to_string());
-            let (port, handler) = (Arc::clone(&remote_port), handler.clone());
+            let port = Arc::clone(&remote_port);
+            let handler = handler.clone();
             let handler = move |request| handler(Arc::clone(&port), request);
             servers.push(serve_with_tls(
                 listener,
@@ -77,7 +79,10 @@ impl Shards {
         let local_port = port(&local, Relay::new(0, Some((addresses, tls)), 10));
         let local = Client { port: local_port, ..local };
         // Except for the shard, these claims are valid for both tenants.
-        let relayed = local.with_claims(|claims| (claims.shard, claims.iat) = (1, claims.iat + 3_600));
+        let relayed = local.with_claims(|claims| {
+            claims.shard = 1;
+            claims.iat = claims.iat + 3_600;
+        });
         let remote = Client {
             port: remote_port,
             token: relayed.token.clone(),
@@ -114,7 +119,8 @@ async fn token_is_valid_only_on_its_own_shard() {
     assert_eq!(relayed.run("GET /api/v1/whoami").await.json()["tenant"], "acme");
 
     local.other_tenant().await;
-    let (wrong, missing) = (relayed.at_tenant("other").get("a").await, relayed.at_tenant("none").get("a").await);
+    let wrong = relayed.at_tenant("other").get("a").await;
+    let missing = relayed.at_tenant("none").get("a").await;
     assert_eq!(wrong.error(), (403, Code::TenantForbidden));
     assert_eq!(wrong.problem().detail, missing.problem().detail);
 
@@ -215,8 +221,10 @@ async fn earlier_tokens_share_permits_separate_from_the_newest() {
     .await;
     let earlier = |tenants, generations, seconds| {
         shards.local.with_claims(|claims| {
-            (claims.shard, claims.iat) = (1, claims.iat + 3_600 - seconds);
-            (claims.tid, claims.r#gen) = (claims.tid - tenants, claims.r#gen - generations);
+            claims.shard = 1;
+            claims.iat = claims.iat + 3_600 - seconds;
+            claims.tid = claims.tid - tenants;
+            claims.r#gen = claims.r#gen - generations;
         })
     };
     let revoked = earlier(0, 1, 0);
@@ -323,16 +331,18 @@ async fn relayed_requests_follow_the_same_http_rules() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn slow_relayed_upload_receives_its_refusal() {
     let shards = Shards::start().await;
-    let revoked = shards
-        .local
-        .with_claims(|claims| (claims.shard, claims.r#gen) = (1, claims.r#gen - 1));
+    let revoked = shards.local.with_claims(|claims| {
+        claims.shard = 1;
+        claims.r#gen = claims.r#gen - 1;
+    });
     protocol::check_slow_refused_upload(&TestServer::for_client(revoked).await, "").await;
 }
 
 #[tokio::test]
 async fn http2_request_with_a_large_head_is_forwarded() {
     let shards = Shards::start().await;
-    let (directory, port) = (shards.local.member.data_dir().join("tls"), Arc::clone(&shards.local.port));
+    let directory = shards.local.member.data_dir().join("tls");
+    let port = Arc::clone(&shards.local.port);
     let tls = PortTls::new(None, DataTls::open(&directory, || TlsMode::Required).unwrap());
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -342,7 +352,8 @@ async fn http2_request_with_a_large_head_is_forwarded() {
     let mut connection = tls_client::Connection::tls(address, "localhost", config).await.unwrap();
 
     // As large as the longest token together with the largest metadata.
-    let (token, padding) = (&shards.relayed.token, "x".repeat(24 << 10));
+    let token = &shards.relayed.token;
+    let padding = "x".repeat(24 << 10);
     let chunks = futures::stream::iter(["f", "ar"].map(Ok::<_, std::io::Error>));
     let put = tls_client::request("PUT", "/api/v1/tenants/acme/keys/a", token).header("x-padding", padding);
     assert_eq!(connection.fetch(put, Body::from_stream(chunks)).await.unwrap().status(), 201);

@@ -18,7 +18,8 @@ const LIMITS: ReadLimits = ReadLimits {
 };
 
 async fn open_feed(client: &Client, since: u64) -> Feed {
-    let (principal, deadline) = (client.own_principal(), Instant::now() + TEST_TIMEOUT);
+    let principal = client.own_principal();
+    let deadline = Instant::now() + TEST_TIMEOUT;
     let opened = client
         .member
         .app
@@ -52,7 +53,8 @@ async fn feed_text(client: &Client, query: &str, accept: &str) -> String {
     let request = client.request("GET", &format!("changes?{query}"), &[("accept", accept)], "");
     let response = Arc::clone(&client.port).handle(request).await;
     assert_eq!(response.status(), 200);
-    let (mut body, mut text) = (response.into_body(), String::new());
+    let mut body = response.into_body();
+    let mut text = String::new();
     let deadline = tokio::time::Instant::now() + TEST_TIMEOUT;
     while !text.contains("last\"") {
         let frame = tokio::time::timeout_at(deadline, body.frame()).await.unwrap();
@@ -108,7 +110,8 @@ async fn page_of_shared_events_holds_its_memory_until_it_is_dropped() {
     let client = Client::upgraded().await;
     let (since, _) = write_records(&client).await;
     let mut feeds = [open_feed(&client, since).await, open_feed(&client, since).await];
-    let (app, format) = (&client.member.app, RevisionFormat::default());
+    let app = &client.member.app;
+    let format = RevisionFormat::default();
     for feed in &mut feeds {
         let page = feed.next(LIMITS, Instant::now() + TEST_TIMEOUT, &format).await.unwrap();
         assert!(page.bytes > crate::app::UNTRACKED_BYTES);
@@ -122,7 +125,8 @@ async fn page_of_shared_events_holds_its_memory_until_it_is_dropped() {
 async fn shared_events_equal_unshared_ones_in_every_format() {
     let client = Client::upgraded().await;
     let (since, _) = write_records(&client).await;
-    let (json, text) = ([("content-type", "application/json")], [("content-type", "text/plain")]);
+    let json = [("content-type", "application/json")];
+    let text = [("content-type", "text/plain")];
     client.call("PUT", "keys/json?ttl=1h", &json, "{\n  \"n\": 1.0\r\n}").await;
     client.call("PUT", "keys/text", &text, "a\u{2028}\u{1}\"").await;
     client.call("PUT", "keys/bytes", &[], vec![0xff; 2_000]).await;
@@ -169,7 +173,8 @@ async fn value_that_was_read_from_the_store_is_not_shared() {
 #[tokio::test]
 async fn shared_events_stay_within_the_tenant_prefix_and_permissions() {
     let (tenant, _) = TestTenant::start(Vec::new()).await;
-    let (admin, other) = (&tenant.admin, tenant.admin.other_tenant().await);
+    let admin = &tenant.admin;
+    let other = tenant.admin.other_tenant().await;
     let (reader, token_id) = tenant.issue(&Permissions::rules([Rule::read("a/")])).await;
     let since = tenant.revision();
     let _other_feed = open_feed(&tenant.own(), since).await;

@@ -58,7 +58,8 @@ async fn post(client: &Client, path: &str, headers: &[(&str, &str)], body: Strin
 
 #[tokio::test]
 async fn sliced_writes_get_the_responses_of_whole_ones() {
-    let (alone, sliced) = (start(TenantLimits::default()).await, contended(TenantLimits::default()).await);
+    let alone = start(TenantLimits::default()).await;
+    let sliced = contended(TenantLimits::default()).await;
     let mut mixed = vec![json!({"op": "add", "key": "n", "add": 1, "max": 100}); 128];
     mixed.push(json!({"op": "put", "key": "k".repeat(2_000), "value": "v"}));
     for (path, body, status, slices) in [
@@ -152,7 +153,8 @@ async fn slice_evicts_no_record_of_its_batch() {
 async fn sliced_range_delete_removes_every_record() {
     let client = contended(TenantLimits::default()).await;
     assert_eq!(client.call("POST", "batch", &[], batch(&puts(200))).await.status, 200);
-    let (before, started) = (applied(&client), std::time::Instant::now());
+    let before = applied(&client);
+    let started = std::time::Instant::now();
     let response = client.run("DELETE keys?prefix=k").await;
     // A slow removal uses larger slices, or is left to the leader.
     if started.elapsed().as_millis() < 700 {

@@ -132,7 +132,8 @@ async fn deleted_tenant_leaves_no_tombstones() {
     let status = client.member.app.latest_view().tenant_status("acme").unwrap();
     let tenant = TenantId(status.id);
     assert!(client.member.app.latest_view().tombstone_bytes(tenant) > 0);
-    let (name, uid) = ("acme".to_owned(), status.config.uid);
+    let name = "acme".to_owned();
+    let uid = status.config.uid;
     client.member.command(Command::DeleteTenant { name, uid }).await;
     eventually("the tombstones are reaped", || {
         client.member.app.latest_view().tombstone_bytes(tenant) == 0
@@ -159,7 +160,8 @@ async fn unix_seconds_are_refused_wherever_a_timestamp_is_read() {
             ("POST", "import", &[LINES[0]], r#"{"key":"a","value":1,"timestamp":T}"#),
             ("GET", "changes?timeout=0s&since_time=T", json_body, ""),
         ] {
-            let (path, body) = (path.replace('T', seconds), body.replace('T', seconds));
+            let path = path.replace('T', seconds);
+            let body = body.replace('T', seconds);
             let response = client.call(method, &path, headers, body.clone()).await;
             assert_eq!(response.status, 400, "{method} {path} {body}");
             let detail = response.problem().detail;
@@ -174,7 +176,8 @@ async fn unix_seconds_are_refused_wherever_a_timestamp_is_read() {
 async fn export_with_a_1970_timestamp_is_imported() {
     let client = Client::upgraded().await;
     assert_eq!(client.run("PUT keys/a?timestamp=1970-01-21T19:26:40Z").await.status, 201);
-    let (exported, other) = (client.run("GET export").await.body, client.other_tenant().await);
+    let exported = client.run("GET export").await.body;
+    let other = client.other_tenant().await;
     assert_eq!(other.call("POST", "import", LINES, exported).await.json()["imported"], 1);
     let stale = other.run("PUT keys/a?timestamp=1").await.problem();
     assert_eq!(stale.current_timestamp, Some(1_798_000_000));

@@ -174,7 +174,8 @@ async fn inapplicable_json_patch_is_a_conflict() {
     let client = Client::upgraded().await;
     let document = r#"{"a":{"b":1},"list":[1]}"#;
     client.call("PUT", "keys/o", &[JSON], document).await;
-    let (conflict, malformed) = ((409, Code::Conflict), (415, Code::UnsupportedPatch));
+    let conflict = (409, Code::Conflict);
+    let malformed = (415, Code::UnsupportedPatch);
     for (step, expected) in [
         (json!({"op": "test", "path": "/a/b", "value": 2}), conflict),
         (json!({"op": "test", "path": "/none", "value": 2}), conflict),

@@ -118,7 +118,8 @@ impl Links {
                 (rank, probed.await.map_err(|error| format!("{address}: {error}")))
             });
         }
-        let (mut unready, mut errors) = (None, Vec::new());
+        let mut unready = None;
+        let mut errors = Vec::new();
         while let Some((rank, probed)) = attempts.next().await {
             match probed {
                 Ok((true, connection)) => return Some((connection, rank == 0)),
@@ -175,7 +176,8 @@ impl Link {
 
     /// Runs until the member is lost or the link is unused.
     async fn check_health(self: Arc<Self>, shard: u32, connection: Connection, expires_at: Option<Instant>) {
-        let (mut cached, mut last_seen) = (Some(connection), Instant::now());
+        let mut cached = Some(connection);
+        let mut last_seen = Instant::now();
         loop {
             sleep(CHECK_INTERVAL).await;
             self.idle
@@ -236,7 +238,8 @@ pub fn derive_addresses(advertised: &str, own_shard: u32, data_port: u16) -> Opt
     let (pod, domain) = host.split_once('.')?;
     let (stateful_set, own_ordinal) = pod.rsplit_once('-')?;
     let own_ordinal: u32 = own_ordinal.parse().ok()?;
-    let (cluster, domain) = (stateful_set.strip_suffix(&format!("-s{own_shard}"))?.to_owned(), domain.to_owned());
+    let cluster = stateful_set.strip_suffix(&format!("-s{own_shard}"))?.to_owned();
+    let domain = domain.to_owned();
     Some(Box::new(move |shard| {
         // Each member prefers the one with its own ordinal, which preserves the load distribution of the Service.
         let ordinals = std::iter::once(own_ordinal).chain((0..MAX_MEMBERS).filter(|ordinal| *ordinal != own_ordinal));

@@ -27,7 +27,8 @@ where
             lookups.push(async move { (shard, response.await) });
         }
         // Pairs of source and target.
-        let (mut departures, mut arrivals) = (BTreeSet::new(), BTreeSet::new());
+        let mut departures = BTreeSet::new();
+        let mut arrivals = BTreeSet::new();
         let mut is_complete = true;
         while let Some((shard, has_tenant)) = lookups.next().await {
             is_complete &= has_tenant.is_some();

@@ -57,7 +57,8 @@ impl ShareKeys {
     }
 
     fn key_for_own(&self, claims: &Claims) -> TenantId {
-        let (tenant, token) = ((claims.shard, claims.sub.clone()), (claims.tid, claims.iat, claims.r#gen));
+        let tenant = (claims.shard, claims.sub.clone());
+        let token = (claims.tid, claims.iat, claims.r#gen);
         let mut cache = self.0.lock();
         let key = match cache.get(&tenant) {
             Some(newest) if token == newest.token => return TenantId(newest.key),

@@ -25,7 +25,8 @@ impl<T: Default> TenantTable<T> {
 
     /// Never returns `None`, because every id has a slot.
     pub(super) fn get(&self, TenantId(id): TenantId) -> Option<&T> {
-        let (page, index) = (id as usize / PAGE_SIZE + 1, id as usize % PAGE_SIZE);
+        let page = id as usize / PAGE_SIZE + 1;
+        let index = id as usize % PAGE_SIZE;
         let row = page.ilog2();
         let pages = self.rows.get(row as usize)?.get_or_init(|| filled(1 << row));
         pages.get(page - (1 << row))?.get_or_init(|| filled(PAGE_SIZE)).get(index)

@@ -59,7 +59,8 @@ async fn new_limit_applies_immediately() {
 
 #[tokio::test(start_paused = true)]
 async fn tenants_and_scopes_have_separate_buckets() {
-    let (limiter, limit) = (RateLimiter::new(), request_rate(10, 10));
+    let limiter = RateLimiter::new();
+    let limit = request_rate(10, 10);
     assert_eq!(drain(&limiter, &limit), 10);
     assert_eq!(limiter.try_acquire(ACME, &limit, RateScope::Local), Ok(()));
     assert_eq!(limiter.try_acquire(TenantId(2), &limit, RateScope::Leader), Ok(()));
@@ -124,7 +125,8 @@ async fn extreme_values_saturate() {
 
 #[tokio::test(start_paused = true)]
 async fn leader_rejection_empties_the_local_bucket() {
-    let (limiter, limit) = (RateLimiter::new(), request_rate(10, 100));
+    let limiter = RateLimiter::new();
+    let limit = request_rate(10, 100);
     assert_eq!(limiter.try_acquire(ACME, &limit, RateScope::Leader), Ok(()));
     let exceeded = RateExceeded {
         retry_after: Duration::from_millis(70),
@@ -155,7 +157,8 @@ async fn byte_rejection_ends_when_the_byte_limit_is_removed() {
 /// Concurrent callers share a single burst.
 #[test]
 fn threads_share_one_bucket() {
-    let (limiter, limit) = (RateLimiter::new(), request_rate(1, 10_000));
+    let limiter = RateLimiter::new();
+    let limit = request_rate(1, 10_000);
     let total: u64 = std::thread::scope(|scope| {
         let threads: Vec<_> = (0..4).map(|_| scope.spawn(|| drain(&limiter, &limit))).collect();
         threads.into_iter().map(|thread| thread.join().unwrap()).sum()

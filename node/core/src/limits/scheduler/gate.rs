@@ -169,7 +169,8 @@ impl Gate {
 
     /// Releases one slice of work for each free CPU.
     fn dispatch(self: &Arc<Self>) -> Dispatch {
-        let (mut state, now) = (self.state.lock(), Instant::now());
+        let mut state = self.state.lock();
+        let now = Instant::now();
         let reserved_until = state.reserved_until(now);
         if state.queue.is_empty() {
             state.has_dispatcher = false;
@@ -184,7 +185,8 @@ impl Gate {
             }
         }
         state.stalled_since = None;
-        let (mut budget, mut released) = (SLICE * free.max(1), Vec::new());
+        let mut budget = SLICE * free.max(1);
+        let mut released = Vec::new();
         while !budget.is_zero()
             && let Some(step) = state.queue.pop()
         {

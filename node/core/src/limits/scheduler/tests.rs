@@ -72,7 +72,8 @@ async fn light_means_the_same_on_any_machine() {
 
 #[tokio::test(start_paused = true)]
 async fn only_a_light_tenant_goes_ahead_and_throttles_others() {
-    let (scheduler, batch) = (Scheduler::new(2), Duration::from_millis(10));
+    let scheduler = Scheduler::new(2);
+    let batch = Duration::from_millis(10);
     scheduler.mark_active(HEAVY);
     scheduler.mark_active(LIGHT);
     for (waiting, rows, pause) in [(HEAVY, 1_024, Duration::ZERO), (LIGHT, 64, MAX_LEVEL * batch)] {
@@ -156,7 +157,8 @@ async fn light_request_reserves_one_cpu_until_it_ends() {
 #[tokio::test(start_paused = true)]
 async fn light_request_that_waits_loses_its_reservation() {
     let scheduler = contended(1);
-    let (_waiting, started) = (scheduler.begin(LIGHT, 1), Instant::now());
+    let _waiting = scheduler.begin(LIGHT, 1);
+    let started = Instant::now();
     for _ in 0..10 {
         request(&scheduler, HEAVY).await;
     }
@@ -169,7 +171,8 @@ async fn light_requests_stop_a_heavy_tenant_for_half_of_the_time_at_most() {
     let mut paused = Duration::ZERO;
     for _ in 0..500 {
         make_heavy(&scheduler, HEAVY);
-        let (_light, started) = (scheduler.begin(LIGHT, 1), Instant::now());
+        let _light = scheduler.begin(LIGHT, 1);
+        let started = Instant::now();
         request(&scheduler, HEAVY).await;
         paused += started.elapsed();
         advance(Duration::from_millis(1)).await;

@@ -248,7 +248,8 @@ impl File for FakeFile {
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         let mut state = self.disk.state();
         state.count_operation(self.boot)?;
-        let (used, capacity) = (state.used_bytes(), state.capacity);
+        let used = state.used_bytes();
+        let capacity = state.capacity;
         let file = &mut state.files[self.file];
         let growth = (offset + bytes.len() as u64).saturating_sub(file.visible.len() as u64);
         if used + growth > capacity && growth > 0 {

@@ -111,7 +111,8 @@ fn run_until_power_loss(disk: &FakeDisk, expected: &Model, rng: &mut Rng, operat
             model.apply(&step);
             models.push(model);
             let done: WriteCallback = {
-                let (ack_count, sender) = (Arc::clone(&ack_count), sender.clone());
+                let ack_count = Arc::clone(&ack_count);
+                let sender = sender.clone();
                 Box::new(move |outcome| {
                     if outcome.is_ok() {
                         ack_count.fetch_add(1, Ordering::SeqCst);

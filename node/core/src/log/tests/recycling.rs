@@ -118,7 +118,8 @@ fn reads_during_purges_return_valid_entries() {
     std::thread::scope(|scope| {
         let _ended = kvfleet_harness::wait::SetOnDrop(&has_ended);
         let reader = scope.spawn({
-            let (wal, has_ended) = (wal.clone(), &has_ended);
+            let wal = wal.clone();
+            let has_ended = &has_ended;
             move || {
                 let mut count = 0;
                 while !has_ended.load(Ordering::Relaxed) && wal.last().is_none_or(|last| last.index < 1999) {

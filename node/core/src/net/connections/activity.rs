@@ -205,7 +205,8 @@ impl ConnectionActivity {
     pub(super) fn shed_rank(&self) -> Option<(ShedClass, u64)> {
         let now = self.now();
         let state = self.state.load(Ordering::Relaxed);
-        let (phase, since) = (state & PHASE_MASK, state >> PHASE_BITS);
+        let phase = state & PHASE_MASK;
+        let since = state >> PHASE_BITS;
         if phase == SHED {
             return None;
         }

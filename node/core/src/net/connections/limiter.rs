@@ -282,7 +282,8 @@ impl State {
         let mut ranked: Vec<_> = served()
             .filter_map(|(id, entry)| {
                 let (class, since) = entry.activity.shed_rank()?;
-                let (tenant, is_heavy) = (entry.activity.tenant(), is_heavy(&entry.address));
+                let tenant = entry.activity.tenant();
+                let is_heavy = is_heavy(&entry.address);
                 let count = counts.get(&tenant).copied().unwrap_or(0);
                 let weight = match class {
                     ShedClass::Silent | ShedClass::Stuck => (usize::MAX, true),

@@ -242,11 +242,16 @@ mod tests {
     async fn client_above_its_rate_limit_gets_the_allowed_rate() {
         for (rate, burst) in [(5.0, 10.0), (100.0, 200.0), (100.0, 5.0), (500.0, 1_000.0)] {
             let throttle = RefusalThrottle::isolated(Allowance::SEQUENTIAL);
-            let (start, mut tokens, mut served, mut refused) = (Instant::now(), 0.0_f64, 0.0, 0.0);
+            let start = Instant::now();
+            let mut tokens = 0.0_f64;
+            let mut served = 0.0;
+            let mut refused = 0.0;
             while start.elapsed() < 20 * SECOND {
-                let (sent, mut delay) = (Instant::now(), None);
+                let sent = Instant::now();
+                let mut delay = None;
                 if tokens >= 1.0 {
-                    (tokens, served) = (tokens - 1.0, served + 1.0);
+                    tokens = tokens - 1.0;
+                    served = served + 1.0;
                     throttle.on_served();
                 } else {
                     refused += 1.0;

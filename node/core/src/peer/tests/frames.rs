@@ -112,7 +112,8 @@ async fn frame_from_another_shard_is_refused() {
     );
     // A member of the same shard is served.
     let same_shard = net.member(REMOTE, 0).await;
-    let (peer, body) = (address_of(&member, LOCAL), Bytes::from_static(b"v"));
+    let peer = address_of(&member, LOCAL);
+    let body = Bytes::from_static(b"v");
     let response = same_shard.call(&peer, Lane::Calls, RpcMethod::Vote, body, deadline()).await;
     assert_eq!(response.unwrap().as_ref(), b"v");
     assert_eq!(

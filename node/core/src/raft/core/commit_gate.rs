@@ -97,7 +97,8 @@ mod tests {
             ((2, 3), 5, 3, Some(3)),
             ((2, 4), 5, 4, Some(4)),
         ] {
-            let (id, body) = (EntryId { term, index }, EntryBody::Blank);
+            let id = EntryId { term, index };
+            let body = EntryBody::Blank;
             machine.apply(vec![CommittedEntry { id, body }]).unwrap();
             assert_eq!(gate.limit(Some(log_id(2, committed))), Some(log_id(2, announced)));
             assert_eq!(gate.read_index(2), read_index);

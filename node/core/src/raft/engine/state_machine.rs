@@ -246,7 +246,8 @@ impl RaftStateMachine<Types> for StateMachine {
     {
         let mut batch = Vec::new();
         let mut waiters = Vec::new();
-        let (mut writes, mut bytes) = (0, 0);
+        let mut writes = 0;
+        let mut bytes = 0;
         let mut proposals = ProposalLoader::default();
         while let Some((entry, responder)) = entries.try_next().await? {
             let (following, _) = entries.size_hint();
@@ -266,7 +267,8 @@ impl RaftStateMachine<Types> for StateMachine {
             writes += responses;
             if writes >= MAX_BATCH_WRITES || bytes >= MAX_BATCH_BYTES {
                 self.apply_batch(std::mem::take(&mut batch), std::mem::take(&mut waiters)).await?;
-                (writes, bytes) = (0, 0);
+                writes = 0;
+                bytes = 0;
             }
         }
         if batch.is_empty() {

@@ -84,7 +84,8 @@ impl Member {
 
 impl From<&MemberAddress> for Member {
     fn from(member: &MemberAddress) -> Self {
-        let (name, peer) = (member.name.clone(), member.peer.clone());
+        let name = member.name.clone();
+        let peer = member.peer.clone();
         Member { name, peer }
     }
 }

@@ -268,7 +268,8 @@ impl LeaderHealth {
     }
 
     async fn yield_leadership(&self, unfit: Unfit) {
-        let (space, clock) = (self.core.transport.disk_space(), self.core.transport.clock());
+        let space = self.core.transport.disk_space();
+        let clock = self.core.transport.clock();
         let eligible = |member: u64| match unfit {
             _ if space.is_stalled(member) => false,
             Unfit::SlowDisk | Unfit::Fenced => true,

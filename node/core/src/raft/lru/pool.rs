@@ -227,7 +227,8 @@ impl EvictionPool {
 
     /// Drops the warmest candidates above the limits.
     fn trim(&mut self, now: Instant) {
-        let (mut kept, mut bytes) = (0, 0);
+        let mut kept = 0;
+        let mut bytes = 0;
         self.candidates.retain(|entry| {
             if !entry.is_reserved(now) {
                 kept += 1;

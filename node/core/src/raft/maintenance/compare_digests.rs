@@ -182,7 +182,8 @@ impl DigestChecker {
     }
 
     async fn checkpoints_of(&self, peer: PeerAddress) -> Option<(u64, CheckpointsResponse)> {
-        let (request, deadline) = (bytes::Bytes::new(), Instant::now() + PEER_TIMEOUT);
+        let request = bytes::Bytes::new();
+        let deadline = Instant::now() + PEER_TIMEOUT;
         let response = self
             .core
             .transport

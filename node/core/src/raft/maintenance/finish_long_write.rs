@@ -36,13 +36,11 @@ pub(crate) async fn take_turn<'a>(core: &Core, writes: &'a WriteRouter) -> Resul
     let only_in_term = core.leadership.borrow().own_term();
     let pending = || core.views.peek().long_write().filter(|_| only_in_term.is_some());
     while let Some(LongWrite { tenant, id, .. }) = pending() {
-        let (step, cost) = (
-            LongWriteStep::Finish,
-            ForwardCost {
-                only_in_term,
-                ..ForwardCost::default()
-            },
-        );
+        let step = LongWriteStep::Finish;
+        let cost = ForwardCost {
+            only_in_term,
+            ..ForwardCost::default()
+        };
         // The next view shows the result.
         writes
             .propose(Command::LongWrite { tenant, id, step }, cost, Instant::now() + COMMAND_TIMEOUT)

@@ -269,7 +269,8 @@ impl LogPurger {
                 "a member is further behind than the log retention allows: the log is purged, and the member needs a snapshot"
             );
         }
-        (state.last_purge, state.purge_to) = (Instant::now(), purge_to);
+        state.last_purge = Instant::now();
+        state.purge_to = purge_to;
         tracing::debug!(purge_to, ?purgeable, kept = ?kept, "purging the log");
         let Some(last) = purge_to.checked_sub(1) else { return Ok(()) };
         self.core.raft.trigger().purge_log(last).await.map_err(|_| ())?;

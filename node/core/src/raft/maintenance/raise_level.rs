@@ -103,7 +103,8 @@ impl LevelRaiser {
 
     /// Waits until this member has applied the highest level that it supports, the level is held, or [`SETTLE_TIMEOUT`] has passed.
     pub(crate) async fn settled(&self) {
-        let (mut applied, mut leadership) = (self.core.views.subscribe(), self.core.leadership.subscribe());
+        let mut applied = self.core.views.subscribe();
+        let mut leadership = self.core.leadership.subscribe();
         let reached = async { while self.level() < self.core.faults.max_level && applied.changed().await.is_ok() {} };
         let held = async {
             while !self.is_held().await {
@@ -142,7 +143,8 @@ impl LevelRaiser {
 
     pub(crate) async fn run(self: Arc<Self>) {
         let mut leadership = self.core.leadership.subscribe();
-        let (mut checked_term, mut raised) = (None, false);
+        let mut checked_term = None;
+        let mut raised = false;
         loop {
             if !leadership.borrow_and_update().is_leader {
                 self.set_held_by(Vec::new());
@@ -207,7 +209,8 @@ impl LevelRaiser {
         let Ok(ReadPoint { view, .. }) = internal_read(&self.core, Instant::now() + PEER_TIMEOUT).await else {
             return CheckResult::Retry;
         };
-        let (next, holds) = (view.level().next(), view.settings().hold_level);
+        let next = view.level().next();
+        let holds = view.settings().hold_level;
         drop(view);
         if holds {
             return CheckResult::Held(vec!["the settings hold it (holdLevel)".to_owned()]);

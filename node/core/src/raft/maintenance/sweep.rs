@@ -223,7 +223,8 @@ impl ExpiryScan {
                 until_ms: 0,
             };
         }
-        let (view, from_ms) = (Arc::clone(view), self.until_ms);
+        let view = Arc::clone(view);
+        let from_ms = self.until_ms;
         // A store error is reported by the next operation that depends on the read.
         let due = runtime::blocking(move || view.sweep_due(from_ms, until_ms)).await.ok()?.ok()?;
         self.until_ms = due.unwrap_or(u64::MAX).saturating_sub(1).min(now_ms);
@@ -232,7 +233,8 @@ impl ExpiryScan {
 }
 
 async fn take_turn(core: &Core, writes: &WriteRouter, mut turns: ExpiryTurns, now_ms: u64) -> Option<ExpiryTurns> {
-    let (view, limit) = (core.views.latest(), core.scheduler.reaping_step());
+    let view = core.views.latest();
+    let limit = core.scheduler.reaping_step();
     let (command, turns) = runtime::blocking(move || (turns.next(&view, now_ms, limit), turns)).await.ok()?;
     if let Some(command) = command.ok()? {
         writes.propose_background(command, Instant::now() + COMMAND_TIMEOUT).await.ok()?;
@@ -243,7 +245,9 @@ async fn take_turn(core: &Core, writes: &WriteRouter, mut turns: ExpiryTurns, no
 /// Sweeps and reaps whenever this member leads.
 pub(crate) async fn sweep(core: Arc<Core>, writes: Arc<WriteRouter>, evictor: Arc<Evictor>) {
     let mut leadership = core.leadership.subscribe();
-    let (mut scheduler, mut expiries, mut turns) = (Scheduler::new(), ExpiryScan::default(), ExpiryTurns::default());
+    let mut scheduler = Scheduler::new();
+    let mut expiries = ExpiryScan::default();
+    let mut turns = ExpiryTurns::default();
     // The sender lives in the core, so this ends only with the task.
     while leadership.wait_for(|current| current.is_leader).await.is_ok() {
         let view = core.views.latest();
@@ -330,7 +334,8 @@ mod tests {
     async fn abandoned_transfer_is_dropped_after_an_hour() {
         let directory = tempfile::tempdir().unwrap();
         let (mut machine, views) = Machine::open(FjallStore::open(directory.path()).unwrap()).unwrap();
-        let (id, command) = (EntryId { term: 1, index: 1 }, stage("t", "acme"));
+        let id = EntryId { term: 1, index: 1 };
+        let command = stage("t", "acme");
         let body = EntryBody::Proposal(Proposal { time_ms: 1_000, command });
         machine.apply(vec![CommittedEntry { id, body }]).unwrap();
         let task = |now_ms| Scheduler::new().next_reap(&views.latest(), now_ms);

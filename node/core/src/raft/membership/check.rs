@@ -60,7 +60,8 @@ fn find_existing<'p>(
         if existing.name == *name && existing.peer == *peer {
             return Ok(Some(existing));
         }
-        let (other, address) = (&existing.name, &existing.peer);
+        let other = &existing.name;
+        let address = &existing.peer;
         let detail =
             format!("the id {id} belongs to {other} at {address}, not to {name} at {peer}; use the id that the new member reports");
         return refuse(Refusal::IdTaken, detail);
@@ -69,7 +70,8 @@ fn find_existing<'p>(
     let Some(existing) = group.members.iter().find(is_taken) else {
         return Ok(None);
     };
-    let (other, address) = (group.label(existing.id), &existing.peer);
+    let other = group.label(existing.id);
+    let address = &existing.peer;
     let detail = format!(
         "the member {other} at {address} has the same name or address as {name} at {peer}; replace it, or give the new member a \
              different name and address"
@@ -127,7 +129,8 @@ fn replace(group: &GroupProgress, old: u64, new: &MemberAddress) -> CheckResult 
         return refuse(Refusal::IdTaken, detail);
     }
     let existing = find_existing(group, new, Some(old))?;
-    let (label, name) = (group.label(old), &new.name);
+    let label = group.label(old);
+    let name = &new.name;
     let detail = match (group.member(old), existing) {
         (None, Some(new)) if new.voter => return Ok(Verdict::AlreadyDone),
         (None, _) => format!("the group has no member {old} that could be replaced; add {name} and promote it"),
@@ -153,7 +156,8 @@ pub(super) fn check_swap(group: &GroupProgress, old: u64, new: u64) -> Result<()
 
 /// Checks that a member is live and within both lag limits. This is the only readiness test for promotion.
 pub(super) fn check_caught_up(group: &GroupProgress, id: u64) -> Result<(), MembershipError> {
-    let (backlog, member) = (group.backlog(id), group.label(id));
+    let backlog = group.backlog(id);
+    let member = group.label(id);
     if !group.is_live(id) {
         let detail =
             format!("{member} is not responding (it lacks {backlog}); make sure that it is running and that its peer address is reachable");
@@ -192,7 +196,8 @@ pub(super) fn check_level(new: &MemberAddress, levels: FeatureLevels, level: Lev
     if (levels.lowest..=levels.highest).contains(&level.0) {
         return Ok(());
     }
-    let (MemberAddress { name, id, .. }, FeatureLevels { lowest, highest, .. }) = (new, levels);
+    let MemberAddress { name, id, .. } = new;
+    let FeatureLevels { lowest, highest, .. } = levels;
     let detail = format!(
         "the group is at feature level {level}, and {name} ({id}) supports levels {lowest} to {highest}: start it with a kvnode that \
          supports level {level}"

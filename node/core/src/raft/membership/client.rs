@@ -110,6 +110,7 @@ async fn call<A: RpcBody>(
     deadline: Instant,
 ) -> Result<A, CallError> {
     let response = transport.call(peer, lane, method, body.encode(), deadline).await?;
-    let (target, refusal) = (peer.id, PeerRefusal::Malformed);
+    let target = peer.id;
+    let refusal = PeerRefusal::Malformed;
     A::decode(response).map_err(|_| CallError::Refused { target, refusal })
 }

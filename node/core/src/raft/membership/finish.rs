@@ -58,7 +58,8 @@ mod tests {
     async fn failed_attempt_that_changes_the_metrics_is_retried_after_a_delay() {
         let (sender, metrics) = Types::watch_channel(());
         let mut senders = vec![sender; 2];
-        let (start, mut attempts) = (Instant::now(), Vec::new());
+        let start = Instant::now();
+        let mut attempts = Vec::new();
         attempt_on_change(metrics, |()| {
             attempts.push(start.elapsed());
             senders.pop().map(|sender| async move { sender.send(()).unwrap() })

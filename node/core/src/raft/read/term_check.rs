@@ -91,7 +91,9 @@ async fn ask_majority(core: &Core, term: u64, peers: &[PeerAddress]) -> Option<V
     let needed = peers.len().div_ceil(2);
     let started = Instant::now();
     let deadline = started + core.settings.short_lease();
-    let (mut calls, mut confirmed, mut unasked) = (FuturesUnordered::new(), Vec::with_capacity(needed), peers.iter());
+    let mut calls = FuturesUnordered::new();
+    let mut confirmed = Vec::with_capacity(needed);
+    let mut unasked = peers.iter();
     for peer in unasked.by_ref().take(needed) {
         calls.push(ask(core, peer, term, deadline));
     }

@@ -177,7 +177,8 @@ async fn restarted_follower_grants_no_vote_for_one_lease() {
     cluster.start(voter).await;
     // Send the request with the identity of another, stopped member.
     let transport = cluster.standalone_transport(candidate).await;
-    let (id, address) = (cluster.members[voter].id, cluster.members[voter].address.clone());
+    let id = cluster.members[voter].id;
+    let address = cluster.members[voter].address.clone();
     let peer = PeerAddress { id, address };
     let candidate_vote = vote(1_000, cluster.members[candidate].id, false);
     let request = VoteRequest::<Types>::new(candidate_vote, Some(log_id(1_000, 1_000_000))).encode();
@@ -277,7 +278,8 @@ async fn concurrent_readers_see_their_own_writes() {
     let cluster = TestCluster::stable(3).await;
     let read = |group: Group, number| async move {
         for round in 0..10 {
-            let (key, value) = (format!("k{number}"), format!("{round}"));
+            let key = format!("k{number}");
+            let value = format!("{round}");
             let result = group.propose(put(&key, &value), deadline()).await;
             assert!(is_put(&result), "{result:?}");
             assert_eq!(get(group.read_barrier(deadline()).await.unwrap(), &key).await, Some(value));

@@ -338,7 +338,8 @@ async fn skewed_leader_transfers_once_to_member_with_correct_clock() {
 #[ignore = "slow"]
 async fn member_recovers_from_a_stall_of_more_than_an_hour() {
     let cluster = TestCluster::formed(1).await;
-    let (group, (resume, stalled)) = (cluster.group(0), tokio::sync::oneshot::channel::<()>());
+    let group = cluster.group(0);
+    let (resume, stalled) = tokio::sync::oneshot::channel::<()>();
     let raft = &group.parts.core.raft;
     let stall = raft.external_state_machine_request(|_| Box::pin(async { stalled.await.unwrap() }));
     stall.await.unwrap();

@@ -56,7 +56,8 @@ impl ProxiedCluster {
 
     async fn formed_with(election_timeout: Duration) -> Self {
         let cluster = TestCluster::blank_with([LevelSupport::ALL; 3], election_timeout).await;
-        let (mut members, mut proxies) = (cluster.addresses(), Vec::new());
+        let mut members = cluster.addresses();
+        let mut proxies = Vec::new();
         for member in &mut members {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let target = std::mem::replace(&mut member.peer, listener.local_addr().unwrap().to_string());
@@ -152,7 +153,8 @@ async fn is_replaced_in_one_term(size: usize) -> bool {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn candidate_whose_votes_are_refused_does_not_lead() {
     let proxied = ProxiedCluster::formed().await;
-    let (cluster, [behind, _]) = (&proxied.cluster, proxied.followers);
+    let cluster = &proxied.cluster;
+    let [behind, _] = proxied.followers;
     proxied.set(behind, ProxyMode::Hold);
     cluster.put(proxied.leader, "k", "new").await;
     // Skip the pre-vote, which would stop this candidate first.
@@ -168,7 +170,8 @@ async fn candidate_whose_votes_are_refused_does_not_lead() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn survivor_with_the_longer_log_wins_despite_its_higher_id() {
     let mut proxied = ProxiedCluster::formed().await;
-    let (leader, [behind, ahead]) = (proxied.leader, proxied.followers);
+    let leader = proxied.leader;
+    let [behind, ahead] = proxied.followers;
     proxied.set(behind, ProxyMode::Reset);
     let is_cut_off = |group: &Group| group.status().last_heartbeat_age.is_some_and(|age| age > CAMPAIGN);
     proxied.cluster.wait_for(behind, "cut off", is_cut_off).await;
@@ -238,9 +241,11 @@ async fn leader_that_reconnects_has_the_full_lease_again() {
 async fn follower_votes_only_after_its_own_loss_and_the_short_lease() {
     // A stall must not end the full lease.
     let proxied = ProxiedCluster::formed_with(STABLE_ELECTION_TIMEOUT).await;
-    let (cluster, [candidate, voter]) = (&proxied.cluster, proxied.followers);
+    let cluster = &proxied.cluster;
+    let [candidate, voter] = proxied.followers;
     // This address bypasses the proxy.
-    let (id, address) = (cluster.members[voter].id, cluster.members[voter].address.clone());
+    let id = cluster.members[voter].id;
+    let address = cluster.members[voter].address.clone();
     let peer = PeerAddress { id, address };
     let candidate_vote = vote(proxied.term + 1, cluster.members[candidate].id, false);
     let request = VoteRequest::<Types>::new(candidate_vote, Some(log_id(proxied.term, 1_000_000))).encode();

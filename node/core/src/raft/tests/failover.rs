@@ -24,7 +24,8 @@ fn longest_gap(writes: &[WriteAttempt]) -> Duration {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_failure_loses_no_acknowledged_write() {
     let mut cluster = TestCluster::formed(3).await;
-    let (mut written, mut longest) = (BTreeMap::new(), Duration::ZERO);
+    let mut written = BTreeMap::new();
+    let mut longest = Duration::ZERO;
     for round in 0..3 {
         let leader = cluster.leader().await;
         let [one, other] = [1, 2].map(|next| (leader + next) % 3);

@@ -29,7 +29,8 @@ async fn delaying_proxy(target: String) -> SocketAddr {
             let Ok(server) = TcpStream::connect(&target).await else { continue };
             client.set_nodelay(true).unwrap();
             server.set_nodelay(true).unwrap();
-            let ((from_client, to_client), (from_server, to_server)) = (client.into_split(), server.into_split());
+            let (from_client, to_client) = client.into_split();
+            let (from_server, to_server) = server.into_split();
             tokio::spawn(copy_delayed(from_client, to_server));
             tokio::spawn(copy_delayed(from_server, to_client));
         }
@@ -98,7 +99,8 @@ async fn leader_without_quorum_lets_follower_leases_expire() {
     });
     // Counted in ticks, like the leader's silence. A slow machine only makes the follower's last contact older.
     let core = &cluster.group((leader + 1) % 4).parts.core;
-    let (settings, mut ticks) = (&core.settings, 0);
+    let settings = &core.settings;
+    let mut ticks = 0;
     while core
         .leader_contact()
         .is_none_or(|contact| contact.elapsed() <= 2 * settings.lease())

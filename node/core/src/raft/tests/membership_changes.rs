@@ -163,7 +163,8 @@ async fn unsafe_changes_are_refused() {
     let expect_refusal = async |cluster: &TestCluster, change, refusal, fragments: &[&str]| {
         assert_refused(cluster.group(follower).change_members(change, deadline()).await, refusal, fragments);
     };
-    let (learner, id) = (cluster.learner(new), cluster.members[new].id);
+    let learner = cluster.learner(new);
+    let id = cluster.members[new].id;
 
     let mut wrong_id = learner.clone();
     wrong_id.id += 1;
@@ -318,7 +319,8 @@ async fn uncommitted_removal_is_not_reported_as_done() {
     let (mut cluster, leader, [removed, stopped]) = TestCluster::with_stable_leader().await;
     cluster.put(leader, "k", "v").await;
     cluster.stop(stopped).await;
-    let (group, id) = (cluster.group(leader), cluster.members[removed].id);
+    let group = cluster.group(leader);
+    let id = cluster.members[removed].id;
     // As if an earlier leader had logged it. The remaining voters have no quorum.
     let removal = openraft::ChangeMembers::RemoveVoters(BTreeSet::from([id]));
     tokio::select! {

@@ -79,7 +79,8 @@ async fn foreign_certificates_are_rejected() {
         ..MEMBER
     };
     let with_role = |role| Identity { role, ..MEMBER };
-    let (address, id) = (&cluster.members[0].address, cluster.members[0].id);
+    let address = &cluster.members[0].address;
+    let id = cluster.members[0].id;
 
     // Without a certificate, the handshake fails before any request.
     let received = probe_without_certificate(&cluster).await;
@@ -143,7 +144,8 @@ async fn frame_for_another_member_has_no_effect() {
         (Lane::Control, RpcMethod::Identify, Bytes::new()),
     ] {
         let result = cluster.transport(0).call(&lost, lane, method, body, deadline()).await;
-        let (target, refusal) = (lost.id, PeerRefusal::NotMe);
+        let target = lost.id;
+        let refusal = PeerRefusal::NotMe;
         assert_eq!(result, Err(CallError::Refused { target, refusal }), "{method:?}");
     }
     assert_eq!(cluster.group(1).status().term, 0);
@@ -163,7 +165,8 @@ async fn frame_for_another_member_has_no_effect() {
 async fn malformed_bodies_are_rejected() {
     let vote = vote_request(1);
     let cluster = TestCluster::formed(3).await;
-    let (id, address) = (cluster.members[1].id, cluster.members[1].address.clone());
+    let id = cluster.members[1].id;
+    let address = cluster.members[1].address.clone();
     let peer = PeerAddress { id, address };
     for (lane, method, body) in [
         (Lane::Control, RpcMethod::Vote, &b"?"[..]),
@@ -176,7 +179,8 @@ async fn malformed_bodies_are_rejected() {
     ] {
         let body = Bytes::copy_from_slice(body);
         let result = cluster.transport(0).call(&peer, lane, method, body, deadline()).await;
-        let (target, refusal) = (peer.id, PeerRefusal::Malformed);
+        let target = peer.id;
+        let refusal = PeerRefusal::Malformed;
         assert_eq!(result, Err(CallError::Refused { target, refusal }), "{method:?}");
     }
     cluster.put(1, "still", "there").await;

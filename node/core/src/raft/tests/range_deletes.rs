@@ -40,7 +40,8 @@ async fn deleted_range_is_absent_everywhere_and_later_writes_survive() {
     cluster.group(leader).propose(Command::Write(write), deadline()).await.unwrap();
     cluster.put(leader, "b", "kept").await;
 
-    let (tenant, prefix) = (TENANT, "a/".to_owned());
+    let tenant = TENANT;
+    let prefix = "a/".to_owned();
     let result = cluster
         .group(follower)
         .propose(Command::DeleteRange { tenant, prefix }, deadline())

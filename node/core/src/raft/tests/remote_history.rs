@@ -107,7 +107,8 @@ async fn feed_on_replaced_member_has_no_gaps() {
     let app = App::new(cluster.group(0).clone(), views, feeds);
     let follow = async |since| {
         let mut feed = app.open_feed(&principal, "t", "", since, deadline()).await?;
-        let (mut found, format) = (Vec::new(), RevisionFormat::default());
+        let mut found = Vec::new();
+        let format = RevisionFormat::default();
         while feed.through() < 9 {
             let page_limits = ReadLimits { changes: 2, ..LIMITS };
             found.extend(format.revisions(&feed.next(page_limits, deadline(), &format).await?));

@@ -134,7 +134,8 @@ fn no_seed_breaks_an_invariant() {
 fn seed_replays_identically() {
     for seed in [3, 42] {
         let run = || run_in_subprocess(seed, usize::MAX, &[]).unwrap();
-        let (first, second) = (run(), run());
+        let first = run();
+        let second = run();
         assert!(first.lines().count() > 1_000, "the trace of seed {seed} is empty: {first}");
         let difference = first.lines().zip(second.lines()).find(|(first, second)| first != second);
         assert_eq!(difference, None, "seed {seed} is not deterministic");

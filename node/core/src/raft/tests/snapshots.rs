@@ -59,7 +59,8 @@ async fn follower_behind_purged_log_gets_snapshot_while_writes_continue() {
     cluster.stop(offline).await;
     for n in 0..200 {
         // Large enough for many frames.
-        let (key, value) = (format!("missed/{n}"), format!("{n}").repeat(20_000));
+        let key = format!("missed/{n}");
+        let value = format!("{n}").repeat(20_000);
         cluster.put(leader, &key, &value).await;
         written.insert(key, value);
     }
@@ -94,7 +95,8 @@ async fn purge_and_restart_lose_no_data() {
     let mut cluster = TestCluster::formed(1).await;
     let mut written = cluster.put_many(60).await;
     for n in 60..100 {
-        let (key, value) = (format!("k{}", n % 60), format!("v{n}"));
+        let key = format!("k{}", n % 60);
+        let value = format!("v{n}");
         cluster.put(0, &key, &value).await;
         written.insert(key, value);
         if n == 70 {
@@ -126,7 +128,8 @@ async fn all_members_have_identical_state() {
         let parts = &cluster.group(idx).parts;
         parts.digests.compare_once().await;
         assert_eq!(cluster.group(idx).damage(), None);
-        let (view, origin) = (parts.core.views.latest(), parts.transfers.origin);
+        let view = parts.core.views.latest();
+        let origin = parts.transfers.origin;
         let digest = tokio::task::spawn_blocking(move || {
             view.scrub().unwrap();
             (view.applied(), view.digest(), view.full_digest(origin).unwrap())

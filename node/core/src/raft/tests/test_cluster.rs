@@ -383,7 +383,8 @@ impl TestCluster {
     pub(super) async fn put_many(&self, count: usize) -> BTreeMap<String, String> {
         let mut written = BTreeMap::new();
         for number in 0..count {
-            let (key, value) = (format!("k{number}"), format!("v{number}"));
+            let key = format!("k{number}");
+            let value = format!("v{number}");
             self.put(number % self.members.len(), &key, &value).await;
             written.insert(key, value);
         }

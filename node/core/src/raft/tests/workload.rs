@@ -33,9 +33,12 @@ impl<T: Send + 'static> Workload<T> {
         F: Future<Output = T> + Send + 'static,
     {
         let (stop, stopped) = watch::channel(false);
-        let (mut clients, mut counts) = (Vec::new(), Vec::new());
+        let mut clients = Vec::new();
+        let mut counts = Vec::new();
         for targets in targets {
-            let (operation, stopped, count) = (operation.clone(), stopped.clone(), Arc::new(AtomicUsize::new(0)));
+            let operation = operation.clone();
+            let stopped = stopped.clone();
+            let count = Arc::new(AtomicUsize::new(0));
             counts.push(Arc::clone(&count));
             clients.push(tokio::spawn(async move {
                 let mut results = Vec::new();
@@ -97,7 +100,9 @@ impl TestCluster {
         let writers = members.iter().enumerate();
         let writers = writers.map(|(number, idx)| (format!("{name}{number}"), self.group(*idx).clone()));
         Workload::start(writers, |(name, group), number| async move {
-            let (key, value, started) = (format!("{name}/{number}"), format!("v{number}"), Instant::now());
+            let key = format!("{name}/{number}");
+            let value = format!("v{number}");
+            let started = Instant::now();
             let result = group.propose(put(&key, &value), deadline()).await;
             WriteAttempt {
                 key,

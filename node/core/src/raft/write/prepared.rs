@@ -37,7 +37,8 @@ enum Kind {
 
 impl PreparedCommand {
     pub(crate) fn new(command: Command) -> (Self, Command) {
-        let (kind, payer) = (kind(&command), payer(&command));
+        let kind = kind(&command);
+        let payer = payer(&command);
         let proposal = Proposal { time_ms: 0, command };
         let bytes = proposal.encode();
         (PreparedCommand { bytes, kind, payer }, proposal.command)
@@ -46,7 +47,8 @@ impl PreparedCommand {
     /// Decodes a command forwarded by a follower, because nothing undecodable may enter the log.
     pub(crate) fn decode(bytes: Bytes) -> Result<(Self, Command), DecodeError> {
         let Proposal { command, .. } = Proposal::decode(&bytes)?;
-        let (kind, payer) = (kind(&command), payer(&command));
+        let kind = kind(&command);
+        let payer = payer(&command);
         Ok((PreparedCommand { bytes, kind, payer }, command))
     }
 

@@ -188,7 +188,8 @@ impl WriteRouter {
             return ProposeAttempt::Done(Err(ProposeError::TooLarge));
         }
         let weight = prepared.payer().map_or(1, |tenant| self.core.views.peek().weight(tenant));
-        let (priority, queued_at) = (self.priority(prepared), Instant::now());
+        let priority = self.priority(prepared);
+        let queued_at = Instant::now();
         let attempt = match self.queue.push(prepared.clone(), priority, weight, deadline).await {
             // The proposer responds to every queued command by its deadline.
             Ok(receiver) => receiver

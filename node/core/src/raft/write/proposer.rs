@@ -52,8 +52,10 @@ impl Proposer {
     pub(super) async fn run(self) {
         let _guard = CloseOnDrop(&self.queue);
         let mut leadership = self.core.leadership.subscribe();
-        let (mut light, mut bulk) = (InFlight::default(), InFlight::default());
-        let (mut owed, mut paused_until) = (Duration::ZERO, None::<Instant>);
+        let mut light = InFlight::default();
+        let mut bulk = InFlight::default();
+        let mut owed = Duration::ZERO;
+        let mut paused_until = None::<Instant>;
         let mut timer = std::pin::pin!(sleep_until(Instant::now() + IDLE_SLEEP));
         loop {
             let is_throttled = self.core.scheduler.throttle_level() > 0;

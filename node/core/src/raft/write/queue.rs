@@ -171,7 +171,8 @@ impl ProposalQueue {
         weight: u32,
         deadline: Instant,
     ) -> Result<oneshot::Receiver<ProposeAttempt>, ProposeAttempt> {
-        let (semaphore, mut count) = (self.semaphore(&prepared), permits_for(&prepared));
+        let semaphore = self.semaphore(&prepared);
+        let mut count = permits_for(&prepared);
         match semaphore.try_acquire_many(count) {
             Ok(permits) => permits.forget(),
             Err(TryAcquireError::NoPermits) if self.state.lock().is_guaranteed(&prepared) => count = 0,
@@ -312,7 +313,8 @@ impl State {
 impl Backlog {
     /// Takes the next batch. Also returns the expired and abandoned commands that it skipped.
     fn take(&mut self, now: Instant, limit: EntryLimit) -> (Vec<QueuedCommand>, Vec<QueuedCommand>) {
-        let (mut batch, mut expired) = (Vec::new(), Vec::new());
+        let mut batch = Vec::new();
+        let mut expired = Vec::new();
         while batch.is_empty() && !(self.writes.is_empty() && self.others.is_empty()) {
             self.took_writes = !self.took_writes;
             if self.took_writes {
@@ -331,7 +333,10 @@ impl Backlog {
             EntryLimit::Cost(cost) => cost,
             EntryLimit::Full => Duration::MAX,
         };
-        let (mut batch, mut records, mut bytes, mut cost) = (Vec::new(), 0, 0, Duration::ZERO);
+        let mut batch = Vec::new();
+        let mut records = 0;
+        let mut bytes = 0;
+        let mut cost = Duration::ZERO;
         while let Some(next) = self.writes.peek() {
             if next.is_stale(now) {
                 expired.extend(self.writes.pop());

@@ -173,7 +173,8 @@ async fn light_tenants_write_is_next_and_does_not_share_an_entry_with_a_batch() 
 
 #[tokio::test(start_paused = true)]
 async fn weights_divide_the_records_of_the_entries() {
-    let (queue, mut receivers) = (ProposalQueue::new(), Vec::new());
+    let queue = ProposalQueue::new();
+    let mut receivers = Vec::new();
     for _ in 0..2_000 {
         receivers.push(queue.push(deletions_of(1, 10), Bulk, 1, deadline()).await.unwrap());
         receivers.push(queue.push(deletions_of(2, 2), Bulk, 3, deadline()).await.unwrap());

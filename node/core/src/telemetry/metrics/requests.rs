@@ -109,7 +109,8 @@ impl RequestMetrics {
         total.inc_by(count);
         (0..count).for_each(|_| latency.observe(elapsed));
         if let Some(otlp) = &self.otlp {
-            let (route, method) = (KeyValue::new("route", route), KeyValue::new("method", method));
+            let route = KeyValue::new("route", route);
+            let method = KeyValue::new("method", method);
             (0..count).for_each(|_| otlp.latency.record(elapsed, &[route.clone(), method.clone()]));
             let status = KeyValue::new("status", labels.status.to_string());
             otlp.total.add(count, &[route, method, status, KeyValue::new("code", labels.code)]);

@@ -26,31 +26,36 @@ enum Value {
 impl MetricSample {
     /// A gauge. A `bool` becomes 1 or 0.
     pub fn gauge(name: &'static str, help: &'static str, value: impl Into<u64>) -> Self {
-        let (kind, value) = (MetricType::Gauge, Value::Single(value.into()));
+        let kind = MetricType::Gauge;
+        let value = Value::Single(value.into());
         MetricSample { name, help, kind, value }
     }
 
     /// A counter, which only increases while the process runs. `_total` is appended to its name.
     pub fn counter(name: &'static str, help: &'static str, value: u64) -> Self {
-        let (kind, value) = (MetricType::Counter, Value::Single(value));
+        let kind = MetricType::Counter;
+        let value = Value::Single(value);
         MetricSample { name, help, kind, value }
     }
 
     /// A gauge for each value of a label.
     pub fn gauges(name: &'static str, help: &'static str, label: &'static str, values: Vec<(&'static str, u64)>) -> Self {
-        let (kind, value) = (MetricType::Gauge, Value::Labeled(label, values));
+        let kind = MetricType::Gauge;
+        let value = Value::Labeled(label, values);
         MetricSample { name, help, kind, value }
     }
 
     /// A counter for each value of a label.
     pub fn counters(name: &'static str, help: &'static str, label: &'static str, values: Vec<(&'static str, u64)>) -> Self {
-        let (kind, value) = (MetricType::Counter, Value::Labeled(label, values));
+        let kind = MetricType::Counter;
+        let value = Value::Labeled(label, values);
         MetricSample { name, help, kind, value }
     }
 
     /// A gauge of 1 whose labels hold the information. Each change starts a new time series, so it is not exported through OTLP.
     pub fn info(name: &'static str, help: &'static str, labels: Vec<(&'static str, String)>) -> Self {
-        let (kind, value) = (MetricType::Gauge, Value::Info(labels));
+        let kind = MetricType::Gauge;
+        let value = Value::Info(labels);
         MetricSample { name, help, kind, value }
     }
 

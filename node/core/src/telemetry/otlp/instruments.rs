@@ -107,7 +107,8 @@ impl Instruments {
     }
 
     fn register_metric(&self, metric: &MetricSample) {
-        let (name, snapshot) = (metric.name(), Arc::clone(&self.snapshot));
+        let name = metric.name();
+        let snapshot = Arc::clone(&self.snapshot);
         let observe = move |observer: &dyn AsyncInstrument<u64>| {
             let snapshot = snapshot.load();
             let member_metrics = snapshot.member_metrics.iter().filter(|metric| metric.name() == name);
@@ -115,7 +116,8 @@ impl Instruments {
                 observer.observe(value, label.map(|(key, value)| KeyValue::new(key, value)).as_slice());
             }
         };
-        let (name, help) = (format!("kvfleet_{name}"), metric.help());
+        let name = format!("kvfleet_{name}");
+        let help = metric.help();
         if metric.is_counter() {
             let counter = self.meter.u64_observable_counter(name);
             counter.with_description(help).with_callback(observe).build();
@@ -206,11 +208,9 @@ mod tests {
 
     #[test]
     fn otlp_exports_every_scraped_metric() {
-        let (ports, member, mut requests) = (
-            vec![ConnectionLimiter::new("data", 7)],
-            MemberMetrics::default(),
-            RequestMetrics::default(),
-        );
+        let ports = vec![ConnectionLimiter::new("data", 7)];
+        let member = MemberMetrics::default();
+        let mut requests = RequestMetrics::default();
         let registry = registry(&requests, ports.clone(), &member);
         let sources = MetricSources {
             ports,

@@ -30,7 +30,8 @@ struct FileError {
 
 impl FileError {
     fn new(setting: &'static str, path: &Path, problem: impl Into<String>) -> Self {
-        let (path, problem) = (path.to_owned(), problem.into());
+        let path = path.to_owned();
+        let problem = problem.into();
         FileError { setting, path, problem }
     }
 }

@@ -115,12 +115,14 @@ impl Encoder<'_> {
 
 /// Returns the highest key if the table is not empty and all its keys are positive 32-bit integers.
 fn array_length(table: &Table, settings: &JsonSettings) -> Result<Option<usize>> {
-    let (mut length, mut count) = (0, 0);
+    let mut length = 0;
+    let mut count = 0;
     for pair in table.pairs::<Value, Value>() {
         let Some(index) = number(&pair?.0).filter(|index| (1.0..=f64::from(i32::MAX)).contains(index) && index.fract() == 0.0) else {
             return Ok(None);
         };
-        (length, count) = (length.max(index as usize), count + 1);
+        length = length.max(index as usize);
+        count = count + 1;
     }
     if settings.sparse_ratio > 0 && length > settings.sparse_safe && length > settings.sparse_ratio * count {
         if settings.sparse_convert {

@@ -38,7 +38,8 @@ impl Session<'_> {
             }
             Err(text) => return Box::pin(self.refuse("OTHER", Ok(Reply::error(text)))).await,
         };
-        let (name, server) = (call.command.name, call.server());
+        let name = call.command.name;
+        let server = call.server();
         if let Some(refusal) = self.refusal(&call) {
             return Box::pin(self.refuse(name, refusal)).await;
         }
@@ -63,7 +64,8 @@ impl Session<'_> {
                 return Ok(());
             }
             (Some(Server::Exec | Server::Discard), Some(_)) | (Some(Server::Unwatch), None) => {
-                (self.transaction, self.watches) = (None, Vec::new());
+                self.transaction = None;
+                self.watches = Vec::new();
                 if is_exec {
                     Reply::error("EXECABORT Transaction discarded because of previous errors.")
                 } else {
@@ -129,7 +131,8 @@ impl Session<'_> {
         use Server::{
             Auth, Client, Discard, Exec, Hello, PSubscribe, PUnsubscribe, Quit, Reset, SSubscribe, SUnsubscribe, Subscribe, Unsubscribe,
         };
-        let (name, server) = (call.command.name, call.server());
+        let name = call.command.name;
+        let server = call.server();
         let is_login = matches!(server, Some(Auth | Hello));
         let is_subscription = matches!(
             server,
@@ -159,7 +162,10 @@ impl Session<'_> {
     /// Refuses a command, and with it the transaction that it belongs to.
     async fn refuse(&mut self, name: &'static str, outcome: Outcome) -> io::Result<()> {
         match name {
-            "EXEC" => (self.transaction, self.watches) = (None, Vec::new()),
+            "EXEC" => {
+                self.transaction = None;
+                self.watches = Vec::new();
+            }
             // If the credential is accepted again, the commands that follow must not run on their own.
             "MULTI" if let Err(problem) = &outcome => {
                 self.run_pending().await?;
@@ -183,7 +189,8 @@ impl Session<'_> {
     /// Runs a command that changes the connection, after those before it.
     async fn control(&mut self, server: Server, call: Call) -> io::Result<()> {
         self.run_pending().await?;
-        let (name, arguments) = (call.command.name, call.arguments());
+        let name = call.command.name;
+        let arguments = call.arguments();
         if server == Server::Hello {
             // It may change the protocol.
             self.send_confirmations().await?;
@@ -208,8 +215,11 @@ impl Session<'_> {
             Server::Wait => self.wait_for_replicas(arguments).await?,
             Server::Reset => {
                 self.end_subscriptions().await?;
-                (self.transaction, self.watches) = (None, Vec::new());
-                (self.database, self.name, self.wire.output.protocol) = (0, Bytes::new(), Protocol::Resp2);
+                self.transaction = None;
+                self.watches = Vec::new();
+                self.database = 0;
+                self.name = Bytes::new();
+                self.wire.output.protocol = Protocol::Resp2;
                 self.reply_mode = ReplyMode::On;
                 self.standing = Standing::LoggedOut(match self.standing {
                     Standing::Admitted(_) => Instant::now(),
@@ -251,7 +261,8 @@ impl Session<'_> {
             return Ok(Reply::OK);
         }
         let protocol = greeting.protocol.unwrap_or(self.wire.output.protocol);
-        (self.wire.output.protocol, self.name) = (protocol, greeting.name.unwrap_or_else(|| self.name.clone()));
+        self.wire.output.protocol = protocol;
+        self.name = greeting.name.unwrap_or_else(|| self.name.clone());
         let fields = [
             ("server", Reply::bulk("redis")),
             ("version", Reply::bulk("7.0.0")),

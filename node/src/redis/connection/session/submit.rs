@@ -46,7 +46,8 @@ impl Session<'_> {
                 self.check_serving()?;
             }
         }
-        (self.pending_bytes, self.pending_memory) = (0, None);
+        self.pending_bytes = 0;
+        self.pending_memory = None;
         self.account_memory().await
     }
 
@@ -104,7 +105,8 @@ impl Session<'_> {
             }
             (Ok(Some(_slot)), _) => job = Box::pin(self.wait_for_pop(job)).await?,
         }
-        (self.pending, self.database) = (std::mem::take(&mut job.units), job.database);
+        self.pending = std::mem::take(&mut job.units);
+        self.database = job.database;
         self.watches.append(&mut job.watches);
         self.pipeline.has_written |= job.has_written;
         Ok(job)

@@ -170,7 +170,9 @@ impl Subscriptions {
 
     /// A deposed leader would confirm a subscription that gets no messages.
     async fn confirm_leader(&mut self) -> io::Result<()> {
-        let (app, term, count) = (self.app.clone(), self.term, self.replies.len());
+        let app = self.app.clone();
+        let term = self.term;
+        let count = self.replies.len();
         let confirm = async move {
             app.read_barrier(app.deadline(None).ok()?).await.ok()?;
             (app.leader().own_term() == Some(term)).then_some(count)

@@ -57,7 +57,8 @@ impl Overlay {
         };
         let mut neutral_changes = Vec::new();
         let mut growing_changes = Vec::new();
-        let (mut added_bytes, mut grown_keys) = (0, 0);
+        let mut added_bytes = 0;
+        let mut grown_keys = 0;
         let level = self.view.level();
         let paging = Paging { limits, level, page_above };
         for (key, slot) in self.slots.sorted_mut() {
@@ -122,7 +123,8 @@ impl Overlay {
 
     /// Returns the keys and the bytes of their names and values that a planned write adds, less those that it removes.
     fn growth(&self, write: &Write) -> (i64, i64) {
-        let (mut keys, mut bytes) = (0, 0);
+        let mut keys = 0;
+        let mut bytes = 0;
         for operation in &write.operations {
             let before = self.slots.get(operation.key()).map_or(0, |slot| slot.read_bytes);
             let after = record_bytes(operation).unwrap_or(before);

@@ -28,7 +28,8 @@ fn pick(page: &Page) -> Option<Bytes> {
 
 impl Overlay {
     pub(crate) fn random_key(&mut self, database: u8) -> Result<Option<Bytes>, Failure> {
-        let (mut prefix, mut found) = (record_prefix(database, b""), None);
+        let mut prefix = record_prefix(database, b"");
+        let mut found = None;
         for _ in 0..MAX_EXTENSIONS {
             let page = self.scan(database, &prefix, None, SAMPLE_KEYS)?;
             found = pick(&page).or(found);

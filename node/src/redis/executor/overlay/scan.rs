@@ -69,13 +69,11 @@ pub(crate) fn page(view: &View, tenant: TenantId, prefix: &str, after: Option<&s
 }
 
 pub(super) fn read_range(view: &View, tenant: TenantId, range: &ScanRange, count: usize) -> Result<Page, StoreError> {
-    let (limits, mut page) = (
-        ScanLimits {
-            items: count.clamp(1, PAGE.items),
-            ..PAGE
-        },
-        Page::default(),
-    );
+    let limits = ScanLimits {
+        items: count.clamp(1, PAGE.items),
+        ..PAGE
+    };
+    let mut page = Page::default();
     let proceed = || {
         kvfleet_node_core::limits::scheduler::checkpoint();
         true
@@ -112,7 +110,9 @@ impl Overlay {
 
     /// Counts the keys of a database. A large one that is the tenant's only one is counted by its usage, which includes empty lists.
     pub(crate) fn count(&mut self, database: u8) -> Result<u64, Failure> {
-        let (prefix, mut count, mut after) = (record_prefix(database, b""), 0, None);
+        let prefix = record_prefix(database, b"");
+        let mut count = 0;
+        let mut after = None;
         loop {
             let page = self.scan(database, &prefix, after.as_deref(), usize::MAX)?;
             count += page.keys.values().flatten().count() as u64;
@@ -130,7 +130,8 @@ impl Overlay {
     }
 
     fn count_by_usage(&self) -> Result<Option<u64>, StoreError> {
-        let (view, tenant) = (&self.view, self.tenant.id);
+        let view = &self.view;
+        let tenant = self.tenant.id;
         for database in 1..DATABASES {
             if view.may_have_prefix(tenant, &record_prefix(database, b""), self.now_ms)? {
                 return Ok(None);

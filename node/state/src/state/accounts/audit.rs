@@ -18,7 +18,8 @@ pub(super) fn record(editor: &mut AccountEditor, trail: Trail, actor: &Actor, ac
 
 /// Appends an entry with the last allocated revision. A full trail drops its oldest entry.
 pub(super) fn append(editor: &mut AccountEditor, trail: Trail, actor: &Actor, action: &str, target: String) -> Result<(), StoreError> {
-    let (tenant, revision) = (editor.tenant, editor.revision());
+    let tenant = editor.tenant;
+    let revision = editor.revision();
     let mut extent = *editor.summary.trail(trail);
     if extent.entries == 0 {
         extent.from = revision;
@@ -56,7 +57,8 @@ pub(super) fn differences(old: Option<&Tenant>, new: &Tenant) -> Vec<(&'static s
         (true, false) => found.push(("token.create", "tenant".to_owned())),
         (false, false) | (true, true) => {}
     }
-    let (before, after) = (old.map_or(&[][..], |old| &old.access.grants), &new.access.grants);
+    let before = old.map_or(&[][..], |old| &old.access.grants);
+    let after = &new.access.grants;
     for grant in before.iter().filter(|grant| after.iter().all(|kept| kept.name != grant.name)) {
         found.push(("grant.delete", format!("grant:{}", grant.name)));
     }

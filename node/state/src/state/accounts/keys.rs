@@ -127,7 +127,8 @@ pub(crate) fn audit_entries(tenant: TenantId, trail: Trail, from: u64, before: u
 
 /// All rows of a tenant but its summary, in key order. They start after the key `after`, which lacks the tenant's id and may be empty.
 pub(crate) fn carried(tenant: TenantId, after: &[u8]) -> impl Iterator<Item = KeyRange> + use<> {
-    let (first, after) = (after.first().copied(), with_tenant(tenant, after));
+    let first = after.first().copied();
+    let after = with_tenant(tenant, after);
     let tags = [Trail::Changes.tag(), TOKEN_EXPIRY, Trail::Logins.tag(), TOKEN, USER].into_iter();
     tags.filter(move |tag| Some(*tag) >= first)
         .map(move |tag| to_end(tag, tenant, Bound::Excluded(tagged(tag, tenant).max(after.clone()))))

@@ -18,7 +18,8 @@ pub fn password(text: &str) -> PasswordHash {
 }
 
 pub fn reader(prefix: &str) -> Permissions {
-    let (scopes, prefix) = (vec![Scope::Read], prefix.to_owned());
+    let scopes = vec![Scope::Read];
+    let prefix = prefix.to_owned();
     Permissions {
         admin: false,
         rules: vec![Rule { scopes, prefix }],

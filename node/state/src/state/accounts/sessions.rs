@@ -69,7 +69,8 @@ pub(super) fn refresh(
     }
     let outcome = refreshed(editor.batch.next_revision(), &next);
     let replaced = std::mem::replace(&mut session.current, next);
-    (session.previous_refresh, session.refreshed_at_ms) = (Some(replaced.refresh), now_ms);
+    session.previous_refresh = Some(replaced.refresh);
+    session.refreshed_at_ms = now_ms;
     session.earlier.push(EarlierAccess {
         hash: replaced.access,
         issued_at: replaced.issued_at,
@@ -102,7 +103,9 @@ pub(super) fn sweep(editor: &mut AccountEditor) -> Result<u32, StoreError> {
     if editor.summary.session_expiry_ms.is_none_or(|earliest| earliest > now_ms) {
         return Ok(0);
     }
-    let (mut removed, mut revokes, mut earliest) = (0, false, None);
+    let mut removed = 0;
+    let mut revokes = false;
+    let mut earliest = None;
     for (_, row) in editor.scan(keys::users(editor.tenant, None), bounds::USERS)? {
         let mut row: UserRow = rows::decode(&row)?;
         let before = removed;

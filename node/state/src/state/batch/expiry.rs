@@ -40,7 +40,8 @@ impl Batch {
 
     fn count_expired(&mut self) -> Result<(), StoreError> {
         let horizon_ms = self.tables.clock_ms.saturating_add(LOOKAHEAD_MS);
-        let (mut expired, mut next) = (Vec::new(), None);
+        let mut expired = Vec::new();
+        let mut next = None;
         for row in self.rows.range(Keyspace::Ttl, self.tables.uncounted(horizon_ms)) {
             let (row, _) = row?;
             let (expires, tenant, _) = keys::parse_ttl(&row)?;

@@ -136,7 +136,8 @@ impl Batch {
 
     /// Writes a header and updates the digest. Returns the encoded header.
     pub(super) fn store_row(&mut self, tenant: TenantId, key: &str, old: Option<&StoredHeader>, new: &Header) -> Bytes {
-        let (row, header) = (keys::record(tenant, key), new.encode());
+        let row = keys::record(tenant, key);
+        let header = new.encode();
         self.touch(0, header.len() as u64);
         let old_row = old.map(|old| &old.row);
         self.tables.digest.replace(Keyspace::Records, &row, old_row, Some(&header));
@@ -252,7 +253,8 @@ impl Batch {
 
     /// Removes records of a deleted tenant, starting at `from`. Reads their headers one at a time, and none beyond `limit`.
     pub(crate) fn reap_records(&mut self, tenant: TenantId, from: Vec<u8>, limit: WorkLimit) -> Result<ReapedRecords, StoreError> {
-        let (mut removed, mut collections) = (Vec::new(), Vec::new());
+        let mut removed = Vec::new();
+        let mut collections = Vec::new();
         let mut bytes = 0;
         let mut rows = self.rows.range(Keyspace::Records, keys::records_of(tenant, from));
         let next = loop {

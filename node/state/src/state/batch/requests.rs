@@ -52,7 +52,8 @@ impl Batch {
         let Some(first_ms) = self.tables.request_expiry_ms else {
             return Ok(reaped);
         };
-        let (mut requests, mut next_ms) = (Vec::new(), None);
+        let mut requests = Vec::new();
+        let mut next_ms = None;
         for row in self.rows.range(Keyspace::Requests, keys::request_expiries(first_ms)) {
             let (expires_ms, tenant, id) = keys::parse_request_expiry(&row?.0)?;
             if expires_ms > now_ms || requests.len() >= limit.rows as usize || reaped.bytes >= limit.bytes {

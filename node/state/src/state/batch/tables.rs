@@ -108,7 +108,8 @@ impl Batch {
 
     /// Stores a staged transfer, or removes it if `new` is `None`. Its loaded rows are not affected.
     pub(crate) fn set_staged(&mut self, storage_id: TenantId, new: Option<StagedTransfer>) {
-        let (row, staged) = (new.as_ref().map(fields::encode), Arc::make_mut(&mut self.tables.transfers.staged));
+        let row = new.as_ref().map(fields::encode);
+        let staged = Arc::make_mut(&mut self.tables.transfers.staged);
         let old = match new {
             Some(new) => staged.insert(storage_id, Arc::new(new)),
             None => {

@@ -123,7 +123,8 @@ mod tests {
     /// This encoding is stored in logs and exchanged between members of different releases.
     #[test]
     fn multi_write_encoding_is_stable() {
-        let (first, second) = (Bytes::from_static(&[1, 0xaa]), Bytes::from_static(&[2]));
+        let first = Bytes::from_static(&[1, 0xaa]);
+        let second = Bytes::from_static(&[2]);
         let mut golden = vec![3, 0, 0, 0, 2];
         golden.extend([0, 0, 1, 0x8b, 0xcf, 0xe5, 0x68, 0x7b, 0, 0, 0, 2, 1, 0xaa]);
         golden.extend([0, 0, 1, 0x8b, 0xcf, 0xe5, 0x68, 0x7c, 0, 0, 0, 1, 2]);

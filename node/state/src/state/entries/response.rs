@@ -135,7 +135,8 @@ impl Response {
                 departure,
             } => {
                 let mut report = access.report(TenantStatus::clone(status), *weight);
-                (report.origin, report.departure) = (origin.as_deref().copied(), departure.as_deref().cloned());
+                report.origin = origin.as_deref().copied();
+                report.departure = departure.as_deref().cloned();
                 Some(report)
             }
             _ => None,

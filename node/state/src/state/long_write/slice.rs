@@ -34,15 +34,20 @@ message!(OwnedPages { 1 = key, 2 = pages });
 impl Slice {
     /// A slice ends with the row that reaches `limit`. No two operations may have the same key.
     pub fn cut(operations: &[Operation], limit: WorkLimit) -> impl Iterator<Item = Slice> + Send {
-        let (mut operations, mut key, mut pages) = (operations.iter(), "", [].iter());
+        let mut operations = operations.iter();
+        let mut key = "";
+        let mut pages = [].iter();
         std::iter::from_fn(move || {
-            let (mut slice, mut rows, mut bytes) = (Slice::default(), 0, 0);
+            let mut slice = Slice::default();
+            let mut rows = 0;
+            let mut bytes = 0;
             while rows < limit.rows && bytes < limit.bytes {
                 if let Some(page) = pages.next() {
                     bytes += slice.add_page(key, page);
                 } else if let Some(operation) = operations.next() {
                     if let Operation::PutPaged(put) = operation {
-                        (key, pages) = (put.key.as_str(), put.pages.iter());
+                        key = put.key.as_str();
+                        pages = put.pages.iter();
                     }
                     bytes += slice.add_operation(operation);
                 } else {

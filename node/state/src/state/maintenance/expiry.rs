@@ -15,7 +15,8 @@ use crate::{
 /// Deletes expired records, earliest first. Each consumes a revision, unless its tenant was deleted.
 pub(crate) fn sweep(batch: &mut Batch, now_ms: u64, limit: WorkLimit) -> Result<Response, StoreError> {
     let range = keys::ttl_until(batch.tables.ttl_cursor.clone(), now_ms);
-    let (mut due, mut more) = (Vec::new(), false);
+    let mut due = Vec::new();
+    let mut more = false;
     for row in batch.rows.range(Keyspace::Ttl, range) {
         if due.len() >= limit.rows as usize {
             more = true;
@@ -26,7 +27,8 @@ pub(crate) fn sweep(batch: &mut Batch, now_ms: u64, limit: WorkLimit) -> Result<
         due.push((row.to_vec(), revision));
     }
     batch.touch(due.len(), 0);
-    let (mut removed, mut bytes) = (0, 0);
+    let mut removed = 0;
+    let mut bytes = 0;
     let mut last = None;
     for (row, revision) in due {
         let (_, tenant, key) = keys::parse_ttl(&row)?;
@@ -61,7 +63,8 @@ pub(crate) fn sweep_tenant(
     keys: Vec<String>,
     max_bytes: u64,
 ) -> Result<Response, StoreError> {
-    let (mut removed, mut bytes) = (0, 0);
+    let mut removed = 0;
+    let mut bytes = 0;
     // The rows of a deleted tenant are left to `Reap`.
     if batch.tables.tenants.by_id(tenant).is_none() || batch.tables.locked_since(tenant).is_some() {
         return Ok(Response::Swept { removed, more: false });

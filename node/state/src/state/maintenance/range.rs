@@ -28,7 +28,9 @@ pub(crate) fn delete(batch: &mut Batch, now_ms: u64, tenant: TenantId, prefix: S
         prefix,
         deleted: 0,
     };
-    let (revision, deleted, more) = (range.revision, 0, true);
+    let revision = range.revision;
+    let deleted = 0;
+    let more = true;
     batch.put_range(tenant, range);
     Ok(Response::RangeDeleted(RangeProgress { revision, deleted, more }))
 }
@@ -49,7 +51,8 @@ pub(crate) fn reap(
     let Some(range) = batch.tables.ranges.get(tenant, revision).cloned() else {
         return Ok(Response::Swept { removed: 0, more: false });
     };
-    let (deleted, more) = (range.deleted, next.is_some());
+    let deleted = range.deleted;
+    let more = next.is_some();
     match next {
         // A command based on an earlier scan may be applied later, so never move the cursor back.
         Some(next) if next <= range.next => {}

@@ -12,7 +12,9 @@ pub(crate) fn reap(batch: &mut Batch, limit: WorkLimit) -> Result<Response, Stor
     let elements = batch.reap_elements(limit.rows)?;
     let rows = limit.rows.saturating_sub(elements);
     let requests = batch.reap_requests(batch.tables.clock_ms, WorkLimit { rows, ..limit })?;
-    let (mut removed, mut bytes, mut tombstones) = (elements + requests.rows, requests.bytes, 0);
+    let mut removed = elements + requests.rows;
+    let mut bytes = requests.bytes;
+    let mut tombstones = 0;
     // Each tenant counts as one row, so that the work is bounded even with many empty tenants.
     while removed + tombstones < limit.rows
         && bytes < limit.bytes

@@ -62,7 +62,8 @@ impl Add {
                 (kind, _) => return Err(Refusal::KindMismatch { found: kind }.into()),
             },
         };
-        let (min, max) = (self.min.unwrap_or(i64::MIN), self.max.unwrap_or(i64::MAX));
+        let min = self.min.unwrap_or(i64::MIN);
+        let max = self.max.unwrap_or(i64::MAX);
         let sum = current.checked_add(self.amount).filter(|sum| (min..=max).contains(sum));
         let value = sum.ok_or(Refusal::OutOfBounds { value: current })?;
         let expires_at_ms = slot.expiry(self.ttl)?;

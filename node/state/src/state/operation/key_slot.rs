@@ -117,7 +117,9 @@ impl<'t> KeySlot<'t> {
     /// Deletes the record if it exists and returns the revision of the deletion. A client timestamp leaves a tombstone even if there was no
     /// record.
     pub(super) fn delete(self, batch: &mut Batch) -> Result<Option<u64>, ApplyError> {
-        let (tenant, key, is_timed) = (self.tenant.id, &self.key, self.time.client_ms.is_some());
+        let tenant = self.tenant.id;
+        let key = &self.key;
+        let is_timed = self.time.client_ms.is_some();
         let timestamp_ms = self.time.next_timestamp(self.timestamp_ms());
         if timestamp_ms.is_some() && (is_timed || self.live().is_some()) {
             batch.check_tombstones(self.tenant)?;

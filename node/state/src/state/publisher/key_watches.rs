@@ -29,7 +29,8 @@ impl KeyWatches {
         let mut keys = self.0.lock();
         let counts = keys.entry(key.clone()).or_default();
         counts.watches += 1;
-        let (all, writes_seen) = (Arc::clone(self), counts.writes);
+        let all = Arc::clone(self);
+        let writes_seen = counts.writes;
         KeyWatch { all, key, writes_seen }
     }
 

@@ -122,12 +122,15 @@ mod tests {
 
     #[tokio::test]
     async fn only_due_waiters_are_woken() {
-        let (waiters, now) = (Arc::new(Waiters::default()), Arc::new(AtomicU64::new(1)));
+        let waiters = Arc::new(Waiters::default());
+        let now = Arc::new(AtomicU64::new(1));
         let wait = |target: u64| {
-            let (waiters, now) = (Arc::clone(&waiters), Arc::clone(&now));
+            let waiters = Arc::clone(&waiters);
+            let now = Arc::clone(&now);
             tokio::spawn(async move { count_polls(waiters.wait(target, || now.load(Ordering::SeqCst) >= target)).await })
         };
-        let (far, near) = (wait(1_000), wait(50));
+        let far = wait(1_000);
+        let near = wait(50);
         for value in (2..100).chain([1_000]) {
             while value == 2 && waiters.count() < 2 {
                 tokio::task::yield_now().await;

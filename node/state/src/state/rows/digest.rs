@@ -171,7 +171,8 @@ mod tests {
 
     #[test]
     fn digest_is_independent_of_order_and_history() {
-        let (mut one, mut other) = (Digest::default(), Digest::default());
+        let mut one = Digest::default();
+        let mut other = Digest::default();
         one.add(Keyspace::Records, b"a", b"1");
         one.add(Keyspace::Records, b"b", b"2");
         other.add(Keyspace::Records, b"b", b"0");

@@ -473,7 +473,8 @@ mod tests {
 
     #[test]
     fn keys_round_trip_and_sort_correctly() {
-        let (a, b) = (TenantId(7), TenantId(0x0100_0000));
+        let a = TenantId(7);
+        let b = TenantId(0x0100_0000);
         assert_eq!(parse_record(&record(a, "x/y")).unwrap(), (a, "x/y"));
         assert_eq!(parse_ttl(&ttl(9, b, "k")).unwrap(), (9, b, "k"));
         assert_eq!(parse_usage(&usage(b)).unwrap(), b);

@@ -92,7 +92,8 @@ impl List {
     ) -> Result<Result<Bytes, String>, StoreError> {
         let mut json = Vec::with_capacity(usize::try_from(self.json_len()).unwrap_or_default());
         json.push(b'[');
-        let (mut sum, mut next) = (0_u128, self.rows.map_or(0, |rows| rows.first));
+        let mut sum = 0_u128;
+        let mut next = self.rows.map_or(0, |rows| rows.first);
         for row in rows {
             let (index, text) = row?;
             if index != next {
@@ -213,7 +214,8 @@ impl<'r> ListEditor<'r> {
         let mut rows = self.rows();
         let row_hash = |index: u64, row: Option<&Bytes>| row.map_or(0, |row| hash(index, row));
         for (index, row) in &self.new {
-            let (old, new) = (row_hash(*index, self.old.get(index)), row_hash(*index, row.as_ref()));
+            let old = row_hash(*index, self.old.get(index));
+            let new = row_hash(*index, row.as_ref());
             rows.sum = rows.sum.wrapping_sub(old).wrapping_add(new);
         }
         self.list.rows = Some(rows).filter(|rows| rows.first < rows.end);

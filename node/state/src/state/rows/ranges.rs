@@ -138,7 +138,8 @@ mod tests {
 
     #[test]
     fn hides_only_older_records_with_the_prefix() {
-        let (mut ranges, tenant) = (RangeDeletes::default(), TenantId(7));
+        let mut ranges = RangeDeletes::default();
+        let tenant = TenantId(7);
         ranges.insert(tenant, range(20, "a/b"));
         ranges.insert(tenant, range(10, "a/"));
         let hidden_by = |key, revision| ranges.hiding(tenant, key, revision).map(|range| range.revision);

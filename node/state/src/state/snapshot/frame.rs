@@ -157,12 +157,15 @@ pub(super) fn read(bytes: &Bytes) -> Result<(Frame, Bytes), FrameError> {
     let Some(checked_len) = bytes.len().checked_sub(4) else {
         return invalid("the frame is shorter than four bytes");
     };
-    let (mut frame, mut checksum) = (bytes.slice(..checked_len), bytes.slice(checked_len..));
-    let (computed, stored) = (crc32c::crc32c(&frame), checksum.try_get_u32()?);
+    let mut frame = bytes.slice(..checked_len);
+    let mut checksum = bytes.slice(checked_len..);
+    let computed = crc32c::crc32c(&frame);
+    let stored = checksum.try_get_u32()?;
     if computed != stored {
         return invalid(format!("frame checksum mismatch: stored {stored:08x}, computed {computed:08x}"));
     }
-    let (kind, length) = (frame.try_get_u8()?, frame.try_get_u32()?);
+    let kind = frame.try_get_u8()?;
+    let length = frame.try_get_u32()?;
     if length as usize != frame.len() {
         return invalid(format!("the frame body has {} bytes, but declares {length}", frame.len()));
     }
@@ -242,7 +245,8 @@ fn read_rows(mut body: Bytes) -> Result<Frame, FrameError> {
     let count = body.try_get_u32()?;
     let mut rows = Vec::new();
     for _ in 0..count {
-        let (key, value) = (usize::from(body.try_get_u16()?), body.try_get_u32()? as usize);
+        let key = usize::from(body.try_get_u16()?);
+        let value = body.try_get_u32()? as usize;
         if body.len() < key.saturating_add(value) {
             return invalid("a row is longer than its frame");
         }

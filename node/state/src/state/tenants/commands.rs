@@ -185,7 +185,8 @@ fn status_response(batch: &Batch, id: TenantId) -> Response {
     if tenant.access == TenantAccess::default() && tenant.weight.is_default() && tenant.origin.is_none() && tenant.departure.is_none() {
         return Response::Tenant(status);
     }
-    let (access, weight) = (Box::new(tenant.access.clone()), tenant.weight);
+    let access = Box::new(tenant.access.clone());
+    let weight = tenant.weight;
     Response::TenantWithAccess {
         status,
         access,

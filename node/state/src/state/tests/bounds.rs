@@ -307,7 +307,8 @@ fn expiry_counting_is_independent_of_batches_and_restarts() {
         log.push(entry(log.len() as u64 + 1, START + 2_000 + n * 50, command));
     }
     let run = |batch: usize, restart: bool| {
-        let (mut shard, mut responses) = (TestShard::new(), Vec::new());
+        let mut shard = TestShard::new();
+        let mut responses = Vec::new();
         for entries in log.chunks(batch) {
             responses.append(&mut shard.machine.apply(entries.to_vec()).unwrap());
             if restart {

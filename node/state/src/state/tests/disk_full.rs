@@ -21,7 +21,8 @@ fn value(views: &Views) -> Result<Option<String>, StoreError> {
 fn batch_is_applied_once_after_disk_full_and_reopen() {
     for failure in [CommitStage::BeforeWrite, CommitStage::AfterWrite] {
         let mut shard = failing_shard(failure);
-        let (machine, views) = (&mut shard.machine, &shard.views);
+        let machine = &mut shard.machine;
+        let views = &shard.views;
         let batch = || vec![entry(3, START, put("k", "new"))];
         let error = machine.apply(batch()).unwrap_err();
         assert!(error.is_full() && !error.is_poisoned() && !error.is_locked(), "{error}");
@@ -42,7 +43,8 @@ fn batch_is_applied_once_after_disk_full_and_reopen() {
 #[test]
 fn reopen_waits_for_readers() {
     let mut shard = failing_shard(CommitStage::BeforeWrite);
-    let (machine, views) = (&mut shard.machine, &shard.views);
+    let machine = &mut shard.machine;
+    let views = &shard.views;
     let old_view = views.latest();
     machine.apply(vec![entry(3, START, put("k", "new"))]).unwrap_err();
     let error = machine.reopen().unwrap_err();

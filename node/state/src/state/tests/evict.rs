@@ -64,7 +64,8 @@ fn write_evicts_only_the_needed_victims_in_order() {
 #[test]
 fn refused_write_evicts_nothing() {
     let mut shard = full_cache();
-    let (digest, revision) = (shard.view().digest(), shard.view().revision());
+    let digest = shard.view().digest();
+    let revision = shard.view().revision();
     let failing_put = Operation::Put(Put {
         condition: Condition::Present,
         ..new_put("e", "1")

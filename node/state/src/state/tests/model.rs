@@ -238,7 +238,8 @@ impl Model {
     }
 
     fn put(&mut self, now: u64, tenant: u32, put: &Put) -> Result<PutResult, Refusal> {
-        let (key, value) = (&put.key, &put.value);
+        let key = &put.key;
+        let value = &put.value;
         self.touch(tenant, key);
         let id = (tenant, key.clone());
         let stored = self.rows.get(&id).cloned();
@@ -329,7 +330,8 @@ fn condition(rng: &mut Rng, revision: u64) -> Condition {
 }
 
 fn operation(rng: &mut Rng, revision: u64) -> Operation {
-    let (key, condition) = (key(rng), condition(rng, revision));
+    let key = key(rng);
+    let condition = condition(rng, revision);
     if rng.u64(..5) == 0 {
         return Operation::Delete(Delete { key, condition });
     }
@@ -420,7 +422,8 @@ fn run_model(rng: &mut Rng) {
         ..Model::default()
     };
     let mut time_ms = START;
-    let (mut control, mut uncommitted) = (shard.machine.store_mut().control(), Vec::new());
+    let mut control = shard.machine.store_mut().control();
+    let mut uncommitted = Vec::new();
     for round in 0..150 {
         let view = shard.view();
         let mut entries = Vec::new();

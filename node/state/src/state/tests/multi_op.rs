@@ -124,10 +124,8 @@ fn each_write_has_its_own_time_revision_and_response() {
 #[test]
 fn multi_write_entry_matches_separate_entries() {
     let commands = || (0..50).map(|n| (START + n, put(&format!("k{}", n % 7), &n.to_string())));
-    let (mut together, mut separate) = (
-        TestShard::with_tenant(TenantLimits::default()),
-        TestShard::with_tenant(TenantLimits::default()),
-    );
+    let mut together = TestShard::with_tenant(TenantLimits::default());
+    let mut separate = TestShard::with_tenant(TenantLimits::default());
     let at_once = together.machine.apply(vec![multi_write(2, commands())]).unwrap();
     let entries = commands()
         .zip(2..)

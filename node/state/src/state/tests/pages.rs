@@ -227,7 +227,10 @@ fn pages_of_existing_collections_are_limited_per_write() {
 
 #[test]
 fn draft_ignores_the_limits_on_keys_and_ttls() {
-    let mut shard = TestShard::with_tenant(limits(|limits| (limits.max_key_length, limits.ttl_max_ms) = (3, Some(1_000))));
+    let mut shard = TestShard::with_tenant(limits(|limits| {
+        limits.max_key_length = 3;
+        limits.ttl_max_ms = Some(1_000);
+    }));
     let create = |key: &str| {
         put_paged(PutPaged {
             ttl: Ttl::At(START + 60_000),

@@ -31,12 +31,10 @@ fn rows_are_cached_before_the_proposal_in_the_log_and_before_a_replay() {
     };
     assert!(prefetcher.before_proposal(&put("k090", "v"), || false, || START).is_none());
     let _contended = prefetcher.before_proposal(&put("k090", "v"), || true, || START);
-    let (logged, sweep) = (
-        encoded(delete("absent")),
-        encoded(Command::Sweep {
-            limit: WorkLimit::rows(10),
-        }),
-    );
+    let logged = encoded(delete("absent"));
+    let sweep = encoded(Command::Sweep {
+        limit: WorkLimit::rows(10),
+    });
     prefetcher.on_append(shard.index + 1, &logged);
     prefetcher.on_append(shard.index + 1_000, &sweep);
     assert!(prefetcher.during_apply([(shard.index + 1, &logged)].into_iter()).is_none());
@@ -51,8 +49,10 @@ fn rows_are_cached_before_the_proposal_in_the_log_and_before_a_replay() {
 
 #[test]
 fn prefetches_from_old_views_change_no_result() {
-    let ((mut shard, _), (mut control, _)) = (cold_shard(), cold_shard());
-    let (mut rng, mut views) = (fastrand::Rng::with_seed(1), vec![shard.view()]);
+    let (mut shard, _) = cold_shard();
+    let (mut control, _) = cold_shard();
+    let mut rng = fastrand::Rng::with_seed(1);
+    let mut views = vec![shard.view()];
     for round in 0..500 {
         let key = format!("k{:03}", rng.usize(97..103));
         views[rng.usize(views.len().saturating_sub(20)..views.len())].prefetch(&crate::state::rows::keys::record(ACME, &key));

@@ -9,7 +9,8 @@ use super::*;
 use crate::storage::Rows;
 
 fn delete_range(prefix: &str) -> Command {
-    let (tenant, prefix) = (ACME, prefix.to_owned());
+    let tenant = ACME;
+    let prefix = prefix.to_owned();
     Command::DeleteRange { tenant, prefix }
 }
 
@@ -123,7 +124,9 @@ fn record_written_after_a_range_delete_survives() {
     let mut shard = TestShard::with_tenant(TenantLimits::default());
     fill(&mut shard, (0..10).map(|n| format!("a/{n}")));
     assert_eq!(shard.run(delete_range("a/")), range_deleted(12, 0, true));
-    let (mut kept, mut writes, mut steps) = (BTreeSet::new(), 0, 0);
+    let mut kept = BTreeSet::new();
+    let mut writes = 0;
+    let mut steps = 0;
     for key in ["a/0", "a/1", "a/9", "a/4", "a/2"] {
         shard.put(key, "new");
         kept.insert(key.to_owned());
@@ -158,7 +161,9 @@ fn stale_reap_changes_nothing() {
     fill(&mut shard, (0..4).map(|n| format!("a/{n}")));
     shard.run(delete_range("a/"));
     let hidden = |shard: &TestShard, max_keys| shard.view().hidden_keys(ACME, None, max_keys).unwrap().unwrap();
-    let (short, long, whole) = (hidden(&shard, 1), hidden(&shard, 3), hidden(&shard, 4));
+    let short = hidden(&shard, 1);
+    let long = hidden(&shard, 3);
+    let whole = hidden(&shard, 4);
     assert_eq!(shard.run(Command::reap_range(ACME, long.clone())), range_deleted(6, 3, true));
     assert_eq!(shard.run(Command::reap_range(ACME, short)), range_deleted(6, 3, true));
     assert_eq!(hidden(&shard, 4).keys, ["a/3"]);
@@ -228,8 +233,10 @@ impl Reader for CountingReader {
 #[test]
 fn range_delete_entries_never_scan_the_store() {
     const KEYS: usize = 12_000;
-    let (read, written) = (Arc::new([AtomicUsize::new(0), AtomicUsize::new(0)]), Arc::new(AtomicUsize::new(0)));
-    let (reads, writes) = (Arc::clone(&read), Arc::clone(&written));
+    let read = Arc::new([AtomicUsize::new(0), AtomicUsize::new(0)]);
+    let written = Arc::new(AtomicUsize::new(0));
+    let reads = Arc::clone(&read);
+    let writes = Arc::clone(&written);
     let directory = tempfile::tempdir().unwrap();
     let store = HookedStore {
         store: FjallStore::open(directory.path()).unwrap(),

@@ -121,8 +121,12 @@ fn rollback_leaves_no_trace() {
     for seed in 0..400 {
         let mut rng = Rng::with_seed(seed);
         let mut numbers = || -> Vec<u64> { (0..rng.u64(..12)).map(|_| rng.u64(..)).collect() };
-        let (before, mut undone, inner, after) = (numbers(), numbers(), numbers(), numbers());
-        let (mut reference, mut batch) = (shard.new_batch(), shard.new_batch());
+        let before = numbers();
+        let mut undone = numbers();
+        let inner = numbers();
+        let after = numbers();
+        let mut reference = shard.new_batch();
+        let mut batch = shard.new_batch();
         steps(&mut reference, &before);
         steps(&mut batch, &before);
 
@@ -153,7 +157,8 @@ fn nested_rollback_keeps_the_outer_changes() {
     for seed in 0..200 {
         let mut rng = Rng::with_seed(seed);
         let [outer, inner, after] = [(); 3].map(|()| [(); 8].map(|()| rng.u64(..)));
-        let (mut reference, mut batch) = (shard.new_batch(), shard.new_batch());
+        let mut reference = shard.new_batch();
+        let mut batch = shard.new_batch();
         steps(&mut reference, &outer);
         steps(&mut reference, &after);
         let savepoint = batch.savepoint();

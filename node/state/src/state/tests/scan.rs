@@ -131,7 +131,8 @@ fn page_ends_at_its_work_limit_and_the_next_resumes() {
     }
     shard.advance(1_000);
     let scan_all = |limits: ScanLimits, reverse: bool| {
-        let (mut pages, mut visible) = (0, Vec::new());
+        let mut pages = 0;
+        let mut visible = Vec::new();
         let mut range = ScanRange {
             reverse,
             ..ScanRange::default()

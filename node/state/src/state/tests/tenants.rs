@@ -298,7 +298,8 @@ fn default_rate_limits_of_all_releases_need_no_level_and_persist() {
 fn credential_overlap_needs_its_level_and_persists() {
     let mut overlap = config("u", TenantLimits::default());
     assert_eq!(put_config("acme", overlap.clone()).level(), crate::state::Level::FIRST);
-    (overlap.credential_generation, overlap.previous_credential_issued_at) = (2, Some(7));
+    overlap.credential_generation = 2;
+    overlap.previous_credential_issued_at = Some(7);
     let command = put_config("acme", overlap.clone());
     assert_eq!(command.level(), crate::state::Level::SHARDS);
     let mut shard = TestShard::new();

@@ -135,7 +135,8 @@ fn timestamp_outlives_expiry_eviction_and_range_delete() {
         };
         accepted(&shard.run(Command::Write(evicting)));
         shard.advance(1_000);
-        let (tenant, prefix) = (ACME, "range/".to_owned());
+        let tenant = ACME;
+        let prefix = "range/".to_owned();
         shard.run(Command::DeleteRange { tenant, prefix });
         if is_swept {
             shard.sweep(10);

@@ -41,7 +41,8 @@ fn returned(response: Response) -> Vec<Transfer> {
 
 fn expiring_record(key: &str, expires_at_ms: u64, timestamp_ms: Option<u64>) -> LoadEntry {
     record_with(key, "v", |header| {
-        (header.expires_at_ms, header.timestamp_ms) = (Some(expires_at_ms), timestamp_ms);
+        header.expires_at_ms = Some(expires_at_ms);
+        header.timestamp_ms = timestamp_ms;
     })
 }
 
@@ -142,7 +143,8 @@ fn load_needs_a_staged_storage_id() {
 fn repeated_keys_are_skipped() {
     let mut shard = TestShard::with_transfers();
     shard.stage_with("t", mixed_entries());
-    let (digest, revision) = (shard.view().digest(), shard.view().revision());
+    let digest = shard.view().digest();
+    let revision = shard.view().revision();
     shard.run(load(STAGED, mixed_entries()));
     shard.run(load(
         STAGED,
@@ -243,7 +245,8 @@ fn staged_transfers_are_limited() {
 #[test]
 fn transfer_without_a_load_for_an_hour_is_dropped() {
     let mut shard = TestShard::with_transfers();
-    let (idle, active) = (shard.stage_with("idle", mixed_entries()), shard.stage_with("active", []));
+    let idle = shard.stage_with("idle", mixed_entries());
+    let active = shard.stage_with("active", []);
     shard.advance(IDLE_TIMEOUT_MS - 1);
     shard.run_all([load(active, []), DROP_IDLE]);
     assert!(shard.view().is_staged(idle) && !shard.view().drop_idle_transfers_due(shard.now_ms));

@@ -66,7 +66,8 @@ fn value_is_removed_with_its_record() {
 fn old_view_keeps_its_value() {
     let mut shard = TestShard::with_tenant(TenantLimits::default());
     shard.put("k", &large("a"));
-    let (now_ms, before) = (shard.now_ms, shard.view());
+    let now_ms = shard.now_ms;
+    let before = shard.view();
     let value = |view: &View| view.get(ACME, "k", now_ms).unwrap().map(|record| record.value);
     let cached = |view: &View| view.get_cached(ACME, "k", now_ms).unwrap().flatten().map(|record| record.value);
     assert_eq!(cached(&before), Some(Bytes::from(large("a"))), "a recent write is cached");

@@ -26,7 +26,8 @@ enum Destination {
 }
 
 pub(super) fn apply(batch: &mut Batch, commit: Commit) -> Result<Transfer, ApplyError> {
-    let (name, storage_id) = (&commit.name, commit.storage_id);
+    let name = &commit.name;
+    let storage_id = commit.storage_id;
     if let Some(committed) = batch.tables.transfers.find_committed(name) {
         return Ok(committed.clone());
     }
@@ -59,7 +60,8 @@ pub(super) fn switch(batch: &mut Batch, staged: &StagedTransfer, commit: Commit,
     let destination = check_target(batch, &name.tenant, commit.target)?;
 
     batch.tables.revision = batch.tables.revision.max(newest_revision + REVISION_GAP);
-    let (revision, at_ms) = (batch.next_revision(), batch.tables.clock_ms);
+    let revision = batch.next_revision();
+    let at_ms = batch.tables.clock_ms;
     let restored = |permanent_id, awaits_owner| Restored {
         permanent_id,
         revision,

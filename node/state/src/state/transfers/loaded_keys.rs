@@ -55,7 +55,9 @@ mod tests {
     #[test]
     fn loaded_key_is_never_new() {
         let mut rng = fastrand::Rng::with_seed(1);
-        let (mut ranges, mut loaded, mut most_ranges) = (LoadedKeys::default(), BTreeSet::new(), 0);
+        let mut ranges = LoadedKeys::default();
+        let mut loaded = BTreeSet::new();
+        let mut most_ranges = 0;
         for start in (0..5_000).step_by(10) {
             let start = start + rng.u32(..100);
             let keys: Vec<_> = (0..rng.u32(..4)).map(|_| format!("{:05}", start + rng.u32(..8))).collect();

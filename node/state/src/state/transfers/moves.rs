@@ -40,7 +40,9 @@ fn begin(batch: &mut Batch, name: &TransferName, to: u32) -> Result<(), ApplyErr
         Some(departure) if departure.id == name.id && departure.to == to => {}
         Some(_) => return Err(MoveRefusal::TenantBusy.into()),
         None => {
-            let (id, freeze, left) = (name.id.clone(), None, None);
+            let id = name.id.clone();
+            let freeze = None;
+            let left = None;
             set_departure(batch, &tenant, Some(Departure { id, to, freeze, left }));
         }
     }
@@ -55,19 +57,23 @@ fn depart(batch: &mut Batch, name: &TransferName, step: MoveStep) -> Result<(), 
             _ => Err(MoveRefusal::NotMoving.into()),
         };
     };
-    let (tenant, mut departure, now_ms) = (Arc::clone(tenant), departure.clone(), batch.tables.clock_ms);
+    let tenant = Arc::clone(tenant);
+    let mut departure = departure.clone();
+    let now_ms = batch.tables.clock_ms;
     match (step, departure.left) {
         (MoveStep::Freeze { storage_id, .. }, None) if storage_id != tenant.id.0 => return Err(MoveRefusal::Restored.into()),
         // A copy includes hidden records, and only their removal reaches the target.
         (MoveStep::Freeze { .. }, None) if !batch.tables.ranges.of(tenant.id).is_empty() => return Err(MoveRefusal::RangeDelete.into()),
         (MoveStep::Freeze { duration_ms, .. }, None) => {
-            let (id, until_ms) = (batch.next_revision(), now_ms.saturating_add(duration_ms));
+            let id = batch.next_revision();
+            let until_ms = now_ms.saturating_add(duration_ms);
             departure.freeze = Some(Freeze { id, until_ms });
         }
         (MoveStep::Thaw, None) if departure.freeze.is_some() => departure.freeze = None,
         (MoveStep::Leave { freeze }, _) if !tenant.is_unchanged_since(freeze, now_ms) => return Err(MoveRefusal::Thawed.into()),
         (MoveStep::Leave { freeze }, None) => {
-            let (revision, at_ms) = (batch.next_revision(), now_ms);
+            let revision = batch.next_revision();
+            let at_ms = now_ms;
             departure.left = Some(Left { freeze, revision, at_ms });
         }
         (MoveStep::Thaw | MoveStep::Leave { .. }, _) => return Ok(()),

@@ -17,7 +17,8 @@ pub const SUMMARY: TransferSummary = TransferSummary {
 };
 
 pub fn name(id: &str, tenant: &str) -> TransferName {
-    let (id, tenant) = (id.to_owned(), tenant.to_owned());
+    let id = id.to_owned();
+    let tenant = tenant.to_owned();
     TransferName { id, tenant }
 }
 
@@ -60,12 +61,15 @@ pub fn stage_seal(storage_id: TenantId, continues: Option<u64>, round: u64, sett
 }
 
 pub fn seal_stage(seal: StageSeal) -> Command {
-    let (id, seals) = ("t".to_owned(), vec![seal]);
+    let id = "t".to_owned();
+    let seals = vec![seal];
     Command::Transfer(TransferCommand::Seal { id, seals })
 }
 
 pub fn load_changes(storage_id: TenantId, round: u64, entries: impl IntoIterator<Item = LoadEntry>) -> Command {
-    let (tenant, entries, number) = ("acme".to_owned(), entries.into_iter().collect(), None);
+    let tenant = "acme".to_owned();
+    let entries = entries.into_iter().collect();
+    let number = None;
     Command::Transfer(TransferCommand::Replace {
         storage_id,
         round,
@@ -76,7 +80,8 @@ pub fn load_changes(storage_id: TenantId, round: u64, entries: impl IntoIterator
 }
 
 pub fn commit_sealed(storage_id: TenantId, round: u64, warning: &str) -> Command {
-    let (name, warning) = (name("t", "acme"), warning.to_owned());
+    let name = name("t", "acme");
+    let warning = warning.to_owned();
     Command::Transfer(TransferCommand::CommitSealed {
         name,
         storage_id,
@@ -91,7 +96,8 @@ pub fn drop_sealed(tenant: &str, storage_id: TenantId) -> Command {
 }
 
 pub fn drop_transfers(id: &str, tenant: Option<&str>) -> Command {
-    let (id, tenant) = (id.to_owned(), tenant.map(str::to_owned));
+    let id = id.to_owned();
+    let tenant = tenant.map(str::to_owned);
     Command::Transfer(TransferCommand::Drop { id, tenant })
 }
 

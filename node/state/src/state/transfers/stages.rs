@@ -53,7 +53,10 @@ pub(super) fn for_load(batch: &Batch, storage_id: TenantId, round: Option<u64>) 
             standby.enter_round(round);
         }
         (Some(incoming), Some(round)) if round < incoming.round => return Err(TransferRefusal::Move(MoveRefusal::StaleRound)),
-        (Some(incoming), Some(round)) => (incoming.round, incoming.seal) = (round, None),
+        (Some(incoming), Some(round)) => {
+            incoming.round = round;
+            incoming.seal = None;
+        }
         _ => return Err(TransferRefusal::NotStaged),
     }
     staged.active_at_ms = batch.tables.clock_ms;

@@ -32,7 +32,8 @@ fn find(batch: &Batch, tenant: &str, storage_id: TenantId) -> Option<Arc<StagedT
 
 /// Returns `None` if the seal is refused.
 fn seal(batch: &mut Batch, id: &str, request: StageSeal) -> Result<Option<Transfer>, StoreError> {
-    let (storage_id, round) = (request.storage_id, request.seal.round);
+    let storage_id = request.storage_id;
+    let round = request.seal.round;
     let Some(mut staged) = find(batch, &request.tenant, storage_id).map(Arc::unwrap_or_clone) else {
         return Ok(None);
     };
@@ -68,7 +69,8 @@ fn seal(batch: &mut Batch, id: &str, request: StageSeal) -> Result<Option<Transf
 
 /// Whether the stage has every change up to the new seal, and no later one. A repeated first seal continues itself.
 fn continues(request: &StageSeal, standby: &Standby) -> bool {
-    let (new, old) = (&request.seal, &standby.seal);
+    let new = &request.seal;
+    let old = &standby.seal;
     let has_no_gap = request.continues.unwrap_or(new.round) <= old.round;
     let is_newest = new.round >= standby.round && new.point_ms >= old.point_ms;
     has_no_gap && is_newest && standby.entries_in(new.round) >= request.entries

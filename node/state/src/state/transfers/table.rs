@@ -99,7 +99,8 @@ impl Standby {
         if let Some(queue) = self.queue.as_mut().filter(|_| round != self.round) {
             queue.end = queue.sealed;
         }
-        (self.round, self.entries) = (round, self.entries_in(round));
+        self.entries = self.entries_in(round);
+        self.round = round;
     }
 
     pub(super) fn entries_in(&self, round: u64) -> u64 {

@@ -108,10 +108,8 @@ impl View {
         if freeze.is_some_and(|freeze| !tenant.is_unchanged_since(freeze, self.clock_ms())) {
             return Err(MoveRefusal::Thawed.into());
         }
-        let (settings, expiry_ms) = (
-            self.tables.settings.revision,
-            self.clock_ms().saturating_add(self.settings().idempotency_retention_ms),
-        );
+        let settings = self.tables.settings.revision;
+        let expiry_ms = self.clock_ms().saturating_add(self.settings().idempotency_retention_ms);
         let complete = cursor.complete.filter(|mark| mark.settings == settings);
         // A pass that began before the freeze may have missed a row.
         let pass = cursor
@@ -177,7 +175,9 @@ impl View {
 
     fn add_accounts(&self, page: &mut Page, tenant: &Tenant) -> Result<(), StoreError> {
         if !page.pass.is_in_accounts {
-            (page.pass.is_in_accounts, page.pass.after, page.rows.starts_accounts) = (true, Bytes::new(), true);
+            page.pass.is_in_accounts = true;
+            page.pass.after = Bytes::new();
+            page.rows.starts_accounts = true;
         }
         let ranges = accounts::keys::carried(tenant.permanent_id(), &page.pass.after);
         for row in ranges.flat_map(|range| self.reader.range(Keyspace::Accounts, range, Direction::Ascending)) {

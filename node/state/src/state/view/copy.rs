@@ -80,7 +80,8 @@ impl View {
 
     /// Whether a tenant's configuration or users may have changed after `revision`. Needs no read if it has no users.
     pub fn settings_changed_after(&self, tenant: &Tenant, revision: u64) -> Result<bool, StoreError> {
-        let (accounts, id) = (&self.tables.accounts, tenant.permanent_id());
+        let accounts = &self.tables.accounts;
+        let id = tenant.permanent_id();
         // Updating or deleting a user is a revocation. Creating one leaves only an audit entry.
         if tenant.revision.max(accounts.revoked(id)) > revision {
             return Ok(true);
@@ -138,7 +139,8 @@ impl View {
         let mut tombstones = self
             .reader
             .range(Keyspace::Tombstones, keys::tombstones_of(tenant, &from), Direction::Ascending);
-        let (mut record, mut tombstone) = (records.next().transpose()?, tombstones.next().transpose()?);
+        let mut record = records.next().transpose()?;
+        let mut tombstone = tombstones.next().transpose()?;
         loop {
             let is_record = match (&record, &tombstone) {
                 (Some((record, _)), Some((tombstone, _))) => keys::parse_record(record)?.1 < keys::parse_tombstone(tombstone)?,
@@ -175,7 +177,8 @@ impl View {
                 return Ok(None);
             }
             let (row, header) = row?;
-            let (key, header) = (keys::parse_record(&row)?.1, decode_header(&header)?);
+            let key = keys::parse_record(&row)?.1;
+            let header = decode_header(&header)?;
             if sealed_ranges.iter().any(|range| range.hides(key, header.revision)) {
                 continue;
             }

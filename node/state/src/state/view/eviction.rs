@@ -33,7 +33,8 @@ pub struct Capacity {
 impl View {
     /// Returns up to 10,000 of a tenant's records starting at `from`, and the key to resume from.
     pub fn record_stats(&self, tenant: TenantId, from: &str) -> Result<(Vec<RecordStat>, Option<String>), StoreError> {
-        let (mut records, mut read_bytes) = (Vec::new(), 0);
+        let mut records = Vec::new();
+        let mut read_bytes = 0;
         let next = self.walk(tenant, "", from, |key, header| {
             let within_limit = read_bytes < MAX_READ_BYTES;
             if within_limit {
@@ -59,7 +60,8 @@ impl View {
     /// which are reaped first. No I/O.
     pub fn shrink_due(&self, last: Option<TenantId>) -> Option<TenantId> {
         let is_due = |tenant: &Tenant| {
-            let (limits, usage) = (&tenant.config.limits, self.quota_usage(tenant.id));
+            let limits = &tenant.config.limits;
+            let usage = self.quota_usage(tenant.id);
             limits.evicts()
                 && checks::writable(tenant).is_ok()
                 && usage.exceeds(limits)

@@ -152,7 +152,9 @@ impl View {
     pub fn old_tombstones(&self, tenant: TenantId, limit: WorkLimit) -> Result<OldTombstones, StoreError> {
         let cutoff = self.tables.tombstone_cutoff(tenant);
         let from = keys::tombstones_from(tenant, self.tables.usage.get(tenant).tombstones_from_ms);
-        let (mut record_keys, mut bytes, mut until_ms) = (Vec::new(), 0, 0);
+        let mut record_keys = Vec::new();
+        let mut bytes = 0;
+        let mut until_ms = 0;
         // Tombstones created after this view cannot be older than its clock.
         let mut next_ms = self.tables.clock_ms;
         for row in self.reader.range(Keyspace::Tombstones, from, Direction::Ascending) {

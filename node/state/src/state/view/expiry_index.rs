@@ -59,7 +59,8 @@ impl View {
         now_ms: u64,
         limit: WorkLimit,
     ) -> Result<(Vec<String>, Option<ExpiryPosition>), StoreError> {
-        let (mut keys, mut position) = (Vec::new(), from.clone());
+        let mut keys = Vec::new();
+        let mut position = from.clone();
         for _ in 0..limit.rows {
             let Some(found) = self.first_expired(Some(&position), now_ms)? else {
                 return Ok((keys, None));

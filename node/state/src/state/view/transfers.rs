@@ -111,7 +111,8 @@ impl View {
     /// Returns all departures and arrivals.
     pub fn moves(&self) -> Vec<MoveState> {
         let departures = self.tables.tenants.iter().filter_map(|tenant| {
-            let (id, tenant) = (tenant.departure.as_ref()?.id.clone(), tenant.name.clone());
+            let id = tenant.departure.as_ref()?.id.clone();
+            let tenant = tenant.name.clone();
             Some(TransferName { id, tenant })
         });
         let arrivals = self.tables.transfers.all_incoming().map(|(_, staged, _)| staged.name.clone());

@@ -41,10 +41,8 @@ impl FilterUpgrade {
 
     fn step(&mut self, records: &Compactor<'_>) -> fjall::Result<()> {
         let unfiltered = unfiltered_tables(records.tree());
-        let (tables, needed_bytes) = (
-            unfiltered.len(),
-            SPARE_TABLES * unfiltered.iter().map(|(_, bytes)| *bytes).max().unwrap_or(0),
-        );
+        let tables = unfiltered.len();
+        let needed_bytes = SPARE_TABLES * unfiltered.iter().map(|(_, bytes)| *bytes).max().unwrap_or(0);
         // This work frees no space, so it must not use the reserve.
         let limits = (records.limits)().filter(|limits| !limits.uses_reserve);
         let has_space = limits.is_some_and(|limits| limits.spare_bytes >= needed_bytes);
@@ -109,7 +107,9 @@ fn rewrite_sample(records: &Compactor<'_>, id: TableId) -> fjall::Result<()> {
         .iter_tables()
         .find(|table| table.id() == id)
         .cloned();
-    let (mut scanned, mut sampled, mut unflushed_bytes) = (0, 0, 0);
+    let mut scanned = 0;
+    let mut sampled = 0;
+    let mut unflushed_bytes = 0;
     for row in table.as_ref().map(Table::scan).transpose()?.into_iter().flatten() {
         let row = row?;
         let bytes = row.key.user_key.len() + row.value.len();

@@ -107,7 +107,8 @@ impl Schedule {
         }
         // While this number changes, the engine's own compactions are processing the blob files.
         if std::mem::replace(&mut self.stale_bytes, stale) != stale {
-            (self.stale_changed, self.is_collected) = (now, false);
+            self.stale_changed = now;
+            self.is_collected = false;
         }
         if now < self.not_before || (deleted == 0 && self.is_collected) {
             return Ok(());
@@ -129,7 +130,9 @@ impl Schedule {
             Ok(false) | Err(_) => doubled(self.backoff, 1, MAX_BACKOFF),
         };
         self.not_before = now + took + (took * COOLDOWN_FACTOR).max(self.backoff);
-        (self.due_since, self.stale_bytes, self.is_collected) = (None, tree.fragmented_blob_bytes(), true);
+        self.due_since = None;
+        self.stale_bytes = tree.fragmented_blob_bytes();
+        self.is_collected = true;
         outcome.map(drop)
     }
 }

@@ -94,7 +94,8 @@ fn deleted_rows_free_their_space_while_the_latest_reader_stays_open() {
         fill(&mut store, keyspace, 0..24, 20_000);
         // Every file keeps some rows.
         write(&mut store, keyspace, (0..2_400).filter(|number| number % 10 != 0), None);
-        let (reader, before) = (store.reader(), used_bytes(&store, keyspace));
+        let reader = store.reader();
+        let before = used_bytes(&store, keyspace);
         reclaim_below(&store, keyspace, before / 4);
         let kept: Vec<_> = (0..2_400).step_by(10).map(key).collect();
         assert_eq!(keys(&*reader, keyspace), kept);
@@ -121,7 +122,8 @@ fn a_single_partly_used_blob_file_is_rewritten() {
 fn rewriting_a_row_never_undoes_a_concurrent_batch() {
     let directory = tempfile::tempdir().unwrap();
     let mut store = FjallStore::open(directory.path()).unwrap();
-    let (engine, is_done) = (engine(&store), AtomicBool::new(false));
+    let engine = engine(&store);
+    let is_done = AtomicBool::new(false);
     let undone = std::thread::scope(|scope| {
         let _done = kvfleet_harness::wait::SetOnDrop(&is_done);
         scope.spawn(|| {
@@ -157,7 +159,9 @@ fn files_that_the_engine_has_replaced_are_deleted_without_further_writes() {
     let directory = tempfile::tempdir().unwrap();
     let mut store = FjallStore::open(directory.path()).unwrap();
     fill(&mut store, Keyspace::Records, 0..1, 20_000);
-    let (engine, before, now) = (engine(&store), used_bytes(&store, Keyspace::Records), Instant::now());
+    let engine = engine(&store);
+    let before = used_bytes(&store, Keyspace::Records);
+    let now = Instant::now();
     engine.keyspaces.get(Keyspace::Records).major_compact().unwrap();
     assert!(used_bytes(&store, Keyspace::Records) > before + MIB);
     Flusher::new(now)
@@ -227,7 +231,8 @@ fn a_full_journal_is_deleted_although_a_keyspace_in_it_was_compacted_to_nothing(
     assert_eq!(engine.database.journal_count(), 2);
 
     let mut now = Instant::now();
-    let (mut flusher, deadline) = (Flusher::new(now), now + 120 * INTERVAL);
+    let mut flusher = Flusher::new(now);
+    let deadline = now + 120 * INTERVAL;
     while engine.database.journal_count() > 1 {
         // The simulated clock advances only between flushes.
         let is_idle = || !Keyspace::ALL.into_iter().any(|keyspace| engine.is_flushing(keyspace));
@@ -244,7 +249,8 @@ fn memtables_are_flushed_early_with_little_memory_only() {
     let directory = tempfile::tempdir().unwrap();
     let mut store = FjallStore::open(directory.path()).unwrap();
     write(&mut store, Keyspace::Values, 0..100, Some(30_000));
-    let (engine, now) = (engine(&store), Instant::now());
+    let engine = engine(&store);
+    let now = Instant::now();
     for (limit, is_flushed) in [(512 * MIB, false), (320 * MIB, true)] {
         let budget = VolumeBudget::new(None).with_memtable_memory(MemoryBudget::for_limit(limit).memtables);
         Flusher::new(now).run(&engine, budget, now).unwrap();
@@ -258,7 +264,8 @@ fn memtables_are_flushed_early_on_a_small_volume_only() {
     let directory = tempfile::tempdir().unwrap();
     let mut store = FjallStore::open(directory.path()).unwrap();
     write(&mut store, Keyspace::Values, 0..100, Some(30_000));
-    let (engine, now) = (engine(&store), Instant::now());
+    let engine = engine(&store);
+    let now = Instant::now();
     for (volume, is_flushed) in [(10_000 * MIB, false), (256 * MIB, true)] {
         Flusher::new(now).run(&engine, VolumeBudget::new(Some(volume)), now).unwrap();
         let memtable = engine.keyspaces.get(Keyspace::Values).tree.active_memtable();
@@ -284,7 +291,8 @@ fn store_without_filters(directory: &Path) -> FjallStore {
 #[test]
 fn store_of_an_earlier_release_gains_filters_and_keeps_concurrent_writes() {
     for is_large in [false, true] {
-        let (directory, keyspace) = (tempfile::tempdir().unwrap(), Keyspace::Records);
+        let directory = tempfile::tempdir().unwrap();
+        let keyspace = Keyspace::Records;
         let mut store = store_without_filters(directory.path());
         let unfiltered = |store: &FjallStore| unfiltered_tables(store.tree(keyspace).unwrap());
         reclaim(&store, CompactionLimits { spare_bytes: MIB, ..AMPLE });
@@ -300,7 +308,8 @@ fn store_of_an_earlier_release_gains_filters_and_keeps_concurrent_writes() {
         write(&mut store, keyspace, 100..200, Some(1));
         if is_large {
             let mut upgrade = FilterUpgrade::Sampling(unfiltered(&store).into_iter().map(|(id, _)| id).collect());
-            let (engine, limits) = (&*engine(&store), &|| Some(AMPLE));
+            let engine = &*engine(&store);
+            let limits = &|| Some(AMPLE);
             while !matches!(upgrade, FilterUpgrade::Finished) {
                 upgrade.run(&Compactor { engine, keyspace, limits }).unwrap();
             }

@@ -196,7 +196,8 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let engine = Engine::open(directory.path(), OnInconsistency::Refuse).unwrap();
         let records = engine.keyspaces.get(Keyspace::Records);
-        let (mut rng, mut value) = (fastrand::Rng::with_seed(1), [0; 1_000]);
+        let mut rng = fastrand::Rng::with_seed(1);
+        let mut value = [0; 1_000];
         for key in 0..ROWS {
             rng.fill(&mut value);
             records.insert(key.to_be_bytes(), value).unwrap();
@@ -204,7 +205,8 @@ mod tests {
         records.rotate_memtable_and_wait().unwrap();
         records.major_compact().unwrap();
 
-        let (steps, written) = (STEPS.take(), records.disk_space());
+        let steps = STEPS.take();
+        let written = records.disk_space();
         assert!(steps.len() > 1, "{steps:?}");
         let unflushed = written.checked_sub(steps.iter().sum());
         assert!(unflushed.is_some_and(|bytes| bytes < STEP_BYTES / 2), "{steps:?} of {written}");

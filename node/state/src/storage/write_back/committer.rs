@@ -124,7 +124,8 @@ impl Committer {
         let calls = &job.status.calls;
         // fjall makes a batch visible once it is in the journal. After that, it only waits for lagging flushes or compactions, which can
         // take many seconds.
-        let (before, database) = (self.engine.database.visible_seqno(), self.engine.database.clone());
+        let before = self.engine.database.visible_seqno();
+        let database = self.engine.database.clone();
         let is_exempt = move || database.visible_seqno() > before || stat.as_deref().is_some_and(is_runnable);
         let written = calls.track_unless(is_exempt, || {
             if let Some(hook) = &*job.status.before_commit.lock() {
@@ -155,7 +156,8 @@ impl Committer {
         let engine = &self.engine;
         // `Buffer` writes the batch to the operating system, so it survives a process crash without an fsync.
         let mut batch = engine.database.batch().durability(Some(PersistMode::Buffer));
-        let (mut written, mut deleted) = (0, PerKeyspace::<usize>::default());
+        let mut written = 0;
+        let mut deleted = PerKeyspace::<usize>::default();
         for keyspace in Keyspace::ALL {
             let tree = engine.keyspaces.get(keyspace);
             layer.for_each(keyspace, |key, version| match version {

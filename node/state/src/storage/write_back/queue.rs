@@ -135,7 +135,8 @@ impl State {
     fn begin(&mut self) -> CommitJob {
         let layer = self.latest.stack().sealed.clone().unwrap_or_else(|| self.seal());
         self.phase = Phase::Committing;
-        let (flushes, unflushed_bytes) = (std::mem::take(&mut self.flushes), self.unflushed_bytes);
+        let flushes = std::mem::take(&mut self.flushes);
+        let unflushed_bytes = self.unflushed_bytes;
         if !flushes.is_empty() {
             self.unflushed_bytes = 0;
         }
@@ -155,7 +156,8 @@ impl State {
         self.change_stack(|stack| stack.sealed = Some(std::mem::take(&mut stack.open)));
         self.sealed_bytes = std::mem::take(&mut self.open_bytes);
         self.sealed_through = self.status.written.load(Ordering::Acquire);
-        (self.commit_at, self.is_awaited) = (None, false);
+        self.commit_at = None;
+        self.is_awaited = false;
         layer
     }
 
@@ -191,7 +193,8 @@ impl CommitQueue {
     pub(crate) fn push(&self, writes: &[RowWrite], cache: Option<&RowCache>) -> u64 {
         // Held for the whole batch, so that a layer is sealed only between batches.
         let mut state = self.state.lock();
-        let (batch, stack) = (state.latest.batch + 1, state.latest.stack());
+        let batch = state.latest.batch + 1;
+        let stack = state.latest.stack();
         let bytes = stack.open.insert(batch, writes, |write| {
             let cache = cache.filter(|_| write.keyspace.options().cached)?;
             cache.get(write.keyspace, &write.key, batch)?.map(|row| row.len())
@@ -277,7 +280,10 @@ impl CommitQueue {
         let mut state = self.state.lock();
         // Closing the old snapshot takes a lock of the engine, so it is dropped after unlocking.
         let _old = state.latest.stack();
-        state.change_stack(|stack| (stack.sealed, stack.snapshot) = (None, Some(snapshot)));
+        state.change_stack(|stack| {
+            stack.sealed = None;
+            stack.snapshot = Some(snapshot);
+        });
         state.sealed_bytes = 0;
         if !meta.is_empty() {
             state.last_commit = meta;
@@ -322,7 +328,8 @@ impl CommitQueue {
             stack: Locked::new(state.latest.stack()),
         });
         state.change_stack(|stack| stack.snapshot = snapshot);
-        (state.phase, state.is_stopping) = (Phase::Idle, false);
+        state.phase = Phase::Idle;
+        state.is_stopping = false;
     }
 }
 

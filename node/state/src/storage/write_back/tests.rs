@@ -21,14 +21,16 @@ const KEYS: u8 = 12;
 type Model = BTreeMap<(Keyspace, Vec<u8>), Bytes>;
 
 fn open() -> (tempfile::TempDir, FjallStore, Arc<CommitStatus>) {
-    let (directory, status) = (tempfile::tempdir().unwrap(), Arc::default());
+    let directory = tempfile::tempdir().unwrap();
+    let status = Arc::default();
     let mut store = FjallStore::open(directory.path()).unwrap();
     store.set_commit_status(&status);
     (directory, store, status)
 }
 
 fn put(keyspace: Keyspace, value: impl Into<Bytes>) -> Vec<RowWrite> {
-    let (key, value) = (b"k".to_vec(), Some(value.into()));
+    let key = b"k".to_vec();
+    let value = Some(value.into());
     vec![RowWrite { keyspace, key, value }]
 }
 
@@ -39,7 +41,8 @@ fn key(number: u8) -> Vec<u8> {
 
 fn write_random(store: &mut FjallStore, model: &mut Model, rng: &mut Rng) -> (Arc<dyn Reader>, Model) {
     let batch = (0..rng.u8(1..5)).map(|_| {
-        let (keyspace, key) = (KEYSPACES[rng.usize(..2)], key(rng.u8(..KEYS)));
+        let keyspace = KEYSPACES[rng.usize(..2)];
+        let key = key(rng.u8(..KEYS));
         let value = (rng.u8(..3) > 0).then(|| Bytes::from(rng.u64(..).to_string()));
         match &value {
             Some(value) => model.insert((keyspace, key.clone()), value.clone()),
@@ -79,7 +82,9 @@ fn compare(reader: &dyn Reader, model: &Model, rng: &mut Rng) {
 #[test]
 fn readers_keep_their_rows_across_running_failed_and_finished_commits() {
     let (_directory, mut store, _) = open();
-    let (control, mut model, rng) = (store.control(), Model::new(), &mut Rng::with_seed(1));
+    let control = store.control();
+    let mut model = Model::new();
+    let rng = &mut Rng::with_seed(1);
     for round in 1..=40 {
         let mut readers: Vec<_> = (0..rng.u8(1..5)).map(|_| write_random(&mut store, &mut model, rng)).collect();
         let stage = [CommitStage::BeforeWrite, CommitStage::AfterWrite][round % 2];
@@ -148,7 +153,8 @@ fn only_a_backlog_is_committed_at_normal_priority() {
 #[test]
 fn layer_does_not_retain_the_buffer_of_a_value() {
     let (_directory, mut store, _) = open();
-    let (_control, entry) = (store.control(), Bytes::from(vec![7; 1 << 20]));
+    let _control = store.control();
+    let entry = Bytes::from(vec![7; 1 << 20]);
     store.write(put(Keyspace::Values, entry.slice(..2_000)));
     assert!(entry.is_unique());
 }
@@ -168,7 +174,8 @@ fn commit_that_is_lost_in_a_reopen_is_damage() {
 #[cfg(target_os = "linux")]
 fn commit_that_needs_only_the_cpu_is_not_pending_io() {
     let (_directory, mut store, status) = open();
-    let (control, (report, is_pending)) = (store.control(), mpsc::channel());
+    let control = store.control();
+    let (report, is_pending) = mpsc::channel();
     control.at(CommitStage::BeforeWrite, move || {
         // The thread that reads its own state is running.
         report.send(status.calls().pending().is_some()).unwrap();

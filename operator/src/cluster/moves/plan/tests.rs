@@ -164,7 +164,9 @@ fn unlisted_departure_is_adopted_and_shows_the_cause_from_the_job() {
     let mut case = Case::new();
     case.report(1).moves = vec![departure("acme", None)];
     case.expect(Copying, None, None);
-    let (id, tenant, reason) = (ID.to_owned(), "acme".to_owned(), "WritesTooFast".to_owned());
+    let id = ID.to_owned();
+    let tenant = "acme".to_owned();
+    let reason = "WritesTooFast".to_owned();
     case.failures.copies = vec![BlockedMove {
         id,
         tenant,
@@ -186,13 +188,11 @@ fn voter_that_is_down_stops_only_queued_moves() {
 #[test]
 fn unwanted_move_is_cancelled_before_leave_and_committed_after() {
     let pin_to_source: Change = |case| {
-        (case.spec.shards, case.spec.tenancy.placement) = (
-            2,
-            vec![Pin {
-                tenant: "acme".to_owned(),
-                shard: 1,
-            }],
-        )
+        case.spec.shards = 2;
+        case.spec.tenancy.placement = vec![Pin {
+            tenant: "acme".to_owned(),
+            shard: 1,
+        }];
     };
     for change in [HOLD, RAISE, pin_to_source] {
         let mut case = Case::sealed(None);
@@ -227,7 +227,8 @@ fn source_keeps_its_copy_until_the_target_confirms_the_commit() {
     case.expect(Finishing, None, Some((1, MoveStep::Finish)));
     case.reports.has_stale_member = true;
     case.expect(Finishing, Some("AccessFilesStale"), None);
-    (case.spec.maintenance.paused, case.hold) = (true, Some(Blocker::new("Paused", "")));
+    case.spec.maintenance.paused = true;
+    case.hold = Some(Blocker::new("Paused", ""));
     case.expect(Finishing, Some("Paused"), None);
 }
 
@@ -243,7 +244,8 @@ fn source_keeps_its_rows_until_every_backup_has_the_tenant() {
         name: "nightly".to_owned(),
         report: serde_json::from_str(report).map_err(|error| error.to_string()),
     };
-    let (covered, finish) = (r#"{"backedUpMoves": {"acme": [0]}}"#, Some((1, MoveStep::Finish)));
+    let covered = r#"{"backedUpMoves": {"acme": [0]}}"#;
+    let finish = Some((1, MoveStep::Finish));
     for (report, reason, step) in [
         (covered, None, finish),
         (r#"{"lagMs": 0, "backedUpMoves": {"acme": [1], "other": [0]}}"#, None, None),
@@ -310,7 +312,8 @@ fn sealed_stage_is_kept_if_the_source_falls_back_to_before_leave() {
 fn shard_is_empty_only_if_nothing_depends_on_it() {
     let empty_shards = |change: Change| {
         let mut case = Case::new();
-        (case.report(1).tenants, case.reports.tenants) = (0, None);
+        case.report(1).tenants = 0;
+        case.reports.tenants = None;
         change(&mut case);
         Vec::from_iter(case.plan().empty.into_keys())
     };

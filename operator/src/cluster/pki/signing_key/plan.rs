@@ -214,7 +214,8 @@ mod tests {
     #[test]
     fn new_key_signs_only_after_every_member_reports_it() {
         let mut input = requested();
-        let (old, stale) = (input.keyring.key_id().to_owned(), input.pods[1].1.clone());
+        let old = input.keyring.key_id().to_owned();
+        let stale = input.pods[1].1.clone();
         step(&mut input, Change::Publish);
         load_everywhere(&mut input);
         for (loaded, text) in [
@@ -235,7 +236,8 @@ mod tests {
     fn old_key_is_dropped_only_after_all_secrets_and_the_overlap() {
         let mut input = signing();
         input.tenants.names = vec!["apps/acme".to_owned()];
-        (input.tenants.stalled_for, input.now) = (Duration::MAX, 10 * DAY);
+        input.tenants.stalled_for = Duration::MAX;
+        input.now = 10 * DAY;
         assert_waits_for(&input, "apps/acme");
         input.tenants.names.clear();
         step(&mut input, Change::StartOverlap);
@@ -256,7 +258,8 @@ mod tests {
     #[test]
     fn stuck_tenant_does_not_keep_a_leaked_key_valid() {
         let mut input = signing();
-        (input.overlap, input.tenants.names) = (Duration::ZERO, vec!["apps/acme".to_owned()]);
+        input.overlap = Duration::ZERO;
+        input.tenants.names = vec!["apps/acme".to_owned()];
         assert_waits_for(&input, "apps/acme");
         input.tenants.stalled_for = TENANT_TIMEOUT;
         step(&mut input, Change::DropOldKeys);

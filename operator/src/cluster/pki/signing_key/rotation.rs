@@ -65,7 +65,8 @@ pub(super) fn requested(observed: &Observed) -> Option<i64> {
 impl SecretManager<'_> {
     /// Executes the steps of [`plan::next`] until one has to wait.
     pub(super) async fn rotate_signing_key(&self, keyring: Keyring, token_key: &str, state: &mut SigningKeyState) -> Result<(), Error> {
-        let (observed, spec) = (self.observed, &self.observed.cluster.spec);
+        let observed = self.observed;
+        let spec = &self.observed.cluster.spec;
         let overlap = spec.auth.key_overlap.as_ref().and_then(|overlap| overlap.get().ok());
         let loaded = |access: &LoadedAccess| match access {
             LoadedAccess::Files(report) => LoadedKeys::Ids(report.signing_keys.clone()),
@@ -157,7 +158,8 @@ impl SecretManager<'_> {
 
     /// Returns the Tenants whose Secrets are not known to be signed with the new key. The first call for a key requeues all Tenants.
     fn pending_tenants(&self, input: &RotationInput) -> PendingTenants {
-        let (context, cluster) = (self.context, self.observed.key());
+        let context = self.context;
+        let cluster = self.observed.key();
         // No Tenant is reconciled during a pause, so that time must not count as a lack of progress.
         if input.keyring.step() != Some(Step::Signing) || input.is_paused {
             context.signed_tenants.stop(&cluster);

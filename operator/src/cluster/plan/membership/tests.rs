@@ -28,7 +28,8 @@ fn voters(count: u32) -> GroupView {
 fn disconnect(group: &mut GroupView, members: &[usize]) {
     for member in members {
         let member = &mut group.members[*member];
-        (member.reachable, member.caught_up) = (false, false);
+        member.reachable = false;
+        member.caught_up = false;
     }
 }
 
@@ -246,7 +247,8 @@ fn member_is_not_dead_if_it_responds_or_the_leader_is_new() {
     assert_waits(action(&formed(3, &slots), &group), ChangeCause::Scaling, "waiting for p0");
     // p4 does not respond to the operator either, but the leader has not reached a majority yet.
     slots[4] = None;
-    (group.members[1].reachable, group.members[2].reachable) = (false, false);
+    group.members[1].reachable = false;
+    group.members[2].reachable = false;
     assert_waits(action(&formed(3, &slots), &group), ChangeCause::Scaling, "waiting for p0");
 }
 

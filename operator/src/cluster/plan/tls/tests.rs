@@ -108,7 +108,8 @@ impl World {
 
     fn reconcile(&mut self) -> Option<i64> {
         let plan = next(&self.input);
-        (self.input.served, self.input.status) = (plan.served, plan.status);
+        self.input.served = plan.served;
+        self.input.status = plan.status;
         plan.due
     }
 
@@ -122,7 +123,8 @@ impl World {
 
     /// Runs until nothing is due. Returns the time that it took, and each state as "served mode, advertised mode, number of CAs".
     fn settle(&mut self) -> (i64, Vec<String>) {
-        let (start, mut states) = (self.input.now, Vec::new());
+        let start = self.input.now;
+        let mut states = Vec::new();
         for _ in 0..20 {
             self.observe();
             let due = self.reconcile();
@@ -181,7 +183,8 @@ fn mode_changes_pass_through_optional() {
         let (elapsed, states) = world.settle();
         assert_eq!((elapsed, states.join(", ").as_str()), (seconds, expected), "{from:?} to {to:?}");
         assert_eq!(world.input.status.is_none(), to == Off);
-        let (served, status) = (world.input.served.clone(), world.input.status.clone());
+        let served = world.input.served.clone();
+        let status = world.input.status.clone();
         world.input.now += 86_400;
         assert!(world.reconcile().is_none() && world.input.served == served && world.input.status == status);
     }
@@ -190,7 +193,9 @@ fn mode_changes_pass_through_optional() {
 #[test]
 fn new_cluster_starts_in_its_mode() {
     let mut world = World::new(Off, private());
-    (world.input.desired, world.input.phase, world.input.pods) = (Required, Phase::New, Vec::new());
+    world.input.desired = Required;
+    world.input.phase = Phase::New;
+    world.input.pods = Vec::new();
     world.reconcile();
     assert_eq!((world.input.served.mode, world.status().mode), (Required, Required));
     assert_eq!(world.status().endpoint.unwrap(), "https://prod.apps.svc:8080");
@@ -199,7 +204,8 @@ fn new_cluster_starts_in_its_mode() {
 #[test]
 fn cluster_without_tenants_waits_for_no_client() {
     let mut world = World::new(Optional, private());
-    (world.input.desired, world.input.tenants) = (Required, TenantSecrets::None);
+    world.input.desired = Required;
+    world.input.tenants = TenantSecrets::None;
     world.reconcile();
     world.reconcile();
     assert_eq!(world.input.served.mode, Required);
@@ -212,7 +218,8 @@ fn tls_is_not_advertised_while_a_member_may_lack_it() {
         (LoadedAccess::Unsupported, "waiting for p1 (too old for TLS)"),
     ] {
         let mut world = World::new(Optional, private());
-        (world.input.status, world.input.pods[1].1) = (None, loaded);
+        world.input.status = None;
+        world.input.pods[1].1 = loaded;
         world.reconcile();
         assert_eq!((world.status().mode, world.status().ca_bundle), (Off, None));
         assert!(world.status().step.unwrap().ends_with(expected));
@@ -230,7 +237,8 @@ fn restarting_member_does_not_change_a_settled_status() {
 #[test]
 fn outdated_tenant_secret_holds_back_the_change() {
     let mut world = World::new(Optional, private());
-    (world.input.desired, world.input.target) = (Required, Some(private()));
+    world.input.desired = Required;
+    world.input.target = Some(private());
     let served = world.input.served.clone();
     for _ in 0..3 {
         world.observe();
@@ -287,7 +295,8 @@ fn overlap_ends_before_the_served_certificate_expires() {
 #[test]
 fn last_good_certificate_is_kept_without_a_target() {
     let mut world = World::new(Required, private());
-    let (served, status) = (world.input.served.clone(), world.status());
+    let served = world.input.served.clone();
+    let status = world.status();
     world.input.target = None;
     world.settle();
     assert!(world.input.served == served && world.status() == status);
@@ -302,7 +311,8 @@ fn last_good_certificate_is_kept_without_a_target() {
 fn pause_defers_the_mode_but_not_a_renewal() {
     let authority = authority();
     let mut world = World::new(Optional, issue(&authority, 86_400));
-    (world.input.phase, world.input.desired) = (Phase::Paused, Required);
+    world.input.phase = Phase::Paused;
+    world.input.desired = Required;
     world.input.target = Some(issue(&authority, 2 * 86_400));
     assert_eq!(world.settle().1, ["Optional Optional 1"]);
     assert!(world.input.served.certificate == world.input.target);

@@ -84,7 +84,8 @@ fn all_parties_trust_each_other_throughout_a_rotation() {
 #[test]
 fn backup_agent_and_members_trust_each_other_throughout_a_rotation() {
     let mut input = settled(3_650);
-    let (mut secret, mut loaded) = (input.operator.clone(), input.operator.clone());
+    let mut secret = input.operator.clone();
+    let mut loaded = input.operator.clone();
     let (signer, new) = authority(3_650);
     input.authority = new.clone();
     let update = |leaf: &mut Leaf, bundle: &String, reissue| {
@@ -116,7 +117,8 @@ fn backup_agent_and_members_trust_each_other_throughout_a_rotation() {
 #[test]
 fn client_certificate_is_renewed_after_a_third_of_its_validity_or_if_invalid() {
     let mut input = settled(3_650);
-    let (mut client, renewal) = (input.operator.clone(), Some((input.authority.pem.clone(), true)));
+    let mut client = input.operator.clone();
+    let renewal = Some((input.authority.pem.clone(), true));
     assert_eq!(next_for_client(&input, &client), None);
     client.pair = input.peer.pair.clone();
     assert_eq!(next_for_client(&input, &client), renewal, "wrong identity");
@@ -148,7 +150,8 @@ fn ca_is_replaced_by_age_or_request_if_all_members_report() {
         input.requested = Some(requested);
         assert_eq!(next(&input), action);
     }
-    (input.requested, input.now) = (None, now + 21 * DAY);
+    input.requested = None;
+    input.now = now + 21 * DAY;
     assert_eq!(next(&input), Action::Replace);
     for loaded in [LoadedTls::NoResponse, LoadedTls::Unreported] {
         input.pods = vec![("p0".to_owned(), loaded)];
@@ -199,7 +202,8 @@ fn write_all(input: &mut TrustInput, signer: &Authority) {
 
 #[test]
 fn rollback_to_the_old_ca_waits_for_no_member() {
-    let ((old, old_certificate), (new, new_certificate)) = (authority(3_650), authority(3_650));
+    let (old, old_certificate) = authority(3_650);
+    let (new, new_certificate) = authority(3_650);
     let mut input = settled(3_650);
     input.pods.clear();
     write_all(&mut input, &old);

@@ -79,7 +79,8 @@ pub fn next(input: &PlanInput) -> Option<Action> {
 
 /// Moves the next member to the new StorageClass. The primary goes last, after a leadership transfer.
 fn replace(input: &PlanInput) -> Option<Action> {
-    let (volumes, class) = (&input.volumes, input.volumes.classes.target()?);
+    let volumes = &input.volumes;
+    let class = input.volumes.classes.target()?;
     let is_leader = |volume: &&Volume| input.leader.as_ref() == Some(&volume.pod);
     let volume = volumes.with_drift(ClassDrift::Outdated).rev().min_by_key(is_leader)?;
     let Volume { pod, claim, .. } = volume;

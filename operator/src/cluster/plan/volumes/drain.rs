@@ -4,7 +4,8 @@ use super::action::Action;
 use crate::cluster::plan::input::PlanInput;
 
 pub fn next(input: &PlanInput) -> Option<Action> {
-    let (group, leader) = (input.group.as_ref()?, input.leader.as_ref()?);
+    let group = input.group.as_ref()?;
+    let leader = input.leader.as_ref()?;
     let infra = &input.volumes.infra;
     // A leadership transfer would abort a membership change.
     if !infra.cordoned.contains(leader) || infra.transfer_cooldown || group.active_change.is_some() {

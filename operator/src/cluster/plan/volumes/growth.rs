@@ -29,7 +29,8 @@ pub fn next(volumes: &Volumes) -> Option<Action> {
 /// Returns the request that replaces a pending one which is too large. Kubernetes accepts a lower request only above the capacity, and only
 /// since 1.32.
 fn lowered(volumes: &Volumes, volume: &Volume) -> Option<u64> {
-    let (capacity, target) = (volume.capacity.filter(|_| volume.loss.is_none())?, target(volumes));
+    let capacity = volume.capacity.filter(|_| volume.loss.is_none())?;
+    let target = target(volumes);
     let is_too_small = capacity < target;
     let (to, may_lower) = if is_too_small {
         // Earlier operator releases did not annotate their requests, but gave all PVCs the same one.

@@ -38,7 +38,8 @@ pub fn pending(input: &PlanInput) -> Option<Action> {
 
 /// Deletes the PVC of a member that has left the group, once its pod is gone.
 pub fn delete_retired(input: &PlanInput) -> Option<Action> {
-    let (volumes, group) = (&input.volumes, input.group.as_ref()?);
+    let volumes = &input.volumes;
+    let group = input.group.as_ref()?;
     let has_left = |volume: &&Volume| {
         !group.members.iter().any(|member| member.pod == volume.pod) && !input.slots.iter().any(|slot| slot.pod == volume.pod)
     };

@@ -40,19 +40,22 @@ fn healthy(count: u32) -> PlanInput {
         });
     }
     let members = (0..count).map(|ordinal| member(ordinal, u64::from(ordinal) + 1, true)).collect();
-    (input.desired, input.leader) = (count, Some("p0".to_owned()));
+    input.desired = count;
+    input.leader = Some("p0".to_owned());
     input.group = Some(GroupView {
         members,
         active_change: None,
     });
     input.volumes.desired = (0..count).map(volume).collect();
-    (input.volumes.size, input.volumes.template) = (10 * GI, Some(10 * GI));
+    input.volumes.size = 10 * GI;
+    input.volumes.template = Some(10 * GI);
     assert_eq!(plan(&input), Step::Converged);
     input
 }
 
 fn stop(input: &mut PlanInput, ordinal: usize) {
-    (input.slots[ordinal].reported, input.slots[ordinal].flags) = (None, Some(PodFlags::default()));
+    input.slots[ordinal].reported = None;
+    input.slots[ordinal].flags = Some(PodFlags::default());
     input.group.as_mut().unwrap().members[ordinal].reachable = false;
 }
 
@@ -86,7 +89,8 @@ fn expansion_resumes_after_any_write_and_keeps_larger_user_requests() {
     input.volumes.size = 20 * GI;
     input.volumes.desired[2].requested = 50 * GI;
     // Full disks may have cost the group its leader.
-    (input.group, input.leader) = (None, None);
+    input.group = None;
+    input.leader = None;
     assert_eq!(action(&input), Some(Action::RecreateSet { size: 20 * GI }));
     input.volumes.template = Some(20 * GI);
     assert_eq!(action(&input), grow(&["c0", "c1"], 20 * GI));
@@ -105,9 +109,11 @@ fn expansion_resumes_after_any_write_and_keeps_larger_user_requests() {
 /// Claims with a capacity of 10Gi that request 1000Gi, after the spec was corrected to `size`.
 fn oversized(size: u64) -> PlanInput {
     let mut input = healthy(3);
-    (input.volumes.size, input.volumes.template) = (size, Some(size));
+    input.volumes.size = size;
+    input.volumes.template = Some(size);
     for volume in &mut input.volumes.desired {
-        (volume.requested, volume.is_own_request) = (1_000 * GI, true);
+        volume.requested = 1_000 * GI;
+        volume.is_own_request = true;
     }
     input
 }
@@ -135,7 +141,8 @@ fn oversized_pending_request_is_lowered_unless_a_user_made_it() {
 
 #[test]
 fn reverted_expansion_is_lowered_as_far_as_kubernetes_allows() {
-    let (mut input, min) = (oversized(10 * GI), 10 * GI + (1 << 20));
+    let mut input = oversized(10 * GI);
+    let min = 10 * GI + (1 << 20);
     input.volumes.desired[1].requested = min;
     input.volumes.desired[2].is_own_request = false;
     assert_eq!(action(&input), lower(&["c0"], min));
@@ -152,7 +159,8 @@ fn failed_expansion_does_not_stop_auto_grow() {
         max: "1Ti".into(),
     });
     let volume = &mut input.volumes.desired[0];
-    (volume.requested, volume.resize_error) = (1_000 * GI, Some("too large".to_owned()));
+    volume.requested = 1_000 * GI;
+    volume.resize_error = Some("too large".to_owned());
     volume.disk = Some(DiskStats { size: 10 * GI, room: GI });
     assert_eq!(action(&input), lower(&["c0"], 12 * GI));
 }
@@ -160,13 +168,15 @@ fn failed_expansion_does_not_stop_auto_grow() {
 #[test]
 fn rejected_expansion_blocks_nothing_and_clears_when_reverted() {
     let mut input = healthy(3);
-    (input.volumes.size, input.volumes.template) = (20 * GI, Some(20 * GI));
+    input.volumes.size = 20 * GI;
+    input.volumes.template = Some(20 * GI);
     input.volumes.infra.resize_backoff = true;
     input.volumes.infra.resize_rejection = Some("no".to_owned());
     input.slots[2].flags.as_mut().unwrap().outdated = true;
     assert!(matches!(plan(&input), Step::Restart(_)));
     assert_eq!(growth::failure(&input.volumes).as_deref(), Some("no"));
-    (input.volumes.size, input.volumes.template) = (10 * GI, Some(10 * GI));
+    input.volumes.size = 10 * GI;
+    input.volumes.template = Some(10 * GI);
     assert_eq!(growth::failure(&input.volumes), None);
 }
 
@@ -192,7 +202,9 @@ fn full_volume_grows_all_volumes_once_up_to_the_maximum() {
     let mut input = with("1Ti", 10, 2);
     assert_eq!(action(&input), grow(&["c0", "c1", "c2"], 12 * GI));
     for volume in &mut input.volumes.desired {
-        (volume.requested, volume.capacity, volume.grown_to) = (12 * GI, Some(12 * GI), 12 * GI);
+        volume.requested = 12 * GI;
+        volume.capacity = Some(12 * GI);
+        volume.grown_to = 12 * GI;
     }
     assert_eq!(action(&input), Some(Action::RecreateSet { size: 12 * GI }));
     input.volumes.template = Some(12 * GI);
@@ -282,7 +294,8 @@ fn pod_on_deleted_node_is_force_deleted_only_if_safe() {
 #[test]
 fn surplus_claim_is_deleted_last_and_only_in_a_healthy_group() {
     let mut input = healthy(3);
-    (input.volumes.surplus, input.volumes.when_scaled) = (vec![volume(3)], WhenScaled::Delete);
+    input.volumes.surplus = vec![volume(3)];
+    input.volumes.when_scaled = WhenScaled::Delete;
     assert!(matches!(action(&input), Some(Action::DeleteRetired { claim, .. }) if claim == "c3"));
     let blockers: [fn(&mut PlanInput); 7] = [
         |input| input.volumes.surplus[0].is_leftover = true,
@@ -333,7 +346,8 @@ fn leadership_moves_only_to_a_node_that_is_not_cordoned() {
 #[test]
 fn rebuild_survivor_is_removed_only_after_another_member_joins() {
     let mut input = healthy(3);
-    (input.desired, input.leader) = (1, Some("p2".to_owned()));
+    input.desired = 1;
+    input.leader = Some("p2".to_owned());
     input.group.as_mut().unwrap().members = vec![member(2, 3, true)];
     input.slots[0].reported = Some((9, MemberState::Blank));
     let joins = membership::Action::AddLearner {

@@ -53,7 +53,8 @@ impl Simulator {
     /// Injects a fault into one member, aborts the replacement, or resizes the shard.
     fn inject_member_fault(&mut self, rng: &mut Rng) {
         let (&ordinal, pod) = rng.choice(&self.pods).unwrap();
-        let (uid, disks) = (pod.uid.clone(), self.disks.clone());
+        let uid = pod.uid.clone();
+        let disks = self.disks.clone();
         match rng.u32(..12) {
             0..=2 => drop(self.down.insert(uid)),
             3..=5 => drop(self.down.remove(&uid)),
@@ -75,7 +76,8 @@ impl Simulator {
 #[test]
 fn membership_is_safe_and_converges_under_random_faults() {
     let formed = SIZES.map(Simulator::running);
-    let (mut changes, mut replacing) = (0, 0);
+    let mut changes = 0;
+    let mut replacing = 0;
     let seeds = kvfleet_harness::cases::count(10, 60);
     run_seeds(seeds, |seed| {
         let mut rng = Rng::with_seed(seed);

@@ -21,15 +21,21 @@ impl Simulator {
     /// Three members as the 0.1.0 operator leaves them, in a KvCluster that sets no image.
     fn left_by_0_1() -> Self {
         let mut sim = Simulator::running(3);
-        let (image, hash) = (image("1.0.0"), Some("6bfda662b9927f38".to_owned()));
+        let image = image("1.0.0");
+        let hash = Some("6bfda662b9927f38".to_owned());
         sim.images_of_0_1.insert(image.clone());
         for pod in sim.pods.values_mut() {
-            (pod.image, pod.spec_hash) = (None, hash.clone());
+            pod.image = None;
+            pod.spec_hash = hash.clone();
         }
         let set = &mut sim.set.as_mut().unwrap().info;
-        (set.spec_hash, set.applied_by_0_1) = (hash, Some(image));
+        set.spec_hash = hash;
+        set.applied_by_0_1 = Some(image);
         let shard = &mut sim.status.shards[0];
-        (shard.image, shard.level, shard.pods, shard.rollout) = (None, None, None, None);
+        shard.image = None;
+        shard.level = None;
+        shard.pods = None;
+        shard.rollout = None;
         sim
     }
 

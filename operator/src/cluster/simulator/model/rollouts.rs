@@ -57,11 +57,13 @@ fn waiting(replicas: i32, tag: &str) -> Simulator {
 fn late_node_or_slow_pull_is_progress_until_the_deadline() {
     for (replicas, tag) in [(1, "late"), (3, "late"), (1, "slow"), (3, "slow")] {
         let mut arrives = waiting(replicas, tag);
-        let (mut never, mut reverted) = (arrives.clone(), arrives.clone());
+        let mut never = arrives.clone();
+        let mut reverted = arrives.clone();
         // The process needs some seconds to respond, and they count from its start.
         arrives.stuck_state = |_| None;
         let pod = arrives.pods.values_mut().next_back().unwrap();
-        (pod.state, pod.started) = (PodState::Running, Some(arrives.now));
+        pod.state = PodState::Running;
+        pod.started = Some(arrives.now);
         arrives.down.insert(pod.uid.clone());
         arrives.run(5);
         assert!(arrives.ready_text().starts_with("RollingOut"), "{}", arrives.ready_text());
@@ -262,11 +264,17 @@ fn claims_are_retained_by_default_and_rejoin_as_new_members() {
 #[test]
 fn only_claims_that_this_operator_scaled_away_are_deleted() {
     let mut sim = Simulator::running(5);
-    sim.edit(|spec| (spec.replicas, spec.storage.retention.when_scaled) = (3, WhenScaled::Retain));
+    sim.edit(|spec| {
+        spec.replicas = 3;
+        spec.storage.retention.when_scaled = WhenScaled::Retain;
+    });
     sim.converge();
     // An earlier operator did not record `mostPods`.
     assert_eq!(sim.status.shards[0].most_pods.take(), Some(5));
-    sim.edit(|spec| (spec.replicas, spec.storage.retention.when_scaled) = (1, WhenScaled::Delete));
+    sim.edit(|spec| {
+        spec.replicas = 1;
+        spec.storage.retention.when_scaled = WhenScaled::Delete;
+    });
     sim.converge();
     assert_eq!(sim.disks.keys().copied().collect::<Vec<_>>(), [0, 3, 4]);
 }

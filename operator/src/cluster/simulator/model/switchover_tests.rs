@@ -6,7 +6,9 @@ use super::*;
 
 impl Simulator {
     pub(crate) fn request_switchover(&mut self, to: Option<&str>) {
-        let (shard, term, to) = (0, self.term, to.map(str::to_owned));
+        let shard = 0;
+        let term = self.term;
+        let to = to.map(str::to_owned);
         self.edit(|spec| spec.maintenance.switchover = Some(Switchover { shard, term, to }));
     }
 
@@ -86,7 +88,10 @@ fn switchover_is_refused_with_the_reason() {
         assert!(refused.starts_with(&format!("Refused: {reason}")), "{refused}");
 
         // The refusal outlasts its reason.
-        sim.edit(|spec| (spec.maintenance.paused, spec.maintenance.fenced_members) = (false, Vec::new()));
+        sim.edit(|spec| {
+            spec.maintenance.paused = false;
+            spec.maintenance.fenced_members = Vec::new();
+        });
         sim.cordoned.clear();
         sim.converge();
         assert_eq!((sim.leader_and_term(), sim.switchover_text()), ((0, 1), refused));
@@ -120,7 +125,8 @@ fn failed_switchover_is_reported_and_not_retried() {
     assert!(sim.switchover_text().starts_with("Refused: timed out"));
 
     let mut sim = accepted;
-    (sim.leader, sim.term) = (Some(sim.group[1]), 2);
+    sim.leader = Some(sim.group[1]);
+    sim.term = 2;
     sim.converge();
     assert_eq!(sim.switchover_text(), "Refused: prod-s0-1 won the election for term 2 instead");
 }

@@ -115,7 +115,8 @@ impl LightTenant {
     /// Sends all requests, and waits for their responses.
     pub(crate) fn run(mut self) -> Result<LightStats> {
         scheduling::with_real_time_priority(|| {
-            let (start, next) = (Instant::now() + START_DELAY, AtomicUsize::new(0));
+            let start = Instant::now() + START_DELAY;
+            let next = AtomicUsize::new(0);
             let take = || self.requests.get(next.fetch_add(1, Ordering::Relaxed));
             thread::scope(|scope| {
                 let senders = self.connections.iter_mut();

@@ -58,7 +58,8 @@ pub(super) fn many_tenants(launcher: &Launcher, options: &IsolationOptions) -> R
     let names: Vec<_> = (1..=TENANTS).map(|rank| format!("rank-{rank}")).collect();
     let yaml: String = names.iter().map(|name| TenantKind::Store.to_yaml(name)).collect();
     let (mut cluster, group) = kvfleet::start_with_redis(launcher.build_kvfleet(3, TenantKind::Store, &yaml)?)?;
-    let (mut puts, mut commands) = (Vec::new(), Vec::new());
+    let mut puts = Vec::new();
+    let mut commands = Vec::new();
     for (name, rank) in names.iter().zip(1..) {
         let token = &kvfleet::wait_for_limit(&mut cluster, &group, name, "\"requestsPerSecond\":1000000")?;
         let put = Template::kvfleet(Operation::Puts, &TenantAuth { name, token }, KEYS / TENANTS);
@@ -70,7 +71,8 @@ pub(super) fn many_tenants(launcher: &Launcher, options: &IsolationOptions) -> R
         ("REST puts", Port::Data, puts, cluster.template(Operation::Puts, KEYS)),
         ("SET", Port::Redis, commands, sets(&cluster.token, 1, KEYS)),
     ] {
-        let (one, mut rounds) = (vec![one; many.len()], Vec::new());
+        let one = vec![one; many.len()];
+        let mut rounds = Vec::new();
         for _ in 0..options.rounds {
             thread::sleep(INACTIVE_AFTER - WARM_UP);
             let alone = rate(&mut cluster, port, &one, options)?;

@@ -95,7 +95,8 @@ impl Testbed {
             let client = testbed.client(name)?;
             write(&client, loads::small_records(&client, records))?;
         }
-        let (light, busy) = (testbed.client(LIGHT)?, testbed.client(BUSY)?);
+        let light = testbed.client(LIGHT)?;
+        let busy = testbed.client(BUSY)?;
         light::LightTenant::prepare(&light)?;
         write(&busy, loads::large_records(&busy))?;
         testbed.observe()?;

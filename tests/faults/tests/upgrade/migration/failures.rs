@@ -65,7 +65,8 @@ fn old_release_still_serves_after_a_migration_fails_on_a_full_disk_or_damage() {
         ..old_cluster(1)
     };
     harness::on_cluster(spec, async |cluster| {
-        let (mut load, current) = (killed_under_load(cluster).await?, Binary::under_test()?);
+        let mut load = killed_under_load(cluster).await?;
+        let current = Binary::under_test()?;
         cluster.volumes[0].fill(1 << 20)?;
         assert_refuses(cluster, &current, "MiB of free space")?;
         cluster.volumes[0].remove_filler()?;

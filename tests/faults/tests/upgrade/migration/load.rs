@@ -53,7 +53,8 @@ impl MigrationLoad {
                 clients.insert((tenant, number), cluster.tenant_client(tenant, number, REQUEST_TIMEOUT).await?);
             }
         }
-        let (progress, mut writers) = (Arc::<Progress>::default(), JoinSet::new());
+        let progress = Arc::<Progress>::default();
+        let mut writers = JoinSet::new();
         for writer in 0..WRITERS {
             writers.spawn(write(cluster.client(target, REQUEST_TIMEOUT)?, writer, Arc::clone(&progress)));
         }
@@ -91,7 +92,8 @@ impl MigrationLoad {
         futures::future::try_join_all((0..16).map(fill)).await?;
         let has_expired = async || (self.progress.after_expiry.load(Relaxed) > 0).then_some(()).context("no expiry");
         wait::until(TIMEOUT, has_expired).await?;
-        let (admin, port) = (cluster.group.admin()?, cluster.admin_port(self.target));
+        let admin = cluster.group.admin()?;
+        let port = cluster.admin_port(self.target);
         wait::until(TIMEOUT, async || {
             Ok(admin.delete_tenant(port, "doomed", "standalone", DeleteMode::Delete).await?)
         })
@@ -108,7 +110,8 @@ impl MigrationLoad {
     }
 
     async fn put_until_acknowledged(&self, tenant: &'static str, key: &str, value: Vec<u8>) -> Result<u64> {
-        let (client, options) = (&self.clients[&(tenant, self.target)], PutOptions::default());
+        let client = &self.clients[&(tenant, self.target)];
+        let options = PutOptions::default();
         wait::until(TIMEOUT, async || Ok(client.put(key, value.clone(), &options).await?.revision)).await
     }
 

@@ -218,7 +218,8 @@ impl<'c> Run<'c> {
     }
 
     fn write(&mut self) {
-        let (view, mut now_ms) = (self.shard.views.latest(), self.shard.now_ms);
+        let view = self.shard.views.latest();
+        let mut now_ms = self.shard.now_ms;
         let commands = (0..self.rng.usize(1..6)).map(|_| {
             let delay_ms = [0, 0, 0, 1, 1, 3, 20, 700][self.rng.usize(..8)];
             now_ms += delay_ms;
@@ -254,7 +255,8 @@ impl<'c> Run<'c> {
     /// Copies one page of each tenant whose full copy is incomplete.
     fn copy_pages(&mut self) {
         for tenant in self.shard.views.latest().all_tenants() {
-            let (id, page_bytes) = (tenant.id.0, self.rng.u64(..2_000));
+            let id = tenant.id.0;
+            let page_bytes = self.rng.u64(..2_000);
             let after = match self.chains.get(&id) {
                 Some(Chain { next_page: None, .. }) => continue,
                 chain => chain.and_then(|chain| chain.next_page.clone()),
@@ -349,7 +351,8 @@ impl<'c> Run<'c> {
         if !begin.is_point() || chain.next_page.is_some() {
             return false;
         }
-        let (view, seed) = (self.shard.views.latest(), self.seed);
+        let view = self.shard.views.latest();
+        let seed = self.seed;
         let merged = chain.merge(&section, begin.read_at_ms);
         assert_eq!(merged, expected_state(&view, TenantId(id), begin.read_at_ms), "seed {seed}");
         assert_eq!(increment.fingerprints[&id], fingerprint(&merged), "seed {seed}");
@@ -402,7 +405,8 @@ impl<'c> Run<'c> {
         let view = self.shard.views.latest();
         let mut commands = Vec::new();
         for tenant in view.all_tenants() {
-            let (name, uid) = (tenant.name.clone(), tenant.config.uid.clone());
+            let name = tenant.name.clone();
+            let uid = tenant.config.uid.clone();
             commands.push((1, Command::DeleteTenant { name, uid }));
         }
         self.shard.run_batch(commands);

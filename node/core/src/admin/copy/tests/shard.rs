@@ -171,7 +171,8 @@ pub(super) fn put(tenant: TenantId, key: &str, bytes: usize) -> Command {
 }
 
 pub(super) fn timed_delete(tenant: TenantId, key: &str, timestamp_ms: u64) -> Command {
-    let (key, condition) = (key.to_owned(), Condition::None);
+    let key = key.to_owned();
+    let condition = Condition::None;
     let operation = Operation::Delete(Delete { key, condition });
     Command::single(tenant, Operation::Timed(Box::new(Timed { timestamp_ms, operation })))
 }
@@ -201,10 +202,12 @@ impl Stream {
         else {
             panic!("no begin or no end in {text}");
         };
-        let (mut sections, mut fingerprints) = (Vec::<(Section, Entries)>::new(), BTreeMap::new());
+        let mut sections = Vec::<(Section, Entries)>::new();
+        let mut fingerprints = BTreeMap::new();
         for line in lines {
             if line.starts_with(ENTRY_PREFIX) {
-                let (entry, (_, entries)) = (parse_entry(line.as_bytes()), sections.last_mut().unwrap());
+                let entry = parse_entry(line.as_bytes());
+                let (_, entries) = sections.last_mut().unwrap();
                 let key = entry["key"].as_str().unwrap().to_owned();
                 assert!(
                     fingerprints.is_empty() && entries.keys().next_back().is_none_or(|last| *last < key),

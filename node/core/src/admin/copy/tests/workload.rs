@@ -30,9 +30,11 @@ pub(super) fn put_tenant(rng: &mut Rng, name: &str, uid: &str) -> Command {
         ..TenantLimits::default()
     };
     if name == "cache" {
-        (limits.quota_keys, limits.eviction) = (rng.u64(2..5), Eviction::LeastRecentlyUsed);
+        limits.quota_keys = rng.u64(2..5);
+        limits.eviction = Eviction::LeastRecentlyUsed;
     }
-    let (name, config) = (name.to_owned(), config(uid, limits));
+    let name = name.to_owned();
+    let config = config(uid, limits);
     Command::PutTenant { name, config }
 }
 
@@ -43,7 +45,9 @@ pub(super) fn command(rng: &mut Rng, view: &View, now_ms: u64) -> Command {
         let uid = pick(rng, ["uid-1", "uid-2"]);
         return put_tenant(rng, name, uid);
     };
-    let (tenant, name, uid) = (stored.id, name.to_owned(), stored.config.uid.clone());
+    let tenant = stored.id;
+    let name = name.to_owned();
+    let uid = stored.config.uid.clone();
     let limit = WorkLimit::rows(rng.u32(1..4));
     let account = |change| accounts::command(stored.permanent_id(), Proof::None, change);
     match rng.u32(..220) {
@@ -105,7 +109,8 @@ pub(super) fn command(rng: &mut Rng, view: &View, now_ms: u64) -> Command {
 }
 
 fn operation(rng: &mut Rng, now_ms: u64) -> Operation {
-    let (key, condition) = (key(rng), Condition::None);
+    let key = key(rng);
+    let condition = Condition::None;
     let ttl = pick(rng, [Ttl::Default, Ttl::Never, Ttl::For(1_000), Ttl::For(2_500)]);
     let end = pick(rng, [ListEnd::Head, ListEnd::Tail]);
     let number = rng.u16(..);

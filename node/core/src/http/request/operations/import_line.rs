@@ -68,7 +68,8 @@ impl<'b> ImportLine<'b> {
 
     /// Returns the value, if the line declares it as a collection and it is readable.
     pub(in crate::http) fn collection(&self, line: &Bytes) -> Option<CollectionValue> {
-        let (kind, content_type) = (self.fields.kind.as_deref()?, self.fields.content_type.as_deref());
+        let kind = self.fields.kind.as_deref()?;
+        let content_type = self.fields.content_type.as_deref();
         let shape = Shape::of(kind, content_type)?;
         let json = match (self.fields.value, &self.fields.value_base64) {
             (Some(raw), None) => line.slice_ref(raw.get().as_bytes()),

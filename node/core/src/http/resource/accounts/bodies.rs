@@ -51,7 +51,8 @@ struct UpdateBody {
 pub(super) fn token(body: &[u8]) -> Result<TokenRequest, Failure> {
     let TokenBody { name, admin, rules, ttl } = json::parse(body)?;
     check_name("/name", &name).map_err(invalid)?;
-    let (shortest, longest) = (Duration::from_secs(1), Duration::from_secs(bounds::TOKEN_TTL_MAX));
+    let shortest = Duration::from_secs(1);
+    let longest = Duration::from_secs(bounds::TOKEN_TTL_MAX);
     let ttl = match ttl {
         None => Some(Duration::from_secs(bounds::TOKEN_TTL_DEFAULT)),
         Some(serde_json::Value::String(text)) => expiry::duration(&text),

@@ -67,7 +67,8 @@ impl Drop for CheckedBody {
 
 /// Discards a body at the rate of a request that was rejected with 429, because the status is not known here.
 async fn discard(mut body: Incoming) {
-    let (start, mut discarded) = (Instant::now(), 0);
+    let start = Instant::now();
+    let mut discarded = 0;
     while discarded < MAX_DRAIN_BYTES
         && let Ok(Some(Ok(frame))) = timeout(DRAIN_IDLE_TIMEOUT, body.frame()).await
     {

@@ -61,7 +61,8 @@ impl Streams {
             return None;
         }
         state.last_id += 1;
-        let (id, since) = (state.last_id, Instant::now());
+        let id = state.last_id;
+        let since = Instant::now();
         state.open.insert(
             id,
             Progress {

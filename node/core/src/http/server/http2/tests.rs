@@ -26,7 +26,8 @@ fn start<F>(handler: impl Fn(Request<Body>) -> F + Send + Sync + 'static) -> (Te
 where
     F: Future<Output = Response> + Send + 'static,
 {
-    let ((stream, client), (stop, stopped)) = (tokio::io::duplex(1 << 20), watch::channel(Shutdown::None));
+    let (stream, client) = tokio::io::duplex(1 << 20);
+    let (stop, stopped) = watch::channel(Shutdown::None);
     let activity = Arc::new(ConnectionActivity::new(Instant::now()));
     let throttle = RefusalThrottle::isolated(Allowance::MULTIPLEXED);
     let task = tokio::spawn(serve(stream, handler, stopped, Arc::clone(&activity), throttle));
@@ -68,7 +69,8 @@ async fn stalled_response_ends_the_connection_and_frees_its_memory() {
         sleep(Duration::from_secs(5)).await;
     }
 
-    let (stalled, since) = (get(&mut sender, "/").await.unwrap(), Instant::now());
+    let stalled = get(&mut sender, "/").await.unwrap();
+    let since = Instant::now();
     let ended = timeout(HOUR, connection.task).await;
     assert!(matches!(since.elapsed().as_secs(), 30..=35), "open for {:?}", since.elapsed());
     ended.unwrap().unwrap();
@@ -188,10 +190,13 @@ async fn rejected_body_is_discarded_up_to_a_limit() {
 
 #[tokio::test(start_paused = true)]
 async fn refused_streams_are_delayed_and_only_they_can_be_shed() {
-    let ((stream, client), (_stop, stopped)) = (tokio::io::duplex(1 << 20), watch::channel(Shutdown::None));
-    let (limiter, address) = (ConnectionLimiter::new("data", 1), std::net::Ipv4Addr::LOCALHOST.into());
+    let (stream, client) = tokio::io::duplex(1 << 20);
+    let (_stop, stopped) = watch::channel(Shutdown::None);
+    let limiter = ConnectionLimiter::new("data", 1);
+    let address = std::net::Ipv4Addr::LOCALHOST.into();
     let slot = limiter.acquire_slot(address).await;
-    let (id, throttle) = (slot.id(), slot.throttle(Allowance::MULTIPLEXED));
+    let id = slot.id();
+    let throttle = slot.throttle(Allowance::MULTIPLEXED);
     let handler = |request: Request<Body>| {
         std::future::ready(match request.uri().path() {
             "/feed" => Response::new(Body::from_stream(futures::stream::pending::<std::io::Result<Bytes>>())),
@@ -200,13 +205,15 @@ async fn refused_streams_are_delayed_and_only_they_can_be_shed() {
     };
     let task = tokio::spawn(async move { serve(stream, handler, stopped, Arc::clone(slot.activity()), throttle).await });
     limiter.set_task(id, task.abort_handle());
-    let (mut sender, start) = (connect(client).await, Instant::now());
+    let mut sender = connect(client).await;
+    let start = Instant::now();
     for count in 1..=160 {
         assert_eq!(get(&mut sender, "/").await.unwrap().status(), 429);
         assert_eq!(start.elapsed().is_zero(), count <= 128, "{count}");
     }
 
-    let (mut flooder, start) = (sender.clone(), Instant::now());
+    let mut flooder = sender.clone();
+    let start = Instant::now();
     let refused = tokio::spawn(async move { get(&mut flooder, "/").await });
     let feed = get(&mut sender, "/feed").await.unwrap();
     assert!(start.elapsed().is_zero(), "other streams do not wait");

@@ -61,10 +61,12 @@ impl ConnectionLimiter {
 
 /// Selects the largest connection of the tenant that holds most, until the rest fits the budget.
 fn excess<T>(connections: impl Iterator<Item = (Option<TenantId>, u64, T)>, budget: u64) -> Vec<T> {
-    let (mut tenants, mut total) = (HashMap::<_, (u64, Vec<_>)>::new(), 0);
+    let mut tenants = HashMap::<_, (u64, Vec<_>)>::new();
+    let mut total = 0;
     for (tenant, bytes, connection) in connections.filter(|(_, bytes, _)| *bytes > 0) {
         let (held, list) = tenants.entry(tenant).or_default();
-        (*held, total) = (*held + bytes, total + bytes);
+        *held = *held + bytes;
+        total = total + bytes;
         list.push((bytes, connection));
     }
     tenants
@@ -75,7 +77,8 @@ fn excess<T>(connections: impl Iterator<Item = (Option<TenantId>, u64, T)>, budg
         && let Some((held, list)) = tenants.values_mut().max_by_key(|(held, _)| *held)
         && let Some((bytes, connection)) = list.pop()
     {
-        (*held, total) = (*held - bytes, total - bytes);
+        *held = *held - bytes;
+        total = total - bytes;
         selected.push(connection);
     }
     selected

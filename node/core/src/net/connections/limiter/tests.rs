@@ -17,7 +17,8 @@ struct FakeConnection {
 impl FakeConnection {
     async fn open(limiter: &Arc<ConnectionLimiter>, address: [u8; 4]) -> FakeConnection {
         let slot = limiter.acquire_slot(address.into()).await;
-        let (id, activity) = (slot.id(), Arc::clone(slot.activity()));
+        let id = slot.id();
+        let activity = Arc::clone(slot.activity());
         let task = tokio::spawn(async move {
             let _slot = slot;
             pending().await
@@ -47,7 +48,8 @@ async fn advance_second() {
 
 #[tokio::test(start_paused = true)]
 async fn tenant_with_most_connections_loses_first() {
-    let (limiter, mut connections) = (ConnectionLimiter::new("test", 20), Vec::new());
+    let limiter = ConnectionLimiter::new("test", 20);
+    let mut connections = Vec::new();
     for (tenant, address) in [[1; 2].as_slice(), &[2; 7], &[3; 12]].concat().into_iter().zip(0..) {
         let connection = FakeConnection::open(&limiter, [10, 0, 0, address]).await;
         connection.activity.set_tenant(crate::state::TenantId(tenant));

@@ -37,7 +37,8 @@ struct VoteMessage {
 
 impl VoteMessage {
     fn pack(vote: Vote, last: Option<LogId>, flag: bool, target: u64) -> Bytes {
-        let (vote, last) = (Some(vote.into()), last.map(Into::into));
+        let vote = Some(vote.into());
+        let last = last.map(Into::into);
         encode_message(&VoteMessage { vote, last, flag, target })
     }
 
@@ -221,7 +222,8 @@ impl ReplyCodec for ForwardResponse {
     }
 
     fn from_reply(reply: RpcReply) -> WireResult<Self> {
-        let (contended, throttle_level) = (reply.contended, reply.throttle_level);
+        let contended = reply.contended;
+        let throttle_level = reply.throttle_level;
         ProposeAttempt::from_reply(reply).map(|attempt| ForwardResponse {
             attempt,
             contended,

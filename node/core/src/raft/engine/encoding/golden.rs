@@ -42,7 +42,8 @@ fn samples<B: RpcBody, N: Display>(kind: &str, bodies: impl IntoIterator<Item = 
 
 fn membership() -> Membership {
     let member = |id: u64, name: &str| {
-        let (name, peer) = (name.to_owned(), format!("{name}:7400"));
+        let peer = format!("{name}:7400");
+        let name = name.to_owned();
         (id, Member { name, peer })
     };
     let members = BTreeMap::from([member(1, "a"), member(2, "b"), member(3, "c")]);
@@ -180,7 +181,8 @@ fn reads() -> Vec<Sample> {
         timeout_ms: 5_000,
         revision: 77,
     };
-    let (tenant, wait_us) = (7, 1_500);
+    let tenant = 7;
+    let wait_us = 1_500;
     let counted = ReadIndexRequest {
         timeout_ms: 900,
         barrier: Barrier::Quorum.into(),
@@ -215,7 +217,8 @@ fn members() -> Vec<Sample> {
         log_id: Some(log_id(2, 3)),
         membership: membership(),
     };
-    let (old, new) = (9, address(false));
+    let old = 9;
+    let new = address(false);
     let changes = [
         ("add", MemberChange::AddLearner(address(false))),
         ("promote", MemberChange::Promote { id: 7 }),
@@ -254,7 +257,8 @@ fn replacements() -> Vec<Sample> {
         name: "a".to_owned(),
         check_only: true,
     };
-    let (id, leader_address) = (2, "b:1".to_owned());
+    let id = 2;
+    let leader_address = "b:1".to_owned();
     let leader = PeerAddress {
         id,
         address: leader_address,

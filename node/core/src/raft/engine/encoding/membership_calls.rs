@@ -90,7 +90,8 @@ impl RpcBody for MembershipRequest {
 
     fn decode(bytes: Bytes) -> WireResult<Self> {
         let message: RequestMessage = decode_message(bytes)?;
-        let (timeout_ms, id) = (message.timeout_ms, message.id);
+        let timeout_ms = message.timeout_ms;
+        let id = message.id;
         // A new member starts as a learner.
         let member = message.member.map(|member| member.into_address(false));
         let member = member.ok_or(WireError::Missing { field: "member" });

@@ -149,7 +149,8 @@ fn measure_stall(read_delay: Duration, entries: u64) -> (Duration, Duration) {
 
     let finished = Arc::new(AtomicBool::new(false));
     let watch = {
-        let (finished, progress) = (Arc::clone(&finished), Arc::clone(&fixture.progress));
+        let finished = Arc::clone(&finished);
+        let progress = Arc::clone(&fixture.progress);
         std::thread::spawn(move || {
             let mut max_stall = Duration::ZERO;
             while !finished.load(Ordering::Relaxed) {
@@ -188,8 +189,10 @@ fn hanging_store_call_is_a_stall() {
 fn hanging_commit_is_a_stall() {
     let directory = tempfile::tempdir().unwrap();
     let (mut machine, _) = Machine::open(FjallStore::open(directory.path()).unwrap()).unwrap();
-    let (progress, control) = (ApplyProgress::new(machine.calls()), machine.store_mut().control());
-    let ((paused, _resume), [_, commit]) = (control.pause_at(CommitStage::BeforeWrite), machine.calls());
+    let progress = ApplyProgress::new(machine.calls());
+    let control = machine.store_mut().control();
+    let (paused, _resume) = control.pause_at(CommitStage::BeforeWrite);
+    let [_, commit] = machine.calls();
     machine.apply(vec![super::input::input(&entry(1, put("k", 1))).unwrap()]).unwrap();
     control.start_commit();
     paused.recv().unwrap();
@@ -202,10 +205,8 @@ fn hanging_commit_is_a_stall() {
 async fn persisted_end_advances_only_after_a_successful_flush() {
     let directory = tempfile::tempdir().unwrap();
     let (mut machine, _) = Machine::open(FjallStore::open(directory.path()).unwrap()).unwrap();
-    let (control, durable) = (
-        machine.store_mut().control(),
-        tokio::sync::watch::Sender::new(super::DurableEnd::Below(9)),
-    );
+    let control = machine.store_mut().control();
+    let durable = tokio::sync::watch::Sender::new(super::DurableEnd::Below(9));
     let log_directory = tempfile::tempdir().unwrap();
     let log = super::LogStore::new(Wal::open(log_directory.path(), WalOptions::default()).unwrap());
     let (mut machine, exit) = super::start(machine, log, durable.subscribe(), Arc::default(), |_| {}).unwrap();
@@ -311,7 +312,8 @@ fn changes_are_published_once_after_a_full_disk() {
             bytes: u64::MAX,
         };
         // One read scans at most 32 MiB.
-        let (mut published, mut through) = (Vec::new(), revision);
+        let mut published = Vec::new();
+        let mut through = revision;
         while through < 11 {
             let page = follower.reader().read("", through, all, &|| true).unwrap();
             published.extend(page.changes.iter().map(|change| change.revision));

@@ -36,7 +36,8 @@ impl ExpiryTurns {
         };
         let (keys, rest) = view.expired_keys_from(&position, now_ms, limit)?;
         self.waiting.extend(rest);
-        let (tenant, bytes) = (position.tenant, limit.bytes);
+        let tenant = position.tenant;
+        let bytes = limit.bytes;
         Ok((!keys.is_empty()).then_some(Command::SweepTenant { tenant, keys, bytes }))
     }
 }

@@ -28,7 +28,8 @@ struct ScriptedFollower {
 
 impl Follower<'static> for ScriptedFollower {
     fn send(&self, request: Request) -> BoxFuture<'static, Result<SentAppend<'static>, RPCError<Types>>> {
-        let (bytes, (respond, outcome)) = (request.entries.len() * self.entry_bytes, oneshot::channel());
+        let bytes = request.entries.len() * self.entry_bytes;
+        let (respond, outcome) = oneshot::channel();
         assert!(self.received.send(Received { request, respond }).is_ok());
         let outcome = outcome.map(Result::unwrap).boxed();
         std::future::ready(Ok(SentAppend { outcome, bytes })).boxed()
@@ -60,7 +61,8 @@ impl Replication {
         let (requests, mut input) = mpsc::unbounded_channel();
         let (sent, received) = mpsc::unbounded_channel();
         let (reported, outcomes) = mpsc::unbounded_channel();
-        let (applied, awaited) = (watch::Sender::new(u64::MAX), watch::Sender::new(None));
+        let applied = watch::Sender::new(u64::MAX);
+        let awaited = watch::Sender::new(None);
         let follower = ScriptedFollower {
             received: sent,
             entry_bytes,
@@ -112,7 +114,8 @@ impl Replication {
 
 #[tokio::test(start_paused = true)]
 async fn entries_that_follow_at_once_replace_the_commit_notice() {
-    let (mut replication, started) = (Replication::start(100), Instant::now());
+    let mut replication = Replication::start(100);
+    let started = Instant::now();
     replication.produce(0);
     assert_eq!(replication.accept().await, 0, "a probe");
     for _ in 0..10 {
@@ -129,7 +132,8 @@ async fn entries_that_follow_at_once_replace_the_commit_notice() {
 
 #[tokio::test(start_paused = true)]
 async fn busy_stream_advances_the_index_without_notices() {
-    let (mut replication, mut indexes) = (Replication::start(100), Vec::new());
+    let mut replication = Replication::start(100);
+    let mut indexes = Vec::new();
     for _ in 0..10 {
         replication.produce(1);
         assert_eq!(replication.accept().await, 1);
@@ -142,7 +146,8 @@ async fn busy_stream_advances_the_index_without_notices() {
 
 #[tokio::test(start_paused = true)]
 async fn awaited_index_is_sent_at_once() {
-    let (mut replication, started) = (Replication::start(100), Instant::now());
+    let mut replication = Replication::start(100);
+    let started = Instant::now();
     for index in 1..10 {
         replication.produce(1);
         assert_eq!(replication.accept().await, 1);

@@ -70,7 +70,8 @@ impl Replay {
     fn new(logs: &LogMatching) -> Result<Self, String> {
         let store = MemoryStore::default();
         let (mut machine, views) = Machine::open(store.clone()).map_err(|error| error.to_string())?;
-        let (mut steps, mut applied) = (Vec::new(), 0);
+        let mut steps = Vec::new();
+        let mut applied = 0;
         for entry in logs.entries()? {
             let index = entry.id.index;
             let input = from_stored(entry)

@@ -175,7 +175,8 @@ mod tests {
     #[test]
     fn tenants_with_similar_load_do_not_alternate() {
         for rate in [1, 10, 200] {
-            let (mut traffic, mut rng) = (Traffic::new(2), fastrand::Rng::with_seed(1));
+            let mut traffic = Traffic::new(2);
+            let mut rng = fastrand::Rng::with_seed(1);
             for second in 0..300 {
                 let rates = ["a", "b", "c", "d"].map(|tenant| (tenant, rng.u32(rate..=2 * rate)));
                 assert_eq!(traffic.run(1, &rates), "a b", "rate {rate}, second {second}");

@@ -72,7 +72,8 @@ fn changes_of_grants_and_limits_are_audited_with_one_revision_each() {
     let mut shard = TestShard::with_accounts();
     let mut config = config("uid-1", TenantLimits::default());
     shard.run(put_access(config.clone(), true, &[("a", ""), ("b", ""), ("c", "")]));
-    (config.generation, config.credential_generation) = (2, 2);
+    config.generation = 2;
+    config.credential_generation = 2;
     shard.run(put_access(config.clone(), true, &[("c", ""), ("b", ""), ("a", "")]));
     assert_eq!(shard.trail().len(), 3, "generations and the order of grants are not audited");
     config.limits.quota_keys = 7;

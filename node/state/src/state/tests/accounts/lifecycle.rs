@@ -109,7 +109,8 @@ impl ChangeSink for WakeSink {
 
 #[test]
 fn feeds_are_woken_when_their_access_may_have_ended() {
-    let (mut shard, (sender, woken)) = (two_tenants(), std::sync::mpsc::channel());
+    let mut shard = two_tenants();
+    let (sender, woken) = std::sync::mpsc::channel();
     shard.machine.set_change_sink(Box::new(WakeSink(sender)));
     for (command, expected) in [
         (command(ACME, Proof::None, create_token(2, LATER)), None),

@@ -78,7 +78,8 @@ impl Model {
             35 if rng.bool() => {
                 (self.tokens, self.users, self.audited) = Default::default();
                 self.adoptions += 1;
-                let (old, new) = (format!("uid-{}", self.adoptions), format!("uid-{}", self.adoptions + 1));
+                let old = format!("uid-{}", self.adoptions);
+                let new = format!("uid-{}", self.adoptions + 1);
                 return vec![
                     release_tenant("acme", &old),
                     put_config("acme", config(&new, TenantLimits::default())),
@@ -136,10 +137,13 @@ impl Model {
 }
 
 fn run_model(rng: &mut Rng) {
-    let (mut shard, mut model, mut log) = (TestShard::with_accounts(), Model::default(), Vec::new());
+    let mut shard = TestShard::with_accounts();
+    let mut model = Model::default();
+    let mut log = Vec::new();
     for number in 1..=300 {
         shard.advance(if rng.u32(..30) == 0 { 10 * MINUTE } else { rng.u64(..10_000) });
-        let (valid_before, revocations_before) = (model.valid(), shard.revocations());
+        let valid_before = model.valid();
+        let revocations_before = shard.revocations();
         for command in model.step(rng, number, shard.now_ms) {
             log.push(shard.entry(command));
             shard.machine.apply(log[log.len() - 1..].to_vec()).unwrap();
@@ -147,7 +151,8 @@ fn run_model(rng: &mut Rng) {
         if number % 100 == 50 {
             shard = shard.reopen();
         }
-        let (view, valid) = (shard.view(), model.valid());
+        let view = shard.view();
+        let valid = model.valid();
         assert!(shard.revocations() >= revocations_before);
         for (id, offered, expires_ms) in &model.offered {
             let is_valid = view.credential(ACME, id, &hash(*offered)).unwrap().is_some();

@@ -7,7 +7,8 @@ fn token_is_valid_only_with_its_hash_and_in_its_tenant() {
     let mut shard = TestShard::with_accounts();
     assert_eq!(shard.change(create_token(7, LATER)), done(2));
     shard.run(put_tenant("other", TenantLimits::default()));
-    let (view, id) = (shard.view(), CredentialId::Token(7));
+    let view = shard.view();
+    let id = CredentialId::Token(7);
     assert_eq!(view.credential(ACME, &id, &hash(7)).unwrap(), Some(reader("t/")));
     assert_eq!(view.credential(ACME, &id, &hash(8)).unwrap(), None);
     assert_eq!(view.credential(TenantId(2), &id, &hash(7)).unwrap(), None);

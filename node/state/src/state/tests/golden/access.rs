@@ -8,7 +8,8 @@ use crate::state::{
 
 fn full_access() -> Box<TenantAccess> {
     let text = str::to_owned;
-    let (scopes, prefix) = (vec![Scope::Read, Scope::Write], text("p/"));
+    let scopes = vec![Scope::Read, Scope::Write];
+    let prefix = text("p/");
     let grant = |name, holder, admin: bool, expires_at| Grant {
         name: text(name),
         holder,
@@ -92,7 +93,8 @@ pub(super) fn responses(status: Box<TenantStatus>) -> Vec<(&'static str, Respons
         AccountRefusal::TooManyTokens,
         AccountRefusal::TooManyUsers,
     ];
-    let (access, weight) = (full_access(), Weight::DEFAULT);
+    let access = full_access();
+    let weight = Weight::DEFAULT;
     let mut responses = vec![(
         "tenant with access",
         Response::TenantWithAccess {

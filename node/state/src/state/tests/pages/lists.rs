@@ -36,7 +36,10 @@ fn limits_refuse_a_push_but_not_a_pop() {
     let mut shard = TestShard::with_queue();
     shard.run(put_tenant(
         "acme",
-        limits(|limits| (limits.max_list_length, limits.max_value_size) = (502, 40_000)),
+        limits(|limits| {
+            limits.max_list_length = 502;
+            limits.max_value_size = 40_000;
+        }),
     ));
     let mut push_one = |bytes| shard.run(push("q", ListEnd::Tail, &["x".repeat(bytes)]));
     let too_large = refused(Refusal::ValueTooLarge { limit: 40_000 });

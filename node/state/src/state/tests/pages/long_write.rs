@@ -64,11 +64,16 @@ fn finish(shard: &mut TestShard) {
 fn interrupted_write_is_applied_whole_after_its_seal_and_otherwise_discarded() {
     for missing in [0, 1, 4] {
         let (mut shard, write) = shard_and_write();
-        let (pages, commands) = (shard.page_count(), commands(&write));
+        let pages = shard.page_count();
+        let commands = commands(&write);
         shard.run_all(commands[..commands.len() - missing].to_vec());
         shard.run(put_tenant(
             "acme",
-            limits(|limits| (limits.quota_keys, limits.max_key_length, limits.ttl_max_ms) = (1, 1, Some(9_000_000))),
+            limits(|limits| {
+                limits.quota_keys = 1;
+                limits.max_key_length = 1;
+                limits.ttl_max_ms = Some(9_000_000);
+            }),
         ));
         let mut shard = shard.reopen();
         finish(&mut shard);

@@ -16,7 +16,10 @@ fn only_growth_needs_storage_quota() {
     let (used, _) = shard.usage();
     shard.run(put_tenant(
         "acme",
-        limits(|limits| (limits.quota_storage, limits.quota_keys) = (used, 1)),
+        limits(|limits| {
+            limits.quota_storage = used;
+            limits.quota_keys = 1;
+        }),
     ));
     let longer = new_list("q", &[queue(), vec![String::new()]].concat());
     assert_eq!(

@@ -27,7 +27,10 @@ fn every_removal_of_the_owner_frees_the_quota_and_leaves_the_pages_to_the_reaper
             let lru = kvfleet_api::tenant::Eviction::LeastRecentlyUsed;
             shard.run(put_tenant(
                 "acme",
-                limits(|limits| (limits.quota_storage, limits.eviction) = (1, lru)),
+                limits(|limits| {
+                    limits.quota_storage = 1;
+                    limits.eviction = lru;
+                }),
             ));
             shard.run(Command::shrink(ACME, vec!["q".to_owned()]));
         },

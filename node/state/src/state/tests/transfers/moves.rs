@@ -107,7 +107,9 @@ impl Move {
     /// Returns the number of idempotency records in the page.
     fn copy_page(&mut self, freeze: Option<u64>) -> usize {
         self.round += 1;
-        let (storage_id, round, rows) = (self.stage, self.round, self.read_page(freeze));
+        let storage_id = self.stage;
+        let round = self.round;
+        let rows = self.read_page(freeze);
         let count = rows.requests.len();
         state(self.target.run(Command::Transfer(TransferCommand::LoadRows {
             storage_id,
@@ -157,7 +159,8 @@ impl Move {
     }
 
     fn assert_source_refuses_changes(&mut self) {
-        let (name, uid) = (|| "acme".to_owned(), || "uid-1".to_owned());
+        let name = || "acme".to_owned();
+        let uid = || "uid-1".to_owned();
         for command in [
             idempotent(ACME, 1),
             token(1, START + 9_000_000),
@@ -193,7 +196,8 @@ fn freeze_refuses_changes_until_it_times_out() {
 #[test]
 fn freeze_needs_the_copied_records_and_no_range_delete() {
     let mut moving = Move::new();
-    let (tenant, prefix) = (moving.source.restore("r", []), String::new());
+    let tenant = moving.source.restore("r", []);
+    let prefix = String::new();
     assert_eq!(moving.try_freeze(ACME), conflict(MoveRefusal::Restored));
     moving.source.run(Command::DeleteRange { tenant, prefix });
     assert_eq!(moving.try_freeze(tenant), conflict(MoveRefusal::RangeDelete));
@@ -226,7 +230,8 @@ fn move_only_goes_forward_after_the_tenant_has_left() {
     let mut moving = Move::new();
     let freeze = moving.seal();
     let left = moving.leave(freeze);
-    (moving.source, moving.target) = (moving.source.reopen(), moving.target.reopen());
+    moving.source = moving.source.reopen();
+    moving.target = moving.target.reopen();
     moving.source.advance(2 * IDLE_TIMEOUT_MS);
     moving.target.advance(2 * IDLE_TIMEOUT_MS);
     assert_eq!(moving.on_source(MoveStep::Cancel), conflict(MoveRefusal::WrongPhase));
@@ -268,7 +273,8 @@ fn stage_that_lacks_a_load_is_not_sealed() {
     let level = Level::NUMBERED_LOADS;
     moving.target.run(Command::RaiseLevel { level });
     let freeze = moving.freeze();
-    let (storage_id, rows) = (moving.stage, moving.read_page(Some(freeze)));
+    let storage_id = moving.stage;
+    let rows = moving.read_page(Some(freeze));
     let records = |number| {
         Command::Transfer(TransferCommand::Replace {
             storage_id,
@@ -287,7 +293,8 @@ fn stage_that_lacks_a_load_is_not_sealed() {
         })
     };
     assert_eq!([records(1).level(), seal(1).level()], [level; 2]);
-    let (target, missing) = (&mut moving.target, conflict(MoveRefusal::MissingLoad));
+    let target = &mut moving.target;
+    let missing = conflict(MoveRefusal::MissingLoad);
     assert_eq!(target.run(seal(2)), missing);
     // A repeated load does not make up for a missing one.
     for number in [1, 1, 3].into_iter().chain(3..=LOAD_WINDOW + 1) {
@@ -365,7 +372,8 @@ fn passes_carry_exactly_the_idempotency_records_of_the_tenant() {
         // These precede the cursor of the unfinished pass.
         moving.source.run_all([idempotent(ACME, 1), idempotent(TenantId(2), 2)]);
         moving.complete();
-        let (source, target) = (moving.source.view(), moving.target.view());
+        let source = moving.source.view();
+        let target = moving.target.view();
         for key in [1, 2].into_iter().chain(3_000..6_500) {
             let moved = target.cached_response(moving.stage, &request(key)).unwrap();
             assert_eq!(moved, source.cached_response(ACME, &request(key)).unwrap(), "{key}");
@@ -420,14 +428,14 @@ fn encoding_of_moves_is_stable() {
     let mut moving = Move::new();
     moving.source.run_all([idempotent(ACME, 1), token(1, START + 1_000)]);
     let freeze = moving.seal();
-    let (left, storage_id, round) = (moving.leave(freeze), moving.stage, 3);
-    let (rows, entries) = (
-        moving.read_page(Some(freeze)),
-        vec![LoadEntry {
-            key: "k".into(),
-            row: LoadedRow::Absent,
-        }],
-    );
+    let left = moving.leave(freeze);
+    let storage_id = moving.stage;
+    let round = 3;
+    let rows = moving.read_page(Some(freeze));
+    let entries = vec![LoadEntry {
+        key: "k".into(),
+        row: LoadedRow::Absent,
+    }];
     let loads = [
         TransferCommand::Replace {
             storage_id,

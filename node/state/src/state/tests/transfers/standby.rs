@@ -22,7 +22,8 @@ pub(super) fn next_seal(round: u64, change: impl FnOnce(&mut StageSeal)) -> Comm
 }
 
 fn range(prefix: &str, revision: u64) -> RangeDelete {
-    let (prefix, at_ms) = (prefix.to_owned(), START);
+    let prefix = prefix.to_owned();
+    let at_ms = START;
     RangeDelete { prefix, revision, at_ms }
 }
 
@@ -125,7 +126,9 @@ fn commit_waits_for_its_time_and_installs_the_seal() {
     let mut shard = TestShard::with_standby([record("a/old", "v", 5), record("a/new", "v", 9)]);
     let point_ms = shard.now_ms + 5_000;
     shard.run(next_seal(20, |StageSeal { seal, .. }| {
-        (seal.ranges, seal.notifications, seal.point_ms) = (vec![range("a/", 7)], 3, point_ms);
+        seal.ranges = vec![range("a/", 7)];
+        seal.notifications = 3;
+        seal.point_ms = point_ms;
     }));
     assert_eq!(
         shard.view().fingerprint(STAGED, 0, &|| true).unwrap(),
@@ -201,9 +204,13 @@ fn commands_and_rows_match_their_golden_file() {
     shard.reap_all();
     shard.run(load_changes(STAGED, 20, [record("k", "v", 20)]));
     let seal = next_seal(20, |request| {
-        (request.entries, request.settings) = (1, settings().map(Box::new));
+        request.entries = 1;
+        request.settings = settings().map(Box::new);
         let seal = &mut request.seal;
-        (seal.ranges, seal.tombstones_from_ms, seal.notifications, seal.note) = (vec![range("a", 7)], 2, 3, "n".to_owned());
+        seal.ranges = vec![range("a", 7)];
+        seal.tombstones_from_ms = 2;
+        seal.notifications = 3;
+        seal.note = "n".to_owned();
     });
     let mut samples = Vec::new();
     for command in [seal, commit_sealed(STAGED, 20, "w"), drop_sealed("acme", STAGED)] {

@@ -49,7 +49,8 @@ impl CommitControl {
 
     /// Pauses the next commit at `stage`. The receiver reports the pause, and dropping the sender ends it.
     pub fn pause_at(&self, stage: CommitStage) -> (mpsc::Receiver<()>, mpsc::Sender<()>) {
-        let ((report, paused), (resume, resumed)) = (mpsc::channel(), mpsc::channel());
+        let (report, paused) = mpsc::channel();
+        let (resume, resumed) = mpsc::channel();
         self.at(stage, move || {
             // Both fail if the test no longer waits.
             let _ = (report.send(()), resumed.recv());

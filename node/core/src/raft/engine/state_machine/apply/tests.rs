@@ -115,7 +115,8 @@ fn batch_is_applied_after_waiting_for_space() {
 fn background_failure_is_retried_if_the_disk_was_recently_full() {
     let directory = tempfile::tempdir().unwrap();
     let (mut machine, _views) = failing(directory.path(), || fjall::Error::Poisoned, MIN_FREE_BYTES);
-    let (progress, mut backoff) = (ApplyProgress::default(), ReopenBackoff::NEW);
+    let progress = ApplyProgress::default();
+    let mut backoff = ReopenBackoff::NEW;
     apply(&mut machine, &[entry(1, Payload::Blank)], &progress, &mut backoff).unwrap();
     machine.store_mut().free = 1 << 30;
     machine.store_mut().failures = 1;

@@ -18,7 +18,8 @@ pub(super) fn check(history: &History) -> Result<(), String> {
     let mut by_completion: Vec<&Point> = points.iter().collect();
     by_completion.sort_by_key(|point| point.completed);
     let mut before = by_completion.into_iter().peekable();
-    let (mut newest, mut newest_write) = (None::<&Point>, 0);
+    let mut newest = None::<&Point>;
+    let mut newest_write = 0;
     for point in &points {
         // Messages take at least a millisecond, so operations within the same millisecond count as concurrent.
         while let Some(earlier) = before.next_if(|earlier| earlier.completed < point.invoked) {

@@ -106,7 +106,8 @@ pub(super) fn local_reads_monotonic(history: &History) -> Result<(), String> {
             ));
         }
         if result.revision >= *revision {
-            (*revision, *tick) = (result.revision, completed);
+            *revision = result.revision;
+            *tick = completed;
         }
     }
     Ok(())

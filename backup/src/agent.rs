@@ -73,9 +73,10 @@ impl Agent {
         if tokio::time::timeout(SHUTDOWN_TIMEOUT, supervisor).await.is_err() {
             tracing::warn!("the last increment was not stored within {SHUTDOWN_TIMEOUT:?}");
         }
-        match self.0.options.once {
-            true => Err(Error::internal("the backup was interrupted; run the command again")),
-            false => Ok(()),
+        if self.0.options.once {
+            Err(Error::internal("the backup was interrupted; run the command again"))
+        } else {
+            Ok(())
         }
     }
 

@@ -194,9 +194,10 @@ impl Restorer<'_> {
             .slots
             .acquire(tenant.shard, self.merger.estimated_bytes(tenant.point.chain))
             .await;
-        let (result, outcome) = match self.options.dry_run {
-            true => (self.verify(tenant).await, "verified"),
-            false => (Box::pin(self.transfer_or_drop(tenant)).await, "restored"),
+        let (result, outcome) = if self.options.dry_run {
+            (self.verify(tenant).await, "verified")
+        } else {
+            (Box::pin(self.transfer_or_drop(tenant)).await, "restored")
         };
         match result {
             Ok(summary) => {

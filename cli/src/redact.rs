@@ -5,9 +5,12 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 /// Replaces each JWT in `text`.
 pub fn tokens(text: &str) -> String {
     let is_separator = |character: char| !character.is_ascii_alphanumeric() && !"-_.".contains(character);
-    let hide = |part: &str| match part.starts_with("eyJ") && part.matches('.').count() >= 2 {
-        true => format!("<a token>{}", part.trim_start_matches(|character| !is_separator(character))),
-        false => part.to_owned(),
+    let hide = |part: &str| {
+        if part.starts_with("eyJ") && part.matches('.').count() >= 2 {
+            format!("<a token>{}", part.trim_start_matches(|character| !is_separator(character)))
+        } else {
+            part.to_owned()
+        }
     };
     text.split_inclusive(is_separator).map(hide).collect()
 }

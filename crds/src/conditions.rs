@@ -455,9 +455,10 @@ fn kstatus(previous: &[Condition], observations: &[Observation], generation: Opt
     let is_overdue = |old: &Condition| now.0.as_second() - old.last_transition_time.0.as_second() >= PROGRESS_DEADLINE_SECONDS;
     let is_past_deadline = previous_of(ConditionType::STALLED).is_some() || previous_of(ConditionType::RECONCILING).is_some_and(is_overdue);
     let needs_user = STALLING.contains(&ready.reason) || RESTORE_REFUSALS.contains(&ready.reason);
-    let type_ = match needs_user || (STALLING_AFTER_DEADLINE.contains(&ready.reason) && is_past_deadline) {
-        true => ConditionType::STALLED,
-        false => ConditionType::RECONCILING,
+    let type_ = if needs_user || (STALLING_AFTER_DEADLINE.contains(&ready.reason) && is_past_deadline) {
+        ConditionType::STALLED
+    } else {
+        ConditionType::RECONCILING
     };
     Some(Observation::new(type_, true, ready.reason, ready.message.clone()))
 }

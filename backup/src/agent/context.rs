@@ -60,9 +60,10 @@ impl Context {
     }
 
     pub(super) fn interval(&self) -> Duration {
-        match self.options.once {
-            true => SINGLE_RUN_INTERVAL,
-            false => self.options.interval,
+        if self.options.once {
+            SINGLE_RUN_INTERVAL
+        } else {
+            self.options.interval
         }
     }
 

@@ -162,9 +162,10 @@ pub(super) fn has_finished(listing: &ShardListing, name: &str, position: Positio
 pub(super) fn has_moved_after_loss(listing: &ShardListing, name: &str, known: Option<Origin>) -> bool {
     let Some(moves) = &listing.moves else { return false };
     let is_served = listing.served.tenants.iter().any(|tenant| tenant.name == name);
-    match is_served {
-        true => moves.arrived_ms.contains_key(name) && known.is_some_and(|known| moves.counts.get(name) == Some(&known.moves)),
-        false => moves.left_ms.contains_key(name) || moves.finished.contains_key(name),
+    if is_served {
+        moves.arrived_ms.contains_key(name) && known.is_some_and(|known| moves.counts.get(name) == Some(&known.moves))
+    } else {
+        moves.left_ms.contains_key(name) || moves.finished.contains_key(name)
     }
 }
 
@@ -265,9 +266,10 @@ async fn review(context: &Context, repository: &Repository) -> Result<bool> {
     for timeline in newest.values() {
         let _slot = context.limits.indexes.acquire().await;
         let is_removed = !context.board().shards.contains_key(&timeline.shard);
-        let index = match is_removed {
-            true => summary::load(repository, timeline).await?,
-            false => TimelineIndex::load_tenants(repository, timeline).await?,
+        let index = if is_removed {
+            summary::load(repository, timeline).await?
+        } else {
+            TimelineIndex::load_tenants(repository, timeline).await?
         };
         let position = summary::last_view(&index);
         for (key, tenant) in index.tenants {
@@ -305,9 +307,10 @@ async fn review(context: &Context, repository: &Repository) -> Result<bool> {
     for last in last_ends.into_values() {
         let Some((_, Some((_, end)), timeline, key)) = last else { continue };
         let name = &key.name;
-        let source = match context.members.topology().shards.contains(&timeline.shard) {
-            true => SourceShard::Running,
-            false => SourceShard::Removed,
+        let source = if context.members.topology().shards.contains(&timeline.shard) {
+            SourceShard::Running
+        } else {
+            SourceShard::Removed
         };
         match locations.fate(name, end.position, source) {
             Fate::Exists => {}

@@ -168,9 +168,10 @@ pub(super) async fn start(
     let requested = Tick::now();
     let own = context.members.shard(shard).with_retry_timeout(RETRY_TIMEOUT).listing().await?;
     let listing = &own.served;
-    let locations = match unended.iter().all(|(_, keys)| keys.is_empty()) {
-        true => Locations::default(),
-        false => Locations::around(context, &own).await,
+    let locations = if unended.iter().all(|(_, keys)| keys.is_empty()) {
+        Locations::default()
+    } else {
+        Locations::around(context, &own).await
     };
     let timeline = Timeline {
         cluster: context.members.cluster().to_owned(),
@@ -193,9 +194,10 @@ pub(super) async fn start(
                 ends.push((other.clone(), key, EndCause::Moved, end));
             } else if !locations.exists(&key.name) {
                 // Another writer may still back up the tenant, from another copy of the cluster.
-                let (timeline, key) = match other.writer == timeline.writer {
-                    true => (other, key),
-                    false => (&timeline, TenantKey { id: NO_TENANT, ..key }),
+                let (timeline, key) = if other.writer == timeline.writer {
+                    (other, key)
+                } else {
+                    (&timeline, TenantKey { id: NO_TENANT, ..key })
                 };
                 ends.push((timeline.clone(), key, EndCause::Deleted, Moment { position, time_ms }));
             }

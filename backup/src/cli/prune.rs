@@ -40,9 +40,10 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
         is_immediate: arguments.now,
     };
     let pruned = prune(&repository, &cluster, options).await?;
-    let (retired, deleted) = match arguments.dry_run {
-        true => ("Would retire", "delete"),
-        false => ("Retired", "deleted"),
+    let (retired, deleted) = if arguments.dry_run {
+        ("Would retire", "delete")
+    } else {
+        ("Retired", "deleted")
     };
     let fulls = pruned.retired;
     let objects = pruned.objects;

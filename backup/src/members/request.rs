@@ -127,9 +127,10 @@ impl AdminPort {
         let is_tls = ["certificate", "handshake", "alert", "corrupt message"]
             .iter()
             .any(|word| cause.contains(word));
-        let remedy = match is_tls {
-            true => self.certificates.remedy(),
-            false => "check that it is running, the network, and its address (--member)".to_owned(),
+        let remedy = if is_tls {
+            self.certificates.remedy()
+        } else {
+            "check that it is running, the network, and its address (--member)".to_owned()
         };
         RequestError::unavailable(format!("cannot reach the member at {}: {cause}; {remedy}", self.address))
     }

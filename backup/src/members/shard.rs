@@ -288,9 +288,10 @@ impl Shard {
         loop {
             let mut errors = Vec::new();
             for member in self.candidates(preferred) {
-                let result = match member.report.supported_levels.highest < LEVEL_BACKUP {
-                    true => Err(RequestError::level_too_low(member.address)),
-                    false => attempt(self.members.port(member.address, self.idle_timeout)).await,
+                let result = if member.report.supported_levels.highest < LEVEL_BACKUP {
+                    Err(RequestError::level_too_low(member.address))
+                } else {
+                    attempt(self.members.port(member.address, self.idle_timeout)).await
                 };
                 match result {
                     Err(failed) if failed.is_retryable() => errors.push(failed),

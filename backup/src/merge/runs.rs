@@ -55,9 +55,10 @@ impl TempSpace {
     }
 
     pub(crate) fn error(&self, error: &io::Error) -> Error {
-        let (reason, remedy) = match is_full(error) {
-            true => (Reason::InsufficientSpace, "set --temp-dir to a directory with more free space"),
-            false => (Reason::Internal, "check its disk"),
+        let (reason, remedy) = if is_full(error) {
+            (Reason::InsufficientSpace, "set --temp-dir to a directory with more free space")
+        } else {
+            (Reason::Internal, "check its disk")
         };
         let directory = self.directory.display();
         Error::new(reason, format!("cannot access a temporary file in {directory}: {error}; {remedy}"))

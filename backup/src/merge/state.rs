@@ -158,9 +158,10 @@ impl<'a> Output<'a> {
             KeyState::Record(record) => self.add_record(&entry.key, record, line),
             KeyState::Tombstone(tombstone) => {
                 let oldest = self.point.oldest_tombstone.as_ref();
-                match oldest.is_some_and(|oldest| (tombstone.since_ms, &entry.key) >= (oldest.since_ms, &oldest.key)) {
-                    true => self.write_tombstone(line),
-                    false => Ok(()),
+                if oldest.is_some_and(|oldest| (tombstone.since_ms, &entry.key) >= (oldest.since_ms, &oldest.key)) {
+                    self.write_tombstone(line)
+                } else {
+                    Ok(())
                 }
             }
             KeyState::Deleted => Ok(()),
@@ -172,9 +173,10 @@ impl<'a> Output<'a> {
         let point_ms = self.chain.point.read_at_ms;
         // The ranges are ordered by revision, and the oldest one deletes the record. That counts as a write, which an expiry does not.
         if let Some(range) = self.point.ranges.iter().find(|range| range.hides(key, record.revision)) {
-            let timestamp_ms = match is_expired(range.at_ms) {
-                true => record.timestamp_ms,
-                false => record.timestamp_ms.map(|stored_ms| deletion_timestamp(stored_ms, range.at_ms)),
+            let timestamp_ms = if is_expired(range.at_ms) {
+                record.timestamp_ms
+            } else {
+                record.timestamp_ms.map(|stored_ms| deletion_timestamp(stored_ms, range.at_ms))
             };
             return self.leave_tombstone(key, timestamp_ms, point_ms);
         }

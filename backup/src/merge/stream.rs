@@ -157,16 +157,18 @@ impl StreamReader {
 
     /// Checks that the increment or the full copy ends here, which completes the verification of its parts.
     pub(super) fn finish(&mut self) -> Result<()> {
-        match self.lines.advance()? {
-            true => Err(self.damaged("continues after its `end` line")),
-            false => Ok(()),
+        if self.lines.advance()? {
+            Err(self.damaged("continues after its `end` line"))
+        } else {
+            Ok(())
         }
     }
 
     fn advance(&mut self) -> Result<()> {
-        match self.lines.advance()? {
-            true => Ok(()),
-            false => Err(self.damaged("ends before its last `end` line")),
+        if self.lines.advance()? {
+            Ok(())
+        } else {
+            Err(self.damaged("ends before its last `end` line"))
         }
     }
 }

@@ -139,9 +139,12 @@ impl Backup {
                 !existing.contains(name) && ends.map(|(_, end)| end.time_ms).max() > before.last_point_ms(None)
             };
             let missing = before.tenants.iter().filter(|(key, _)| is_lost(&key.name.as_str()));
-            let mut points = missing.filter_map(|(key, tenant)| match tenant.has_copy() {
-                true => Some((&key.name, before.last_point_ms(None)?)),
-                false => Some((&key.name, self.catalog.copies(&key.name).awaiting_copy()?.last_ms)),
+            let mut points = missing.filter_map(|(key, tenant)| {
+                if tenant.has_copy() {
+                    Some((&key.name, before.last_point_ms(None)?))
+                } else {
+                    Some((&key.name, self.catalog.copies(&key.name).awaiting_copy()?.last_ms))
+                }
             });
             if let Some((name, point_ms)) = points.next() {
                 let error = lost(name, &[point_ms], after.last_point_ms(None).unwrap_or_default());

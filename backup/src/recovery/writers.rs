@@ -30,9 +30,12 @@ pub(super) fn choose(backup: &mut Backup, chosen: &[String]) -> Result<()> {
             return Err(Error::new(Reason::NoBackup, message));
         }
     }
-    catalog.retain(|timeline| match timelines.iter().any(|named| named.shard == timeline.shard) {
-        true => timelines.contains(&timeline),
-        false => writers.is_empty() || writers.contains(&timeline.writer.as_str()),
+    catalog.retain(|timeline| {
+        if timelines.iter().any(|named| named.shard == timeline.shard) {
+            timelines.contains(&timeline)
+        } else {
+            writers.is_empty() || writers.contains(&timeline.writer.as_str())
+        }
     });
     catalog.chosen = timelines.into_iter().cloned().collect();
     for Timeline { shard, writer, .. } in &all {

@@ -20,14 +20,13 @@ pub(super) fn open(bucket: &Bucket) -> Result<GoogleCloudStorage> {
         builder = builder.with_base_url(&endpoint);
     }
     let identity = builder.clone().with_client_options(bucket.identity_options()?);
-    let identity = match bucket.options.workload_identity {
-        true => with_workload_identity(bucket, identity)?,
-        false => {
-            let (variable, key) = read_key(bucket)?;
-            // The parser's error may quote the key.
-            let invalid = |_| no_credentials(&format!("{variable} is not the JSON key of a service account"));
-            identity.with_service_account_key(key).build().map_err(invalid)?
-        }
+    let identity = if bucket.options.workload_identity {
+        with_workload_identity(bucket, identity)?
+    } else {
+        let (variable, key) = read_key(bucket)?;
+        // The parser's error may quote the key.
+        let invalid = |_| no_credentials(&format!("{variable} is not the JSON key of a service account"));
+        identity.with_service_account_key(key).build().map_err(invalid)?
     };
     let builder = builder.with_credentials(identity.credentials().clone());
     let builder = builder.with_http_connector(bucket.transport()?);

@@ -128,9 +128,10 @@ impl PartDecoder {
     pub(super) fn new(part: PartRef, content: Bytes, identities: &Identities) -> Result<Self> {
         let name = part.name.as_str();
         part.verify_checksum(&content)?;
-        let compressed = match names::is_encrypted(name) {
-            true => decrypt(name, &content, identities)?,
-            false => content,
+        let compressed = if names::is_encrypted(name) {
+            decrypt(name, &content, identities)?
+        } else {
+            content
         };
         let decompressor = zstd::Decoder::with_buffer(Cursor::new(compressed)).map_err(|error| unreadable(name, &error))?;
         let input = Box::new(BufReader::with_capacity(64 << 10, decompressor));

@@ -77,9 +77,12 @@ impl Parts {
     async fn write(&mut self, bytes: &[u8]) -> Result<()> {
         for mut slice in bytes.chunks(SLICE_BYTES) {
             let mut encoder = self.take_encoder()?;
-            let line_end = |slice: &[u8]| match self.at_line_start {
-                true => Some(0),
-                false => memchr::memchr(b'\n', slice).map(|line_break| line_break + 1),
+            let line_end = |slice: &[u8]| {
+                if self.at_line_start {
+                    Some(0)
+                } else {
+                    memchr::memchr(b'\n', slice).map(|line_break| line_break + 1)
+                }
             };
             if encoder.len() >= PART_BYTES
                 && let Some(end) = line_end(slice)

@@ -277,9 +277,10 @@ impl Planner<'_> {
                 self.progress.restored(target, summary);
                 continue;
             }
-            let availability = match self.options.tenants.is_empty() {
-                true => backup.availability(&mapping.source, time_ms),
-                false => backup.named_chain(&mapping.source, time_ms).map(Availability::Recoverable),
+            let availability = if self.options.tenants.is_empty() {
+                backup.availability(&mapping.source, time_ms)
+            } else {
+                backup.named_chain(&mapping.source, time_ms).map(Availability::Recoverable)
             };
             let availability = availability.and_then(|availability| match &availability {
                 Availability::Recoverable(chain) => self.check_chain(chain).map(|()| availability),

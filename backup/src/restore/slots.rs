@@ -26,9 +26,10 @@ impl Slots {
     /// Waits until a tenant of this size may be loaded. Dropping the result frees its slot.
     pub(super) async fn acquire(&self, shard: u32, bytes: u64) -> impl Sized + use<> {
         let any = (Limit::Shard(shard), TENANTS_PER_SHARD);
-        let limits = match bytes <= SMALL_TENANT_BYTES {
-            true => vec![any, (Limit::Small, SMALL_TENANTS)],
-            false => vec![(Limit::LargeInShard(shard), 1), any, (Limit::Large, LARGE_TENANTS)],
+        let limits = if bytes <= SMALL_TENANT_BYTES {
+            vec![any, (Limit::Small, SMALL_TENANTS)]
+        } else {
+            vec![(Limit::LargeInShard(shard), 1), any, (Limit::Large, LARGE_TENANTS)]
         };
         let mut permits = Vec::new();
         for (limit, size) in limits {

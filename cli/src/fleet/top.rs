@@ -57,9 +57,10 @@ pub async fn run(args: &Args, context: &Context) -> Result<()> {
     }
     let interrupted = interrupt::listen()?;
     let endless = async {
-        match args.watch {
-            true => stream(&mut frames, output).await,
-            false => draw_live(&mut frames, first, output).await,
+        if args.watch {
+            stream(&mut frames, output).await
+        } else {
+            draw_live(&mut frames, first, output).await
         }
     };
     tokio::select! {
@@ -72,13 +73,15 @@ pub async fn run(args: &Args, context: &Context) -> Result<()> {
 }
 
 fn print_once(frame: &Frame, output: Output) -> Result<()> {
-    match output.is_json() {
-        true => output.json(frame)?,
-        false => layout::page(frame, FittedPage::new(output)).print(output)?,
+    if output.is_json() {
+        output.json(frame)?
+    } else {
+        layout::page(frame, FittedPage::new(output)).print(output)?
     }
-    match frame.members.iter().all(|member| member.error.is_some()) {
-        true => Err(Error::unavailable("no member responded; see `kubectl kv status`")),
-        false => Ok(()),
+    if frame.members.iter().all(|member| member.error.is_some()) {
+        Err(Error::unavailable("no member responded; see `kubectl kv status`"))
+    } else {
+        Ok(())
     }
 }
 

@@ -187,9 +187,12 @@ impl<'a> Writer<'a> {
         let Some(index) = index.filter(|index| *index < batch.records.len()) else {
             return Err(error);
         };
-        let outcome = |other| match other == index {
-            true => Outcome::Rejected(problem.code, problem.detail.clone()),
-            false => Outcome::NotApplied,
+        let outcome = |other| {
+            if other == index {
+                Outcome::Rejected(problem.code, problem.detail.clone())
+            } else {
+                Outcome::NotApplied
+            }
         };
         Ok((0..batch.records.len()).map(outcome).collect())
     }

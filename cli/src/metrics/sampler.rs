@@ -177,9 +177,12 @@ impl PodMetrics {
 }
 
 async fn fetch(request: RequestBuilder, timeout: Duration) -> Result<String> {
-    let failed = |error: reqwest::Error| match error.is_timeout() {
-        true => Error::unavailable(format!("no response within {timeout:?}")),
-        false => Error::unavailable(root_cause(&error)),
+    let failed = |error: reqwest::Error| {
+        if error.is_timeout() {
+            Error::unavailable(format!("no response within {timeout:?}"))
+        } else {
+            Error::unavailable(root_cause(&error))
+        }
     };
     let mut response = request.header(ACCEPT, "text/plain").timeout(timeout).send().await.map_err(failed)?;
     let status = response.status();

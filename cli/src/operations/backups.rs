@@ -66,9 +66,10 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
         return Err(Error::usage("-t selects one cluster, and -A all; remove one of them"));
     }
     let tenant = cluster::selected_tenant(context).await?;
-    let cluster = match args.cluster.is_some() || tenant.is_some() {
-        true => Some(cluster::select(kubernetes, args.cluster.as_deref(), tenant.as_ref()).await?),
-        false => None,
+    let cluster = if args.cluster.is_some() || tenant.is_some() {
+        Some(cluster::select(kubernetes, args.cluster.as_deref(), tenant.as_ref()).await?)
+    } else {
+        None
     };
     let namespace = cluster
         .as_ref()
@@ -98,9 +99,10 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
         output.note(format_args!("warning: {}", escape(&warning)));
     }
     let mut blocks = Vec::new();
-    match summaries.is_empty() {
-        true => output.note(format_args!("there is no KvBackup {place}")),
-        false => blocks.push(describe(&summaries, &args)),
+    if summaries.is_empty() {
+        output.note(format_args!("there is no KvBackup {place}"))
+    } else {
+        blocks.push(describe(&summaries, &args))
     }
     let max_tenants = if args.all_namespaces { 0 } else { usize::MAX };
     blocks.extend(standbys.iter().flatten().map(|one| standby::describe(one, max_tenants)));
@@ -118,9 +120,10 @@ fn describe(summaries: &[BackupSummary], args: &Args) -> String {
     let rows: Vec<_> = summaries.iter().map(row).collect();
     let mut text = table(HEADER.get(hidden..).unwrap_or_default(), &rows);
     for summary in summaries {
-        let name = match args.all_namespaces {
-            true => format!("{}/{}", summary.namespace, summary.name),
-            false => summary.name.clone(),
+        let name = if args.all_namespaces {
+            format!("{}/{}", summary.namespace, summary.name)
+        } else {
+            summary.name.clone()
         };
         for problem in summary.problems() {
             let _ = write!(text, "\n{name}: {}", escape(&problem));

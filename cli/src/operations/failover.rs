@@ -20,9 +20,10 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
         primary,
         term,
     } = &handover;
-    let text = match primary == previous_primary {
-        true => format!("{primary} is already the primary of shard {shard}; nothing was changed"),
-        false => format!("{primary} is the primary of shard {shard} in term {term}; it was {previous_primary}"),
+    let text = if primary == previous_primary {
+        format!("{primary} is already the primary of shard {shard}; nothing was changed")
+    } else {
+        format!("{primary} is the primary of shard {shard} in term {term}; it was {previous_primary}")
     };
     context.output.result(&handover, text)
 }

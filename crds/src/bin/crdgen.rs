@@ -69,8 +69,9 @@ fn write(root: &Path) -> Result<(), Error> {
 fn check(root: &Path) -> Result<(), Error> {
     let mut files = definition::files(reference::page)?;
     files.retain(|(path, content)| !fs::read_to_string(root.join(path)).is_ok_and(|found| found == *content));
-    match files.is_empty() {
-        true => Ok(()),
-        false => Err(Error::Stale(files.into_iter().map(|(path, _)| path).collect())),
+    if files.is_empty() {
+        Ok(())
+    } else {
+        Err(Error::Stale(files.into_iter().map(|(path, _)| path).collect()))
     }
 }

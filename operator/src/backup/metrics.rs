@@ -72,9 +72,12 @@ const GAUGES: [Gauge; 8] = [
     (
         "kvfleet_backup_drill_interval_seconds",
         "The value of spec.drill.every, or 0 if no drills run because there is no identity.",
-        |backup, _| match has_reason(backup, Reason::NO_IDENTITY) {
-            true => Some(0.0),
-            false => seconds(&backup.spec.drill.every),
+        |backup, _| {
+            if has_reason(backup, Reason::NO_IDENTITY) {
+                Some(0.0)
+            } else {
+                seconds(&backup.spec.drill.every)
+            }
         },
     ),
     (

@@ -69,9 +69,10 @@ impl Progress {
                     self.complete = Some(process.clone());
                 }
                 // A new tenant has `maxLag` for its first point. A restart resets the agent's count of that time, and must not extend it.
-                self.point = match self.complete == Some(process) {
-                    true => Some(reported),
-                    false => self.point.map(|point| point.min(reported)),
+                self.point = if self.complete == Some(process) {
+                    Some(reported)
+                } else {
+                    self.point.map(|point| point.min(reported))
                 };
             }
             let damage = status.problem.clone().filter(|problem| problem.reason == FailureReason::Damaged);

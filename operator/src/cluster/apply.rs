@@ -82,10 +82,7 @@ async fn apply_built(
             outcome.settings_error = settings::compare(&validated, observed, &state.settings).await.err();
         }
     } else {
-        let origin = match has_members(observed) {
-            true => Origin::Running,
-            false => Origin::New,
-        };
+        let origin = if has_members(observed) { Origin::Running } else { Origin::New };
         let secrets = Box::pin(ensure_secrets(context, &validated, observed, state, origin)).await;
         outcome = Box::pin(steps::run(context, &validated, observed, state, objects, secrets)).await;
         report_upgrade(context, &validated, observed, state).await;

@@ -234,9 +234,10 @@ fn stuck(input: &PlanInput, problem: &str) -> Step {
     if !undetermined.is_empty() {
         return Step::Wait(format!("{problem}: waiting for a response from {}", undetermined.join(", ")));
     }
-    let remedy = match input.in_group().is_empty() && input.unreported_claims().is_empty() {
-        true => ": delete the KvCluster and its volume claims and apply it again; no member holds data".to_owned(),
-        false => format!(": {}", input.remedy()),
+    let remedy = if input.in_group().is_empty() && input.unreported_claims().is_empty() {
+        ": delete the KvCluster and its volume claims and apply it again; no member holds data".to_owned()
+    } else {
+        format!(": {}", input.remedy())
     };
     Step::FormationLost(format!("{problem}{remedy}"))
 }

@@ -90,9 +90,10 @@ pub async fn plan_shards(client: &Client, config: &Config, namespace: &str, mani
             .map_or(requested, |status| kept_count(&edited, status, running));
         edited.spec.shards = desired.cast_signed();
         let edited = Arc::new(edited);
-        let tenants = match running > desired || !edited.spec.tenancy.placement.is_empty() {
-            true => Box::pin(load::load_tenants(client, &edited)).await?,
-            false => Vec::new(),
+        let tenants = if running > desired || !edited.spec.tenancy.placement.is_empty() {
+            Box::pin(load::load_tenants(client, &edited)).await?
+        } else {
+            Vec::new()
         };
         let moves = plan_moves(&edited.spec, &tenants);
         for shard in 0..desired.max(running).min(MAX_SHARDS) {

@@ -100,10 +100,11 @@ pub fn plan<'a>(observed: &'a Observed, validated: Result<Validated<'a>, Blocker
         match reason_of(failure) {
             _ if observed.restore.spec.standby.is_some() => {
                 let is_edited = status.observed_generation != observed.restore.metadata.generation;
-                let remaining = match observed.restore.is_pending() {
+                let remaining = if observed.restore.is_pending() {
+                    remaining_delay(observed, failed, retry_delay(STANDBY_RETRY_DELAY, failed.interrupted))
+                } else {
                     // Only a forced promotion can be refused.
-                    false => INPUT_POLL_INTERVAL,
-                    true => remaining_delay(observed, failed, retry_delay(STANDBY_RETRY_DELAY, failed.interrupted)),
+                    INPUT_POLL_INTERVAL
                 };
                 if !(is_edited || remaining.is_zero() || has_changed(Some(&failed.inputs_hash))) {
                     return Step::Hold(Some(remaining));
@@ -128,9 +129,10 @@ pub fn plan<'a>(observed: &'a Observed, validated: Result<Validated<'a>, Blocker
     }
     if is_repeated_promotion(observed) {
         // A cluster that has lost its status may not have found out yet that it still waits.
-        return match observed.cluster.as_deref().is_some_and(is_formed) {
-            true => Step::AlreadyPromoted,
-            false => Step::Wait(Blocker::waiting("the KvCluster is not formed yet: see its conditions")),
+        return if observed.cluster.as_deref().is_some_and(is_formed) {
+            Step::AlreadyPromoted
+        } else {
+            Step::Wait(Blocker::waiting("the KvCluster is not formed yet: see its conditions"))
         };
     }
     // A valid standby comes before every other restore, and Tenants wait for it regardless of its conditions.

@@ -87,9 +87,10 @@ pub async fn report(context: &Context, observed: &Observed, outcome: Outcome) ->
     let is = |reason: Reason| after.is_some_and(|after| after.reason == reason.as_str());
     if let Some(after) = after.filter(|after| !is(Reason::WAITING) && before.is_none_or(|before| before.reason != after.reason)) {
         let is_running = [Reason::LOADING, Reason::FOLLOWING, Reason::PROMOTING].into_iter().any(is);
-        let type_ = match is_running || (is(Reason::COMPLETED) && new.warnings.is_empty()) {
-            true => EventType::Normal,
-            false => EventType::Warning,
+        let type_ = if is_running || (is(Reason::COMPLETED) && new.warnings.is_empty()) {
+            EventType::Normal
+        } else {
+            EventType::Warning
         };
         context.event(restore, type_, &after.reason, "Restore", after.message.clone()).await;
     }

@@ -107,9 +107,10 @@ where
         };
         let method = request.method().clone();
         let metrics = self.metrics.clone();
-        let response = match has_parameter(&request, "watch=true") {
-            true => self.inner.call(request).boxed(),
-            false => buffer_body(self.inner.call(request).boxed()),
+        let response = if has_parameter(&request, "watch=true") {
+            self.inner.call(request).boxed()
+        } else {
+            buffer_body(self.inner.call(request).boxed())
         };
         let deadline = tokio::time::sleep(timeout);
         Box::pin(async move {

@@ -168,9 +168,10 @@ impl LeaderElector {
         // Take the time before the request: the API server may store the renewal long before its response arrives.
         let sent_at = ClockReading::now();
         // The write includes the resource version, so one of two concurrent replicas gets a conflict.
-        let written = match exists {
-            true => self.api.replace(&self.name, &PostParams::default(), &lease).await,
-            false => self.api.create(&PostParams::default(), &lease).await,
+        let written = if exists {
+            self.api.replace(&self.name, &PostParams::default(), &lease).await
+        } else {
+            self.api.create(&PostParams::default(), &lease).await
         };
         match written {
             Ok(_) => {

@@ -225,9 +225,10 @@ fn credentials_ready(tenant: &Tenant, report: &StatusReport) -> Observation {
         CredentialsState::Written => (
             ConditionStatus::True,
             Reason::CREDENTIALS_WRITTEN,
-            match tenant.spec.credentials.has_token() {
-                true => "the Secret holds the tenant's name, endpoint and token".to_owned(),
-                false => "the Secret holds the tenant's name and endpoint".to_owned(),
+            if tenant.spec.credentials.has_token() {
+                "the Secret holds the tenant's name, endpoint and token".to_owned()
+            } else {
+                "the Secret holds the tenant's name and endpoint".to_owned()
             },
         ),
         CredentialsState::Overdue => (

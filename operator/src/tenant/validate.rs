@@ -125,9 +125,10 @@ fn name_conflict(
 
 /// Describes the owner of a name without revealing Tenants of other namespaces.
 fn describe(owner: &str, reader: &Tenant) -> String {
-    match owner.split('/').next() == reader.metadata.namespace.as_deref() {
-        true => format!("the Tenant {owner}"),
-        false => "a Tenant of another namespace".to_owned(),
+    if owner.split('/').next() == reader.metadata.namespace.as_deref() {
+        format!("the Tenant {owner}")
+    } else {
+        "a Tenant of another namespace".to_owned()
     }
 }
 

@@ -49,9 +49,10 @@ async fn assert_reverted(fleet: &Fleet, number: u64, pods: PodImpact, edits: Vec
             if pods == PodImpact::MayRestart {
                 run.allow_deletion(POD);
             }
-            match change.is_null() {
-                true => run.delete(kind, &name).await?,
-                false => run.edit(kind, &name, &change).await?,
+            if change.is_null() {
+                run.delete(kind, &name).await?
+            } else {
+                run.edit(kind, &name, &change).await?
             }
             let is_repaired = |state: &SimState| state.all(SECRET).all(|secret| !secret["data"].to_string().contains(GARBAGE));
             run.wait_for("no Secret is corrupt", &is_repaired).await?;
@@ -221,9 +222,10 @@ async fn reverted_edit_emits_an_event() -> Result<()> {
         ),
         (STS, "prod-s0", json!({ "spec": { "replicas": 4 } }), edited(".spec.replicas")),
     ] {
-        match change.is_null() {
-            true => run.delete(kind, name).await?,
-            false => run.edit(kind, name, &change).await?,
+        if change.is_null() {
+            run.delete(kind, name).await?
+        } else {
+            run.edit(kind, name, &change).await?
         }
         run.wait_for_event("EditReverted", &format!("{} {name} {fragment}", kind.name))
             .await?;

@@ -23,9 +23,10 @@ impl Comparison<'_> {
     /// Like [`Comparison::render`], with the ratio of the medians.
     pub fn render_medians(&self, rounds: &[(f64, f64)]) -> String {
         let (values, baselines): (Vec<_>, Vec<_>) = rounds.iter().copied().unzip();
-        match values.iter().chain(&baselines).all(|value| value.is_normal()) {
-            true => self.render(&[(median(values), median(baselines))]),
-            false => self.render(rounds),
+        if values.iter().chain(&baselines).all(|value| value.is_normal()) {
+            self.render(&[(median(values), median(baselines))])
+        } else {
+            self.render(rounds)
         }
     }
 

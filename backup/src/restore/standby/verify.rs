@@ -86,9 +86,10 @@ fn due(state: &State, interval: Duration) -> Vec<Stage> {
         let is_due = age(stage) >= interval || tenant.failed_verification.is_some();
         (!state.is_superseded(stage.point(), &newest.point) && age(stage) >= interval / 2).then_some((stage, is_due))
     });
-    match state.mode != Mode::Force && !state.is_promoting && candidates.clone().any(|(_, is_due)| is_due) {
-        true => candidates.map(|(stage, _)| stage.clone()).collect(),
-        false => Vec::new(),
+    if state.mode != Mode::Force && !state.is_promoting && candidates.clone().any(|(_, is_due)| is_due) {
+        candidates.map(|(stage, _)| stage.clone()).collect()
+    } else {
+        Vec::new()
     }
 }
 

@@ -130,9 +130,12 @@ pub fn read_pem(field: &str, data: &str, file: &str) -> Result<Option<String>> {
     } else if !file.is_empty() {
         // The value may be a key that was written in place of its path.
         let is_content = file.contains("-----") || file.contains("LS0tLS1");
-        std::fs::read(file).map_err(|error| match is_content {
-            true => Error::usage(format!("{field} must be a path; put base64 content into {field}-data")),
-            false => Error::usage(format!("cannot read {field} {file}: {error}")),
+        std::fs::read(file).map_err(|error| {
+            if is_content {
+                Error::usage(format!("{field} must be a path; put base64 content into {field}-data"))
+            } else {
+                Error::usage(format!("cannot read {field} {file}: {error}"))
+            }
         })?
     } else {
         return Ok(None);

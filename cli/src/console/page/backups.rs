@@ -60,13 +60,16 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
         view::matches(filter, &[&name, backup.cluster.as_deref().unwrap_or_default(), state(backup).1])
     };
     let list = view::loaded(&data.backups(kubernetes), |objects| {
-        let empty = || match objects.items.is_empty() {
-            true => view::empty(Icon::Backup, "No backups yet", "Create a KvBackup, and it appears here."),
-            false => view::empty(
-                Icon::Search,
-                "No backup matches",
-                "The filter searches names, namespaces, clusters and states.",
-            ),
+        let empty = || {
+            if objects.items.is_empty() {
+                view::empty(Icon::Backup, "No backups yet", "Create a KvBackup, and it appears here.")
+            } else {
+                view::empty(
+                    Icon::Search,
+                    "No backup matches",
+                    "The filter searches names, namespaces, clusters and states.",
+                )
+            }
         };
         html! { (table(objects, is_match).unwrap_or_else(empty)) (health::scope_note(objects)) }
     });

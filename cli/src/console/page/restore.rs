@@ -200,8 +200,9 @@ impl Restore<'_> {
 
 /// Quotes a word for a POSIX shell. Control characters are escaped, because a terminal would act on them during a paste.
 fn quote(word: &str) -> String {
-    match word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.:/@".contains(&byte)) {
-        true => word.to_owned(),
-        false => format!("'{}'", escape(word).replace('\'', r"'\''")),
+    if word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.:/@".contains(&byte)) {
+        word.to_owned()
+    } else {
+        format!("'{}'", escape(word).replace('\'', r"'\''"))
     }
 }

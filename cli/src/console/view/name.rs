@@ -37,9 +37,12 @@ pub fn marked(text: &str) -> Markup {
 
 /// Returns the text of [`marked`], which a user can type.
 pub fn escaped(text: &str) -> String {
-    let spell = |(character, is_marked): (char, bool)| match is_marked {
-        true => character.escape_default().to_string(),
-        false => character.to_string(),
+    let spell = |(character, is_marked): (char, bool)| {
+        if is_marked {
+            character.escape_default().to_string()
+        } else {
+            character.to_string()
+        }
     };
     characters(text).map(spell).collect()
 }

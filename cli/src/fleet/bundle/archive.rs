@@ -39,9 +39,10 @@ impl Entry {
         let path = path.into();
         let encode = |mut document| {
             redact::document(&mut document);
-            match path.ends_with(".json") {
-                true => Ok(format!("{document:#}\n")),
-                false => serde_yaml::to_string(&document).map_err(Error::other),
+            if path.ends_with(".json") {
+                Ok(format!("{document:#}\n"))
+            } else {
+                serde_yaml::to_string(&document).map_err(Error::other)
             }
         };
         let content = document.and_then(encode);

@@ -93,9 +93,12 @@ async fn log(collector: &Collector<'_>, pod: &Pod, params: LogParams, path: Stri
     };
     let text = collector.within_deadline(kubernetes.call(&call, read)).await;
     // The API server has responded to other requests, and relays this one.
-    let text = text.map_err(|error| match error.message.contains("no response from the API server") {
-        true => Error::unavailable("the pod's node did not send it within --request-timeout"),
-        false => error,
+    let text = text.map_err(|error| {
+        if error.message.contains("no response from the API server") {
+            Error::unavailable("the pod's node did not send it within --request-timeout")
+        } else {
+            error
+        }
     });
     Entry::text(path, text)
 }
@@ -117,10 +120,11 @@ impl Tail {
 
     fn into_text(mut self) -> String {
         let text = String::from_utf8_lossy(self.bytes.make_contiguous());
-        match self.is_cut {
+        if self.is_cut {
             // The rest of a line could start inside a credential, which would no longer be recognised.
-            true => format!("[earlier lines are omitted]\n{}", text.split_once('\n').unwrap_or_default().1),
-            false => text.into_owned(),
+            format!("[earlier lines are omitted]\n{}", text.split_once('\n').unwrap_or_default().1)
+        } else {
+            text.into_owned()
         }
     }
 }

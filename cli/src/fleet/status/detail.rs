@@ -133,9 +133,10 @@ fn quota_percent(tenant: &TenantSummary) -> Option<u64> {
 }
 
 fn state(readiness: &Readiness) -> (Tone, String) {
-    match readiness.ready {
-        true => (Tone::Plain, readiness.reason.clone()),
-        false => (Tone::Warning, format!("{}: {}", readiness.reason, readiness.message)),
+    if readiness.ready {
+        (Tone::Plain, readiness.reason.clone())
+    } else {
+        (Tone::Warning, format!("{}: {}", readiness.reason, readiness.message))
     }
 }
 

@@ -47,9 +47,10 @@ impl BackupSummary {
         let behind_since = status.behind_since.map(|time| time.0);
         let has_point = status.earliest_point.is_some() || status.last_full.is_some();
         let age = |time| output::age(Timestamp::now().duration_since(time).try_into().unwrap_or_default());
-        let lag = match conditions::is_true(&status.conditions, ConditionType::CURRENT, generation) {
-            true => Some(format!("<{}", backup.spec.max_lag.as_str())),
-            false => behind_since.filter(|_| has_point).map(age),
+        let lag = if conditions::is_true(&status.conditions, ConditionType::CURRENT, generation) {
+            Some(format!("<{}", backup.spec.max_lag.as_str()))
+        } else {
+            behind_since.filter(|_| has_point).map(age)
         };
         // Ready has only the first reason, so the first copy of a new tenant would hide a failed drill.
         let expected = [Reason::SUSPENDED.as_str(), Reason::FIRST_FULL.as_str()];

@@ -93,9 +93,10 @@ impl StandbySummary {
 
     /// Returns `current, lag 5s`, or `not current` with the reason.
     pub fn state(&self) -> String {
-        match self.current {
-            true => format!("current, lag {}", self.lag()),
-            false => format!("not current ({}), lag {}", self.verdict.reason, self.lag()),
+        if self.current {
+            format!("current, lag {}", self.lag())
+        } else {
+            format!("not current ({}), lag {}", self.verdict.reason, self.lag())
         }
     }
 

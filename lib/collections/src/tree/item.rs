@@ -63,9 +63,10 @@ impl Item {
 
     /// Returns this member with the stored text of its name.
     pub fn named_like(&self, stored: &Item) -> Item {
-        match self.name_json() == stored.name_json() {
-            true => self.clone(),
-            false => Item::from_json(stored.name_json(), Some(self.value_json())),
+        if self.name_json() == stored.name_json() {
+            self.clone()
+        } else {
+            Item::from_json(stored.name_json(), Some(self.value_json()))
         }
     }
 

@@ -234,11 +234,14 @@ pub(super) fn ltrim(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply,
     if (start == 0 && stop >= 0) || (start < 0 && stop == -1) {
         remove_in_steps(db, key, List, if start == 0 { kept.end..length } else { 0..kept.start })?;
     } else if kept.len() < length {
-        update(db, key, List, |list| match list.rebuild_with([kept.clone(), 0..0])? {
-            true => Ok(()),
-            false => [kept.end..length, 0..kept.start]
-                .into_iter()
-                .try_for_each(|ranks| list.elements.remove_range(ranks)),
+        update(db, key, List, |list| {
+            if list.rebuild_with([kept.clone(), 0..0])? {
+                Ok(())
+            } else {
+                [kept.end..length, 0..kept.start]
+                    .into_iter()
+                    .try_for_each(|ranks| list.elements.remove_range(ranks))
+            }
         })?;
     }
     // Redis sends the event for every existing list, also if it keeps all elements.

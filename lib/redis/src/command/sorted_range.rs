@@ -133,9 +133,10 @@ fn selection(db: &mut dyn Keyspace, arguments: &[Bytes], preset: Option<(By, End
 pub(super) fn range(db: &mut dyn Keyspace, arguments: &[Bytes], preset: Option<(By, End)>) -> Result<Reply, Error> {
     let selected = selection(db, arguments, preset, Access::Read)?;
     let members = from_end(selected.order, selected.tree.range(selected.ranks));
-    match selected.has_scores {
-        true => named_values(members, score).map(Reply::Pairs),
-        false => names(members).map(Reply::Array),
+    if selected.has_scores {
+        named_values(members, score).map(Reply::Pairs)
+    } else {
+        names(members).map(Reply::Array)
     }
 }
 

@@ -85,9 +85,10 @@ pub(super) async fn check(State(state): State<Arc<EpochFence>>, request: Request
         return failure.pointer(EPOCH_HEADER).into_response();
     };
     state.raise(epoch).await;
-    let mut response = match request.method().is_safe() {
-        true => next.run(request).await,
-        false => guard_write(&state, epoch, request, next).await,
+    let mut response = if request.method().is_safe() {
+        next.run(request).await
+    } else {
+        guard_write(&state, epoch, request, next).await
     };
     response
         .headers_mut()

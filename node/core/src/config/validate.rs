@@ -130,9 +130,10 @@ pub(super) fn validate(merged: Merged, single_node: bool) -> Result<Config, Conf
             credentials_dir,
         ];
         reject_cluster_settings(cluster_only, [bootstrap, self_replace])?;
-        let data = match in_memory {
-            true => data_in_memory(data_dir)?,
-            false => single_node_data(data_dir, dev, &name)?,
+        let data = if in_memory {
+            data_in_memory(data_dir)?
+        } else {
+            single_node_data(data_dir, dev, &name)?
         };
         let tls = tls_mode.map(|raw| raw.parse(parse_tls_mode)).transpose()?;
         (Mode::SingleNode { data, tls }, None)

@@ -15,8 +15,9 @@ pub(crate) fn is_v0_1(headers: &HeaderMap) -> bool {
 
 /// Responds with `body`, converted by `v0_1` if the request comes from that client.
 pub(crate) fn json<T: Serialize + ?Sized>(headers: &HeaderMap, body: &T, v0_1: impl FnOnce(&T) -> Value) -> Response {
-    match is_v0_1(headers) {
-        true => Json(v0_1(body)).into_response(),
-        false => Json(body).into_response(),
+    if is_v0_1(headers) {
+        Json(v0_1(body)).into_response()
+    } else {
+        Json(body).into_response()
     }
 }

@@ -51,9 +51,10 @@ impl RejectionBackoff {
         let is_permanent = !is_release && !error.is_retryable();
         let previous = self.0.take().filter(|rejection| rejection.matches(action, leader));
         let retries = previous.map_or(0, |rejection| rejection.retries.saturating_add(1));
-        let (initial, max) = match is_release || is_permanent {
-            true => (LONG_BACKOFF, MAX_LONG_BACKOFF),
-            false => (SHORT_BACKOFF, MAX_SHORT_BACKOFF),
+        let (initial, max) = if is_release || is_permanent {
+            (LONG_BACKOFF, MAX_LONG_BACKOFF)
+        } else {
+            (SHORT_BACKOFF, MAX_SHORT_BACKOFF)
         };
         let rejection = self.0.insert(Rejection {
             action: action.clone(),
@@ -78,12 +79,13 @@ impl Rejection {
     }
 
     fn error(&self) -> Error {
-        match self.is_permanent {
-            true => Error::Halted {
+        if self.is_permanent {
+            Error::Halted {
                 reason: Reason::CHANGE_REFUSED,
                 message: self.message.clone(),
-            },
-            false => Error::Pending(self.message.clone()),
+            }
+        } else {
+            Error::Pending(self.message.clone())
         }
     }
 }

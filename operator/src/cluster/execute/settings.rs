@@ -54,9 +54,10 @@ pub async fn compare(validated: &Validated, observed: &Observed, applied: &Appli
         return Err(Error::Pending("the settings cannot be compared without a primary".to_owned()));
     };
     let stored = admin.settings(address).await.map_err(Error::member("read the settings"))?;
-    match is_same(&stored.settings, desired) {
-        true => Ok(()),
-        false => Err(Error::Pending("the members have the settings of an earlier spec".to_owned())),
+    if is_same(&stored.settings, desired) {
+        Ok(())
+    } else {
+        Err(Error::Pending("the members have the settings of an earlier spec".to_owned()))
     }
 }
 

@@ -76,9 +76,10 @@ pub(super) async fn read_observed(context: &Context, observed: &Observed) -> Res
             .as_ref()
             .is_some_and(|seen| live.uid == seen.uid && live.replicas <= seen.replicas)
     };
-    match live.as_ref().map(StatefulSetInfo::of).is_none_or(is_observed) {
-        true => Ok(live),
-        false => Err(Error::Stale),
+    if live.as_ref().map(StatefulSetInfo::of).is_none_or(is_observed) {
+        Ok(live)
+    } else {
+        Err(Error::Stale)
     }
 }
 

@@ -33,9 +33,10 @@ impl ClientDemand {
         let restores = caches.restores_of(&cluster);
         ClientDemand {
             backup: caches.backups_of(&cluster).map(|backups| !backups.is_empty()),
-            transfer: match observed.status.moves.iter().any(MoveStatus::is_active) {
-                true => Some(true),
-                false => restores.map(|restores| restores.iter().any(|restore| !restore.is_completed())),
+            transfer: if observed.status.moves.iter().any(MoveStatus::is_active) {
+                Some(true)
+            } else {
+                restores.map(|restores| restores.iter().any(|restore| !restore.is_completed()))
             },
         }
     }

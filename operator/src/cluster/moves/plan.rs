@@ -203,9 +203,10 @@ impl MoveInput<'_> {
             });
             let unconfirmed = self.reports.of(entry.to).err().filter(|_| commit != Some(Commit::Confirmed));
             let blocker = pause.or(unconfirmed).or(stale);
-            return match blocker.is_none() && commit == Some(Commit::Confirmed) && is_due {
-                true => self.finish(entry, source.read_at_ms.saturating_sub(left.at_ms)),
-                false => Move::new(entry, MovePhase::Finishing, blocker),
+            return if blocker.is_none() && commit == Some(Commit::Confirmed) && is_due {
+                self.finish(entry, source.read_at_ms.saturating_sub(left.at_ms))
+            } else {
+                Move::new(entry, MovePhase::Finishing, blocker)
             };
         }
         // No shard serves the tenant, so no hold applies.
@@ -250,9 +251,10 @@ impl MoveInput<'_> {
                 .shards
                 .get(from as usize)
                 .is_some_and(|source| entry.id.starts_with(&source.id_prefix));
-            let is_redundant = match holders.contains(&from) {
-                true => phase == MovePhase::Cancelling,
-                false => has_same_log && phase != MovePhase::Switching && !(self.is_claimed)(&entry.tenant),
+            let is_redundant = if holders.contains(&from) {
+                phase == MovePhase::Cancelling
+            } else {
+                has_same_log && phase != MovePhase::Switching && !(self.is_claimed)(&entry.tenant)
             };
             if !is_redundant {
                 return Move::source_lost(entry);

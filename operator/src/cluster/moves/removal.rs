@@ -172,9 +172,10 @@ async fn confirm_spec(context: &Context, cluster: &KvCluster) -> Result<(), Erro
         .get_metadata(&name)
         .await;
     let live = live.map_err(Error::kubernetes(format!("read KvCluster {namespace}/{name}")))?;
-    match live.uid() == cluster.uid() && live.metadata.generation == cluster.metadata.generation {
-        true => Ok(()),
-        false => Err(Error::Stale),
+    if live.uid() == cluster.uid() && live.metadata.generation == cluster.metadata.generation {
+        Ok(())
+    } else {
+        Err(Error::Stale)
     }
 }
 

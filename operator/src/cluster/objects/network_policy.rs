@@ -36,9 +36,10 @@ pub(super) fn build(validated: &Validated) -> Option<NetworkPolicy> {
     let members = vec![pods(matching(names.selector()))];
     let operator = operator(&validated.operator_namespace);
     let kvbackup = names.admin_client_selectors().map(|selector| pods(matching(selector)));
-    let scrapers = match policy.metrics_from.is_empty() {
-        true => vec![pods(LabelSelector::default())],
-        false => policy.metrics_from.clone(),
+    let scrapers = if policy.metrics_from.is_empty() {
+        vec![pods(LabelSelector::default())]
+    } else {
+        policy.metrics_from.clone()
     };
     let ingress = |from, numbers: &[u16]| NetworkPolicyIngressRule {
         from,

@@ -97,10 +97,7 @@ pub fn cluster_id(observed: &Observed) -> Result<String, Error> {
     let known_id = observed.status.cluster_id.as_deref();
     let is_formed = observed.formation() == Formation::Formed;
     // In a formed group, a foreign PVC beyond the current size blocks only the scale-up: see `scale_up_blocker`.
-    let size = match is_formed {
-        true => observed.size,
-        false => replicas(&observed.cluster),
-    };
+    let size = if is_formed { observed.size } else { replicas(&observed.cluster) };
     let id = infer_cluster_id(&names, known_id, &observed.claims, size)?
         .or_else(|| observed.cluster.uid())
         .ok_or_else(|| Error::Pending("the KvCluster has no uid yet".to_owned()))?;

@@ -41,9 +41,10 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, state: &mut Reco
     let replicas = replicas(cluster);
     // An in-memory cluster mounts no PVCs, so any with matching names belong to another cluster.
     let in_memory = cluster.spec.storage.is_in_memory();
-    let mut claims = match in_memory {
-        true => Vec::new(),
-        false => claims::filter_by_name(&names, context.caches.claims(&key)),
+    let mut claims = if in_memory {
+        Vec::new()
+    } else {
+        claims::filter_by_name(&names, context.caches.claims(&key))
     };
     let set_key = (namespace.clone(), names.stateful_set(names.shard()));
     let stateful_set = context.caches.stateful_set(&set_key);

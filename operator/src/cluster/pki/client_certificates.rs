@@ -87,9 +87,10 @@ impl SecretManager<'_> {
             };
             was_outdated = true;
             let write = async {
-                let pair = match reissue {
-                    true => authority.issue(&leaf.identity, &[], Some(LEAF_VALIDITY))?,
-                    false => leaf.pair.clone(),
+                let pair = if reissue {
+                    authority.issue(&leaf.identity, &[], Some(LEAF_VALIDITY))?
+                } else {
+                    leaf.pair.clone()
                 };
                 let Pair { certificate, key } = pair.clone();
                 let data = bytes([("ca.crt", bundle.clone()), ("tls.crt", certificate), ("tls.key", key)]);

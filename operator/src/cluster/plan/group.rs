@@ -51,9 +51,10 @@ impl GroupView {
             pod: member.name.clone(),
             ordinal: ordinal(&names, &member.name),
             voter: member.voter,
-            caught_up: match report.predates_feature_levels() {
-                true => is_reachable(member) && member.lag.is_some_and(|lag| lag <= MAX_LAG_IN_0_1),
-                false => member.caught_up,
+            caught_up: if report.predates_feature_levels() {
+                is_reachable(member) && member.lag.is_some_and(|lag| lag <= MAX_LAG_IN_0_1)
+            } else {
+                member.caught_up
             },
             reachable: is_reachable(member),
         };

@@ -254,12 +254,13 @@ impl PlanInput {
             );
         }
         let unreported = self.unreported_claims();
-        let pods = match unreported.is_empty() {
-            true => String::new(),
-            false => format!(
+        let pods = if unreported.is_empty() {
+            String::new()
+        } else {
+            format!(
                 "; the volume claims {} exist, but their pods do not respond: check why",
                 unreported.join(", ")
-            ),
+            )
         };
         format!(
             "restore the lost volumes{pods}. Keep every volume claim: a restored volume completes the data. If they are permanently \

@@ -52,9 +52,10 @@ pub(super) fn recreatable(observed: &Observed, spec_hash: &str) -> Vec<String> {
 }
 
 fn stuck_pods<'a>(observed: &'a Observed, spec_hash: &'a str) -> impl Iterator<Item = &'a Member> {
-    let formation = match claims::awaits_adoption(observed) {
-        true => Formation::Formed,
-        false => observed.formation(),
+    let formation = if claims::awaits_adoption(observed) {
+        Formation::Formed
+    } else {
+        observed.formation()
     };
     observed.members.iter().filter(move |member| {
         let Some(pod) = &member.pod_info else { return false };

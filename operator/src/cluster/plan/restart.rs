@@ -44,9 +44,10 @@ impl fmt::Display for Restart {
             Action::TransferLeadership(pod) => write!(formatter, "transferring leadership from {pod}")?,
             Action::Recreate(pods) => write!(formatter, "recreating {}, which did not come up", pods.join(", "))?,
         }
-        match self.remaining.is_empty() {
-            true => Ok(()),
-            false => write!(formatter, "; still to be restarted: {}", self.remaining.join(", ")),
+        if self.remaining.is_empty() {
+            Ok(())
+        } else {
+            write!(formatter, "; still to be restarted: {}", self.remaining.join(", "))
         }
     }
 }
@@ -141,9 +142,10 @@ fn take_down(input: &PlanInput, slot: &MemberSlot) -> Action {
             "{pod} runs an earlier spec and has the only copy of the data, in memory, which a restart would lose: raise spec.replicas"
         ));
     }
-    match input.leader.as_ref() == Some(&pod) && !is_alone {
-        true => Action::TransferLeadership(pod),
-        false => Action::Evict(pod),
+    if input.leader.as_ref() == Some(&pod) && !is_alone {
+        Action::TransferLeadership(pod)
+    } else {
+        Action::Evict(pod)
     }
 }
 

@@ -70,9 +70,10 @@ impl Simulator {
             } else if self.unprovisioned.contains(ordinal) && !pod.deleting && !self.claims.contains_key(ordinal) {
                 infra.claim_missing.push(name);
             } else if self.stranded.contains(ordinal) && !pod.deleting {
-                match self.claims.contains_key(ordinal) {
-                    true => drop(infra.stranded.insert(name, "node".to_owned())),
-                    false => infra.claim_missing.push(name),
+                if self.claims.contains_key(ordinal) {
+                    drop(infra.stranded.insert(name, "node".to_owned()))
+                } else {
+                    infra.claim_missing.push(name)
                 }
             }
         }
@@ -148,9 +149,10 @@ impl Simulator {
                 }),
             level: member.filter(|_| has_levels).map(|_| level),
             level_held_by: Vec::new(),
-            supported_levels: match has_levels {
-                true => LevelRange { lowest: 1, highest: level },
-                false => LevelRange { lowest: 0, highest: 0 },
+            supported_levels: if has_levels {
+                LevelRange { lowest: 1, highest: level }
+            } else {
+                LevelRange { lowest: 0, highest: 0 }
             },
             storage_used: 0,
             disk: None,

@@ -132,9 +132,10 @@ impl Simulator {
             None => drop(self.wipe(ordinal)),
         }
         self.serial += 1;
-        let (node, state) = match self.stranded.contains(&ordinal) {
-            true => (None, PodState::Blocked("no node has its volume".to_owned())),
-            false => (Some("node".to_owned()), PodState::Starting),
+        let (node, state) = if self.stranded.contains(&ordinal) {
+            (None, PodState::Blocked("no node has its volume".to_owned()))
+        } else {
+            (Some("node".to_owned()), PodState::Starting)
         };
         let pod = PodInfo {
             uid: Some(self.serial.to_string()),

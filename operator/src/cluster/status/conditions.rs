@@ -240,9 +240,10 @@ impl ConditionInputs {
         let yes = |reason, message: String| Observation::new(ConditionType::PROGRESSING, true, reason, message);
         let no = |reason, message: String| Observation::new(ConditionType::PROGRESSING, false, reason, message);
         if let Some(waiting) = &self.paused {
-            let waiting = match waiting.is_empty() {
-                true => String::new(),
-                false => format!("; deferred until the pause ends: {}", waiting.join(", ")),
+            let waiting = if waiting.is_empty() {
+                String::new()
+            } else {
+                format!("; deferred until the pause ends: {}", waiting.join(", "))
             };
             let message = format!("maintenance.paused is true: only status, the primary label and certificates are updated{waiting}");
             return no(Reason::PAUSED, message);
@@ -283,12 +284,13 @@ impl ConditionInputs {
         }
         if !self.is_group_known && !self.was_converged {
             // Only the leader can report whether the members have applied this generation.
-            return match self.any_responded || self.unreachable.is_empty() {
-                true => yes(
+            return if self.any_responded || self.unreachable.is_empty() {
+                yes(
                     Reason::APPLYING,
                     "waiting for a primary to determine the remaining changes".to_owned(),
-                ),
-                false => self.unknown(ConditionType::PROGRESSING),
+                )
+            } else {
+                self.unknown(ConditionType::PROGRESSING)
             };
         }
         no(Reason::CONVERGED, "the cluster matches the spec".to_owned())
@@ -337,9 +339,10 @@ impl ConditionInputs {
             return yes(Reason::POD_BLOCKED, blocked);
         }
         if self.formation == Formation::Formed && !self.unreachable.is_empty() {
-            return match self.any_responded {
-                true => yes(Reason::MEMBERS_UNREACHABLE, self.unreachable_message()),
-                false => self.unknown(ConditionType::DEGRADED),
+            return if self.any_responded {
+                yes(Reason::MEMBERS_UNREACHABLE, self.unreachable_message())
+            } else {
+                self.unknown(ConditionType::DEGRADED)
             };
         }
         if let Some((reason, message)) = &self.volume_problem {
@@ -392,9 +395,10 @@ impl ConditionInputs {
     }
 
     fn with_missing(&self, message: &str) -> String {
-        match self.missing.is_empty() {
-            true => message.to_owned(),
-            false => format!("{message}. Missing or not ready: {}", self.missing.join(", ")),
+        if self.missing.is_empty() {
+            message.to_owned()
+        } else {
+            format!("{message}. Missing or not ready: {}", self.missing.join(", "))
         }
     }
 

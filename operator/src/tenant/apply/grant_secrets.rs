@@ -67,9 +67,10 @@ pub async fn apply(
     let writes = desired.into_iter().map(|(grant, secret)| async move {
         let name = secret.name_any();
         let write = Box::pin(owned_secret::write(input, secret, "the grant's secretName"));
-        let result = match is_cached {
-            true => Ok(CredentialsState::Written),
-            false => shared.bindings.with(&names.namespace, write).await,
+        let result = if is_cached {
+            Ok(CredentialsState::Written)
+        } else {
+            shared.bindings.with(&names.namespace, write).await
         };
         (grant, name, result)
     });

@@ -162,9 +162,10 @@ async fn write_own(
     cached: &mut CachedSecret,
 ) -> Result<CredentialsState, Error> {
     let ReconcileInput { shared, tenant, names, .. } = input;
-    let desired = match delivers_own_token(tenant) {
-        true => builder.own(),
-        false => builder.own_without_token(),
+    let desired = if delivers_own_token(tenant) {
+        builder.own()
+    } else {
+        builder.own_without_token()
     };
     let desired_hash = CachedSecret::Hash(crate::hash::short(json!(desired).to_string().as_bytes()));
     if *cached == desired_hash {

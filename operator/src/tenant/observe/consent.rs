@@ -76,9 +76,10 @@ impl ConsentChecker {
                 return Ok(Ok(()));
             }
         }
-        let hint = match reads_labels {
-            true => "",
-            false => " (from: All, because an operator with watchNamespaces refuses from: Selector)",
+        let hint = if reads_labels {
+            ""
+        } else {
+            " (from: All, because an operator with watchNamespaces refuses from: Selector)"
         };
         Ok(Err(TenantRejection {
             reason: Reason::NAMESPACE_NOT_ALLOWED,

@@ -127,9 +127,12 @@ fn storage_problem(spec: &Grant, resolved: &ResolvedGrants, stored: &TenantRepor
         let consequence = in_force.map_or("", |_| "; the grant's previous version stays in force");
         return Some((GrantState::Invalid, Reason::INVALID_SPEC, format!("{error}{consequence}")));
     }
-    (desired != in_force).then(|| match outcome.is_access_postponed {
-        true => (GrantState::Pending, Reason::FEATURE_LEVEL_TOO_LOW, level_too_low()),
-        false => (GrantState::Pending, Reason::APPLYING, "not yet stored in the cluster".to_owned()),
+    (desired != in_force).then(|| {
+        if outcome.is_access_postponed {
+            (GrantState::Pending, Reason::FEATURE_LEVEL_TOO_LOW, level_too_low())
+        } else {
+            (GrantState::Pending, Reason::APPLYING, "not yet stored in the cluster".to_owned())
+        }
     })
 }
 

@@ -116,19 +116,18 @@ impl FaultProxy {
                 return Ok(json_response(status.number("/code").try_into()?, status.to_string().into()));
             }
         }
-        let response = match is_write && !uri.contains("/leases") {
-            true => {
-                let namespace = uri.split('/').skip_while(|part| *part != "namespaces").nth(1);
-                let gate = self.crash_points.gates.of(namespace.unwrap_or_default());
-                let _admitted = gate.enter().await?;
-                gate.check_owner(&body)?;
-                let response = self.crash_points.intercept(sender, target.clone(), &body, forward).await??;
-                if response.status().is_success() {
-                    gate.record(&target, &body);
-                }
-                response
+        let response = if is_write && !uri.contains("/leases") {
+            let namespace = uri.split('/').skip_while(|part| *part != "namespaces").nth(1);
+            let gate = self.crash_points.gates.of(namespace.unwrap_or_default());
+            let _admitted = gate.enter().await?;
+            gate.check_owner(&body)?;
+            let response = self.crash_points.intercept(sender, target.clone(), &body, forward).await??;
+            if response.status().is_success() {
+                gate.record(&target, &body);
             }
-            false => forward.await?,
+            response
+        } else {
+            forward.await?
         };
         let code = response.status().as_u16();
         if is_watch && code == 200 {

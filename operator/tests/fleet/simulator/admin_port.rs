@@ -100,17 +100,16 @@ impl AdminPort {
             });
             result
         };
-        let result = match is_write {
-            true => {
-                let _admitted = self.gate.enter().await?;
-                let target = format!("{} {} at {}", head.method, head.uri, self.pod);
-                let result = self.crash_points.intercept(sender, target.clone(), &body, call).await?;
-                if matches!(result, Some(Ok(_))) {
-                    self.gate.record(&target, &body);
-                }
-                result
+        let result = if is_write {
+            let _admitted = self.gate.enter().await?;
+            let target = format!("{} {} at {}", head.method, head.uri, self.pod);
+            let result = self.crash_points.intercept(sender, target.clone(), &body, call).await?;
+            if matches!(result, Some(Ok(_))) {
+                self.gate.record(&target, &body);
             }
-            false => call.await,
+            result
+        } else {
+            call.await
         };
         let (status, content) = match result.context("the member has exited")? {
             Ok(content) => (200, content),

@@ -206,9 +206,10 @@ impl Kubelet {
             }
         };
         let ready = matches!(stage, PodStage::Ready(_));
-        let transition_time = match ready || matches!(self.reported, Some(PodStage::Ready(_))) {
-            true => Some(now()),
-            false => self.scheduled_at.clone(),
+        let transition_time = if ready || matches!(self.reported, Some(PodStage::Ready(_))) {
+            Some(now())
+        } else {
+            self.scheduled_at.clone()
         };
         let container = self.pod.at("/spec/containers/0");
         let init_status = |init: &Value| {

@@ -237,9 +237,10 @@ fn run_command(command: Command) -> Result<()> {
 
 fn run(args: &SingleArgs, operation: Operation) -> Result<()> {
     let launcher = &args.launcher;
-    let mut cluster = match args.full_cache {
-        true => launcher.start_kvfleet(args.members, TenantKind::FullCache, "")?.0,
-        false => launcher.start(args.system, args.members)?,
+    let mut cluster = if args.full_cache {
+        launcher.start_kvfleet(args.members, TenantKind::FullCache, "")?.0
+    } else {
+        launcher.start(args.system, args.members)?
     };
     if args.full_cache {
         workload::fill(&mut cluster, args.keys)?;

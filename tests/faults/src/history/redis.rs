@@ -161,9 +161,10 @@ impl Worker {
         while !self.shared.stop.load(Ordering::Relaxed) {
             self.shared.delay().await;
             let action = *actions.get(self.rng.index(actions.len())).context("a client has no actions")?;
-            let result = match self.connection.open().await? {
-                true => self.execute(action).await?,
-                false => OpResult::NotApplied,
+            let result = if self.connection.open().await? {
+                self.execute(action).await?
+            } else {
+                OpResult::NotApplied
             };
             match result {
                 OpResult::Found { .. } | OpResult::Written { .. } | OpResult::Deleted { existed: true } => {

@@ -113,9 +113,12 @@ pub(super) fn root() -> PathBuf {
     let (mount, marker) = if is_v1 { (V1_ROOT, ":memory:/") } else { (V2_ROOT, "0::/") };
     let cgroups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     let (_, own) = cgroups.lines().find_map(|line| line.split_once(marker)).unwrap_or_default();
-    let limits_children = |directory: &PathBuf| match is_v1 {
-        true => directory.is_dir(),
-        false => fs::read_to_string(directory.join("cgroup.subtree_control")).is_ok_and(|enabled| enabled.contains("memory")),
+    let limits_children = |directory: &PathBuf| {
+        if is_v1 {
+            directory.is_dir()
+        } else {
+            fs::read_to_string(directory.join("cgroup.subtree_control")).is_ok_and(|enabled| enabled.contains("memory"))
+        }
     };
     let mut directories = Path::new(own).ancestors().map(|cgroup| Path::new(mount).join(cgroup));
     directories.find(limits_children).unwrap_or_else(|| mount.into())

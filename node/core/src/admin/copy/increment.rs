@@ -117,17 +117,13 @@ impl<'p> Increment<'p> {
         }
         let tenants = self.covered();
         let through = self.view().revision();
-        let history = feeds.changed_keys(
-            &tenants,
-            self.from,
-            through,
-            from_is_view,
-            scan_bytes,
-            &mut |change| match self.keys.add(change.tenant, change.key, Event::change(change.position)) {
-                true => ControlFlow::Continue(()),
-                false => ControlFlow::Break(()),
-            },
-        )?;
+        let history = feeds.changed_keys(&tenants, self.from, through, from_is_view, scan_bytes, &mut |change| {
+            if self.keys.add(change.tenant, change.key, Event::change(change.position)) {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            }
+        })?;
         if let Some(unread) = history.unread {
             self.keys.end_before(Event::change(unread));
         }

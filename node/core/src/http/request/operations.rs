@@ -79,9 +79,12 @@ impl<'b> RawOperation<'b> {
             .r#if
             .map_or(Ok(Condition::None), |Object(guard)| guard.condition(&format!("{pointer}/if")))?;
         let ttl = parse_expiry(self.ttl, self.expires_at, pointer, now_ms)?;
-        let reject_if = |name: &str, is_present: bool| match is_present {
-            true => Err(invalid(&format!("{pointer}/{name}"), "this operation has no such field")),
-            false => Ok(()),
+        let reject_if = |name: &str, is_present: bool| {
+            if is_present {
+                Err(invalid(&format!("{pointer}/{name}"), "this operation has no such field"))
+            } else {
+                Ok(())
+            }
         };
         if op_type != OpType::Add {
             reject_if("add", self.add.is_some())?;
@@ -206,9 +209,12 @@ impl<'b> RawOperation<'b> {
                 }
                 (_, kind) => {
                     let value = body.slice_ref(raw.get().as_bytes());
-                    let infer_kind = || match raw.get().starts_with('[') && kind::check(Kind::List, &value).is_ok() {
-                        true => Kind::List,
-                        false => Kind::Json,
+                    let infer_kind = || {
+                        if raw.get().starts_with('[') && kind::check(Kind::List, &value).is_ok() {
+                            Kind::List
+                        } else {
+                            Kind::Json
+                        }
                     };
                     let kind = kind.unwrap_or_else(infer_kind);
                     (value, kind)

@@ -226,9 +226,10 @@ impl<'p> PatchStep<'p> {
             }
             PatchStep::Test(path, value) => {
                 let actual = root.resolve(path, budget)?.to_text(budget)?;
-                match is_equal(&actual, value.get(), 0, budget)? {
-                    true => Ok(()),
-                    false => Err(PatchError::TestFailed(path.clone())),
+                if is_equal(&actual, value.get(), 0, budget)? {
+                    Ok(())
+                } else {
+                    Err(PatchError::TestFailed(path.clone()))
                 }
             }
         }

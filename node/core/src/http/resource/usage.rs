@@ -29,9 +29,10 @@ pub(in crate::http) async fn usage(ctx: &mut RequestContext, tenant: String) -> 
         // That client fails on any batch limit in the response, and only the lower defaults are omitted.
         usage.limits = without_raised_batch_limits(&usage.limits);
     }
-    let mut response = match is_v0_1 {
-        true => body::json(&v0_1::usage_response(&usage)),
-        false => body::json(&usage),
+    let mut response = if is_v0_1 {
+        body::json(&v0_1::usage_response(&usage))
+    } else {
+        body::json(&usage)
     }?;
     let vary = HeaderValue::from_static("accept, accept-encoding, user-agent");
     response.headers_mut().insert(header::VARY, vary);

@@ -101,9 +101,12 @@ async fn failure_after_a_slice_has_an_unknown_outcome() {
         let before = applied(&client);
         let mut request = pin!(client.call("POST", path, &[], body));
         // The request proposes no slice while it is not polled.
-        poll_fn(|context| match applied(&client) > before {
-            true => Poll::Ready(()),
-            false => request.as_mut().poll(context).map(drop),
+        poll_fn(|context| {
+            if applied(&client) > before {
+                Poll::Ready(())
+            } else {
+                request.as_mut().poll(context).map(drop)
+            }
         })
         .await;
         let read_only = TenantLimits {

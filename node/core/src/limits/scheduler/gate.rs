@@ -210,9 +210,10 @@ impl State {
     /// Accounts for the time since the last dispatch, and returns the end of the reservations if they may stop heavy work now.
     fn reserved_until(&mut self, now: Instant) -> Option<Instant> {
         let (last, was_paused) = std::mem::replace(&mut self.last_dispatch, (now, false));
-        self.pause_credit = match was_paused {
-            true => self.pause_credit.saturating_sub(now - last),
-            false => (self.pause_credit + (now - last)).min(MAX_PAUSE_CREDIT),
+        self.pause_credit = if was_paused {
+            self.pause_credit.saturating_sub(now - last)
+        } else {
+            (self.pause_credit + (now - last)).min(MAX_PAUSE_CREDIT)
         };
         let (_, until) = self.reservations.last_key_value()?;
         // A pause can last this long, so it needs that much credit.

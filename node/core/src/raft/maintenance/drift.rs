@@ -47,9 +47,10 @@ pub(super) fn judge(own: &Evidence, reports: &[Evidence], voters: usize) -> Verd
     let is_majority = |drift| opposing().filter(|other| other.scrub.drift == drift).count() > voters / 2;
     // Rows that match the same digest prove that digest right, even without a majority.
     let proves_digest = |other: &Evidence| other.scrub.drift == 0 && has_same_digest(own, other) == Some(true);
-    match opposing().any(|other| is_majority(other.scrub.drift) || proves_digest(other)) {
-        true => Verdict::Damaged,
-        false => Verdict::Undecided,
+    if opposing().any(|other| is_majority(other.scrub.drift) || proves_digest(other)) {
+        Verdict::Damaged
+    } else {
+        Verdict::Undecided
     }
 }
 

@@ -26,9 +26,12 @@ pub(crate) fn member_statuses(core: &Core) -> Vec<MemberInfo> {
     }
     let leader = status.leader.map(|leader| leader.id);
     let last_ack = |id| group.as_ref()?.peers.get(&id)?.last_ack;
-    let skew = |id| match leader == Some(id) {
-        true => Some(status.clock_skew_ms),
-        false => core.transport.clock().skew_of(id),
+    let skew = |id| {
+        if leader == Some(id) {
+            Some(status.clock_skew_ms)
+        } else {
+            core.transport.clock().skew_of(id)
+        }
     };
     let status_of = |member: MemberAddress| MemberInfo {
         role: if leader == Some(member.id) {

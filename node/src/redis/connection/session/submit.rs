@@ -61,9 +61,10 @@ impl Session<'_> {
     /// Closes the connection instead of replying that the tenant has left or that another member leads. Most clients reconnect and send
     /// their commands again, so none of them may have changed anything.
     fn close_if_misplaced(&self, problem: &Problem) -> io::Result<()> {
-        let must_close = match app::is_moving(problem) {
-            true => self.has_moved() && !self.is_pipelining(),
-            false => problem.code == Code::NoLeader && !self.pipeline.has_written && self.app.leader().own_term() != Some(self.peer.term),
+        let must_close = if app::is_moving(problem) {
+            self.has_moved() && !self.is_pipelining()
+        } else {
+            problem.code == Code::NoLeader && !self.pipeline.has_written && self.app.leader().own_term() != Some(self.peer.term)
         };
         if must_close {
             return Err(io::ErrorKind::ConnectionAborted.into());

@@ -99,9 +99,12 @@ impl KeyCount {
         self.expiring += page.expiring.get(usize::from(self.database)).unwrap_or(&0);
         self.expiry_sum += page.expiry_sums.get(usize::from(self.database)).unwrap_or(&0);
         // The other databases lie within the range of database 0.
-        self.next = page.next.map(|last| match database_of(&last) == self.database {
-            true => last,
-            false => format!("{}{}", record_prefix(DATABASES - 1, b""), char::MAX).max(last),
+        self.next = page.next.map(|last| {
+            if database_of(&last) == self.database {
+                last
+            } else {
+                format!("{}{}", record_prefix(DATABASES - 1, b""), char::MAX).max(last)
+            }
         });
         Ok(())
     }

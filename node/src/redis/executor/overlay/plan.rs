@@ -165,9 +165,10 @@ impl Overlay {
             if collection.bytes() <= MAX_INLINE_BYTES as u64 {
                 continue;
             }
-            let revision = match slot.writer.is_none() || slot.is_unchanged {
-                true => slot.revision,
-                false => revisions.get_or_insert_with(list_revisions).get(key).copied(),
+            let revision = if slot.writer.is_none() || slot.is_unchanged {
+                slot.revision
+            } else {
+                revisions.get_or_insert_with(list_revisions).get(key).copied()
             };
             let Some(version) = revision.map(|revision| (self.tenant.id, revision)) else {
                 continue;

@@ -27,9 +27,10 @@ fn without_new_fields(settings: Settings) -> Settings {
 
 /// Stores the settings and returns those in effect. The generation must not decrease. Identical settings change nothing.
 pub(crate) fn put_settings(batch: &mut Batch, settings: Settings) -> Result<Response, Refusal> {
-    let settings = match batch.tables.level < Level::FULL_API {
-        true => without_new_fields(settings),
-        false => settings,
+    let settings = if batch.tables.level < Level::FULL_API {
+        without_new_fields(settings)
+    } else {
+        settings
     };
     let stored = &batch.tables.settings;
     if settings.generation < stored.settings.generation {

@@ -179,9 +179,10 @@ fn superseded(batch: &Batch, arriving: &Tenant) -> Result<Option<Arc<Tenant>>, M
     let is_earlier = arriving.origin.is_some_and(|origin| {
         stored.token_identity(origin.shard) == arriving.token_identity(origin.shard) && stored.moves() < origin.moves
     });
-    match is_earlier && stored.left_for().is_some() {
-        true => Ok(Some(Arc::clone(stored))),
-        false => Err(MoveRefusal::TenantBusy),
+    if is_earlier && stored.left_for().is_some() {
+        Ok(Some(Arc::clone(stored)))
+    } else {
+        Err(MoveRefusal::TenantBusy)
     }
 }
 

@@ -100,9 +100,10 @@ impl World {
             (format!("p{ordinal}"), LoadedAccess::Files(Box::new(report)))
         };
         self.input.pods = self.members.iter().enumerate().map(loaded).collect();
-        self.input.tenants = match self.tenant_secret == self.advertised() {
-            true => TenantSecrets::Current,
-            false => TenantSecrets::Outdated("apps/acme".to_owned()),
+        self.input.tenants = if self.tenant_secret == self.advertised() {
+            TenantSecrets::Current
+        } else {
+            TenantSecrets::Outdated("apps/acme".to_owned())
         };
     }
 

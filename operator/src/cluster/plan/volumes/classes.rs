@@ -100,15 +100,16 @@ fn replace(input: &PlanInput) -> Option<Action> {
     if others.len() < 2 || copies_without(input, group, pod) < others.len() {
         return wait("until at least two other voters exist, and all of them respond");
     }
-    Some(match is_leader(&volume) {
-        true => Action::StepDown {
+    Some(if is_leader(&volume) {
+        Action::StepDown {
             from: pod.clone(),
             to: others,
-        },
-        false => Action::DeleteOutdated {
+        }
+    } else {
+        Action::DeleteOutdated {
             claim: claim.clone(),
             class: class.to_owned(),
-        },
+        }
     })
 }
 

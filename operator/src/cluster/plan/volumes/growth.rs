@@ -100,10 +100,11 @@ fn auto_grow_size(volume: &Volume, policy: &AutoGrow) -> Option<u64> {
         .capacity
         .filter(|capacity| *capacity >= volume.requested || volume.resize_error.is_some())?;
     let disk = volume.disk?;
-    let (size, used) = match disk.size <= capacity {
-        true => (disk.size, disk.size.saturating_sub(disk.room)),
+    let (size, used) = if disk.size <= capacity {
+        (disk.size, disk.size.saturating_sub(disk.room))
+    } else {
         // The volume is a directory of a shared file system, where a larger PVC does not help against the files of others.
-        false => (capacity, volume.used),
+        (capacity, volume.used)
     };
     let percent_of = |percent: u32| size.saturating_mul(u64::from(percent)) / 100;
     let larger = size.saturating_add(percent_of(policy.by_percent)).checked_next_multiple_of(MIB)?;

@@ -98,9 +98,12 @@ impl<T: Clone + Default> Ranking<T> {
     }
 
     fn replace_least_busy(&mut self, now: Instant) {
-        let load_to_replace = |tenant: &Selected<T>| match now.saturating_duration_since(tenant.active_at) < REPLACE_IDLE {
-            true => tenant.load * REPLACE_FACTOR + REPLACE_MARGIN,
-            false => 0.0,
+        let load_to_replace = |tenant: &Selected<T>| {
+            if now.saturating_duration_since(tenant.active_at) < REPLACE_IDLE {
+                tenant.load * REPLACE_FACTOR + REPLACE_MARGIN
+            } else {
+                0.0
+            }
         };
         let selected = self.selected.iter();
         let mut thresholds: Vec<_> = selected.map(|(name, tenant)| (Arc::clone(name), load_to_replace(tenant))).collect();

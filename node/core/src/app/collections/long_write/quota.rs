@@ -5,7 +5,7 @@ use tokio::time::Instant;
 
 use super::limits::TIMEOUT;
 use crate::{
-    app::{failure, service::App, sweep::SweepResult},
+    app::{failure, reclaim::sweep::SweepResult, service::App},
     protocol::problem::Failure,
     raft::ForwardCost,
     state::{Capacity, Command, Response, Write},

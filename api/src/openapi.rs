@@ -24,6 +24,7 @@ pub fn document(version: &str) -> Value {
     for call in CALLS {
         let methods = paths.entry(call.path).or_default();
         methods.insert(call.method.to_lowercase(), operation(call));
+        // HEAD has the parameters and statuses of GET, without the response bodies.
         if call.method == "GET" {
             let mut head = operation(call);
             head["operationId"] = format!("head{}", capitalize(call.id)).into();
@@ -34,6 +35,7 @@ pub fn document(version: &str) -> Value {
             methods.insert("head".to_owned(), head);
         }
     }
+
     json!({
         "openapi": "3.1.0",
         "info": {
@@ -287,14 +289,17 @@ fn example(schema: &str) -> Value {
         "key": "orders/17", "kind": "string", "value": "paid", "revision": 42, "create_revision": 40,
         "created_at": "2026-11-21T12:00:00Z", "updated_at": "2026-11-21T12:00:01Z", "ttl_seconds": null, "expires_at": null, "meta": {},
     });
+
     match schema {
+        // Reads.
         "Item" => item,
         "Page" | "Listing" => json!({"items": [item], "revision": 42}),
         "Changes" => json!({
             "changes": [{"type": "put", "key": "orders/17", "revision": 42, "time": "2026-11-21T12:00:01Z", "item": item}], "revision": 42,
         }),
-        "Imported" => json!({"imported": 998, "skipped": 2, "revision": 1041, "end_seen": true}),
         "Keys" => json!({"keys": ["orders/17", "orders/18"]}),
+
+        // Writes of one record.
         "Operation" => json!({"key": "orders/18", "value": {"state": "new"}, "ttl": "1h"}),
         "Add" => json!({"add": 1, "max": 100}),
         "ListChange" => json!({"op": "push", "values": ["job 18"]}),
@@ -303,20 +308,25 @@ fn example(schema: &str) -> Value {
             "created_at": "2026-11-21T12:00:00Z", "updated_at": "2026-11-21T12:00:01Z", "ttl_seconds": null, "expires_at": null, "meta": {},
         }),
         "Done" => json!({"key": "visits", "status": 204, "revision": 43, "value": "8"}),
+
+        // Writes of many records.
         "Batch" => json!({"ops": [{"op": "put", "key": "a", "value": "1"}, {"op": "delete", "key": "b", "if": {"revision": 41}}]}),
         "BatchAnswer" => json!({
             "revision": 44, "updated": ["a", "b"],
             "results": [{"key": "a", "status": 201, "revision": 43}, {"key": "b", "status": 204, "revision": 44}],
         }),
-        "Document" => json!({"openapi": "3.1.0"}),
-        "RangeDeleted" => json!({"deleted": 12, "revision": 57}),
-        "RangeLeft" => json!({"left": 4000}),
         "Transaction" => json!({
             "if": [{"key": "lock", "exists": false}],
             "then": [{"op": "put", "key": "lock", "value": "me", "ttl": "30s"}],
             "else": [],
         }),
         "TransactionAnswer" => json!({"succeeded": true, "revision": 45, "results": [{"key": "lock", "status": 201, "revision": 45}]}),
+        "RangeDeleted" => json!({"deleted": 12, "revision": 57}),
+        "RangeLeft" => json!({"left": 4000}),
+        "Imported" => json!({"imported": 998, "skipped": 2, "revision": 1041, "end_seen": true}),
+
+        // The API, the tenant and its accounts.
+        "Document" => json!({"openapi": "3.1.0"}),
         "Usage" => json!({
             "storage": {"used": 1_048_576, "provisioned": 1_073_741_824}, "keys": {"used": 12, "provisioned": 1_000_000},
             "history": {"used": 2_097_152}, "tombstones": {"used": 0}, "limits": crate::tenant::TenantLimits::default(),

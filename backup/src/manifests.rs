@@ -66,6 +66,7 @@ pub async fn write(
     if time_ms.is_none() && names.is_empty() {
         backup.check_lost_tenants()?;
     }
+
     let mut plan = MergePlan::default();
     let mut chains = Vec::new();
     let mut errors = Vec::new();
@@ -83,6 +84,7 @@ pub async fn write(
             }
         }
     }
+
     let merger = Merger::read(&backup.source, plan, temp).await?;
     for (name, chain) in chains {
         match merger.settings(chain).await {
@@ -94,6 +96,8 @@ pub async fn write(
             Err(error) => errors.push(error),
         }
     }
+
+    // The first error is returned, so only the others are logged.
     errors.dedup();
     errors
         .iter()
@@ -139,9 +143,11 @@ fn tenant(name: &str, settings: &TenantSettings, cluster: &ClusterRef) -> Value 
     let owner = settings.config.owner.split_once('/');
     let limits = &settings.config.limits;
     let (namespace, object_name) = owner.map_or((None, name), |(namespace, name)| (Some(namespace), name));
+
     let mut secrets = BTreeSet::new();
     let grants = settings.access.grants.iter();
     let grants: Vec<Value> = grants.filter_map(|declared| grant(declared, object_name, &mut secrets)).collect();
+
     let mut object = json!({
         "apiVersion": "kvfleet.dev/v1alpha1",
         "kind": "Tenant",
@@ -172,6 +178,7 @@ fn tenant(name: &str, settings: &TenantSettings, cluster: &ClusterRef) -> Value 
             "grants": grants,
         },
     });
+
     remove_empty(&mut object);
     object
 }

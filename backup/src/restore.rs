@@ -65,12 +65,14 @@ pub async fn run(
         () = stop.clone() => Err(progress::interrupted("nothing was changed")),
     };
     let Some((consent, backup)) = prepared? else { return Ok(()) };
+
     if !options.dry_run {
         let source = &backup.cluster;
         let target = members.cluster();
         let transfer = &options.transfer;
         tracing::info!(source, target, "starting the restore; --transfer {transfer} resumes it");
     }
+
     let restore = async {
         let Some(Plan { merger, tenants }) = plan::build(&backup, members, options, consent, progress).await? else {
             return Ok(());
@@ -95,6 +97,7 @@ pub async fn run(
         result = Box::pin(restore) => result,
         () = stop => Err(clean_up(members, options, progress).await),
     };
+
     if options.dry_run {
         result
     } else {

@@ -397,6 +397,7 @@ fn memory_rule(part: &str) -> Rules {
 /// Returns the rules on the root of the object, which can read its name.
 pub(crate) fn object_rules() -> Rules {
     [
+        // Fields of the spec that depend on each other.
         memory_rule("requests"),
         memory_rule("limits"),
         rules::at_field(
@@ -444,6 +445,7 @@ pub(crate) fn object_rules() -> Rules {
             ),
         ),
         storage::no_shrink_rule(),
+        // The name, from which the names of pods and Services derive.
         rules::rule(
             "self.metadata.name.matches('^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$')",
             "metadata.name must be at most 40 characters: lower-case letters, digits and `-`, beginning with a letter and ending \

@@ -11,6 +11,7 @@ pub(super) fn schemas() -> Value {
     let number = || json!({"type": "integer", "format": "int64", "minimum": 0});
     let name = || json!({"type": "string", "pattern": "^[a-z0-9][a-z0-9._@-]{0,62}$"});
     let password = || json!({"type": "string", "format": "password", "minLength": bounds::PASSWORD_MIN, "maxLength": bounds::PASSWORD_MAX});
+
     let object = |required: &[&str], properties: Value| json!({"type": "object", "required": required, "properties": properties});
     let strict = |required: &[&str], properties: Value| json!({"type": "object", "required": required, "properties": properties, "additionalProperties": false});
     let list = |schema: &str| json!({"type": "array", "items": {"$ref": format!("#/components/schemas/{schema}")}});
@@ -26,6 +27,7 @@ pub(super) fn schemas() -> Value {
         properties["rules"]["description"] = "The rules of a credential that is not an admin. A request gives 1 to 16.".into();
         properties
     };
+
     let token = object(
         &["id", "name", "created_at", "created_by", "expires_at"],
         with_permissions(json!({
@@ -35,22 +37,26 @@ pub(super) fn schemas() -> Value {
     let mut created_token = token.clone();
     created_token["required"] = json!(["id", "name", "created_at", "created_by", "expires_at", "token"]);
     created_token["properties"]["token"] = described("The secret, to send as the bearer token.");
+
     json!({
         "Rule": object(&["scopes"], json!({
             "scopes": {"type": "array", "minItems": 1, "maxItems": 2, "items": {"type": "string", "enum": ["read", "write"]}},
             "prefix": described("The rule applies to keys with this prefix, of up to 256 bytes. Empty or absent means all keys."),
         })),
+
         "Whoami": object(&["cluster", "tenant", "scope"], with_permissions(json!({
             "cluster": text(), "tenant": text(), "expires_at": text(),
             "scope": {"type": "array", "items": text(), "description": "The scopes that apply to all keys."},
             "subject": described("tenant, grant:NAME, token:ID or user:NAME. Several matching grants are separated by commas."),
         }))),
+
         "NewToken": strict(&["name"], with_permissions(json!({
             "name": name(), "ttl": {"type": ["string", "integer"], "description": "Seconds, or a duration from 1s to 8760h. Defaults to 720h."},
         }))),
         "Token": token,
         "CreatedToken": created_token,
         "TokenPage": page("Token"),
+
         "NewUser": strict(&["username", "password"], with_permissions(json!({"username": name(), "password": password()}))),
         "UserUpdate": strict(&[], with_permissions(json!({
             "password": password(),
@@ -58,6 +64,7 @@ pub(super) fn schemas() -> Value {
         }))),
         "User": object(&["id", "username", "created_at"], with_permissions(json!({"id": text(), "username": text(), "created_at": time()}))),
         "UserPage": page("User"),
+
         "Login": strict(&["tenant", "username", "password"], json!({
             "tenant": text(), "username": text(), "password": {"type": "string", "format": "password"},
         })),
@@ -66,6 +73,7 @@ pub(super) fn schemas() -> Value {
             "expires_in": {"type": "integer", "minimum": 0, "description": "Seconds until the access token expires."},
             "refresh_token": described("The bearer token for the next refresh."),
         })),
+
         "AuditEntry": object(&["revision", "time", "actor", "action", "target"], json!({
             "revision": number(), "time": time(), "actor": described("The subject of the credential, or operator."),
             "action": text(), "target": text(), "trace_id": text(),

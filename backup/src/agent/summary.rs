@@ -149,6 +149,8 @@ fn summarize(index: &TimelineIndex) -> Summary {
     let existing = index.histories().filter(|history| history.tenant().end.is_none());
     let first_copy = |(key, tenant): (&TenantKey, &TenantIndex)| Some((key.id, tenant.fulls.keys().next()?.from.time_ms));
     let tenants: BTreeMap<_, _> = existing.map(|history| (history.key().clone(), history.coverages())).collect();
+
+    // If a chain ends where the shard's increments continue, the next increment has omitted its tenant.
     let mut omissions: BTreeSet<_> = tenants.values().flatten().map(|coverage| coverage.reach).collect();
     omissions.retain(|reach| {
         index
@@ -156,6 +158,7 @@ fn summarize(index: &TimelineIndex) -> Summary {
             .iter()
             .any(|increment| (increment.id.from..increment.id.to).contains(reach))
     });
+
     let newest_copies = tenants.iter().filter_map(|(key, coverages)| Some((key, *coverages.last()?)));
     let newest_copies: Vec<_> = newest_copies.collect();
     let conflict_ms: _ = index.conflicts().last().map(|period| *period.end());
@@ -169,6 +172,7 @@ fn summarize(index: &TimelineIndex) -> Summary {
         ))
     };
     let markers = index.damaged.iter().map(|object| Object::Damaged(Box::new(object.clone())));
+
     Summary {
         first_copies: index.tenants.iter().filter_map(first_copy).collect(),
         moved_ids: index

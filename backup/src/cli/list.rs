@@ -230,6 +230,7 @@ fn table(cluster: &ClusterListing) -> String {
             let copy = range.second_copy_on.map(|shard| format!("(second copy, on shard {shard}) "));
             writer.unwrap_or_default() + &copy.unwrap_or_default() + if range.before_loss { "(then the shard lost data) " } else { "" }
         };
+
         rows.push([
             format!("{}{}", tenant.name, if tenant.deleted { " (deleted)" } else { "" }),
             time(newest.map(|range| range.from)),
@@ -241,6 +242,7 @@ fn table(cluster: &ClusterListing) -> String {
         ]);
         rows.extend(ranges.map(|range| ["", &time(Some(range.from)), &time(Some(range.to)), "", "", "", &notes(range)].map(str::to_owned)));
     }
+
     let width = |column: usize| {
         rows.iter()
             .filter_map(|row| row.get(column))
@@ -255,6 +257,7 @@ fn table(cluster: &ClusterListing) -> String {
         text.push('\n');
         text.push_str(line.trim_end());
     }
+
     let histories = cluster.histories.iter().map(
         |History {
              shard, timeline, from, to, ..

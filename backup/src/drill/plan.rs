@@ -68,6 +68,7 @@ pub(super) async fn build(backup: &Backup, names: &[String], max_age: Option<Dur
     let mut wanted = BTreeMap::new();
     let mut listed = Vec::new();
     let mut skipped = None;
+
     let mut tenants: BTreeSet<&str> = names.iter().map(|name| name.trim()).collect();
     if names.is_empty() {
         let inventory = backup.inventory(None).await?;
@@ -75,6 +76,7 @@ pub(super) async fn build(backup: &Backup, names: &[String], max_age: Option<Dur
         tenants = inventory.names;
         listed = inventory.listed;
     }
+
     for name in tenants {
         match availability(backup, name) {
             Ok(Availability::Recoverable(chain)) => {
@@ -92,6 +94,8 @@ pub(super) async fn build(backup: &Backup, names: &[String], max_age: Option<Dur
             Ok(Availability::TooNew(error)) | Err(error) => planner.fail(Some(name), error),
         }
     }
+
+    // The newest point of a shard can also list tenants that have no complete full copy.
     for tenant @ ListedTenant { index, id, name } in &listed {
         if name.is_none() {
             tracing::info!(
@@ -109,12 +113,14 @@ pub(super) async fn build(backup: &Backup, names: &[String], max_age: Option<Dur
             wanted.insert((&index.timeline, *id), Wanted::Listed(*name));
         }
     }
+
     for index in &backup.catalog.timelines {
         let in_timeline = wanted.iter().filter(|((timeline, _), _)| **timeline == index.timeline);
         planner
             .search(index, in_timeline.map(|((_, id), wanted)| (*id, *wanted)).collect())
             .await?;
     }
+
     progress.set_total(planner.plan.tenants.len() + planner.failed);
     match skipped {
         Some(error) if planner.plan.tenants.is_empty() && planner.failed == 0 => {

@@ -130,6 +130,8 @@ impl Splitter<'_> {
                 self.fail(id, &error);
             }
         }
+
+        // An entry belongs to the preceding section, which holds the changes of one tenant.
         let mut section_chains = Vec::new();
         loop {
             self.cancellation.check()?;

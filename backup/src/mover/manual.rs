@@ -203,6 +203,7 @@ impl Mover<'_> {
         let mut homes = Vec::new();
         let mut had_move = false;
         for _ in 0..READS {
+            // Left and staged moves are advanced first. A departing move is continued below if it has the requested target.
             let mut begun = None;
             for (listed, moving) in moves_of(self.members, shards, tenant).await? {
                 had_move = true;
@@ -211,6 +212,7 @@ impl Mover<'_> {
                     Listed::Left | Listed::Staged => _ = self.advance(&moving).await?,
                 }
             }
+
             homes = homes_of(shards, tenant).await?;
             let moving = match (begun, homes.as_slice()) {
                 (Some(moving), _) if moving.target.number() == to => moving,
@@ -226,6 +228,7 @@ impl Mover<'_> {
                 },
                 (None, _) => continue,
             };
+
             return match self.advance(&moving).await? {
                 Outcome::Committed => Ok(Ended::OnShard(to)),
                 Outcome::Cancelled => Err(Error::internal(
@@ -233,6 +236,8 @@ impl Mover<'_> {
                 )),
             };
         }
+
+        // No read has led to a move. The last one shows why.
         match homes.as_slice() {
             [] if had_move => Ok(Ended::Deleted),
             [] => Err(Error::new(

@@ -349,6 +349,7 @@ impl fmt::Display for Object {
                     }
                 }
             }
+
             Object::Full(tenant, id, file) => {
                 write!(out, "tenants/{tenant}/full/{}_{:08x}/", position(id.from), id.nonce)?;
                 match *file {
@@ -358,11 +359,14 @@ impl fmt::Display for Object {
                     FullFile::Retired(time_ms) => write!(out, "retired_{time_ms:013}"),
                 }
             }
+
             Object::Exists(tenant, moment) => write!(out, "tenants/{tenant}/exists_{moment}"),
             Object::Origin(tenant, Origin { shard, id, moves }) => write!(out, "tenants/{tenant}/origin_{shard}_{id}_{moves}"),
+
             Object::Note(note) => write!(out, "notes/{note}"),
             Object::Damaged(object) => write!(out, "{DAMAGE_DIRECTORY}/{object}"),
             Object::Gap(time_ms) => write!(out, "{DAMAGE_DIRECTORY}/gap_{time_ms:013}"),
+
             Object::End(tenant, EndCause::Deleted, moment) => write!(out, "tenants/{tenant}/deleted_{moment}"),
             Object::End(tenant, EndCause::Replaced, moment) => write!(out, "tenants/{tenant}/replaced_{moment}"),
             Object::End(tenant, EndCause::Moved, moment) => write!(out, "tenants/{tenant}/moved_{moment}"),

@@ -140,6 +140,7 @@ pub(super) async fn build(
         skipped: Vec::new(),
         is_refused: false,
     };
+
     let mappings = planner.mappings().await?;
     let mut merge_plan = MergePlan::default();
     let selected = planner.select(mappings, &mut merge_plan);
@@ -149,11 +150,14 @@ pub(super) async fn build(
     if !selected.is_empty() && options.overwrite.is_some() && !options.overwrites(planner.cluster_id) {
         return Err(Error::invalid(planner.acknowledgement()));
     }
+
+    // The owner of a tenant is in its settings, so it can be checked only after the backup has been read.
     let merger = Merger::read(&backup.source, merge_plan, &options.temp).await?;
     let intact = planner.check_owners(selected, &merger).await;
     if planner.is_refused {
         return Ok(None);
     }
+
     for (tenant, error) in std::mem::take(&mut planner.skipped) {
         if tenant.is_none() {
             tracing::error!(reason = ?error.reason, "{error}");
@@ -163,6 +167,7 @@ pub(super) async fn build(
     if options.overwrite.is_some() && !options.dry_run {
         planner.consent.record_targets(&planner.cluster).await?;
     }
+
     let tenants = planner.place(intact, &merger);
     Ok(Some(Plan { merger, tenants }))
 }

@@ -86,12 +86,14 @@ pub async fn run(command: Command, tenant: &TenantConnection, output: Output) ->
             let user = tenant.client().await?.register_user(&user).await.map_err(Error::of_write)?;
             output.result(&user, format_args!("added {}", summary(&user)))
         }
+
         Command::Ls => {
             let users: Vec<UserInfo> = listing::read(tenant, "users", listing::ALL).await?;
             listing::print(output, &users, ["NAME", "PERMISSIONS", "CREATED"], |user| {
                 [user.username.clone(), describe(&user.permissions), whole_seconds(&user.created_at)]
             })
         }
+
         Command::Update {
             user,
             permissions,
@@ -108,6 +110,7 @@ pub async fn run(command: Command, tenant: &TenantConnection, output: Output) ->
                     describe(&permissions)
                 ))?;
             }
+
             let client = tenant.client().await?;
             let update = UserUpdate::default().with_permissions(permissions);
             let new = client.update_user(&user, &update, ack.level).await.map_err(Error::of_write)?;
@@ -116,7 +119,9 @@ pub async fn run(command: Command, tenant: &TenantConnection, output: Output) ->
                 format_args!("updated {}; the permissions were: {}", summary(&new), describe(&old.permissions)),
             )
         }
+
         Command::Passwd { user, password, ack } => change_password(user.as_deref(), password, ack.level, tenant, output).await,
+
         Command::Rm { user, confirmation, ack } => {
             let user = find(tenant, &user).await?;
             confirmation.ask(&format!(

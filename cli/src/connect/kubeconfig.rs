@@ -44,6 +44,8 @@ impl Selection {
             .map(|name| find("context", name, contexts()))
             .transpose()?
             .unwrap_or_default();
+
+        // An unknown cluster or user is an error here only if a flag names it.
         let cluster_name = given(&flags.api_cluster).unwrap_or(&context.cluster);
         let clusters = config.clusters.iter().map(|named| (named.name.as_str(), &named.cluster));
         let found = find("cluster", cluster_name, clusters);
@@ -56,6 +58,8 @@ impl Selection {
             (Err(error), Some(_)) => return Err(error),
             (user, _) => user.unwrap_or_default(),
         };
+
+        // Without a server, a process in a pod uses the pod's ServiceAccount.
         let pod_server = pod_server();
         if cluster.server.is_empty() && given(&flags.api_server).is_none() {
             if let Some(server) = &pod_server {
@@ -72,8 +76,10 @@ impl Selection {
                 })?;
             }
         }
+
         override_cluster(&mut cluster, flags);
         override_user(&mut user, flags)?;
+
         let namespace = non_empty(&context.namespace).map(str::to_owned);
         let selectors = [
             ("kubeconfig", file.and_then(Path::to_str)),

@@ -209,10 +209,13 @@ impl Route {
         if !url.path().bytes().all(is_allowed) {
             return None;
         }
+
         let query: HashMap<_, _> = url.query_pairs().collect();
         let text = |name: &str| query.get(name).map(ToString::to_string);
         let filled = |name: &str| text(name).filter(|text| !text.is_empty());
         let filter = text("q").unwrap_or_default();
+
+        // Only the paths of a tenant continue after this match.
         let segments: Vec<_> = url.path_segments()?.filter(|segment| !segment.is_empty()).collect();
         let (id, rest) = match segments.as_slice() {
             [] => return Some(Route::Fleet { filter }),
@@ -252,6 +255,7 @@ impl Route {
             ["tenant", rest @ ..] => (None, rest),
             _ => return None,
         };
+
         let is_chosen = |format: &ValueFormat| text("view").is_some_and(|view| view.eq_ignore_ascii_case(format.label()));
         let page = match rest {
             [] => TenantPage::Overview,
@@ -310,6 +314,7 @@ impl Route {
                 (format!("{}{suffix}", base.as_deref().unwrap_or("/tenant")), query)
             }
         };
+
         let pair = |(name, value): (&str, Option<String>)| Some(format!("{name}={}", utf8_percent_encode(&value?, ENCODED)));
         let query = query.into_iter().filter_map(pair).collect::<Vec<_>>().join("&");
         if query.is_empty() { path } else { format!("{path}?{query}") }

@@ -205,6 +205,7 @@ pub async fn admin_tenants(admin: &Admin, reports: &AdminReports) -> Tenants {
         .into_iter()
         .filter_map(|shard| reports.best_informed(shard).cloned())
         .collect();
+
     let mut tenants = Tenants::default();
     let mut copies = Vec::new();
     for (shard, listed) in futures::future::join_all(members.into_iter().map(read)).await {
@@ -213,6 +214,7 @@ pub async fn admin_tenants(admin: &Admin, reports: &AdminReports) -> Tenants {
             Err(error) => tenants.incomplete = Some(format!("cannot list those of shard {shard}: {error}")),
         }
     }
+
     tenants.moves = MoveSummary::extract(&mut copies);
     let statuses = copies.into_iter().map(|(shard, tenant)| (shard, tenant.status));
     let active = statuses.filter(|(_, tenant)| tenant.state == TenantState::Active);

@@ -30,6 +30,7 @@ pub async fn run(args: &Args, context: &Context) -> Result<()> {
     if args.all_namespaces && has_tenant {
         context.output.note("warning: -t has no effect with -A, which lists all clusters");
     }
+
     let target = if (has_tenant && !args.all_namespaces) || args.target.cluster.is_some() || args.target.admin.is_given() {
         args.target.find(context).await?
     } else {
@@ -43,6 +44,8 @@ pub async fn run(args: &Args, context: &Context) -> Result<()> {
             );
             return list::print(clusters?, backups, &standbys, context.output);
         }
+
+        // Without a name, the namespace's only cluster is shown in detail. Several are listed.
         let namespace = &kubernetes.namespace;
         let listed = summary::list(kubernetes, Scope::Namespace(namespace)).await;
         let mut clusters = listed.map_err(|error| match error.kind {
@@ -54,6 +57,7 @@ pub async fn run(args: &Args, context: &Context) -> Result<()> {
             let (backups, standbys) = tokio::join!(BackupSummary::list(kubernetes, scope), StandbySummary::list(kubernetes, scope));
             return list::print(clusters, backups, &standbys, context.output);
         }
+
         let missing = || {
             Error::not_found(format!(
                 "namespace {namespace:?} has no KvCluster; choose another with -n, or list all with -A"
@@ -65,6 +69,7 @@ pub async fn run(args: &Args, context: &Context) -> Result<()> {
             tenant: None,
         }
     };
+
     let report = Box::pin(StatusReport::gather(&target)).await;
     if context.output.is_json() {
         return context.output.json(&report);

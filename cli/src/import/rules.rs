@@ -124,6 +124,7 @@ impl Rules {
     /// Returns `None` if the record has expired. An error has the cause and the remedy.
     pub fn encode(&self, record: &Record, now_ms: u64) -> Result<Option<Encoded>, String> {
         let key = self.key(&record.key)?;
+
         let (ttl, expires_at) = match self.expiry(record.expiry)? {
             Expiry::Until(at_ms) if at_ms < now_ms + bounds::TTL_MIN_MS => return Ok(None),
             Expiry::Until(at_ms) if at_ms - now_ms > self.near_expiry_ms => (None, Some(at_ms)),
@@ -134,16 +135,19 @@ impl Rules {
         if let Some(ms) = ttl.or(expires_at.map(|at_ms| at_ms - now_ms)) {
             self.check_ttl(ms)?;
         }
+
         let (parts, value_charge) = match record.extent {
             Extent::AfterParts(parts) => (Some(parts), 0),
             Extent::Whole | Extent::Part(_) => (None, self.value_charge(record)?),
         };
         let charge = key.len() as u64 + value_charge + self.meta_charge(&record.meta)?;
+
         let is_header =
             |text: &str| text.len() <= MAX_MEDIA_TYPE_BYTES && text.trim() == text && HeaderValue::from_bytes(text.as_bytes()).is_ok();
         if !record.content_type.as_deref().is_none_or(is_header) {
             return Err("content_type must be a media type of at most 256 characters, such as text/plain".to_owned());
         }
+
         let fields = Fields {
             key: &key,
             kind: record.kind.as_str(),

@@ -181,6 +181,8 @@ impl<'a> Pair<'a> {
         self.select(database)?;
         let source_types: Vec<String> = self.source.each("TYPE", names)?;
         let sources = read::entries(&mut self.source, names, &source_types)?;
+
+        // A target key of another type differs in any case, so its value is not read.
         let mut target_types: Vec<String> = self.target.each("TYPE", names)?;
         for (kind, expected) in target_types.iter_mut().zip(&source_types) {
             if kind != expected && kind != "none" {
@@ -188,6 +190,7 @@ impl<'a> Pair<'a> {
             }
         }
         let targets = read::entries(&mut self.target, names, &target_types)?;
+
         let comparison = Comparison {
             now_ms: self.source.now_ms()?.max(self.target.now_ms()?),
             expiry_tolerance_ms: if self.source.is_before_7 || self.target.is_before_7 {
@@ -219,6 +222,8 @@ impl<'a> Pair<'a> {
             }
             differences.push((key, difference));
         }
+
+        // The target is checked for other writers before it is changed.
         if !edits.is_empty() {
             self.observe_target()?;
             if self.has_other_writer {
@@ -226,6 +231,7 @@ impl<'a> Pair<'a> {
             }
         }
         self.write(edits)?;
+
         if mode == Mode::Repair {
             let extra = differences.iter().filter(|(_, difference)| *difference == Difference::Extra);
             self.deleted += extra.filter(|(key, _)| !self.refused.contains_key(key)).count() as u64;

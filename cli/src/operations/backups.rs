@@ -65,6 +65,7 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
     if args.all_namespaces && context.options.tenant.is_some() {
         return Err(Error::usage("-t selects one cluster, and -A all; remove one of them"));
     }
+
     let tenant = cluster::selected_tenant(context).await?;
     let cluster = if args.cluster.is_some() || tenant.is_some() {
         Some(cluster::select(kubernetes, args.cluster.as_deref(), tenant.as_ref()).await?)
@@ -80,6 +81,7 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
         None if args.all_namespaces => (Scope::AllNamespaces, "in any namespace".to_owned()),
         None => (Scope::Namespace(&namespace), format!("in namespace {namespace:?}")),
     };
+
     let (backups, mut standbys) = tokio::join!(
         kubernetes.list(scope, ListParams::default()),
         StandbySummary::list(kubernetes, scope)
@@ -91,6 +93,8 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
             standbys.retain(|standby| standby.is_of(&cluster));
         }
     }
+
+    // The backups are shown even if the standbys cannot be listed.
     let warning = standbys.as_ref().err().map(|error| format!("standbys are not listed: {error}"));
     if output.is_json() {
         return output.json(&json!({"items": summaries, "standbys": standbys.ok(), "warnings": warning.as_slice()}));
@@ -98,6 +102,7 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
     if let Some(warning) = warning {
         output.note(format_args!("warning: {}", escape(&warning)));
     }
+
     let mut blocks = Vec::new();
     if summaries.is_empty() {
         output.note(format_args!("there is no KvBackup {place}"))

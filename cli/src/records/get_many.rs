@@ -50,6 +50,7 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
             "the records exceed {limit}, the most of one snapshot; pass fewer keys, or use `export`"
         )));
     }
+
     let items = parse_verified(&items, &body, &args.read, tenant).await?;
     if output.is_json() {
         output.json_response(&body)?;
@@ -65,6 +66,8 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
         };
         output.table(&["KEY", "VALUE"], &items.iter().map(row).collect::<Vec<_>>())?;
     }
+
+    // Omitted values and missing keys are reported last, so that the other records are still printed.
     let large = items.iter().filter(|record| record.value.is_none());
     let large: Vec<_> = large.map(|record| output::quoted(&record.key)).collect();
     if !large.is_empty() {
@@ -73,6 +76,7 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
             "these collections exceed 8 MiB, so their values are left out: {keys}; use the Redis port, or `export`"
         )));
     }
+
     let missing = args.key.iter().filter(|key| items.iter().all(|record| record.key != **key));
     let missing: Vec<_> = missing.map(|key| output::quoted(key)).collect();
     if missing.is_empty() || args.ignore_not_found {

@@ -70,7 +70,9 @@ fn storage_rules() -> Rules {
     let memory_rule = |field: &str, rule: &str, message: &str| {
         rules::at_field(field, rules::rule(&format!("self.engine != 'memory' || {rule}"), message))
     };
+
     [
+        // The memory engine uses no volumes, and its size cannot grow.
         memory_rule(
             "volumeAttributesClassName",
             "!has(self.volumeAttributesClassName)",
@@ -104,6 +106,7 @@ fn storage_rules() -> Rules {
             "!has(self.autoGrow)",
             "storage.autoGrow has no meaning with storage.engine memory, which uses no volumes: leave it out",
         ),
+        // The comparison is skipped for a malformed quantity, on which `quantity()` would fail.
         rules::at_field(
             "autoGrow.max",
             rules::rule(

@@ -74,20 +74,25 @@ impl Reply {
             Reply::Status(text) => write_line(b'+', text, out),
             Reply::Error(text) => write_line(b'-', text, out),
             Reply::Integer(number) => write_number(b':', *number, out),
+
+            // RESP2 lacks these types, and uses an integer or a bulk string instead.
             Reply::Boolean(value) if is_resp3 => write_line(b'#', if *value { b"t" } else { b"f" }, out),
             Reply::Boolean(value) => write_number(b':', u8::from(*value), out),
             Reply::BigNumber(digits) if is_resp3 => write_line(b'(', digits, out),
             Reply::BigNumber(digits) => write_blob(b'$', digits, out),
             Reply::Formatted(text) if is_resp3 => write_blob(b'=', text, out),
             Reply::Formatted(text) => write_blob(b'$', text.get(4..).unwrap_or_default(), out),
+
             Reply::Nil | Reply::NilArray if is_resp3 => out.extend_from_slice(b"_\r\n"),
             Reply::Nil => out.extend_from_slice(b"$-1\r\n"),
             Reply::NilArray => out.extend_from_slice(b"*-1\r\n"),
+
             Reply::Double(number) if is_resp3 => write_line(b',', format_double(*number).as_bytes(), out),
             Reply::Double(number) => write_blob(b'$', format_double(*number).as_bytes(), out),
             Reply::Decimal(text) if is_resp3 => write_line(b',', text, out),
             Reply::Verbatim(text) if is_resp3 => write_blob(b'=', &[b"txt:", text.as_ref()].concat(), out),
             Reply::Bulk(bytes) | Reply::Decimal(bytes) | Reply::Verbatim(bytes) => write_blob(b'$', bytes, out),
+
             Reply::Array(items) | Reply::Set(items) | Reply::Push(items) => {
                 let marker = match self {
                     Reply::Set(_) if is_resp3 => b'~',
@@ -97,6 +102,7 @@ impl Reply {
                 write_number(marker, items.len(), out);
                 items.iter().for_each(|item| item.encode(protocol, out));
             }
+
             Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::PairMap(pairs) => {
                 let (marker, length, pair_header) = match self {
                     Reply::Map(_) | Reply::Pairs(_) if !is_resp3 => (b'*', pairs.len() * 2, ""),

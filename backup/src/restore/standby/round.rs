@@ -65,6 +65,7 @@ impl Round {
                 Error::new(Reason::NoBackup, "the tenant's increments are not complete yet"),
             );
         }
+
         let merger = match context.read(self.class, &backup.source, self.plan).await {
             Ok(merger) => merger,
             Err(error) => {
@@ -74,11 +75,13 @@ impl Round {
                     .for_each(|(stage, _)| context.release(&stage.stored.tenant, Err(error.clone())));
             }
         };
+
         let mut by_shard = BTreeMap::<_, Vec<_>>::new();
         let mut listings = BTreeMap::new();
         for (stage, chain) in self.stages {
             match merger.point(chain) {
                 Ok(point) => {
+                    // Tenants at the same point share its list, which is therefore examined only once.
                     listings.insert(Arc::as_ptr(&point.listed).addr(), (stage.point().clone(), &point.listed));
                     by_shard.entry(stage.shard).or_default().push((stage, chain));
                 }
@@ -91,6 +94,7 @@ impl Round {
         for (point, listed) in listings.values() {
             notice_tenants(context, point, listed);
         }
+
         let loader = Loader {
             context,
             backup: &backup,

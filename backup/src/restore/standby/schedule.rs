@@ -58,6 +58,8 @@ fn start<'a>(context: &'a Context<'a>, state: &State, jobs: &Jobs<'a>) -> Outcom
     let mut loads = Vec::new();
     let load_permit = context.admit(JobClass::Load);
     let mut actions = BTreeMap::<_, Vec<_>>::new();
+
+    // The tenants' next steps are grouped first, so that one job serves many tenants.
     for (name, tenant) in &state.tenants {
         match (plan::next(state, name, tenant), &tenant.stage) {
             (Step::Load, _) if load_permit.is_some() => loads.push(name.clone()),
@@ -94,6 +96,7 @@ fn start<'a>(context: &'a Context<'a>, state: &State, jobs: &Jobs<'a>) -> Outcom
         }
         outcome.started.push(name.clone());
     }
+
     for actions in actions.into_values() {
         jobs.push(commit::run(context, actions).boxed_local());
     }

@@ -55,6 +55,7 @@ pub(super) fn finish(state: &State, progress: &Progress) -> Result<()> {
     if state.is_promoting {
         return Ok(());
     }
+
     let mut missing = Vec::new();
     let mut first_cause = state.problems().next();
     for (name, tenant) in state.pending() {
@@ -71,6 +72,7 @@ pub(super) fn finish(state: &State, progress: &Progress) -> Result<()> {
         first_cause = first_cause.or(cause);
         missing.push(name);
     }
+
     if missing.len() == state.tenants.len() {
         let empty = || {
             Error::new(
@@ -80,6 +82,7 @@ pub(super) fn finish(state: &State, progress: &Progress) -> Result<()> {
         };
         return Err(first_cause.cloned().unwrap_or_else(empty));
     }
+
     warn(progress, "are missing: they were not loaded", &missing);
     if let Some(unnamed @ 1..) = state.inventory.as_ref().map(|inventory| inventory.unnamed) {
         progress.findings.warn(format!(

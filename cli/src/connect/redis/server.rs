@@ -67,6 +67,7 @@ impl RedisServer {
                  {url_hint}"
             ))
         };
+
         let url = Url::parse(url).map_err(|_| malformed())?;
         if url.password().is_some() {
             return Err(Error::usage(format!(
@@ -76,6 +77,7 @@ impl RedisServer {
         if !["redis", "rediss"].contains(&url.scheme()) || url.query().is_some() || url.fragment().is_some() {
             return Err(malformed());
         }
+
         let mut info = url.as_str().into_connection_info().map_err(|_| malformed())?;
         let password = std::env::var(password_variable).ok().filter(|password| !password.is_empty());
         if let Some(password) = &password {
@@ -86,6 +88,7 @@ impl RedisServer {
                 "the URL names a user; set {password_variable} to that user's password"
             )));
         }
+
         let client = match tls.read(flag_prefix)? {
             Some(certificates) => Client::build_with_tls(info, certificates),
             None => Client::open(info),

@@ -38,11 +38,13 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId) -> Markup {
         let Some(standbys) = standbys.filter(|_| !backups.is_loading()) else {
             return view::placeholder();
         };
+
         let mut cluster = cluster.clone();
         cluster.add_standbys(&standbys);
         cluster.add_backups(&backups::summaries(&backups));
         let has_backups = cluster.backups.as_ref().is_some_and(|own| !own.is_empty());
         let cluster = &cluster;
+
         let history = data.history(kubernetes, id);
         let verdict = &cluster.verdict;
         let sample = load::current(&history);
@@ -52,10 +54,12 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId) -> Markup {
             @if let Some(version) = &cluster.version { span { "Version " (version) } }
             span { "Created " (units::time(cluster.created)) }
         };
+
         let members = format!("{}/{}", cluster.ready_members, cluster.desired_members);
         let disks = cluster.members().map(|member| member_disk(cluster, member, sample));
         let fullest = disks.min_by_key(|(used, free)| (used.is_none(), free.unwrap_or(u64::MAX)));
         let (used, free) = fullest.unwrap_or_default();
+
         html! {
             (view::heading(&id.name, &view::badge(tone, &verdict.health.to_string()), &subtitle, &html! {}))
             @if verdict.health != Health::Healthy { (view::callout(tone, &verdict.reason, &view::message(&verdict.message))) }

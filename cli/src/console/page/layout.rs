@@ -23,6 +23,7 @@ pub fn render(data: &Data, mode: Mode, route: Option<&Route>) -> BTreeMap<&'stat
     let tenants = || Link::new(Icon::Tenant, "Tenants", "/tenants".to_owned());
     let backups = || Link::new(Icon::Backup, "Backups", "/backups".to_owned());
     let cluster = |id: &ClusterId| Link::new(Icon::Cluster, &id.name, id.url());
+
     let mut sections = vec![match data.target {
         Target::Fleet(_) => Section {
             kind: "Fleet",
@@ -58,12 +59,15 @@ pub fn render(data: &Data, mode: Mode, route: Option<&Route>) -> BTreeMap<&'stat
             trail
         }
     };
+
+    // A backup has no link of its own in the navigation, so the list of backups is marked.
     let current = if matches!(route, Some(Route::Backup(..))) {
         trail.first()
     } else {
         trail.last()
     };
     let current = current.map(|link| link.url.as_str()).unwrap_or_default();
+
     let (kind, origin) = match &data.origin {
         Origin::Context(name) => ("Context", escaped(name)),
         Origin::Endpoint(address) => ("Endpoint", escaped(address)),
@@ -84,6 +88,7 @@ pub fn render(data: &Data, mode: Mode, route: Option<&Route>) -> BTreeMap<&'stat
         }
         @if let Some(server) = server { span.server title=(format!("API server {server}")) { (server.host_str().unwrap_or_default()) } }
     };
+
     BTreeMap::from([
         ("title", title.join(" · ")),
         ("navigation", shell::navigation(&sections, current).into_string()),

@@ -27,6 +27,7 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId, pod: &str, q
             },
         )
     });
+
     let containers = [("Current", Container::Current), ("Before restart", Container::Previous)];
     let containers = containers.map(|(text, container)| {
         choice(
@@ -37,6 +38,7 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId, pod: &str, q
             },
         )
     });
+
     member::with_heading(data, kubernetes, id, pod, Tab::Log, |_, _| {
         let list = view::loaded(&data.log(kubernetes, &id.namespace, pod, query.container), |lines| {
             let shown: Vec<_> = lines.iter().filter(|line| is_match(line, query)).collect();
@@ -55,6 +57,7 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId, pod: &str, q
                 } }
             }
         });
+
         html! { section.panel #log aria-label="Log" {
             .toolbar {
                 (view::search("q", &query.filter, "Filter lines"))

@@ -95,12 +95,15 @@ fn age_label(seconds: u32) -> String {
 
 impl Chart<'_> {
     pub fn render(&self) -> Markup {
+        // The time axis is the shortest window that holds the oldest sample.
         let oldest = self.ages.first().copied().unwrap_or_default();
         let [.., longest] = WINDOWS;
         let (window, label_step) = WINDOWS
             .into_iter()
             .find(|(window, _)| f64::from(*window) >= oldest)
             .unwrap_or(longest);
+
+        // The value axis ends at a grid line, and has two to four steps.
         let visible = |series| self.points(series, f64::from(window)).filter_map(|(_, value)| value);
         let highest = self.series.iter().flat_map(visible).fold(0.0, f64::max);
         let step = self.unit.step(highest);
@@ -109,6 +112,7 @@ impl Chart<'_> {
             window: f64::from(window),
             top: step * f64::from(lines),
         };
+
         html! { figure.chart data-key=(self.title) {
             figcaption { (self.title) }
             svg.plot role="img" aria-label=(format!("{}, at most {}", self.title, self.unit.format(highest))) {

@@ -41,6 +41,7 @@ pub fn document() -> Markup {
                 link rel="stylesheet" href="/assets/console.css";
                 script type="module" src="/assets/console.js" blocking="render" {}
             }
+
             body {
                 button.skip #skip { "Skip to content" }
                 aside.sidebar #sidebar {
@@ -51,6 +52,7 @@ pub fn document() -> Markup {
                         div #session {}
                     }
                 }
+
                 .content {
                     header.topbar {
                         button.button.square #menu aria-label="Menu" aria-controls="sidebar" aria-expanded="false" { (Icon::Menu) }
@@ -61,6 +63,7 @@ pub fn document() -> Markup {
                     p.stale #offline hidden { (Icon::Clock) span {} }
                     main #main tabindex="-1" { (placeholder()) noscript { "The console needs JavaScript." } }
                 }
+
                 dialog #dialog aria-labelledby="dialog-title" {}
                 div #toast role="status" {}
                 template #signed-out {

@@ -23,6 +23,7 @@ pub fn rows(report: &StatusReport) -> Vec<Row> {
         .map(String::as_str)
         .collect::<Vec<_>>()
         .join("/");
+
     let mut facts = vec![("Cluster", Some((Tone::Heading, name))), ("Health", health(cluster))];
     facts.extend(
         cluster
@@ -53,6 +54,8 @@ pub fn rows(report: &StatusReport) -> Vec<Row> {
         ("Backups", backups(report)),
         ("Events", report.missing.get("events").map(|reason| not_listed(reason))),
     ]);
+
+    // A fact without a value gets no row.
     let row = |(label, fact): (&str, Fact)| fact.map(|(tone, text)| (tone, vec![format!("{label}:"), text]));
     facts.into_iter().filter_map(row).collect()
 }

@@ -48,6 +48,8 @@ impl StatusReport {
         let (tenants, lists) = tokio::join!(target.tenants(), of_kubernetes);
         let (lists, standbys) = lists.unzip();
         let (backups, events) = lists.unzip();
+
+        // A list that cannot be read does not fail the report, which states the reason instead.
         let may_be_standby = target.summary.initial_restore.is_some();
         let reasons = [
             ("tenants", tenants.incomplete),
@@ -61,6 +63,7 @@ impl StatusReport {
             ),
             ("events", events.as_ref().and_then(|list| Some(list.as_ref().err()?.to_string()))),
         ];
+
         let mut cluster = target.summary.clone();
         cluster.moves.extend(tenants.moves);
         cluster.moves.retain(|entry| target.includes(&entry.tenant));
@@ -70,6 +73,7 @@ impl StatusReport {
         if let Some(Ok(backups)) = &backups {
             cluster.add_backups(backups);
         }
+
         StatusReport {
             cluster,
             tenant: target.tenant.as_ref().map(|tenant| tenant.name.clone()),

@@ -68,6 +68,8 @@ fn summarise_shard(reports: &AdminReports, index: u32) -> ShardSummary {
     let view = reports.best_informed(index).map(|member| &member.report);
     let primary = reports.primary(index).map(|member| &member.report);
     let listed = view.map_or(&[][..], |view| &view.members);
+
+    // A member that has not responded is described from the membership of its shard.
     let unreached = |info: &MemberInfo| {
         let is_behind = primary.is_some() && !info.caught_up;
         let note = is_behind
@@ -85,6 +87,8 @@ fn summarise_shard(reports: &AdminReports, index: u32) -> ShardSummary {
             ..MemberSummary::default()
         }
     };
+
+    // A member's own report takes precedence over that.
     let reached = |AdminMember { report, .. }: &AdminMember| {
         let info = listed.iter().find(|info| info.id == report.id);
         MemberSummary {
@@ -100,6 +104,7 @@ fn summarise_shard(reports: &AdminReports, index: u32) -> ShardSummary {
             ..info.map(unreached).unwrap_or_default()
         }
     };
+
     let is_unreached = |info: &&MemberInfo| reports.of_shard(index).all(|member| member.report.id != info.id);
     let mut members: Vec<_> = reports
         .of_shard(index)
@@ -107,6 +112,7 @@ fn summarise_shard(reports: &AdminReports, index: u32) -> ShardSummary {
         .chain(listed.iter().filter(is_unreached).map(unreached))
         .collect();
     members.sort_by(|a, b| a.name.cmp(&b.name));
+
     ShardSummary {
         index,
         primary: view.and_then(|view| Some(view.leader.as_ref()?.name.clone())),

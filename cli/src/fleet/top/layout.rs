@@ -40,6 +40,7 @@ pub fn page(frame: &Frame, mut page: FittedPage) -> Page {
         Tone::Heading,
         format_args!("{name} at {}{}", frame.time.strftime("%H:%M:%S UTC"), total.unwrap_or_default()),
     );
+
     for member in &frame.members {
         if let Some(error) = &member.error {
             page.line(Tone::Bad, format_args!("{}: {error}", member.name));
@@ -54,6 +55,7 @@ pub fn page(frame: &Frame, mut page: FittedPage) -> Page {
     if frame.namespace.is_some() && !frame.tenants.is_empty() {
         page.line(Tone::Plain, "STORAGE and KEYS move in steps of 1% of the quota.");
     }
+
     page.section(&MEMBER_HEADER, frame.members.iter().map(member).collect(), &MEMBER_OPTIONAL);
     page.section(
         &TENANT_HEADER,

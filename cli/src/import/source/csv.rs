@@ -152,6 +152,7 @@ impl Header {
                 "the row has no cell for the key or the value; complete or remove it",
             ));
         };
+
         if row.iter().map(normalize).zip(&self.names).all(|(cell, name)| cell == *name) {
             return Err(Invalid::without_key("the row repeats the header; remove it"));
         }
@@ -172,6 +173,7 @@ impl Header {
                 "the key begins or ends with white space; remove it, or import this record as JSON",
             ));
         }
+
         let expiry = match cell("ttl")?.map(str::trim) {
             None | Some("") => Expiry::Unset,
             Some(_) if value.is_empty() && ["Total", "TOTAL", "Grand Total", "Sum"].contains(&key) => {

@@ -62,6 +62,7 @@ impl Rollout {
         let has_all = restarted == members.len() && restarted > 0;
         let tally = format!("{restarted} of {} members restarted", members.len());
         let stopped = |cause: &dyn std::fmt::Display| Error::conflict(format!("{tally}; {cause}; the restart stays requested"));
+
         if !has_all {
             if cluster
                 .spec
@@ -76,6 +77,7 @@ impl Rollout {
             }
             check_active(cluster).map_err(|error| stopped(&error))?;
         }
+
         let Some(status) = current_status(cluster) else {
             return Ok(Progress::Pending(awaiting_operator(cluster)));
         };
@@ -90,6 +92,8 @@ impl Rollout {
         if has_all && is_available && !is_rolling_out {
             return Ok(Progress::Done(()));
         }
+
+        // Waiting ends early if the rollout is blocked, or if its window opens after the deadline.
         let degraded = true_condition(&status.conditions, ConditionType::DEGRADED);
         if let Some(blocker) = degraded.filter(|degraded| BLOCKING.iter().any(|reason| reason.as_str() == degraded.reason)) {
             return Err(Error::other(format!("{tally}; {}: {}", blocker.reason, blocker.message)));
@@ -101,6 +105,7 @@ impl Rollout {
                 "the rollout waits for {window}: to restart now, remove spec.maintenance.window"
             )));
         }
+
         let unavailable = find(&status.conditions, ConditionType::AVAILABLE).filter(|_| !is_available);
         let details = [progressing, degraded.or(unavailable)].into_iter().flatten();
         let parts: Vec<_> = [tally.as_str()]

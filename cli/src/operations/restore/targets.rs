@@ -54,6 +54,7 @@ impl Targets {
     ) -> Result<Self> {
         let kubernetes = context.kubernetes().await?;
         let (tenants, is_complete) = placed_tenants(kubernetes, cluster, selected).await?;
+
         let mut pairs = Vec::new();
         for RestoredTenant { name, into } in selection.unwrap_or_default() {
             let target = into.as_ref().unwrap_or(name);
@@ -79,6 +80,8 @@ impl Targets {
                     .map(|tenant| (tenant_name(tenant), tenant_name(tenant), Some(tenant))),
             );
         }
+
+        // An exact count needs requests, so only the first targets get one. The others use the count in their status.
         let counted = stream::iter(pairs)
             .enumerate()
             .map(async |(position, (source, name, tenant))| Target {
@@ -91,6 +94,7 @@ impl Targets {
                     None => KeyCount::Unknown,
                 },
             });
+
         let total = cluster.status.as_ref().and_then(|status| status.tenants).unwrap_or(0) as usize;
         Ok(Targets {
             listed: counted.buffered(CONCURRENT_COUNTS).collect().await,

@@ -91,6 +91,7 @@ pub(super) fn scan_collection(db: &mut dyn Keyspace, arguments: &[Bytes], value_
     if collection.is_empty() {
         return Ok(page(0, replies));
     }
+
     let allowed: &[&str] = if value_type == Type::Hash {
         &["MATCH", "COUNT", "NOVALUES"]
     } else {
@@ -102,6 +103,8 @@ pub(super) fn scan_collection(db: &mut dyn Keyspace, arguments: &[Bytes], value_
         has_values,
         ..
     } = Options::parse(options, allowed)?;
+
+    // A paged collection is read in the order of its names, so that a cursor can resume at a name. Any other is returned at once.
     let tree = if collection.is_paged() {
         &collection.elements
     } else {
@@ -112,6 +115,7 @@ pub(super) fn scan_collection(db: &mut dyn Keyspace, arguments: &[Bytes], value_
     } else {
         0
     };
+
     let mut previous = Bytes::new();
     let mut visited_bytes = 0;
     for (visited, item) in tree.range(start..tree.len()).enumerate() {

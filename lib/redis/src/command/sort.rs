@@ -67,6 +67,7 @@ impl<'a> Options<'a> {
             get: Vec::new(),
             store: None,
         };
+
         while let Some(word) = words.split_off_first() {
             match words {
                 _ if is(word, "ASC") => options.from = End::Head,
@@ -94,6 +95,8 @@ impl<'a> Options<'a> {
                 _ => return Err(Error::syntax()),
             }
         }
+
+        // The pattern `#` returns the element itself.
         if options.get.is_empty() {
             options.get.push(b"#");
         }

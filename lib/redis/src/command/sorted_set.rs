@@ -29,7 +29,10 @@ pub(super) fn zadd(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, 
     } else if incr && pairs.len() > 1 {
         return Err(Error::new("INCR option supports a single increment-element pair"));
     }
+
+    // All scores are parsed first, so that an invalid one changes nothing.
     let scores: Vec<f64> = pairs.iter().map(|[score, _]| parse_float(score)).collect::<Result<_, _>>()?;
+
     let mut count = 0;
     let mut last_score = Reply::Nil;
     let mut has_changed = false;
@@ -38,12 +41,14 @@ pub(super) fn zadd(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, 
         let stored = read(db, key, SortedSet)?.elements.find(member)?;
         let old = stored.as_ref().map(Item::score).transpose()?;
         let new = old.filter(|_| incr).map_or(score, |old| old + score);
+        // XX skips a new member. NX, GT and LT can skip an existing one.
         if old.map_or(xx, |old| nx || (gt && new <= old) || (lt && new >= old)) {
             continue;
         }
         if new.is_nan() {
             return Err(Error::new("resulting score is not a number (NaN)"));
         }
+
         if old != Some(new) {
             let item = match &stored {
                 Some(stored) => Item::scored(member, new).named_like(stored),
@@ -55,6 +60,7 @@ pub(super) fn zadd(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, 
         }
         last_score = Reply::Double(new);
     }
+
     if has_changed {
         db.notify(Class::SortedSet, if incr { "zincr" } else { "zadd" }, key)?;
     }

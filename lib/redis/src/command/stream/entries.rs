@@ -54,12 +54,14 @@ pub fn xadd(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> 
     let mut trim = Trim::default();
     let mut must_exist = false;
     let mut words = trim.parse(options)?;
+    // NOMKSTREAM may appear between the options for trimming.
     while let [word, rest @ ..] = words
         && is(word, "NOMKSTREAM")
     {
         must_exist = true;
         words = trim.parse(rest)?;
     }
+
     let id = words.split_off_first().map(|word| NewId::parse(word)).transpose()?;
     trim.validate()?;
     let Some(id) = id.filter(|_| !words.is_empty() && words.len().is_multiple_of(2)) else {
@@ -73,6 +75,7 @@ pub fn xadd(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> 
             "an entry may have at most {MAX_ENTRY_FIELDS} fields; split it into several"
         )));
     }
+
     if must_exist && db.info(key)?.is_none() {
         return Ok(Reply::Nil);
     }
@@ -80,6 +83,7 @@ pub fn xadd(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> 
     metadata.last_id = id.after(metadata.last_id, db.now_ms())?;
     metadata.entries_added = metadata.entries_added.saturating_add(1);
     db.check_element(words.iter().map(Bytes::len).sum())?;
+
     let trimmed = update(db, key, Type::Stream, |stream| {
         stream.put(&entry(metadata.last_id, words))?;
         metadata.save(stream)?;
@@ -87,6 +91,7 @@ pub fn xadd(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> 
         stream.remove_range(0..count)?;
         Ok(count)
     })?;
+
     db.notify(Class::Stream, "xadd", key)?;
     if trimmed > 0 {
         db.notify(Class::Stream, "xtrim", key)?;
@@ -145,6 +150,7 @@ pub fn xsetid(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error
             "The {what} specified in XSETID is smaller than the {bound}"
         )))
     };
+
     let ([key, id], options) = split(arguments)?;
     let last_id = parse_id(id)?;
     let mut entries_added = None;
@@ -162,6 +168,7 @@ pub fn xsetid(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error
             _ => return Err(Error::syntax()),
         }
     }
+
     let stream = existing(db, key)?;
     if last_id < newest_id(stream)? {
         return too_small("ID", "target stream top item");
@@ -169,6 +176,7 @@ pub fn xsetid(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error
     if entries_added.is_some_and(|count| count < stream.len() as i64) {
         return too_small("entries_added", "target stream length");
     }
+
     let old = Metadata::load(stream)?;
     let new = Metadata {
         last_id,

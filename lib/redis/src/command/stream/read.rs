@@ -52,6 +52,7 @@ impl<'a> Request<'a> {
             ))),
             Syntax::ReadGroup => Ok(()),
         };
+
         let mut request = Request::default();
         let mut words = arguments;
         let streams = loop {
@@ -79,6 +80,8 @@ impl<'a> Request<'a> {
                 _ => return Err(Error::syntax()),
             };
         };
+
+        // STREAMS is followed by all keys, and then by one id for each key.
         if streams.len() % 2 == 1 {
             return Err(Error::new(
                 "Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.",

@@ -71,6 +71,7 @@ fn run(directory: &Path, counts: &[u64], memory_limit: u64) -> io::Result<serde_
         "{:>10} {:>12} {:>14} {:>14} {:>9}",
         "keys", "puts/s", "µs per read", "µs per miss", "MiB"
     );
+
     let mut rows = Vec::new();
     let mut hits = Vec::new();
     for &count in counts {
@@ -81,6 +82,7 @@ fn run(directory: &Path, counts: &[u64], memory_limit: u64) -> io::Result<serde_
         let tenant = fill(&mut machine, count)?;
         let puts = count as f64 / started.elapsed().as_secs_f64();
         machine.persist().map_err(io::Error::other)?;
+
         let hit = micros_per_read(&views, tenant, count, 0)?;
         let miss = micros_per_read(&views, tenant, count, count)?;
         let bytes = machine.disk_bytes().map_err(io::Error::other)? >> 20;
@@ -90,9 +92,11 @@ fn run(directory: &Path, counts: &[u64], memory_limit: u64) -> io::Result<serde_
             "keys": count, "puts/s while filling": puts.round(), "µs per read": hit, "µs per absent key": miss, "MiB on disk": bytes,
             "memory limit": limit,
         }));
+
         drop((machine, views));
         fs::remove_dir_all(path)?;
     }
+
     if let Some((_, baseline)) = hits.iter().find(|(count, _)| *count == BASELINE_KEYS) {
         for (count, hit) in hits.iter().filter(|(count, _)| *count > BASELINE_KEYS) {
             println!(
@@ -125,6 +129,7 @@ fn fill(machine: &mut Machine<FjallStore>, count: u64) -> io::Result<TenantId> {
         previous_credential_issued_at: None,
         limits,
     };
+
     let mut apply = |commands: Vec<Command>| {
         let inputs = commands
             .into_iter()
@@ -138,6 +143,7 @@ fn fill(machine: &mut Machine<FjallStore>, count: u64) -> io::Result<TenantId> {
             .collect();
         machine.apply(inputs).map_err(io::Error::other)
     };
+
     let created = apply(vec![Command::PutTenant {
         name: "acme".to_owned(),
         config,
@@ -146,6 +152,7 @@ fn fill(machine: &mut Machine<FjallStore>, count: u64) -> io::Result<TenantId> {
         return Err(io::Error::other(format!("the tenant was not created: {created:?}")));
     };
     let tenant = TenantId(status.id);
+
     let value = Bytes::from(vec![b'v'; VALUE_BYTES]);
     for first in (0..count).step_by(BATCH_SIZE as usize) {
         let puts = (first..count.min(first + BATCH_SIZE))

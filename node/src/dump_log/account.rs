@@ -77,6 +77,7 @@ impl From<AccountChange> for ReadableChange {
             },
             AccountChange::DeleteToken { id } => ReadableChange::DeleteToken { id: format_id(id) },
             AccountChange::DeleteAllTokens => ReadableChange::DeleteAllTokens,
+
             AccountChange::CreateUser(user) => ReadableChange::CreateUser {
                 id: format_id(user.id),
                 name: user.name,
@@ -93,6 +94,7 @@ impl From<AccountChange> for ReadableChange {
                 permissions: permissions.as_ref().map(Into::into),
             },
             AccountChange::DeleteUser { name } => ReadableChange::DeleteUser { name },
+
             AccountChange::Login {
                 user,
                 session,

@@ -346,6 +346,7 @@ impl ReadableOperation {
                 value_bytes: value.as_ref().map(|new| new.value.len()),
                 value: value.filter(|_| show_values).map(|new| Value::new(&new.value)),
             },
+
             Operation::Push(Push {
                 key,
                 values: elements,
@@ -373,6 +374,7 @@ impl ReadableOperation {
                 ttl,
                 condition,
             },
+
             Operation::Add(Add {
                 key,
                 amount,
@@ -388,6 +390,7 @@ impl ReadableOperation {
                 ttl,
                 condition,
             },
+
             Operation::Timed(timed) => {
                 let Timed { timestamp_ms, operation } = *timed;
                 ReadableOperation::Timed {
@@ -434,6 +437,7 @@ impl ReadableCommand {
                     },
                 }
             }
+
             Command::Sweep {
                 limit: WorkLimit { rows, bytes },
             } => ReadableCommand::Sweep { rows, bytes },
@@ -445,6 +449,7 @@ impl ReadableCommand {
                 keys,
                 bytes,
             } => ReadableCommand::SweepTenant { tenant, keys, bytes },
+
             Command::PutTenant { name, config } => ReadableCommand::PutTenant {
                 name,
                 config: Box::new(config),
@@ -462,11 +467,13 @@ impl ReadableCommand {
                 access: Some(super::access::redacted(&access)),
                 weight,
             },
+
             Command::Account(command) => ReadableCommand::Account((*command).into()),
             Command::SweepAccounts { tenant: TenantId(tenant) } => ReadableCommand::SweepAccounts { tenant },
             Command::Transfer(command) => ReadableCommand::Transfer { step: command.into() },
             Command::ReleaseTenant { name, uid } => ReadableCommand::ReleaseTenant { name, uid },
             Command::DeleteTenant { name, uid } => ReadableCommand::DeleteTenant { name, uid },
+
             Command::PutSettings(settings) => ReadableCommand::PutSettings { settings },
             Command::SpendToken {
                 token,
@@ -477,6 +484,7 @@ impl ReadableCommand {
                 member: member.to_string(),
                 expires_at_ms,
             },
+
             Command::LongWrite {
                 tenant: TenantId(tenant),
                 id,
@@ -493,11 +501,13 @@ impl ReadableCommand {
                 };
                 ReadableCommand::LongWrite { tenant, id, step, keys }
             }
+
             Command::RaiseLevel { level: Level(level) } => ReadableCommand::RaiseLevel { level },
             Command::CorrectDigest { drift, previous_ms } => ReadableCommand::CorrectDigest {
                 drift: format!("{drift:032x}"),
                 previous_ms,
             },
+
             Command::DeleteRange {
                 tenant: TenantId(tenant),
                 prefix,
@@ -521,6 +531,7 @@ impl ReadableCommand {
                 let sets = sets.into_iter().map(set).collect();
                 ReadableCommand::ReapPages { tenant, sets }
             }
+
             Command::Converted(command) => ReadableCommand::new(*command, show_values),
             Command::ReapTombstones {
                 tenant: TenantId(tenant),

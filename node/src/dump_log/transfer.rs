@@ -133,6 +133,7 @@ impl From<TransferCommand> for ReadableTransfer {
             },
             TransferCommand::Drop { id, tenant } => ReadableTransfer::Drop { id, tenant },
             TransferCommand::DropIdle => ReadableTransfer::DropIdle,
+
             TransferCommand::Move { name, step } => ReadableTransfer::Move {
                 id: name.id,
                 tenant: name.tenant,
@@ -164,6 +165,7 @@ impl From<TransferCommand> for ReadableTransfer {
                 accounts: rows.accounts.len(),
                 sealed: rows.seal.map(|seal| seal.freeze),
             },
+
             TransferCommand::Seal { id, seals } => {
                 let stages = seals
                     .into_iter()

@@ -53,13 +53,16 @@ pub(super) fn open(process: &Process, member: &AdminContext, feeds: Feeds) -> Re
         data_tls,
         ..
     } = member.clone();
+
     let keys = auth.clone();
     group.set_token_verifier(Box::new(move |token| keys.verify_join_token(token)));
+
     let shard = process.config.shard;
     let peer = process.config.addresses.peer.as_ref();
     let addresses = peer.and_then(|peer| relay::derive_addresses(&peer.advertise, shard, process.ports.data.local.port()));
     let tls = addresses.is_some().then_some(tls);
     let relay = Relay::new(shard, addresses.zip(tls.clone()), FdBudget::current().relay);
+
     let port = Arc::new(DataPort {
         app: App::new(group, views, feeds).with_access(auth.clone()),
         auth,
@@ -68,6 +71,7 @@ pub(super) fn open(process: &Process, member: &AdminContext, feeds: Feeds) -> Re
         name: HeaderValue::from_bytes(process.config.name.as_bytes()).ok(),
         spans: process.spans.clone(),
     });
+
     let tls = PortTls::new(tls, data_tls);
     let redis = process.ports.redis.as_ref().map(|socket| {
         let tls = (member.tls.clone(), &*tls);
@@ -75,6 +79,7 @@ pub(super) fn open(process: &Process, member: &AdminContext, feeds: Feeds) -> Re
         server.map_err(|error| LifecycleError::Failed(format!("cannot serve the Redis port: {error}")))
     });
     let redis = redis.transpose()?;
+
     let handler = port.handler();
     Ok((
         http::serve_with_tls(listener, limiter, Some(Arc::clone(&tls)), handler),

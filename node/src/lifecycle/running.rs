@@ -142,6 +142,7 @@ async fn apply_tenants<'a>(open: &OpenMember<'_>, tenants: Vec<&'a TenantSpec>) 
         };
         tracing::info!(tenant, revision = report.status.revision, "configured the tenant");
         outcome.revision = report.status.revision.max(outcome.revision);
+
         if report.access != spec.access {
             let needed = if spec.access.has_passwords() {
                 Level::PASSWORDS
@@ -168,6 +169,7 @@ async fn apply_tenants<'a>(open: &OpenMember<'_>, tenants: Vec<&'a TenantSpec>) 
         if report.status.config != spec.config || report.access != spec.access || report.weight != spec.weight {
             outcome.incomplete.push(spec);
         }
+
         let Some((key, directory)) = &open.provisioning.credentials else {
             continue;
         };
@@ -180,6 +182,7 @@ async fn apply_tenants<'a>(open: &OpenMember<'_>, tenants: Vec<&'a TenantSpec>) 
             );
             continue;
         }
+
         let credentials = provision::credentials(key, cluster, shard, spec, &report);
         let Some(directory) = directory else {
             outcome.unwritten = credentials;

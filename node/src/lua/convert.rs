@@ -120,6 +120,7 @@ fn value_reply(value: &Value, protocol: Protocol, depth: usize, budget: &mut Bud
 }
 
 fn table_reply(table: &Table, protocol: Protocol, depth: usize, budget: &mut Budget) -> Result<Reply> {
+    // The first of these fields that the table has selects the type of the reply. Any other table is an array.
     if let Value::String(text) = table.raw_get("err")? {
         return copy(&text, budget).map(Reply::Error);
     }
@@ -135,6 +136,7 @@ fn table_reply(table: &Table, protocol: Protocol, depth: usize, budget: &mut Bud
             digits.map(|byte| if matches!(byte, b'\r' | b'\n') { b' ' } else { byte }).collect(),
         ));
     }
+
     if let Value::Table(verbatim) = table.raw_get("verbatim_string")?
         && let Value::String(text) = verbatim.raw_get("string")?
         && let Value::String(format) = verbatim.raw_get("format")?
@@ -149,6 +151,7 @@ fn table_reply(table: &Table, protocol: Protocol, depth: usize, budget: &mut Bud
             .collect();
         return Ok(Reply::Formatted([format.as_slice(), b":", &copy(&text, budget)?].concat().into()));
     }
+
     let mut item = |value: Value| value_reply(&value, protocol, depth, budget);
     if let Value::Table(map) = table.raw_get("map")? {
         let pairs = map.pairs().map(|pair| pair.and_then(|(key, value)| Ok((item(key)?, item(value)?))));
@@ -161,6 +164,7 @@ fn table_reply(table: &Table, protocol: Protocol, depth: usize, budget: &mut Bud
             .collect::<Result<_>>()
             .map(Reply::Set);
     }
+
     table
         .sequence_values()
         .map(|value| item(value?))

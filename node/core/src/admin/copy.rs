@@ -60,6 +60,7 @@ const RECENT_WRITE_MS: u64 = 1_000;
 pub(super) async fn tenants(State(member): State<AdminContext>) -> Result<Json<ShardListing>, Failure> {
     let ReadPoint { view, now_ms, .. } = read_point(&member).await?;
     let restored = view.restored_points();
+
     let mut moves = view.past_moves();
     for tenant in view.all_tenants() {
         moves.counts.extend(tenant.origin.map(|origin| (tenant.name.clone(), origin.moves)));
@@ -70,6 +71,7 @@ pub(super) async fn tenants(State(member): State<AdminContext>) -> Result<Json<S
             moves.arrived_ms.extend(arrival.map(|arrival| (tenant.name.clone(), arrival.at_ms)));
         }
     }
+
     let mut details = BTreeMap::new();
     let tenants = view.all_tenants().filter(|tenant| tenant.left_for().is_none()).map(|tenant| {
         let restored_point_ms = restored.get(&tenant.id.0).copied();
@@ -92,6 +94,7 @@ pub(super) async fn tenants(State(member): State<AdminContext>) -> Result<Json<S
             keys,
         }
     });
+
     let served = ShardTenants {
         shard: member.identity.shard,
         view: view.position(),

@@ -31,6 +31,7 @@ pub(super) async fn put(State(member): State<AdminContext>, headers: HeaderMap, 
 
 /// Rejects invalid settings before they reach the log.
 fn validate(settings: &Settings) -> Result<(), Failure> {
+    // The pattern has no `..`, so that a new setting must be listed here.
     let Settings {
         generation: _,
         log_level,
@@ -45,6 +46,7 @@ fn validate(settings: &Settings) -> Result<(), Failure> {
         history_retention_ms,
         long_poll_ms,
     } = settings;
+
     let within = |value: u64, min: u64, max: u64| (min..=max).contains(&value);
     let checks = [
         (
@@ -90,6 +92,7 @@ fn validate(settings: &Settings) -> Result<(), Failure> {
             "must be between 1000 and 300000",
         ),
     ];
+
     match checks.into_iter().find(|(_, valid, _)| !valid) {
         None => Ok(()),
         Some((field, _, remedy)) => Err(Failure::new(Code::InvalidBody, format!("{field} {remedy}")).pointer(format!("/{field}"))),

@@ -137,6 +137,7 @@ fn parse_delete_query(query: &str) -> Result<(DeleteMode, String), Failure> {
 /// Rejects an invalid configuration before it reaches the log. The operator validates it too, but may be older than this member.
 pub(super) fn validate(name: &str, config: &TenantConfig) -> Result<(), Failure> {
     let invalid = |pointer: &str, detail: &str| Err(Failure::new(Code::InvalidBody, format!("{pointer} {detail}")).pointer(pointer));
+
     if !is_dns_label(name) {
         let detail = "a tenant's name is a DNS label: lower-case letters, digits and `-`, at most 63 characters";
         return Err(Failure::new(Code::InvalidParameter, detail));
@@ -150,8 +151,8 @@ pub(super) fn validate(name: &str, config: &TenantConfig) -> Result<(), Failure>
     if config.credential_generation == 0 {
         return invalid("/credentialGeneration", "starts at 1");
     }
+
     let limits = &config.limits;
-    let ttl_range = bounds::TTL_MIN_MS..=bounds::TTL_MAX_MS;
     if !(1..=bounds::LONG_KEY_LENGTH_MAX).contains(&limits.max_key_length) {
         return invalid("/limits/maxKeyLength", "must be between 1 and 8192");
     }
@@ -173,6 +174,7 @@ pub(super) fn validate(name: &str, config: &TenantConfig) -> Result<(), Failure>
     if limits.max_batch_size > bounds::BATCH_BYTES_MAX {
         return invalid("/limits/maxBatchSize", "must be at most 16777216");
     }
+
     let RateLimit {
         requests_per_second,
         burst,
@@ -190,6 +192,8 @@ pub(super) fn validate(name: &str, config: &TenantConfig) -> Result<(), Failure>
             "must be between 1 KiB and 1 TiB; leave it out for no limit",
         );
     }
+
+    let ttl_range = bounds::TTL_MIN_MS..=bounds::TTL_MAX_MS;
     if limits.ttl_default_ms.is_some_and(|ttl| !ttl_range.contains(&ttl)) {
         return invalid("/limits/ttlDefaultMs", "must be between a second and ten years");
     }

@@ -274,6 +274,7 @@ pub(super) fn parse_settings(text: &str) -> Result<Settings, String> {
     let mut deserializer = serde_json::Deserializer::from_str(text);
     let settings: AccessSettings = serde_path_to_error::deserialize(&mut deserializer).map_err(|error| error.to_string())?;
     deserializer.end().map_err(|error| error.to_string())?;
+
     if !(1..=MAX_SHARDS).contains(&settings.shards) {
         return Err(format!("shards: must be between 1 and {MAX_SHARDS}"));
     }
@@ -283,6 +284,7 @@ pub(super) fn parse_settings(text: &str) -> Result<Settings, String> {
     if settings.previous_kubernetes.len() > MAX_ISSUERS {
         return Err(format!("previousKubernetes: at most {MAX_ISSUERS} are allowed"));
     }
+
     let kubernetes = settings.kubernetes.map(|issuer| ("kubernetes".to_owned(), issuer, true));
     let oidc = settings.issuers.into_iter().enumerate();
     let oidc = oidc.map(|(index, issuer)| (format!("issuers[{index}]"), issuer, false));
@@ -299,6 +301,8 @@ pub(super) fn parse_settings(text: &str) -> Result<Settings, String> {
         })
     };
     let mut issuers: Vec<_> = kubernetes.into_iter().chain(oidc).map(load).collect::<Result<_, String>>()?;
+
+    // A previous Kubernetes issuer has its own URL and expiry, and uses the keys of the current one.
     for previous in settings.previous_kubernetes {
         let current = issuers.first().filter(|first| first.is_kubernetes).cloned();
         let mut known = current.ok_or("previousKubernetes: needs the keys of `kubernetes`; add that, or remove this field")?;
@@ -306,6 +310,7 @@ pub(super) fn parse_settings(text: &str) -> Result<Settings, String> {
         known.valid_until = previous.valid_until;
         issuers.push(known);
     }
+
     Ok(Settings {
         tls: settings.tls,
         shards: settings.shards,

@@ -69,6 +69,8 @@ impl Feeds {
             time_ms: from.time_ms,
         };
         self.wait_for_commit(through)?;
+
+        // Copy the cached changes, so that `visit` runs while the cache is unlocked.
         let mut cached = Vec::new();
         let mut uncached = Vec::new();
         let is_from_checked = {
@@ -96,8 +98,11 @@ impl Feeds {
             }
             cache.includes(from.revision)
         };
+
         cached.sort_unstable_by_key(|change| change.position.revision);
         let _ = cached.into_iter().try_for_each(&mut *visit);
+
+        // The files are read for tenants that the cache does not cover, and to check a `from` that it does not include.
         if is_from_checked && uncached.is_empty() {
             return Ok(KeyHistory::default());
         }

@@ -65,6 +65,7 @@ impl DataPort {
             .as_ref()
             .map_or(("unmatched", "".into()), |route| (route.label(), route.tenant.clone()));
 
+        // Check the head, identify the caller, and run the handler.
         let mut ctx = RequestContext::new(self, request);
         let mut scheduled = Scheduled::default();
         let mut outcome = match check_head(&ctx).and(route) {
@@ -78,6 +79,8 @@ impl DataPort {
             }
             Err(failure) => Err(failure),
         };
+
+        // The fallback handles a request for another shard, for a moving tenant, or without a route. It responds, or asks for a retry.
         let mut retries = 0;
         let outcome = loop {
             let failure = match outcome {
@@ -99,6 +102,8 @@ impl DataPort {
             }
             outcome = Box::pin(retry(&mut ctx, uri.path(), &mut scheduled, &connection)).await;
         };
+
+        // Build the response: compress a success, or render a failure. The rate limit counts the size before compression.
         let mut sent_bytes = outcome.as_ref().map_or(0, |response| response.body().size_hint().lower());
         let mut extended = None;
         let (mut response, code) = match outcome {
@@ -114,6 +119,7 @@ impl DataPort {
                 (rendered, Some(code))
             }
         };
+
         response::headers::set_details(&ctx, &mut response);
         response::headers::limit_metadata(response.headers_mut());
         if ctx.head.method == Method::HEAD {
@@ -121,6 +127,8 @@ impl DataPort {
             sent_bytes = 0;
         }
         response::rate::charge(&ctx, &mut response, sent_bytes);
+
+        // Record the metrics and the span, and log a failure.
         let observation = Observation {
             route: label,
             method,
@@ -146,6 +154,7 @@ impl DataPort {
         if let Some(code) = code {
             log_failure(&ctx, &tenant, code, extended, observation);
         }
+
         response::spare_headers::recycle(ctx.head.headers);
         scheduled.finish(ctx.body.received(), response)
     }

@@ -195,6 +195,7 @@ impl Writer {
             entries: Vec::new(),
             done: Vec::new(),
         };
+
         while self.buffer.len() < limit
             && let Some(mut request) = requests.pop_front()
         {
@@ -208,6 +209,7 @@ impl Writer {
                         pending.meta.last = Some(entry.id);
                     }
                     if !entries.is_empty() {
+                        // The buffer is full. The remaining entries go into the next group.
                         requests.push_front(request);
                         break;
                     }
@@ -220,6 +222,8 @@ impl Writer {
             }
             pending.done.push(request.done);
         }
+
+        // Add the commit index only to a group that is written anyway.
         let committed = commit_to_write(&pending.meta, &self.shared.lock());
         if let Some(record) = committed.filter(|_| !self.buffer.is_empty()) {
             self.buffer.push(number, &record);

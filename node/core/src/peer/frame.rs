@@ -217,6 +217,7 @@ pub(super) fn read(bytes: &mut BytesMut) -> Result<Option<(FrameHeader, Bytes)>,
         bytes.reserve(LENGTH_BYTES + length - bytes.len());
         return Ok(None);
     }
+
     bytes.advance(LENGTH_BYTES);
     let mut frame = bytes.split_to(length).freeze();
     let format = frame.get_u8();
@@ -230,6 +231,7 @@ pub(super) fn read(bytes: &mut BytesMut) -> Result<Option<(FrameHeader, Bytes)>,
     if !(MIN_HEADER_BYTES..=length).contains(&header) {
         return Err(FrameError::FrameHeader { header, length });
     }
+
     let compressed = matches!(kind, 1 | 2) && detail == COMPRESSED;
     let kind = match kind {
         1 | 2 if detail & !COMPRESSED != 0 => FrameKind::Other(kind),
@@ -239,6 +241,8 @@ pub(super) fn read(bytes: &mut BytesMut) -> Result<Option<(FrameHeader, Bytes)>,
         4 => FrameKind::Lost,
         _ => FrameKind::Other(kind),
     };
+
+    // The body starts at the declared header length, so unknown fields at the end of the header are skipped.
     let body = frame.split_off(header - (length - frame.len()));
     let shard = frame.get_u32();
     let mut cluster = [0; 16];

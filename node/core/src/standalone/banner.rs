@@ -48,6 +48,7 @@ impl Banner<'_> {
             TlsMode::Optional => ("http", String::new(), format!("For TLS, use https://{address} with {trust}.\n")),
             _ => ("https", format!("{trust} "), String::new()),
         };
+
         let endpoint = format!("{scheme}://{address}/api/v1/tenants/{DEMO_TENANT}");
         let url = format!("{endpoint}/keys/greeting");
         let cli_token = self.admin_token.unwrap_or(token);
@@ -56,18 +57,21 @@ impl Banner<'_> {
         } else {
             format!(" KVFLEET_CA={data_ca}")
         };
+
         let admin_address = reachable(self.admin);
         let certs = quoted(self.data_ca.parent().unwrap_or(self.data_ca));
         let admin = self
             .admin_token
             .map(|token| format!("Admin token, which also manages tokens and users: {token}\n"));
         let admin = admin.unwrap_or_default();
+
         let redis = self.redis.map(reachable).map_or_else(String::new, |address| {
             let scheme = if options.is_empty() { "redis" } else { "rediss" };
             format!(
                 "Or with a Redis client:\nredis-cli --no-auth-warning {options}-u '{scheme}://default:{token}@{address}' GET greeting\n"
             )
         });
+
         let lifetime = if self.temporary { "gone when this process ends" } else { "kept" };
         format!(
             "kvnode is ready. Tenant `{DEMO_TENANT}`, data in {} ({lifetime}).\n\

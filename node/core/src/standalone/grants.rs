@@ -93,6 +93,7 @@ fn resolve_grant(tenant: &str, entry: GrantEntry, read: ReadFile<'_>) -> Result<
         let detail = "needs Kubernetes; remove it, and the token is written to TENANT.GRANT.token in --credentials-dir";
         return Err(InvalidField::new("/secretName", detail));
     }
+
     let holder = match (entry.service_account, entry.oidc) {
         (None, None) => entry
             .password_from
@@ -112,6 +113,7 @@ fn resolve_grant(tenant: &str, entry: GrantEntry, read: ReadFile<'_>) -> Result<
             ));
         }
     };
+
     let resolve_rule = |(index, RuleEntry { scopes, prefix })| {
         let missing = || {
             InvalidField::new(
@@ -127,6 +129,7 @@ fn resolve_grant(tenant: &str, entry: GrantEntry, read: ReadFile<'_>) -> Result<
         .enumerate()
         .map(resolve_rule)
         .collect::<Result<_, InvalidField>>()?;
+
     let mut grant = Grant::new(entry.name, holder, Permissions::new(entry.admin, rules));
     grant.expires_at = entry.expires_at.as_deref().map(unix_seconds).transpose()?;
     Ok(grant)

@@ -185,6 +185,7 @@ fn resolve(tenant: TenantEntry, defaults: &TenantLimits, read_file: ReadFile<'_>
     if !is_dns_label(&name) {
         return Err("name: must be a DNS label: lower-case letters, digits and `-`, at most 63 characters".to_owned());
     }
+
     let unlimited = u64::MAX;
     let key_length = size(
         "limits.maxKeyLength",
@@ -239,11 +240,13 @@ fn resolve(tenant: TenantEntry, defaults: &TenantLimits, read_file: ReadFile<'_>
         rate_limit: parse_rate_limit(tenant.rate_limit)?,
         eviction: tenant.eviction,
     };
+
     if let (Some(default), Some(max)) = (limits.ttl_default_ms, limits.ttl_max_ms)
         && default > max
     {
         return Err("ttl.default: is longer than ttl.max: shorten it, or raise ttl.max".to_owned());
     }
+
     let mut spec = TenantSpec::with_limits(&name, limits);
     spec.access = grants::resolve(&name, &tenant.credentials, tenant.grants, read_file).map_err(|error| error.to_string())?;
     spec.weight = parse_weight(tenant.weight)?;

@@ -182,18 +182,21 @@ fn unpack(arguments: &Arguments) -> Result<MultiValue> {
     let mut offset = start
         .checked_sub(1)
         .ok_or_else(|| arguments.invalid(3, "offset must be 1 or greater"))?;
+
     let too_short = || arguments.invalid(2, "data string too short");
     let mut format = Format::new(&text);
     let mut results = MultiValue::new();
     while let Some(Field { kind, mut size, gap }) = format.next_field(offset)? {
         offset = offset.saturating_add(gap);
         let rest = data.get(offset..).ok_or_else(too_short)?;
+        // The format `c0` removes the previous result, and uses it as its length.
         if kind == Kind::Characters && size == 0 {
             let previous = lua.coerce_number(results.pop_back().unwrap_or_default())?;
             size = to_word(previous.ok_or_else(|| Error::runtime("format 'c0' needs a previous size"))?) as usize;
         }
         let bytes = rest.get(..size).ok_or_else(too_short)?;
         offset += size;
+
         results.push_back(match kind {
             Kind::Signed => Value::Number(extend_sign(format.read_word(bytes), size) as f64),
             Kind::Unsigned => Value::Number(format.read_word(bytes) as f64),
@@ -212,6 +215,7 @@ fn unpack(arguments: &Arguments) -> Result<MultiValue> {
             return Err(Error::runtime("stack overflow (too many results)"));
         }
     }
+
     results.push_back(Value::Integer((offset + 1) as i64));
     Ok(results)
 }

@@ -70,6 +70,7 @@ impl Greeting {
                 token: token.clone(),
             })
         };
+
         let mut greeting = Greeting::default();
         if call.server() == Some(Server::Auth) {
             greeting.password = match call.arguments() {
@@ -79,6 +80,8 @@ impl Greeting {
             };
             return Ok(greeting);
         }
+
+        // The other command is `HELLO [version [AUTH user token] [SETNAME name]]`.
         let Some((version, mut rest)) = call.arguments().split_first() else {
             return Ok(greeting);
         };
@@ -88,6 +91,7 @@ impl Greeting {
             Ok(_) => return Err(Reply::error("NOPROTO unsupported protocol version")),
             Err(_) => return Err(Reply::error("ERR Protocol version is not an integer or out of range")),
         });
+
         loop {
             match rest {
                 [] => return Ok(greeting),

@@ -124,6 +124,8 @@ impl RedisPort {
             last_clock_us: 0.into(),
             watches: Locked::default(),
         });
+
+        // If only the map holds the handle, no connection uses the executor.
         let remove_if_unused = move || {
             let Some(port) = port.upgrade() else { return };
             let mut tenants = port.tenants.lock();
@@ -132,6 +134,8 @@ impl RedisPort {
             }
         };
         tokio::spawn(Executor::new(Arc::clone(&state)).run(inbox, remove_if_unused));
+
+        // This task closes `present` when the tenant has left the shard. It also ends when the handle is dropped.
         let app = self.data.app.clone();
         let (presence, present) = watch::channel(());
         tokio::spawn(async move {
@@ -140,6 +144,7 @@ impl RedisPort {
                 () = presence.closed() => {}
             }
         });
+
         Arc::new(TenantHandle {
             jobs,
             state,

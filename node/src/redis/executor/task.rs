@@ -264,18 +264,23 @@ impl Executor {
     async fn execute(&mut self, point: ReadPoint, basis: Basis) -> Result<Option<(Round, Write)>, Failure> {
         let state = Arc::clone(&self.state);
         let deadline = self.app.deadline(None)?;
+
+        // A short round runs in this task, which saves two thread switches. After a recent failure there, it gets a thread at once.
         self.thread_rounds = self.thread_rounds.saturating_sub(1);
         let mut place = if self.thread_rounds == 0 && self.backlog.is_short() {
             Place::Task
         } else {
             Place::Thread
         };
+
+        // This repeats at most once: a round that fails in the task runs again on a thread.
         let (round, write) = loop {
             // The long write of an earlier leader or of a failed round may not have ended yet.
             let Some(overlay) = state.overlay(&point, deadline, place, basis == Basis::RecordedTime)? else {
                 self.had_conflict = true;
                 return Ok(None);
             };
+
             let limits = &overlay.tenant.config.limits;
             let slice = self.app.slice();
             let limits = RoundLimits {
@@ -293,8 +298,10 @@ impl Executor {
                 };
                 (round, write)
             };
+
             if place == Place::Thread {
                 let slot = state.thread(&state.pools.threads, deadline).await?;
+                // The thread owns the backlog while the round runs.
                 let mut backlog = std::mem::take(&mut self.backlog);
                 let (ran, backlog) = on_thread(slot, move || (run(&state, &mut backlog), backlog)).await?;
                 self.backlog = backlog;
@@ -308,6 +315,7 @@ impl Executor {
                 }
             }
         };
+
         match write {
             Ok(write) => {
                 self.shared.channels.begin_commit(round.overlay.written());

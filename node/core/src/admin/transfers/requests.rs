@@ -102,11 +102,13 @@ pub(super) fn new_tenant(at: &str, name: &str, settings: TenantSettings) -> Resu
         weight,
         ..
     } = settings;
+
     tenants::validate(name, &config).map_err(|Failure(problem)| {
         let pointer = format!("{at}/config{}", problem.pointer.as_deref().unwrap_or_default());
         Failure(problem).pointer(pointer)
     })?;
     access.validate().map_err(|error| invalid(error.within("/access")))?;
+
     if users.len() > bounds::USERS {
         return Err(invalid(InvalidField::new(
             "/users",
@@ -117,6 +119,7 @@ pub(super) fn new_tenant(at: &str, name: &str, settings: TenantSettings) -> Resu
     for (index, user) in users.iter().enumerate() {
         check_user(user, &mut names).map_err(|error| invalid(error.within(&format!("/users/{index}"))))?;
     }
+
     let user = |user: CopiedUser| {
         Ok(User {
             id: random_uuid().ok_or_else(|| failure::internal("the system's random source failed; try again"))?,

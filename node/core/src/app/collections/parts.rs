@@ -82,10 +82,13 @@ impl PartReader {
         let action = Action::new(tenant, Verb::Get, Keys::One(&self.key), 0);
         let (admission, point) = app.read_point(principal, &action, options, deadline).await?;
         let info = ReadInfo::new(&point, admission.tenant().id);
+
         let slot = acquire_slot(&app.pools.scans, info.tenant, deadline).await?;
         let mut share = app.memory(&admission).acquire(3 * PART_BYTES as u64, deadline).await?;
+
         let PartReader { tenant, key, header, view } = self.clone();
         let read = read_in_slot(slot, deadline, move |_| {
+            // If the collection is unchanged, switch to the current view, so that the older one can be released.
             if tenant == info.tenant
                 && point
                     .view
@@ -94,6 +97,7 @@ impl PartReader {
             {
                 view.store(Some(point.view));
             }
+
             Ok(Some(view.load_full().ok_or_else(|| outdated(&key)).and_then(|view| {
                 let part = view
                     .collection(tenant, &header)
@@ -102,6 +106,7 @@ impl PartReader {
             })))
         });
         let (json, next) = read.await??;
+
         if !share.try_grow(3 * json.len() as u64) {
             return Err(memory_exhausted());
         }

@@ -171,6 +171,7 @@ impl<F: EventFormat> PageBuilder<F> {
                 self.pending.push_front(pending);
                 break;
             }
+
             let Pending {
                 change,
                 encoded,
@@ -194,6 +195,8 @@ impl<F: EventFormat> PageBuilder<F> {
                     (size, FeedEvent::Encoded(text))
                 }
             };
+
+            // The first event of a page is added even if it exceeds a limit.
             self.event_count += event_count;
             let fits = self.page.bytes + size <= self.limits.bytes && self.event_count <= self.limits.changes;
             if !(fits || self.page.events.is_empty()) {
@@ -205,6 +208,7 @@ impl<F: EventFormat> PageBuilder<F> {
             self.page.bytes += size;
             self.last_revision = revision;
         }
+
         self.shared.insert(new_events);
     }
 

@@ -77,6 +77,7 @@ pub(in crate::http) fn for_write(headers: &HeaderMap) -> Result<WriteConditions,
         merged = condition;
         Ok(())
     };
+
     match parse(headers, &header::IF_MATCH, "If-Match")? {
         None => {}
         Some(Tags::Any) => add("If-Match", Condition::Present)?,
@@ -88,11 +89,13 @@ pub(in crate::http) fn for_write(headers: &HeaderMap) -> Result<WriteConditions,
             }
         }
     }
+
     match parse(headers, &header::IF_NONE_MATCH, "If-None-Match")? {
         None => {}
         Some(Tags::Any) => add("If-None-Match", Condition::Absent)?,
         Some(Tags::Listed(tags)) => none_of.extend(tags.iter().filter_map(|tag| tag.revision).filter(|revision| *revision != 0)),
     }
+
     if let Some(text) = headers::text(headers, &const { HeaderName::from_static(kv::IF_REVISION) })? {
         let detail = "must be a revision in decimal digits; 0 = the record must be absent";
         let revision: u64 = text.parse().map_err(|_| reject::parameter("KV-If-Revision", detail))?;
@@ -102,6 +105,7 @@ pub(in crate::http) fn for_write(headers: &HeaderMap) -> Result<WriteConditions,
         };
         add("KV-If-Revision", condition)?;
     }
+
     Ok(WriteConditions {
         single: merged,
         one_of,

@@ -50,11 +50,13 @@ fn head(bytes: &[u8]) {
         return;
     };
     let headers: HeaderMap = lines.filter_map(header).collect();
+
     if let Some(key) = key_of(&target) {
         assert!(!key.is_empty() && !key.contains('\0'));
         let location = Uri::try_from(key::location("acme", &key).as_bytes()).unwrap();
         assert_eq!(key_of(&location).as_ref(), Some(&key), "{location} is another record");
     }
+
     if let Ok(mut query) = Query::parse(target.query()) {
         let _ = (query.number("limit"), query.flag("reverse"));
         match expiry::from_query(&mut query, || NOW_MS) {
@@ -65,6 +67,7 @@ fn head(bytes: &[u8]) {
         }
         let _ = (key::parse_all(&mut query), query.finish());
     }
+
     if let Ok(sent) = metadata::from_headers(&headers) {
         let mut emitted = HeaderMap::new();
         metadata::to_headers(&sent, &mut emitted);
@@ -80,6 +83,7 @@ fn head(bytes: &[u8]) {
             "an import rejects exported metadata"
         );
     }
+
     if let Ok(Condition::Revision(revision)) = condition::for_write(&headers).map(|conditions| conditions.single) {
         assert_ne!(revision, 0, "no record has revision 0");
     }
@@ -90,6 +94,7 @@ fn head(bytes: &[u8]) {
     {
         assert!(kind::is_media_type(&text), "an import rejects an exported media type");
     }
+
     let _ = (headers::check(&headers, &[], &[]), PreferReturn::parse(&headers));
     let _ = (Coding::for_request(&headers), Coding::for_response(&headers));
     assert_eq!(TraceContext::from_headers(&headers).traceparent().len(), 55);

@@ -290,6 +290,7 @@ impl ListChange<'_> {
             end,
         } = self;
         let field = |name: &str| format!("{pointer}/{name}");
+
         match op_type {
             OpType::Push => {
                 if count.is_some() {
@@ -308,6 +309,7 @@ impl ListChange<'_> {
                     condition,
                 }))
             }
+
             OpType::Pop => {
                 if values.is_some() {
                     return Err(invalid(
@@ -327,6 +329,7 @@ impl ListChange<'_> {
                     condition,
                 }))
             }
+
             _ => Err(invalid(&field("op"), "a list takes push and pop; other operations go to /batch")),
         }
     }

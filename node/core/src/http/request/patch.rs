@@ -424,6 +424,7 @@ fn is_equal(one: &str, other: &str, depth: usize, budget: &mut Budget) -> Result
         return Err(PatchError::TooDeep);
     }
     budget.spend(one.len() + other.len())?;
+
     let kind = |text: &str| text.bytes().next();
     match (kind(one), kind(other)) {
         (Some(b'{'), Some(b'{')) => {
@@ -441,6 +442,7 @@ fn is_equal(one: &str, other: &str, depth: usize, budget: &mut Budget) -> Result
             }
             Ok(true)
         }
+
         (Some(b'['), Some(b'[')) => {
             let items = |text| serde_json::from_str::<Vec<&RawValue>>(text).map_err(|_| PatchError::InvalidName);
             let one = items(one)?;
@@ -455,6 +457,7 @@ fn is_equal(one: &str, other: &str, depth: usize, budget: &mut Budget) -> Result
             }
             Ok(true)
         }
+
         (Some(b'"'), Some(b'"')) => {
             let text = |text| serde_json::from_str::<Cow<'_, str>>(text).map_err(|_| PatchError::InvalidName);
             Ok(text(one)? == text(other)?)

@@ -251,6 +251,7 @@ pub(super) fn to_result(key: String, is_create: bool, outcome: OpOutcome) -> Ope
         values: None,
     };
     let status_for = |created: bool| if created { StatusCode::CREATED } else { StatusCode::NO_CONTENT };
+
     match outcome {
         Ok(OpResponse::Put(put)) => result(status_for(put.created), Some(put.revision)),
         Ok(OpResponse::PutRecord(header)) => result(status_for(header.revision == header.create_revision), Some(header.revision)),
@@ -268,6 +269,7 @@ pub(super) fn to_result(key: String, is_create: bool, outcome: OpOutcome) -> Ope
                 ..result(status_for(listed.created && listed.changed), revision)
             }
         }
+
         Err(refusal) => {
             let Failure(problem) = to_failure(is_create, refusal);
             OperationResult {

@@ -164,6 +164,7 @@ impl Encoder {
                         status == Status::StreamEnd || (mode == Flush::Continue && consumed == input.len()),
                     )
                 }
+
                 Encoder::Zstd(context) => {
                     let directive = if mode == Flush::Finish {
                         ZSTD_EndDirective::ZSTD_e_end
@@ -185,6 +186,7 @@ impl Encoder {
                     )
                 }
             };
+
             input = input.get(consumed..)?;
             if done {
                 return Some(());

@@ -69,6 +69,7 @@ impl<'s, F: Follower<'s>, S: Stream<Item = Request> + Unpin> Pipeline<'s, F, S> 
     /// Returns the next response, or `None` once the input has ended and every append has completed.
     pub(super) async fn next(&mut self) -> Option<AppendOutcome> {
         loop {
+            // Wait for the next event. A commit notice is sent only while no append is in flight.
             let bytes = self.in_flight.iter().map(|append| append.bytes).sum();
             let has_capacity = self.in_flight.len() < MAX_IN_FLIGHT && (MIN_PIPELINE_BYTES..MAX_IN_FLIGHT_BYTES).contains(&bytes);
             let event = match (&mut self.input, self.in_flight.front_mut()) {
@@ -85,6 +86,7 @@ impl<'s, F: Follower<'s>, S: Stream<Item = Request> + Unpin> Pipeline<'s, F, S> 
                 (_, Some(front)) => Event::Response((&mut front.outcome).await),
                 (None, None) => return None,
             };
+
             match event {
                 Event::Request(None) => self.input = None,
                 Event::Request(Some(request)) => {

@@ -60,9 +60,12 @@ impl SnapshotTransfers {
         let SnapshotContents::View(view) = snapshot.snapshot else {
             return Err(SendError::NotLocal);
         };
+
         let applied = view.applied();
         tracing::info!(member = %peer.id, ?applied, "sending a snapshot");
         let started = Instant::now();
+
+        // Retain the log entries that the receiver needs after the snapshot.
         let log_hold = LogHold {
             transfers: self,
             receiver: SnapshotTarget {
@@ -71,6 +74,7 @@ impl SnapshotTransfers {
             },
         };
         log_hold.set(None);
+
         let frames = SnapshotStream::new(view, self.origin)?.allow_drift(*self.faults.shared_drift.lock());
         let mut transfer = Transfer {
             transport,
@@ -83,6 +87,7 @@ impl SnapshotTransfers {
         };
         let sent = tokio::time::timeout(TRANSFER_TIMEOUT, transfer.run(frames)).await;
         let sent = sent.unwrap_or_else(|_| Err(timeout_error(peer)));
+
         match &sent {
             Ok(_) => {
                 log_hold.complete();

@@ -38,12 +38,15 @@ impl Session<'_> {
             }
             Err(text) => return Box::pin(self.refuse("OTHER", Ok(Reply::error(text)))).await,
         };
+
         let name = call.command.name;
         let server = call.server();
         if let Some(refusal) = self.refusal(&call) {
             return Box::pin(self.refuse(name, refusal)).await;
         }
         self.count_call(&call);
+
+        // An arm either yields the reply at once, or passes the command on and returns.
         let reply = match (server, &mut self.transaction) {
             (Some(Server::Multi), Some(_)) => Reply::error("ERR MULTI calls can not be nested"),
             (Some(Server::Watch), Some(_)) => Reply::error("ERR WATCH inside MULTI is not allowed"),
@@ -77,6 +80,7 @@ impl Session<'_> {
                 transaction.calls.push(call);
                 Reply::status("QUEUED")
             }
+
             (None, _) if name == "PING" && call.arguments().len() < 2 => {
                 let pong = match (self.is_only_subscribed(), call.arguments().first().cloned()) {
                     (true, text) => Reply::Array(vec![Reply::bulk("pong"), Reply::Bulk(text.unwrap_or_default())]),
@@ -87,6 +91,8 @@ impl Session<'_> {
                 }
                 pong
             }
+
+            // A deletion with more keys than one write may have runs like a flush.
             (None, _)
                 if matches!(name, "DEL" | "UNLINK")
                     && let Standing::Admitted(tenant) = &self.standing
@@ -100,12 +106,14 @@ impl Session<'_> {
                 self.pending.push_back(Unit::Flush(call));
                 return Ok(());
             }
+
             (Some(server), _) if !needs_executor(server, &call) => return Box::pin(self.control(server, call)).await,
             _ => {
                 self.pending.push_back(Unit::Call(call));
                 return Ok(());
             }
         };
+
         self.reply(name, Ok(reply));
         Ok(())
     }

@@ -66,6 +66,7 @@ fn apply_change(editor: &mut AccountEditor, actor: &Actor, change: AccountChange
         AccountChange::CreateToken(token) => tokens::create(editor, actor, &token)?,
         AccountChange::DeleteToken { id } => tokens::revoke(editor, actor, id)?,
         AccountChange::DeleteAllTokens => tokens::revoke_all(editor, actor)?,
+
         AccountChange::CreateUser(user) => users::create(editor, actor, user)?,
         AccountChange::UpdateUser {
             name,
@@ -74,6 +75,7 @@ fn apply_change(editor: &mut AccountEditor, actor: &Actor, change: AccountChange
             permissions,
         } => return users::update(editor, actor, &name, verified.as_ref(), password, permissions),
         AccountChange::DeleteUser { name } => users::delete(editor, actor, &name)?,
+
         AccountChange::Login {
             user,
             verified,
@@ -99,6 +101,7 @@ fn apply_change(editor: &mut AccountEditor, actor: &Actor, change: AccountChange
         } => return sessions::refresh(editor, actor, &user, session, presented, next),
         AccountChange::Logout { user, session } => sessions::logout(editor, actor, &user, session)?,
     }
+
     let revision = editor.revision();
     Ok(AccountOutcome::Done { revision })
 }

@@ -54,11 +54,14 @@ pub(super) fn refresh(
         .iter_mut()
         .find(|session| session.id == id && session.expires_at_ms > now_ms);
     let session = session.ok_or(AccountRefusal::CredentialRevoked)?;
+
     let refreshed = |revision, pair: &SessionPair| AccountOutcome::Refreshed {
         revision,
         issued_at: pair.issued_at,
         salt: pair.salt,
     };
+
+    // A client that has lost the response may retry for a short time, and gets the same pair. Any other reuse ends the session.
     if presented != session.current.refresh {
         let is_recent = now_ms.saturating_sub(session.refreshed_at_ms) <= bounds::REFRESH_RETRY * 1_000;
         if is_recent && session.previous_refresh == Some(presented) {
@@ -67,6 +70,7 @@ pub(super) fn refresh(
         end(editor, actor, row, id, "session.reuse")?;
         return Ok(AccountOutcome::SessionEnded);
     }
+
     let outcome = refreshed(editor.batch.next_revision(), &next);
     let replaced = std::mem::replace(&mut session.current, next);
     session.previous_refresh = Some(replaced.refresh);
@@ -75,9 +79,11 @@ pub(super) fn refresh(
         hash: replaced.access,
         issued_at: replaced.issued_at,
     });
+    // Removing an access token that has not expired revokes it.
     if session.earlier.len() > EARLIER_ACCESS_TOKENS && rows::is_unexpired_access(session.earlier.remove(0).issued_at, now_ms) {
         editor.mark_revocation();
     }
+
     users::store(editor, &row)?;
     Ok(outcome)
 }

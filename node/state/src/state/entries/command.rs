@@ -253,9 +253,11 @@ impl Command {
         Ok(match self {
             Command::Write(write) => write.apply(batch, now_ms)?,
             Command::LongWrite { tenant, id, step } => long_write::apply(batch, tenant, id, step)?,
+
             Command::Sweep { limit } => maintenance::expiry::sweep(batch, now_ms, limit)?,
             Command::SweepTenant { tenant, keys, bytes } => maintenance::expiry::sweep_tenant(batch, now_ms, tenant, keys, bytes)?,
             Command::Reap { limit } => maintenance::reap::reap(batch, limit)?,
+
             Command::PutTenant { name, config } => {
                 tenants::commands::put(batch, now_ms, name, config, TenantAccess::default(), Weight::DEFAULT)?
             }
@@ -267,6 +269,7 @@ impl Command {
             } => tenants::commands::put(batch, now_ms, name, config, *access, weight)?,
             Command::ReleaseTenant { name, uid } => tenants::commands::release(batch, &name, &uid)?,
             Command::DeleteTenant { name, uid } => tenants::commands::delete(batch, &name, &uid)?,
+
             Command::PutSettings(settings) => shard::put_settings(batch, settings)?,
             Command::SpendToken {
                 token,
@@ -275,6 +278,7 @@ impl Command {
             } => shard::spend_join_token(batch, now_ms, token, member, expires_at_ms),
             Command::RaiseLevel { level } => shard::raise_level(batch, level)?,
             Command::CorrectDigest { drift, previous_ms } => shard::correct_digest(batch, drift, previous_ms),
+
             Command::DeleteRange { tenant, prefix } => maintenance::range::delete(batch, now_ms, tenant, prefix)?,
             Command::ReapRange {
                 tenant,
@@ -289,9 +293,11 @@ impl Command {
                 next_ms,
             } => maintenance::reap::reap_tombstones(batch, tenant, keys, until_ms, next_ms)?,
             Command::ReapPages { tenant, sets } => maintenance::pages::reap(batch, tenant, sets)?,
+
             Command::Account(command) => accounts::commands::apply(batch, *command)?,
             Command::SweepAccounts { tenant } => accounts::commands::sweep(batch, tenant)?,
             Command::Transfer(command) => transfers::commands::apply(batch, command)?,
+
             Command::Converted(command) => {
                 batch.count_all_expired()?;
                 match *command {

@@ -190,16 +190,20 @@ impl Write {
             let limit = Write::MAX_PARTS as u64;
             return Err(Refusal::TooManyOperations { limit }.into());
         }
+
         let victims = if tenant.config.limits.evicts() {
             self.take_victims()
         } else {
             Vec::new()
         };
+        // A write with victims and without keys only shrinks a cache that is over its quota.
         let is_shrink = !victims.is_empty() && self.keys().next().is_none();
         batch.set_victims(victims);
         if is_shrink {
             batch.shrink(tenant, now_ms)?;
         }
+
+        // If a check fails, the operations are not applied. A write with `otherwise` applies that instead.
         for (index, check) in (0..).zip(&self.checks) {
             if let Err(refusal) = split_refusal(check.evaluate(batch, now_ms, tenant))? {
                 let part = WritePart::Check(index);
@@ -219,6 +223,7 @@ impl Write {
                 };
             }
         }
+
         let response = if self.all_or_nothing {
             apply_atomic(self.operations, batch, now_ms, tenant)
         } else {

@@ -48,6 +48,7 @@ impl Pop {
         let Some(live) = slot.live() else {
             return Err(Refusal::KeyNotFound.into());
         };
+
         let count = self.count.min(Pop::MAX_COUNT);
         if let (Kind::List, Some(paged)) = (live.kind, live.paged()) {
             if paged.count == 0 && self.ttl == Ttl::Default {
@@ -58,6 +59,7 @@ impl Pop {
             let header = slot.write_paged(batch, edit, Attrs::of(live), expires_at_ms)?;
             return Ok(ListResult::new(header, popped, true));
         }
+
         let ValueLocation::List(list) = &live.value else {
             return Err(Refusal::KindMismatch { found: live.kind }.into());
         };
@@ -67,6 +69,7 @@ impl Pop {
         let old = list.clone();
         let attrs = Attrs::of(live);
         let expires_at_ms = slot.expiry(self.ttl)?;
+
         let budget = batch.charge_pop(count)?;
         let (edited, popped) = batch.edit_list(tenant.id, old, |edit| {
             let mut popped = Vec::new();
@@ -83,6 +86,7 @@ impl Pop {
             Ok(popped)
         })?;
         batch.charge_popped(popped.len() as u64)?;
+
         let header = slot.write_list(batch, edited, attrs, expires_at_ms)?;
         Ok(ListResult::new(header, popped.into(), true))
     }

@@ -190,12 +190,14 @@ fn read_begin(mut body: Bytes) -> Result<Frame, FrameError> {
             "snapshot format {format}, but this binary reads {FORMAT}: run consecutive releases"
         ));
     }
+
     let rows_format = body.try_get_u64()?;
     let level = Level(body.try_get_u32()?);
     let mut cluster = [0; 16];
     body.try_copy_to_slice(&mut cluster)?;
     let shard = body.try_get_u32()?;
     let applied = read_entry_id(&mut body)?;
+
     let mut sections = Vec::new();
     for _ in 0..body.try_get_u8()? {
         let section = read_section(&mut body)?;
@@ -204,11 +206,13 @@ fn read_begin(mut body: Bytes) -> Result<Frame, FrameError> {
         }
         sections.push(section);
     }
+
     let membership = match body.try_get_u8()? {
         0 if body.is_empty() => None,
         1 => Some((read_entry_id(&mut body)?, body)),
         flag => return invalid(format!("invalid membership flag {flag}")),
     };
+
     Ok(Frame::Begin {
         origin: Origin {
             cluster: ClusterId::from_bytes(cluster),

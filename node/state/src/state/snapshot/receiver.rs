@@ -95,6 +95,7 @@ impl SnapshotReceiver {
         else {
             return Err(refused(0, "the first frame is not a header"));
         };
+
         if origin != own_origin {
             return Err(SnapshotError::WrongOrigin {
                 found: origin.cluster,
@@ -109,6 +110,7 @@ impl SnapshotReceiver {
             found => return Err(SnapshotError::OlderFormat { found, supported: FORMAT }),
         }
         max_level.ensure_supports(header.level)?;
+
         let mut hasher = Box::new(Xxh3::new());
         hasher.update(&body);
         Ok(SnapshotReceiver {
@@ -179,12 +181,14 @@ impl SnapshotReceiver {
         if rows.is_empty() {
             return Err(self.refused("a frame without rows"));
         }
+
         while self.section_index < index {
             self.close_keyspace();
         }
         if self.counts.get(index) == Some(&(keyspace, 0)) {
             self.hasher.update(&[keyspace.code()]);
         }
+
         for (key, value) in &rows {
             if self.last_key.as_ref().is_some_and(|last| last >= key) {
                 return Err(self.refused(format!("rows of {} are not in ascending order", keyspace.name())));
@@ -204,6 +208,7 @@ impl SnapshotReceiver {
         if let Some((_, count)) = self.counts.get_mut(index) {
             *count += rows.len() as u64;
         }
+
         match &mut self.rows {
             Some(incoming) => Ok(incoming.write(keyspace, rows)?),
             None => Err(self.refused("unexpected frame after the end frame")),

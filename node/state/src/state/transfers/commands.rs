@@ -24,6 +24,7 @@ pub(crate) fn apply(batch: &mut Batch, command: TransferCommand) -> Result<Respo
             load(batch, storage_id, None, None, entries)?;
             Vec::new()
         }
+
         TransferCommand::Replace {
             storage_id,
             round,
@@ -52,8 +53,10 @@ pub(crate) fn apply(batch: &mut Batch, command: TransferCommand) -> Result<Respo
             moves::apply(batch, &name, step)?;
             return Ok(Response::Move(Box::new(batch.tables.move_state(&name))));
         }
+
         TransferCommand::Commit(command) => vec![commit::apply(batch, *command)?],
         TransferCommand::Drop { id, tenant } => drop_selected(batch, &id, tenant.as_deref())?,
+
         TransferCommand::Seal { id, seals } => standby::seal_all(batch, &id, seals)?,
         TransferCommand::CommitSealed {
             name,
@@ -70,12 +73,14 @@ pub(crate) fn apply(batch: &mut Batch, command: TransferCommand) -> Result<Respo
             batch.remember_note(note);
             Vec::new()
         }
+
         TransferCommand::DropIdle => {
             let idle: Vec<_> = batch.tables.transfers.idle(batch.tables.clock_ms).collect();
             idle.into_iter().try_for_each(|storage_id| stages::discard(batch, storage_id))?;
             Vec::new()
         }
     };
+
     Ok(Response::Transfers { transfers })
 }
 

@@ -59,11 +59,13 @@ impl RpcBody for AppendRequest {
             entries,
             leader_commit,
         } = request;
+
         let payloads: usize = entries.iter().map(|entry| ENTRY_OVERHEAD + payload_bytes(entry)).sum();
         let mut bytes = BytesMut::with_capacity(3 + HEADER_BYTES + payloads);
         bytes.put_u8(if stream.is_some() { LOG_STREAM } else { 0 });
         bytes.put_u16(u16::try_from(HEADER_BYTES).expect("the header is 92 bytes"));
         bytes.put_u64(stream.unwrap_or(0));
+
         let CommitInfo { tick, index, age_us } = commit.unwrap_or(CommitInfo {
             tick: 0,
             index: 0,
@@ -74,11 +76,13 @@ impl RpcBody for AppendRequest {
         bytes.put_u64(index);
         bytes.put_u32(age_us);
         bytes.put_u64(*first_needed);
+
         bytes.put_u64(vote.leader_id.term);
         bytes.put_u64(vote.leader_id.voted_for);
         bytes.put_u8(u8::from(vote.committed));
         put_optional_id(&mut bytes, prev_log_id.as_ref());
         put_optional_id(&mut bytes, leader_commit.as_ref());
+
         bytes.put_u32(u32::try_from(entries.len()).expect("a call carries at most 1,024 entries"));
         for Entry { log_id, payload } in entries {
             let payload = encode_payload(payload);

@@ -181,6 +181,7 @@ fn reads() -> Vec<Sample> {
         timeout_ms: 5_000,
         revision: 77,
     };
+
     let tenant = 7;
     let wait_us = 1_500;
     let counted = ReadIndexRequest {
@@ -200,6 +201,7 @@ fn reads() -> Vec<Sample> {
             wait_us,
         }],
     };
+
     let others = vec![
         sample("read counted", counted),
         sample("read answer over rate", throttled),
@@ -257,6 +259,7 @@ fn replacements() -> Vec<Sample> {
         name: "a".to_owned(),
         check_only: true,
     };
+
     let id = 2;
     let leader_address = "b:1".to_owned();
     let leader = PeerAddress {
@@ -272,6 +275,7 @@ fn replacements() -> Vec<Sample> {
         ("unknown leader", ReleaseResponse::NotLeader(None)),
         ("refused", ReleaseResponse::Refused(no())),
     ];
+
     let joins = [
         ("replaces", JoinCredential::Replaces(7)),
         ("token", JoinCredential::Token("t".to_owned())),
@@ -287,6 +291,7 @@ fn replacements() -> Vec<Sample> {
         ("refused", JoinResponse::RetryLater(no())),
         ("never", JoinResponse::Rejected(no())),
     ];
+
     [
         vec![sample("release", request)],
         samples("release answer", releases),

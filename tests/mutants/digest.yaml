@@ -37,8 +37,8 @@ check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "wrong_digest_s
 name: damaged-rows-keep-serving
 proves: a member whose rows differ from the others is quarantined
 file: node/core/src/raft/maintenance/drift.rs
-find: "true => Verdict::Damaged"
-replace: "true => Verdict::Undecided"
+find: "Verdict::Damaged\n    } else {"
+replace: "Verdict::Undecided\n    } else {"
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "maintenance::drift"]
 ---
 name: an-old-scrub-is-evidence

@@ -184,7 +184,7 @@ check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests:
 name: a-restart-counts-all-that-expired
 proves: a restarted member decides quotas by the same count of expired records as the others
 file: node/state/src/state/tables.rs
-find: Some(counted) => (self.ttl_counted, self.next_expiry_ms) = (counted.to_vec(), self.clock_ms),
+find: "Some(counted) => {\n                self.ttl_counted = counted.to_vec();\n                self.next_expiry_ms = self.clock_ms;\n            }"
 replace: "Some(_) => self.mark_all_counted(),"
 check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "state::tests::bounds"]
 ---

@@ -174,8 +174,8 @@ impl<T: Send + 'static> Pool<T> {
         }
         state.active += 1;
         if state.idle > 0 {
-            state.idle = state.idle - 1;
-            state.wakeups = state.wakeups + 1;
+            state.idle -= 1;
+            state.wakeups += 1;
             drop(state);
             return self.woken.notify_one();
         }
@@ -214,8 +214,8 @@ impl<T: Send + 'static> Pool<T> {
                     state = self.state.lock();
                 }
             }
-            state.active = state.active - 1;
-            state.idle = state.idle + 1;
+            state.active -= 1;
+            state.idle += 1;
             let waited = self.woken.wait_timeout_while(state, IDLE_TIMEOUT, |state| state.wakeups == 0);
             state = waited.unwrap_or_else(PoisonError::into_inner).0;
             if state.wakeups == 0 {
@@ -246,8 +246,8 @@ impl<T: Send + 'static> Pool<T> {
         let job = state.jobs.get_mut(&id)?;
         let target = job.targets.pop_front()?;
         job.running += 1;
-        state.queued = state.queued - 1;
-        state.reading = state.reading + 1;
+        state.queued -= 1;
+        state.reading += 1;
         let bytes = state.queued_bytes.entry(id.0).or_default();
         *bytes -= (self.bytes)(&target);
         if *bytes == 0 {

@@ -81,7 +81,7 @@ impl Shards {
         // Except for the shard, these claims are valid for both tenants.
         let relayed = local.with_claims(|claims| {
             claims.shard = 1;
-            claims.iat = claims.iat + 3_600;
+            claims.iat += 3_600;
         });
         let remote = Client {
             port: remote_port,
@@ -223,8 +223,8 @@ async fn earlier_tokens_share_permits_separate_from_the_newest() {
         shards.local.with_claims(|claims| {
             claims.shard = 1;
             claims.iat = claims.iat + 3_600 - seconds;
-            claims.tid = claims.tid - tenants;
-            claims.r#gen = claims.r#gen - generations;
+            claims.tid -= tenants;
+            claims.r#gen -= generations;
         })
     };
     let revoked = earlier(0, 1, 0);
@@ -333,7 +333,7 @@ async fn slow_relayed_upload_receives_its_refusal() {
     let shards = Shards::start().await;
     let revoked = shards.local.with_claims(|claims| {
         claims.shard = 1;
-        claims.r#gen = claims.r#gen - 1;
+        claims.r#gen -= 1;
     });
     protocol::check_slow_refused_upload(&TestServer::for_client(revoked).await, "").await;
 }

@@ -250,8 +250,8 @@ mod tests {
                 let sent = Instant::now();
                 let mut delay = None;
                 if tokens >= 1.0 {
-                    tokens = tokens - 1.0;
-                    served = served + 1.0;
+                    tokens -= 1.0;
+                    served += 1.0;
                     throttle.on_served();
                 } else {
                     refused += 1.0;

@@ -122,7 +122,7 @@ fn array_length(table: &Table, settings: &JsonSettings) -> Result<Option<usize>>
             return Ok(None);
         };
         length = length.max(index as usize);
-        count = count + 1;
+        count += 1;
     }
     if settings.sparse_ratio > 0 && length > settings.sparse_safe && length > settings.sparse_ratio * count {
         if settings.sparse_convert {

@@ -65,8 +65,8 @@ fn excess<T>(connections: impl Iterator<Item = (Option<TenantId>, u64, T)>, budg
     let mut total = 0;
     for (tenant, bytes, connection) in connections.filter(|(_, bytes, _)| *bytes > 0) {
         let (held, list) = tenants.entry(tenant).or_default();
-        *held = *held + bytes;
-        total = total + bytes;
+        *held += bytes;
+        total += bytes;
         list.push((bytes, connection));
     }
     tenants
@@ -77,8 +77,8 @@ fn excess<T>(connections: impl Iterator<Item = (Option<TenantId>, u64, T)>, budg
         && let Some((held, list)) = tenants.values_mut().max_by_key(|(held, _)| *held)
         && let Some((bytes, connection)) = list.pop()
     {
-        *held = *held - bytes;
-        total = total - bytes;
+        *held -= bytes;
+        total -= bytes;
         selected.push(connection);
     }
     selected

@@ -182,9 +182,8 @@ impl App {
         principal: &Principal,
         deadline: Instant,
     ) -> Result<Option<Arc<CachedRow>>, Failure> {
-        let (Some(token), Ok(tenant)) = (principal.issued(), principal.tenant(view)) else {
-            return Ok(None);
-        };
+        let Some(token) = principal.issued() else { return Ok(None) };
+        let Ok(tenant) = principal.tenant(view) else { return Ok(None) };
         let reader = Arc::clone(view);
         let id = token.id.clone();
         let hash = token.hash;

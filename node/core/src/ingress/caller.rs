@@ -177,9 +177,10 @@ pub(crate) async fn locate(
 /// Returns the reason for the end of a streamed response. If its tenant has disappeared, a search tells a deletion from a move, for which
 /// the result is `moved()`.
 pub(crate) async fn explain_end(port: &DataPort, principal: &Principal, failure: Failure, moved: fn() -> Failure) -> Failure {
-    let (true, Ok(deadline)) = (app::is_moving(&failure.0), port.app.deadline(None)) else {
+    if !app::is_moving(&failure.0) {
         return failure;
-    };
+    }
+    let Ok(deadline) = port.app.deadline(None) else { return failure };
     let credential = principal.credential();
     let tenant = claimed_tenant(port, credential, || None).unwrap_or(TenantRef::named(principal.claimed_name()));
     match locate(port, Some(credential), tenant, Routing::Fresh, deadline).await {

@@ -225,10 +225,9 @@ fn read_groups(disk: &dyn Disk, segment: &OpenedSegment, replay: &mut Replay, bo
         && let Some(frame) = bytes.get(pos..).and_then(|bytes| Frame::read(bytes, &segment.header.salt))
         && frame.group == replay.group + 1
     {
-        let location = EntryLocation::new(segment.sequence, pos as u64, frame.length, 0);
-        let (Some(record), Some(location)) = (frame.record(), location) else {
-            return Err(damaged(pos as u64, "a record has a valid checksum but an unknown kind".to_owned()));
-        };
+        let unknown_kind = || damaged(pos as u64, "a record has a valid checksum but an unknown kind".to_owned());
+        let location = EntryLocation::new(segment.sequence, pos as u64, frame.length, 0).ok_or_else(unknown_kind)?;
+        let record = frame.record().ok_or_else(unknown_kind)?;
         pending.push((record, location));
         pos += frame.length;
         if frame.is_last {

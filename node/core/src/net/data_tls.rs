@@ -194,9 +194,9 @@ fn read(directory: &Path, name: &str) -> Result<Option<String>, String> {
 /// Returns the pair and its expiry time. Parser messages are omitted, because they may quote the key.
 fn parse(certificate: &str, key: &str) -> Result<(Arc<CertifiedKey>, u64), String> {
     let chain = CertificateDer::pem_slice_iter(certificate.as_bytes()).collect::<Result<Vec<_>, _>>();
-    let (Ok(chain), Some(leaf)) = (chain, Certificate::all_in(certificate).next()) else {
-        return Err("data.crt holds no certificate chain in PEM form".to_owned());
-    };
+    let no_chain = "data.crt holds no certificate chain in PEM form";
+    let chain = chain.map_err(|_| no_chain)?;
+    let leaf = Certificate::all_in(certificate).next().ok_or(no_chain)?;
     let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|_| "data.key holds no unencrypted private key in PEM form")?;
     let pair = CertifiedKey::from_der(chain, key, &kvfleet_identity::crypto_provider()).map_err(|error| match error {
         rustls::Error::InconsistentKeys(_) => "data.key is not the key of the first certificate in data.crt: replace both together",

@@ -109,12 +109,9 @@ impl App {
     /// `token-invalid` if the session has ended, which the reuse of a refresh token causes.
     pub async fn refresh(&self, call: &AccountCall, trust: &Trust) -> Result<SignedPair, Failure> {
         let principal = call.admission.principal();
-        let (Some(template), Some(token)) = (TokenTemplate::following(principal.credential()), principal.issued()) else {
-            return Err(Failure::new(
-                Code::TokenInvalid,
-                "send the session's refresh token as the bearer token",
-            ));
-        };
+        let wrong_token = || Failure::new(Code::TokenInvalid, "send the session's refresh token as the bearer token");
+        let template = TokenTemplate::following(principal.credential()).ok_or_else(wrong_token)?;
+        let token = principal.issued().ok_or_else(wrong_token)?;
         let signer = trust.signer().ok_or_else(failure::no_token_key)?;
         let (user, session) = self.live_session(call).await?;
         let change = AccountChange::Refresh {

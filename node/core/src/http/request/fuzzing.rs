@@ -274,9 +274,9 @@ fn lines(bytes: &[u8]) {
         .map(|part| Ok::<_, std::io::Error>(Bytes::copy_from_slice(part)))
         .collect();
     let mut transcoder = json::Transcoder::default();
-    let (Ok(start), Ok(end)) = (transcoder.push(bytes), transcoder.finish()) else {
-        return;
-    };
+    let start = transcoder.push(bytes);
+    let Ok(end) = transcoder.finish() else { return };
+    let Ok(start) = start else { return };
     let text = [start.as_ref(), end.as_slice()].concat();
     let mut body = RequestBody::new(Body::from_stream(futures::stream::iter(parts)), &HeaderMap::new());
     let memory = SharePool::new(1 << 30);

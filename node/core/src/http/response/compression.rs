@@ -41,9 +41,10 @@ const ZSTD_WINDOW_LOG: u32 = 17;
 /// Compresses a response if the client accepts that and it is worthwhile. `memory` is the tenant's, if the response belongs to one.
 pub(in crate::http) async fn compress(headers: &HeaderMap, response: Response, memory: Option<TenantMemory<'_>>) -> Response {
     let length = response.body().size_hint().exact().filter(|length| *length >= MIN_BYTES);
-    let (Some(length), true) = (length, is_compressible(&response)) else {
+    let Some(length) = length else { return response };
+    if !is_compressible(&response) {
         return response;
-    };
+    }
     let Some(coding) = Coding::for_response(headers) else {
         return response;
     };

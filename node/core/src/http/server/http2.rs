@@ -99,7 +99,8 @@ pub(super) async fn serve<S, A, F>(
             () = goaway_stage.reached(&mut stopped), if goaway_at.is_none() => true,
             () = reconnect.notified() => true,
             _ = ticks.tick() => {
-                let (idle, stalled) = (streams.idle_for(), streams.stalled_for());
+                let idle = streams.idle_for();
+                let stalled = streams.stalled_for();
                 activity.set_stalled(stalled);
                 // One stream cannot be reset from here, so a stalled one ends its connection.
                 let is_finished = idle >= Some(GOAWAY_GRACE) || stalled >= Some(WRITE_TIMEOUT + GOAWAY_GRACE);

@@ -72,7 +72,8 @@ fn report_followers(core: &Core, metrics: &RaftMetrics<Types>, unresponsive: &mu
     unresponsive.retain(|id| acked.contains_key(id));
     let limit = core.settings.alive_within();
     for (id, at) in acked.iter().filter(|(id, _)| **id != core.settings.id) {
-        let (Some(at), Some(member)) = (at, metrics.membership_config.get_node(id)) else {
+        let Some(at) = at else { continue };
+        let Some(member) = metrics.membership_config.get_node(id) else {
             continue;
         };
         let states = core.transport.peer_states();

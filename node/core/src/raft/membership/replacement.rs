@@ -81,9 +81,9 @@ pub(crate) async fn release(core: &Core, sender: u64, request: ReleaseRequest) -
 
 /// The reason why the group cannot do without `old`, if any.
 fn release_blocker(core: &Core, current: &RaftMetrics<Types>, old: u64, committed: Option<LogId>) -> Option<String> {
-    let (Some(matched), Some(acked)) = (&current.replication, &current.heartbeat) else {
-        return Some("the contacted member is not the leader any more".to_owned());
-    };
+    let not_leader = || Some("the contacted member is not the leader any more".to_owned());
+    let Some(matched) = &current.replication else { return not_leader() };
+    let Some(acked) = &current.heartbeat else { return not_leader() };
     if !is_settled(current) {
         return Some("a membership change is in progress".to_owned());
     }

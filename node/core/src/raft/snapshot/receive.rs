@@ -59,9 +59,8 @@ pub(crate) async fn receive(
             requests.recv().await
         };
         let Some((request, reply)) = next else { return };
-        let (Some(core), Some(transfers)) = (core.upgrade(), transfers.upgrade()) else {
-            return;
-        };
+        let Some(core) = core.upgrade() else { return };
+        let Some(transfers) = transfers.upgrade() else { return };
         let response = match SnapshotRequest::decode(request.body) {
             Ok(step_request) => {
                 core.follower_lease.renew(step_request.vote, &reply).await;

@@ -77,7 +77,9 @@ impl Overlay {
             reverse: true,
             ..all.clone()
         };
-        let (Some(first), Some(last)) = (self.first_key(&all)?, self.first_key(&backwards)?) else {
+        let first = self.first_key(&all)?;
+        let last = self.first_key(&backwards)?;
+        let Some((first, last)) = first.zip(last) else {
             return Ok(None);
         };
         let shared = first.chars().zip(last.chars()).take_while(|(left, right)| left == right).count();

@@ -198,9 +198,11 @@ impl Stream {
     fn parse(text: &str) -> Stream {
         let control = |line: &str| serde_json::from_str::<ControlLine>(line).unwrap();
         let mut lines = text.strip_suffix('\n').unwrap().split('\n');
-        let (ControlLine::Begin(begin), ControlLine::End(end)) = (control(lines.next().unwrap()), control(lines.next_back().unwrap()))
-        else {
-            panic!("no begin or no end in {text}");
+        let ControlLine::Begin(begin) = control(lines.next().unwrap()) else {
+            panic!("no begin in {text}");
+        };
+        let ControlLine::End(end) = control(lines.next_back().unwrap()) else {
+            panic!("no end in {text}");
         };
         let mut sections = Vec::<(Section, Entries)>::new();
         let mut fingerprints = BTreeMap::new();

@@ -34,9 +34,10 @@ pub(super) fn check(replay: &Replay, history: &History, members: usize) -> Resul
     let changes = changes(replay);
     let puts = puts(history);
     for operation in history.iter() {
-        let (Request::Read { key } | Request::LocalRead { key }, Some((completed, OpResult::Found(result)))) =
-            (&operation.request, &operation.completed)
-        else {
+        let (Request::Read { key } | Request::LocalRead { key }) = &operation.request else {
+            continue;
+        };
+        let Some((completed, OpResult::Found(result))) = &operation.completed else {
             continue;
         };
         let last = changes.get(key.as_str()).and_then(|changes| {

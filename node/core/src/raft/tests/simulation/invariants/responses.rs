@@ -38,7 +38,8 @@ pub(super) fn no_lost_writes(replay: &Replay, history: &History) -> Result<(), S
 /// A write that was rejected as not applied is not in the committed log.
 pub(super) fn rejected_not_applied(replay: &Replay, history: &History) -> Result<(), String> {
     for operation in history.iter() {
-        let (Request::Write(command), Some((_, result @ OpResult::Rejected(error)))) = (&operation.request, &operation.completed) else {
+        let Request::Write(command) = &operation.request else { continue };
+        let Some((_, result @ OpResult::Rejected(error))) = &operation.completed else {
             continue;
         };
         let is_put = matches!(command.single_operation(), Some(Operation::Put(_)));
@@ -54,9 +55,10 @@ pub(super) fn rejected_not_applied(replay: &Replay, history: &History) -> Result
 /// Every read, linearizable or not, returns what the reference replay holds at the read's applied index and time.
 pub(super) fn reads_match_log(replay: &Replay, history: &History) -> Result<(), String> {
     for operation in history.iter() {
-        let (Request::Read { key } | Request::LocalRead { key }, Some((tick, OpResult::Found(result)))) =
-            (&operation.request, &operation.completed)
-        else {
+        let (Request::Read { key } | Request::LocalRead { key }) = &operation.request else {
+            continue;
+        };
+        let Some((tick, OpResult::Found(result))) = &operation.completed else {
             continue;
         };
         let Some(step) = replay.step_at(result.applied) else {

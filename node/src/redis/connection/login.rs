@@ -110,13 +110,15 @@ impl Greeting {
 }
 
 pub(super) fn client_name(name: &Bytes) -> Result<Bytes, Reply> {
-    match name.iter().all(u8::is_ascii_graphic) {
-        true if name.len() <= 1_024 => Ok(name.clone()),
-        true => Err(Reply::error("ERR Client names may have at most 1024 bytes.")),
-        false => Err(Reply::error(
+    if !name.iter().all(u8::is_ascii_graphic) {
+        return Err(Reply::error(
             "ERR Client names cannot contain spaces, newlines or special characters.",
-        )),
+        ));
     }
+    if name.len() > 1_024 {
+        return Err(Reply::error("ERR Client names may have at most 1024 bytes."));
+    }
+    Ok(name.clone())
 }
 
 impl Password {

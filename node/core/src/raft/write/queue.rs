@@ -371,10 +371,12 @@ fn flow(prepared: &PreparedCommand) -> Flow {
 
 /// Selects the element for the command's class.
 fn by_class<T>(prepared: &PreparedCommand, [small, large, others]: [T; CLASSES]) -> T {
-    match prepared.is_write() {
-        true if prepared.bytes().len() <= LARGE_BYTES => small,
-        true => large,
-        false => others,
+    if !prepared.is_write() {
+        others
+    } else if prepared.bytes().len() <= LARGE_BYTES {
+        small
+    } else {
+        large
     }
 }
 

@@ -39,10 +39,12 @@ impl Paging<'_> {
             _ => (self.page_above.unwrap_or(u64::MAX), MAX_FLAT_ELEMENTS),
         };
         let count = collection.len() as u64;
-        match self.level >= Level::PAGES {
-            true => Ok(collection.is_paged() || count > max_elements || collection.bytes() > max_bytes.min(self.limits.max_value_size)),
-            false if count > MAX_FLAT_ELEMENTS => Err(too_large(format!("{MAX_FLAT_ELEMENTS} elements"))),
-            false => Ok(false),
+        if self.level >= Level::PAGES {
+            Ok(collection.is_paged() || count > max_elements || collection.bytes() > max_bytes.min(self.limits.max_value_size))
+        } else if count > MAX_FLAT_ELEMENTS {
+            Err(too_large(format!("{MAX_FLAT_ELEMENTS} elements")))
+        } else {
+            Ok(false)
         }
     }
 }

@@ -49,10 +49,15 @@ struct State {
     reservations: BTreeMap<u64, Instant>,
     last_reservation: u64,
     pause_credit: Duration,
-    /// The time of the last dispatch, and whether a reservation has stopped the queue since.
-    last_dispatch: (Instant, bool),
+    last_dispatch: LastDispatch,
     /// The time since which no CPU has been free.
     stalled_since: Option<Instant>,
+}
+
+struct LastDispatch {
+    at: Instant,
+    /// Whether a reservation has stopped the queue since then.
+    is_paused: bool,
 }
 
 struct QueuedStep {
@@ -100,7 +105,10 @@ impl Gate {
                 reservations: BTreeMap::new(),
                 last_reservation: 0,
                 pause_credit: MAX_PAUSE_CREDIT,
-                last_dispatch: (Instant::now(), false),
+                last_dispatch: LastDispatch {
+                    at: Instant::now(),
+                    is_paused: false,
+                },
                 stalled_since: None,
             }),
             freed: Notify::new(),
@@ -180,7 +188,7 @@ impl Gate {
         if free == 0 {
             let limit = *state.stalled_since.get_or_insert(now) + MAX_STALL;
             if now < limit {
-                state.last_dispatch.1 = state.running < self.cpus;
+                state.last_dispatch.is_paused = state.running < self.cpus;
                 return Dispatch::Wait(reserved_until.map_or(limit, |until| until.min(limit)));
             }
         }
@@ -209,11 +217,12 @@ impl Gate {
 impl State {
     /// Accounts for the time since the last dispatch, and returns the end of the reservations if they may stop heavy work now.
     fn reserved_until(&mut self, now: Instant) -> Option<Instant> {
-        let (last, was_paused) = std::mem::replace(&mut self.last_dispatch, (now, false));
-        self.pause_credit = if was_paused {
-            self.pause_credit.saturating_sub(now - last)
+        let last = std::mem::replace(&mut self.last_dispatch, LastDispatch { at: now, is_paused: false });
+        let elapsed = now - last.at;
+        self.pause_credit = if last.is_paused {
+            self.pause_credit.saturating_sub(elapsed)
         } else {
-            (self.pause_credit + (now - last)).min(MAX_PAUSE_CREDIT)
+            (self.pause_credit + elapsed).min(MAX_PAUSE_CREDIT)
         };
         let (_, until) = self.reservations.last_key_value()?;
         // A pause can last this long, so it needs that much credit.

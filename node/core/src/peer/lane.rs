@@ -16,8 +16,11 @@ pub enum Lane {
 }
 
 impl Lane {
-    /// Returns how long a connection may stay silent while a caller waits before it counts as dead. Except on the control lane, this
-    /// exceeds the time for which a slow disk can stall a member (it exits after 3 s).
+    /// Returns how long a connection may stay silent while a caller waits before it counts as dead.
+    ///
+    /// This need not cover a disk stall (`--disk-timeout`, 45 s by default). A silent connection is pinged after each third of the timeout,
+    /// and the peer responds to a ping without using its disk. A peer stops reading only if its append queue or its memory budget for the
+    /// connection is full. The timeout then fails the waiting calls, and the next call opens a new connection.
     pub(super) const fn read_timeout(self) -> Duration {
         match self {
             Lane::Control => Duration::from_millis(900),

@@ -191,10 +191,12 @@ impl Catalog {
         }
         let Some(time_ms) = time_ms.filter(|_| !times.is_empty()) else {
             let names = self.names();
-            let remedy = match names.contains(name) {
-                true => "its first full copy is incomplete".to_owned(),
-                false if names.is_empty() => "the backup has no tenants".to_owned(),
-                false => format!("its tenants include {}", names.into_iter().take(10).collect::<Vec<_>>().join(", ")),
+            let remedy = if names.contains(name) {
+                "its first full copy is incomplete".to_owned()
+            } else if names.is_empty() {
+                "the backup has no tenants".to_owned()
+            } else {
+                format!("its tenants include {}", names.into_iter().take(10).collect::<Vec<_>>().join(", "))
             };
             return Error::new(
                 Reason::NoBackup,

@@ -237,10 +237,12 @@ mod tests {
     use super::*;
 
     fn settings() -> TenantSettings {
-        let mut limits = TenantLimits::default();
-        limits.ttl_max_ms = Some(90_000);
+        let mut limits = TenantLimits {
+            ttl_max_ms: Some(90_000),
+            max_value_size: 1_000,
+            ..TenantLimits::default()
+        };
         limits.rate_limit.bytes_per_second = Some(1 << 20);
-        limits.max_value_size = 1_000;
         let rules = json!([{"scopes": ["read"], "prefix": "no"}, {"scopes": ["write"], "prefix": ""}]);
         let settings = json!({
             "state": "Active",

@@ -160,16 +160,16 @@ impl Merger {
                 sent: String::new(),
             };
             loop {
-                let (full, split, result);
-                full = merger.open_full(id, usize::MAX).await;
-                split = Arc::clone(&merger.split);
+                let full = merger.open_full(id, usize::MAX).await;
+                let split = Arc::clone(&merger.split);
                 let work = move || {
                     Ok((
                         full.and_then(|full| merge(&split, id, full, options, &mut destination)),
                         destination,
                     ))
                 };
-                (result, destination) = joined(tokio::task::spawn_blocking(work).await)?;
+                let (result, returned) = joined(tokio::task::spawn_blocking(work).await)?;
+                destination = returned;
                 match result {
                     Ok(summary) => return Ok(summary),
                     Err(error) => (merger, id) = merger.older_copy(id, error).await?,
@@ -183,8 +183,10 @@ impl Merger {
     async fn older_copy(&self, id: ChainId, error: Error) -> Result<(Merger, ChainId)> {
         let (chain, _) = self.split.chain(id)?;
         let object = error.object.as_deref().and_then(|name| chain.timeline.object(name));
-        let (Some(temp), Some(Object::Full(..)), Reason::Damaged) = (&self.fallback, object, error.reason) else {
-            return Err(error);
+        let is_damaged_copy = error.reason == Reason::Damaged && matches!(object, Some(Object::Full(..)));
+        let temp = match &self.fallback {
+            Some(temp) if is_damaged_copy => temp,
+            _ => return Err(error),
         };
         self.source.findings.record(&error);
         let mut index = TimelineIndex::load(&self.source.repository, &chain.timeline).await?;

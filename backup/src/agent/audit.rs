@@ -90,6 +90,7 @@ async fn audit(session: &Session) -> Result<()> {
         let abandoned = session.with_tenant(key.id, |tenant| {
             (tenant.generation() == generation).then(|| {
                 tenant.abandon_chain();
+                // The start of the lag depends on the point, so it is read before the point is replaced.
                 tenant.first_seen = tenant.lag_start();
                 tenant.point = last_point(coverages);
                 tenant.damage = Some(cause.to_owned());

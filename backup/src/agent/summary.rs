@@ -159,9 +159,11 @@ fn summarize(index: &TimelineIndex) -> Summary {
             .any(|increment| (increment.id.from..increment.id.to).contains(reach))
     });
 
-    let newest_copies = tenants.iter().filter_map(|(key, coverages)| Some((key, *coverages.last()?)));
-    let newest_copies: Vec<_> = newest_copies.collect();
-    let conflict_ms: _ = index.conflicts().last().map(|period| *period.end());
+    let newest_copies: Vec<_> = tenants
+        .iter()
+        .filter_map(|(key, coverages)| Some((key, *coverages.last()?)))
+        .collect();
+    let conflict_ms = index.conflicts().last().map(|period| *period.end());
     let damage = |(key, copy): &(&TenantKey, Coverage)| {
         let is_mixed = conflict_ms >= Some(copy.completed.time_ms);
         let conflict = is_mixed.then(|| "a copy of the cluster writes to its timeline: give each agent its own --writer".to_owned());

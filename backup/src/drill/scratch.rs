@@ -37,10 +37,12 @@ impl Scratch {
         }
         let found = wait_for_members(members).await?;
         let ids: BTreeSet<u64> = found.iter().map(|member| member.report.id).collect();
-        let (Some(Member { address, report, .. }), 1) = (found.first(), ids.len()) else {
-            return Err(Error::invalid(format!(
-                "--member names several members, and a drill needs one; {remedy}"
-            )));
+        let Member { address, report, .. } = match found.first() {
+            Some(member) if ids.len() == 1 => member,
+            _ => {
+                let message = format!("--member names several members, and a drill needs one; {remedy}");
+                return Err(Error::invalid(message));
+            }
         };
         let scratch = Scratch {
             shard: members.shard(report.shard),

@@ -333,7 +333,7 @@ async fn every_point_of_a_random_history_equals_the_model() {
             }
         }
         let catalog: Catalog = load(&shard.source.repository).await;
-        let mut plan: _ = MergePlan::default();
+        let mut plan = MergePlan::default();
         let chains = points
             .iter()
             .map(|(name, point_ms, ..)| catalog.select(name, Some(*point_ms)).unwrap());

@@ -245,7 +245,10 @@ impl<'a> Stage<'a> {
                 tokio::select! {
                     batch = batches.try_next(), if is_reading && loads.len() < CONCURRENT_LOADS => match batch {
                         Ok(Some(batch)) => loads.push_back(target.load_round(storage_id, round, self.next_number(), tenant, batch.into())),
-                        end => (is_reading, result) = (false, end.map(drop)),
+                        end => {
+                            is_reading = false;
+                            result = end.map(drop);
+                        }
                     },
                     loaded = loads.try_next(), if !loads.is_empty() => loaded.map(drop)?,
                 }

@@ -133,7 +133,7 @@ async fn random_backups_keep_every_point_within_the_retention() {
         let mut rng = fastrand::Rng::with_seed(seed);
         let timeline = hourly();
         let tenants: Vec<TenantKey> = (1..3).map(|id| tenant(&format!("t{id}"), id)).collect();
-        let retention: _ = rng.u64(1..30);
+        let retention = rng.u64(1..30);
         for hour in 0..80 {
             let key = &tenants[rng.usize(..tenants.len())];
             match rng.u8(..20) {

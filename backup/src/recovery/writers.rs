@@ -122,8 +122,10 @@ pub(super) fn resolve(backup: &mut Backup, scope: &Scope) -> Result<()> {
 }
 
 fn warn(backup: &Backup, used: &TimelineIndex, other: &TimelineIndex) {
-    let (shard, used, other) = (used.timeline.shard, describe(used, other), describe(other, used));
-    let message = format!("the backup of shard {shard} is read from the writer {used}, and not from {other}");
+    let shard = used.timeline.shard;
+    let chosen = describe(used, other);
+    let ignored = describe(other, used);
+    let message = format!("the backup of shard {shard} is read from the writer {chosen}, and not from {ignored}");
     backup.source.findings.warn(message);
 }
 

@@ -239,8 +239,10 @@ fn mistyped_location_never_becomes_a_directory() {
     let directory = tempfile::tempdir().unwrap();
     let missing = directory.path().join("missing").display().to_string();
     let open = |repository: &str, endpoint: Option<&str>, access| {
-        let mut options = RepositoryOptions::default();
-        options.repository = repository.to_owned();
+        let mut options = RepositoryOptions {
+            repository: repository.to_owned(),
+            ..RepositoryOptions::default()
+        };
         options.bucket.endpoint = endpoint.map(str::to_owned);
         Repository::open_with(&options, access, &Environment::new())
             .map(drop)

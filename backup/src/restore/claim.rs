@@ -43,9 +43,11 @@ impl<'a> Claim<'a> {
 
     /// Returns the reason why this process may replace no records. Waits for the operator's approval, at most until the consent expires.
     pub(super) async fn objection(&self) -> Result<Option<&'static str>> {
-        let (None, Some(job), Some(pod_uid)) = (self.invalid, self.job, self.pod_uid) else {
+        if self.invalid.is_some() {
             return Ok(self.invalid);
-        };
+        }
+        let Some(job) = self.job else { return Ok(None) };
+        let Some(pod_uid) = self.pod_uid else { return Ok(None) };
         if !self.notes.is_supported().await? {
             return Ok(None);
         }

@@ -304,10 +304,10 @@ impl Planner<'_> {
         self.backup.check_point(chain, self.options.time_ms)?;
         let name = &chain.tenant.name;
         let is_same_cluster = self.backup.cluster == self.cluster_id;
-        let is_successor = |(shard, tenant): &&(u32, TenantSummary)| (*shard, tenant.id) != (chain.timeline().shard, chain.tenant.id);
-        let successor = self.cluster.tenants.get(name).filter(is_successor);
-        let successor = successor.filter(|_| is_same_cluster && !self.cluster.arrived.contains(name));
-        if successor.is_some() && self.options.time_ms.is_none() {
+        let served = self.cluster.tenants.get(name);
+        let is_other_tenant = served.is_some_and(|(shard, tenant)| *shard != chain.timeline().shard || tenant.id != chain.tenant.id);
+        let has_successor = is_same_cluster && is_other_tenant && !self.cluster.arrived.contains(name);
+        if has_successor && self.options.time_ms.is_none() {
             let restored_point_ms = self.cluster.details(name).and_then(|details| details.restored_point_ms);
             // The agent has not noticed it yet. Repeating the same restore returns no discarded record.
             if restored_point_ms.is_some_and(|point_ms| point_ms != chain.point_ms()) {

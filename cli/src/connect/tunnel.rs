@@ -183,7 +183,10 @@ impl Forwarder {
             None => self.open().await,
         };
         let Ok(mut forward) = forward else { return };
-        let (Some(stream), Some(failure)) = (forward.ports.take_stream(self.port), forward.ports.take_error(self.port)) else {
+        let Some(stream) = forward.ports.take_stream(self.port) else {
+            return;
+        };
+        let Some(failure) = forward.ports.take_error(self.port) else {
             return;
         };
         let _ = client.set_nodelay(true);

@@ -147,8 +147,9 @@ impl<'a> ClusterApi<'a> {
     async fn patch(&self, mut params: PatchParams, patch: &Value) -> Result<Option<KvCluster>> {
         params.field_manager = Some(FIELD_MANAGER.to_owned());
         // Without strict validation, an older CRD drops an unknown field silently.
-        let api = self.kubernetes.api::<KvCluster>(self.scope());
         let params = params.validation_strict();
+
+        let api = self.kubernetes.api::<KvCluster>(self.scope());
         let call = self.call("patch");
         let patch = Patch::Merge(patch);
         let call = if params.dry_run { call.dry_run() } else { call };

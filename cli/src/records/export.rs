@@ -255,7 +255,9 @@ async fn current_revision(tenant: &TenantConnection, prefix: Option<&str>) -> Re
 
 async fn has_changed(tenant: &TenantConnection, prefix: Option<&str>, mut since: u64) -> Result<bool> {
     // The feed of a lagging member ends early, so a linearizable read sets the revision that it must reach.
-    let (now, deadline) = (current_revision(tenant, prefix).await?, Instant::now() + tenant.timeout());
+    let now = current_revision(tenant, prefix).await?;
+
+    let deadline = Instant::now() + tenant.timeout();
     while Instant::now() < deadline {
         let start = since.to_string();
         let query = [

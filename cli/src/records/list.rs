@@ -140,7 +140,7 @@ async fn count(args: &Args, tenant: &TenantConnection) -> Result<u64> {
         let query = args.query([("count", Some("true".to_owned())), ("cursor", cursor)]);
         let page: CountPage = tenant.read_json("keys", &query).await?;
         cursor = page.cursor;
-        total = total + page.count;
+        total += page.count;
         if cursor.is_none() {
             return Ok(total);
         }

@@ -42,7 +42,7 @@ pub(super) fn decide(state: &mut State) -> Option<String> {
         .find_map(|(name, tenant)| Some((name, tenant.stage.as_ref().filter(|_| tenant.is_early)?)));
     early.map(|(name, stage)| {
         let point = clock::format(stage.point().time_ms);
-let shard = stage.shard;
+        let shard = stage.shard;
         format!(
             "the recovery point of the tenant {name:?}, {point}, is ahead of the clock of shard {shard}; the commit waits for that time, so \
              that no expired record returns. Check the clocks of both clusters"

@@ -134,8 +134,8 @@ impl Loader<'_> {
     async fn load_shard(&self, shard: u32, mut stages: Vec<(Stage, ChainId)>) {
         let size = |(_, chain): &(Stage, ChainId)| self.merger.changed_bytes(*chain);
         stages.sort_by_cached_key(size);
-        // If the shard is down, its other tenants do not each wait as long again.
         let mut stages = stages.into_iter().peekable();
+        // If the shard is down, its other tenants do not each wait as long again.
         let outage = OnceCell::<Error>::new();
         while let Some(first) = stages.next() {
             let mut bytes = size(&first);

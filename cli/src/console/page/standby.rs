@@ -23,17 +23,20 @@ type Restores = Objects<DeserializeGuard<KvRestore>>;
 /// Returns `None` while they are loading. The lag keeps growing if the API server stops responding.
 pub fn summaries(data: &Data, kubernetes: &Kubernetes, restores: &Loaded<Restores>) -> Option<Result<Vec<StandbySummary>>> {
     let clock = data.clock_offset(kubernetes);
-    let (Some(objects), Some(offset)) = (&restores.value, &clock.value) else {
-        return restores.error.clone().or(clock.error).map(Err);
-    };
-    let now = Timestamp::now().checked_add(**offset).map_err(Error::other);
-    Some(now.map(|now| {
-        objects
-            .items
-            .iter()
-            .filter_map(|object| StandbySummary::of_guarded(object, now))
-            .collect()
-    }))
+    if let Some(objects) = &restores.value
+        && let Some(offset) = &clock.value
+    {
+        let now = Timestamp::now().checked_add(**offset).map_err(Error::other);
+        Some(now.map(|now| {
+            objects
+                .items
+                .iter()
+                .filter_map(|object| StandbySummary::of_guarded(object, now))
+                .collect()
+        }))
+    } else {
+        restores.error.clone().or(clock.error).map(Err)
+    }
 }
 
 /// Lists the standbys that match `filter`, the least healthy first. It is empty if there are none.

@@ -156,9 +156,8 @@ impl Chart<'_> {
         let mut line = String::new();
         let mut area = String::new();
         for run in points.chunk_by(|a, b| a.1.is_some() && b.1.is_some() && a.0 - b.0 <= MAX_GAP) {
-            let (Some((first, Some(_))), Some((last, _))) = (run.first(), run.last()) else {
-                continue;
-            };
+            let Some((first, Some(_))) = run.first() else { continue };
+            let Some((last, _)) = run.last() else { continue };
             let point = |(age, value): &(f64, Option<f64>)| Some(format!("{:.2} {:.1}", scale.x(*age), scale.y((*value)?)));
             let path = run.iter().filter_map(point).collect::<Vec<_>>().join("L");
             // `h0` draws a single sample as a dot.

@@ -149,8 +149,11 @@ pub fn bar(fraction: f64, class: &str) -> Markup {
 
 /// Shows usage against a limit, and warns from 80%.
 pub fn quota(used: Option<u64>, limit: Option<u64>, format: fn(u64) -> String) -> Markup {
-    let (Some(used), Some(limit)) = (used, limit) else {
-        return html! { span.muted { (used.map_or_else(|| units::NONE.to_owned(), format)) } };
+    let Some(used) = used else {
+        return html! { span.muted { (units::NONE) } };
+    };
+    let Some(limit) = limit else {
+        return html! { span.muted { (format(used)) } };
     };
     let fraction = used as f64 / limit.max(1) as f64;
     let tone = [(0.95, Tone::Bad), (0.8, Tone::Warning)]

@@ -47,8 +47,8 @@ pub fn tokens(text: &str) -> impl Iterator<Item = Token<'_>> {
         let opens = matches!(text, "{" | "[");
         let is_last = rest.starts_with(['}', ']']);
         depth = (depth + usize::from(opens)).saturating_sub(usize::from(is_last));
-        // An empty object or array stays on one line.
         let spaces = next_spaces;
+        // An empty object or array stays on one line.
         let ends_line = text == "," || opens != is_last || rest.is_empty();
         next_spaces = if ends_line {
             2 * depth.min(MAX_INDENT)

@@ -91,7 +91,7 @@ fn size(bytes: u64) -> String {
     let mut unit = "";
     for larger in ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"] {
         if value >= 999.5 {
-            value = value / 1024.0;
+            value /= 1024.0;
             unit = larger;
         }
     }

@@ -147,7 +147,7 @@ impl Header {
             let text = index.and_then(|index| row.get(index)).map(str::from_utf8);
             text.transpose().map_err(|_| Invalid::without_key(NOT_UTF8))
         };
-        let (Some(key), Some(value)) = (cell("key")?, cell("value")?) else {
+        let Some((key, value)) = cell("key")?.zip(cell("value")?) else {
             return Err(Invalid::without_key(
                 "the row has no cell for the key or the value; complete or remove it",
             ));

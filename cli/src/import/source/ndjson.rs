@@ -26,6 +26,7 @@ pub fn read(text: Text<'_>, sink: &mut Sink) -> Result<()> {
     // Both describe the records since the last end line.
     let mut records = 0;
     let mut needs_end = false;
+
     let mut line = Vec::new();
     let mut number = 0;
     while lines

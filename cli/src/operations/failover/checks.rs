@@ -15,9 +15,9 @@ use crate::{
 pub(super) fn check(cluster: &KvCluster, status: &KvClusterStatus, index: Option<u32>, target: Option<&str>) -> Result<Handover> {
     let shard = select_shard(cluster, status, index, target)?;
     let index = shard.index;
-    let (Some(primary), Some(term)) = (&shard.primary, shard.term) else {
-        return Err(Error::conflict(format!("shard {index} has no primary; see `kubectl kv status`")));
-    };
+    let no_primary = || Error::conflict(format!("shard {index} has no primary; see `kubectl kv status`"));
+    let primary = shard.primary.as_ref().ok_or_else(no_primary)?;
+    let term = shard.term.ok_or_else(no_primary)?;
     let present = Handover {
         shard: index,
         previous_primary: primary.clone(),

@@ -46,9 +46,8 @@ pub(super) async fn follow(
 }
 
 async fn serving_shard(api: &ClusterApi<'_>, tenant: &TenantSummary, pin: Option<u32>) -> Result<Option<u32>> {
-    let (Some(namespace), Some(name)) = (&tenant.namespace, &tenant.object) else {
-        return Ok(None);
-    };
+    let Some(namespace) = &tenant.namespace else { return Ok(None) };
+    let Some(name) = &tenant.object else { return Ok(None) };
     match api.kubernetes.get::<Tenant>(namespace, name).await {
         Ok(object) if object.metadata.deletion_timestamp.is_none() => Ok(object.status.and_then(|status| status.shard)),
         Err(error) if error.kind != ErrorKind::NotFound => Err(error),

@@ -161,7 +161,8 @@ fn number(text: &[u8]) -> Result<i64, Error> {
 /// Returns the element for `#`, the string `a*b`, or the field `a*b->field` of a hash, with the element in the place of the star.
 fn look_up(db: &mut dyn Keyspace, pattern: &[u8], element: &[u8]) -> Result<Option<Bytes>, Error> {
     let mut parts = pattern.splitn(2, |byte| *byte == b'*');
-    let (Some(prefix), Some(rest)) = (parts.next(), parts.next()) else {
+    let prefix = parts.next().unwrap_or_default();
+    let Some(rest) = parts.next() else {
         return Ok((pattern == b"#").then(|| Bytes::copy_from_slice(element)));
     };
     let (suffix, field) = rest.split_at(rest.windows(3).position(|text| text.starts_with(b"->")).unwrap_or(rest.len()));

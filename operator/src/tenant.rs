@@ -1,4 +1,4 @@
-//! The Tenant controller: observe, validate, plan, apply, status. [`reconcile_input`] shows these steps.
+//! The Tenant controller: observe, validate, plan, apply, status. `reconcile_input` shows these steps.
 //!
 //! It stores each Tenant's configuration in the log of its cluster, writes the credentials Secrets, and reports status. It is not on the
 //! data path: members serve a placed tenant without the operator.
@@ -154,7 +154,9 @@ async fn reconcile_input(input: &ReconcileInput<'_>, state: &mut ObjectState<Rec
     let finalizer = finalizer::sync(&shared.context.client, tenant).await;
     let facts = PlanInput::of(&observed);
     let restore = match facts.cluster {
-        Some(cluster) if verdict.is_ok() && needs_placement(&facts, cluster) => awaited(&shared.context, cluster, &names.tenant).await,
+        Some(cluster) if finalizer.is_ok() && verdict.is_ok() && needs_placement(&facts, cluster) => {
+            awaited(&shared.context, cluster, &names.tenant).await
+        }
         _ => Ok(None),
     };
     let plan = plan(

@@ -61,8 +61,7 @@ pub fn plan(input: &PlanInput<'_>, checks: Checks) -> Plan {
         };
     };
 
-    let is_paused = cluster.spec.maintenance.paused && cluster.metadata.deletion_timestamp.is_none();
-    if is_paused && input.consent.is_ok() {
+    if is_paused(cluster) && input.consent.is_ok() {
         return Plan::Wait(Acceptance::Paused);
     }
     if matches!(input.members, Members::Moving) {
@@ -111,12 +110,20 @@ fn without_finalizer(input: &PlanInput<'_>, error: Error) -> Plan {
     }
 }
 
+fn is_paused(cluster: &KvCluster) -> bool {
+    cluster.spec.maintenance.paused && cluster.metadata.deletion_timestamp.is_none()
+}
+
 /// Whether the tenant is known to be missing or released. An active one is never held back, so that its access can always be revoked.
+/// Nothing is placed during a pause or a move.
 pub fn needs_placement(input: &PlanInput<'_>, cluster: &KvCluster) -> bool {
+    if is_paused(cluster) {
+        return false;
+    }
     match input.members {
         Members::Reached(stored) => stored.is_none_or(|stored| stored.status.state != TenantState::Active),
-        Members::Unavailable(_) | Members::Unreachable(_) | Members::Moving => cluster.awaited_restore().is_some(),
-        Members::Busy => false,
+        Members::Unavailable(_) | Members::Unreachable(_) => cluster.awaited_restore().is_some(),
+        Members::Busy | Members::Moving => false,
     }
 }
 

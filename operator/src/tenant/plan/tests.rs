@@ -15,7 +15,7 @@ const OPS: &str = "{name: ops, secretName: ops, admin: true}";
 
 /// Plans for the Tenant `acme` with this `spec`. Each of the `facts` changes an available cluster that accepts and stores the tenant.
 fn plan_for(facts: &str, spec: &str, stored: &TenantReport) -> Plan {
-    let has = |fact| facts.split(' ').any(|own| own == fact);
+    let has = |fact: &str| facts.split(' ').any(|own| own == fact);
     let maintenance: Vec<&str> = ["paused", "hibernated", "readOnly"]
         .into_iter()
         .filter(|field| has(field))

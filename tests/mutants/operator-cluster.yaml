@@ -177,8 +177,8 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, plan_is_safe_and
 name: a-primary-is-evicted-while-it-leads
 proves: leadership is transferred before a restart
 file: operator/src/cluster/plan/restart.rs
-find: "true => Action::TransferLeadership(pod)"
-replace: "true => Action::Evict(pod)"
+find: "Action::TransferLeadership(pod)\n    } else {"
+replace: "Action::Evict(pod)\n    } else {"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::simulator::model::plan_is_safe_and_converges_under_random_faults"]
 ---
 name: a-quarantined-member-is-released-too-early

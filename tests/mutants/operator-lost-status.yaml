@@ -1,8 +1,8 @@
 name: starting-pod-of-a-restored-cluster-is-recreated
 proves: a lost status does not make a cluster new
 file: operator/src/cluster/plan/recreate.rs
-find: "true => Formation::Formed,"
-replace: "true => Formation::Pending,"
+find: "Formation::Formed\n    } else {"
+replace: "Formation::Pending\n    } else {"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, starting_pod_on_a_formed_claim]
 ---
 name: pod-is-recreated-while-its-volume-is-filled

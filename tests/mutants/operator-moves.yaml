@@ -22,8 +22,8 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::moves:
 name: a-rebuilt-source-counts-as-a-deletion
 proves: a sealed stage is kept if its source has lost log entries
 file: operator/src/cluster/moves/plan.rs
-find: "false => has_same_log &&"
-replace: "false => (has_same_log || from > 0) &&"
+find: "has_same_log && phase"
+replace: "(has_same_log || from > 0) && phase"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::moves::"]
 ---
 name: a-restore-overtakes-a-move

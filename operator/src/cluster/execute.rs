@@ -185,12 +185,8 @@ async fn initialize(
         return Err(Error::Pending("a volume claim of a member is missing".to_owned()));
     }
     mark_formed(context, validated, &claims).await?;
-    let address = observed
-        .members
-        .iter()
-        .find(|member| member.pod == bootstrap.pod)
-        .and_then(|member| member.pod_info.as_ref()?.address);
-    let (Some(admin), Some(address)) = (&observed.admin, address) else {
+    let member = observed.members.iter().find(|member| member.pod == bootstrap.pod);
+    let Some((admin, address)) = member.and_then(|member| observed.admin_for(member)) else {
         return Err(Error::Pending(format!("waiting for {}, which forms the group", bootstrap.pod)));
     };
     let formation = Initialize {

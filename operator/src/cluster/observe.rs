@@ -81,6 +81,13 @@ pub struct SiblingShard {
 }
 
 impl Observed {
+    /// Returns the admin client and the address of `member`, or `None` if either is missing.
+    pub fn admin_for(&self, member: &Member) -> Option<(&AdminClient, SocketAddr)> {
+        let admin = self.admin.as_ref()?;
+        let address = member.pod_info.as_ref()?.address?;
+        Some((admin, address))
+    }
+
     /// The PVCs of all shards.
     pub fn all_claims(&self) -> Vec<Claim> {
         let others = self.siblings.iter().flat_map(|other| &other.claims);

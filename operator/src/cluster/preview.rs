@@ -67,9 +67,10 @@ pub async fn plan_shards(client: &Client, config: &Config, namespace: &str, mani
     let mut plans = Vec::new();
     for document in documents(manifest)? {
         let text = |pointer| document.pointer(pointer).and_then(Value::as_str);
-        let (Some("KvCluster"), Some(name)) = (text("/kind"), text("/metadata/name")) else {
+        if text("/kind") != Some("KvCluster") {
             continue;
-        };
+        }
+        let Some(name) = text("/metadata/name") else { continue };
         let namespace = text("/metadata/namespace").unwrap_or(namespace);
         let (live, mut edited) = Box::pin(dry_run(&Api::namespaced(client.clone(), namespace), name, &document)).await?;
         super::validate::check_window(&edited.spec, Timestamp::now())?;

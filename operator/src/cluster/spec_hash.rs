@@ -32,9 +32,8 @@ static DEFAULTS: LazyLock<Value> = LazyLock::new(|| {
 
 /// Removes the fields that are null, empty objects, or equal to those in `defaults`.
 fn remove_defaults(value: &mut Value, defaults: &Value) {
-    let (Value::Object(fields), Value::Object(defaults)) = (value, defaults) else {
-        return;
-    };
+    let Value::Object(fields) = value else { return };
+    let Value::Object(defaults) = defaults else { return };
     fields.retain(|name, field| {
         let default = defaults.get(name);
         if let Some(default) = default {

@@ -164,7 +164,10 @@ pub async fn observe(context: &Context, restore: &Arc<KvRestore>, orphans: &Orph
     let (namespace, _) = key(&**restore);
     let named = |name: &str| (namespace.clone(), name.to_owned());
     let cluster = named(&spec.cluster_ref.name);
-    let (Some(workloads), Some(restores)) = (caches.workloads(&namespace), caches.restores_of(&cluster)) else {
+    let Some(workloads) = caches.workloads(&namespace) else {
+        return Ok(None);
+    };
+    let Some(restores) = caches.restores_of(&cluster) else {
         return Ok(None);
     };
     if spec.from.backup_ref.is_some() && caches.backups_of(&cluster).is_none() {

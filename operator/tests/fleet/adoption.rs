@@ -34,7 +34,7 @@ fn identity(run: &TestRun<'_>) -> Result<Value> {
     let secrets = secrets.into_iter().collect::<Result<Vec<_>>>()?;
     let state = run.state.borrow();
     let members: Vec<_> = state.groups[&0].members.keys().collect();
-    let tenant: _ = state.stored_tenant("acme");
+    let tenant = state.stored_tenant("acme");
     let token_fields = ["/id", "/state", "/credentialIssuedAt", "/config/credentialGeneration"].map(|field| tenant.at(field));
     Ok(json!([state.cluster().at("/status/clusterId"), members, secrets, token_fields]))
 }

@@ -64,9 +64,8 @@ pub async fn mark_formed(context: &Context, validated: &Validated, claims: &[Cla
 /// data sets `whenDeleted: Retain`, and no other error may leave the data owned by the KvCluster.
 pub async fn release_retained(context: &Context, observed: &Observed) -> Result<(), Error> {
     let cluster = observed.cluster.as_ref();
-    let (Some(namespace), Some(uid)) = (cluster.namespace(), cluster.uid()) else {
-        return Ok(());
-    };
+    let Some(namespace) = cluster.namespace() else { return Ok(()) };
+    let Some(uid) = cluster.uid() else { return Ok(()) };
     if cluster.spec.storage.retention.when_deleted == WhenDeleted::Delete {
         return Ok(());
     }

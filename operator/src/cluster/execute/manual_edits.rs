@@ -146,12 +146,14 @@ fn changed_fields(before: &Value, after: &Value, path: &str, fields: &mut Vec<St
     if before == after || fields.len() >= MAX_FIELDS {
         return;
     }
-    let (Value::Object(old), Value::Object(new)) = (before, after) else {
+    if let Value::Object(old) = before
+        && let Value::Object(new) = after
+    {
+        for key in old.keys().chain(new.keys().filter(|key| !old.contains_key(*key))) {
+            let [old, new] = [old, new].map(|side| side.get(key).unwrap_or(&Value::Null));
+            changed_fields(old, new, &format!("{path}.{key}"), fields);
+        }
+    } else {
         fields.push(path.to_owned());
-        return;
-    };
-    for key in old.keys().chain(new.keys().filter(|key| !old.contains_key(*key))) {
-        let [old, new] = [old, new].map(|side| side.get(key).unwrap_or(&Value::Null));
-        changed_fields(old, new, &format!("{path}.{key}"), fields);
     }
 }

@@ -76,8 +76,7 @@ async fn send_request(
         Action::Release { pod } => observed.members.iter().find(|member| member.pod == *pod).unwrap_or(leader),
         _ => leader,
     };
-    let address = target.pod_info.as_ref().and_then(|pod| pod.address);
-    let (Some(admin), Some(address)) = (&observed.admin, address) else {
+    let Some((admin, address)) = observed.admin_for(target) else {
         return Err(Error::Pending(format!("{action}: {} has no address", target.pod)));
     };
     let new_member = |pod: &str, id: u64| NewMember {

@@ -39,7 +39,7 @@ async fn delete(context: &Context, namespace: &str, pod: &str, params: &DeletePa
 pub async fn evict(context: &Context, namespace: &str, member: &Member) -> Result<(), Error> {
     let Some(info) = &member.pod_info else { return Ok(()) };
     let api: Api<Pod> = Api::namespaced(context.client.clone(), namespace);
-    let pod: _ = &member.pod;
+    let pod = &member.pod;
     // An eviction that fails its precondition still consumes the disruption budget for two minutes. So read the pod first, and do not
     // require its resource version, which any label change increments.
     let live = api

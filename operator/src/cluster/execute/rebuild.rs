@@ -62,7 +62,7 @@ pub async fn execute(
         }
         Action::Start(source) => {
             let survivor = observed.members.iter().find(|member| member.pod == source.pod);
-            let (Some(admin), Some(address)) = (&observed.admin, survivor.and_then(|member| member.pod_info.as_ref()?.address)) else {
+            let Some((admin, address)) = survivor.and_then(|member| observed.admin_for(member)) else {
                 return Err(Error::Pending(format!("waiting for a response from {}", source.pod)));
             };
             let result = admin.rebuild(address, &request(source)).await;

@@ -49,8 +49,7 @@ pub async fn compare(validated: &Validated, observed: &Observed, applied: &Appli
     if applied.as_ref().is_some_and(|(last, _)| is_same(last, desired)) {
         return Ok(());
     }
-    let address = primary(observed).and_then(|(member, _)| member.pod_info.as_ref()?.address);
-    let (Some(admin), Some(address)) = (&observed.admin, address) else {
+    let Some((admin, address)) = primary(observed).and_then(|(member, _)| observed.admin_for(member)) else {
         return Err(Error::Pending("the settings cannot be compared without a primary".to_owned()));
     };
     let stored = admin.settings(address).await.map_err(Error::member("read the settings"))?;
@@ -63,8 +62,7 @@ pub async fn compare(validated: &Validated, observed: &Observed, applied: &Appli
 
 /// Writes the desired settings, unless the group already has them.
 pub async fn put(validated: &Validated, observed: &Observed, applied: &mut AppliedSettings) -> Result<(), Error> {
-    let address = primary(observed).and_then(|(member, _)| member.pod_info.as_ref()?.address);
-    let (Some(admin), Some(address)) = (&observed.admin, address) else {
+    let Some((admin, address)) = primary(observed).and_then(|(member, _)| observed.admin_for(member)) else {
         return Err(Error::Pending("the settings wait for a primary".to_owned()));
     };
     let stored = admin.settings(address).await.map_err(Error::member("read the settings"))?;

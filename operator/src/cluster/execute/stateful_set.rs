@@ -35,7 +35,8 @@ pub fn keep_claim_template(desired: &mut StatefulSet, info: Option<&StatefulSetI
         .spec
         .as_mut()
         .and_then(|spec| spec.volume_claim_templates.as_mut()?.first_mut()?.spec.as_mut());
-    let (Some(claim), Some(info)) = (claim, info) else { return };
+    let Some(claim) = claim else { return };
+    let Some(info) = info else { return };
     let size = claim
         .resources
         .as_mut()

@@ -104,8 +104,7 @@ pub async fn execute(context: &Context, observed: &Observed, tracker: &mut Infra
         }
         Action::TransferLeadership { from, to } | Action::StepDown { from, to } => {
             tracker.next_transfer = Some(Instant::now() + TRANSFER_COOLDOWN);
-            let address = find_member(observed, from)?.pod_info.as_ref().and_then(|pod| pod.address);
-            let (Some(admin), Some(address)) = (&observed.admin, address) else {
+            let Some((admin, address)) = observed.admin_for(find_member(observed, from)?) else {
                 return Ok(());
             };
             let result = admin.transfer_leadership_to(address, to).await;

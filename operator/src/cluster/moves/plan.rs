@@ -299,8 +299,8 @@ impl MoveInput<'_> {
                 continue;
             }
             let new = self.begin(planned);
-            listed = listed + 1;
-            queued = queued + usize::from(new.step.is_some());
+            listed += 1;
+            queued += usize::from(new.step.is_some());
             moves.push(new);
         }
         waiting

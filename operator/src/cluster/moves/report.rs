@@ -133,7 +133,7 @@ impl Collector for MovesCollector {
                     ("reason", reason.collect()),
                 ];
                 let [moves, bytes] = series.entry(labels).or_default();
-                *moves = *moves + 1;
+                *moves += 1;
                 *bytes = bytes.saturating_add(entry.bytes.saturating_sub(entry.copied_bytes));
             }
         }

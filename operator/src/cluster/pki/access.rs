@@ -188,9 +188,8 @@ impl AccessState {
 
     /// Whether the last check still holds. Polls the metadata of the Secret in `tls.secretName` if that is due.
     pub async fn is_settled(&mut self, context: &Context, observed: &Observed) -> bool {
-        let (Some(last), now) = (&mut self.last, observed.now.as_second()) else {
-            return false;
-        };
+        let Some(last) = &mut self.last else { return false };
+        let now = observed.now.as_second();
         if last.due.is_some_and(|due| due <= now)
             || last.inputs != inputs(observed)
             || last.outcome.status != observed.status.tls

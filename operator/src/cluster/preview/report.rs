@@ -44,7 +44,7 @@ pub(super) fn describe_steps(mut sim: Simulator, config: &Config) -> Result<Vec<
         lines.extend(switchover_refusal(&decision));
         let held_back = decision.validated.check_held_back(&decision.observed).err();
         waiting = held_back.map(|error| format!("stops here: {error}"));
-        idle = idle + 1;
+        idle += 1;
         for step in &decision.steps {
             match to_line(step, &decision) {
                 Line::Action(text) => {

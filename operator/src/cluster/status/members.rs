@@ -95,9 +95,8 @@ fn role(role: Role) -> MemberRole {
 /// Whether the usage has changed enough to report. Log segments and engine files fluctuate by several percent of a small volume even
 /// without writes, so the threshold is 5%, and 1% only when the volume is at least 80% full.
 fn is_significant(reported: &Quantity, used: u64, storage_bytes: Option<u64>) -> bool {
-    let (Ok(reported), Some(total)) = (reported.bytes(), storage_bytes) else {
-        return true;
-    };
+    let Ok(reported) = reported.bytes() else { return true };
+    let Some(total) = storage_bytes else { return true };
     let almost_full = reported.max(used) >= total / 5 * 4;
     let step = if almost_full { total / 100 } else { total / 20 };
     reported.abs_diff(used) >= step.max(1)
@@ -111,9 +110,10 @@ pub(super) fn levels(observed: &Observed, old: Option<&ShardStatus>) -> (Option<
     let Some(leader) = primary(observed).and_then(|(leader, _)| leader.report.as_ref()) else {
         return kept;
     };
-    let (Some(level), false) = (leader.level, is_level_raise_pending(observed)) else {
+    let Some(level) = leader.level else { return kept };
+    if is_level_raise_pending(observed) {
         return kept;
-    };
+    }
     let max_level = |report: &MemberReport| report.supported_levels.highest;
     let reports = || observed.members.iter().filter_map(|member| member.report.as_ref());
     let common = reports()

@@ -37,9 +37,9 @@ use crate::{
 /// the tokens.
 pub async fn inherit_tokens(observed: &TenantObservation<'_>) -> Result<bool, Error> {
     let ReconcileInput { shared, tenant, names, .. } = observed.input;
-    let (Some(cluster), Some(stored), Some(shard)) = (&observed.cluster, observed.lookup.report(), observed.lookup.shard()) else {
-        return Ok(false);
-    };
+    let Some(cluster) = &observed.cluster else { return Ok(false) };
+    let Some(stored) = observed.lookup.report() else { return Ok(false) };
+    let Some(shard) = observed.lookup.shard() else { return Ok(false) };
     if observed.consent.is_err() || stored.status.config.owner != names.owner || is_own(tenant, &stored.status) {
         return Ok(false);
     }

@@ -38,8 +38,10 @@ const MAX_POLL_DELAY: Duration = Duration::from_millis(100);
 /// Stores `desired` if it differs from the stored configuration. A new tenant is first assigned to a shard.
 pub async fn store(observed: &TenantObservation<'_>, desired: &DesiredConfig, source: &Source) -> Result<StoreResult, Error> {
     let input @ ReconcileInput { shared, tenant, names, .. } = observed.input;
-    let (Some(cluster), Lookup::Reached { members, stored, .. }) = (&observed.cluster, &observed.lookup) else {
-        return Err(Error::Pending("the members have not been reached".to_owned()));
+    let not_reached = || Error::Pending("the members have not been reached".to_owned());
+    let cluster = observed.cluster.as_deref().ok_or_else(not_reached)?;
+    let Lookup::Reached { members, stored, .. } = &observed.lookup else {
+        return Err(not_reached());
     };
     let stored = stored.as_deref();
     let members = &match stored {

@@ -80,7 +80,8 @@ impl FaultProxy {
         let (mut head, body) = request.into_parts();
         let body = body.collect().await?.to_bytes();
         head.headers.remove("host");
-        let (uri, target) = (head.uri.to_string(), format!("{} {}", head.method, head.uri.path()));
+        let uri = head.uri.to_string();
+        let target = format!("{} {}", head.method, head.uri.path());
         let is_write = head.method != Method::GET;
         let is_watch = uri.contains("watch=true");
         // Only lists that fill a cache may be stale. The API guarantees that other reads are consistent, and the operator relies on that

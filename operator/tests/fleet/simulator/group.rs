@@ -126,7 +126,7 @@ impl SimGroup {
             .filter(|(id, member)| member.running_since.is_some() && Some(*id) != self.leader);
         if let Some((id, _)) = others.max_by_key(|(_, member)| member.caught_up) {
             self.leader = Some(id);
-            self.term = self.term + 1;
+            self.term += 1;
         }
     }
 }

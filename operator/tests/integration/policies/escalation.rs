@@ -46,7 +46,7 @@ async fn assert_fields_rejected<K: Object>(account: &Client, object: Value, fiel
         let (parent, field) = path.rsplit_once('/').unwrap();
         changed.pointer_mut(parent).unwrap()[field] = value.clone();
         let changed: K = from_json(changed);
-        let dry: _ = DRY_RUN;
+        let dry = DRY_RUN;
         assert_rejected(&format!("{path}: {value}"), || api.create(&dry, &changed)).await?;
     }
     api.create(&DRY_RUN, &from_json(object))
@@ -217,7 +217,7 @@ async fn operator_token_runs_only_unprivileged_backup_workloads() -> Result<()> 
     selecting["spec"]["selector"] = json!({ "matchLabels": { "a": "b" } });
     let selecting: Job = from_json(selecting);
     let job: Job = from_json(job);
-    let dry: _ = DRY_RUN;
+    let dry = DRY_RUN;
     assert_rejected("a Job with its own selector", || jobs.create(&dry, &selecting)).await?;
 
     // The Job is admitted above, so only the missing KvCluster rejects it here.

@@ -66,7 +66,7 @@ impl SecretManager<'_> {
     /// Executes the steps of [`plan::next`] until one has to wait.
     pub(super) async fn rotate_signing_key(&self, keyring: Keyring, token_key: &str, state: &mut SigningKeyState) -> Result<(), Error> {
         let observed = self.observed;
-        let spec = &self.observed.cluster.spec;
+        let spec = &observed.cluster.spec;
         let overlap = spec.auth.key_overlap.as_ref().and_then(|overlap| overlap.get().ok());
         let loaded = |access: &LoadedAccess| match access {
             LoadedAccess::Files(report) => LoadedKeys::Ids(report.signing_keys.clone()),

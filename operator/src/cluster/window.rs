@@ -144,10 +144,12 @@ fn values(text: &str, low: usize, high: usize, names: &[&str]) -> Option<u64> {
             None if range != part => (value(range)?, high),
             None => (value(range)?, value(range)?),
         };
-        let values: Vec<_> = match first <= last {
-            true => (first..=last).collect(),
-            false if names.is_empty() => return None,
-            false => (first..low + names.len()).chain(low..=last).collect(),
+        let values: Vec<_> = if first <= last {
+            (first..=last).collect()
+        } else if names.is_empty() {
+            return None;
+        } else {
+            (first..low + names.len()).chain(low..=last).collect()
         };
         Some(values.into_iter().step_by(step).fold(bits, |bits, value| bits | (1 << value)))
     })

@@ -93,10 +93,12 @@ impl ClassChange {
             let spec = claim.spec.as_ref()?;
             let may_get_data = spec.volume_name.is_some() || spec.data_source_ref.is_some() || spec.selector.is_some();
             let is_overdue = created.is_some_and(|at| observed.now.as_second() - at.as_second() >= PROGRESS_DEADLINE_SECONDS);
-            return Some(match classes != self.desired && !is_from_template && !may_get_data {
-                true => ClassDrift::Unused,
-                false if is_overdue => ClassDrift::Unprovisioned,
-                false => ClassDrift::Provisioning,
+            return Some(if classes != self.desired && !is_from_template && !may_get_data {
+                ClassDrift::Unused
+            } else if is_overdue {
+                ClassDrift::Unprovisioned
+            } else {
+                ClassDrift::Provisioning
             });
         }
         if self.target().is_some() && classes.storage != self.desired.storage {

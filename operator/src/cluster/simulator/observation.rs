@@ -83,10 +83,14 @@ impl Simulator {
     pub(super) fn report(&self, ordinal: u32) -> Option<MemberReport> {
         let disk = self.live_disk(ordinal)?;
         let member = self.group.iter().find(|member| member.id == disk.id && !disk.quarantined);
-        let role = |member: &SimMember| match member.voter {
-            true if self.leader == Some(*member) => Role::Primary,
-            true => Role::Follower,
-            false => Role::Learner,
+        let role = |member: &SimMember| {
+            if !member.voter {
+                Role::Learner
+            } else if self.leader == Some(*member) {
+                Role::Primary
+            } else {
+                Role::Follower
+            }
         };
         let image = self
             .pods

@@ -17,10 +17,12 @@ pub enum RedisPort {
 impl RedisPort {
     pub fn of(cluster: &KvCluster) -> Self {
         let mut shards = cluster.status.iter().flat_map(|status| &status.shards);
-        match cluster.spec.redis.enabled {
-            false => RedisPort::Off,
-            true if shards.all(|shard| is_served(cluster, shard)) => RedisPort::Published,
-            true => RedisPort::Pending,
+        if !cluster.spec.redis.enabled {
+            RedisPort::Off
+        } else if shards.all(|shard| is_served(cluster, shard)) {
+            RedisPort::Published
+        } else {
+            RedisPort::Pending
         }
     }
 

@@ -142,10 +142,14 @@ fn report(state: &SimState, process: &SimProcess) -> Value {
     }
     let Some(group) = state.group_of(process) else { return report };
     let is_leader = group.leader == Some(own_id);
-    let role = |id| match group.is_voter(id) {
-        true if group.leader == Some(id) => "Primary",
-        true => "Follower",
-        false => "Learner",
+    let role = |id| {
+        if !group.is_voter(id) {
+            "Learner"
+        } else if group.leader == Some(id) {
+            "Primary"
+        } else {
+            "Follower"
+        }
     };
     let member_status = |(id, member): (&u64, &SimMember)| {
         json!({

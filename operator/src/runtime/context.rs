@@ -189,7 +189,7 @@ impl AppliedCache {
         let entries = self.entries.lock();
         entries
             .get(key)
-            .is_some_and(|entries| entries.hash == hash && Some(entries.version.as_str()) == version)
+            .is_some_and(|entry| entry.hash == hash && Some(entry.version.as_str()) == version)
     }
 
     /// Records that the object matches `hash`. Kinds that are not cached are skipped, because there is no version to compare with later.

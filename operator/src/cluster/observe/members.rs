@@ -54,8 +54,8 @@ pub fn primary(observed: &Observed) -> Option<(&Member, u64)> {
     let self_reported = reports().filter_map(|(member, report)| (report.role == Some(Role::Primary)).then_some((member, report.term)));
     let by_majority = reports().filter_map(|(_, report)| {
         let leader = report.leader.as_ref()?;
-        let votes = reports()
-            .filter(|(_, other)| other.term == report.term && other.leader.as_ref().is_some_and(|by_majority| by_majority.id == leader.id));
+        let votes =
+            reports().filter(|(_, other)| other.term == report.term && other.leader.as_ref().is_some_and(|named| named.id == leader.id));
         // If the member responded, only its own report counts.
         let member = observed
             .members

@@ -111,11 +111,14 @@ impl Reconciler for BackupReconciler {
         };
         self.points.record(&context.caches, backup, state.progress.point());
         let mut observations = vec![status::update(&mut status, &activity, &state.progress, now)];
+        let is_running = matches!(activity, Activity::Running { .. });
         if let Ok(validated) = &validated {
-            let cluster = cluster.as_deref().filter(|_| matches!(activity, Activity::Running { .. }));
+            let cluster = if is_running { cluster.as_deref() } else { None };
             observations.push(Box::pin(drill::reconcile(context, validated, cluster, &state.limit_ranges, &mut status, now)).await);
         }
-        observations.extend(state.progress.health().filter(|_| matches!(activity, Activity::Running { .. })));
+        if is_running {
+            observations.extend(state.progress.health());
+        }
         let warning = Box::pin(state.repository_ca.warning(context, &namespace, &backup.spec.repository, now)).await;
         observations.extend(expiry::condition(warning));
         status::set_conditions(&mut status, observations, backup.metadata.generation, now);

@@ -124,10 +124,10 @@ impl Reconciler for ClusterReconciler {
         for (result, state) in results.into_iter().zip(&cached.shards.states) {
             should_wait |= is_waiting(&result.observed, result.outcome, &result.status, state)?;
         }
-        let since = cached.waiting_since.filter(|_| !memory.has_changed);
+        let since = if memory.has_changed { None } else { cached.waiting_since };
         cached.waiting_since = should_wait.then(|| since.unwrap_or_else(Instant::now));
         let for_moves = cached.shards.moves.requeue();
-        cached.steady = steady.filter(|_| !should_wait && for_moves.is_none());
+        cached.steady = if should_wait || for_moves.is_some() { None } else { steady };
         let requeue = cached
             .waiting_since
             .map_or(interval.poll, |since| interval.while_waiting(since.elapsed()));

@@ -266,9 +266,12 @@ pub fn split_image(image: &str) -> (&str, &str) {
 /// Converts each entry to `host:port` in lower case, and skips empty ones.
 fn allowed_hosts(entries: &[String]) -> Result<Vec<String>, ConfigError> {
     let normalize = |entry: &str| {
-        let authority = entry.parse::<Authority>().ok().filter(|_| !entry.contains(['@', '*']))?;
+        let authority = entry.parse::<Authority>().ok()?;
+        if entry.contains(['@', '*']) || authority.host().is_empty() {
+            return None;
+        }
         let port = if authority.host() == entry { 443 } else { authority.port_u16()? };
-        Some(format!("{}:{port}", authority.host().to_ascii_lowercase())).filter(|_| !authority.host().is_empty())
+        Some(format!("{}:{port}", authority.host().to_ascii_lowercase()))
     };
     let entries = entries.iter().map(|entry| entry.trim()).filter(|entry| !entry.is_empty());
     entries

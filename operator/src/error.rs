@@ -163,7 +163,7 @@ pub fn chain(error: &dyn std::error::Error) -> String {
             text.push_str(if text.is_empty() { "" } else { ": " });
             text.push_str(&cause_text);
         }
-        next = cause.source().filter(|_| message.is_none());
+        next = if message.is_none() { cause.source() } else { None };
     }
     text
 }

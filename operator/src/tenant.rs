@@ -221,8 +221,10 @@ fn requeue_after(tenant: &Tenant, report: &StatusReport) -> Option<Duration> {
     });
     // A grant's Secret that cannot be written holds the overlap open, so its end may be in the past.
     let is_delivered = report.credentials == CredentialsState::Written && grants_retry.is_none();
-    let token = report.token.as_ref().filter(|_| is_delivered);
-    let rotation = token.and_then(|token| rotation::next_change(tenant, token, Timestamp::now()));
+    let rotation = match &report.token {
+        Some(token) if is_delivered => rotation::next_change(tenant, token, Timestamp::now()),
+        _ => None,
+    };
     let timers = [rotation, report.next_expiry].map(|wait| wait.map(|wait| wait.clamp(CLUSTER_RETRY, MAX_ROTATION_DELAY)));
     [retry, grants_retry, report.requeue].into_iter().chain(timers).flatten().min()
 }

@@ -97,9 +97,10 @@ async fn step(
     }
     let request = backup.annotations().get(ANNOTATION_DRILL_REQUESTED);
     let schedule = Schedule::of(validated);
-    let Some(cluster) = cluster.filter(|_| running.is_some() || schedule.is_due(status, request, now)) else {
+    let Some(cluster) = cluster else { return Ok(None) };
+    if running.is_none() && !schedule.is_due(status, request, now) {
         return Ok(None);
-    };
+    }
     let workload = Workload {
         limit_ranges,
         ..job::workload(validated, cluster, &context.config)

@@ -101,8 +101,11 @@ pub struct BackupMetrics {
 impl Collector for BackupMetrics {
     fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
         let backups: Vec<_> = self.stores.iter().flat_map(Store::state).collect();
+        if backups.is_empty() {
+            return Ok(());
+        }
         let now = Timestamp::now();
-        for (metric, help, value) in GAUGES.into_iter().filter(|_| !backups.is_empty()) {
+        for (metric, help, value) in GAUGES {
             let mut family = encoder.encode_descriptor(metric, help, None, MetricType::Gauge)?;
             for backup in &backups {
                 let lag = self

@@ -76,7 +76,11 @@ impl Progress {
                 };
             }
             let damage = status.problem.clone().filter(|problem| problem.reason == FailureReason::Damaged);
-            self.damage = self.damage.take().or(damage).filter(|_| status.lag_ms.is_none());
+            self.damage = if status.lag_ms.is_none() {
+                self.damage.take().or(damage)
+            } else {
+                None
+            };
             let task = |problem: &Failure| (problem.reason, problem.message.split(':').next().map(str::to_owned));
             if self.lasting_problem.as_ref().map(task) != status.lasting_problem.as_ref().map(task) {
                 self.lasting_problem.clone_from(&status.lasting_problem);

@@ -80,7 +80,11 @@ pub fn update(status: &mut KvBackupStatus, activity: &Activity, progress: &Progr
     };
     // The point of a backup that was current before the operator started is unknown. Assume that `maxLag` has passed, so that alerts fire.
     let was_current = find(&status.conditions, ConditionType::CURRENT).is_some_and(|old| old.status == "True");
-    let assumed = now.checked_sub(max_lag).ok().filter(|_| was_current && status.last_full.is_some());
+    let assumed = if was_current && status.last_full.is_some() {
+        now.checked_sub(max_lag).ok()
+    } else {
+        None
+    };
     let since = status
         .behind_since
         .take()

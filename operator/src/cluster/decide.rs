@@ -42,7 +42,7 @@ pub fn update_status(observed: &mut Observed, validated: &Validated, blockers: &
     shard.rollout = Some(next).filter(|next| *next != Default::default());
     let most_pods = shard.most_pods.max(shard.pods).max(set_replicas);
     shard.pods = Some(validated.members).filter(|pods| *pods > 0).or(shard.pods);
-    shard.most_pods = most_pods.filter(|_| most_pods > shard.pods);
+    shard.most_pods = if most_pods > shard.pods { most_pods } else { None };
     observed.restarting = restarting;
     template::restore(validated, rollout::fallback(observed, &desired.hash)?)
 }

@@ -17,7 +17,10 @@ use super::observe::{Observed, claims};
 
 /// Returns the wait, if it continues. `observed` is shard 0, and `restores` are the KvRestores of the cluster.
 pub fn status(observed: &Observed, restores: &[Arc<KvRestore>]) -> Option<InitialRestoreStatus> {
-    let name = observed.cluster.spec.initial_restore.clone().filter(|_| applies(observed))?;
+    let name = observed.cluster.spec.initial_restore.clone()?;
+    if !applies(observed) {
+        return None;
+    }
     let cause = match restores.iter().find(|restore| restore.name_any() == name) {
         None => "this cluster has no KvRestore of that name: create it",
         Some(restore) if !restore.is_completed() => "it has not completed: see its conditions",

@@ -139,7 +139,7 @@ impl Moves {
         }
         // A shard that was never formed has no stage, and would block the promotion if it stayed.
         let removes_unformed = has_surplus && admin::is_unformed(shards.last()?);
-        let hold = hold(context, cluster).or_else(|| standby_hold(context, cluster).filter(|_| !removes_unformed));
+        let hold = hold(context, cluster).or_else(|| if removes_unformed { None } else { standby_hold(context, cluster) });
         let mut plan = plan(&MoveInput {
             spec: &KvClusterSpec {
                 shards: kept.cast_signed(),
@@ -152,7 +152,7 @@ impl Moves {
             is_claimed: &|name| !context.caches.all_tenants_synced() || placed_shard(context, cluster, name).is_some(),
             nonce: format!("{:x}", Timestamp::now().as_nanosecond()),
         });
-        let blocker = hold.or(reports.first_missing()).filter(|_| has_surplus);
+        let blocker = if has_surplus { hold.or(reports.first_missing()) } else { None };
         self.problem = blocker.map(|Blocker { reason, message }| format!("no shard can be removed: {reason}: {message}"));
         let [was_active, is_active] = [recorded, &plan.listed].map(|moves| moves.iter().any(MoveStatus::is_active));
         let needs_copy = |entry: &MoveStatus| entry.is_active() && entry.phase != MovePhase::Finishing;
@@ -210,7 +210,8 @@ impl Moves {
         let is_lasting = was_reported || self.blocked_since.is_some_and(|since| since.elapsed() >= BLOCKED_GRACE_PERIOD);
         let kept = kept_count(cluster, status, status.shards.last().map_or(0, |last| last.index + 1));
         if let Some(progress) = report::progress(status, kept, self.waiting) {
-            report::amend(status, before, progress, blocked.filter(|_| is_lasting), now);
+            let blocked = if is_lasting { blocked } else { None };
+            report::amend(status, before, progress, blocked, now);
         }
     }
 
@@ -238,8 +239,10 @@ impl Moves {
 
 /// Pins are compared with the shards once per generation, and afterwards with the cached Tenants. `age` is that of the last poll.
 fn are_pins_due(context: &Context, cluster: &KvCluster, age: Option<Duration>) -> bool {
-    let mut pins = cluster.spec.tenancy.placement.iter().filter(|_| cluster.spec.shards > 1);
-    pins.any(|pin| {
+    if cluster.spec.shards <= 1 {
+        return false;
+    }
+    cluster.spec.tenancy.placement.iter().any(|pin| {
         let is_elsewhere = || placed_shard(context, cluster, &pin.tenant).is_some_and(|shard| shard != pin.shard);
         age.is_none_or(|age| age >= PIN_RECHECK_INTERVAL && is_elsewhere())
     })

@@ -231,7 +231,10 @@ impl Simulator {
 
     /// Returns the pod's data directory if its process responds.
     fn live_disk(&self, ordinal: u32) -> Option<&Disk> {
-        let pod = self.pods.get(&ordinal).filter(|_| !self.lost_nodes.contains_key(&ordinal))?;
+        if self.lost_nodes.contains_key(&ordinal) {
+            return None;
+        }
+        let pod = self.pods.get(&ordinal)?;
         let works = pod.container_image.as_deref().and_then(self.stuck_state).is_none() && !self.down.contains(&pod.uid);
         self.disks
             .get(&ordinal)

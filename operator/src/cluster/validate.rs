@@ -200,9 +200,10 @@ pub fn check_window(spec: &KvClusterSpec, now: Timestamp) -> Result<(), Error> {
 
 /// Fails if a shard that runs `image` is known not to serve Redis clients. Separate from [`validate`], because it still serves REST.
 pub fn check_redis(spec: &KvClusterSpec, shard: Option<&ShardStatus>, image: &str) -> Result<(), Error> {
-    let Some(shard) = shard.filter(|_| spec.redis.enabled) else {
+    if !spec.redis.enabled {
         return Ok(());
-    };
+    }
+    let Some(shard) = shard else { return Ok(()) };
     let mut images = shard.rollout.iter().flat_map(|rollout| &rollout.images);
     let remedy = if images.any(|known| known.image == image && known.highest_level < LEVEL_REDIS) {
         format!("set spec.image to a newer one than {image}")

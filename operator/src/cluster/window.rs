@@ -117,7 +117,10 @@ impl Window {
 pub fn status(spec: &KvClusterSpec, now: Timestamp) -> Option<WindowStatus> {
     let window = Window::parse(spec.maintenance.window.as_ref()?).ok();
     let open = window.as_ref().is_some_and(|window| window.is_open(now));
-    let next_opening = window.filter(|_| !open).and_then(|window| window.next_opening(now)).map(Time);
+    let next_opening = match window {
+        Some(window) if !open => window.next_opening(now).map(Time),
+        _ => None,
+    };
     Some(WindowStatus { open, next_opening })
 }
 

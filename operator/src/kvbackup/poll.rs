@@ -68,6 +68,10 @@ async fn get(address: IpAddr) -> Result<Bytes, PollError> {
 }
 
 fn connect_error(error: reqwest::Error) -> PollError {
-    let cause = http_client::find_cause(&error).filter(|_| error.is_connect());
+    let cause = if error.is_connect() {
+        http_client::find_cause::<io::Error>(&error)
+    } else {
+        None
+    };
     PollError::Connect(cause.map_or(io::ErrorKind::ConnectionAborted, io::Error::kind))
 }

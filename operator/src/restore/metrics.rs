@@ -117,7 +117,10 @@ impl Collector for StandbyMetrics {
         }
         let help = "The age of a tenant's recovery point. Infinite until the tenant is loaded. Absent with --tenant-metrics=false.";
         let mut family = encoder.encode_descriptor("kvfleet_standby_tenant_lag_seconds", help, None, MetricType::Gauge)?;
-        for restore in standbys.iter().filter(|_| self.has_tenant_series) {
+        if !self.has_tenant_series {
+            return Ok(());
+        }
+        for restore in &standbys {
             let (namespace, name) = key(&**restore);
             // A manually edited status must not corrupt the whole scrape.
             for tenant in tenants(&reported, restore)

@@ -208,10 +208,14 @@ pub async fn observe(context: &Context, restore: &Arc<KvRestore>, orphans: &Orph
         now: Timestamp::now(),
     };
     // The operator may read Secrets only in the namespace of a KvCluster.
-    if let Some(name) = observed.identity_secret().filter(|_| observed.cluster.is_some()) {
+    if observed.cluster.is_some()
+        && let Some(name) = observed.identity_secret()
+    {
         observed.identity_version = versions::of::<Secret>(context, &namespace, name).await?;
     }
-    if let Some(repository) = repository.filter(|_| observed.is_standby()) {
+    if let Some(repository) = repository
+        && observed.is_standby()
+    {
         observed.repository_versions = Box::pin(versions::of_repository(context, &namespace, repository)).await?;
     }
     Ok(Some(observed))

@@ -78,7 +78,7 @@ pub fn plan<'a>(observed: &'a Observed, validated: Result<Validated<'a>, Blocker
         let has_old_template = desired.is_some_and(|desired| is_outdated(job, &desired));
         let outcome = outcome::outcome(job, &observed.pods);
         let has_succeeded = outcome.as_ref().is_some_and(|outcome| outcome.failure.is_none());
-        if let Some(mode) = observed.restore.spec.standby.filter(|_| !has_succeeded) {
+        if !has_succeeded && let Some(mode) = observed.restore.spec.standby {
             let is_stale = has_old_template || has_changed(job.annotations().get(ANNOTATION_INPUTS));
             let needs_restart = pod.is_some_and(is_lost) || (is_stale && !is_loading(observed));
             let has_old_mode = job.annotations().get(ANNOTATION_STANDBY) != Some(&variant_name(&mode));

@@ -94,7 +94,10 @@ pub fn record(status: &mut KvRestoreStatus, report: &Result<StandbyReport, PollE
     status.total = Some(report.tenants.len() as u64);
     // A restarted Job may not have listed every commit yet.
     status.restored = status.restored.max(Some((report.tenants.len() - tenants.len()) as u64));
-    status.oldest_point = tenants.first().filter(|_| report.listed).and_then(|tenant| tenant.point.clone());
+    status.oldest_point = match tenants.first() {
+        Some(tenant) if report.listed => tenant.point.clone(),
+        _ => None,
+    };
     tenants.truncate(StandbyStatus::MAX_TENANTS);
     standby.tenants = tenants;
     if current.reason == Reason::UP_TO_DATE || (standby.loaded, status.restored) > before {

@@ -203,7 +203,11 @@ pub fn compose(observed: &Observed, outcome: Outcome) -> KvRestoreStatus {
     }
     let has_current = mode.is_some() && reason != Reason::COMPLETED;
     let current = current.or_else(|| has_current.then(|| standby::stopped(&status, observed, &ready)));
-    let expiring = expiry::condition(observed.ca_warning.clone()).filter(|_| reason != Reason::COMPLETED);
+    let expiring = if reason == Reason::COMPLETED {
+        None
+    } else {
+        expiry::condition(observed.ca_warning.clone())
+    };
     status.observed_generation = observed.restore.metadata.generation;
     status.conditions = transition(
         &status.conditions,

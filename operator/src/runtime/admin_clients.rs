@@ -118,9 +118,12 @@ impl AdminClients {
         // out is not retried immediately.
         cached.checked_at = if read.is_ok() { start } else { Instant::now() };
         let built = read.and_then(|secret| {
-            let unchanged = cached.client.clone().filter(|_| cached.version == secret.resource_version());
+            let is_unchanged = cached.version == secret.resource_version();
             let fenced = |client: AdminClient| client.with_fence(Epoch::new(self.guard.clone()));
-            let client = unchanged.map_or_else(|| client_from_secret(&secret).map(fenced), Ok)?;
+            let client = match &cached.client {
+                Some(client) if is_unchanged => client.clone(),
+                _ => client_from_secret(&secret).map(fenced)?,
+            };
             Ok((client, secret.resource_version()))
         });
         match built {

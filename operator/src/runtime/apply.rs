@@ -204,8 +204,9 @@ async fn diff<K: Object>(context: &Context, desired: &K) -> Result<Option<Pendin
             return Ok(None);
         }
         pre_patch = repair_patch(&stored, &annotated);
-        let owner = controller(desired.meta()).filter(|_| controller(live.meta()).is_none());
-        orphan = owner.map(|owner| Box::new((live.meta().clone(), owner.clone())));
+        if controller(live.meta()).is_none() {
+            orphan = controller(desired.meta()).map(|owner| Box::new((live.meta().clone(), owner.clone())));
+        }
     }
     if let Some(Value::Object(metadata)) = annotated.get_mut("metadata") {
         metadata.entry(precondition.0).or_insert(precondition.1.into());

@@ -194,9 +194,10 @@ impl AppliedCache {
 
     /// Records that the object matches `hash`. Kinds that are not cached are skipped, because there is no version to compare with later.
     pub fn record(&self, key: ObjectId, hash: String, version: Option<String>) {
-        let Some(version) = version.filter(|_| Caches::is_cached_kind(&key.0)) else {
+        if !Caches::is_cached_kind(&key.0) {
             return;
-        };
+        }
+        let Some(version) = version else { return };
         let mut entries = self.entries.lock();
         entries.insert(key, AppliedEntry { hash, version });
     }

@@ -247,6 +247,10 @@ impl IssuerCache {
         let Some(entry) = entries.get_mut(source) else { return Vec::new() };
         let has_changed = entry.update(result);
         self.updated.notify_waiters();
-        entry.clusters.iter().filter(|_| has_changed).cloned().collect()
+        if has_changed {
+            entry.clusters.iter().cloned().collect()
+        } else {
+            Vec::new()
+        }
     }
 }

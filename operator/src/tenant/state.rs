@@ -48,7 +48,10 @@ impl ReconcileState {
 
     /// Returns the remaining time to wait if the cache lacks the last status write. Reconciling now would repeat that write and its events.
     pub fn cache_sync_delay(&self, tenant: &Tenant, now: Instant) -> Option<Duration> {
-        let (_, written_at) = self.status_written.filter(|_| self.lacks_last_write(tenant))?;
+        if !self.lacks_last_write(tenant) {
+            return None;
+        }
+        let (_, written_at) = self.status_written?;
         CACHE_SYNC_TIMEOUT.checked_sub(now.saturating_duration_since(written_at))
     }
 

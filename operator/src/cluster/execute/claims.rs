@@ -41,7 +41,7 @@ impl Marks {
 pub async fn mark_formed(context: &Context, validated: &Validated, claims: &[Claim]) -> Result<(), Error> {
     Box::pin(super::fence::propagate(context, validated, claims)).await?;
     let should_own = validated.when_deleted == WhenDeleted::Delete;
-    let owner = Some(&validated.owner).filter(|_| should_own);
+    let owner = should_own.then_some(&validated.owner);
     let marks = Marks {
         formed: true,
         awaits_restore: validated.awaits_restore,

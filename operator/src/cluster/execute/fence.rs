@@ -67,7 +67,10 @@ impl FenceRecord {
 
 /// Returns `None` for a PVC that does not belong to this cluster.
 fn own_shard(validated: &Validated, claim: &Claim) -> Option<u32> {
-    shard_of(&validated.names, &claim.name_any()).filter(|_| cluster_of(claim) == Some(validated.cluster_id.as_str()))
+    if cluster_of(claim) != Some(validated.cluster_id.as_str()) {
+        return None;
+    }
+    shard_of(&validated.names, &claim.name_any())
 }
 
 /// Returns the latest record of each shard.

@@ -198,7 +198,7 @@ fn edited_revision(live: &StatefulSet, reverted: &StatefulSet) -> Option<String>
         .as_ref()
         .filter(|status| status.observed_generation == live.metadata.generation)?;
     let is_edited = template(live)? != template(reverted)?;
-    status.update_revision.clone().filter(|_| is_edited)
+    if is_edited { status.update_revision.clone() } else { None }
 }
 
 #[cfg(test)]

@@ -193,7 +193,7 @@ impl MoveInput<'_> {
         let commit = self.reports.commits.get(&key_of(&entry)).copied();
         if commit.map_or(entry.phase == MovePhase::Finishing, |commit| commit != Commit::Missing) {
             entry.copied_bytes = entry.bytes;
-            let pause = self.hold.clone().filter(|_| self.spec.maintenance.paused);
+            let pause = if self.spec.maintenance.paused { self.hold.clone() } else { None };
             let is_due = has_lingered(source, left);
             let stale = (is_due && self.reports.has_stale_member).then(|| {
                 Blocker::new(
@@ -201,7 +201,11 @@ impl MoveInput<'_> {
                     "a member has not loaded the current access.json: check the Secrets and the kubelets",
                 )
             });
-            let unconfirmed = self.reports.of(entry.to).err().filter(|_| commit != Some(Commit::Confirmed));
+            let unconfirmed = if commit == Some(Commit::Confirmed) {
+                None
+            } else {
+                self.reports.of(entry.to).err()
+            };
             let blocker = pause.or(unconfirmed).or(stale);
             return if blocker.is_none() && commit == Some(Commit::Confirmed) && is_due {
                 self.finish(entry, source.read_at_ms.saturating_sub(left.at_ms))
@@ -353,7 +357,11 @@ impl MoveInput<'_> {
 
     /// A step that has failed is reported, and sent again.
     fn with_step(&self, entry: MoveStatus, phase: MovePhase, step: MoveStep) -> Move {
-        let failure = self.failures.steps.get(&key_of(&entry)).filter(|_| entry.phase == phase).cloned();
+        let failure = if entry.phase == phase {
+            self.failures.steps.get(&key_of(&entry)).cloned()
+        } else {
+            None
+        };
         Move {
             step: Some(step),
             ..Move::new(entry, phase, failure)

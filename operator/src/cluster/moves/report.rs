@@ -65,9 +65,9 @@ pub fn amend(status: &mut KvClusterStatus, before: &KvClusterStatus, progress: (
         found.extend(blocked.map(|message| Observation::new(ConditionType::DEGRADED, true, Reason::MOVE_BLOCKED, message)));
     }
     if is_true(&status.conditions, ConditionType::READY, generation) {
-        found.push(match found.last().filter(|_| is_converged) {
-            Some(cause) => Observation::new(ConditionType::READY, false, cause.reason, &cause.message),
-            None => Observation::new(
+        found.push(match found.last() {
+            Some(cause) if is_converged => Observation::new(ConditionType::READY, false, cause.reason, &cause.message),
+            _ => Observation::new(
                 ConditionType::READY,
                 false,
                 Reason::PAUSED,

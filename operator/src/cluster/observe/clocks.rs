@@ -27,10 +27,11 @@ impl SkewedClocks {
     pub fn update(&mut self, members: &[MemberInfo], status: &KvClusterStatus, now: Instant) -> Vec<String> {
         let is_reported =
             find(&status.conditions, ConditionType::DEGRADED).is_some_and(|condition| condition.reason == Reason::CLOCK_SKEW.as_str());
-        let start = now
-            .checked_sub(MIN_SKEW_DURATION)
-            .filter(|_| is_reported && self.0.is_empty())
-            .unwrap_or(now);
+        let start = if is_reported && self.0.is_empty() {
+            now.checked_sub(MIN_SKEW_DURATION).unwrap_or(now)
+        } else {
+            now
+        };
         let since = |member: &MemberInfo| {
             let previous = self.0.get(&member.name).copied();
             // Without a measurement, as during an election, keep the previous state.

@@ -66,7 +66,7 @@ pub fn of_member(observed: &Observed, pod: &str, id: Option<&str>) -> Option<Dat
     let volumes = Volumes::of(observed);
     let volume = volumes.desired.iter().chain(&volumes.surplus).find(|volume| volume.pod == pod)?;
     // A deleted claim keeps its data for as long as a pod uses it.
-    let loss = volume.loss.clone().filter(|_| !volumes.is_deleted_with(pod));
+    let loss = if volumes.is_deleted_with(pod) { None } else { volume.loss.clone() };
     loss.map(DataLoss::Volume)
 }
 

@@ -37,8 +37,11 @@ impl MissingNodes {
     /// Returns the pods whose node was deleted, with the name of that node.
     pub async fn find(&mut self, context: &Context, observed: &Observed) -> BTreeMap<String, String> {
         let should_check = context.caches.watches_nodes() && observed.formation() == Formation::Formed;
-        let unresponsive = observed.members.iter().filter(|_| should_check).filter_map(unresponsive_node);
-        let unresponsive: Vec<(&str, &str)> = unresponsive.collect();
+        let unresponsive: Vec<(&str, &str)> = if should_check {
+            observed.members.iter().filter_map(unresponsive_node).collect()
+        } else {
+            Vec::new()
+        };
         self.0.retain(|cached, _| unresponsive.iter().any(|(_, node)| node == cached));
         let mut deleted = BTreeMap::new();
         for (pod, node) in unresponsive {

@@ -137,15 +137,18 @@ pub fn image_in_use(observed: &Observed) -> Option<&str> {
     let set_image = set_image.filter(|image| is_image(observed, image));
     match pod_images().find(|image| is_image(observed, image)) {
         Some(pod_image) => set_image.or(Some(pod_image)),
-        None => set_image.filter(|_| pod_images().next().is_none() && !is_hibernated(observed)),
+        None if pod_images().next().is_none() && !is_hibernated(observed) => set_image,
+        None => None,
     }
 }
 
 /// Returns the pods that run a newer version beside 0.1.0 members, which they cannot communicate with.
 pub fn migrated_too_early(observed: &Observed) -> Vec<&str> {
     let (old, newer): (Vec<_>, Vec<_>) = reported(observed).partition(|(_, report)| report.predates_feature_levels());
-    let newer = newer.into_iter().filter(|_| !old.is_empty());
-    newer.map(|(_, report)| report.name.as_str()).collect()
+    if old.is_empty() {
+        return Vec::new();
+    }
+    newer.into_iter().map(|(_, report)| report.name.as_str()).collect()
 }
 
 /// Also checks status, because the caches may not show yet that the members were woken.

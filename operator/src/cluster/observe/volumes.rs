@@ -168,7 +168,11 @@ fn volume_of(observed: &Observed, classes: &ClassChange, claim: &Claim, ordinal:
     let requests = claim.spec.as_ref().and_then(|spec| spec.resources.as_ref()?.requests.as_ref());
     let requested = bytes(requests).unwrap_or_default();
     let annotated = |key: &str| claim.annotations().get(key).and_then(|text| quantity::parse(text).ok());
-    let capacity = bytes(status.and_then(|status| status.capacity.as_ref())).filter(|_| phase == Some("Bound"));
+    let capacity = if phase == Some("Bound") {
+        bytes(status.and_then(|status| status.capacity.as_ref()))
+    } else {
+        None
+    };
     // An edited annotation must not request more storage than its own PVC does.
     let mut grown_to = annotated(ANNOTATION_GROWN_TO).unwrap_or_default().min(requested);
     if capacity.is_some_and(|capacity| capacity < grown_to) {

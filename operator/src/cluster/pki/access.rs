@@ -107,10 +107,11 @@ impl SecretManager<'_> {
         }
         let target_expiry = target.as_ref().map(|target| tls::first_to_expire(target).expires);
         // A usable target replaces the served certificate before that expires, so the overlap of two CAs needs no warning.
-        let newest = target
-            .as_ref()
-            .or(served.certificate.as_ref())
-            .filter(|_| spec.mode != TlsMode::Off);
+        let newest = if spec.mode == TlsMode::Off {
+            None
+        } else {
+            target.as_ref().or(served.certificate.as_ref())
+        };
         let certificate = newest.map(|newest| self.data_port_expiry(newest, renewal));
         let plan = tls::next(&TlsInput {
             desired: spec.mode,
@@ -138,7 +139,9 @@ impl SecretManager<'_> {
                 (DATA_AUTHORITIES, authorities),
             ]));
         }
-        if let Some(key) = token_key.filter(|_| may_have_token_key(&levels, peer)) {
+        if let Some(key) = token_key
+            && may_have_token_key(&levels, peer)
+        {
             files.extend(bytes([(file::TOKEN_KEY, key)]));
         }
         files.retain(|_, content| !content.0.is_empty());

@@ -154,11 +154,14 @@ pub fn claim_owners(validated: &Validated, claims: &[Claim]) -> Vec<OwnerReferen
     let owner = |claim: &Claim| {
         let is_ours = claim.labels().get(LABEL_CLUSTER_ID) == Some(&validated.cluster_id)
             && claims::shard_of(&validated.names, &claim.name_any()).is_some();
+        if !is_ours {
+            return None;
+        }
         Some(OwnerReference {
             api_version: "v1".to_owned(),
             kind: "PersistentVolumeClaim".to_owned(),
             name: claim.name_any(),
-            uid: claim.uid().filter(|_| is_ours)?,
+            uid: claim.uid()?,
             ..OwnerReference::default()
         })
     };

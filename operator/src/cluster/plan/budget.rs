@@ -52,7 +52,7 @@ impl BlockedBy {
 
 impl<'a> VoterBudget<'a> {
     pub fn of(input: &'a PlanInput) -> Self {
-        let group = input.group.as_ref().filter(|_| input.leader.is_some());
+        let group = if input.leader.is_some() { input.group.as_ref() } else { None };
         VoterBudget { input, group }
     }
 

@@ -85,7 +85,10 @@ pub(super) fn restart_failed(input: &PlanInput) -> Option<Restart> {
         .filter(keeps_data)
         .filter(|slot| !input.fenced.contains(&slot.pod))
         .find(is_down);
-    if let Some(slot) = blocked.filter(|_| updated_pods_run && !input.in_memory) {
+    if let Some(slot) = blocked
+        && updated_pods_run
+        && !input.in_memory
+    {
         return Some(with_remaining(input, Action::Delete(slot.pod.clone())));
     }
     let members = &input.group.as_ref()?.members;

@@ -62,11 +62,10 @@ pub(super) fn hold_reason(observed: &Observed, hash: &str) -> Option<String> {
     }
     let failure = stuck_message(observed).or_else(|| wait_for_platform(observed, hash));
     let may_wait = has_outdated(observed, hash) && !needs_fix(observed, hash);
-    failure.or_else(|| {
-        wait_for_turn(observed)
-            .filter(|_| may_wait)
-            .map(|wait| format!("the rollout waits {wait}"))
-    })
+    if failure.is_some() || !may_wait {
+        return failure;
+    }
+    wait_for_turn(observed).map(|wait| format!("the rollout waits {wait}"))
 }
 
 /// Returns what a planned restart has to wait for. The text completes "… waits ".
@@ -76,13 +75,10 @@ pub(super) fn wait_for_turn(observed: &Observed) -> Option<String> {
     if let Some(earlier) = observed.siblings.iter().find(|other| other.is_rolling) {
         return Some(format!("until shard {} has finished its rollout", earlier.shard));
     }
-    let window = observed
-        .cluster
-        .spec
-        .maintenance
-        .window
-        .as_ref()
-        .filter(|_| is_window_closed(observed))?;
+    let window = observed.cluster.spec.maintenance.window.as_ref()?;
+    if !is_window_closed(observed) {
+        return None;
+    }
     let schedule = &window.schedule;
     let zone = window.time_zone.as_deref().unwrap_or("UTC");
     let next = Window::parse(window).ok().and_then(|window| window.next_opening(observed.now));

@@ -14,7 +14,7 @@ pub(super) const START_TIMEOUT_SECONDS: i64 = 60;
 /// Returns the seconds for which the pod has waited for a node, a volume or its image. `None` once it has started or failed.
 pub(super) fn platform_wait(observed: &Observed, pod: &PodInfo) -> Option<i64> {
     let waits = pod.started.is_none() && pod.never_ready && pod.state.is_normal_wait();
-    Some(age(observed, pod.created.filter(|_| waits)?))
+    if waits { Some(age(observed, pod.created?)) } else { None }
 }
 
 pub(super) fn has_missed_deadline(observed: &Observed, pod: &PodInfo) -> bool {

@@ -117,14 +117,14 @@ pub fn next(input: &TlsInput) -> TlsPlan {
 
     let mut status = advertise(input, &before, &served, pending.map(|(target, _)| target));
     let is_advertised = (status.mode, &status.ca_bundle, &status.endpoint) == (before.mode, &before.ca_bundle, &before.endpoint);
-    status.advertised_at = since.filter(|_| is_advertised).map(time);
+    status.advertised_at = if is_advertised { since.map(time) } else { None };
     status.expires_at = certificate.map(|own| time(first_to_expire(own).expires));
     let is_changing = before.step.is_some() || served != input.served || status.mode != input.desired;
     let waiting = if input.phase == Phase::Paused && (mode != input.desired || status.mode != input.desired) {
         Some((format!("the change of tls.mode to {:?}", input.desired), None))
     } else if certificate.is_none() && input.desired != TlsMode::Off {
         Some(("waiting for a usable certificate".to_owned(), None))
-    } else if let Some(pods) = lagging_pods(input, &served).filter(|_| is_changing) {
+    } else if is_changing && let Some(pods) = lagging_pods(input, &served) {
         Some((
             format!("members are loading mode {mode:?} and its files: waiting for {pods}"),
             Some(input.now),
@@ -135,7 +135,9 @@ pub fn next(input: &TlsInput) -> TlsPlan {
             TenantSecrets::None | TenantSecrets::Current => "the Tenants' Secrets are being updated".to_owned(),
         };
         Some((step, Some(input.now)))
-    } else if let Some(at) = mode_time.filter(|_| mode != input.desired) {
+    } else if mode != input.desired
+        && let Some(at) = mode_time
+    {
         let step = format!(
             "clients are following their Secrets: members change to mode {:?} at {}",
             input.desired,
@@ -186,7 +188,8 @@ fn switch_time(input: &TlsInput, before: &TlsStatus, since: Option<i64>, own: &S
         return input.now;
     }
     let both = advertise(input, before, &input.served, Some(target));
-    let published = since.filter(|_| both.ca_bundle == before.ca_bundle && both.endpoint == before.endpoint);
+    let is_published = both.ca_bundle == before.ca_bundle && both.endpoint == before.endpoint;
+    let published = if is_published { since } else { None };
     let latest = first_to_expire(own).expires - EXPIRY_MARGIN_SECONDS;
     published.map_or(latest, |since| latest.min(since + input.overlap))
 }
@@ -225,7 +228,7 @@ fn advertise(input: &TlsInput, before: &TlsStatus, served: &Served, pending: Opt
 
     let hosts = || input.hosts.iter().map(String::as_str).filter(|host| !host.starts_with('*'));
     // A member that lags may serve a certificate that covers only the previous host.
-    let previous = host_of(before).filter(|_| !all_have_loaded);
+    let previous = if all_have_loaded { None } else { host_of(before) };
     let covered = || previous.into_iter().chain(hosts()).filter(|host| own.covers(host));
     let shared = covered().find(|host| pending.is_none_or(|target| target.covers(host)));
     let host = shared.or_else(|| covered().next()).or(host_of(before)).or_else(|| hosts().next());

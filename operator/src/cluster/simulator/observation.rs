@@ -50,7 +50,10 @@ impl Simulator {
         if observed.formation() == Formation::Pending {
             sizing::fit_to_membership(&mut observed, &self.names);
         }
-        observed.infra.class_problem = self.class_problem.clone().filter(|_| Volumes::of(&observed).has_class_drift());
+        observed.infra.class_problem = match &self.class_problem {
+            Some(problem) if Volumes::of(&observed).has_class_drift() => Some(problem.clone()),
+            _ => None,
+        };
         observed
     }
 
@@ -151,7 +154,7 @@ impl Simulator {
                     entries_behind: None,
                     bytes_behind: None,
                 }),
-            level: member.filter(|_| has_levels).map(|_| level),
+            level: (member.is_some() && has_levels).then_some(level),
             level_held_by: Vec::new(),
             supported_levels: if has_levels {
                 LevelRange { lowest: 1, highest: level }

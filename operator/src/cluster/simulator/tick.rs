@@ -42,7 +42,9 @@ impl Simulator {
         for ordinal in 0..MAX_PODS {
             let ready = self.report(ordinal).is_some_and(|report| report.ready);
             // Without a kubelet, a pod keeps its last status.
-            if let Some(pod) = self.pods.get_mut(&ordinal).filter(|_| !self.lost_nodes.contains_key(&ordinal)) {
+            if !self.lost_nodes.contains_key(&ordinal)
+                && let Some(pod) = self.pods.get_mut(&ordinal)
+            {
                 pod.ready = ready;
                 pod.never_ready &= !ready;
             }
@@ -54,7 +56,8 @@ impl Simulator {
         let live = || self.voters().filter(|member| self.is_live(member)).copied();
         let is_fenced = |member: &SimMember| self.disks.get(&member.ordinal).is_some_and(|disk| disk.fenced);
         let best = live().min_by_key(|member| (is_fenced(member), Some(*member) == steps_down, Some(*member) != self.leader));
-        self.leader = best.filter(|_| live().count() * 2 > self.voters().count());
+        let has_quorum = live().count() * 2 > self.voters().count();
+        self.leader = if has_quorum { best } else { None };
     }
 
     /// Completes the replacement, or abandons it if it times out or the leader or the learner is gone.
@@ -95,7 +98,7 @@ impl Simulator {
                     .and_then(self.stuck_state)
                     .unwrap_or(PodState::Running);
                 pod.never_ran = pod.state != PodState::Running;
-                pod.started = Some(self.now).filter(|_| !pod.never_ran);
+                pod.started = (!pod.never_ran).then_some(self.now);
             }
             // An unscheduled pod does not block the deletion of its claim.
             Some(_) if self.stranded.contains(&ordinal) || self.unprovisioned.contains(&ordinal) => {

@@ -18,7 +18,11 @@ pub(super) struct AuthState {
 impl AuthState {
     pub(super) fn of(observed: &Observed, outcome: &Outcome) -> Self {
         let trust = outcome.trust.as_ref().or(observed.status.trust.as_ref());
-        let key = trust.and_then(|trust| trust.signing_key.as_ref()).filter(|_| observed.shard == 0);
+        let key = if observed.shard == 0 {
+            trust.and_then(|trust| trust.signing_key.as_ref())
+        } else {
+            None
+        };
         // The overlap lasts a day and needs no work, so the cluster is Ready meanwhile.
         let rotation = key
             .filter(|key| key.previous_valid_until.is_none())
@@ -29,7 +33,11 @@ impl AuthState {
             observed.cluster.metadata.generation,
         );
         // A key that an issuer changes later is no change of the spec, and must not make the cluster unready.
-        let applying = outcome.auth.as_ref().filter(|_| !was_ready).and_then(pending_work);
+        let applying = if was_ready {
+            None
+        } else {
+            outcome.auth.as_ref().and_then(pending_work)
+        };
         AuthState {
             step: rotation
                 .map(|message| (Reason::ROTATING_SIGNING_KEY, message))
@@ -39,10 +47,14 @@ impl AuthState {
     }
 
     pub(super) fn amend(&self, progressing: &mut Observation, degraded: &mut Observation) {
-        if let Some((reason, message)) = self.step.as_ref().filter(|_| progressing.reason == Reason::CONVERGED) {
+        if progressing.reason == Reason::CONVERGED
+            && let Some((reason, message)) = &self.step
+        {
             *progressing = Observation::new(ConditionType::PROGRESSING, true, *reason, message);
         }
-        if let Some(message) = self.problem.as_ref().filter(|_| degraded.reason == Reason::HEALTHY) {
+        if degraded.reason == Reason::HEALTHY
+            && let Some(message) = &self.problem
+        {
             *degraded = Observation::new(ConditionType::DEGRADED, true, Reason::ISSUER_UNREACHABLE, message);
         }
     }

@@ -56,7 +56,8 @@ fn diff(before: &KvClusterStatus, after: &KvClusterStatus) -> Vec<StatusEvent> {
 /// Returns the events of the conditions that are present only as a warning.
 fn warning_events(before: &KvClusterStatus, after: &KvClusterStatus) -> Vec<StatusEvent> {
     let colocated = |status| find(status, ConditionType::MAJORITY_ON_ONE_NODE);
-    let begun = colocated(&after.conditions).filter(|_| colocated(&before.conditions).is_none());
+    let is_new = colocated(&before.conditions).is_none();
+    let begun = if is_new { colocated(&after.conditions) } else { None };
     let conditions = [expiry::changed(&before.conditions, &after.conditions), begun];
     let event = |condition: &Condition| StatusEvent {
         type_: EventType::Warning,

@@ -129,7 +129,9 @@ impl MaintenanceState {
                 _ => {}
             },
         }
-        if let Some(step) = self.tls_step.as_ref().filter(|_| progressing.reason == Reason::CONVERGED) {
+        if progressing.reason == Reason::CONVERGED
+            && let Some(step) = &self.tls_step
+        {
             set(progressing, true, Reason::CHANGING_TLS, step);
         }
         // A rollout in progress may bring the image that TLS needs.

@@ -30,7 +30,8 @@ pub(super) fn members(observed: &Observed, old: Option<&ShardStatus>, storage_by
             let (report, kept) = match member.poll_result() {
                 PollResult::Report(report) => (Some(report), None),
                 PollResult::NotPolled(_) => (None, before),
-                PollResult::NoResponse(_) => (None, before.filter(|_| member.responded_recently)),
+                PollResult::NoResponse(_) if member.responded_recently => (None, before),
+                PollResult::NoResponse(_) => (None, None),
             };
             let last_id = report.map(|report| report.id.to_string()).or_else(|| before?.id.clone());
             let (id, voter) = match (membership, before) {
@@ -116,10 +117,8 @@ pub(super) fn levels(observed: &Observed, old: Option<&ShardStatus>) -> (Option<
     }
     let max_level = |report: &MemberReport| report.supported_levels.highest;
     let reports = || observed.members.iter().filter_map(|member| member.report.as_ref());
-    let common = reports()
-        .map(max_level)
-        .min()
-        .filter(|_| reports().any(|report| max_level(report) > level));
+    let any_supports_more = reports().any(|report| max_level(report) > level);
+    let common = if any_supports_more { reports().map(max_level).min() } else { None };
     // A member that did not respond may be the one with the lowest supported level.
     let all_responded = observed.members.iter().all(|member| member.report.is_some());
     (Some(level), if all_responded || common.is_none() { common } else { kept.1 })

@@ -41,7 +41,8 @@ pub(super) fn problem(observed: &Observed) -> Option<(Reason, String)> {
         return Some((Reason::FOREIGN_VOLUMES, message));
     }
     // The volumes of the new class have the new size.
-    let failure = growth::failure(&volumes).filter(|_| !is_moving).map(|cause| {
+    let cause = if is_moving { None } else { growth::failure(&volumes) };
+    let failure = cause.map(|cause| {
         format!(
             "{cause}. Fix the cause (the StorageClass needs allowVolumeExpansion), or set storage.size back to status.volumeSize. \
              For a class that cannot expand, see docs/operations/volumes.md"
@@ -59,7 +60,8 @@ pub(super) fn problem(observed: &Observed) -> Option<(Reason, String)> {
     let low = nearly_full(observed, &volumes);
     if low.is_empty() {
         // Before the group is formed, the blocked pods show the cause.
-        let blocked = classes::blocker(&volumes).filter(|_| observed.formation() == Formation::Formed);
+        let is_formed = observed.formation() == Formation::Formed;
+        let blocked = if is_formed { classes::blocker(&volumes) } else { None };
         let blocked = blocked.map(|message| (Reason::VOLUME_CHANGE_BLOCKED, message));
         return blocked.or(failure.map(|message| (Reason::RESIZE_FAILED, message)));
     }

@@ -94,7 +94,9 @@ fn classify<K: Resource<DynamicType = ()>>(event: Event<Parsed<K>>, pending: &mu
     match parsed.0 {
         Ok(object) => WatchItem::Event(event(object)),
         Err(unreadable) => {
-            pending.extend(unreadable.patch.filter(|_| exists).map(|patch| (key.clone(), patch)));
+            if exists {
+                pending.extend(unreadable.patch.map(|patch| (key.clone(), patch)));
+            }
             WatchItem::Unreadable(key)
         }
     }

@@ -76,10 +76,11 @@ impl<'a> HttpsClient<'a> {
     /// Returns the body of a response with status 200.
     pub async fn get(&self, url: &str) -> Result<Bytes, HttpsError> {
         let uri: Uri = url.parse().map_err(|_| HttpsError::NotHttps)?;
+        if uri.scheme_str() != Some("https") {
+            return Err(HttpsError::NotHttps);
+        }
         let authority = uri.authority().filter(|authority| !authority.as_str().contains('@'));
-        let authority = authority
-            .filter(|_| uri.scheme_str() == Some("https"))
-            .ok_or(HttpsError::NotHttps)?;
+        let authority = authority.ok_or(HttpsError::NotHttps)?;
         let host = authority.host().to_ascii_lowercase();
         let port = authority.port_u16().unwrap_or(HTTPS_PORT);
         if !self.allowed_hosts.contains(&format!("{host}:{port}")) {
@@ -119,7 +120,10 @@ async fn send(request: RequestBuilder, is_proxied: bool) -> Result<Bytes, HttpsE
 fn uses_proxy(uri: &Uri, host: &str) -> Result<bool, HttpsError> {
     let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
     let is_loopback = host == "localhost" || address.is_ok_and(|address| address.is_loopback());
-    match Matcher::from_env().intercept(uri).filter(|_| !is_loopback) {
+    if is_loopback {
+        return Ok(false);
+    }
+    match Matcher::from_env().intercept(uri) {
         Some(proxy) if proxy.uri().scheme_str() != Some("http") => Err(HttpsError::Proxy("its URL must start with http://".to_owned())),
         proxy => Ok(proxy.is_some()),
     }

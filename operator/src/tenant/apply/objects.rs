@@ -58,10 +58,15 @@ impl SecretBuilder<'_> {
     }
 
     fn build(&self, name: &str, token: Option<String>) -> Secret {
-        let redis = self.connection.redis_address().filter(|_| self.redis == RedisPort::Published);
+        let is_published = self.redis == RedisPort::Published;
+        let redis = if is_published { self.connection.redis_address() } else { None };
         // A token has no character that a URL must encode.
         let redis_url = |((scheme, host), token)| format!("{scheme}://default:{token}@{host}:{PORT_REDIS}");
-        let host = redis.map(|(_, host)| host).filter(|_| self.template.redis_keys);
+        let host = if self.template.redis_keys {
+            redis.map(|(_, host)| host)
+        } else {
+            None
+        };
         let password = host.and(token.as_ref());
         let entries = [
             ("tenant", Some(self.stored.status.name.clone())),
@@ -113,10 +118,10 @@ impl Connection {
         let tls_endpoint = tls.and_then(|tls| Some(tenant_endpoint(tls.endpoint.as_ref()?, &names.tenant)));
         let is_required = tls.is_some_and(|tls| tls.mode == TlsMode::Required);
         Connection {
-            endpoint: tls_endpoint
-                .clone()
-                .filter(|_| is_required)
-                .unwrap_or_else(|| names.endpoint.clone()),
+            endpoint: match &tls_endpoint {
+                Some(endpoint) if is_required => endpoint.clone(),
+                _ => names.endpoint.clone(),
+            },
             tls_endpoint,
             ca_bundle: tls.and_then(|tls| tls.ca_bundle.clone()),
         }

@@ -82,7 +82,10 @@ async fn write_all(
         .filter(|builder| builder.template.redis_keys)
         .and_then(|builder| builder.redis.obstacle());
     let has_secret = |grant| matches!(secrets.states.get(grant), Some((_, CredentialsState::Written)));
-    if let Some(builder) = builder.filter(|_| is_own_written && wanted.keys().all(has_secret)) {
+    if let Some(builder) = builder
+        && is_own_written
+        && wanted.keys().all(has_secret)
+    {
         let uid = tenant.metadata.uid.as_deref().unwrap_or_default();
         shared.context.signed_tenants.record(&names.cluster, uid, builder.signer.key_id());
     }

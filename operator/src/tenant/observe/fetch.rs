@@ -178,7 +178,10 @@ async fn look_up(shared: &SharedState, tenant: &Tenant, names: &TenantNames, clu
         .get(&names.cluster)
         .is_some_and(|relocated| relocated.contains(&names.tenant));
     let mut has_left = false;
-    if let Some(own) = own.filter(|_| !is_relocated && tenant.metadata.deletion_timestamp.is_none()) {
+    if let Some(own) = own
+        && !is_relocated
+        && tenant.metadata.deletion_timestamp.is_none()
+    {
         match search(shared, tenant, names, cluster, own).await {
             Lookup::Unavailable(_) => {}
             Lookup::Moving => has_left = true,

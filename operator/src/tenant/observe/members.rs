@@ -50,7 +50,8 @@ impl ShardMembers {
             .status
             .iter()
             .flat_map(|status| &status.shards)
-            .find_map(|own| own.primary.as_deref().filter(|_| own.index == shard));
+            .filter(|own| own.index == shard)
+            .find_map(|own| own.primary.as_deref());
         sort(&mut ports, primary);
         Ok(ShardMembers { shard, client, ports })
     }

@@ -64,6 +64,10 @@ fn is_served(cluster: &KvCluster, shard: &ShardStatus) -> bool {
     };
     let fields: Value = serde_json::from_str(&template.fields).unwrap_or_default();
     // A group raises its level at once, and status may lag behind that.
-    let reachable = shard.supported_level.filter(|_| !cluster.spec.maintenance.hold_level);
+    let reachable = if cluster.spec.maintenance.hold_level {
+        None
+    } else {
+        shard.supported_level
+    };
     fields.pointer("/redis/enabled") == Some(&Value::Bool(true)) && shard.level.max(reachable) >= Some(LEVEL_REDIS)
 }

@@ -71,7 +71,7 @@ pub fn desired(tenant: &Tenant, stored: Option<&TenantStatus>, now: Timestamp) -
 /// overlap starts again when the last of their Secrets gets its token.
 pub fn delivered_status(tenant: &Tenant, stored: &TenantStatus, grants: &[GrantStatus], now: Timestamp) -> CredentialsStatus {
     let has_caught_up = is_previous_in_use(reported_grants(tenant), stored) && !is_previous_in_use(grants, stored);
-    let written = written_status(tenant, stored).filter(|_| !has_caught_up);
+    let written = if has_caught_up { None } else { written_status(tenant, stored) };
     let mut status = written.cloned().unwrap_or_else(|| {
         let overlap = period(tenant).map_or(MAX_OVERLAP, |period| (period / 2).min(MAX_OVERLAP));
         CredentialsStatus {

@@ -98,7 +98,7 @@ impl Keyring {
         let signing = PrivateKey::parse(pem).map_err(|error| format!("cannot be used ({})", chain(&error)))?;
         let record: Record = read(RECORD).and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default();
         let next = read(NEXT_KEY).and_then(|pem| PrivateKey::parse(pem).ok());
-        let next = next.filter(|_| record.step == Some(Step::Publishing));
+        let next = if record.step == Some(Step::Publishing) { next } else { None };
         let stored = read(JWKS).and_then(|text| serde_json::from_str::<JwkSet>(&text).ok());
         let mut published = stored.map(|set| set.keys).unwrap_or_default();
         let is_repaired = published.is_empty();

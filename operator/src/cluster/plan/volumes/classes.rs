@@ -25,14 +25,19 @@ pub fn prepare(input: &PlanInput) -> Option<Action> {
             return Some(Action::DeletePod(pod.clone()));
         }
         // A new cluster with a wrong class cannot form until its PVCs are replaced. Any other cluster forms or finds its group first.
-        unused.filter(|_| input.formed_claims.is_empty())?;
+        if unused.is_none() || !input.formed_claims.is_empty() {
+            return None;
+        }
     } else if volumes.infra.class_problem.is_some() {
         return None;
     }
     if volumes.classes.is_template_outdated() {
         return Some(Action::ChangeTemplate);
     }
-    let unused = unused.filter(|_| volumes.classes.is_template_current())?;
+    let unused = unused?;
+    if !volumes.classes.is_template_current() {
+        return None;
+    }
     // Outdated pods go first. With a new PVC the scheduler would start to bind one, and its deletion could then block the node for minutes.
     restart::recreate(input)
         .is_none()
@@ -43,7 +48,11 @@ pub fn prepare(input: &PlanInput) -> Option<Action> {
 pub fn before_rollout(input: &PlanInput) -> Option<Action> {
     let needs_restart = input.slots.iter().any(|slot| slot.pod_is(|flags| flags.outdated && !flags.ready));
     let is_rollout_idle = input.restart_hold.is_none() && input.restarting.is_none() && !needs_restart;
-    next(input).filter(|_| is_rollout_idle && is_moving(&input.volumes))
+    if is_rollout_idle && is_moving(&input.volumes) {
+        next(input)
+    } else {
+        None
+    }
 }
 
 /// Returns the next step for the PVCs that have volumes, or the reason to wait.

@@ -29,7 +29,10 @@ pub fn next(volumes: &Volumes) -> Option<Action> {
 /// Returns the request that replaces a pending one which is too large. Kubernetes accepts a lower request only above the capacity, and only
 /// since 1.32.
 fn lowered(volumes: &Volumes, volume: &Volume) -> Option<u64> {
-    let capacity = volume.capacity.filter(|_| volume.loss.is_none())?;
+    if volume.loss.is_some() {
+        return None;
+    }
+    let capacity = volume.capacity?;
     let target = target(volumes);
     let is_too_small = capacity < target;
     let (to, may_lower) = if is_too_small {
@@ -62,7 +65,7 @@ pub fn failure(volumes: &Volumes) -> Option<String> {
     let needs_write = |volume: &Volume| volume.requested < to || lowered(volumes, volume).is_some();
     let is_due = new_template_size(volumes).is_some() || too_small(volumes).any(needs_write);
     let failed = |volume: &Volume| Some(format!("{} is not expanded: {}", volume.claim, volume.resize_error.as_ref()?));
-    let rejection = volumes.infra.resize_rejection.clone().filter(|_| is_due);
+    let rejection = if is_due { volumes.infra.resize_rejection.clone() } else { None };
     rejection.or_else(|| too_small(volumes).find_map(failed))
 }
 

@@ -39,6 +39,9 @@ pub fn pending(input: &PlanInput) -> Option<Action> {
 /// Deletes the PVC of a member that has left the group, once its pod is gone.
 pub fn delete_retired(input: &PlanInput) -> Option<Action> {
     let volumes = &input.volumes;
+    if volumes.when_scaled != WhenScaled::Delete {
+        return None;
+    }
     let group = input.group.as_ref()?;
     let has_left = |volume: &&Volume| {
         !group.members.iter().any(|member| member.pod == volume.pod) && !input.slots.iter().any(|slot| slot.pod == volume.pod)
@@ -47,7 +50,7 @@ pub fn delete_retired(input: &PlanInput) -> Option<Action> {
         .surplus
         .iter()
         .filter(|volume| !volume.is_leftover && volume.loss != Some(VolumeLoss::Deleted));
-    let volume = kept.find(has_left).filter(|_| volumes.when_scaled == WhenScaled::Delete)?;
+    let volume = kept.find(has_left)?;
     let is_healthy = group.active_change.is_none() && copies_without(input, group, &volume.pod) == group.voters().count();
     is_healthy.then(|| Action::DeleteRetired {
         claim: volume.claim.clone(),

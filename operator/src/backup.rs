@@ -92,10 +92,13 @@ impl Reconciler for BackupReconciler {
         if context.caches.workloads(&namespace).is_none() && waited < SYNC_TIMEOUT {
             return Ok(Some(SYNC_RETRY));
         }
+
         if state.limit_ranges_read.is_none_or(|time| time.elapsed() >= LIMIT_RANGE_INTERVAL) {
             state.limit_ranges = limit_ranges(context, &namespace).await?;
             state.limit_ranges_read = Some(Instant::now());
         }
+
+        // The agent's progress is valid only for one repository and one cluster.
         let cluster = context.caches.cluster(&(namespace.clone(), backup.spec.cluster_ref.name.clone()));
         let mut status = status::baseline(backup, cluster.as_deref());
         let source = (status.repository.clone(), status.cluster_id.clone());
@@ -103,6 +106,7 @@ impl Reconciler for BackupReconciler {
             state.source = source;
             state.progress = Progress::default();
         }
+
         let now = Timestamp::now();
         let validated = validate(backup);
         let activity = match &validated {
@@ -110,6 +114,7 @@ impl Reconciler for BackupReconciler {
             Err(error) => Activity::failed(error),
         };
         self.points.record(&context.caches, backup, state.progress.point());
+
         let mut observations = vec![status::update(&mut status, &activity, &state.progress, now)];
         let is_running = matches!(activity, Activity::Running { .. });
         if let Ok(validated) = &validated {
@@ -121,6 +126,7 @@ impl Reconciler for BackupReconciler {
         }
         let warning = Box::pin(state.repository_ca.warning(context, &namespace, &backup.spec.repository, now)).await;
         observations.extend(expiry::condition(warning));
+
         status::set_conditions(&mut status, observations, backup.metadata.generation, now);
         Box::pin(report(context, backup, &status, &mut state.progress)).await?;
         Ok(Some(POLL_INTERVAL))

@@ -214,6 +214,7 @@ impl Config {
             max_concurrent_reconciles,
             oidc_allowed_hosts,
         } = arguments;
+
         let node_image = required(node_image, "--node-image", "KVFLEET_NODE_IMAGE")?;
         let (node_image_repository, version) = split_image(&node_image);
         let node_image_tag = match version.strip_prefix(':') {
@@ -233,6 +234,7 @@ impl Config {
                 remedy: "use Always, IfNotPresent or Never",
             });
         }
+
         Ok(Config {
             node_image_repository: node_image_repository.to_owned(),
             node_image_tag: node_image_tag.to_owned(),

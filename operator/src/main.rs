@@ -31,6 +31,7 @@ async fn main() -> anyhow::Result<()> {
         command,
     } = Arguments::parse();
     logging::init(common.log_level, common.log_format);
+
     let mut terminate = signal(SignalKind::terminate()).context("cannot listen for SIGTERM")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("cannot listen for SIGINT")?;
     let shutdown = async move {
@@ -39,6 +40,7 @@ async fn main() -> anyhow::Result<()> {
             _ = interrupt.recv() => {}
         }
     };
+
     let kubernetes = kube::Config::infer()
         .await
         .context("cannot find an API server: run in a pod, or set KUBECONFIG")?;

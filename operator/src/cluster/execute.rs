@@ -185,6 +185,7 @@ async fn initialize(
         return Err(Error::Pending("a volume claim of a member is missing".to_owned()));
     }
     mark_formed(context, validated, &claims).await?;
+
     let member = observed.members.iter().find(|member| member.pod == bootstrap.pod);
     let Some((admin, address)) = member.and_then(|member| observed.admin_for(member)) else {
         return Err(Error::Pending(format!("waiting for {}, which forms the group", bootstrap.pod)));
@@ -202,6 +203,7 @@ async fn initialize(
             })
             .collect(),
     };
+
     admin
         .initialize(address, &formation)
         .await

@@ -86,6 +86,7 @@ impl Shards {
     /// [`Error::Kubernetes`] if the status or a retired PVC cannot be written. A shard's own error is in its outcome, and stops no
     /// other shard.
     pub async fn reconcile(&mut self, context: &Context, job: &dyn MoveJob, cluster: &Arc<KvCluster>) -> Result<Vec<ShardResult>, Error> {
+        // 1. Observe every shard that runs, which includes surplus ones until they are removed.
         let before = self.status(cluster);
         let claims = context.caches.claims(&key(&**cluster));
         let count = running_count(cluster, &before, &claims, |shard| {
@@ -99,6 +100,8 @@ impl Shards {
             first.status.initial_restore = initial_restore::status(first, &restores);
             first.status.initial_restore.clone()
         });
+
+        // 2. Reconcile the shards in order. A shard may write status, so each starts from the last write.
         let mut results = Vec::new();
         let mut parts = Vec::new();
         let mut rolling = None;
@@ -114,6 +117,8 @@ impl Shards {
             });
             results.push(result);
         }
+
+        // 3. Plan the moves between shards. This may remove an empty shard.
         let observed: Vec<&Observed> = results.iter().map(|result| &result.observed).collect();
         let access = self.states.first().map(|first| &first.access);
         let poll = Box::pin(self.moves.prepare(context, job, cluster, &before, &observed, access)).await;
@@ -127,6 +132,8 @@ impl Shards {
             parts.pop();
             self.states.pop();
         }
+
+        // 4. Merge the status of all shards, and write it.
         let most_shards = before.most_shards.min(u32::try_from(parts.len()).ok());
         let now = Time(Timestamp::now());
         let mut status = KvClusterStatus {
@@ -138,6 +145,8 @@ impl Shards {
         if status != self.status(cluster) {
             write_merged(context, cluster, &mut self.written, status.clone()).await?;
         }
+
+        // 5. Execute the moves only after status has recorded them. Then publish events, and clean up retired PVCs.
         if let Some(poll) = poll {
             Box::pin(self.moves.execute(context, job, cluster, poll, &observed)).await;
         }

@@ -28,6 +28,7 @@ pub fn of(repository: &Repository) -> Option<Bucket<'_>> {
             credentials: credentials(azure.credentials_secret.as_deref(), &keys),
         });
     }
+
     if let Some(gcs) = &repository.gcs {
         return Some(Bucket {
             url: gcs.url(),
@@ -37,6 +38,7 @@ pub fn of(repository: &Repository) -> Option<Bucket<'_>> {
             credentials: credentials(gcs.credentials_secret.as_deref(), &[("GOOGLE_SERVICE_ACCOUNT_KEY", None)]),
         });
     }
+
     let s3 = repository.s3.as_ref()?;
     let addressing = s3.addressing.map(|addressing| match addressing {
         Addressing::Path => "path",

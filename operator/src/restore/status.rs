@@ -115,6 +115,8 @@ pub fn compose(observed: &Observed, outcome: Outcome) -> KvRestoreStatus {
     if matches!(outcome, Outcome::Unchanged) {
         return status;
     }
+
+    // Prepare the previous status for this outcome.
     status.failures.clear();
     if observed.job.is_some() && status.cluster_id.is_none() {
         status.cluster_id = observed
@@ -128,6 +130,8 @@ pub fn compose(observed: &Observed, outcome: Outcome) -> KvRestoreStatus {
     if mode.is_some() && !matches!(outcome, Outcome::Promoted { .. }) {
         standby::forget_outdated(&mut status, observed);
     }
+
+    // Record the outcome, and choose the reason and the message of the Ready condition.
     let (reason, message) = match outcome {
         Outcome::Blocked(Blocker { reason, message }) => (reason, message),
         Outcome::Started(cluster_id) => {
@@ -196,6 +200,8 @@ pub fn compose(observed: &Observed, outcome: Outcome) -> KvRestoreStatus {
         }
         Outcome::ApplyFailed(error) => (Reason::APPLY_FAILED, format!("the restore cannot start; retrying: {error}")),
     };
+
+    // Build the conditions. Until it has completed, a standby also has Current, even if it was not polled.
     let ready = Observation::new(ConditionType::READY, reason == Reason::COMPLETED, reason, message);
     let is_polled = current.is_some();
     if let Some(standby) = &mut status.standby {
@@ -215,6 +221,8 @@ pub fn compose(observed: &Observed, outcome: Outcome) -> KvRestoreStatus {
         status.observed_generation,
         &now,
     );
+
+    // Keep a recent status if a poll has changed only its details, which saves a write.
     match observed.status() {
         stored if is_polled && standby::can_wait(&stored, &status, &now) => stored,
         _ => status,

@@ -36,12 +36,14 @@ pub async fn execute(
         }
         Action::AddLearner { .. } | Action::Promote { .. } | Action::Remove { .. } | Action::Release { .. } | Action::Replace { .. } => {}
     }
+
     let Some((leader, _)) = primary(observed) else {
         return Err(Error::Pending("the membership change waits for a primary".to_owned()));
     };
     if let Some(rejection) = rejections.active(&change.action, &leader.pod, Instant::now()) {
         return Err(rejection);
     }
+
     match send_request(validated, observed, leader, &change.action).await? {
         Ok(()) => {
             rejections.reset();

@@ -136,6 +136,7 @@ fn container(validated: &Validated) -> Container {
         port("peer", PORT_PEER),
     ];
     ports.extend(validated.spec.redis.enabled.then(|| port("redis", PORT_REDIS)));
+
     let mount = |name: &str, path: &str, read_only: bool| VolumeMount {
         name: name.to_owned(),
         mount_path: path.to_owned(),
@@ -148,6 +149,7 @@ fn container(validated: &Validated) -> Container {
         mount("jwt", JWT_DIR, true),
         mount(ClusterNames::claim_template(), DATA_DIR, false),
     ];
+
     Container {
         name: "kvnode".to_owned(),
         image: Some(validated.image.clone()),

@@ -100,11 +100,14 @@ fn resolve(
     fetched: impl Fn(Source) -> Fetched,
 ) -> ResolvedIssuers {
     let mut status = AuthStatus::default();
+    // Adds an issuer to status, and returns it with its fetched keys, or else with the stored ones.
     let mut choose = |name: &str, url: Option<&String>, audience: &str, fetched: Fetched, stored: Option<&Issuer>| {
         let is_pending = fetched == Fetched::default();
         let last_good = || stored.and_then(|stored| parse_keys(&stored.url, stored.jwks.to_string().as_bytes()).ok());
         let keys = fetched.keys.as_deref().cloned().or_else(last_good);
         let url = url.or(keys.as_ref().map(|keys| &keys.url)).cloned();
+
+        // Until the first fetch has ended, status keeps the previous error.
         let mut before = previous.iter().flat_map(|previous| &previous.issuers);
         let before = before.find(|before| is_pending && before.name == name && before.url == url);
         let count = keys.as_ref().and_then(|keys| keys.jwks.get("keys")).and_then(Value::as_array);
@@ -117,6 +120,7 @@ fn resolve(
         });
         keys.map(|keys| Issuer::new(name, keys.url, audience, keys.jwks))
     };
+
     let (namespace, name) = key(cluster);
     let audience = format!("kvfleet/{namespace}/{name}");
     let kubernetes = choose(
@@ -126,6 +130,7 @@ fn resolve(
         fetched(Source::Kubernetes),
         stored.kubernetes.as_ref(),
     );
+
     let oidc = cluster.spec.auth.issuers.iter().filter_map(|issuer| {
         let stored = stored.issuers.iter().find(|stored| stored.url == issuer.url);
         let current = Source::of(issuer).map_or_else(|| inline_keys(issuer), &fetched);
@@ -133,6 +138,7 @@ fn resolve(
         chosen.audience_claim = issuer.audience_claim.clone().filter(|claim| claim != "aud");
         Some(chosen)
     });
+
     ResolvedIssuers {
         kubernetes,
         previous_kubernetes: Vec::new(),

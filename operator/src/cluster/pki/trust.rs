@@ -128,6 +128,7 @@ impl SecretManager<'_> {
                 .next()
                 .ok_or_else(|| self.invalid_authority("no certificate"))
         };
+
         let mut input = TrustInput {
             authority: certificate_of(&authority)?,
             peer: self.leaf(peer, Role::Member),
@@ -145,11 +146,14 @@ impl SecretManager<'_> {
             now: self.observed.now.as_second(),
         };
         self.check_new_authority(&input)?;
+
+        // Each step updates `input`, so that the next one is planned from what was written.
         for _ in 0..MAX_ROTATION_STEPS {
             if Box::pin(self.update_clients(clients, &authority, &input)).await {
                 trust_state.record_client_write();
             }
             input.clients_have_loaded = clients.is_empty() || trust_state.have_clients_loaded();
+
             match trust::next(&input) {
                 Action::Replace => {
                     authority = self.new_authority().await?;
@@ -180,6 +184,7 @@ impl SecretManager<'_> {
                     }
                 }
                 action @ (Action::Settled | Action::Wait(_)) => {
+                    // `access` is written together with a certificate. If none was due, it needs its own write.
                     if !has_access {
                         self.write_leaf(names.peer_tls_secret(), &input.peer, access).await?;
                     }

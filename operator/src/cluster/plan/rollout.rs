@@ -150,21 +150,27 @@ pub fn advance(observed: &Observed, desired: &Template, blockers: &[PodBlocker])
     let mut rollout = recorded(observed).cloned().unwrap_or_default();
     let hash = desired.hash.as_str();
     let is_up = |member: &Member| pod_with_hash(member, hash).is_some_and(|pod| pod.ready) && member.report.is_some();
+
     rollout.restarting = rollout
         .restarting
         .take()
         .and_then(|restarting| track_restart(observed, restarting, hash));
     migration::advance(observed, desired, &mut rollout);
     rollout.images.drain(..rollout.images.len().saturating_sub(MAX_KNOWN_IMAGES));
+
+    // The rollout is complete once every member runs the desired template and responds.
     if !observed.members.is_empty() && observed.members.iter().all(is_up) {
         record_image(observed, &desired.image, &mut rollout.images);
         rollout.last_good = Some(desired.clone());
         rollout.stuck = None;
         return rollout;
     }
+
+    // A template whose image is rejected cannot serve as the fallback.
     rollout
         .last_good
         .take_if(|good| rejection(observed, &rollout.images, &good.image).is_some());
+
     let has_recovered = |stuck: &StuckStatus| stuck.pod.as_ref().and_then(|pod| member(observed, pod)).is_some_and(is_up);
     let current = stuck(observed).filter(|stuck| stuck.hash == hash && !has_recovered(stuck));
     if let Some(earlier) = rollout
@@ -178,6 +184,8 @@ pub fn advance(observed: &Observed, desired: &Template, blockers: &[PodBlocker])
             .filter(|pod| member(observed, pod).is_some_and(|member| !member.is_pod_ready()));
         rollout.restarting = rollout.restarting.or_else(|| begin_restart(observed, failed?, hash));
     }
+
+    // A failure stays recorded until its pod recovers. Otherwise, look for a new one.
     rollout.stuck = current.cloned().or_else(|| {
         let rejected = rejection(observed, &rollout.images, &desired.image).map(|cause| (None, cause));
         let (pod, cause) = rejected.or_else(|| find_failure(observed, &rollout, desired, blockers))?;

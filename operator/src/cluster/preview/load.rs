@@ -100,6 +100,7 @@ fn load_members(sim: &mut Simulator) {
     let old = info.filter(|info| info.highest_level == release_0_1::LEVEL).map(|info| &info.image);
     let copy = sim.cluster.annotations().get(release_0_1::ANNOTATION_COPY);
     sim.images_of_0_1 = old.chain(copy).cloned().collect();
+
     for ordinal in 0..MAX_PODS {
         let name = sim.pod_name(ordinal);
         let member = status.members.iter().find(|member| member.pod == name);
@@ -110,6 +111,7 @@ fn load_members(sim: &mut Simulator) {
             disk.id = id;
             disk.fenced = fenced;
         });
+
         let voter = match status.formation {
             Formation::Formed => member.is_some_and(|member| member.voter),
             Formation::Intended => false,
@@ -123,6 +125,8 @@ fn load_members(sim: &mut Simulator) {
         if status.primary.as_ref() == Some(&name) {
             sim.leader = Some(simulated);
         }
+
+        // A voter without a role counts as down if its pod has run and is not ready.
         if let Some(pod) = sim
             .pods
             .get(&ordinal)

@@ -25,6 +25,7 @@ impl Simulator {
             set_info.as_ref().map(|set| set.replicas),
             existing,
         );
+
         let member = |ordinal| Member {
             pod_info: self.pods.get(&ordinal).cloned(),
             report: self.report(ordinal),
@@ -46,6 +47,7 @@ impl Simulator {
             fetch_error: None,
             restarting: None,
         };
+
         release_0_1::translate(&mut observed);
         if observed.formation() == Formation::Pending {
             sizing::fit_to_membership(&mut observed, &self.names);
@@ -95,6 +97,7 @@ impl Simulator {
                 Role::Follower
             }
         };
+
         let image = self
             .pods
             .get(&ordinal)
@@ -112,6 +115,7 @@ impl Simulator {
             clock_skew_ms: None,
             heard_ms: self.is_live(member).then_some(0),
         };
+
         let (level, format) = self.versions;
         Some(MemberReport {
             cluster_id: self.status.cluster_id.clone().unwrap_or_default(),

@@ -126,6 +126,8 @@ impl Simulator {
         let Some(set) = self.set.clone().filter(|set| ordinal < set.info.replicas) else {
             return;
         };
+
+        // The pod reuses the PVC and the disk of its ordinal, if they exist.
         if let Some(mut claim) = set.claim {
             claim.metadata.name = Some(self.names.claim(self.names.shard(), ordinal));
             self.claims.entry(ordinal).or_insert(claim);
@@ -134,6 +136,7 @@ impl Simulator {
             Some(disk) => disk.lag_seconds = 3,
             None => drop(self.wipe(ordinal)),
         }
+
         self.serial += 1;
         let (node, state) = if self.stranded.contains(&ordinal) {
             (None, PodState::Blocked("no node has its volume".to_owned()))

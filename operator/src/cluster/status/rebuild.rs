@@ -23,6 +23,8 @@ pub(super) fn record(observed: &Observed) -> Option<RebuildStatus> {
         .rebuild
         .as_ref()
         .filter(|request| request.shard == observed.shard);
+
+    // An accepted request is checked again. A running rebuild is kept, and so is the result of an unchanged request.
     if let Some(record) = before.and_then(|shard| shard.rebuild.as_ref()) {
         let keep = match record.phase {
             RebuildPhase::Accepted => false,
@@ -33,6 +35,7 @@ pub(super) fn record(observed: &Observed) -> Option<RebuildStatus> {
             return Some(record.clone());
         }
     }
+
     let request = request?.clone();
     let reject = |reason: String| (RebuildPhase::Refused, Action::Refuse(reason).to_string());
     let available = find(&observed.status.conditions, ConditionType::AVAILABLE).map_or("", |condition| &condition.reason);
@@ -53,6 +56,7 @@ pub(super) fn record(observed: &Observed) -> Option<RebuildStatus> {
     } else {
         (RebuildPhase::Accepted, "the survivors are being compared".to_owned())
     };
+
     Some(RebuildStatus {
         request,
         phase,

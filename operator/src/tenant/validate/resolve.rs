@@ -59,10 +59,13 @@ pub fn resolve(spec: &TenantSpec, tenancy: &Tenancy) -> Result<TenantLimits, Ten
         rate_limit: spec.rate_limit.clone(),
         weight: spec.weight,
     };
+
+    // Each field is read from the Tenant, the cluster's defaults and its ceilings.
     let policies = [&own, &tenancy.defaults, &tenancy.ceilings];
     let size =
         |path: &'static str, of: fn(&TenantPolicy) -> &Option<Quantity>| Field::of(path, policies, |policy| quantity(path, of(policy)));
     let count = |path: &'static str, of: fn(&TenantPolicy) -> Option<u64>| Field::of(path, policies, |policy| Ok(of(policy).map(number)));
+
     let key_length = count("limits.maxKeyLength", |policy| policy.limits.max_key_length.map(u64::from))?;
     let key_length = key_length.resolve(bounds::KEY_LENGTH_DEFAULT.into())?;
     let operations = count("limits.maxBatchOperations", |policy| policy.limits.max_batch_operations)?;
@@ -70,6 +73,7 @@ pub fn resolve(spec: &TenantSpec, tenancy: &Tenancy) -> Result<TenantLimits, Ten
     let requests_per_second = requests.resolve(bounds::REQUESTS_PER_SECOND)?;
     let burst = count("rateLimit.burst", |policy| policy.rate_limit.burst)?;
     let (ttl_default_ms, ttl_max_ms) = ttl(policies)?;
+
     Ok(TenantLimits {
         quota_storage: size("quota.storage", |policy| &policy.quota.storage)?.resolve(bounds::QUOTA_STORAGE_DEFAULT)?,
         quota_keys: count("quota.keys", |policy| policy.quota.keys)?.resolve(bounds::QUOTA_KEYS_DEFAULT)?,

@@ -82,6 +82,7 @@ impl SecretManager<'_> {
             tenants: PendingTenants::default(),
             now: observed.now.as_second(),
         };
+
         for _ in 0..MAX_CHANGES {
             input.tenants = self.pending_tenants(&input);
             let (rotation, until) = match plan::next(&input) {
@@ -93,6 +94,7 @@ impl SecretManager<'_> {
                 Action::Wait(message) => (Some(message), None),
                 Action::WaitUntil(end) => (Some("step 3 of 4, waiting for the end of auth.keyOverlap".to_owned()), Some(end)),
             };
+
             let future_request = rotated_at(observed).filter(|at| *at > input.now);
             let next_check = rotation.as_ref().map(|_| until.unwrap_or(input.now));
             state.due = next_check.into_iter().chain(future_request).min();
@@ -102,6 +104,7 @@ impl SecretManager<'_> {
                 let version = input.keyring.published_ids().collect();
                 state.refresh.trigger(self.context, observed, version, &pods).await;
             }
+
             state.status = Some(SigningKeyStatus {
                 id: input.keyring.key_id().to_owned(),
                 rotation,

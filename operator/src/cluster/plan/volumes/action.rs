@@ -84,6 +84,7 @@ impl Action {
 impl fmt::Display for Action {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            // Growth.
             Action::Grow { claims, to } | Action::AwaitGrowth { claims, to } => write!(
                 formatter,
                 "expanding the volume claims {} to {}: `kubectl describe pvc` shows the storage driver's progress",
@@ -101,6 +102,8 @@ impl fmt::Display for Action {
                 "recreating the StatefulSet, without a restart, so that new members get volumes of {}",
                 quantity::format(*size)
             ),
+
+            // Lost and retired volumes.
             Action::DeleteLost { claim, loss } => write!(formatter, "deleting the volume claim {claim}: it {loss}"),
             Action::DeleteRetired { claim, pod } => write!(
                 formatter,
@@ -108,6 +111,8 @@ impl fmt::Display for Action {
             ),
             Action::Evict(pod) | Action::DeletePod(pod) => write!(formatter, "recreating {pod} with a new volume: its claim was deleted"),
             Action::ForceDelete { pod, node } => write!(formatter, "deleting {pod} by force: its node {node} is gone"),
+
+            // A change of class.
             Action::ChangeTemplate => {
                 formatter.write_str("recreating the StatefulSet, without a restart, so that new volumes get the new class")
             }
@@ -121,6 +126,8 @@ impl fmt::Display for Action {
             ),
             Action::StepDown { from, .. } => write!(formatter, "transferring leadership from {from}: it gets a new volume next"),
             Action::Modify { claim, class } => write!(formatter, "setting the VolumeAttributesClass of {claim} to {class}"),
+
+            // Waits and drains.
             Action::Wait(message) | Action::AwaitClass(message) => formatter.write_str(message),
             Action::TransferLeadership { from, .. } => write!(formatter, "transferring leadership from {from}: its node is cordoned"),
         }

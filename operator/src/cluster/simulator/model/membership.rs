@@ -20,6 +20,7 @@ impl Simulator {
             let conflicts = |other: &SimMember| other.ordinal == ordinal && other.id != id && Some(other.id) != replaces;
             assert!(!self.group.iter().any(conflicts), "{action}: the name is taken");
         };
+
         match (action, self.replacement) {
             (Action::Wait(_) | Action::Halt(_), _) => {}
             (_, Some(active)) => assert!(

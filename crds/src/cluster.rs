@@ -339,7 +339,7 @@ impl KvCluster {
             .status
             .as_ref()
             .is_none_or(|status| status.shards.is_empty() || status.initial_restore.is_some());
-        self.spec.initial_restore.as_deref().filter(|_| is_waiting)
+        if is_waiting { self.spec.initial_restore.as_deref() } else { None }
     }
 }
 

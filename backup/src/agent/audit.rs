@@ -115,9 +115,10 @@ async fn scrub(session: &Session, mut sample: Vec<PartRef>) -> bool {
     let mut has_damage = false;
     let _slot = session.context.limits.scrubs.acquire().await;
     for _ in 0..MAX_SCRUB_OBJECTS {
-        let Some(part) = sample.pop().filter(|_| bytes < MAX_SCRUB_BYTES) else {
+        if bytes >= MAX_SCRUB_BYTES {
             break;
-        };
+        }
+        let Some(part) = sample.pop() else { break };
         let marked = match verify(session, part, &mut sample).await {
             Ok(size) => {
                 bytes += size;

@@ -47,10 +47,14 @@ pub(super) async fn run(session: Arc<Session>) {
 
 fn due(session: &Session, jobs: &BTreeMap<Job, JobState>) -> Vec<(Job, JobState)> {
     let progress = session.progress();
+    if !progress.is_healthy {
+        return Vec::new();
+    }
+
     let due_before = session.context.full_due_before();
     let mut urgent = Vec::new();
     let mut periodic = Vec::new();
-    for (id, tenant) in progress.tenants.iter().filter(|_| progress.is_healthy) {
+    for (id, tenant) in &progress.tenants {
         if tenant.needs_own_increments() {
             urgent.push(Job::OwnIncrement(*id));
         }

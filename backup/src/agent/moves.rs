@@ -188,7 +188,9 @@ pub(super) async fn mark_arrivals(
     let mut markers = Vec::new();
     for tenant in &listing.served.tenants {
         let arrived_ms = listing.moves.as_ref().and_then(|moves| moves.arrived_ms.get(&tenant.name));
-        if let Some(at_ms) = arrived_ms.filter(|_| is_new(tenant.id)) {
+        if let Some(at_ms) = arrived_ms
+            && is_new(tenant.id)
+        {
             let name = tenant.name.clone();
             let id = tenant.id;
             markers.push(timeline.name(&Object::Arrived(TenantKey { name, id }, *at_ms)));

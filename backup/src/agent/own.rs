@@ -91,7 +91,9 @@ async fn find_source(session: &Session, id: u32, from: Position, max_bytes: Opti
             Err(failed) => error = Some(failed),
         }
     }
-    if let Some(error) = error.filter(|_| without_history == 0) {
+    if without_history == 0
+        && let Some(error) = error
+    {
         return Err(error);
     }
     // A member that restarts may have no address, but is still in the group.

@@ -266,7 +266,9 @@ impl TenantProgress {
 
     /// Records a stored manifest, unless the chain was abandoned after the copy started in `generation`.
     pub(super) fn complete_full(&mut self, generation: u64, last_page: Moment, now: Tick) {
-        if let Some(chain) = self.chain.as_mut().filter(|_| generation == self.generation) {
+        if generation == self.generation
+            && let Some(chain) = self.chain.as_mut()
+        {
             chain.full = Some((last_page, now));
             chain.awaits_point = true;
             chain.fingerprinted = None;

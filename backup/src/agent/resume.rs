@@ -190,7 +190,7 @@ pub(super) async fn start(
         for (key, origin) in keys {
             let is_complete = Some(other) == previous && !moves::has_moved_after_loss(&own, &key.name, origin);
             // The shard was emptied, removed and added again while no agent ran.
-            if let Some(end) = locations.move_since(&key.name, position).filter(|_| is_complete) {
+            if is_complete && let Some(end) = locations.move_since(&key.name, position) {
                 ends.push((other.clone(), key, EndCause::Moved, end));
             } else if !locations.exists(&key.name) {
                 // Another writer may still back up the tenant, from another copy of the cluster.

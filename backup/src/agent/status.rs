@@ -81,7 +81,9 @@ impl Board {
 
     pub(super) fn log_second_copy(&mut self) {
         let found = self.placement().second_copy();
-        if let Some(error) = found.as_ref().filter(|_| found != self.logged_second_copy) {
+        if let Some(error) = &found
+            && found != self.logged_second_copy
+        {
             tracing::warn!("{error}");
         }
         self.logged_second_copy = found;
@@ -207,10 +209,17 @@ impl Board {
 
     /// Returns the matching problem that stops the most, with its tenant.
     fn find_problem(&self, filter: impl Fn(&Problem) -> bool) -> Option<(Option<String>, Error)> {
-        let error = |problem: &Problem| problem.error().filter(|_| filter(problem)).cloned();
+        let error = |problem: &Problem| {
+            let error = problem.error()?;
+            filter(problem).then(|| error.clone())
+        };
         let general = |problem: &Problem| Some((None, error(problem)?));
         let of_tenant = |tenant: &TenantProgress| {
-            let increments = error(&tenant.increment_problem).filter(|_| tenant.needs_own_increments());
+            let increments = if tenant.needs_own_increments() {
+                error(&tenant.increment_problem)
+            } else {
+                None
+            };
             let error = increments.or_else(|| error(&tenant.full_problem))?;
             Some((Some(tenant.key.name.clone()), error))
         };

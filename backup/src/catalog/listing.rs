@@ -191,7 +191,9 @@ async fn list_from(
     };
     let mut too_new = 0;
     let mut is_sorted = true;
-    while let Some(object) = next.filter(|_| too_new < LOOKAHEAD_OBJECTS || !is_sorted) {
+    while (too_new < LOOKAHEAD_OBJECTS || !is_sorted)
+        && let Some(object) = next
+    {
         let is_too_new = builder
             .add(&object)
             .zip(ceiling_ms)

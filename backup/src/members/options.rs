@@ -50,8 +50,10 @@ impl Endpoint {
         let is_name = !host.is_empty() && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
         // The text is not quoted, because a URL may contain a password.
         let message = "--member must be HOST or HOST:PORT, without a scheme or a path, such as kv-0.example.com:9443";
-        let port = port.filter(|_| is_name).ok_or_else(|| Error::invalid(message))?;
-        Ok(endpoint(&host, port))
+        match port {
+            Some(port) if is_name => Ok(endpoint(&host, port)),
+            _ => Err(Error::invalid(message)),
+        }
     }
 }
 

@@ -112,7 +112,10 @@ impl Splitter<'_> {
     /// Returns the state of a chain if the increment is its point.
     fn point(&mut self, id: ChainId, planned: &PlannedIncrement) -> Option<&mut PointState> {
         let chain = self.chains.get_mut(id.0)?;
-        chain.point.as_mut().ok().filter(|_| chain.planned.point == planned.increment.id)
+        if chain.planned.point != planned.increment.id {
+            return None;
+        }
+        chain.point.as_mut().ok()
     }
 
     fn read(&mut self, reader: &mut StreamReader, planned: &PlannedIncrement) -> Result<()> {

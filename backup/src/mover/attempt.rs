@@ -188,7 +188,8 @@ impl Attempt<'_> {
                 wait_for_range_delete(&mut self.range_delete_polls).await?;
                 continue;
             };
-            let departure = state.departure.filter(|_| state.storage_id == stage.source_id);
+            let is_same_tenant = state.storage_id == stage.source_id;
+            let departure = if is_same_tenant { state.departure } else { None };
             let (freeze, until_ms) = match departure.ok_or_else(blocked::restored)? {
                 Departure { left: Some(left), .. } => (left.freeze, u64::MAX),
                 Departure { freeze: Some(freeze), .. } => (freeze.id, freeze.until_ms),

@@ -99,7 +99,7 @@ impl PendingMoves {
         loop {
             let topology = self.members.discover().await;
             let discovered = Instant::now();
-            if let Some(error) = topology.incomplete.as_ref().filter(|_| was_complete) {
+            if was_complete && let Some(error) = &topology.incomplete {
                 tracing::warn!("continuing with the shards that respond: {error}");
             }
             was_complete = topology.incomplete.is_none();

@@ -157,9 +157,10 @@ impl<'a> Stage<'a> {
     pub(super) async fn verify(&mut self) -> MoveResult<bool> {
         for margin_ms in EXPIRY_MARGINS_MS {
             let increment = self.copy_increment(Some(margin_ms)).await?;
-            let Some(expected) = increment.fingerprint.filter(|_| !increment.has_range_delete) else {
+            if increment.has_range_delete {
                 break;
-            };
+            }
+            let Some(expected) = increment.fingerprint else { break };
             let tenant = self.target_id;
             let outlive_ms = increment.begin.read_at_ms.saturating_add(margin_ms);
             match self.moving.target.fingerprint(&FingerprintRequest { tenant, outlive_ms }).await {

@@ -78,8 +78,11 @@ impl Protected {
             };
             for coverage in history.coverages() {
                 // Another writer may lack a tenant that this one still backs up.
-                let last = coverage.points.filter(|_| history.tenant().end.is_none());
-                protected.seen_ms = protected.seen_ms.max(last.map_or(0, |(_, last)| last.time_ms));
+                if history.tenant().end.is_none()
+                    && let Some((_, last)) = coverage.points
+                {
+                    protected.seen_ms = protected.seen_ms.max(last.time_ms);
+                }
                 if is_damaged(index, history.key(), &coverage) {
                     protected.damaged = protected.damaged.take().max(Some(rank(coverage.completed, coverage.full)));
                     continue;
@@ -222,11 +225,11 @@ impl Plan {
                 .iter()
                 .map(|protected| protected.protects(&index.timeline, key, *id, self.cutoff_ms));
             let (is_newest, is_verified) = protections.fold((false, false), |any, one| (any.0 || one.0, any.1 || one.1));
-            let verified = verified_point(history, coverage).filter(|_| is_verified);
+            let verified = if is_verified { verified_point(history, coverage) } else { None };
             let is_needed = is_newest || self.serves_retention(coverage, &intact);
-            match verified.filter(|_| !is_needed) {
-                Some(point) => spans.push(span(point.position, point.time_ms)),
-                None => spans.push(span(coverage.reach, u64::MAX)),
+            match verified {
+                Some(point) if !is_needed => spans.push(span(point.position, point.time_ms)),
+                _ => spans.push(span(coverage.reach, u64::MAX)),
             }
             if is_needed || verified.is_some() {
                 let first = coverage.points.map(|(first, _)| first.time_ms);

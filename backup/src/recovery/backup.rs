@@ -144,7 +144,7 @@ impl Backup {
 
     /// Returns the cause for which a chain had ended at a time. A move counts only if the tenant was not restored or deleted afterwards.
     pub fn end_of(&self, chain: &Chain<'_>, time_ms: Option<u64>) -> Option<EndCause> {
-        let end = |tenant: &TenantIndex| tenant.end.filter(|_| has_ended(Some(tenant), time_ms));
+        let end = |tenant: &TenantIndex| if has_ended(Some(tenant), time_ms) { tenant.end } else { None };
         let (cause, _) = end(chain.index.tenants.get(chain.tenant)?)?;
         if cause != EndCause::Moved {
             return Some(cause);

@@ -112,7 +112,9 @@ impl Cause {
 /// Returns the cause in an error's text, and the status. Omits the request's URL or key, which has names that users choose.
 fn response(text: &str) -> (&str, Option<u16>) {
     let parse = |status: &str| status.get(..3)?.parse().ok();
-    if let Some((start, status)) = text.rsplit_once(BATCH_STATUS_PREFIX).filter(|_| text.contains(BATCH_FAILURE)) {
+    if text.contains(BATCH_FAILURE)
+        && let Some((start, status)) = text.rsplit_once(BATCH_STATUS_PREFIX)
+    {
         return (start.rsplit_once(": ").map_or(start, |(_, cause)| cause), parse(status));
     }
     let cause = text.split_once(" - ").map_or(text, |(_, cause)| cause);

@@ -78,7 +78,9 @@ impl LineReader {
     /// call continues with the following one. Blocks.
     pub fn advance(&mut self) -> Result<bool> {
         loop {
-            if let Some(decoder) = self.decoder.as_mut().filter(|_| !self.is_verified) {
+            if !self.is_verified
+                && let Some(decoder) = self.decoder.as_mut()
+            {
                 if decoder.next_line(&mut self.line)? {
                     return Ok(true);
                 }

@@ -63,10 +63,10 @@ impl TargetCluster {
         let (chosen, _) = self.tenants.get(name)?;
         let own = self.details(name)?.origin.filter(|origin| origin.moves > 0)?;
         self.details.iter().find_map(|(shard, tenants)| {
-            let other = tenants
-                .get(name)
-                .filter(|_| !self.empty.contains(&(*shard, name.to_owned())))?
-                .origin?;
+            let other = tenants.get(name)?.origin?;
+            if self.empty.contains(&(*shard, name.to_owned())) {
+                return None;
+            }
             ((other.shard, other.id) != (own.shard, own.id)).then_some([*chosen, *shard])
         })
     }

@@ -385,7 +385,10 @@ impl Planner<'_> {
 
     async fn check_owner(&self, mapping: &TenantMapping, point: RecoveryPoint, merger: &Merger) -> Result<()> {
         merger.check(point.chain)?;
-        let Some(TenantSummary { name, owner, .. }) = self.existing(mapping.target()).filter(|_| mapping.into.is_none()) else {
+        if mapping.into.is_some() {
+            return Ok(());
+        }
+        let Some(TenantSummary { name, owner, .. }) = self.existing(mapping.target()) else {
             return Ok(());
         };
         let former = merger.settings(point.chain).await?.config.owner;

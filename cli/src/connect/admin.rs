@@ -69,7 +69,10 @@ fn parse_endpoint(text: &str) -> Result<String> {
     let url = Url::parse(&format!("admin://{rest}")).map_err(|_| invalid())?;
     let is_admin_path = matches!(url.path(), "" | "/") || url.path().starts_with("/admin");
     let is_valid = scheme.eq_ignore_ascii_case("https") && url.username().is_empty() && url.password().is_none() && is_admin_path;
-    let host = url.host_str().filter(|_| is_valid).ok_or_else(invalid)?;
+    if !is_valid {
+        return Err(invalid());
+    }
+    let host = url.host_str().ok_or_else(invalid)?;
     Ok(format!("{host}:{}", url.port().unwrap_or(port::ADMIN)))
 }
 

@@ -255,11 +255,9 @@ impl TenantConnection {
     /// Moves a port-forward to another member if `error` may be this member's fault. That breaks all requests in flight.
     pub fn leave_member_after(&self, error: &Error) {
         let is_throttled = error.problem.as_ref().is_some_and(|problem| problem.status == 429);
-        if let Some(tunnel) = self
-            .0
-            .tunnel
-            .as_ref()
-            .filter(|_| error.kind == ErrorKind::Unavailable && !is_throttled)
+        if error.kind == ErrorKind::Unavailable
+            && !is_throttled
+            && let Some(tunnel) = &self.0.tunnel
         {
             tunnel.leave_pod();
         }

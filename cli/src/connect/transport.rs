@@ -137,7 +137,11 @@ impl Transport {
             USER_AGENT,
             HeaderValue::from_static(concat!("kubectl-kv/", env!("CARGO_PKG_VERSION"))),
         ));
-        let provider = user.provider.clone().filter(|_| self.source == CredentialSource::Provider);
+        let provider = if self.source == CredentialSource::Provider {
+            user.provider.clone()
+        } else {
+            None
+        };
         config.auth_info.auth_provider = provider.map(|provider| AuthProviderConfig {
             name: provider.name,
             config: provider.config.into_iter().filter_map(|(key, value)| Some((key, value?))).collect(),

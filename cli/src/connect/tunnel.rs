@@ -167,8 +167,10 @@ impl Forwarder {
             }
             match listener.accept().await {
                 Ok((client, _)) => {
-                    let spare = spare.take().filter(|_| opened.elapsed() < SPARE_LIFETIME);
-                    connections.spawn(Arc::clone(&self).relay(client, spare));
+                    if opened.elapsed() >= SPARE_LIFETIME {
+                        spare = None;
+                    }
+                    connections.spawn(Arc::clone(&self).relay(client, spare.take()));
                 }
                 // The process is out of file descriptors.
                 Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,

@@ -33,7 +33,8 @@ pub fn render(data: &Arc<Data>, mode: Mode, route: Option<&Route>) -> BTreeMap<&
     let kubernetes = data.kubernetes();
     let route = match (route, kubernetes) {
         (Some(Route::Fleet { .. }), None) => Some(&own_tenant),
-        (Some(Route::Tenant(tenant, _)), _) => route.filter(|_| tenant.id.is_some() == kubernetes.is_some()),
+        (Some(Route::Tenant(tenant, _)), _) if tenant.id.is_some() == kubernetes.is_some() => route,
+        (Some(Route::Tenant(..)), _) => None,
         _ => kubernetes.and(route),
     };
     let main = match (route, kubernetes) {

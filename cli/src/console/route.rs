@@ -144,7 +144,10 @@ impl KeyQuery {
 
     /// Returns `text` up to and including its last delimiter.
     pub fn folder_of<'a>(&self, text: &'a str) -> &'a str {
-        let last = text.rfind(&self.delimiter).filter(|_| !self.delimiter.is_empty());
+        if self.delimiter.is_empty() {
+            return "";
+        }
+        let last = text.rfind(&self.delimiter);
         last.and_then(|start| text.get(..start + self.delimiter.len())).unwrap_or_default()
     }
 }

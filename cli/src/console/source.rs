@@ -33,6 +33,11 @@ impl<T> Loaded<T> {
         self.value.is_none() && self.error.is_none()
     }
 
+    /// Returns the value, unless it is stale.
+    pub fn current(&self) -> Option<&T> {
+        if self.error.is_none() { self.value.as_deref() } else { None }
+    }
+
     fn empty(error: Option<Error>) -> Self {
         Loaded {
             value: None,

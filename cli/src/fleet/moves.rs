@@ -98,7 +98,10 @@ impl MoveSummary {
 
     /// Returns the copied share while the tenant is being copied.
     pub fn percent(&self) -> Option<u64> {
-        let copied = self.copied_bytes.filter(|_| self.phase == MovePhase::Copying)?;
+        if self.phase != MovePhase::Copying {
+            return None;
+        }
+        let copied = self.copied_bytes?;
         Some(copied.saturating_mul(100).checked_div(self.bytes)?.min(100))
     }
 

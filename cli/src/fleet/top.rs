@@ -162,7 +162,10 @@ mod unix {
     impl SingleKeys {
         /// Returns `None` in a background job, which the terminal would stop.
         pub fn enable() -> Option<Self> {
-            let original = tcgetattr(stdin()).ok().filter(|_| tcgetpgrp(stdin()) == Ok(getpgrp()))?;
+            let original = tcgetattr(stdin()).ok()?;
+            if tcgetpgrp(stdin()) != Ok(getpgrp()) {
+                return None;
+            }
             let mut mode = original.clone();
             mode.local_flags.remove(LocalFlags::ICANON | LocalFlags::ECHO);
             *mode.control_chars.get_mut(SpecialCharacterIndices::VMIN as usize)? = 1;

@@ -68,7 +68,11 @@ impl<'a> Check<'a> {
                     self.replaced_keys += u64::from(replaced.is_some());
                     self.written_bytes += record.charge;
                     self.replaced_bytes += replaced.unwrap_or(&0);
-                    self.overlap_bytes = self.overlap_bytes.max(*replaced.filter(|_| record.has_parts).unwrap_or(&0));
+                    if record.has_parts
+                        && let Some(bytes) = replaced
+                    {
+                        self.overlap_bytes = self.overlap_bytes.max(*bytes);
+                    }
                 }
             }
         }

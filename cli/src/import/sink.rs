@@ -146,7 +146,9 @@ impl Sink {
             Ok(None) => return self.skip(position, &record.key, Skip::Expired),
             Err(detail) => return self.refuse(position, Invalid::new(&record.key, detail)),
         };
-        if let Some(ms) = self.rules.default_ttl_ms().filter(|_| encoded.gets_default_ttl) {
+        if encoded.gets_default_ttl
+            && let Some(ms) = self.rules.default_ttl_ms()
+        {
             let ttl = kvfleet_units::duration::format(ms);
             self.remark(&format!(
                 "no expiry in the source, so the tenant's default TTL of {ttl} applies; --ttl sets another"

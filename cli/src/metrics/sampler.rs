@@ -79,7 +79,9 @@ impl Sampler {
         let denial = round
             .values()
             .find_map(|scrape| scrape.as_ref().err().filter(|error| error.kind == ErrorKind::Denied));
-        if let Some(denial) = denial.filter(|_| round.values().all(Result::is_err)) {
+        if let Some(denial) = denial
+            && round.values().all(Result::is_err)
+        {
             return Err(denial.clone().context("cannot read the members' metrics"));
         }
         let sample = Sample::between(&self.previous, &round, warnings);

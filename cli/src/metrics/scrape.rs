@@ -113,7 +113,10 @@ struct Line<'a> {
 impl<'a> Line<'a> {
     /// Returns `None` for a comment, a malformed line, and a value that is not finite.
     fn parse(line: &'a str) -> Option<Self> {
-        let (name, mut rest) = line.split_at(line.find(['{', ' ']).filter(|_| !line.starts_with('#'))?);
+        if line.starts_with('#') {
+            return None;
+        }
+        let (name, mut rest) = line.split_at(line.find(['{', ' '])?);
         let mut labels = Vec::new();
         if let Some(mut list) = rest.strip_prefix('{') {
             while !list.starts_with('}') {

@@ -127,7 +127,9 @@ impl<'a> Pair<'a> {
             outages: self.outages,
             ..self.target.observe()?
         };
-        if let Some(calls) = target.calls.as_ref().filter(|_| !self.scope.is_target_shared) {
+        if !self.scope.is_target_shared
+            && let Some(calls) = &target.calls
+        {
             let earlier = self.other_writes.replace((self.outages, calls.writes));
             self.has_other_writer |= earlier.is_some_and(|(outages, writes)| outages == self.outages && calls.writes > writes);
         }
@@ -166,9 +168,9 @@ impl<'a> Pair<'a> {
         let mut group_bytes = 0;
         for (name, bytes) in names.into_iter().zip(sizes) {
             group_bytes += bytes;
-            match groups.last_mut().filter(|_| group_bytes <= GROUP_BYTES) {
-                Some(group) => group.push(name),
-                None => {
+            match groups.last_mut() {
+                Some(group) if group_bytes <= GROUP_BYTES => group.push(name),
+                _ => {
                     groups.push(vec![name]);
                     group_bytes = bytes;
                 }

@@ -179,8 +179,9 @@ impl BackupSummary {
         let has_point = status.earliest_point.is_some() || status.last_full.is_some();
         // Status has the exact lag only while the backup is behind. A stale status may refer to another `maxLag`.
         let lag = match true_condition(&status.conditions, ConditionType::CURRENT) {
-            Some(_) => Some(format!("<{}", self.max_lag)).filter(|_| !self.stale),
-            None => status.behind_since.as_ref().filter(|_| has_point).map(since),
+            Some(_) if !self.stale => Some(format!("<{}", self.max_lag)),
+            None if has_point => status.behind_since.as_ref().map(since),
+            _ => None,
         };
         let passed = true_condition(&status.conditions, ConditionType::VERIFIED).and(status.last_drill.as_ref());
         let passed = passed.map(|drill| {

@@ -52,14 +52,17 @@ pub struct Args {
 
 pub async fn run(args: Args, context: &Context) -> Result<()> {
     let output = context.output;
-    let pin = args.shard.filter(|_| !args.unpin);
+    let pin = if args.unpin { None } else { args.shard };
     let selected = Box::pin(selection::find(context, args.tenant_name.as_deref(), args.cluster.as_deref(), pin)).await?;
     let Selected { cluster, tenant } = &selected;
     let api = ClusterApi::new(context.kubernetes().await?, cluster);
     let name = &tenant.name;
     let placement = write_pin(&api, name, &args).await?;
-    let warning = manifest_warning(cluster).filter(|_| cluster.spec.tenancy.pinned_shard(name) != pin);
-    if let Some(warning) = warning.as_ref().filter(|_| !output.is_json()) {
+    let changes_pin = cluster.spec.tenancy.pinned_shard(name) != pin;
+    let warning = if changes_pin { manifest_warning(cluster) } else { None };
+    if !output.is_json()
+        && let Some(warning) = &warning
+    {
         output.note(format_args!("warning: {warning}"));
     }
 

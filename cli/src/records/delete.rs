@@ -75,7 +75,8 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
         let build = |request| args.write.apply(request, key);
         let response = tenant.write(Method::DELETE, "keys", build).await?;
         let existed = response.headers().get(header::EXISTED).is_none_or(|existed| existed != "false");
-        (existed, revision_of(&response).filter(|_| existed))
+        let revision = if existed { revision_of(&response) } else { None };
+        (existed, revision)
     };
     if !existed && !args.ignore_not_found {
         return Err(Error::not_found(format!("key {} does not exist", output::quoted(key))));
@@ -118,7 +119,10 @@ async fn delete_range(args: &Args, tenant: &TenantConnection, output: Output) ->
     let build = |request: RequestBuilder| request.query(&[selector]).query(&args.write.ack.query());
     let response = tenant.write(Method::DELETE, "keys", build).await?;
     let deletion: RangeDeleted = response.json().await.map_err(|error| Error::of_write(error.into()))?;
-    if let Some(revision) = deletion.revision.filter(|_| args.wait && deletion.progress.is_some()) {
+    if args.wait
+        && deletion.progress.is_some()
+        && let Some(revision) = deletion.revision
+    {
         // Not `Unavailable`, which would invite a second delete.
         let failed = |error| Error::other(format!("the keys were deleted at revision {revision}, but --wait failed: {error}"));
         await_removal(tenant, revision).await.map_err(failed)?;

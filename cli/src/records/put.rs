@@ -57,7 +57,13 @@ enum ValueType {
 fn parse_type(text: &str) -> std::result::Result<ValueType, &'static str> {
     let name = text.trim().to_lowercase();
     let kind = Kind::parse(if name == "text" { "string" } else { &name }).map(ValueType::Kind);
-    let media = || HeaderValue::from_bytes(text.trim().as_bytes()).ok().filter(|_| text.contains('/'));
+    let media = || {
+        if text.contains('/') {
+            HeaderValue::from_bytes(text.trim().as_bytes()).ok()
+        } else {
+            None
+        }
+    };
     kind.or_else(|| media().map(ValueType::Media))
         .ok_or("use string, json, bytes, counter, list, or a media type such as image/png")
 }

@@ -82,7 +82,8 @@ impl<S: Clone + Deref<Target: PageSource>> Collection<S> {
         }
         let (elements, index) = layouts(value_type);
         let count = Some(summary.count as usize);
-        let index = index.map(|layout| Tree::open(layout, source.clone(), 1, count.filter(|_| value_type == Type::SortedSet)));
+        let index_count = if value_type == Type::SortedSet { count } else { None };
+        let index = index.map(|layout| Tree::open(layout, source.clone(), 1, index_count));
         Ok(Collection {
             value_type,
             index: index.transpose()?.unwrap_or_else(|| Tree::new(Layout::Names)),

@@ -39,7 +39,8 @@ pub(super) fn decide(state: &mut State) -> Option<String> {
     }
     let early = state
         .pending()
-        .find_map(|(name, tenant)| Some((name, tenant.stage.as_ref().filter(|_| tenant.is_early)?)));
+        .filter(|(_, tenant)| tenant.is_early)
+        .find_map(|(name, tenant)| Some((name, tenant.stage.as_ref()?)));
     early.map(|(name, stage)| {
         let point = clock::format(stage.point().time_ms);
         let shard = stage.shard;

@@ -59,7 +59,9 @@ pub(super) fn finish(state: &State, progress: &Progress) -> Result<()> {
     let mut missing = Vec::new();
     let mut first_cause = state.problems().next();
     for (name, tenant) in state.pending() {
-        if let Some(conflict) = state.conflict(name).filter(|_| state.mode == Mode::Force) {
+        if state.mode == Mode::Force
+            && let Some(conflict) = state.conflict(name)
+        {
             progress.fail(Some(name), conflict);
             continue;
         }

@@ -72,8 +72,10 @@ impl Pager {
             self.count = 1;
             return Ok(Some(page));
         }
-        let Some(position) = self.next.take().filter(|_| !matches!(reply, Value::Nil | Value::ServerError(_))) else {
-            return session.convert::<()>(Some(reply)).map(|_| None);
+        let has_page = !matches!(reply, Value::Nil | Value::ServerError(_));
+        let position = match self.next.take() {
+            Some(position) if has_page => position,
+            _ => return session.convert::<()>(Some(reply)).map(|_| None),
         };
         let requested = self.count;
         let reply = Some(reply);

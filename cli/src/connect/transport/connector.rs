@@ -85,8 +85,9 @@ impl Connector {
     }
 
     async fn secure(&self, io: Box<dyn Io>, address: &Address) -> Result<Box<dyn Io>, BoxError> {
-        let Some(tls) = self.tls.as_ref().filter(|_| address.is_tls()) else {
-            return Ok(io);
+        let tls = match &self.tls {
+            Some(tls) if address.is_tls() => tls,
+            _ => return Ok(io),
         };
         let name = self
             .server_name

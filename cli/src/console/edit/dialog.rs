@@ -174,7 +174,13 @@ fn render_diff(old: &str, new: &str) -> Markup {
         // A replacement lists its old lines, and then its new ones.
         let removed = operation.old_range().len();
         let added = operation.new_range().len();
-        let counterpart = |position: usize| changes.get((position + removed) % changes.len()).filter(|_| removed == added);
+        let counterpart = |position: usize| {
+            if removed == added {
+                changes.get((position + removed) % changes.len())
+            } else {
+                None
+            }
+        };
         html! { @for (position, change) in changes.iter().enumerate() {
             @let (class, sign, other) = match change.tag() {
                 ChangeTag::Equal => ("same", "", None),

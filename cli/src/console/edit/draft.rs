@@ -184,7 +184,10 @@ fn restore_line_endings(original: &str, edited: &str) -> String {
     let deadline = Some(Instant::now() + DIFF_TIMEOUT);
     for operation in similar::capture_diff_slices_deadline(Algorithm::Myers, &old_lines, &new_lines, deadline) {
         let (tag, mut old_range, new_range) = operation.as_tag_tuple();
-        for index in new_range.filter(|_| tag != DiffTag::Delete) {
+        if tag == DiffTag::Delete {
+            continue;
+        }
+        for index in new_range {
             let line = new_lines.get(index).copied().unwrap_or_default();
             let ending = old_range.next().and_then(|old| old_endings.get(old)).copied().unwrap_or(common);
             text.push_str(line);

@@ -35,8 +35,9 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId) -> Markup {
     let backups = data.backups_in(kubernetes, &id.namespace);
     let standbys = standby::summaries(data, kubernetes, &data.restores_in(kubernetes, &id.namespace));
     with_summary(data, kubernetes, id, |cluster| {
-        let Some(standbys) = standbys.filter(|_| !backups.is_loading()) else {
-            return view::placeholder();
+        let standbys = match standbys {
+            Some(standbys) if !backups.is_loading() => standbys,
+            _ => return view::placeholder(),
         };
 
         let mut cluster = cluster.clone();

@@ -47,7 +47,11 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
     let shown: Vec<_> = clusters.iter().filter(is_match).collect();
     let list = view::loaded(&objects, |objects| {
         let limit = backups.value.as_ref().and_then(|backups| backups.limited_to.as_ref());
-        let limit = limit.filter(|_| objects.limited_to.is_none()).map(|(_, reason)| reason);
+        let limit = if objects.limited_to.is_none() {
+            limit.map(|(_, reason)| reason)
+        } else {
+            None
+        };
         html! {
             @if clusters.is_empty() {
                 (view::empty(Icon::Cluster, "No clusters yet", "Create a KvCluster, and it appears here."))

@@ -29,7 +29,7 @@ pub fn render(data: &Arc<Data>, mode: Mode, tenant: &TenantRef, query: &KeyQuery
     let usage = data.usage(tenant);
     let subtitle = html! {
         span { "Tenant " (data.tenant_name(tenant)) }
-        @if let Some(usage) = usage.value.as_ref().filter(|_| usage.error.is_none()) {
+        @if let Some(usage) = usage.current() {
             span { (count(usage.keys.used, "key")) }
             span { (units::size(usage.storage.used)) }
         }

@@ -18,8 +18,7 @@ use crate::{
 
 /// Returns the latest sample, unless it is stale.
 pub fn current(history: &Loaded<History>) -> Option<&Sample> {
-    let history = history.value.as_ref().filter(|_| history.error.is_none())?;
-    history.back().map(|sample| &**sample)
+    history.current()?.back().map(|sample| &**sample)
 }
 
 pub struct Plotter<'a> {

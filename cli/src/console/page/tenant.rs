@@ -61,7 +61,7 @@ fn with_object(data: &Arc<Data>, kubernetes: &Kubernetes, tenant: &TenantRef, ob
     let cluster = ClusterId::of_tenant(object);
     let namespace = object.namespace().unwrap_or_default();
     let mut summary = TenantSummary::of(object);
-    if let Some(usage) = usage.value.as_ref().filter(|_| usage.error.is_none()) {
+    if let Some(usage) = usage.current() {
         summary = with_usage(summary, usage);
     }
     let history = data.history(kubernetes, &cluster);
@@ -82,10 +82,7 @@ fn with_object(data: &Arc<Data>, kubernetes: &Kubernetes, tenant: &TenantRef, ob
     };
     // The owner of a Tenant may lack the permission to read its KvCluster.
     let clusters = data.cluster(kubernetes, &cluster);
-    let current = clusters
-        .value
-        .as_ref()
-        .filter(|_| clusters.error.is_none() && summary.shard.is_some());
+    let current = if summary.shard.is_some() { clusters.current() } else { None };
     let status = current.and_then(|objects| objects.items.first()?.0.as_ref().ok()?.status.as_ref());
     let own_move = status.and_then(|status| status.moves.iter().find(|entry| entry.tenant == summary.name));
     let is_own_event = |event: &k8s_openapi::api::core::v1::Event| {

@@ -85,7 +85,10 @@ fn members(cluster: &ClusterSummary) -> Fact {
 
 /// Several shards have a table of their own.
 fn only_shard(cluster: &ClusterSummary) -> Option<&ShardSummary> {
-    cluster.shards.first().filter(|_| cluster.shards.len() == 1)
+    match cluster.shards.as_slice() {
+        [only] => Some(only),
+        _ => None,
+    }
 }
 
 fn primary(cluster: &ClusterSummary) -> Fact {

@@ -51,16 +51,14 @@ impl StatusReport {
 
         // A list that cannot be read does not fail the report, which states the reason instead.
         let may_be_standby = target.summary.initial_restore.is_some();
+        let standbys_error = match &standbys {
+            Some(Err(error)) if may_be_standby => Some(error.to_string()),
+            _ => None,
+        };
         let reasons = [
             ("tenants", tenants.incomplete),
             ("backups", backups.as_ref().and_then(|list| Some(list.as_ref().err()?.to_string()))),
-            (
-                "standbys",
-                standbys
-                    .as_ref()
-                    .filter(|_| may_be_standby)
-                    .and_then(|list| Some(list.as_ref().err()?.to_string())),
-            ),
+            ("standbys", standbys_error),
             ("events", events.as_ref().and_then(|list| Some(list.as_ref().err()?.to_string()))),
         ];
 

@@ -49,8 +49,10 @@ impl BackupSummary {
         let age = |time| output::age(Timestamp::now().duration_since(time).try_into().unwrap_or_default());
         let lag = if conditions::is_true(&status.conditions, ConditionType::CURRENT, generation) {
             Some(format!("<{}", backup.spec.max_lag.as_str()))
+        } else if has_point {
+            behind_since.map(age)
         } else {
-            behind_since.filter(|_| has_point).map(age)
+            None
         };
         // Ready has only the first reason, so the first copy of a new tenant would hide a failed drill.
         let expected = [Reason::SUSPENDED.as_str(), Reason::FIRST_FULL.as_str()];
@@ -58,12 +60,13 @@ impl BackupSummary {
             .into_iter()
             .filter_map(|type_| conditions::find(&status.conditions, type_))
             .find(|condition| condition.status == "False" && !expected.contains(&condition.reason.as_str()));
+        let failed = if backup.spec.suspend { None } else { failed };
         BackupSummary {
             namespace: backup.namespace(),
             name: backup.name_any(),
             cluster: Some(backup.spec.cluster_ref.name.clone()),
             readiness: Readiness::of(&status.conditions, generation),
-            failure: failed.filter(|_| !backup.spec.suspend).map(|condition| BackupFailure {
+            failure: failed.map(|condition| BackupFailure {
                 reason: condition.reason.clone(),
                 message: condition.message.clone(),
                 since: condition.last_transition_time.0,

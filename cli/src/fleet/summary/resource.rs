@@ -61,7 +61,11 @@ impl ClusterSummary {
         warnings.extend(certificate_warnings(status, &certificates));
         warnings.extend(conditions::find(&status.conditions, ConditionType::MAJORITY_ON_ONE_NODE).map(|found| found.message.clone()));
         let members = status.shards.iter().flat_map(|shard| &shard.members);
-        let volume = status.volume_size.as_ref().filter(|_| !spec.storage.is_in_memory());
+        let volume = if spec.storage.is_in_memory() {
+            None
+        } else {
+            status.volume_size.as_ref()
+        };
         let shards: Vec<_> = status.shards.iter().map(|shard| summarise_shard(shard, spec)).collect();
         let surplus_members = shards.iter().filter(|shard| shard.surplus).flat_map(|shard| &shard.members).count() as u32;
         let mut moves: Vec<_> = status.moves.iter().map(MoveSummary::of).collect();
@@ -167,7 +171,10 @@ fn certificate_warnings(status: &KvClusterStatus, certificates: &[CertificateSum
     }
 
     let is_due = status.certificates.is_empty() || status.certificates.iter().any(|entry| entry.warn_at.0 <= Timestamp::now());
-    certificates.iter().filter(|_| is_due).filter_map(expiry_warning).collect()
+    if !is_due {
+        return Vec::new();
+    }
+    certificates.iter().filter_map(expiry_warning).collect()
 }
 
 fn expiry_warning(certificate: &CertificateSummary) -> Option<String> {

@@ -63,7 +63,11 @@ impl StandbySummary {
             read_only: tenant.read_only,
         };
         let is_promoting = restore.spec.standby > Some(StandbyMode::Follow) && status.observed_generation == restore.metadata.generation;
-        let ready = conditions::find(&status.conditions, ConditionType::READY).filter(|_| is_promoting);
+        let ready = if is_promoting {
+            conditions::find(&status.conditions, ConditionType::READY)
+        } else {
+            None
+        };
         StandbySummary {
             namespace: restore.namespace().unwrap_or_default(),
             name: restore.name_any(),

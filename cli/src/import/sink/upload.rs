@@ -27,7 +27,10 @@ impl Sink {
         if self.upload.as_ref().is_some_and(|upload| upload.key != record.key) {
             self.refuse_incomplete()?;
         }
-        let mut upload = self.upload.take().filter(|_| number > 0).unwrap_or_else(|| Upload {
+        if number == 0 {
+            self.upload = None;
+        }
+        let mut upload = self.upload.take().unwrap_or_else(|| Upload {
             position,
             key: record.key.clone(),
             value_type: type_of(record),

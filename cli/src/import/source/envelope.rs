@@ -214,11 +214,14 @@ fn timestamp(text: &str) -> Result<String, String> {
     let is_seconds = text
         .parse()
         .is_ok_and(|number: u64| (MIN_UNIX_MS / 1_000..MIN_UNIX_MS).contains(&number));
-    let ms = unix_ms(text).filter(|_| !is_seconds).ok_or_else(|| time_format("timestamp"))?;
+    let ms = match unix_ms(text) {
+        Some(ms) if !is_seconds => ms,
+        _ => return Err(time_format("timestamp")),
+    };
     // The member checks it exactly, with its own clock.
-    let time = i64::try_from(ms)
-        .ok()
-        .filter(|_| ms < now_ms() + 60_000)
-        .and_then(|ms| Timestamp::from_millisecond(ms).ok());
+    let time = match i64::try_from(ms) {
+        Ok(signed_ms) if ms < now_ms() + 60_000 => Timestamp::from_millisecond(signed_ms).ok(),
+        _ => None,
+    };
     Ok(time.ok_or("timestamp: it is in the future; correct or remove it")?.to_string())
 }

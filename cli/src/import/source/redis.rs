@@ -45,7 +45,9 @@ pub fn read(server: &RedisServer, pattern: Option<&str>, sink: &mut Sink, progre
             break;
         }
     }
-    if let Some(pattern) = pattern.filter(|_| number == 0) {
+    if number == 0
+        && let Some(pattern) = pattern
+    {
         sink.warn(format!(
             "no key matches {pattern}; --match compares the whole key, so end a prefix with *"
         ));

@@ -61,7 +61,7 @@ fn select_shard<'a>(cluster: &KvCluster, status: &'a KvClusterStatus, index: Opt
     let named = index.map(|index| shards.iter().find(|shard| shard.index == index).ok_or_else(|| unknown(index)));
     let named = named.transpose()?;
     let Some(target) = target else {
-        let only = shards.first().filter(|_| shards.len() == 1);
+        let only = if shards.len() == 1 { shards.first() } else { None };
         let ambiguous = || Error::usage(format!("{label} has the shards 0 to {last}; choose one with --shard or --to"));
         return named.or(only).ok_or_else(ambiguous);
     };

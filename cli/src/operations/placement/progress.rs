@@ -79,7 +79,10 @@ fn awaited(cluster: &KvCluster, name: &str, pin: Option<u32>, shard: Option<u32>
         return Some(awaiting_operator(cluster));
     };
     let Some(entry) = status.moves.iter().find(|entry| entry.tenant == name) else {
-        let target = pin.filter(|_| pin != shard)?;
+        if pin == shard {
+            return None;
+        }
+        let target = pin?;
         let mut conditions = [ConditionType::DEGRADED, ConditionType::PROGRESSING].into_iter();
         let cause = conditions.find_map(|type_| true_condition(&status.conditions, type_));
         let cause = cause.map(|cause| format!("; {}: {}", cause.reason, cause.message));

@@ -106,7 +106,11 @@ impl Rollout {
             )));
         }
 
-        let unavailable = find(&status.conditions, ConditionType::AVAILABLE).filter(|_| !is_available);
+        let unavailable = if is_available {
+            None
+        } else {
+            find(&status.conditions, ConditionType::AVAILABLE)
+        };
         let details = [progressing, degraded.or(unavailable)].into_iter().flatten();
         let parts: Vec<_> = [tally.as_str()]
             .into_iter()

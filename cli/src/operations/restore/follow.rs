@@ -82,8 +82,9 @@ fn assess(restore: KvRestore) -> Result<Progress<KvRestore>> {
     // Only the spec of a standby can change. A failure in its earlier mode is not the result of this one.
     let is_standby = restore.spec.standby.is_some();
     let is_outdated = is_standby && status.observed_generation != restore.metadata.generation;
-    let Some(ready) = find(&status.conditions, ConditionType::READY).filter(|_| !is_outdated) else {
-        return Ok(Progress::Pending("waiting for the operator".to_owned()));
+    let ready = match find(&status.conditions, ConditionType::READY) {
+        Some(ready) if !is_outdated => ready,
+        _ => return Ok(Progress::Pending("waiting for the operator".to_owned())),
     };
     let verb = if is_standby { "promoted" } else { "restored" };
     let tally = status
@@ -114,8 +115,12 @@ fn assess(restore: KvRestore) -> Result<Progress<KvRestore>> {
         ErrorKind::Other
     };
     // The condition quotes only one of the failures.
-    let others = status.failures.iter().filter(|_| status.failures.len() > 1);
-    let others = others.map(|failure| format!("  {}", describe_failure(failure)));
+    let others = if status.failures.len() > 1 {
+        status.failures.as_slice()
+    } else {
+        &[]
+    };
+    let others = others.iter().map(|failure| format!("  {}", describe_failure(failure)));
     let removal = format!(
         "A stalled restore may continue once its cause is fixed. To prevent that, run `kubectl delete -n {namespace} kvrestore {name}`"
     );

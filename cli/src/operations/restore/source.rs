@@ -85,18 +85,17 @@ pub(super) fn describe(backup: &KvBackup, from: &RestoreSource, time: Option<Tim
         Some(time) => format!("the newest at or before {}", dated(time)),
         None => "the newest, which includes recent deletes; choose another with --time".to_owned(),
     };
-    let earlier = backup
-        .status
-        .iter()
-        .filter(|_| from.cluster_id.is_none())
-        .flat_map(backups::earlier_clusters);
+    let earlier: Vec<_> = match &backup.status {
+        Some(status) if from.cluster_id.is_none() => backups::earlier_clusters(status).collect(),
+        _ => Vec::new(),
+    };
     let chosen = [("Cluster id:", &from.cluster_id), ("Writer:", &from.writer)]
         .map(|(label, value)| Some(format!("{label:17}{}\n", value.as_ref()?)));
     let details: String = chosen
         .into_iter()
         .flatten()
         .chain(unknown_cluster(backup, from))
-        .chain(earlier.map(|line| format!("Note:            {line}\n")))
+        .chain(earlier.iter().map(|line| format!("Note:            {line}\n")))
         .collect();
     let behind = status_of(backup, from).and_then(|status| status.behind_since.as_ref());
     let behind = behind.filter(|since| time.is_none_or(|time| time > since.0));

@@ -26,7 +26,11 @@ impl TypedTime {
             ));
         }
         // The parser would read the time of day `09:30:00` as a duration.
-        let span = text.parse::<Span>().ok().filter(|_| !text.contains(['+', ':']));
+        let span = if text.contains(['+', ':']) {
+            None
+        } else {
+            text.parse::<Span>().ok()
+        };
         let duration = span.and_then(|span| span.abs().to_duration(SpanRelativeTo::days_are_24_hours()).ok());
         let forms =
             "write a time with its zone, such as 2026-12-01T09:30:00Z or \"2026-12-01 10:30 +01:00\", or an age such as \"10m ago\"";

@@ -79,7 +79,7 @@ impl Client {
     /// Follows the changes of the tenant's records.
     pub fn changes(&self, options: ChangesOptions) -> Changes {
         let ChangesOptions { since, prefix, initial } = options;
-        let since = since.filter(|_| !initial);
+        let since = if initial { None } else { since };
         let initial_scan = initial.then(|| ScanOptions {
             prefix: prefix.clone(),
             ..ScanOptions::default()

@@ -187,9 +187,10 @@ impl Client {
         let is_renewable = !matches!(*self.token, TokenSource::Fixed(_));
         let copy = is_renewable.then(|| request.try_clone()).flatten();
         let response = send(request, &token).await?;
-        let Some(copy) = copy.filter(|_| response.status() == StatusCode::UNAUTHORIZED) else {
+        if response.status() != StatusCode::UNAUTHORIZED {
             return Ok(response);
-        };
+        }
+        let Some(copy) = copy else { return Ok(response) };
         match check_status(response).await {
             Err(error) if error.is_token_rejected() => match before(deadline, self.token.renew(&token)).await? {
                 Some(renewed) => Ok(send(copy, &renewed).await?),
@@ -202,7 +203,7 @@ impl Client {
     /// Sends a request whose path names no tenant. ServiceAccount and OIDC tokens name none either, so they need the parameter `tenant`.
     pub(super) async fn send_naming_tenant(&self, effect: Effect, request: RequestBuilder) -> Result<Response, Error> {
         // Members of earlier releases reject the parameter, so it is sent only on demand.
-        let copy = request.try_clone().filter(|_| self.tenant() != "@me");
+        let copy = if self.tenant() == "@me" { None } else { request.try_clone() };
         match (self.send(effect, request).await, copy) {
             (Err(Error::Refused(problem)), Some(copy))
                 if problem.code == Code::TenantForbidden
@@ -218,7 +219,9 @@ impl Client {
     pub(super) async fn send(&self, effect: Effect, mut request: RequestBuilder) -> Result<Response, Error> {
         let key = self.idempotency_key.as_deref().map(Cow::Borrowed);
         let key = key.or_else(|| self.retry_timeout.map(|_| random_key().into()));
-        if let Some(key) = key.filter(|_| effect == Effect::Idempotent) {
+        if effect == Effect::Idempotent
+            && let Some(key) = key
+        {
             let escaped = key.replace('\\', r"\\").replace('"', r#"\""#);
             request = request.header(header::IDEMPOTENCY_KEY, format!("\"{escaped}\"").into_bytes());
         }
@@ -262,7 +265,10 @@ impl Client {
             };
             if !is_safe || !backoff.wait().await {
                 // An earlier attempt may have taken effect even if this one did not.
-                return Err(uncertain.filter(|_| !error.is_definitive()).unwrap_or(error));
+                return match uncertain {
+                    Some(earlier) if !error.is_definitive() => Err(earlier),
+                    _ => Err(error),
+                };
             }
             if effect == Effect::Idempotent && error.outcome() == Outcome::Unknown {
                 uncertain = Some(error);

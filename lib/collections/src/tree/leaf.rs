@@ -150,5 +150,7 @@ pub(super) fn members(json: &[u8], layout: Layout) -> Option<Vec<Member<'_>>> {
         [b'[', _] => parser.deserialize_seq(Members),
         _ => parser.deserialize_map(Members),
     };
-    members.ok().filter(|_| parser.end().is_ok())
+    let members = members.ok()?;
+    parser.end().ok()?;
+    Some(members)
 }

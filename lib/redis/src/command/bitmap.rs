@@ -40,7 +40,9 @@ pub(super) fn setbit(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply
     let previous = i64::from(is_set(&old, bit));
     if previous != value || bit / 8 >= old.len() {
         let mut string = padded_copy(db, &old, bit / 8 + 1)?;
-        if let Some(byte) = string.get_mut(bit / 8).filter(|_| previous != value) {
+        if previous != value
+            && let Some(byte) = string.get_mut(bit / 8)
+        {
             *byte ^= 0x80 >> (bit % 8);
         }
         overwrite(db, key, string, "setbit")?;

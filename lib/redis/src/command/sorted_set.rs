@@ -40,7 +40,10 @@ pub(super) fn zadd(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, 
         db.spend(1)?;
         let stored = read(db, key, SortedSet)?.elements.find(member)?;
         let old = stored.as_ref().map(Item::score).transpose()?;
-        let new = old.filter(|_| incr).map_or(score, |old| old + score);
+        let new = match old {
+            Some(old) if incr => old + score,
+            _ => score,
+        };
         // XX skips a new member. NX, GT and LT can skip an existing one.
         if old.map_or(xx, |old| nx || (gt && new <= old) || (lt && new >= old)) {
             continue;

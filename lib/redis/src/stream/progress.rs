@@ -22,7 +22,7 @@ impl Progress {
 
     /// Moves a group to its next entry.
     pub(crate) fn advance(&self, group: &mut Group, id: StreamId) {
-        let counted = group.entries_read.filter(|_| !self.has_gap_from(id));
+        let counted = if self.has_gap_from(id) { None } else { group.entries_read };
         group.entries_read = counted.map(|read| read.saturating_add(1)).or_else(|| self.added_up_to(id));
         group.last_id = id;
     }
@@ -32,7 +32,11 @@ impl Progress {
         if added == 0 {
             return Some(0);
         }
-        let counted = group.entries_read.filter(|_| !self.has_gap_from(group.last_id));
+        let counted = if self.has_gap_from(group.last_id) {
+            None
+        } else {
+            group.entries_read
+        };
         counted
             .or_else(|| self.added_up_to(group.last_id))
             .map(|read| added.saturating_sub(read))

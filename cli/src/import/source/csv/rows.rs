@@ -78,7 +78,8 @@ impl<'a> Rows<'a> {
         self.count_lines(empty_lines);
         let line = self.line;
         self.count_lines(raw);
-        if !is_quoted_correctly(raw.strip_prefix(BOM).filter(|_| is_first).unwrap_or(raw), row) {
+        let raw = if is_first { raw.strip_prefix(BOM).unwrap_or(raw) } else { raw };
+        if !is_quoted_correctly(raw, row) {
             return Err(Error::usage(QUOTING).context(Position::Line(line)));
         }
         Ok(Some(line))

@@ -154,7 +154,10 @@ pub fn xautoclaim(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, E
             claim.returns_only_ids = true;
             continue;
         }
-        count = match parse_integer(options.next().filter(|_| is(word, "COUNT")).ok_or_else(Error::syntax)?) {
+        if !is(word, "COUNT") {
+            return Err(Error::syntax());
+        }
+        count = match parse_integer(options.next().ok_or_else(Error::syntax)?) {
             Ok(count @ 1..=MAX_COUNT) => PENDING_STEP.min(count as usize),
             _ => return Err(Error::new("COUNT must be > 0")),
         };

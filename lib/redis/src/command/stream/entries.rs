@@ -64,8 +64,10 @@ pub fn xadd(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, Error> 
 
     let id = words.split_off_first().map(|word| NewId::parse(word)).transpose()?;
     trim.validate()?;
-    let Some(id) = id.filter(|_| !words.is_empty() && words.len().is_multiple_of(2)) else {
-        return Err(Error::Reply(wrong_arity("xadd")));
+    let has_pairs = !words.is_empty() && words.len().is_multiple_of(2);
+    let id = match id {
+        Some(id) if has_pairs => id,
+        _ => return Err(Error::Reply(wrong_arity("xadd"))),
     };
     if id == NewId::Exact(StreamId::MIN) {
         return Err(Error::new("The ID specified in XADD must be greater than 0-0"));

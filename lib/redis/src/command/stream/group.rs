@@ -29,8 +29,11 @@ impl Options {
                 options.creates_stream = true;
                 continue;
             }
-            let count = words.next().filter(|_| is(word, "ENTRIESREAD"));
-            options.entries_read = match parse_integer(count.ok_or_else(|| wrong_options("XGROUP", subcommand))?)? {
+            let count = match words.next() {
+                Some(count) if is(word, "ENTRIESREAD") => count,
+                _ => return Err(wrong_options("XGROUP", subcommand)),
+            };
+            options.entries_read = match parse_integer(count)? {
                 ..-1 => return Err(Error::new("value for ENTRIESREAD must be positive or -1")),
                 -1 => None,
                 count => Some(count),

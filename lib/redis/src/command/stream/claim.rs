@@ -162,8 +162,11 @@ pub fn xautoclaim(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, E
             _ => return Err(Error::new("COUNT must be > 0")),
         };
     }
+
     let stream = read(db, key, Type::Stream)?;
     let group = Group::find(stream, group)?.ok_or_else(|| no_key_or_group(key, group, ""))?;
+
+    // The reply's cursor is the first entry that was not examined, or 0-0 at the end.
     let mut claimed = Vec::new();
     let mut bytes = 0;
     let mut cursor = StreamId::MIN;
@@ -179,6 +182,7 @@ pub fn xautoclaim(db: &mut dyn Keyspace, arguments: &[Bytes]) -> Result<Reply, E
                 .inspect(|reply| bytes += reply.size()),
         );
     }
+
     claim.apply(db, key, group, consumer)?;
     let deleted = claim.deleted.into_keys().map(id_reply).collect();
     Ok(Reply::Array(vec![id_reply(cursor), Reply::Array(claimed), Reply::Array(deleted)]))

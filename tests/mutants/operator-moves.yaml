@@ -15,8 +15,8 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::moves:
 name: a-move-is-finished-on-an-old-commit
 proves: the source keeps its copy if the target has lost the commit
 file: operator/src/cluster/moves/plan.rs
-find: "commit == Some(Commit::Confirmed)"
-replace: "commit.is_some()"
+find: "commit == Some(Commit::Confirmed) && is_due"
+replace: "commit.is_some() && is_due"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::moves::"]
 ---
 name: a-rebuilt-source-counts-as-a-deletion

@@ -91,8 +91,8 @@ check: [dev/pytest, tests/access, -k, test_unusable_secrets]
 name: redis-address-is-published-before-the-rollout
 proves: Secrets name the Redis port only once members serve it
 file: operator/src/tenant/observe/redis_port.rs
-find: 'true => RedisPort::Pending'
-replace: 'true => RedisPort::Published'
+find: "} else {\n            RedisPort::Pending"
+replace: "} else {\n            RedisPort::Published"
 check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, "redis::redis_address_is_published"]
 ---
 name: an-unusable-secret-revokes-the-password

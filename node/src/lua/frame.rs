@@ -83,7 +83,10 @@ pub(super) fn read(input: &mut dyn Read) -> io::Result<(Kind, Reply)> {
         budget: Budget::new(),
     };
     let frame = KINDS.into_iter().find(|known| *known as u8 == kind).zip(decoder.value(0));
-    Ok(frame.filter(|_| decoder.rest.is_empty()).ok_or(ErrorKind::InvalidData)?)
+    if !decoder.rest.is_empty() {
+        return Err(ErrorKind::InvalidData.into());
+    }
+    Ok(frame.ok_or(ErrorKind::InvalidData)?)
 }
 
 fn encode(value: &Reply, out: &mut Vec<u8>) {

@@ -41,7 +41,10 @@ pub(super) fn parse(source: &[u8]) -> Result<ParsedSource<'_>, Reply> {
         let flags = option
             .strip_prefix(b"flags=")
             .ok_or_else(|| invalid("Unknown lua shebang option", option))?;
-        for flag in flags.split(|byte| *byte == b',').filter(|_| !flags.is_empty()) {
+        if flags.is_empty() {
+            continue;
+        }
+        for flag in flags.split(|byte| *byte == b',') {
             match flag {
                 b"no-writes" => parsed.is_read_only = true,
                 // A tenant has no stale replica and no cluster mode, and no script may exceed its quota.

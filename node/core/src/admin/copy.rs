@@ -66,9 +66,11 @@ pub(super) async fn tenants(State(member): State<AdminContext>) -> Result<Json<S
         moves.counts.extend(tenant.origin.map(|origin| (tenant.name.clone(), origin.moves)));
         if let Some(left) = tenant.departure.as_ref().and_then(|departure| departure.left) {
             moves.left_ms.insert(tenant.name.clone(), left.at_ms);
-        } else if tenant.origin.is_some() {
-            let arrival = tenant.restored.filter(|_| !restored.contains_key(&tenant.id.0));
-            moves.arrived_ms.extend(arrival.map(|arrival| (tenant.name.clone(), arrival.at_ms)));
+        } else if tenant.origin.is_some()
+            && let Some(arrival) = tenant.restored
+            && !restored.contains_key(&tenant.id.0)
+        {
+            moves.arrived_ms.insert(tenant.name.clone(), arrival.at_ms);
         }
     }
 

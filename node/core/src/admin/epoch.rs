@@ -77,7 +77,10 @@ impl EpochFence {
 pub(super) async fn check(State(state): State<Arc<EpochFence>>, request: Request, next: Next) -> Response {
     let caller = request.extensions().get::<Identity>();
     let is_operator = caller.is_some_and(|caller| caller.role == Role::Operator);
-    let Some(header) = request.headers().get(EPOCH_HEADER).filter(|_| is_operator) else {
+    if !is_operator {
+        return next.run(request).await;
+    }
+    let Some(header) = request.headers().get(EPOCH_HEADER) else {
         return next.run(request).await;
     };
     let Some(epoch) = header.to_str().ok().and_then(|text| text.parse().ok()) else {

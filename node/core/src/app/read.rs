@@ -450,7 +450,7 @@ impl App {
                 Err(_) if min_revision.is_some() => Some(Box::pin(self.admit_part(principal, *action, deadline)).await?),
                 Err(_) => None,
             };
-            if let Some(admission) = early.as_ref().filter(|_| uncounted) {
+            if uncounted && let Some(admission) = &early {
                 self.count_request(admission, scope)?;
                 payer = Some(admission.tenant().id);
                 uncounted = false;

@@ -81,20 +81,22 @@ impl Feeds {
             if from_is_view && cache.overtakes(from) {
                 return Err(KeyHistoryError::Diverged);
             }
-            for tenant in tenants.iter().copied().filter(|_| from.revision < through) {
-                if !cache.covers(tenant, from.revision) {
-                    uncached.push(tenant);
-                    continue;
+            if from.revision < through {
+                for &tenant in tenants {
+                    if !cache.covers(tenant, from.revision) {
+                        uncached.push(tenant);
+                        continue;
+                    }
+                    let changes = cache.changes_after(tenant, from.revision);
+                    cached.extend(changes.take_while(|change| change.revision <= through).map(|change| ChangedKey {
+                        tenant,
+                        key: Arc::clone(&change.key),
+                        position: backup::Position {
+                            revision: change.revision,
+                            time_ms: change.time_ms,
+                        },
+                    }));
                 }
-                let changes = cache.changes_after(tenant, from.revision);
-                cached.extend(changes.take_while(|change| change.revision <= through).map(|change| ChangedKey {
-                    tenant,
-                    key: Arc::clone(&change.key),
-                    position: backup::Position {
-                        revision: change.revision,
-                        time_ms: change.time_ms,
-                    },
-                }));
             }
             cache.includes(from.revision)
         };

@@ -198,7 +198,7 @@ fn log_failure(ctx: &RequestContext, tenant: &str, code: Code, extended: Option<
 fn strip_body(response: &mut Response) {
     let body = std::mem::take(response.body_mut());
     let has_content = !matches!(response.status(), StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
-    if let Some(length) = body.size_hint().exact().filter(|_| has_content) {
+    if has_content && let Some(length) = body.size_hint().exact() {
         response.headers_mut().entry(header::CONTENT_LENGTH).or_insert(length.into());
     }
 }

@@ -92,7 +92,10 @@ pub fn by_token(port: &DataPort, credential: &Arc<Credential>, forwarded: impl F
         return None;
     }
     let shards = port.auth.shards();
-    let origin = || Some(tenant.origin?.0).filter(|_| row.is_none() && !is_shard_removed(credential, shards));
+    let origin = || match tenant.origin {
+        Some((shard, _)) if row.is_none() && !is_shard_removed(credential, shards) => Some(shard),
+        _ => None,
+    };
     let shard = port
         .relay
         .cached_route(tenant, shards)

@@ -113,7 +113,9 @@ impl PlainRequests {
     /// Counts plain traffic of another protocol. `tenant` must have been admitted.
     pub(crate) fn record(&self, tenant: Option<&str>) {
         self.count.fetch_add(1, Ordering::Relaxed);
-        if let Some(tenant) = tenant.filter(|_| self.tls.mode() == TlsMode::Optional) {
+        if let Some(tenant) = tenant
+            && self.tls.mode() == TlsMode::Optional
+        {
             self.log(tenant.to_owned());
         }
     }

@@ -216,7 +216,8 @@ impl Relay {
         } = search;
         let origin = tenant.origin.map(|(shard, _)| shard);
         let known = credential.zip(app.shards_with_moves());
-        let removed = origin.filter(|_| known.is_some_and(|(credential, shards)| is_shard_removed(credential, shards)));
+        let is_removed = known.is_some_and(|(credential, shards)| is_shard_removed(credential, shards));
+        let removed = if is_removed { origin } else { None };
         let mut candidates = BTreeSet::from([self.shard]);
         if self.links.is_some() {
             candidates.extend((0..shards).chain(origin).chain(app.presence(tenant, self.shard).arrives_from));

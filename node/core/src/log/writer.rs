@@ -225,7 +225,9 @@ impl Writer {
 
         // Add the commit index only to a group that is written anyway.
         let committed = commit_to_write(&pending.meta, &self.shared.lock());
-        if let Some(record) = committed.filter(|_| !self.buffer.is_empty()) {
+        if let Some(record) = committed
+            && !self.buffer.is_empty()
+        {
             self.buffer.push(number, &record);
             pending.meta.apply(&record);
         }

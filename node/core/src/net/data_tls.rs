@@ -129,7 +129,9 @@ impl DataTls {
     fn reload(&self) -> Option<String> {
         let mut last_error = self.error.lock();
         let error = self.load().err();
-        if let Some(error) = error.as_ref().filter(|_| error != *last_error) {
+        if error != *last_error
+            && let Some(error) = &error
+        {
             let effect = match self.expires() {
                 Some(_) => "the previous one stays in use",
                 None => "TLS handshakes of clients fail",

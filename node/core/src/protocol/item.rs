@@ -103,7 +103,9 @@ fn write_envelope(json: &mut impl Sink, key: &str, record: &Record, now_ms: u64,
         }
         Detail::KeyOnly | Detail::NoValue => {}
     }
-    if let Some(content_type) = record.content_type.as_deref().filter(|_| detail != Detail::KeyOnly) {
+    if detail != Detail::KeyOnly
+        && let Some(content_type) = record.content_type.as_deref()
+    {
         field(json, "content_type");
         json.put_json(content_type);
     }

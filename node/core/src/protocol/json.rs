@@ -28,8 +28,10 @@ pub(crate) fn parse_confidential<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Resu
             return (message, pointer);
         }
         // Only in serde's own messages is the text after the last separator known not to come from the body.
-        let expected = message.rsplit_once(", expected ").filter(|_| starts(&["invalid ", "unknown "]));
-        let expected = expected.map_or("a value of the documented type", |(_, expected)| expected);
+        let expected = match message.rsplit_once(", expected ") {
+            Some((_, expected)) if starts(&["invalid ", "unknown "]) => expected,
+            _ => "a value of the documented type",
+        };
         if starts(&["unknown field"]) {
             pointer.truncate(pointer.rfind('/').unwrap_or(0));
             return (format!("unknown field, expected {expected}"), pointer);

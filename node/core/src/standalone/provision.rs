@@ -119,7 +119,11 @@ pub struct Credential {
 /// Signs the tokens that `spec` declares and that are in effect according to `report`.
 pub fn credentials(signer: &Signer, cluster: ClusterId, shard: u32, spec: &TenantSpec, report: &TenantReport) -> Vec<Credential> {
     let cluster = cluster.to_string();
-    let own = report.own_claims(&cluster, shard).filter(|_| spec.access.own_token);
+    let own = if spec.access.own_token {
+        report.own_claims(&cluster, shard)
+    } else {
+        None
+    };
     let own = own.map(|claims| Credential {
         grant: None,
         token: signer.sign(&claims),

@@ -85,7 +85,8 @@ impl Forwarder {
         let data = &self.port.data;
         let deadline = data.app.deadline(None)?;
         // A member of 0.4.0 refuses the announcement, and delays an address that it often refuses.
-        let client = client.filter(|_| data.app.latest_view().level() >= Level::PAGES);
+        let may_announce = data.app.latest_view().level() >= Level::PAGES;
+        let client = if may_announce { client } else { None };
         loop {
             let share_key = match caller {
                 Caller::Local(_) if origin == Origin::Follower || data.app.leader().own_term().is_some() => return Ok(None),

@@ -142,9 +142,10 @@ impl Password {
         let deadline = port.data.app.deadline(None)?;
         let invalid = |detail: &str| Failure::new(Code::TokenInvalid, detail);
         let token = self.token.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&self.token).trim_ascii();
-        let bearer = HeaderValue::from_bytes(&[b"Bearer ", token].concat())
-            .ok()
-            .filter(|_| !token.is_empty() && token.is_ascii());
+        if token.is_empty() || !token.is_ascii() {
+            return Err(app::unauthenticated(AuthError::WrongPassword));
+        }
+        let bearer = HeaderValue::from_bytes(&[b"Bearer ", token].concat()).ok();
         let headers = HeaderMap::from_iter([(
             header::AUTHORIZATION,
             bearer.ok_or_else(|| app::unauthenticated(AuthError::WrongPassword))?,

@@ -100,7 +100,7 @@ async fn serve_connection(
         opened = Box::pin(timeout(AUTH_TIMEOUT, open(&forwarder, &tls, stream, &slot))) => opened??,
         () = stopped(stopping.clone()) => return Ok(()),
     };
-    let mut wire = Wire::new(stream, addresses.filter(|_| !origin.is_member()));
+    let mut wire = Wire::new(stream, if origin.is_member() { None } else { addresses });
     let served = serve_commands(&forwarder, &tls, &mut wire, origin, &slot, &stopping).await;
     slot.activity().refusal_waits();
     served.and(wire.close().await)
@@ -144,9 +144,10 @@ async fn serve_commands(
         login = Box::pin(login(port, origin, wire, &throttle)) => login?,
         () = stopped(stopping.clone()) => None,
     };
-    let Some(login) = login.filter(|_| activity.begin_request()) else {
+    let Some(login) = login else { return Ok(()) };
+    if !activity.begin_request() {
         return Ok(());
-    };
+    }
     activity.set_tenant(login.caller.connection_key());
     // Dropping the set ends its task.
     let mut reporter = JoinSet::new();

@@ -192,7 +192,9 @@ impl Notifier {
                 () = self.pending() => self.send_changes().await,
             }
         };
-        if let Some(running) = self.flushes.lock().last_mut().filter(|_| call.server().is_some()) {
+        if call.server().is_some()
+            && let Some(running) = self.flushes.lock().last_mut()
+        {
             running.revisions = first..=self.app.latest_view().revision();
         }
         self.send_changes().await;

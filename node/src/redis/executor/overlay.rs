@@ -243,7 +243,7 @@ impl Overlay {
     /// Returns the stored revision, or `None` if the round has written the key.
     pub(crate) fn revision(&mut self, key: &str) -> Result<Option<u64>, Failure> {
         let slot = self.read(key)?;
-        Ok(slot.revision.filter(|_| slot.writer.is_none()))
+        Ok(if slot.writer.is_none() { slot.revision } else { None })
     }
 
     /// Decodes or opens the key's value, if it has one. Fails with `WRONGTYPE` if its record is malformed.

@@ -253,7 +253,7 @@ impl<T: Send + 'static> Pool<T> {
         if *bytes == 0 {
             state.queued_bytes.remove(&id.0);
         }
-        Some((id, Some(target).filter(|_| !job.is_cancelled())))
+        Some((id, if job.is_cancelled() { None } else { Some(target) }))
     }
 
     /// Ends a read, and returns its job if that has finished.

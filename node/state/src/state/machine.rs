@@ -162,9 +162,10 @@ impl<S: Store> Machine<S> {
                 break;
             }
         }
-        let Some(last) = applied.filter(|_| applied != self.view.applied) else {
+        let Some(last) = applied else { return Ok(responses) };
+        if applied == self.view.applied {
             return Ok(responses);
-        };
+        }
         let mut finished = batch.finish(last, membership.as_ref());
         finished.tables.change_counts.add(&finished.changes);
         for row in &finished.writes {

@@ -288,9 +288,10 @@ impl Tables {
         let incoming = self.transfers.incoming(name);
         let storage_id = departing.map(|(tenant, _)| tenant.id).or(incoming.map(|(id, ..)| id));
         let used = storage_id.map(|id| self.usage.get(id)).unwrap_or_default().used();
-        let page_bytes = incoming
-            .filter(|_| departing.is_none())
-            .map_or(0, |(.., incoming)| incoming.page_bytes);
+        let page_bytes = match incoming {
+            Some((.., incoming)) if departing.is_none() => incoming.page_bytes,
+            _ => 0,
+        };
         MoveState {
             id: name.id.clone(),
             tenant: name.tenant.clone(),

@@ -196,7 +196,10 @@ impl View {
 
     /// Returns a tenant's rate limit, or `None` if the tenant does not exist or the feature level predates rate limiting. No I/O.
     pub fn rate_limit(&self, tenant: TenantId) -> Option<&RateLimit> {
-        let tenant = self.tables.tenants.by_id(tenant).filter(|_| self.level() >= Level::FULL_API)?;
+        if self.level() < Level::FULL_API {
+            return None;
+        }
+        let tenant = self.tables.tenants.by_id(tenant)?;
         Some(&tenant.config.limits.rate_limit)
     }
 
@@ -306,7 +309,7 @@ impl View {
     fn visible_header(&self, tenant: TenantId, key: &str, row: &Bytes, now_ms: u64) -> Result<Option<Header>, StoreError> {
         let header = Header::decode(row).map_err(|error| StoreError::damaged(Keyspace::Records, error))?;
         let visible = !header.is_expired(self.effective_time(now_ms)) && !self.is_hidden(tenant, key, &header);
-        Ok(Some(header).filter(|_| visible))
+        Ok(visible.then_some(header))
     }
 
     /// Whether a range delete hides the record.

@@ -97,7 +97,10 @@ pub fn tmpfs_bytes(path: &Path) -> Option<u64> {
     const TMPFS_MAGIC: i128 = 0x0102_1994;
     // The type of the field differs between platforms.
     let is_tmpfs = i128::from(rustix::fs::statfs(path).ok()?.f_type) == TMPFS_MAGIC;
-    fs_space(path).ok().filter(|_| is_tmpfs).map(|space| space.total)
+    if !is_tmpfs {
+        return None;
+    }
+    fs_space(path).ok().map(|space| space.total)
 }
 
 #[cfg(test)]

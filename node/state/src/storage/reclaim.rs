@@ -85,10 +85,11 @@ impl Compactor<'_> {
         self.flush()?;
         // This also advances the watermark.
         self.engine.delete_obsolete_files()?;
+        let Some(limits) = (self.limits)() else { return Ok(false) };
         // A reader that is older than the deletions would make the compaction keep their rows.
-        let Some(limits) = (self.limits)().filter(|_| self.watermark() >= deleted_before) else {
+        if self.watermark() < deleted_before {
             return Ok(false);
-        };
+        }
         let usage = TreeUsage::of(self.tree());
         // Both estimates can be too high, and the disk must not run full.
         let live = usage.table_bytes - usage.deleted_part_of(usage.table_bytes).min(deleted);

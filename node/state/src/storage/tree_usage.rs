@@ -107,7 +107,9 @@ impl BlobUsage {
 /// export the decoder. A short inline value can be mistaken for a pointer, so the result is only a hint.
 pub(super) fn blob_file_of(pointer: &[u8]) -> Option<u64> {
     const MAX_POINTER_BYTES: usize = 30;
-    let varint = pointer.split_inclusive(|byte| byte & 0x80 == 0).nth(1);
-    let id = varint.filter(|_| pointer.len() <= MAX_POINTER_BYTES)?;
+    if pointer.len() > MAX_POINTER_BYTES {
+        return None;
+    }
+    let id = pointer.split_inclusive(|byte| byte & 0x80 == 0).nth(1)?;
     Some(id.iter().rev().fold(0, |id, byte| (id << 7) | u64::from(byte & 0x7f)))
 }

@@ -114,7 +114,7 @@ impl Loader {
                     round,
                     entries,
                     // A shard loses entries only while its members restart, so the last entry of a request implies the others.
-                    number: number.filter(|_| remaining.as_slice().is_empty()),
+                    number: if remaining.as_slice().is_empty() { number } else { None },
                 },
             };
             match propose(member, command).await {

@@ -83,7 +83,7 @@ impl<'a> Draft<'a> {
             } = self.read(&self.hidden_key).await?;
             check_sizes(admission.tenant(), &self.key, &[])?;
             // The first piece ignores any stored draft. For a later one, the draft says which piece must come next.
-            let header = header.filter(|_| piece.start != Progress::default());
+            let header = if piece.start == Progress::default() { None } else { header };
             let next = header
                 .as_ref()
                 .and_then(|header| progress_of(header, piece.value_type))
@@ -141,7 +141,8 @@ impl<'a> Draft<'a> {
         } = self.read(&self.hidden_key).await?;
         let value_type = Type::of(put.kind, put.content_type.as_deref());
         let next = header.as_ref().and_then(|header| progress_of(header, value_type));
-        let complete = header.filter(|_| next == Some(Progress { part: parts, piece: 0 }));
+        let has_all_parts = next == Some(Progress { part: parts, piece: 0 });
+        let complete = if has_all_parts { header } else { None };
         let complete = complete.and_then(|header| Some((header.revision, *header.paged()?)));
         let (revision, paged) = complete.ok_or_else(|| out_of_sequence(next.unwrap_or_default()))?;
         if paged.count == 0 && value_type != Type::Stream {

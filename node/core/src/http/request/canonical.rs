@@ -54,8 +54,11 @@ struct Writer {
 
 impl Writer {
     fn write(&mut self, value: &RawValue, depth: usize) -> Option<()> {
+        if depth > MAX_DEPTH {
+            return None;
+        }
         let source = value.get();
-        self.budget = self.budget.checked_sub(source.len()).filter(|_| depth <= MAX_DEPTH)?;
+        self.budget = self.budget.checked_sub(source.len())?;
         match source.as_bytes().first()? {
             b'{' => {
                 let members: BTreeMap<String, &RawValue> = serde_json::from_str(source).ok()?;

@@ -71,7 +71,7 @@ fn parse(header: &str) -> Option<(&str, Option<u64>)> {
     let well_formed = hex(version, 2) && version != "ff" && hex(trace, 32) && hex(parent, 16) && hex(flags, 2);
     let is_sampled = || u8::from_str_radix(flags, 16).is_ok_and(|flags| flags & 1 == 1);
     (well_formed && !zero(trace) && !zero(parent)).then(|| {
-        let parent = u64::from_str_radix(parent, 16).ok().filter(|_| is_sampled());
+        let parent = if is_sampled() { u64::from_str_radix(parent, 16).ok() } else { None };
         (trace, parent)
     })
 }

@@ -54,7 +54,11 @@ pub(in crate::http) async fn delete(ctx: &mut RequestContext, tenant: String) ->
     ctx.port.app.wait_for_ack(ack, result.revision, deadline).await?;
 
     let address = |revision| path::of(&path::of(path::DELETION, &tenant), revision);
-    let progress = result.revision.filter(|_| result.records.is_none()).map(address);
+    let progress = if result.records.is_none() {
+        result.revision.map(address)
+    } else {
+        None
+    };
     let mut response = body::json(&RangeDeleted {
         deleted: result.records,
         revision: result.revision,

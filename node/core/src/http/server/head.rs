@@ -91,7 +91,11 @@ pub(crate) fn check_size(head: &Parts) -> Result<(), Failure> {
 
 /// Tests for `uri-host [ ":" port ]` (RFC 9110, 7.2), which may be empty.
 fn is_host(text: &str) -> bool {
-    let (host, port) = text.rsplit_once(':').filter(|_| !text.ends_with(']')).unwrap_or((text, ""));
+    // A colon inside brackets is part of an IPv6 address.
+    let (host, port) = match text.rsplit_once(':') {
+        Some(parts) if !text.ends_with(']') => parts,
+        _ => (text, ""),
+    };
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-_:[]%~!$&'()*+,;=".contains(&byte);
     host.bytes().all(is_allowed) && port.bytes().all(|byte| byte.is_ascii_digit())
 }

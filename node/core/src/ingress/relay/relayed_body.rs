@@ -98,7 +98,9 @@ impl hyper::body::Body for RelayedBody {
 
 impl Drop for RelayedBody {
     fn drop(&mut self) {
-        if let Some(connection) = self.connection.take().filter(|_| self.is_complete || self.body.is_end_stream()) {
+        if let Some(connection) = self.connection.take()
+            && (self.is_complete || self.body.is_end_stream())
+        {
             self.link.release(connection);
         }
     }

@@ -144,7 +144,7 @@ impl RefusalThrottle {
     /// Counts a request. Returns the backlog of the client address while the connection is within its first burst.
     fn count_request(&self) -> Option<&Backlog> {
         let is_new = self.requests.fetch_add(1, Relaxed) < self.allowance.burst;
-        self.port.addresses.get(self.address_slot).filter(|_| is_new)
+        if is_new { self.port.addresses.get(self.address_slot) } else { None }
     }
 }
 

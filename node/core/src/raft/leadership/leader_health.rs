@@ -239,8 +239,9 @@ impl LeaderHealth {
         let clock = self.core.transport.clock();
         // Entries replayed after a start may have a later timestamp than the state that was opened.
         clock.observe_timestamp(self.core.views.latest().clock_ms());
-        let step = clock.poll().filter(|_| Instant::now() >= *quiet_until);
-        if let Some(step_ms) = step {
+        if let Some(step_ms) = clock.poll()
+            && Instant::now() >= *quiet_until
+        {
             *quiet_until = Instant::now() + CLOCK_WARNING_INTERVAL;
             tracing::warn!(
                 step_ms,

@@ -31,7 +31,9 @@ pub(crate) async fn transfer(core: &Core, deadline: Instant, eligible: impl Fn(u
         // A target gets one election timeout to take over. After that a target is chosen again.
         let now = Instant::now();
         pending = pending.filter(|(_, until)| now < *until);
-        if let Some(target) = target.filter(|_| pending.is_none()) {
+        if pending.is_none()
+            && let Some(target) = target
+        {
             tracing::info!(to = %target, "transferring leadership");
             core.raft
                 .trigger()

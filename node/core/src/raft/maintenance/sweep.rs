@@ -266,7 +266,9 @@ pub(crate) async fn sweep(core: Arc<Core>, writes: Arc<WriteRouter>, evictor: Ar
             None => None,
         };
         drop(view);
-        if let Some(idle) = task.filter(|_| command.is_none()) {
+        if command.is_none()
+            && let Some(idle) = task
+        {
             // Mark the task as done, so that it does not block the others.
             scheduler.done(idle, false);
         }

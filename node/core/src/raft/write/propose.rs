@@ -131,7 +131,10 @@ impl WriteRouter {
 
     /// Returns whether the long write that has refused a command has ended in time.
     async fn wait_for_unlock(&self, command: &Command, deadline: Instant) -> bool {
-        match payer(command).filter(|_| !matches!(command, Command::LongWrite { .. })) {
+        if matches!(command, Command::LongWrite { .. }) {
+            return false;
+        }
+        match payer(command) {
             Some(tenant) => self.core.views.wait_until(|view| !view.is_locked(tenant), deadline).await.is_some(),
             None => false,
         }

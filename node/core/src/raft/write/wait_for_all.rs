@@ -51,9 +51,10 @@ async fn wait_on(core: &Core, member: u64, revision: u64, deadline: Instant) -> 
         return has_applied(core, revision, deadline).await;
     }
     while Instant::now() < deadline {
-        let Some(peer) = core.address_of(member).filter(|_| core.voters().contains(&member)) else {
+        let Some(peer) = core.address_of(member) else { return true };
+        if !core.voters().contains(&member) {
             return true;
-        };
+        }
         let timeout = deadline.saturating_duration_since(Instant::now());
         let request = WaitRequest {
             timeout_ms: u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX),

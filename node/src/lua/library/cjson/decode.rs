@@ -202,7 +202,7 @@ fn skip_word<'a>(text: &'a [u8], word: &str) -> Option<&'a [u8]> {
 /// Skips one digit or more.
 fn skip_digits(text: &[u8], is_digit: fn(&u8) -> bool) -> Option<&[u8]> {
     let count = text.iter().take_while(|byte| is_digit(byte)).count();
-    text.get(count..).filter(|_| count > 0)
+    if count > 0 { text.get(count..) } else { None }
 }
 
 /// Skips digits with an optional point and exponent.

@@ -161,7 +161,8 @@ impl Session<'_> {
         // A member that shuts down still forwards replies, and the pop may have taken its element already.
         let job = returned.await.ok().filter(|job| !must_close || !job.finished.is_empty());
         let mut job = job.ok_or(io::ErrorKind::ConnectionAborted)?;
-        if let Some(request) = unblock.filter(|_| job.finished.is_empty())
+        if let Some(request) = unblock
+            && job.finished.is_empty()
             && let Some(unit @ Unit::Call(_)) = job.units.front_mut()
         {
             *unit = Unit::Confirm(unit.name(), request.accept(Reply::NilArray));

@@ -81,7 +81,9 @@ impl Session<'_> {
 
     pub(super) async fn unsubscribe(&mut self, call: &Call) -> io::Result<()> {
         let mut names = call.arguments().to_vec();
-        if let Some(this) = self.subscriptions.as_ref().filter(|_| names.is_empty()) {
+        if names.is_empty()
+            && let Some(this) = &self.subscriptions
+        {
             names.extend(
                 this.topics
                     .iter()

@@ -249,14 +249,16 @@ impl Entry {
 
     /// Returns the header and the changed pages, or `None` if the value is flat.
     fn pages(&self, paging: Paging) -> Result<Option<(Paged, Vec<PageWrite>)>, Error> {
-        let Some(collection) = self.value.as_ref().and_then(Value::collection).filter(|_| self.is_modified) else {
-            return Ok(self.paged.map(|paged| (paged, Vec::new())));
+        let collection = match self.value.as_ref().and_then(Value::collection) {
+            Some(collection) if self.is_modified => collection,
+            _ => return Ok(self.paged.map(|paged| (paged, Vec::new()))),
         };
         if !paging.is_needed(collection)? {
             return Ok(None);
         }
         let Changes { summary, is_new, pages } = collection.changes()?;
-        let paged = Paged::new(self.paged.filter(|_| !is_new).map_or(0, |stored| stored.id), summary);
+        let id = if is_new { 0 } else { self.paged.map_or(0, |stored| stored.id) };
+        let paged = Paged::new(id, summary);
         Ok(Some((
             paged,
             pages.into_iter().map(|(number, value)| PageWrite { number, value }).collect(),
@@ -271,7 +273,9 @@ impl Entry {
             None if paging.limits.ttl_max_ms.is_some() => Ttl::Default,
             None => Ttl::Never,
         };
-        if let Some(stored) = self.stored.as_ref().filter(|_| !self.is_modified) {
+        if !self.is_modified
+            && let Some(stored) = &self.stored
+        {
             let update = || Update {
                 key,
                 value: None,

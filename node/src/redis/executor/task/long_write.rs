@@ -53,7 +53,10 @@ impl Executor {
         let view = self.app.latest_view();
         let may_be_expiry = round.overlay.next_expiry_ms <= view.clock_ms();
         let is_single_command = round.units == 1 && round.served.is_empty();
-        let Some(queued) = self.backlog.queue.front_mut().filter(|_| may_be_expiry && is_single_command) else {
+        if !may_be_expiry || !is_single_command {
+            return false;
+        }
+        let Some(queued) = self.backlog.queue.front_mut() else {
             return false;
         };
         std::mem::replace(&mut queued.job.had_expiry_conflict, true) && view.level() >= Level::LONG_WRITES

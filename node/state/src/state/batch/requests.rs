@@ -118,7 +118,7 @@ impl Batch {
 /// Returns the payload of an idempotency record, or `None` if it has expired.
 pub(crate) fn unexpired_payload(row: &Bytes, now_ms: u64) -> Result<Option<Bytes>, StoreError> {
     let (expires_ms, payload) = decode(row)?;
-    Ok(Some(payload).filter(|_| expires_ms > now_ms))
+    Ok((expires_ms > now_ms).then_some(payload))
 }
 
 /// Returns the expiry and the payload.

@@ -42,7 +42,8 @@ impl Batch {
     /// case the oldest tombstones are about to be reaped, after which removals leave tombstones again.
     pub(super) fn tombstone_timestamp(&self, tenant: TenantId, timestamp_ms: Option<u64>) -> Option<u64> {
         let tenant = self.tables.tenants.by_id(tenant)?;
-        timestamp_ms.filter(|_| self.check_tombstones(tenant).is_ok())
+        let timestamp_ms = timestamp_ms?;
+        self.check_tombstones(tenant).is_ok().then_some(timestamp_ms)
     }
 
     /// Writes a tombstone that replaces `old`, the result of [`Batch::tombstone`].
@@ -76,7 +77,9 @@ impl Batch {
         let bytes = charge(key);
         let bytes_if = |present: bool| if present { bytes } else { 0 };
         self.change_usage(tenant, |usage| {
-            if let Some(new) = new.filter(|_| usage.tombstones == 0) {
+            if let Some(new) = new
+                && usage.tombstones == 0
+            {
                 usage.tombstones_from_ms = new.since_ms;
             }
             usage.tombstones = usage

@@ -312,7 +312,7 @@ impl Command {
     #[cfg(any(test, feature = "testing"))]
     pub fn single_operation(&self) -> Option<&Operation> {
         match self {
-            Command::Write(write) => write.operations.first().filter(|_| write.operations.len() == 1),
+            Command::Write(write) if write.operations.len() == 1 => write.operations.first(),
             _ => None,
         }
     }

@@ -174,11 +174,11 @@ impl Write {
         let Some(request) = self.request.take() else {
             return self.run(batch, now_ms, &tenant);
         };
-        let first_key = self
-            .operations
-            .first()
-            .filter(|_| request.returns_record)
-            .map(|first_key| first_key.key().to_owned());
+        let first_key = if request.returns_record {
+            self.operations.first().map(|operation| operation.key().to_owned())
+        } else {
+            None
+        };
         request.apply_once(batch, now_ms, &tenant, first_key.as_deref(), |batch| {
             self.run(batch, now_ms, &tenant)
         })

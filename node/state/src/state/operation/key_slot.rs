@@ -130,7 +130,7 @@ impl<'t> KeySlot<'t> {
             return Ok(Some(revision));
         }
         // Without a timestamp no tombstone is needed, and an expired row is left to the sweep.
-        if let Some(timestamp_ms) = timestamp_ms.filter(|_| is_timed) {
+        if is_timed && let Some(timestamp_ms) = timestamp_ms {
             if let Some(expired) = &self.stored {
                 batch.expire_record(tenant, key, expired);
             }

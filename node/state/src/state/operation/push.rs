@@ -63,7 +63,10 @@ impl Push {
             },
         };
         let projected = project(&list, &self.values).ok_or(Refusal::NotAList)?;
-        if let Some(live) = slot.live().filter(|_| self.ttl == Ttl::Default && projected.count == list.count) {
+        if let Some(live) = slot.live()
+            && self.ttl == Ttl::Default
+            && projected.count == list.count
+        {
             return Ok(ListResult::new(Header::clone(live), Bytes::new(), false));
         }
         let expires_at_ms = slot.expiry(self.ttl)?;

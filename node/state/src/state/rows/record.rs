@@ -49,7 +49,10 @@ pub enum Omission {
 impl Record {
     /// Returns why the value is missing, for a record that was read with its value.
     pub fn omission(&self) -> Option<Omission> {
-        let paged = self.paged().filter(|_| self.value.is_empty())?;
+        if !self.value.is_empty() {
+            return None;
+        }
+        let paged = self.paged()?;
         Some(if paged.bytes > MAX_JOINED_BYTES {
             Omission::TooLarge
         } else {

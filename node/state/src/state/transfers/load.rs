@@ -90,7 +90,9 @@ fn write_entries(batch: &mut Batch, storage_id: TenantId, staged: &mut StagedTra
         }
         if let LoadedRow::Record { header, .. } | LoadedRow::List { header, .. } = &row {
             staged.newest_revision = staged.newest_revision.max(header.revision);
-            if let Some(incoming) = staged.incoming.as_mut().filter(|_| parse_page_key(&key).is_some()) {
+            if let Some(incoming) = staged.incoming.as_mut()
+                && parse_page_key(&key).is_some()
+            {
                 incoming.page_bytes += header.value_length();
             }
         }

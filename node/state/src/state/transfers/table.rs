@@ -96,7 +96,9 @@ impl Standby {
 
     /// Continues the current round, or begins a later one. A round has all changes since the seal, so it replaces an unsealed round.
     pub(super) fn enter_round(&mut self, round: u64) {
-        if let Some(queue) = self.queue.as_mut().filter(|_| round != self.round) {
+        if round != self.round
+            && let Some(queue) = self.queue.as_mut()
+        {
             queue.end = queue.sealed;
         }
         self.entries = self.entries_in(round);

@@ -134,7 +134,9 @@ impl View {
         if !page.pass.is_in_accounts && self.tables.usage.get(tenant.id).request_bytes > 0 {
             self.add_requests(&mut page, tenant, complete)?;
         }
-        if let Some(freeze) = freeze.filter(|_| page.cost < PAGE_COST) {
+        if let Some(freeze) = freeze
+            && page.cost < PAGE_COST
+        {
             self.add_accounts(&mut page, tenant)?;
             if page.cost < PAGE_COST {
                 page.rows.seal = Some(Box::new(self.seal(tenant, shard, freeze)?));

@@ -34,7 +34,10 @@ impl View {
         }
         for commit in self.tables.transfers.committed.values() {
             let is_listed = self.tables.tenants.by_id(TenantId(commit.transfer.storage_id)).is_some();
-            let Some(note) = commit.note.clone().filter(|_| is_listed) else {
+            if !is_listed {
+                continue;
+            }
+            let Some(note) = commit.note.clone() else {
                 continue;
             };
             listing.promoted.push(Promotion {

@@ -71,7 +71,11 @@ impl Factory for KeyspacePacer {
         Box::new(PacingFilter {
             outputs: self.directory.get().into_iter().flat_map(outputs).collect(),
             next_check: Instant::now(),
-            on_finish: self.on_last_level.get().filter(|_| context.is_last_level).cloned(),
+            on_finish: if context.is_last_level {
+                self.on_last_level.get().cloned()
+            } else {
+                None
+            },
         })
     }
 }

@@ -196,8 +196,10 @@ impl CommitQueue {
         let batch = state.latest.batch + 1;
         let stack = state.latest.stack();
         let bytes = stack.open.insert(batch, writes, |write| {
-            let cache = cache.filter(|_| write.keyspace.options().cached)?;
-            cache.get(write.keyspace, &write.key, batch)?.map(|row| row.len())
+            if !write.keyspace.options().cached {
+                return None;
+            }
+            cache?.get(write.keyspace, &write.key, batch)?.map(|row| row.len())
         });
         let stack = Locked::new(stack);
         state.latest = Arc::new(BatchRows { batch, stack });

@@ -54,9 +54,10 @@ pub(super) struct PiecePlan {
 /// Returns the start of the next piece, or `None` if the draft has another type.
 pub(super) fn progress_of(draft: &Header, value_type: Type) -> Option<Progress> {
     let (media, progress) = draft.content_type.as_deref()?.split_once(PROGRESS_PARAMETER)?;
-    let (part, piece) = progress
-        .split_once('.')
-        .filter(|_| Type::of(draft.kind, Some(media)) == value_type)?;
+    if Type::of(draft.kind, Some(media)) != value_type {
+        return None;
+    }
+    let (part, piece) = progress.split_once('.')?;
     Some(Progress {
         part: part.parse().ok()?,
         piece: piece.parse().ok()?,

@@ -14,7 +14,10 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Set by tests of a debug build. Every write is then a long one, with slices of this size.
 pub(super) static TEST_SLICE: LazyLock<Option<WorkLimit>> = LazyLock::new(|| {
-    let text = std::env::var("KVFLEET_TEST_SLICE_ROWS").ok().filter(|_| cfg!(debug_assertions))?;
+    if !cfg!(debug_assertions) {
+        return None;
+    }
+    let text = std::env::var("KVFLEET_TEST_SLICE_ROWS").ok()?;
     let rows = text.parse().ok().filter(|rows| *rows > 0)?;
     Some(WorkLimit { rows, ..SLICE })
 });

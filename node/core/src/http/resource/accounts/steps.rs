@@ -98,7 +98,7 @@ impl<C> Page<C> {
         let has_more = entries.len() > self.limit;
         entries.truncate(self.limit);
         body::json(&Listing {
-            cursor: entries.last().filter(|_| has_more).map(cursor),
+            cursor: if has_more { entries.last().map(cursor) } else { None },
             items: entries.into_iter().map(describe).collect(),
         })
     }

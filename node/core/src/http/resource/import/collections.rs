@@ -72,7 +72,7 @@ impl CollectionLine {
         let operation = parsed.without_value().into_operation(line, now_ms)?;
         Ok(CollectionLine {
             key,
-            part: part.filter(|_| operation.is_some()),
+            part: if operation.is_some() { part } else { None },
             last: Some(LastLine { parts, operation }),
         })
     }
@@ -123,7 +123,8 @@ impl<'a> CollectionWriter<'a> {
     pub(super) async fn abandon(&self, Failure(cause): &Failure) {
         // A client may also renew its token, and a body that breaks off is invalid.
         let may_continue = self.upload.is_some() && (cause.retryable || cause.status == 401 || self.is_between_lines);
-        if let Some(draft) = self.open.as_ref().filter(|_| !may_continue)
+        if !may_continue
+            && let Some(draft) = &self.open
             && let Err(Failure(problem)) = draft.discard().await
         {
             tracing::debug!(detail = problem.detail, "the draft of a failed import stays until it expires");
@@ -154,13 +155,13 @@ impl<'a> CollectionWriter<'a> {
                 .map_or(Ok(false), |current| Err(key_exists(current)))?,
             OnConflict::Fail | OnConflict::Overwrite => false,
         };
-        if let Some((number, value)) = line.part.filter(|_| !is_kept) {
+        if !is_kept && let Some((number, value)) = line.part {
             append(draft, number, &value, pacer).await?;
         }
         if let Some(LastLine { parts, operation }) = line.last {
-            let revision = match operation.filter(|_| !is_kept) {
-                Some(operation) => publish(draft, parts, operation, self.conflict).await?,
-                None => None,
+            let revision = match operation {
+                Some(operation) if !is_kept => publish(draft, parts, operation, self.conflict).await?,
+                _ => None,
             };
             if revision.is_some() {
                 summary.imported += 1;

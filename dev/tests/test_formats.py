@@ -65,7 +65,13 @@ def refusal_definitions():
 def reply_kinds():
     """The values of `RpcReply::kind` that each response type sends."""
     blocks = re.findall(r"^impl ReplyCodec for (\w+)(.*?)^\}", CODE, re.MULTILINE | re.DOTALL)
-    return [(name, sorted(set(kinds))) for name, body in blocks if (kinds := re.findall(r"RpcReply::new\((\d+)\)", body))]
+    values = {
+        f"{module}::{name}": number
+        for module, body in re.findall(r"^mod (\w+_kind) \{(.*?)^\}", CODE, re.MULTILINE | re.DOTALL)
+        for name, number in re.findall(r"const (\w+): u32 = (\d+);", body)
+    }
+    sent = [(name, re.findall(r"RpcReply::new\(([^)]*)\)", body)) for name, body in blocks]
+    return [(name, sorted({values[kind] for kind in kinds})) for name, kinds in sent if kinds]
 
 
 def page_definitions():

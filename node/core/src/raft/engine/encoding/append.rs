@@ -172,25 +172,32 @@ pub(crate) struct AppendResponse {
     pub(crate) result: AppendResult<Types>,
 }
 
+/// The values of `RpcReply::kind` for `AppendResponse`.
+mod append_kind {
+    pub(super) const OK: u32 = 1;
+    pub(super) const CONFLICT: u32 = 2;
+    pub(super) const HIGHER_VOTE: u32 = 3;
+}
+
 impl ReplyCodec for AppendResponse {
     fn to_reply(&self) -> RpcReply {
         let reply = match &self.result {
-            Ok(last) => RpcReply::new(1).log_id(*last),
+            Ok(last) => RpcReply::new(append_kind::OK).log_id(*last),
             // Without the hint, the leader finds the last common entry by binary search.
-            Err(AppendError::Conflict { log_id, hint: _ }) => RpcReply::new(2).log_id(Some(*log_id)),
-            Err(AppendError::HigherVote(vote)) => RpcReply::new(3).vote(*vote),
+            Err(AppendError::Conflict { log_id, hint: _ }) => RpcReply::new(append_kind::CONFLICT).log_id(Some(*log_id)),
+            Err(AppendError::HigherVote(vote)) => RpcReply::new(append_kind::HIGHER_VOTE).vote(*vote),
         };
         reply.number(self.tick)
     }
 
     fn from_reply(reply: RpcReply) -> WireResult<Self> {
         let result = match reply.kind {
-            1 => Ok(reply.log_id.map(Into::into)),
-            2 => Err(AppendError::Conflict {
+            append_kind::OK => Ok(reply.log_id.map(Into::into)),
+            append_kind::CONFLICT => Err(AppendError::Conflict {
                 log_id: required("conflict", reply.log_id)?,
                 hint: None,
             }),
-            3 => Err(AppendError::HigherVote(required("vote", reply.vote)?)),
+            append_kind::HIGHER_VOTE => Err(AppendError::HigherVote(required("vote", reply.vote)?)),
             _ => return reply.unknown("append response"),
         };
         Ok(AppendResponse {

@@ -86,29 +86,36 @@ impl RpcBody for TransferLeaderRequest<Types> {
     }
 }
 
+/// The values of `RpcReply::kind` for `TransferLeaderResponse`.
+mod transfer_kind {
+    pub(super) const OK: u32 = 1;
+    pub(super) const VOTE_CHANGED: u32 = 2;
+    pub(super) const LOG_NOT_FLUSHED: u32 = 3;
+}
+
 impl ReplyCodec for TransferLeaderResponse<Types> {
     fn to_reply(&self) -> RpcReply {
         match self {
-            Ok(()) => RpcReply::new(1),
+            Ok(()) => RpcReply::new(transfer_kind::OK),
             Err(TransferLeaderError::VoteChanged { expected, actual }) => RpcReply {
                 other_vote: Some((*actual).into()),
-                ..RpcReply::new(2).vote(*expected)
+                ..RpcReply::new(transfer_kind::VOTE_CHANGED).vote(*expected)
             },
             Err(TransferLeaderError::LogNotFlushed { expected, actual }) => RpcReply {
                 other_log_id: actual.map(Into::into),
-                ..RpcReply::new(3).log_id(*expected)
+                ..RpcReply::new(transfer_kind::LOG_NOT_FLUSHED).log_id(*expected)
             },
         }
     }
 
     fn from_reply(reply: RpcReply) -> WireResult<Self> {
         Ok(match reply.kind {
-            1 => Ok(()),
-            2 => Err(TransferLeaderError::VoteChanged {
+            transfer_kind::OK => Ok(()),
+            transfer_kind::VOTE_CHANGED => Err(TransferLeaderError::VoteChanged {
                 expected: required("vote", reply.vote)?,
                 actual: required("vote", reply.other_vote)?,
             }),
-            3 => Err(TransferLeaderError::LogNotFlushed {
+            transfer_kind::LOG_NOT_FLUSHED => Err(TransferLeaderError::LogNotFlushed {
                 expected: reply.log_id.map(Into::into),
                 actual: reply.other_log_id.map(Into::into),
             }),
@@ -156,27 +163,45 @@ pub(crate) enum ProposeAttempt {
     NotProposed,
 }
 
+/// The values of `RpcReply::kind` for `ProposeAttempt`.
+mod propose_kind {
+    pub(super) const OK: u32 = 1;
+    pub(super) const NOT_PROPOSED: u32 = 2;
+    pub(super) const NO_LEADER: u32 = 3;
+    pub(super) const DEADLINE: u32 = 4;
+    pub(super) const TOO_LARGE: u32 = 5;
+    pub(super) const FAILED: u32 = 6;
+    pub(super) const NO_SPACE: u32 = 7;
+    pub(super) const OVERLOADED: u32 = 8;
+    pub(super) const NOT_YET_SUPPORTED: u32 = 9;
+    pub(super) const RATE_LIMITED: u32 = 10;
+}
+
 impl ReplyCodec for ProposeAttempt {
     fn to_reply(&self) -> RpcReply {
         let unknown = |outcome: &Outcome| u64::from(*outcome == Outcome::Unknown);
         match self {
             ProposeAttempt::Done(Ok(response)) => RpcReply {
                 bytes: response.encode(),
-                ..RpcReply::new(1)
+                ..RpcReply::new(propose_kind::OK)
             },
-            ProposeAttempt::NotProposed | ProposeAttempt::Done(Err(ProposeError::Draining)) => RpcReply::new(2),
-            ProposeAttempt::Done(Err(ProposeError::NoLeader { outcome })) => RpcReply::new(3).number(unknown(outcome)),
-            ProposeAttempt::Done(Err(ProposeError::Deadline { outcome })) => RpcReply::new(4).number(unknown(outcome)),
-            ProposeAttempt::Done(Err(ProposeError::TooLarge)) => RpcReply::new(5),
-            ProposeAttempt::Done(Err(ProposeError::Failed(reason))) => RpcReply::new(6).text(reason),
-            ProposeAttempt::Done(Err(ProposeError::NoSpace)) => RpcReply::new(7),
-            ProposeAttempt::Done(Err(ProposeError::Overloaded)) => RpcReply::new(8),
+            ProposeAttempt::NotProposed | ProposeAttempt::Done(Err(ProposeError::Draining)) => RpcReply::new(propose_kind::NOT_PROPOSED),
+            ProposeAttempt::Done(Err(ProposeError::NoLeader { outcome })) => {
+                RpcReply::new(propose_kind::NO_LEADER).number(unknown(outcome))
+            }
+            ProposeAttempt::Done(Err(ProposeError::Deadline { outcome })) => RpcReply::new(propose_kind::DEADLINE).number(unknown(outcome)),
+            ProposeAttempt::Done(Err(ProposeError::TooLarge)) => RpcReply::new(propose_kind::TOO_LARGE),
+            ProposeAttempt::Done(Err(ProposeError::Failed(reason))) => RpcReply::new(propose_kind::FAILED).text(reason),
+            ProposeAttempt::Done(Err(ProposeError::NoSpace)) => RpcReply::new(propose_kind::NO_SPACE),
+            ProposeAttempt::Done(Err(ProposeError::Overloaded)) => RpcReply::new(propose_kind::OVERLOADED),
             ProposeAttempt::Done(Err(ProposeError::NotYetSupported { needs, level })) => RpcReply {
                 number: needs.0.into(),
                 other_number: level.0.into(),
-                ..RpcReply::new(9)
+                ..RpcReply::new(propose_kind::NOT_YET_SUPPORTED)
             },
-            ProposeAttempt::Done(Err(ProposeError::RateLimited(over))) => RpcReply::new(10).number(to_micros(*over)),
+            ProposeAttempt::Done(Err(ProposeError::RateLimited(over))) => {
+                RpcReply::new(propose_kind::RATE_LIMITED).number(to_micros(*over))
+            }
         }
     }
 
@@ -186,19 +211,19 @@ impl ReplyCodec for ProposeAttempt {
             _ => Outcome::Unknown,
         };
         Ok(ProposeAttempt::Done(match reply.kind {
-            1 => Ok(Response::decode(&reply.bytes).map_err(|_| WireError::unknown("response", 0_u64))?),
-            2 => return Ok(ProposeAttempt::NotProposed),
-            3 => Err(ProposeError::NoLeader { outcome }),
-            4 => Err(ProposeError::Deadline { outcome }),
-            5 => Err(ProposeError::TooLarge),
-            6 => Err(ProposeError::Failed(reply.text)),
-            7 => Err(ProposeError::NoSpace),
-            8 => Err(ProposeError::Overloaded),
-            9 => Err(ProposeError::NotYetSupported {
+            propose_kind::OK => Ok(Response::decode(&reply.bytes).map_err(|_| WireError::unknown("response", 0_u64))?),
+            propose_kind::NOT_PROPOSED => return Ok(ProposeAttempt::NotProposed),
+            propose_kind::NO_LEADER => Err(ProposeError::NoLeader { outcome }),
+            propose_kind::DEADLINE => Err(ProposeError::Deadline { outcome }),
+            propose_kind::TOO_LARGE => Err(ProposeError::TooLarge),
+            propose_kind::FAILED => Err(ProposeError::Failed(reply.text)),
+            propose_kind::NO_SPACE => Err(ProposeError::NoSpace),
+            propose_kind::OVERLOADED => Err(ProposeError::Overloaded),
+            propose_kind::NOT_YET_SUPPORTED => Err(ProposeError::NotYetSupported {
                 needs: level(reply.number)?,
                 level: level(reply.other_number)?,
             }),
-            10 => Err(ProposeError::RateLimited(from_micros(reply.number))),
+            propose_kind::RATE_LIMITED => Err(ProposeError::RateLimited(from_micros(reply.number))),
             _ => return reply.unknown("forward response"),
         }))
     }
@@ -293,24 +318,30 @@ pub(crate) enum ReadIndex {
     Retry,
 }
 
+/// The values of `RpcReply::kind` for `ReadIndex`.
+mod read_index_kind {
+    pub(super) const AT: u32 = 1;
+    pub(super) const RETRY: u32 = 2;
+}
+
 impl ReplyCodec for ReadIndex {
     fn to_reply(&self) -> RpcReply {
         match self {
             ReadIndex::At { index, stamp_ms } => RpcReply {
                 other_number: *stamp_ms,
-                ..RpcReply::new(1).number(*index)
+                ..RpcReply::new(read_index_kind::AT).number(*index)
             },
-            ReadIndex::Retry => RpcReply::new(2),
+            ReadIndex::Retry => RpcReply::new(read_index_kind::RETRY),
         }
     }
 
     fn from_reply(reply: RpcReply) -> WireResult<Self> {
         match reply.kind {
-            1 => Ok(ReadIndex::At {
+            read_index_kind::AT => Ok(ReadIndex::At {
                 index: reply.number,
                 stamp_ms: reply.other_number,
             }),
-            2 => Ok(ReadIndex::Retry),
+            read_index_kind::RETRY => Ok(ReadIndex::Retry),
             _ => reply.unknown("read index response"),
         }
     }

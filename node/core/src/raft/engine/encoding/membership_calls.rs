@@ -150,32 +150,43 @@ pub(crate) enum ChangeResponse {
     Retry,
 }
 
+/// The values of `RpcReply::kind` for `ChangeResponse`.
+mod change_kind {
+    pub(super) const OK: u32 = 1;
+    pub(super) const RETRY: u32 = 2;
+    pub(super) const REFUSED: u32 = 3;
+    pub(super) const STILL_RUNNING: u32 = 4;
+    pub(super) const FAILED: u32 = 5;
+}
+
 impl ReplyCodec for ChangeResponse {
     fn to_reply(&self) -> RpcReply {
         match self {
-            ChangeResponse::Done(Ok(())) => RpcReply::new(1),
-            ChangeResponse::Retry | ChangeResponse::Done(Err(MembershipError::Draining | MembershipError::NoLeader)) => RpcReply::new(2),
-            ChangeResponse::Done(Err(MembershipError::Refused { refusal, detail })) => {
-                RpcReply::new(3).number(u64::from(refusal.code())).text(detail)
+            ChangeResponse::Done(Ok(())) => RpcReply::new(change_kind::OK),
+            ChangeResponse::Retry | ChangeResponse::Done(Err(MembershipError::Draining | MembershipError::NoLeader)) => {
+                RpcReply::new(change_kind::RETRY)
             }
-            ChangeResponse::Done(Err(MembershipError::StillRunning(progress))) => RpcReply::new(4).text(progress),
-            ChangeResponse::Done(Err(MembershipError::Failed(reason))) => RpcReply::new(5).text(reason),
+            ChangeResponse::Done(Err(MembershipError::Refused { refusal, detail })) => {
+                RpcReply::new(change_kind::REFUSED).number(u64::from(refusal.code())).text(detail)
+            }
+            ChangeResponse::Done(Err(MembershipError::StillRunning(progress))) => RpcReply::new(change_kind::STILL_RUNNING).text(progress),
+            ChangeResponse::Done(Err(MembershipError::Failed(reason))) => RpcReply::new(change_kind::FAILED).text(reason),
         }
     }
 
     fn from_reply(reply: RpcReply) -> WireResult<Self> {
         Ok(ChangeResponse::Done(match reply.kind {
-            1 => Ok(()),
-            2 => return Ok(ChangeResponse::Retry),
-            3 => {
+            change_kind::OK => Ok(()),
+            change_kind::RETRY => return Ok(ChangeResponse::Retry),
+            change_kind::REFUSED => {
                 let refusal = u8::try_from(reply.number).ok().and_then(MembershipRefusal::from_code);
                 Err(MembershipError::Refused {
                     refusal: refusal.ok_or(WireError::unknown("membership refusal", reply.number))?,
                     detail: reply.text,
                 })
             }
-            4 => Err(MembershipError::StillRunning(reply.text)),
-            5 => Err(MembershipError::Failed(reply.text)),
+            change_kind::STILL_RUNNING => Err(MembershipError::StillRunning(reply.text)),
+            change_kind::FAILED => Err(MembershipError::Failed(reply.text)),
             _ => return reply.unknown("membership change response"),
         }))
     }

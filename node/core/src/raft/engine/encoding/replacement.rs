@@ -70,27 +70,36 @@ pub enum JoinResponse {
     Rejected(String),
 }
 
+/// The values of `RpcReply::kind` for `ReleaseResponse`.
+mod release_kind {
+    pub(super) const GRANTED: u32 = 1;
+    pub(super) const NOT_MEMBER: u32 = 2;
+    pub(super) const STILL_MEMBER: u32 = 3;
+    pub(super) const NOT_LEADER: u32 = 4;
+    pub(super) const REFUSED: u32 = 5;
+}
+
 impl ReplyCodec for ReleaseResponse {
     fn to_reply(&self) -> RpcReply {
         match self {
-            ReleaseResponse::Granted { replaces } => RpcReply::new(1).number(*replaces),
-            ReleaseResponse::NotMember => RpcReply::new(2),
-            ReleaseResponse::StillMember => RpcReply::new(3),
+            ReleaseResponse::Granted { replaces } => RpcReply::new(release_kind::GRANTED).number(*replaces),
+            ReleaseResponse::NotMember => RpcReply::new(release_kind::NOT_MEMBER),
+            ReleaseResponse::StillMember => RpcReply::new(release_kind::STILL_MEMBER),
             ReleaseResponse::NotLeader(leader) => RpcReply {
                 member: leader.clone(),
-                ..RpcReply::new(4)
+                ..RpcReply::new(release_kind::NOT_LEADER)
             },
-            ReleaseResponse::Refused(reason) => RpcReply::new(5).text(reason),
+            ReleaseResponse::Refused(reason) => RpcReply::new(release_kind::REFUSED).text(reason),
         }
     }
 
     fn from_reply(reply: RpcReply) -> WireResult<Self> {
         Ok(match reply.kind {
-            1 => ReleaseResponse::Granted { replaces: reply.number },
-            2 => ReleaseResponse::NotMember,
-            3 => ReleaseResponse::StillMember,
-            4 => ReleaseResponse::NotLeader(reply.member),
-            5 => ReleaseResponse::Refused(reply.text),
+            release_kind::GRANTED => ReleaseResponse::Granted { replaces: reply.number },
+            release_kind::NOT_MEMBER => ReleaseResponse::NotMember,
+            release_kind::STILL_MEMBER => ReleaseResponse::StillMember,
+            release_kind::NOT_LEADER => ReleaseResponse::NotLeader(reply.member),
+            release_kind::REFUSED => ReleaseResponse::Refused(reply.text),
             _ => return reply.unknown("release response"),
         })
     }
@@ -125,24 +134,33 @@ impl JoinMessage {
     }
 }
 
+/// The values of `RpcReply::kind` for `JoinResponse`.
+mod join_kind {
+    pub(super) const DONE: u32 = 1;
+    pub(super) const NOTHING_TO_REPLACE: u32 = 2;
+    pub(super) const NO_LEADER: u32 = 3;
+    pub(super) const RETRY_LATER: u32 = 4;
+    pub(super) const REJECTED: u32 = 5;
+}
+
 impl ReplyCodec for JoinResponse {
     fn to_reply(&self) -> RpcReply {
         match self {
-            JoinResponse::Done => RpcReply::new(1),
-            JoinResponse::NothingToReplace => RpcReply::new(2),
-            JoinResponse::NoLeader => RpcReply::new(3),
-            JoinResponse::RetryLater(reason) => RpcReply::new(4).text(reason),
-            JoinResponse::Rejected(reason) => RpcReply::new(5).text(reason),
+            JoinResponse::Done => RpcReply::new(join_kind::DONE),
+            JoinResponse::NothingToReplace => RpcReply::new(join_kind::NOTHING_TO_REPLACE),
+            JoinResponse::NoLeader => RpcReply::new(join_kind::NO_LEADER),
+            JoinResponse::RetryLater(reason) => RpcReply::new(join_kind::RETRY_LATER).text(reason),
+            JoinResponse::Rejected(reason) => RpcReply::new(join_kind::REJECTED).text(reason),
         }
     }
 
     fn from_reply(reply: RpcReply) -> WireResult<Self> {
         Ok(match reply.kind {
-            1 => JoinResponse::Done,
-            2 => JoinResponse::NothingToReplace,
-            3 => JoinResponse::NoLeader,
-            4 => JoinResponse::RetryLater(reply.text),
-            5 => JoinResponse::Rejected(reply.text),
+            join_kind::DONE => JoinResponse::Done,
+            join_kind::NOTHING_TO_REPLACE => JoinResponse::NothingToReplace,
+            join_kind::NO_LEADER => JoinResponse::NoLeader,
+            join_kind::RETRY_LATER => JoinResponse::RetryLater(reply.text),
+            join_kind::REJECTED => JoinResponse::Rejected(reply.text),
             _ => return reply.unknown("join response"),
         })
     }

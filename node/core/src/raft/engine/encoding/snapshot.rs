@@ -86,22 +86,30 @@ pub(crate) enum SnapshotResponse {
     Installed(Vote),
 }
 
+/// The values of `RpcReply::kind` for `SnapshotResponse`.
+mod snapshot_kind {
+    pub(super) const ACCEPTED: u32 = 1;
+    pub(super) const HIGHER_VOTE: u32 = 2;
+    pub(super) const REFUSED: u32 = 3;
+    pub(super) const INSTALLED: u32 = 4;
+}
+
 impl ReplyCodec for SnapshotResponse {
     fn to_reply(&self) -> RpcReply {
         match self {
-            SnapshotResponse::Accepted => RpcReply::new(1),
-            SnapshotResponse::HigherVote(vote) => RpcReply::new(2).vote(*vote),
-            SnapshotResponse::Refused(reason) => RpcReply::new(3).text(reason),
-            SnapshotResponse::Installed(vote) => RpcReply::new(4).vote(*vote),
+            SnapshotResponse::Accepted => RpcReply::new(snapshot_kind::ACCEPTED),
+            SnapshotResponse::HigherVote(vote) => RpcReply::new(snapshot_kind::HIGHER_VOTE).vote(*vote),
+            SnapshotResponse::Refused(reason) => RpcReply::new(snapshot_kind::REFUSED).text(reason),
+            SnapshotResponse::Installed(vote) => RpcReply::new(snapshot_kind::INSTALLED).vote(*vote),
         }
     }
 
     fn from_reply(reply: RpcReply) -> WireResult<Self> {
         Ok(match reply.kind {
-            1 => SnapshotResponse::Accepted,
-            2 => SnapshotResponse::HigherVote(required("vote", reply.vote)?),
-            3 => SnapshotResponse::Refused(reply.text),
-            4 => SnapshotResponse::Installed(required("vote", reply.vote)?),
+            snapshot_kind::ACCEPTED => SnapshotResponse::Accepted,
+            snapshot_kind::HIGHER_VOTE => SnapshotResponse::HigherVote(required("vote", reply.vote)?),
+            snapshot_kind::REFUSED => SnapshotResponse::Refused(reply.text),
+            snapshot_kind::INSTALLED => SnapshotResponse::Installed(required("vote", reply.vote)?),
             _ => return reply.unknown("snapshot response"),
         })
     }

@@ -120,6 +120,7 @@ verify: ## check formatting, lints, imports, docs, generated files, packages, wo
 	$(LINT) python3 dev/lint/scripts_test.py --quiet
 	$(LINT) tsc --noEmit --allowJs --checkJs --strict --noUncheckedIndexedAccess --noUnusedLocals \
 	  --target es2023 --module es2022 --lib es2023,dom cli/assets/console.js
+	dev/lint/statements
 	dev/lint/named-tests
 	dev/lint/links
 	$(LINT) actionlint .github/workflows/*.yml

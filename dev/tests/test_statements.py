@@ -19,6 +19,7 @@ ACCEPTED = [
     "let pair = (1, 2);",
     "let (a, b) = (x + y).split();",
     "let (a, b) = (x, y).into();",
+    "f(|(a, b): &T| (a, b) != (c, d));",
     "if let (Some(a), None) = (x, y) {}",
     "// let (a, b) = (1, 2);\n",
     'let text = r#"; "let (a, b) = (1, 2);"#;',

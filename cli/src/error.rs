@@ -220,7 +220,11 @@ fn describe_transport(error: &reqwest::Error) -> (ErrorKind, String) {
     let server = server.unwrap_or_else(|| "the server".to_owned());
     let cause = root_cause(error);
     if cause.contains("certificate") || cause.contains("CA certificates") {
-        let remedy = "pass the cluster's CA with --ca-file, and use a host name that its certificate lists";
+        let remedy = if cause.to_lowercase().contains("expired") {
+            "renew the server's certificate, or correct this machine's clock"
+        } else {
+            "pass the cluster's CA with --ca-file, and use a host name that its certificate lists"
+        };
         (ErrorKind::Other, format!("cannot verify {server}: {cause}; {remedy}"))
     } else if error.is_builder() {
         (ErrorKind::Usage, format!("cannot build the request: {cause}"))

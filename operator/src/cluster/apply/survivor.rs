@@ -26,7 +26,7 @@ pub async fn route(context: &Context, observed: &Observed, service: &Service, se
         && selected.as_deref() != survivor
     {
         let note = format!(
-            "no member is ready, so the Service {} selects {pod} for reads with consistency=any or bounded",
+            "no member is ready, so the Service {} selects {pod} until one is",
             service.name_any()
         );
         let cluster = observed.cluster.as_ref();

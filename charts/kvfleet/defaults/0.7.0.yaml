@@ -1,4 +1,4 @@
-# Number of operator pods. One is active, and a standby takes over within seconds if it fails.
+# Number of operator pods. One is active, and a passive one takes over within seconds if it fails.
 replicas: 2
 
 # Overrides the chart name in object names.
@@ -83,7 +83,7 @@ admissionPolicies:
   enabled: true
 
 leaderElection:
-  # Time after the last Lease renewal until a standby takes over, from 2s to 300s.
+  # Time after the last Lease renewal until a passive pod takes over, from 2s to 300s.
   leaseDuration: 12s
 
 oidc:

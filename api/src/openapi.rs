@@ -377,6 +377,10 @@ fn record_schemas() -> Value {
                 "value_base64": {"type": "string", "contentEncoding": "base64", "description": "Replaces value if that is not text."},
                 "count": {"type": "integer", "minimum": 0, "description": "The number of elements, if a collection's value is left out."},
                 "size": {"type": "integer", "minimum": 0, "description": "The bytes of a collection above 8 MiB, whose value is left out."},
+                "quota_bytes": {
+                    "type": "integer", "format": "int64", "minimum": 0,
+                    "description": "With sizes: the bytes that the record counts against the storage quota.",
+                },
                 "parts": {"type": "integer", "minimum": 1, "description": "In an export: the number of preceding lines that hold the value."},
                 "content_type": text(),
                 "revision": number(), "create_revision": number(),

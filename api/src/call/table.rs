@@ -207,6 +207,7 @@ pub const CALLS: &[Call] = &[
             number("limit", "Maximum number of records in a page, up to 1000."),
             MAX_BYTES,
             flag("keys_only", "Omit values and metadata."),
+            flag("sizes", "Like keys_only, but add quota_bytes to each record."),
             text(
                 "delimiter",
                 "Group keys by their common prefix, up to and including the first delimiter after prefix.",

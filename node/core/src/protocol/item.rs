@@ -46,12 +46,21 @@ pub(crate) enum Detail {
     },
     /// Neither value nor metadata.
     KeyOnly,
+    /// Like `KeyOnly`, with the record's quota charge, which needs only its header.
+    KeyAndSize,
     /// Everything but the value.
     NoValue,
     /// Everything on one line, encoded so that an import restores the value byte for byte.
     Export,
     /// The line of an export that follows this many parts, which hold the value.
     AfterParts(u64),
+}
+
+impl Detail {
+    /// Whether the envelope has neither the value nor the content type and the metadata.
+    pub(crate) fn omits_content(self) -> bool {
+        matches!(self, Detail::KeyOnly | Detail::KeyAndSize)
+    }
 }
 
 pub(crate) fn encoded_len(key: &str, record: &Record, now_ms: u64, detail: Detail) -> u64 {
@@ -101,9 +110,13 @@ fn write_envelope(json: &mut impl Sink, key: &str, record: &Record, now_ms: u64,
             field(json, "count");
             json.put(count.to_string().as_bytes());
         }
+        Detail::KeyAndSize => {
+            field(json, "quota_bytes");
+            json.put(record.charge(key).to_string().as_bytes());
+        }
         Detail::KeyOnly | Detail::NoValue => {}
     }
-    if detail != Detail::KeyOnly
+    if !detail.omits_content()
         && let Some(content_type) = record.content_type.as_deref()
     {
         field(json, "content_type");
@@ -132,7 +145,7 @@ fn write_envelope(json: &mut impl Sink, key: &str, record: &Record, now_ms: u64,
         Some(time_ms) => json.put_json(&time::format(time_ms)),
         None => json.put(b"null"),
     }
-    if detail != Detail::KeyOnly {
+    if !detail.omits_content() {
         field(json, "meta");
         let mut separator = b"{";
         for (name, value) in &record.metadata {
@@ -228,7 +241,7 @@ mod tests {
         ] {
             let mut record = record(kind, b"");
             record.value = Bytes::copy_from_slice(value);
-            for detail in [Detail::Full, Detail::KeyOnly] {
+            for detail in [Detail::Full, Detail::KeyOnly, Detail::KeyAndSize] {
                 let mut json = Vec::new();
                 write(&mut json, "k\u{1}", &record, 5, detail);
                 assert_eq!(encoded_len("k\u{1}", &record, 5, detail), json.len() as u64, "{kind:?} {detail:?}");

@@ -122,7 +122,7 @@ pub(super) struct CountResponse {
     pub(super) revision: u64,
 }
 
-/// Parses `limit`, `max_bytes` and `keys_only`. The sizes default to the cluster's settings.
+/// Parses `limit`, `max_bytes`, `keys_only` and `sizes`. The limits default to the cluster's settings.
 fn parse_page(ctx: &RequestContext, query: &mut Query) -> Result<ScanMode, Failure> {
     let items = bounded(
         query,
@@ -134,9 +134,17 @@ fn parse_page(ctx: &RequestContext, query: &mut Query) -> Result<ScanMode, Failu
         max_bytes: parse_max_bytes(ctx, query)?,
         measure: SizeMeasure::Content,
         overhead: PAGE_OVERHEAD,
-        detail: if query.flag("keys_only")? { Detail::KeyOnly } else { Detail::Full },
+        detail: parse_detail(query)?,
     };
     Ok(ScanMode::Items(usize::try_from(items).unwrap_or(1), page_options))
+}
+
+fn parse_detail(query: &mut Query) -> Result<Detail, Failure> {
+    let is_keys_only = query.flag("keys_only")?;
+    if query.flag("sizes")? {
+        return Ok(Detail::KeyAndSize);
+    }
+    Ok(if is_keys_only { Detail::KeyOnly } else { Detail::Full })
 }
 
 pub(super) fn parse_max_bytes(ctx: &RequestContext, query: &mut Query) -> Result<u64, Failure> {

@@ -139,14 +139,14 @@ impl PageSink for PageWriter {
 
     /// No envelope is shorter than its value.
     fn may_fit(&self, header: &Header) -> bool {
-        self.used_bytes() == 0 || self.options.detail == Detail::KeyOnly || header.read_length() <= self.options.max_bytes
+        self.used_bytes() == 0 || self.options.detail.omits_content() || header.read_length() <= self.options.max_bytes
     }
 
     fn add(&mut self, key: &str, record: &Record) -> bool {
         let first = self.items.len() == 0;
         let length = item::encoded_len(key, record, self.now_ms, self.options.detail);
         let content = match self.options.detail {
-            Detail::KeyOnly => key.len() as u64,
+            detail if detail.omits_content() => key.len() as u64,
             _ if record.omission().is_some() => record.own_bytes(key),
             _ => record.charge(key),
         };

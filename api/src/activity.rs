@@ -223,7 +223,7 @@ pub struct TenantActivity {
 #[serde(rename_all = "camelCase", default)]
 #[non_exhaustive]
 pub struct SlowRequest {
-    /// Increases with each entry of this member.
+    /// Increases with each entry of the tenant on this member.
     pub id: u64,
     /// The end of the request, in Unix milliseconds.
     pub time_ms: u64,
@@ -231,7 +231,7 @@ pub struct SlowRequest {
     pub operation: String,
     /// The first key or the prefix. A long one is cut.
     pub key: Option<String>,
-    /// The credential's subject, such as `grant:web`.
+    /// The credential's subject, such as `grant:web`. Empty if the reader may not see it.
     pub caller: String,
     /// The client's address.
     pub address: Option<String>,

@@ -3,6 +3,7 @@
 #![allow(clippy::indexing_slicing, reason = "indexing the JSON objects built here by key does not panic")]
 
 mod accounts;
+mod activity;
 
 use std::collections::BTreeMap;
 
@@ -156,7 +157,7 @@ fn extended_errors(call: &Call) -> &'static [ExtendedCode] {
 fn tag(call: &Call) -> &'static str {
     match call.id {
         "batch" | "batchGet" | "transaction" | "exportRecords" | "importRecords" => "many at once",
-        "getUsage" | "whoami" | "getOpenApi" | "getErrorPage" | "getSwagger" => "about",
+        "getUsage" | "getActivity" | "whoami" | "getOpenApi" | "getErrorPage" | "getSwagger" => "about",
         "createToken" | "listTokens" | "revokeToken" | "revokeAllTokens" | "listAuditEntries" => "access",
         "registerUser" | "listUsers" | "updateUser" | "deleteUser" | "login" | "refreshSession" | "logout" => "access",
         _ => "records",
@@ -331,12 +332,13 @@ fn example(schema: &str) -> Value {
             "storage": {"used": 1_048_576, "provisioned": 1_073_741_824}, "keys": {"used": 12, "provisioned": 1_000_000},
             "history": {"used": 2_097_152}, "tombstones": {"used": 0}, "limits": crate::tenant::TenantLimits::default(),
         }),
+        "Activity" => activity::example(),
         _ => accounts::example(schema),
     }
 }
 
 fn schemas() -> Value {
-    let groups = [record_schemas(), accounts::schemas()];
+    let groups = [record_schemas(), accounts::schemas(), activity::schemas()];
     Value::Object(groups.iter().filter_map(Value::as_object).flat_map(Map::clone).collect())
 }
 

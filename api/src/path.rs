@@ -36,6 +36,8 @@ pub const EXPORT: &str = "/api/v1/tenants/{tenant}/export";
 pub const IMPORT: &str = "/api/v1/tenants/{tenant}/import";
 /// A tenant's usage and limits.
 pub const USAGE: &str = "/api/v1/tenants/{tenant}/usage";
+/// A tenant's slow requests and hot keys on the responding member.
+pub const ACTIVITY: &str = "/api/v1/tenants/{tenant}/activity";
 /// A tenant's tokens.
 pub const TOKENS: &str = "/api/v1/tenants/{tenant}/tokens";
 /// One token. DELETE revokes it.

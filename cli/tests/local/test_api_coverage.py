@@ -20,6 +20,7 @@ COMMANDS = {
     "exportRecords": "export",
     "importRecords": "import",
     "getUsage": "usage",
+    "getActivity": "slowlog",
     "createToken": "token create",
     "listTokens": "token ls",
     "revokeToken": "token revoke",

@@ -144,13 +144,15 @@ pub struct Signals {
     pub requests: Latency,
     /// Flushes of the log.
     pub flush: Latency,
-    /// On the leader, the time from a proposal to its commit.
+    /// How long the log had been waiting for the disk at the end of the period, in microseconds. A hanging flush is not yet in `flush`.
+    pub pending_flush_us: u64,
+    /// On the leader, the time from the proposal of an entry until it is committed and applied there.
     pub commit: Latency,
     /// Batches of applied entries.
     pub apply: Latency,
     /// Read barriers of linearizable reads.
     pub read_barrier: Latency,
-    /// Round trips to the other members, without their disks.
+    /// Round trips to other members, without their disks. The leader probes every member, and the others probe the leader.
     pub peers: Vec<PeerLatency>,
     /// CPU time of the member, in microseconds.
     pub cpu_us: u64,
@@ -162,7 +164,9 @@ pub struct Signals {
     pub cpu_periods: u64,
     /// Periods in which it reached the limit.
     pub cpu_throttled_periods: u64,
-    /// Time for which its threads were ready to run but had no CPU, in microseconds.
+    /// Time for which a limit has stopped the member, summed over the CPUs, in microseconds.
+    pub cpu_throttled_us: u64,
+    /// Time for which its threads were ready to run but had no CPU, summed over the threads, in microseconds.
     pub cpu_wait_us: u64,
     /// Bytes that were read from the disk, not from the page cache.
     pub disk_read_bytes: u64,
@@ -170,6 +174,8 @@ pub struct Signals {
     pub data_bytes: u64,
     /// The memory limit, if there is one.
     pub memory_limit_bytes: Option<u64>,
+    /// The memory of the machine, if it is known.
+    pub machine_memory_bytes: Option<u64>,
     /// Changes of the leader.
     pub leader_changes: u64,
 }
@@ -183,6 +189,10 @@ pub struct PeerLatency {
     pub member: String,
     /// The round trips.
     pub round_trip: Latency,
+    /// The fastest round trip, in microseconds. A slow link raises it, but a member that lacks CPU time usually does not.
+    pub fastest_us: u64,
+    /// Probes that got no response within about a second. They are not in `round_trip`.
+    pub failures: u64,
 }
 
 /// The exact usage of one tenant.

@@ -255,6 +255,14 @@ test-soak: ## run REST and Redis load on kind with kills, moves and a backup, an
 	@$(CLUSTER_STEPS) cluster-up images load install probe s3
 	@KVFLEET_MINUTES=$(or $(MINUTES),60) dev/cluster/run $(TEST) --test soak -- --nocapture
 
+# A debug build of kvnode is too slow for the background traffic. It would be an incident by itself.
+test-incidents: ## stage eight incidents among ten tenants, and check that kubectl kv names each cause (needs root, cgroup v1 and an idle machine)
+	@dev/preflight rust python api
+	@dev/cluster/build kubectl kube-apiserver etcd
+	$(if $(KVNODE_BIN),,$(RELEASE) -p kvfleet-node)
+	$(if $(KUBECTL_KV_BIN),,dev/cargo build --bin kubectl-kv)
+	KVNODE_BIN=$(or $(KVNODE_BIN),$(BUILT)/release/kvnode) dev/pytest tests/incidents --capture=no
+
 test-argocd: ## test examples/argocd/health.lua with Argo CD on kind: sync waves, a late node, hibernation and promotions
 	@dev/preflight rust python cluster
 	@dev/tool argocd redis-7.0 > /dev/null

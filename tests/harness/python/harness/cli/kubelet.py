@@ -5,21 +5,24 @@ import hashlib
 import select
 import socket
 import threading
+from urllib.parse import parse_qs, urlsplit
 
 from harness.cli.statuses import loopback_node, ready_pod
 from harness.servers import Handler, Server, issue, server_tls
 
 #: From RFC 6455.
 WEBSOCKET_GUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
+METRICS_PORT = 9090
 
 
 class Kubelet(Server):
-    """Each member is a ready pod of the KvCluster `demo`. `seen` has the pod of each port-forward."""
+    """Each member is a ready pod of `cluster`, with its name from `pods` if that is given. `seen` has the pod of each port-forward."""
 
-    def __init__(self, api, namespace, group):
+    def __init__(self, api, namespace, group, cluster="demo", pods=None):
         issue(group.directory, "kubelet")
         super().__init__(_PortForward, server_tls(group.directory, "kubelet"))
-        self.api, self.namespace, self.members = api, namespace, {f"demo-{member.name}": member for member in group.members}
+        self.api, self.namespace, self.cluster = api, namespace, cluster
+        self.members = pods or {f"{cluster}-{member.name}": member for member in group.members}
         #: The first port-forward stays open, but delivers nothing after this many bytes.
         self.limit, self.stalled = None, threading.Event()
         api.apply(namespace, loopback_node(namespace, self.port), *map(self.pod, self.members))
@@ -29,7 +32,7 @@ class Kubelet(Server):
         super().__exit__()
 
     def pod(self, name):
-        return ready_pod(name, "demo", nodeName=self.namespace)
+        return ready_pod(name, self.cluster, nodeName=self.namespace)
 
 
 class _PortForward(Handler):
@@ -38,6 +41,8 @@ class _PortForward(Handler):
 
     def respond(self):
         pod, self.close_connection = self.path.split("?")[0].split("/")[3], True
+        port = int(parse_qs(urlsplit(self.path).query)["port"][0])
+        local_port = self.server.members[pod].metrics if port == METRICS_PORT else self.server.members[pod].data
         limit, self.server.limit = self.server.limit, None
         self.server.seen.append(pod)
         accept = base64.b64encode(hashlib.sha1((self.headers["Sec-WebSocket-Key"] + WEBSOCKET_GUID).encode()).digest()).decode()
@@ -48,8 +53,8 @@ class _PortForward(Handler):
         self.send_header("Sec-WebSocket-Protocol", "v4.channel.k8s.io")
         self.end_headers()
         for channel in [b"\0", b"\1"]:
-            self.send_frame(channel + (8080).to_bytes(2, "little"))
-        with socket.create_connection(("127.0.0.1", self.server.members[pod].data)) as member:
+            self.send_frame(channel + port.to_bytes(2, "little"))
+        with socket.create_connection(("127.0.0.1", local_port)) as member:
             while limit is None or limit > 0:
                 if self.connection.pending() or self.connection in select.select([self.connection, member], [], [])[0]:
                     member.sendall(self.read_frame()[1:])

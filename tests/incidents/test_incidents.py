@@ -1,0 +1,93 @@
+"""Each incident is explained by at most three commands. KVFLEET_SEED chooses the culprits."""
+
+import os
+import random
+
+import pytest
+from incidents.cluster import TENANTS, running_cluster
+from incidents.staging import staged
+
+SEED = int(os.environ.get("KVFLEET_SEED") or random.randrange(1 << 32))
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    print(f"KVFLEET_SEED={SEED}")
+    with running_cluster(tmp_path_factory.mktemp("incidents"), random.Random(SEED)) as running:
+        yield running
+
+
+def only_diagnosis(cluster, cause):
+    """Runs `status`, which must name this cause and no other, and no full tenant."""
+    status = cluster.kv("status", "-o", "json").json()
+    print(*(one["message"] for one in status["diagnoses"]), sep="\n")
+    assert [one["cause"] for one in status["diagnoses"]] == [cause]
+    assert status["quotaWarnings"] == []
+    return status["diagnoses"][0]
+
+
+def tenants_by_cost(cluster):
+    return [one["name"] for one in cluster.kv("top", "-o", "json").json()["tenants"]]
+
+
+def slowlog(cluster, tenant):
+    return cluster.kv("slowlog", "-t", tenant, "-o", "json").json()
+
+
+def test_large_batches_are_traced_to_their_tenant_and_caller(cluster):
+    with staged(cluster, "large_batches", SEED) as culprit:
+        assert only_diagnosis(cluster, "LargeWrites")["tenant"] == culprit.tenant
+        assert tenants_by_cost(cluster)[0] == culprit.tenant
+        largest = max(slowlog(cluster, culprit.tenant)["slowRequests"], key=lambda request: request["bytes"])
+
+    assert (largest["operation"], largest["caller"]) == ("POST batch", "grant:worker")
+    assert largest["bytes"] > 3_600_000
+    assert largest["key"].startswith(culprit.key)
+
+
+def test_slow_scripts_are_traced_to_their_tenant_and_caller(cluster):
+    with staged(cluster, "slow_scripts", SEED) as culprit:
+        assert only_diagnosis(cluster, "Scripts")["tenant"] == culprit.tenant
+        assert tenants_by_cost(cluster)[0] == culprit.tenant
+        costliest = max(slowlog(cluster, culprit.tenant)["slowRequests"], key=lambda request: request["computeUs"])
+
+    assert (costliest["operation"], costliest["key"], costliest["caller"]) == ("EVAL", culprit.key, "grant:worker")
+    assert costliest["computeUs"] > costliest["commitUs"]
+
+
+def test_hot_key_is_named(cluster):
+    with staged(cluster, "hot_key", SEED) as culprit:
+        assert only_diagnosis(cluster, "HotKey")["tenant"] == culprit.tenant
+        assert tenants_by_cost(cluster)[0] == culprit.tenant
+        assert slowlog(cluster, culprit.tenant)["hotKeys"][0]["key"] == culprit.key
+
+
+@pytest.mark.parametrize(("incident", "cause"), [("slow_disk", "Disk"), ("cpu_limit", "CpuLimit"), ("slow_link", "Network")])
+def test_slow_member_is_named_and_no_tenant_is_blamed(cluster, incident, cause):
+    with staged(cluster, incident, SEED) as culprit:
+        diagnosis = only_diagnosis(cluster, cause)
+
+    assert diagnosis["members"] == [culprit.member]
+    assert not diagnosis.get("tenant")
+
+
+def test_folder_that_fills_a_quota_is_named(cluster):
+    with staged(cluster, "full_quota", SEED) as culprit:
+        status = cluster.kv("status", "-o", "json").json()
+        parent = culprit.key.partition("/")[0] + "/"
+        top_level = cluster.kv("du", "-t", culprit.tenant, "-o", "json").json()
+        within_parent = cluster.kv("du", parent, "-t", culprit.tenant, "-o", "json").json()
+
+    assert [one["cause"] for one in status["diagnoses"]] == ["None"]
+    assert [(one["tenant"], one["reason"]) for one in status["quotaWarnings"]] == [(culprit.tenant, "QuotaReached")]
+    assert top_level["folders"][0]["prefix"] == parent
+    assert within_parent["folders"][0]["prefix"] == culprit.key
+
+
+def test_busiest_tenant_is_not_blamed_without_an_incident(cluster):
+    with staged(cluster, "no_incident", SEED):
+        assert not only_diagnosis(cluster, "None").get("tenant")
+        ranked = tenants_by_cost(cluster)
+
+    assert ranked[0] == cluster.busiest
+    assert sorted(ranked) == sorted(TENANTS)

@@ -21,6 +21,7 @@ mod network;
 mod parts;
 mod read;
 mod remote_history;
+mod round_trips;
 mod service;
 mod settings;
 mod snapshot;
@@ -34,7 +35,7 @@ pub use engine::encoding::{Barrier, JoinCredential, JoinRequest, JoinResponse, M
 pub use error::{
     DiskShortage, InitializeError, MembershipError, MembershipRefusal, NotFullyApplied, ProposeError, ReadError, StartError, TransferError,
 };
-pub use group::Group;
+pub use group::{Group, GroupLatencies};
 pub use leader_address::LeaderLocator;
 pub use leadership::{disk_stall::Stall, status::GroupStatus};
 pub use logged_entry::{LoggedEntry, membership_payload};
@@ -45,6 +46,7 @@ pub use membership::{
 };
 pub use read::point::ReadPoint;
 pub use remote_history::{HistoryQuery, HistoryStart};
+pub use round_trips::RoundTripCounts;
 pub use settings::GroupSettings;
 pub use snapshot::transfers::SnapshotCounters;
 pub use write::forward_budget::ForwardCost;

@@ -3,12 +3,13 @@
 //!
 //! The simulation (`raft/tests/simulation`) substitutes an implementation with a single thread, pausable processes and skewed clocks.
 
+pub mod latency;
 mod machine;
 mod runtimes;
 #[cfg(all(test, tokio_unstable))]
 pub(crate) mod simulated;
 
-pub use kvfleet_node_state::resources::{cgroup, descriptors, lower_priority, memory, threads};
+pub use kvfleet_node_state::resources::{cgroup, descriptors, lower_priority, memory, threads, usage};
 #[cfg(not(all(test, tokio_unstable)))]
 pub(crate) use machine::{blocking, run_on_raft, spawn, thread, wall_ms};
 pub use runtimes::Runtimes;

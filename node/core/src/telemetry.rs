@@ -4,3 +4,4 @@ pub mod health;
 pub mod metrics;
 pub mod otlp;
 pub mod rewrites;
+pub mod signals;

@@ -11,7 +11,7 @@ use kvfleet_node_core::{
     data_dir::{self, DataDir},
     net::tls::TlsDirectory,
     raft::{Group, GroupSettings},
-    telemetry::health::Health,
+    telemetry::{health::Health, metrics::latency_metrics, signals::SignalSource},
 };
 use kvfleet_node_state::storage::{self, FileReleaser, Maintenance};
 use tokio::{sync::Mutex, task::JoinSet};
@@ -182,6 +182,9 @@ async fn open_locked(
         transport.clone(),
     );
     let usage = DiskUsage::start(data_dir.path().to_owned()).map_err(LifecycleError::spawn_failed("the disk"))?;
+    let measured = usage.clone();
+    let signal_source = SignalSource::new(group.clone(), member.log.clone(), move || measured.bytes());
+    group.start_peer_probes();
     let admin_port = admin_port::open(&ports.admin, tls, admin::router(member.clone()))?;
     let (data_port, redis_port, relay, port_tls) = data_port::open(process, &member, feeds.clone())?;
     let source = metrics::source(
@@ -193,7 +196,10 @@ async fn open_locked(
         Arc::clone(&relay),
         port_tls,
     );
-    process.member_metrics.set_source(source);
+    let sampled = signal_source.clone();
+    process
+        .member_metrics
+        .set_source(move || [source(), latency_metrics(&sampled.sample())].concat());
     let disk_monitor = DiskMonitor::start(disk, group.clone(), config.disk_timeout);
     let disk_monitor = disk_monitor.map_err(LifecycleError::spawn_failed("the disk"))?;
     let monitored = group.clone();

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use super::entry_table::LogSize;
+use crate::runtime::latency::LatencyHistogram;
 
 /// Counters since the log was opened, and current gauges.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -45,6 +46,8 @@ pub(super) struct Counters {
     /// Start time of the current file operation, encoded like `group_started`.
     io_started: AtomicU64,
     slowest_group: AtomicU64,
+    /// The time from the write of each group to the end of its `fdatasync`.
+    pub(super) group_latency: LatencyHistogram,
     pub(super) groups: AtomicU64,
     pub(super) fsyncs: AtomicU64,
     pub(super) bytes: AtomicU64,
@@ -74,8 +77,9 @@ impl Counters {
     pub(super) fn finish_group(&self, bytes: u64, entries: u64) {
         self.io_started.store(0, Ordering::Relaxed);
         let started = self.group_started.swap(0, Ordering::Relaxed).saturating_sub(1);
-        self.slowest_group
-            .fetch_max(now_micros().saturating_sub(started), Ordering::Relaxed);
+        let elapsed = now_micros().saturating_sub(started);
+        self.slowest_group.fetch_max(elapsed, Ordering::Relaxed);
+        self.group_latency.record(Duration::from_micros(elapsed));
         self.groups.fetch_add(1, Ordering::Relaxed);
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
         self.entries.fetch_add(entries, Ordering::Relaxed);

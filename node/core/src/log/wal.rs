@@ -24,6 +24,7 @@ use super::{
     state::{LogChange, Phase, Shared, StoredEntry, WalState, WriteCallback, WriteRequest},
     writer::Writer,
 };
+use crate::runtime::latency::LatencyCounts;
 
 /// Maximum span of adjacent records that one read fetches.
 const READ_AHEAD_BYTES: u64 = 1 << 20;
@@ -251,6 +252,11 @@ impl Wal {
 
     pub fn metrics(&self) -> WalMetrics {
         self.inner.shared.counters.snapshot(self.size_from(0))
+    }
+
+    /// Returns how long each group took to write and flush.
+    pub fn flush_latency(&self) -> LatencyCounts {
+        self.inner.shared.counters.group_latency.counts()
     }
 
     /// Writes and flushes the queued requests, then stops the log's threads. This closes the log for all handles. Blocks.

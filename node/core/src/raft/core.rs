@@ -34,6 +34,7 @@ use crate::{
     peer::{PeerAddress, Transport},
     prefetch::Prefetcher,
     raft::lru::ReadRecency,
+    runtime::latency::LatencyHistogram,
     state::Views,
 };
 
@@ -56,6 +57,8 @@ pub(crate) struct Core {
     pub(super) removed: watch::Sender<bool>,
     pub(super) silence: SilenceCounter,
     pub(super) follower_lease: FollowerLease,
+    pub(super) commit_latency: Arc<LatencyHistogram>,
+    pub(super) read_barrier_latency: LatencyHistogram,
     draining: AtomicBool,
     recovered: AtomicBool,
     leader_contact: Locked<Option<Instant>>,
@@ -89,6 +92,8 @@ impl Core {
             leadership: watch::Sender::new(Leadership::NONE),
             failure: watch::Sender::new(None),
             removed: watch::Sender::new(false),
+            commit_latency: Arc::default(),
+            read_barrier_latency: LatencyHistogram::default(),
             draining: AtomicBool::new(false),
             recovered: AtomicBool::new(false),
             leader_contact: Locked::new(None),

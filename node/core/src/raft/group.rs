@@ -1,6 +1,6 @@
 //! `Group`, the public interface of a running member: startup, shutdown, commands, reads and membership changes.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use kvfleet_api::admin::{DiskStats, MemberAddress, MemberInfo, MembershipChange};
 use openraft::async_runtime::watch::WatchReceiver as _;
@@ -27,6 +27,7 @@ use super::{
         readiness::readiness,
     },
     remote_history::HistoryQuery,
+    round_trips::RoundTripCounts,
     service::RaftService,
     settings::GroupSettings,
     snapshot::transfers::{SnapshotCounters, SnapshotTransfers, StagingArea},
@@ -42,7 +43,7 @@ use crate::{
     peer::Transport,
     prefetch::Prefetcher,
     raft::lru::VictimQuery,
-    runtime,
+    runtime::{self, latency::LatencyCounts},
     state::{Capacity, ChangeBatch, Command, Level, Machine, Response, TenantId, Views, Write, snapshot::Origin},
     storage::{Store, StoreError},
 };
@@ -50,6 +51,18 @@ use crate::{
 /// Limit on response bytes that wait to be reported to the leader, in seconds of the tenant's rate. A tenant that writes a lot and reads
 /// once a day must not be throttled for a whole day's bytes.
 const MAX_UNREPORTED_SECONDS: u64 = 10;
+
+/// The durations of a member's steps since it started.
+#[derive(Debug, Default)]
+pub struct GroupLatencies {
+    /// From the proposal of an entry until it is applied, on the leader.
+    pub commit: LatencyCounts,
+    /// Of each batch of applied entries.
+    pub apply: LatencyCounts,
+    pub read_barrier: LatencyCounts,
+    /// By the name of each other member. Empty before [`Group::start_peer_probes`].
+    pub peers: BTreeMap<String, RoundTripCounts>,
+}
 
 /// A running member of a Raft group. Cheap to clone.
 #[derive(Clone)]
@@ -277,6 +290,29 @@ impl Group {
     /// The error to report if the log requires a feature level that this binary does not support. [`Group::failed`] resolves too.
     pub fn level_error(&self) -> Option<StoreError> {
         self.parts.core.faults.level_error()
+    }
+}
+
+/// Measurements.
+impl Group {
+    /// Starts to measure the round trips to the other members, until the shutdown. Call it once.
+    pub fn start_peer_probes(&self) {
+        let core = &self.parts.core;
+        core.track_tasks([runtime::spawn(Arc::clone(&self.parts.round_trips).run(Arc::clone(core)))]);
+    }
+
+    pub fn latencies(&self) -> GroupLatencies {
+        GroupLatencies {
+            commit: self.parts.core.commit_latency.counts(),
+            apply: self.parts.progress.latency.counts(),
+            read_barrier: self.parts.core.read_barrier_latency.counts(),
+            peers: self.parts.round_trips.counts(),
+        }
+    }
+
+    /// The number of new leaders that this member has seen after its first one.
+    pub fn leader_changes(&self) -> u64 {
+        self.parts.status.leader_changes()
     }
 }
 

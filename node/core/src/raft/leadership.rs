@@ -5,6 +5,7 @@ pub(super) mod disk_stall;
 pub(super) mod early_election;
 pub(super) mod heartbeats;
 pub(super) mod leader_health;
+mod leader_log;
 mod quorum_space;
 pub(super) mod status;
 pub(super) mod transfer;

@@ -16,6 +16,7 @@ use super::{
     membership::{join::JoinHandler, runner::ChangeRunner},
     read::{expiry::TimeRecorder, freshness::Freshness, term_check::TermCheck},
     remote_history::RemoteHistory,
+    round_trips::RoundTrips,
     snapshot::transfers::SnapshotTransfers,
     write::propose::WriteRouter,
 };
@@ -42,6 +43,7 @@ pub(super) struct GroupParts {
     pub(super) level: Arc<LevelRaiser>,
     pub(super) evictor: Arc<Evictor>,
     pub(super) remote_history: RemoteHistory,
+    pub(super) round_trips: Arc<RoundTrips>,
     /// 0 if the port is off.
     pub(super) redis_port: Locked<u16>,
 }
@@ -70,6 +72,7 @@ impl GroupParts {
             level: Arc::new(LevelRaiser::new(Arc::clone(&core), Arc::clone(&changes))),
             evictor: Arc::new(Evictor::new(Arc::clone(&core))),
             remote_history: RemoteHistory::new(Arc::clone(&core)),
+            round_trips: Arc::default(),
             redis_port: Locked::default(),
             core,
             progress,

@@ -3,6 +3,7 @@
 //! One task for each signal drives the OpenTelemetry exporter, which encodes and retries. No request waits for the collector. Nothing in
 //! this module runs without `--otlp-endpoint`.
 
+mod histograms;
 mod instruments;
 mod spans;
 mod transport;
@@ -14,6 +15,7 @@ use opentelemetry_otlp::{ExporterBuildError, MetricExporter, Protocol, RetryPoli
 use opentelemetry_sdk::{Resource, trace::SpanExporter as _};
 use tokio::runtime::Handle;
 
+use histograms::HistogramAppender;
 use instruments::Instruments;
 pub use spans::{RequestSpan, SpanIds, SpanSender};
 use transport::Transport;
@@ -44,9 +46,13 @@ pub fn start(
         .with_attribute(KeyValue::new("service.version", env!("CARGO_PKG_VERSION")))
         .with_attribute(KeyValue::new("service.instance.id", member.to_owned()))
         .build();
-    let mut span_exporter = configure(SpanExporter::builder().with_http(), config, "traces").build()?;
+    let span_exporter = configure(SpanExporter::builder().with_http(), config, "traces");
+    let mut span_exporter = span_exporter.with_http_client(Transport::new(config.clone())).build()?;
     span_exporter.set_resource(&resource);
-    let metric_exporter = configure(MetricExporter::builder().with_http(), config, "metrics").build()?;
+
+    let client = HistogramAppender::new(Transport::new(config.clone()), sources.member.clone());
+    let metric_exporter = configure(MetricExporter::builder().with_http(), config, "metrics");
+    let metric_exporter = metric_exporter.with_http_client(client).build()?;
 
     let instruments = Instruments::new(resource, SERVICE, sources);
     requests.attach_meter(instruments.meter());
@@ -66,5 +72,4 @@ fn configure<B: WithExportConfig + WithHttpConfig>(builder: B, config: &OtlpConf
         .with_protocol(Protocol::HttpJson)
         .with_timeout(RETRY_DEADLINE)
         .with_retry_policy(retries)
-        .with_http_client(Transport::new(config.clone()))
 }

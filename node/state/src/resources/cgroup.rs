@@ -1,4 +1,4 @@
-//! Reads the memory of the machine and the memory limit of the process's cgroup, in version 1 or 2.
+//! Finds the process's cgroup, in version 1 or 2, and reads its memory limit and the memory of the machine.
 
 use std::{
     fs, io,
@@ -25,12 +25,9 @@ impl SystemMemory {
     }
 
     fn read(root: &Path) -> io::Result<Self> {
-        let read = |path: &str| read_or_empty(&root.join(path));
-        let machine = machine_bytes(&read("proc/meminfo")?);
-        let mounts = read("proc/self/mountinfo")?;
-        let cgroups = read("proc/self/cgroup")?;
-        let directories = mounts.lines().filter_map(|mount| cgroup_directories(mount, &cgroups)).flatten();
-        let files = directories.flat_map(|directory| LIMIT_FILES.map(|file| root.join(&directory).join(file)));
+        let machine = machine_bytes(&read_or_empty(&root.join("proc/meminfo"))?);
+        let directories = directories(root, "memory")?.into_iter();
+        let files = directories.flat_map(|directory| LIMIT_FILES.map(|file| directory.join(file)));
         let texts = files.map(|file| read_or_empty(&file)).collect::<io::Result<Vec<_>>>()?;
         // Without a limit, version 2 has `max`, and version 1 a number just below 2^63.
         let limits = texts.iter().filter_map(|text| text.trim().parse::<u64>().ok());
@@ -39,7 +36,15 @@ impl SystemMemory {
     }
 }
 
-fn read_or_empty(path: &Path) -> io::Result<String> {
+/// Returns the directories of the process's cgroup for `controller`, and of its visible ancestors.
+pub(super) fn directories(root: &Path, controller: &str) -> io::Result<Vec<PathBuf>> {
+    let mounts = read_or_empty(&root.join("proc/self/mountinfo"))?;
+    let cgroups = read_or_empty(&root.join("proc/self/cgroup"))?;
+    let found = mounts.lines().filter_map(|mount| cgroup_directories(mount, &cgroups, controller));
+    Ok(found.flatten().map(|directory| root.join(directory)).collect())
+}
+
+pub(super) fn read_or_empty(path: &Path) -> io::Result<String> {
     match fs::read(path) {
         Err(error) if descriptors::is_exhausted(&error) || error.kind() == io::ErrorKind::OutOfMemory => Err(error),
         // A mount point need not be UTF-8.
@@ -52,15 +57,15 @@ fn machine_bytes(meminfo: &str) -> Option<u64> {
     total.split_whitespace().next()?.parse::<u64>().ok()?.checked_mul(1 << 10)
 }
 
-/// Returns the directories of the process's memory cgroup and its ancestors under a line of `mountinfo`, without the leading slash.
+/// Returns the directories of the process's cgroup and its ancestors under a line of `mountinfo`, without the leading slash.
 /// Returns `None` if that mount does not contain the cgroup.
-fn cgroup_directories(mount: &str, cgroups: &str) -> Option<Vec<PathBuf>> {
+fn cgroup_directories(mount: &str, cgroups: &str, controller: &str) -> Option<Vec<PathBuf>> {
     let (paths, file_system) = mount.split_once(" - ")?;
     let has = |list: &str, name: &str| list.split(',').any(|item| item == name);
     let controller = match file_system.split(' ').collect::<Vec<_>>().as_slice() {
         // The line of version 2 in `/proc/self/cgroup` names no controller.
         ["cgroup2", ..] => "",
-        ["cgroup", _, options] if has(options, "memory") => "memory",
+        ["cgroup", _, options] if has(options, controller) => controller,
         _ => return None,
     };
     let own = cgroups.lines().find_map(|line| {

@@ -7,6 +7,8 @@ use openraft::{Instant as _, RaftMetrics, ServerState, async_runtime::watch::Wat
 
 use tokio::sync::watch;
 
+use super::leader_log::LeaderLog;
+use crate::locked::Locked;
 use crate::raft::core::{Core, leader::Leadership};
 use crate::raft::engine::types::{Types, members};
 
@@ -78,12 +80,21 @@ impl GroupStatus {
 pub(crate) struct StatusWatch {
     core: Arc<Core>,
     published: watch::Sender<GroupStatus>,
+    leaders: Locked<LeaderLog>,
 }
 
 impl StatusWatch {
     pub(crate) fn new(core: Arc<Core>) -> Self {
         let published = watch::Sender::new(GroupStatus::of(&core));
-        StatusWatch { core, published }
+        StatusWatch {
+            core,
+            published,
+            leaders: Locked::default(),
+        }
+    }
+
+    pub(crate) fn leader_changes(&self) -> u64 {
+        self.leaders.lock().changes
     }
 
     pub(crate) fn subscribe(&self) -> watch::Receiver<GroupStatus> {
@@ -132,6 +143,7 @@ impl StatusWatch {
                 self.core.publish_leadership(leadership);
             }
             let status = GroupStatus::of(&self.core);
+            self.log_leader(&status);
             let coarse = (
                 status.state,
                 status.role,
@@ -161,6 +173,14 @@ impl StatusWatch {
                 Ok(Err(())) => stopped = true,
             }
         }
+    }
+
+    /// A leader that has lost its quorum logs that like the loss of another leader.
+    fn log_leader(&self, status: &GroupStatus) {
+        let leadership = *self.core.leadership.borrow();
+        let lacks_quorum = leadership.is_leader && !leadership.has_quorum;
+        let available = status.leader.as_ref().filter(|_| !lacks_quorum);
+        self.leaders.lock().observe(status.term, available);
     }
 
     fn leadership_of(&self, metrics: &RaftMetrics<Types>, lease: Duration) -> Leadership {

@@ -105,7 +105,10 @@ impl ReadQueues {
             }
         };
         let started = Instant::now();
-        let point = read_point(&self.core, get_index, deadline).await?;
+        let point = read_point(&self.core, get_index, deadline).await;
+        // A barrier that has timed out counts too.
+        self.core.read_barrier_latency.record(started.elapsed());
+        let point = point?;
         // A lease needs no round trip, so its latency is not comparable.
         if barrier == Barrier::Quorum {
             self.core.scheduler.record_wait(current_tenant(), Wait::ReadBarrier, started);

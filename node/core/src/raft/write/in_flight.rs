@@ -7,6 +7,7 @@
 use std::{
     collections::BTreeMap,
     pin::Pin,
+    sync::Arc,
     task::{Context, Poll},
     time::Duration,
 };
@@ -20,6 +21,7 @@ use super::queue::{QueuedCommand, Responder};
 use crate::raft::core::leader::Leadership;
 use crate::raft::engine::{encoding::ProposeAttempt, types::Types};
 use crate::raft::error::ProposeError;
+use crate::runtime::latency::LatencyHistogram;
 
 /// openraft's result for an entry. An error means that no result will ever arrive.
 pub(super) type WriteResult = Result<ClientWriteResult<Types>, oneshot::error::RecvError>;
@@ -29,6 +31,7 @@ pub(super) struct InFlight {
     batches: BTreeMap<u64, Batch>,
     pending: FuturesUnordered<Pending>,
     next_id: u64,
+    commit_latency: Arc<LatencyHistogram>,
     /// Number and size of the entries that count against the in-flight limit. Entries whose leadership is lost do not count, because they
     /// may never be resolved.
     pub(super) active: usize,
@@ -39,6 +42,7 @@ struct Batch {
     term: u64,
     bytes: usize,
     cost: Duration,
+    proposed: Instant,
     /// Set once leadership is lost: the end of the wait for a result.
     grace_until: Option<Instant>,
     writes: Vec<Write>,
@@ -65,6 +69,14 @@ impl Future for Pending {
 }
 
 impl InFlight {
+    /// `commit_latency` gets the time from the proposal of each entry until it is applied.
+    pub(super) fn new(commit_latency: Arc<LatencyHistogram>) -> Self {
+        InFlight {
+            commit_latency,
+            ..InFlight::default()
+        }
+    }
+
     pub(super) fn add(&mut self, batch: Vec<QueuedCommand>, bytes: usize, term: u64, result: oneshot::Receiver<ClientWriteResult<Types>>) {
         let cost = batch.iter().map(|queued| queued.prepared.cost()).sum();
         let writes = batch.into_iter().map(
@@ -80,6 +92,7 @@ impl InFlight {
             term,
             bytes,
             cost,
+            proposed: Instant::now(),
             grace_until: None,
             writes: writes.collect(),
         };
@@ -116,6 +129,7 @@ impl InFlight {
             writes,
             bytes,
             cost,
+            proposed,
             ..
         } = self.batches.remove(&id)?;
         if grace_until.is_none() {
@@ -124,6 +138,7 @@ impl InFlight {
         }
         let failure = match result {
             Ok(Ok(written)) => {
+                self.commit_latency.record(proposed.elapsed());
                 for (write, response) in writes.into_iter().zip(written.data.0) {
                     write.send(ProposeAttempt::Done(Ok(response)));
                 }

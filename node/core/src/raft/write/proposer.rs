@@ -52,8 +52,8 @@ impl Proposer {
     pub(super) async fn run(self) {
         let _guard = CloseOnDrop(&self.queue);
         let mut leadership = self.core.leadership.subscribe();
-        let mut light = InFlight::default();
-        let mut bulk = InFlight::default();
+        let mut light = InFlight::new(Arc::clone(&self.core.commit_latency));
+        let mut bulk = InFlight::new(Arc::clone(&self.core.commit_latency));
         let mut owed = Duration::ZERO;
         let mut paused_until = None::<Instant>;
         let mut timer = std::pin::pin!(sleep_until(Instant::now() + IDLE_SLEEP));

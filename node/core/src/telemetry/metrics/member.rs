@@ -19,7 +19,7 @@ impl MemberMetrics {
         *self.0.lock() = Some(Arc::new(read));
     }
 
-    pub(super) fn read(&self) -> Vec<MetricSample> {
+    pub(crate) fn read(&self) -> Vec<MetricSample> {
         let read = self.0.lock().clone();
         read.map(|read| read()).unwrap_or_default()
     }

@@ -89,7 +89,13 @@ impl Instruments {
             process: ProcessMetrics::samples(),
         };
         for metric in &snapshot.member_metrics {
-            if self.registered.insert(metric.name()) {
+            // `histograms` exports those.
+            if metric.is_histogram() || !self.registered.insert(metric.name()) {
+                continue;
+            }
+            if metric.seconds().is_some() {
+                self.register_seconds(metric);
+            } else {
                 self.register_metric(metric);
             }
         }
@@ -124,6 +130,27 @@ impl Instruments {
         } else {
             let gauge = self.meter.u64_observable_gauge(name);
             gauge.with_description(help).with_callback(observe).build();
+        }
+    }
+
+    fn register_seconds(&self, metric: &MetricSample) {
+        let name = metric.name();
+        let snapshot = Arc::clone(&self.snapshot);
+        let observe = move |observer: &dyn AsyncInstrument<f64>| {
+            let snapshot = snapshot.load();
+            let current = snapshot.member_metrics.iter().find(|metric| metric.name() == name);
+            if let Some(seconds) = current.and_then(MetricSample::seconds) {
+                observer.observe(seconds, &[]);
+            }
+        };
+
+        let name = format!("kvfleet_{name}");
+        if metric.is_counter() {
+            let counter = self.meter.f64_observable_counter(name);
+            counter.with_description(metric.help()).with_callback(observe).build();
+        } else {
+            let gauge = self.meter.f64_observable_gauge(name);
+            gauge.with_description(metric.help()).with_callback(observe).build();
         }
     }
 

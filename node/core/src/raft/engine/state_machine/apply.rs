@@ -78,6 +78,7 @@ pub(crate) fn apply<S: Store>(
     progress: &ApplyProgress,
     backoff: &mut ReopenBackoff,
 ) -> io::Result<Vec<Response>> {
+    let started = Instant::now();
     let mut responses = Vec::with_capacity(entries.len());
     let mut applied = 0;
     let mut inputs = VecDeque::new();
@@ -99,6 +100,8 @@ pub(crate) fn apply<S: Store>(
             }
         }
     }
+
+    progress.latency.record(started.elapsed());
     Ok(responses)
 }
 

@@ -13,11 +13,13 @@ use std::{
 
 use tokio::time::Instant;
 
-use crate::{locked::Locked, storage::IoTracker};
+use crate::{locked::Locked, runtime::latency::LatencyHistogram, storage::IoTracker};
 
 /// Shared between the apply thread and its group.
 #[derive(Debug)]
 pub(crate) struct ApplyProgress {
+    /// The time to apply each batch.
+    pub(crate) latency: LatencyHistogram,
     timers: [CallTimer; 2],
     waiting: AtomicBool,
     closing: Locked<bool>,
@@ -34,6 +36,7 @@ impl Default for ApplyProgress {
 impl ApplyProgress {
     pub(crate) fn new(calls: [Arc<IoTracker>; 2]) -> Self {
         ApplyProgress {
+            latency: LatencyHistogram::default(),
             timers: calls.map(|calls| CallTimer {
                 calls,
                 observed: Locked::new(None),

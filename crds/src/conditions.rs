@@ -21,6 +21,10 @@ impl ConditionType {
     pub const READY: Self = Self("Ready");
     /// KvCluster: most members of a shard run on one node, although another node exists. Present only while true. Does not affect Ready.
     pub const MAJORITY_ON_ONE_NODE: Self = Self("MajorityOnOneNode");
+    /// KvCluster: the storage quotas on a shard exceed what its volumes can hold. Present only while true. Does not affect Ready.
+    pub const QUOTAS_EXCEED_STORAGE: Self = Self("QuotasExceedStorage");
+    /// Tenant: its usage is near or at a quota, and it is not a cache. Present only while true. Does not affect Ready.
+    pub const QUOTA_PRESSURE: Self = Self("QuotaPressure");
     /// Tenant: the cluster exists and allows the namespace, and the values are within its ceilings.
     pub const ACCEPTED: Self = Self("Accepted");
     /// Tenant: its own Secret is up to date.
@@ -136,6 +140,8 @@ impl Reason {
     pub const NODE_CORDONED: Self = Self("NodeCordoned");
     /// MajorityOnOneNode: the message names the node and its members.
     pub const NODE_SHARED: Self = Self("NodeShared");
+    /// QuotasExceedStorage: the message gives the sum of the quotas and the capacity of a volume.
+    pub const STORAGE_OVERCOMMITTED: Self = Self("StorageOvercommitted");
     /// Degraded: a volume cannot be expanded.
     pub const RESIZE_FAILED: Self = Self("ResizeFailed");
     /// Degraded: a member's volume is nearly full.
@@ -199,6 +205,10 @@ impl Reason {
     pub const FEATURE_LEVEL_TOO_LOW: Self = Self("FeatureLevelTooLow");
     /// Not Ready: a grant names an OIDC issuer that the KvCluster does not have.
     pub const ISSUER_NOT_FOUND: Self = Self("IssuerNotFound");
+    /// QuotaPressure: little of a quota is left. The message names the quota.
+    pub const NEAR_QUOTA: Self = Self("NearQuota");
+    /// QuotaPressure: a quota is used up, or has no space for a typical record. The message names the quota.
+    pub const QUOTA_REACHED: Self = Self("QuotaReached");
     /// Not Ready: the Tenant is being deleted, with its data.
     pub const DELETING: Self = Self("Deleting");
 }

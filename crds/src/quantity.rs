@@ -27,6 +27,25 @@ impl Quantity {
         quantity::parse(&self.0)
     }
 
+    /// Writes bytes for people to read, with a binary unit and three significant digits: 10066320 becomes `9.6Mi`.
+    pub fn approximate(bytes: u64) -> Self {
+        let units = [(50, "Pi"), (40, "Ti"), (30, "Gi"), (20, "Mi"), (10, "Ki")];
+        let Some((shift, unit)) = units.into_iter().find(|(shift, _)| bytes >> shift > 0) else {
+            return bytes.into();
+        };
+
+        let scale: u128 = match bytes >> shift {
+            ..10 => 100,
+            10..100 => 10,
+            100.. => 1,
+        };
+        let digits = (u128::from(bytes) * scale + (1 << (shift - 1))) >> shift;
+        if digits == 1024 {
+            return (1_u64 << (shift + 10)).into();
+        }
+        Self(format!("{}{unit}", digits as f64 / scale as f64))
+    }
+
     /// Converts to the syntax that members of every release accept. Text that is already in that syntax is unchanged.
     #[must_use]
     pub fn portable(&self) -> Self {
@@ -90,6 +109,23 @@ impl JsonSchema for Quantity {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn approximation_has_three_digits_and_is_stable() {
+        for (bytes, text) in [
+            (0, "0"),
+            (1_023, "1023"),
+            (5_000, "4.88Ki"),
+            (1_048_575, "1Mi"),
+            (10_066_320, "9.6Mi"),
+            (20_971_500, "20Mi"),
+            (526_133_482, "502Mi"),
+        ] {
+            let quantity = Quantity::approximate(bytes);
+            assert_eq!(quantity.as_str(), text);
+            assert_eq!(Quantity::approximate(quantity.bytes().unwrap()), quantity);
+        }
+    }
 
     #[test]
     fn integers_and_strings_are_both_read() {

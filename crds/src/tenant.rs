@@ -79,6 +79,12 @@ pub(crate) const DNS_LABEL: &str = "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$";
     ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     printcolumn(
+        name = "Pressure",
+        type_ = "string",
+        description = "Whether the tenant is near or at a quota",
+        json_path = ".status.conditions[?(@.type==\"QuotaPressure\")].reason"
+    ),
+    printcolumn(
         name = "Endpoint",
         type_ = "string",
         description = "The tenant's URL inside the Kubernetes cluster",

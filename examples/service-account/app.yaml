@@ -23,6 +23,8 @@ metadata:
 spec:
   clusterRef:
     name: secure
+  quota:
+    storage: 100Mi
   credentials:
     token: false
   grants:

@@ -3,11 +3,14 @@ KvCluster:
   spec: {storage: {size: 1Gi}}
   status:
     conditions: &conditions
-    - {type: Ready, status: "False", reason: ClusterHibernated, message: "", lastTransitionTime: &time "2026-01-01T00:00:00Z"}
+    - &ready {type: Ready, status: "False", reason: ClusterHibernated, message: "", lastTransitionTime: &time "2026-01-01T00:00:00Z"}
     moves: [{id: "1", tenant: acme, from: 0, to: 1, phase: Copying}]
 Tenant:
   spec: {clusterRef: {name: example}, eviction: LeastRecentlyUsed}
-  status: {conditions: *conditions}
+  status:
+    conditions:
+    - *ready
+    - {type: QuotaPressure, status: "True", reason: QuotaReached, message: "", lastTransitionTime: *time}
 KvBackup:
   spec: {clusterRef: {name: example}, repository: {volume: {claimName: backups}}}
   status: {conditions: *conditions, behindSince: *time, lastFull: *time, lastDrill: {time: *time}}

@@ -15,7 +15,7 @@ pub struct TenantStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
 
-    /// Ready, Accepted and CredentialsReady; Reconciling or Stalled while it is not Ready.
+    /// Ready, Accepted and CredentialsReady; Reconciling or Stalled while it is not Ready; QuotaPressure near or at a quota.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
@@ -117,10 +117,12 @@ pub struct ResolvedClusterRef {
 }
 
 /// A tenant's usage, in steps of 1% of the quota and updated at most every 30 seconds. The tenant's `/usage` has exact values.
+///
+/// Below 1%, a value is updated when it has doubled or halved. It is 0 only for a tenant without records.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TenantUsage {
-    /// Bytes of keys, values and metadata.
+    /// Bytes of keys, values and metadata, with three significant digits, such as `9.6Mi`.
     pub storage: Quantity,
 
     /// Number of keys.

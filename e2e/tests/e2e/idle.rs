@@ -15,7 +15,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 #[test]
 fn a_converged_cluster_causes_no_writes() -> Result<()> {
     let namespace = Namespace::new("idle")?;
-    namespace.apply(&manifest::store("idle", 3, ""))?;
+    namespace.apply(&manifest::store("idle", 3, "  quota: {storage: 10Mi}"))?;
     namespace.store_ready("idle")?;
     namespace.await_settled("idle", 1)?;
     // On a busy machine, an election or a failed probe can happen at any time. The operator reports it at once or slightly later, so writes

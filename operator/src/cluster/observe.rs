@@ -125,6 +125,8 @@ pub struct InfraState {
     pub cordoned: Vec<String>,
     /// The node that runs a majority of the members, if the cluster has another one for them.
     pub shared_node: Option<colocation::SharedNode>,
+    /// The sum of the storage quotas that the volumes must hold. `None` until the Tenants have been listed.
+    pub quota_bytes: Option<u64>,
     /// Unresponsive pods whose node was deleted, with the name of that node.
     pub node_deleted: BTreeMap<String, String>,
     /// Pods that cannot be scheduled because their volume is local to a deleted node, with the name of that node.

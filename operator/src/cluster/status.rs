@@ -11,6 +11,7 @@ pub mod events;
 mod maintenance;
 mod members;
 pub mod merge;
+mod overcommit;
 mod quorum_loss;
 mod rebuild;
 mod volumes;
@@ -85,6 +86,7 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
     let inputs = ConditionInputs::new(observed, outcome, formation, &members);
     let mut observations = inputs.observations();
     observations.extend(colocation::observation(observed));
+    observations.extend(overcommit::observation(observed));
     let pods = observed.members.iter().filter_map(|member| member.pod_info.as_ref());
     let count = |count: usize| i32::try_from(count).ok();
     let tls = outcome.tls.as_ref().map_or(&previous.tls, |tls| &tls.status).clone();

@@ -22,18 +22,24 @@ use super::{
     shards::ShardResult,
     status::certificates,
 };
-use crate::runtime::caches::Caches;
+use crate::runtime::{
+    caches::Caches,
+    key::{Key, key},
+};
 
 /// A follower that has not responded to the primary for this long may be down.
 const MAX_SILENCE_MS: u64 = 3_000;
 
 pub struct SteadyState {
+    cluster: Key,
     since: Instant,
     /// The next time at which a certificate begins to warn, or expires.
     certificate_change: Option<Timestamp>,
     primaries: Vec<Primary>,
     /// The members' nodes. They are checked in each poll, because a cordon triggers no reconcile.
     nodes: Vec<String>,
+    /// The sum of the storage quotas of each shard. A change of a Tenant triggers no reconcile either.
+    quota_bytes: Vec<Option<u64>>,
 }
 
 struct Primary {
@@ -78,6 +84,8 @@ impl SteadyState {
         Some(SteadyState {
             certificate_change: certificates::next_change(&first.status.certificates, first.observed.now),
             nodes,
+            cluster: key(&*first.observed.cluster),
+            quota_bytes: results.iter().map(|result| result.observed.infra.quota_bytes).collect(),
             since: Instant::now(),
             primaries,
         })
@@ -85,7 +93,9 @@ impl SteadyState {
 
     /// Whether the full reconcile can be skipped. It is skipped for at most `resync`.
     pub async fn is_unchanged(&self, resync: Duration, caches: &Caches) -> bool {
+        let has_same_quotas = |(shard, bytes): (u32, &Option<u64>)| caches.quota_bytes(&self.cluster, shard) == *bytes;
         self.since.elapsed() < resync
+            && (0..).zip(&self.quota_bytes).all(has_same_quotas)
             && self.certificate_change.is_none_or(|time| Timestamp::now() < time)
             && !self.nodes.iter().any(|node| caches.is_cordoned(node))
             && !join_all(self.primaries.iter().map(Primary::is_unchanged)).await.contains(&false)

@@ -220,6 +220,13 @@ impl Caches {
             .collect()
     }
 
+    /// Returns the sum of the Tenants' storage quotas on a shard, or `None` until all Tenants have been listed.
+    pub fn quota_bytes(&self, cluster: &Key, shard: u32) -> Option<u64> {
+        let of_scope = |stores: &Stores| stores.tenant_index.lock().quota_bytes(cluster, shard);
+        self.all_tenants_synced()
+            .then(|| self.scopes.iter().map(of_scope).fold(0, u64::saturating_add))
+    }
+
     pub fn tenant_keys_in(&self, namespace: &str) -> impl Iterator<Item = Key> {
         self.stores(namespace)
             .into_iter()

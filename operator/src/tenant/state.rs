@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 use kvfleet_crds::Tenant;
 
 /// Minimum interval between two writes of a Tenant's usage.
-const MIN_USAGE_INTERVAL: Duration = Duration::from_secs(30);
+pub const MIN_USAGE_INTERVAL: Duration = Duration::from_secs(30);
+/// Minimum interval before a decrease below 1% of the quota is written. A tenant that keeps emptying would otherwise be written constantly.
+pub const SMALL_DECREASE_INTERVAL: Duration = Duration::from_secs(300);
 /// Maximum wait for the watch to deliver the controller's own status write. After an etcd restore it never arrives.
 const CACHE_SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time for which a Tenant keeps its status while a move prevents its reconcile. Longer than any freeze.
@@ -41,9 +43,9 @@ impl ReconcileState {
         now.saturating_duration_since(*self.moving_since.get_or_insert(now)) >= MOVE_GRACE_PERIOD
     }
 
-    /// Returns the time until usage may be written again.
-    pub fn usage_cooldown(&self, now: Instant) -> Option<Duration> {
-        MIN_USAGE_INTERVAL.checked_sub(now.saturating_duration_since(self.usage_written?))
+    /// Returns the time until `interval` has passed since the last write of the usage.
+    pub fn usage_cooldown(&self, interval: Duration, now: Instant) -> Option<Duration> {
+        interval.checked_sub(now.saturating_duration_since(self.usage_written?))
     }
 
     /// Returns the remaining time to wait if the cache lacks the last status write. Reconciling now would repeat that write and its events.

@@ -1,14 +1,17 @@
 //! Builds and writes a Tenant's status and events.
 //!
 //! Each condition is a pure function of the reconcile's report, and status is written only if it differs. Usage is rounded to steps, so
-//! that traffic does not cause constant writes. An event is emitted when the Tenant becomes ready or needs user action.
+//! that traffic does not cause constant writes. An event is emitted when the Tenant becomes ready, needs user action or nears a
+//! quota.
 
 pub mod grants;
 pub mod metrics;
 pub mod outcome;
+mod pressure;
 pub mod stats;
 pub mod stored;
 pub mod token_events;
+mod usage;
 
 use std::time::{Duration, Instant};
 
@@ -27,14 +30,14 @@ use kvfleet_crds::{
     conditions::{ConditionStatus, ConditionType, Observation, Reason, find, transition},
     names::MANAGER,
     quantity::Quantity,
-    tenant::{Access, Eviction, ResolvedClusterRef, ResolvedQuota, TenantUsage},
+    tenant::{Access, Eviction, ResolvedClusterRef, ResolvedQuota},
 };
 use serde_json::json;
 
 use self::outcome::{ApplyOutcome, ConfigProgress, CredentialsState, StatusReport};
 use super::{
     names::TenantNames,
-    state::{ReconcileState, version},
+    state::{MIN_USAGE_INTERVAL, ReconcileState, SMALL_DECREASE_INTERVAL, version},
     validate::{acceptance::Acceptance, rejection::TenantRejection},
 };
 use crate::{
@@ -101,7 +104,7 @@ async fn write(
     }
     let stored = store(context, tenant, &new).await?;
     state.status_written = version(&stored).map(|version| (version, Instant::now()));
-    if new.usage != old.usage {
+    if is_usage_different(&old, &new) {
         state.usage_written = Some(Instant::now());
     }
     let own = tenant.spec.credentials.has_token().then_some(&names.secret);
@@ -111,19 +114,37 @@ async fn write(
     {
         context.event(tenant, EventType::Normal, reason, "RotateToken", note).await;
     }
-    if let Some((type_, reason, note)) = event(&old, &new) {
+    for (type_, reason, note) in event(&old, &new).into_iter().chain(pressure::event(&old, &new)) {
         context.event(tenant, type_, &reason, "Reconcile", note).await;
     }
     Ok(())
 }
 
-/// Keeps the old usage if it was written recently, and returns the remaining cooldown. A quota change bypasses this, so that the percentage
-/// always matches the quota.
+/// Whether the usage or the QuotaPressure condition differs.
+fn is_usage_different(old: &TenantStatus, new: &TenantStatus) -> bool {
+    let [before, after] = [old, new].map(|status| pressure::reported(status).map(|condition| &condition.message));
+    old.usage != new.usage || before != after
+}
+
+/// Keeps the old usage and its condition if they were written recently, and returns the remaining cooldown.
+///
+/// A first record is never delayed. Neither is an edit or a quota change, so that the percentage always matches the quota.
 fn throttle_usage(old: &TenantStatus, new: &mut TenantStatus, state: &ReconcileState, now: Instant) -> Option<Duration> {
-    let cooldown = state
-        .usage_cooldown(now)
-        .filter(|_| new.usage != old.usage && new.quota == old.quota)?;
+    let (before, after) = old.usage.as_ref().zip(new.usage.as_ref())?;
+    let is_first_record = before.keys == 0 && after.keys > 0;
+    let is_edited = new.quota != old.quota || new.observed_generation != old.observed_generation;
+    if is_first_record || is_edited || !is_usage_different(old, new) {
+        return None;
+    }
+
+    let is_minor = pressure::reported(old) == pressure::reported(new) && usage::is_small_decrease(before, after);
+    let interval = if is_minor { SMALL_DECREASE_INTERVAL } else { MIN_USAGE_INTERVAL };
+    let cooldown = state.usage_cooldown(interval, now)?;
+
+    let is_pressure = |condition: &Condition| condition.type_ == ConditionType::QUOTA_PRESSURE.as_str();
     new.usage.clone_from(&old.usage);
+    new.conditions.retain(|condition| !is_pressure(condition));
+    new.conditions.extend(pressure::reported(old).cloned());
     Some(cooldown)
 }
 
@@ -158,15 +179,22 @@ async fn store(context: &Context, tenant: &Tenant, status: &TenantStatus) -> Res
 
 fn status(tenant: &Tenant, names: &TenantNames, report: &StatusReport, now: &Time) -> TenantStatus {
     let old = tenant.status.clone().unwrap_or_default();
-    let observations = vec![ready(tenant, report), accepted(report), credentials_ready(tenant, report)];
-    let mut conditions = transition(&old.conditions, observations, tenant.metadata.generation, now);
-    keep_first_unavailable_message(&old.conditions, &mut conditions);
     let stored = report.stored.as_deref().map(|stored| &stored.status);
-    let grants = report.grants.as_ref().map_or(old.grants, |grants| grants.statuses.clone());
     let has_cluster = !matches!(
         &report.acceptance,
         Acceptance::Rejected(TenantRejection { reason, .. }) if *reason == Reason::CLUSTER_NOT_FOUND || *reason == Reason::NAMESPACE_NOT_ALLOWED
     );
+
+    let observations = vec![ready(tenant, report), accepted(report), credentials_ready(tenant, report)];
+    let mut conditions = transition(&old.conditions, observations, tenant.metadata.generation, now);
+    keep_first_unavailable_message(&old.conditions, &mut conditions);
+    // It comes last, where `throttle_usage` puts it too.
+    let pressure = stored.map_or_else(|| pressure::unchanged(&old), |stored| pressure::observation(tenant, stored));
+    let pressure = Vec::from_iter(pressure.filter(|_| has_cluster));
+    conditions.extend(transition(&old.conditions, pressure, tenant.metadata.generation, now));
+
+    let grants = report.grants.as_ref().map_or(old.grants, |grants| grants.statuses.clone());
+    let usage = stored.map(|stored| usage::rounded(stored, old.usage.as_ref()));
     TenantStatus {
         observed_generation: tenant.metadata.generation,
         conditions,
@@ -183,7 +211,7 @@ fn status(tenant: &Tenant, names: &TenantNames, report: &StatusReport, now: &Tim
         },
         access: stored.map(access).or(old.access).filter(|_| has_cluster),
         quota: stored.map(quota).or(old.quota).filter(|_| has_cluster),
-        usage: stored.map(usage).or(old.usage).filter(|_| has_cluster),
+        usage: usage.or(old.usage).filter(|_| has_cluster),
         grants: grants::mark_expired(grants, now),
         tls_hash: report.tls_hash.clone(),
         predecessor_uid: old.predecessor_uid,
@@ -335,24 +363,13 @@ fn quota(stored: &api::TenantStatus) -> ResolvedQuota {
     }
 }
 
-/// Rounds usage down to steps of 1% of the quota. The minimum step is one.
-fn usage(stored: &api::TenantStatus) -> TenantUsage {
-    let limits = &stored.config.limits;
-    let floor = |used: u64, quota: u64| {
-        let step = (quota / 100).max(1);
-        used / step * step
-    };
-    let percent = u128::from(stored.usage.storage) * 100 / u128::from(limits.quota_storage.max(1));
-    TenantUsage {
-        storage: Quantity::from(floor(stored.usage.storage, limits.quota_storage)),
-        keys: floor(stored.usage.keys, limits.quota_keys),
-        storage_percent: u32::try_from(percent).unwrap_or(u32::MAX),
-    }
-}
-
-/// Returns whether the rounded usage differs from that in status.
+/// Returns whether the rounded usage or the QuotaPressure condition differs from that in status.
 pub fn has_usage_changed(tenant: &Tenant, stored: &api::TenantStatus) -> bool {
-    tenant.status.as_ref().and_then(|status| status.usage.as_ref()) != Some(&usage(stored))
+    let Some(status) = &tenant.status else { return true };
+    let recorded = status.usage.as_ref();
+    let message = pressure::observation(tenant, stored).map(|observation| observation.message);
+    recorded != Some(&usage::rounded(stored, recorded))
+        || pressure::reported(status).map(|condition| &condition.message) != message.as_ref()
 }
 
 /// Returns an event if the Tenant has become ready or needs user action. Transient states produce none.

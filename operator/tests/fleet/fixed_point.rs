@@ -54,7 +54,9 @@ impl FixedPoint {
                     let entries = entries.filter(|(key, _)| *key != "kvfleet.dev/tls-refresh");
                     lines.extend(entries.map(|(key, _)| format!("{path}{field}/{key}")));
                 }
-                for condition in object.items("/status/conditions").filter(|_| [CLUSTER, TENANT].contains(&kind)) {
+                // QuotasExceedStorage follows the Tenants at the cluster's next poll, which may be after the namespace has settled.
+                let is_compared = |condition: &&Value| [CLUSTER, TENANT].contains(&kind) && condition["type"] != "QuotasExceedStorage";
+                for condition in object.items("/status/conditions").filter(is_compared) {
                     lines.push(format!(
                         "{path} {}={} {}",
                         condition["type"], condition["status"], condition["reason"]

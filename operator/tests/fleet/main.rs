@@ -29,6 +29,7 @@ mod nodes;
 mod objects;
 mod params;
 mod preview;
+mod quotas;
 mod random_edits;
 mod redis;
 mod release_0_1;

@@ -21,7 +21,10 @@ use crate::{
     objects::{JsonExt, SECRET, TENANT},
     params::{enforces_limits, env_or, seeded_rng, wait_timeout},
     run::TestRun,
-    simulator::{FOREIGN, state::SimState},
+    simulator::{
+        FOREIGN,
+        state::{PROD, SimState},
+    },
 };
 
 const CONCURRENCY: usize = 16;
@@ -186,7 +189,9 @@ async fn populate(fleet: &Fleet, number: u64, tenants: u64) -> Result<TestRun<'_
     run.wait_until(&converged).await?;
     let start = Instant::now();
     let run_ref = &run;
-    let created = stream::iter(0..tenants).map(|tenant| async move { run_ref.create_tenant(&format!("t{tenant}"), "Retain").await });
+    // The quotas fit on the volumes, so that QuotasExceedStorage adds no late write.
+    let spec = || json!({ "clusterRef": { "name": PROD }, "deletionPolicy": "Retain", "quota": { "storage": "64Ki" } });
+    let created = stream::iter(0..tenants).map(|tenant| async move { run_ref.create(TENANT, &format!("t{tenant}"), spec()).await });
     created.buffer_unordered(CONCURRENCY).try_collect::<()>().await?;
     run.wait_for("there are as many Secrets as Tenants", &|state| {
         state.objects[&SECRET].len() as u64 >= tenants

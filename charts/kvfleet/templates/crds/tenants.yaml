@@ -45,6 +45,10 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - description: Whether the tenant is near or at a quota
+      jsonPath: .status.conditions[?(@.type=="QuotaPressure")].reason
+      name: Pressure
+      type: string
     - description: The tenant's URL inside the Kubernetes cluster
       jsonPath: .status.endpoint
       name: Endpoint
@@ -546,7 +550,7 @@ spec:
                 - namespace
                 type: object
               conditions:
-                description: Ready, Accepted and CredentialsReady; Reconciling or Stalled while it is not Ready.
+                description: Ready, Accepted and CredentialsReady; Reconciling or Stalled while it is not Ready; QuotaPressure near or at a quota.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -692,7 +696,7 @@ spec:
                     minimum: 0
                     type: integer
                   storage:
-                    description: Bytes of keys, values and metadata.
+                    description: Bytes of keys, values and metadata, with three significant digits, such as `9.6Mi`.
                     maxLength: 32
                     x-kubernetes-int-or-string: true
                   storagePercent:

@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{
     error::{Error, chain},
-    runtime::context::Context,
+    runtime::{context::Context, key::key},
 };
 
 /// Time for which the reads for unschedulable pods and uncached PVCs are reused.
@@ -102,6 +102,7 @@ pub async fn inspect(context: &Context, observed: &Observed, tracker: &mut Infra
     InfraState {
         node_deleted: Box::pin(tracker.missing.find(context, observed)).await,
         shared_node: Box::pin(colocation::find(context, observed, &mut tracker.other_node)).await,
+        quota_bytes: context.caches.quota_bytes(&key(&*observed.cluster), observed.shard),
         cordoned: observed
             .members
             .iter()

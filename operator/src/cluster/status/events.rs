@@ -55,10 +55,12 @@ fn diff(before: &KvClusterStatus, after: &KvClusterStatus) -> Vec<StatusEvent> {
 
 /// Returns the events of the conditions that are present only as a warning.
 fn warning_events(before: &KvClusterStatus, after: &KvClusterStatus) -> Vec<StatusEvent> {
-    let colocated = |status| find(status, ConditionType::MAJORITY_ON_ONE_NODE);
-    let is_new = colocated(&before.conditions).is_none();
-    let begun = if is_new { colocated(&after.conditions) } else { None };
-    let conditions = [expiry::changed(&before.conditions, &after.conditions), begun];
+    let begun = |type_| find(&after.conditions, type_).filter(|_| find(&before.conditions, type_).is_none());
+    let conditions = [
+        expiry::changed(&before.conditions, &after.conditions),
+        begun(ConditionType::MAJORITY_ON_ONE_NODE),
+        begun(ConditionType::QUOTAS_EXCEED_STORAGE),
+    ];
     let event = |condition: &Condition| StatusEvent {
         type_: EventType::Warning,
         reason: condition.reason.clone(),
@@ -221,7 +223,7 @@ mod tests {
             let condition = json!({"type": type_, "status": "True", "reason": "Why", "message": message, "lastTransitionTime": time});
             serde_json::from_value(json!({ "conditions": [condition] })).unwrap()
         };
-        for (type_, for_new_message) in [("CertificateExpiring", 1), ("MajorityOnOneNode", 0)] {
+        for (type_, for_new_message) in [("CertificateExpiring", 1), ("MajorityOnOneNode", 0), ("QuotasExceedStorage", 0)] {
             let begun = diff(&KvClusterStatus::default(), &with(type_, "a"));
             assert!(matches!(&begun[..], [event] if event.type_ == EventType::Warning && event.note == "a"));
             assert!(diff(&with(type_, "a"), &with(type_, "a")).is_empty());

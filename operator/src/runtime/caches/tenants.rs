@@ -1,6 +1,6 @@
-//! Indexes the keys of a scope's Tenants by cluster and tenant name, so that lookups need no scan.
+//! Indexes the keys of a scope's Tenants by cluster and tenant name, so that lookups need no scan. It also adds up their storage quotas.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 
 use kube::ResourceExt;
 use kvfleet_crds::{Tenant, names::LAST_APPLIED};
@@ -11,7 +11,24 @@ use crate::runtime::key::{Key, key};
 #[derive(Default)]
 pub struct TenantIndex {
     /// For each cluster, the requested tenant names with the keys of their Tenants.
-    by_cluster: HashMap<Key, BTreeSet<(String, Key)>>,
+    by_cluster: HashMap<Key, BTreeMap<(String, Key), ShardQuota>>,
+}
+
+/// The storage quota that a Tenant has on its shard. It is 0 until the members store the tenant.
+#[derive(Clone, Copy, Default)]
+struct ShardQuota {
+    shard: u32,
+    bytes: u64,
+}
+
+impl ShardQuota {
+    fn of(tenant: &Tenant) -> Option<Self> {
+        let status = tenant.status.as_ref()?;
+        Some(ShardQuota {
+            shard: status.shard?,
+            bytes: status.quota.as_ref()?.storage.bytes().ok()?,
+        })
+    }
 }
 
 /// Returns the KvCluster that a Tenant references.
@@ -45,7 +62,7 @@ impl TenantIndex {
         let entry = (tenant_name(tenant), key(tenant));
         let entries = self.by_cluster.entry(cluster.clone()).or_default();
         match presence {
-            Presence::Present => entries.insert(entry),
+            Presence::Present => entries.insert(entry, ShardQuota::of(tenant).unwrap_or_default()),
             Presence::Deleted => entries.remove(&entry),
         };
         if entries.is_empty() {
@@ -62,9 +79,18 @@ impl TenantIndex {
             .map(|entries| entries.range(first..))
             .unwrap_or_default();
         entries
-            .take_while(|(other, _)| name.is_none_or(|name| name == other))
-            .map(|(_, key)| key.clone())
+            .take_while(|((other, _), _)| name.is_none_or(|name| name == other))
+            .map(|((_, key), _)| key.clone())
             .collect()
+    }
+
+    /// Returns the sum of the storage quotas on a shard.
+    pub fn quota_bytes(&self, cluster: &Key, shard: u32) -> u64 {
+        let quotas = self.by_cluster.get(cluster).into_iter().flat_map(BTreeMap::values);
+        quotas
+            .filter(|quota| quota.shard == shard)
+            .map(|quota| quota.bytes)
+            .fold(0, u64::saturating_add)
     }
 }
 
@@ -75,6 +101,26 @@ mod tests {
     fn tenant(namespace: &str, name: &str, cluster: &str) -> Tenant {
         let spec = format!("{{clusterRef: {{name: {cluster}, namespace: storage}}}}");
         serde_yaml::from_str(&format!("{{metadata: {{name: {name}, namespace: {namespace}}}, spec: {spec}}}")).unwrap()
+    }
+
+    #[test]
+    fn quotas_add_up_by_cluster_and_shard() {
+        let mut index = TenantIndex::default();
+        for (name, cluster, status) in [
+            ("x", "prod", "{shard: 0, quota: {storage: 900, keys: 1}}"),
+            ("x", "prod", "{shard: 0, quota: {storage: 1, keys: 1}}"),
+            ("y", "prod", "{shard: 0, quota: {storage: 2, keys: 1}}"),
+            ("z", "prod", "{shard: 1, quota: {storage: 4, keys: 1}}"),
+            ("rejected", "prod", "{shard: 0}"),
+            ("other", "test", "{shard: 0, quota: {storage: 8, keys: 1}}"),
+        ] {
+            let mut tenant = tenant("a", name, cluster);
+            tenant.status = serde_yaml::from_str(status).unwrap();
+            index.update(&tenant, Presence::Present);
+        }
+
+        let prod = cluster_of(&tenant("a", "x", "prod"));
+        assert_eq!([0, 1, 2].map(|shard| index.quota_bytes(&prod, shard)), [3, 4, 0]);
     }
 
     #[test]

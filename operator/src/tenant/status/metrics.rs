@@ -1,6 +1,6 @@
 //! Exports each tenant's usage and limits as metrics.
 //!
-//! Each existing Tenant has up to eight series. A scrape reads only caches, and sends no request to the API server or to a member.
+//! Each existing Tenant has up to ten series. A scrape reads only caches, and sends no request to the API server or to a member.
 
 use std::{
     fmt,
@@ -14,7 +14,10 @@ use kvfleet_crds::{
 };
 use prometheus_client::{collector::Collector, encoding::DescriptorEncoder, metrics::MetricType};
 
-use super::stats::{StatsCache, TenantStats};
+use super::{
+    pressure,
+    stats::{StatsCache, TenantStats},
+};
 use crate::{runtime::caches::tenants::cluster_of, tenant::shared::SharedState};
 
 /// Name, help and value.
@@ -33,8 +36,7 @@ const GAUGES: [Gauge; 5] = [
 /// Name and help of a series that is 1 for the Tenants that match, and absent for the others.
 type Flag = (&'static str, &'static str, fn(&Tenant) -> bool);
 
-/// States that a user has requested, and that the alerts exclude.
-const FLAGS: [Flag; 2] = [
+const FLAGS: [Flag; 4] = [
     (
         "kvfleet_tenant_cluster_on_hold",
         "1 while the Tenant's KvCluster is hibernated, paused or a standby, otherwise absent.",
@@ -45,7 +47,21 @@ const FLAGS: [Flag; 2] = [
         "1 if spec.eviction is LeastRecentlyUsed, otherwise absent.",
         |tenant| tenant.spec.eviction == Eviction::LeastRecentlyUsed,
     ),
+    (
+        "kvfleet_tenant_quota_pressure",
+        "1 while the Tenant has the condition QuotaPressure, otherwise absent.",
+        |tenant| pressure_reason(tenant).is_some(),
+    ),
+    (
+        "kvfleet_tenant_quota_reached",
+        "1 while the condition QuotaPressure has the reason QuotaReached, otherwise absent.",
+        |tenant| pressure_reason(tenant) == Some(Reason::QUOTA_REACHED.as_str()),
+    ),
 ];
+
+fn pressure_reason(tenant: &Tenant) -> Option<&str> {
+    Some(&pressure::reported(tenant.status.as_ref()?)?.reason)
+}
 
 fn is_on_hold(tenant: &Tenant) -> bool {
     let ready = tenant
@@ -138,7 +154,10 @@ mod tests {
 
     impl Collector for TwoTenants {
         fn encode(&self, encoder: DescriptorEncoder) -> fmt::Result {
-            let acme = tenant("name: acme, uid: u1", "");
+            let mut acme = tenant("name: acme, uid: u1", "");
+            let near = "conditions: [{type: QuotaPressure, status: 'True', reason: NearQuota, message: m, \
+                        lastTransitionTime: '2026-01-01T00:00:00Z'}]";
+            acme.status = serde_yaml::from_str(near).unwrap();
             let mut odd = tenant("name: odd, uid: u2", "eviction: LeastRecentlyUsed");
             let hibernated = "conditions: [{type: Ready, status: 'False', reason: ClusterHibernated, message: m, \
                               lastTransitionTime: '2026-01-01T00:00:00Z'}]";
@@ -166,6 +185,7 @@ mod tests {
             r#"ready{namespace="apps",name="odd",cluster=""} 0"#,
             r#"cluster_on_hold{namespace="apps",name="odd",cluster=""} 1"#,
             r#"evicts{namespace="apps",name="odd",cluster=""} 1"#,
+            "quota_pressure 1",
             "used_bytes 12",
             "used_keys 3",
             "quota_bytes 1073741824",

@@ -23,6 +23,8 @@ fn with_usage(storage: u64, keys: u64) -> api::TenantStatus {
     let limits = &mut stored.config.limits;
     limits.quota_storage = 1_000;
     limits.quota_keys = 10;
+    limits.max_value_size = 50;
+    limits.max_batch_size = 50;
     stored.usage = Used { storage, keys };
     stored
 }
@@ -147,26 +149,67 @@ fn varying_cluster_errors_do_not_change_status() {
 
 #[test]
 fn usage_is_written_at_most_every_thirty_seconds() {
+    let (writes, _) = status_writes(80, |second| (10 + second * 10, 1));
+    assert_eq!(writes, [0, 31, 62]);
+}
+
+/// Reconciles once a second with these numbers of bytes and keys. Returns the seconds in which status is written, and the last status.
+fn status_writes(seconds: u64, used: impl Fn(u64) -> (u64, u64)) -> (Vec<u64>, TenantStatus) {
     let start = Instant::now();
     let mut state = ReconcileState::default();
     let mut status = TenantStatus::default();
     let mut writes = Vec::new();
-    for second in 0..90 {
+    for second in 0..seconds {
         let now = start + Duration::from_secs(second);
+        let (storage, keys) = used(second);
         let report = StatusReport {
-            stored: Some(Box::new(with_usage(second * 10, 1).into())),
+            stored: Some(Box::new(with_usage(storage, keys).into())),
             ..ready_report()
         };
         let mut new = build_status(&tenant(Some(status.clone())), &report, &time("2026-01-01T00:00:00Z"));
+        let is_outdated = new != status;
         let requeue = throttle_usage(&status, &mut new, &state, now);
-        assert_eq!(requeue.is_some(), new == status, "a throttled update is requeued");
+        assert_eq!(requeue.is_some(), is_outdated && new == status, "a throttled update is requeued");
         if new != status {
             status = new;
             state.usage_written = Some(now);
             writes.push(second);
         }
     }
-    assert_eq!(writes, [0, 31, 62]);
+    (writes, status)
+}
+
+#[test]
+fn first_record_is_written_at_once_and_a_tenant_that_keeps_emptying_rarely() {
+    let (writes, _) = status_writes(600, |second| (second % 2, second % 2));
+    assert_eq!(writes, [0, 1, 302, 303]);
+}
+
+#[test]
+fn quota_pressure_is_throttled_with_the_usage_and_leaves_ready_alone() {
+    let (writes, status) = status_writes(60, |second| if second == 0 { (10, 1) } else { (100, 10) });
+    assert_eq!(writes, [0, 31]);
+    assert!(is_true(&status.conditions, ConditionType::QUOTA_PRESSURE, Some(3)));
+    assert!(is_true(&status.conditions, ConditionType::READY, Some(3)));
+    assert_eq!(status.conditions.len(), 4, "neither Reconciling nor Stalled");
+}
+
+#[test]
+fn quota_pressure_outlasts_an_outage_but_not_the_consent() {
+    let full = tenant(Some(status_writes(1, |_| (100, 10)).1));
+    let has_pressure = |acceptance| {
+        let outcome = ApplyOutcome::new(acceptance, None, &full, &TenantNames::of(&full));
+        pressure::reported(&build_status(&full, &outcome.report, &time("2026-01-02T00:00:00Z"))).is_some()
+    };
+    assert!(has_pressure(Acceptance::Unknown("refused".to_owned())));
+    assert!(!has_pressure(rejected(Reason::NAMESPACE_NOT_ALLOWED)));
+}
+
+#[test]
+fn pressure_that_begins_within_a_step_needs_a_reconcile() {
+    let near = tenant(Some(status_writes(1, |_| (950, 4)).1));
+    assert!(!has_usage_changed(&near, &with_usage(950, 4)));
+    assert!(has_usage_changed(&near, &with_usage(951, 4)), "a value of 50 bytes no longer fits");
 }
 
 #[test]

@@ -262,7 +262,7 @@ fn put_tenant(group: &mut SimGroup, name: &str, body: &Value) -> AdminResult {
         "name": name, "id": id, "state": "Active", "revision": group.revision, "config": config, "credentialIssuedAt": issued,
         "usage": { "storage": 0, "keys": 0 },
     });
-    for field in ["origin", "departure"] {
+    for field in ["origin", "departure", "usage"] {
         if let Some(kept) = group.tenants.get(name).and_then(|old| old.get(field)) {
             stored[field] = kept.clone();
         }

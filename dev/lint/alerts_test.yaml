@@ -11,10 +11,6 @@ tests:
   - {series: 'kvfleet_cluster_condition{namespace="a", name="up", type="Degraded", status="False"}', values: 1+0x20}
   - {series: 'kvfleet_cluster_condition{namespace="a", name="off", type="Available", status="False", reason="Hibernated"}', values: 1+0x20}
   - {series: 'kvfleet_tenant_ready{namespace="a", name="acme"}', values: 1+0x20}
-  - {series: 'kvfleet_tenant_used_bytes{namespace="a", name="acme"}', values: 89+0x20}
-  - {series: 'kvfleet_tenant_quota_bytes{namespace="a", name="acme"}', values: 100+0x20}
-  - {series: 'kvfleet_tenant_used_bytes{namespace="a", name="no-quota"}', values: 500+0x20}
-  - {series: 'kvfleet_tenant_quota_bytes{namespace="a", name="no-quota"}', values: 0+0x20}
   promql_expr_test:
   - {expr: ALERTS, eval_time: 20m, exp_samples: []}
 - name: a state that was asked for fires no alert
@@ -25,9 +21,8 @@ tests:
   - {series: 'kvfleet_cluster_condition{namespace="a", name="fenced", type="Degraded", status="True", reason="MemberFenced"}', values: 1+0x20}
   - {series: 'kvfleet_tenant_ready{namespace="b", name="asleep", cluster="off"}', values: 0+0x20}
   - {series: 'kvfleet_tenant_cluster_on_hold{namespace="b", name="asleep", cluster="off"}', values: 1+0x20}
-  - {series: 'kvfleet_tenant_used_bytes{namespace="a", name="cache"}', values: 100+0x20}
-  - {series: 'kvfleet_tenant_quota_bytes{namespace="a", name="cache"}', values: 100+0x20}
-  - {series: 'kvfleet_tenant_evicts{namespace="a", name="cache"}', values: 1+0x20}
+  - {series: 'kvfleet_tenant_quota_pressure{namespace="b", name="asleep", cluster="off"}', values: 1+0x20}
+  - {series: 'kvfleet_tenant_quota_reached{namespace="b", name="asleep", cluster="off"}', values: 1+0x20}
   promql_expr_test:
   - {expr: ALERTS, eval_time: 20m, exp_samples: []}
 - name: each alert fires for its own failure
@@ -40,9 +35,10 @@ tests:
   - {series: 'kvfleet_cluster_condition{namespace="a", name="weak", type="Degraded", status="True"}', values: 1+0x20}
   - {series: 'kvfleet_tenant_ready{namespace="a", name="waiting"}', values: 0+0x20}
   - {series: 'kvfleet_tenant_cluster_on_hold{namespace="b", name="waiting"}', values: 1+0x20}
-  - {series: 'kvfleet_tenant_evicts{namespace="b", name="full"}', values: 1+0x20}
-  - {series: 'kvfleet_tenant_used_bytes{namespace="a", name="full"}', values: 95+0x20}
-  - {series: 'kvfleet_tenant_quota_bytes{namespace="a", name="full"}', values: 100+0x20}
+  - {series: 'kvfleet_tenant_quota_pressure{namespace="a", name="near"}', values: 1+0x20}
+  - {series: 'kvfleet_tenant_quota_pressure{namespace="a", name="full"}', values: 1+0x20}
+  - {series: 'kvfleet_tenant_quota_reached{namespace="a", name="full"}', values: 1+0x17 stale 1 1}
+  - {series: 'kvfleet_tenant_quota_reached{namespace="a", name="cleaned-up"}', values: 1+0x10 stale}
   promql_expr_test:
   - expr: count by (alertname, name) (ALERTS{alertstate="firing", alertname!="KvfleetOperatorInactive"})
     eval_time: 20m
@@ -52,7 +48,8 @@ tests:
     - {labels: '{alertname="KvfleetClusterUnreachable", name="silent"}', value: 1}
     - {labels: '{alertname="KvfleetClusterDegraded", name="weak"}', value: 1}
     - {labels: '{alertname="KvfleetTenantNotReady", name="waiting"}', value: 1}
-    - {labels: '{alertname="KvfleetTenantNearQuota", name="full"}', value: 1}
+    - {labels: '{alertname="KvfleetTenantNearQuota", name="near"}', value: 1}
+    - {labels: '{alertname="KvfleetTenantAtQuota", name="full"}', value: 1}
   - expr: count(ALERTS{alertstate="firing", alertname="KvfleetOperatorInactive"})
     eval_time: 20m
     exp_samples: [{labels: '{}', value: 1}]
@@ -215,3 +212,21 @@ tests:
     eval_time: 20m
     exp_samples:
     - {labels: '{name="stuck"}', value: 1}
+- name: only a member whose flushes stay slow alerts
+  interval: 1m
+  input_series:
+  - {series: 'kvfleet_log_flush_duration_seconds_sum{namespace="a", pod="prod-s0-0"}', values: 0+30.6x20}
+  - {series: 'kvfleet_log_flush_duration_seconds_count{namespace="a", pod="prod-s0-0"}', values: 0+600x20}
+  - {series: 'kvfleet_log_flush_duration_seconds_sum{namespace="a", pod="prod-s0-1"}', values: 0+29.4x20}
+  - {series: 'kvfleet_log_flush_duration_seconds_count{namespace="a", pod="prod-s0-1"}', values: 0+600x20}
+  - {series: 'kvfleet_log_flush_duration_seconds_sum{namespace="b", pod="prod-s0-0"}', values: 0+50x20}
+  - {series: 'kvfleet_log_flush_duration_seconds_count{namespace="b", pod="prod-s0-0"}', values: 0+50000x20}
+  - {series: 'kvfleet_log_flush_duration_seconds_sum{namespace="a", pod="idle-s0-0"}', values: 0+1x20}
+  - {series: 'kvfleet_log_flush_duration_seconds_count{namespace="a", pod="idle-s0-0"}', values: 0+1x20}
+  - {series: 'kvfleet_log_flush_duration_seconds_sum{namespace="a", pod="brief-s0-0"}', values: 0+1x14 74+60x1 135+1x3}
+  - {series: 'kvfleet_log_flush_duration_seconds_count{namespace="a", pod="brief-s0-0"}', values: 0+600x20}
+  promql_expr_test:
+  - expr: count by (namespace, name, pod) (ALERTS{alertstate="firing", alertname="KvfleetSlowDisk"})
+    eval_time: 20m
+    exp_samples:
+    - {labels: '{namespace="a", name="prod", pod="prod-s0-0"}', value: 1}

@@ -1,4 +1,4 @@
-# Prometheus rules. KvfleetDigestMismatch and KvfleetRedisWritesRefused use the members' metrics, and all others the operator's.
+# Prometheus rules. KvfleetDigestMismatch, KvfleetRedisWritesRefused and KvfleetSlowDisk use the members' metrics, the others the operator's.
 # In the first rule, the chart replaces the name `kvfleet` with that of the release's Lease.
 # No alert fires for an intended state: hibernation, a pause, a fenced member, a full cache, a suspended backup or a standby's wait.
 # dev/release/chart, or the value prometheusRule.runbookUrl, turns the path of each runbook into a URL.
@@ -93,6 +93,18 @@ groups:
       summary: KvCluster {{ $labels.namespace }}/{{ $labels.name }} keeps refusing Redis commands or scripts that exceed a limit.
       description: A library may be retrying without reporting it, and its queue may have stopped. The primary's log names the tenant.
       runbook_url: docs/operations/alerts.md#kvfleetrediswritesrefused
+  # The mean is independent of the histogram's buckets. At least 30 flushes are needed, so that a few slow ones of an idle member do not count.
+  - alert: KvfleetSlowDisk
+    expr: >-
+      max by (namespace, name, pod) (label_replace(
+      rate(kvfleet_log_flush_duration_seconds_sum[5m]) / (rate(kvfleet_log_flush_duration_seconds_count[5m]) >= 0.1),
+      "name", "$1", "pod", "(.+)-s[0-9]+-[0-9]+")) > 0.05
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: The disk of member {{ $labels.namespace }}/{{ $labels.pod }} needs {{ $value | humanizeDuration }} to flush the log.
+      description: Writes may be slow. Run kubectl kv status, and give the member a faster volume.
+      runbook_url: docs/operations/alerts.md#kvfleetslowdisk
   - alert: KvfleetMoveBlocked
     expr: >-
       max by (namespace, name) (max_over_time(kvfleet_cluster_condition{type="Degraded", reason="MoveBlocked"}[2m])) == 1
@@ -123,14 +135,25 @@ groups:
       runbook_url: docs/operations/alerts.md#kvfleettenantnotready
   - alert: KvfleetTenantNearQuota
     expr: >-
-      max by (namespace, name) (kvfleet_tenant_used_bytes / (kvfleet_tenant_quota_bytes > 0)) > 0.9
-      unless on (namespace, name) kvfleet_tenant_evicts
+      max by (namespace, name) (kvfleet_tenant_quota_pressure)
+      unless on (namespace, name) (kvfleet_tenant_quota_reached or kvfleet_tenant_cluster_on_hold)
     for: 15m
     labels: {severity: info}
     annotations:
-      summary: Tenant {{ $labels.namespace }}/{{ $labels.name }} uses {{ $value | humanizePercentage }} of its storage quota.
-      description: At the quota, its writes are rejected. Raise quota.storage, or delete records.
+      summary: Tenant {{ $labels.namespace }}/{{ $labels.name }} is near its quota of storage or keys.
+      description: A write that does not fit is refused. Its QuotaPressure condition names the quota and the remedy.
       runbook_url: docs/operations/alerts.md#kvfleettenantnearquota
+  # The window bridges the short times in which a full tenant has space again.
+  - alert: KvfleetTenantAtQuota
+    expr: >-
+      max by (namespace, name) (max_over_time(kvfleet_tenant_quota_reached[2m]))
+      unless on (namespace, name) kvfleet_tenant_cluster_on_hold
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: Tenant {{ $labels.namespace }}/{{ $labels.name }} has reached its quota of storage or keys.
+      description: Writes that add to it may be refused. Its QuotaPressure condition names the quota and the remedy.
+      runbook_url: docs/operations/alerts.md#kvfleettenantatquota
   # The lag also grows before the first recovery point, and while the agent is missing or silent.
   - alert: KvfleetBackupBehind
     expr: >-

@@ -225,8 +225,11 @@ tests:
   - {series: 'kvfleet_log_flush_duration_seconds_count{namespace="a", pod="idle-s0-0"}', values: 0+1x20}
   - {series: 'kvfleet_log_flush_duration_seconds_sum{namespace="a", pod="brief-s0-0"}', values: 0+1x14 74+60x1 135+1x3}
   - {series: 'kvfleet_log_flush_duration_seconds_count{namespace="a", pod="brief-s0-0"}', values: 0+600x20}
+  - {series: 'kvfleet_log_flush_pending_seconds{namespace="a", pod="idle-s0-0"}', values: 0+0x20}
+  - {series: 'kvfleet_log_flush_pending_seconds{namespace="a", pod="hung-s0-0"}', values: 0+60x20}
   promql_expr_test:
   - expr: count by (namespace, name, pod) (ALERTS{alertstate="firing", alertname="KvfleetSlowDisk"})
     eval_time: 20m
     exp_samples:
     - {labels: '{namespace="a", name="prod", pod="prod-s0-0"}', value: 1}
+    - {labels: '{namespace="a", name="hung", pod="hung-s0-0"}', value: 1}

@@ -93,11 +93,12 @@ groups:
       summary: KvCluster {{ $labels.namespace }}/{{ $labels.name }} keeps refusing Redis commands or scripts that exceed a limit.
       description: A library may be retrying without reporting it, and its queue may have stopped. The primary's log names the tenant.
       runbook_url: docs/operations/alerts.md#kvfleetrediswritesrefused
-  # The mean is independent of the histogram's buckets. At least 30 flushes are needed, so that a few slow ones of an idle member do not count.
+  # The mean needs 30 flushes, so that a few slow ones of an idle member do not count. The histogram misses a flush that hangs.
   - alert: KvfleetSlowDisk
     expr: >-
       max by (namespace, name, pod) (label_replace(
-      rate(kvfleet_log_flush_duration_seconds_sum[5m]) / (rate(kvfleet_log_flush_duration_seconds_count[5m]) >= 0.1),
+      rate(kvfleet_log_flush_duration_seconds_sum[5m]) / (rate(kvfleet_log_flush_duration_seconds_count[5m]) >= 0.1)
+      or avg_over_time(kvfleet_log_flush_pending_seconds[5m]) > 1,
       "name", "$1", "pod", "(.+)-s[0-9]+-[0-9]+")) > 0.05
     for: 10m
     labels: {severity: warning}

@@ -22,6 +22,8 @@ mod outcome;
 mod pubsub;
 mod retained;
 mod scripting;
+mod slow_log;
+mod timing;
 mod watches;
 
 pub use connection::server::{RedisServer, serve};

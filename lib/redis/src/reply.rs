@@ -4,6 +4,9 @@ use bytes::Bytes;
 
 use crate::number::format_double;
 
+/// The typical bytes of an element's type, length and line ends.
+const FRAMING_BYTES: usize = 6;
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Protocol {
     #[default]
@@ -121,6 +124,17 @@ impl Reply {
 
     /// An upper bound, in bytes, of both its memory and its encoding.
     pub fn size(&self) -> usize {
+        self.size_with(size_of::<Reply>())
+    }
+
+    /// Estimates the length of the encoding in bytes.
+    pub fn encoded_size(&self) -> usize {
+        self.size_with(FRAMING_BYTES)
+    }
+
+    /// Adds `overhead` to the content of each element.
+    fn size_with(&self, overhead: usize) -> usize {
+        let size = |reply: &Reply| reply.size_with(overhead);
         let content = match self {
             Reply::Status(bytes)
             | Reply::Formatted(bytes)
@@ -130,12 +144,12 @@ impl Reply {
             | Reply::Decimal(bytes)
             | Reply::Verbatim(bytes) => bytes.len(),
             Reply::Integer(_) | Reply::Boolean(_) | Reply::Nil | Reply::NilArray | Reply::Double(_) => 0,
-            Reply::Array(items) | Reply::Set(items) | Reply::Push(items) => items.iter().map(Reply::size).sum(),
+            Reply::Array(items) | Reply::Set(items) | Reply::Push(items) => items.iter().map(size).sum(),
             Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::PairMap(pairs) => {
-                pairs.iter().map(|(first, second)| first.size() + second.size()).sum()
+                pairs.iter().map(|(first, second)| size(first) + size(second)).sum()
             }
         };
-        size_of::<Reply>() + content
+        overhead + content
     }
 }
 

@@ -6,6 +6,7 @@
 
 mod accounts;
 mod action;
+mod activity;
 mod admission;
 mod blocking;
 mod collections;

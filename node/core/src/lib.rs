@@ -4,6 +4,7 @@
 
 #![allow(missing_docs, reason = "not a public library")]
 
+pub mod activity;
 pub mod admin;
 pub mod app;
 pub mod auth;
@@ -18,6 +19,7 @@ pub mod ingress;
 pub mod limits;
 pub mod log;
 pub mod logging;
+pub mod metering;
 pub mod net;
 pub mod peer;
 pub mod protocol;

@@ -5,8 +5,10 @@ use std::sync::Arc;
 use axum::{Router, response::Response};
 use hyper::service::Service;
 use hyper_util::service::TowerToHyperService;
+use kvfleet_api::activity::METRICS_PATH;
 use kvfleet_identity::ClusterId;
 use kvfleet_node_core::{
+    activity::routes::{ActivityEndpoint, TenantNames},
     config::Config,
     http,
     net::tls::TlsDirectory,
@@ -33,6 +35,7 @@ pub(super) struct Process {
     pub(super) member_metrics: MemberMetrics,
     pub(super) requests: RequestMetrics,
     pub(super) registry: Arc<Registry>,
+    pub(super) activity: ActivityEndpoint,
     /// Span exporter, if a collector is configured.
     pub(super) spans: Option<SpanSender>,
     /// The runtime that serves the data port.
@@ -49,7 +52,17 @@ impl Process {
         let mut requests = RequestMetrics::with_tenants(config.tenant_metrics);
         let registry = Arc::new(metrics::registry(&requests, ports.limiters(), &member_metrics));
         serve_plain(&ports.health, health::router(health.clone()))?;
-        serve_plain(&ports.metrics, metrics::router(Arc::clone(&registry)))?;
+
+        // Anyone may read the metrics port, so its report names tenants only if its metrics do.
+        let activity = ActivityEndpoint::default();
+        let names = if config.tenant_metrics > 0 {
+            TenantNames::Shown
+        } else {
+            TenantNames::Hidden
+        };
+        let report = Router::new().route(METRICS_PATH, activity.route(names));
+        serve_plain(&ports.metrics, metrics::router(Arc::clone(&registry), report))?;
+
         let spans = config.otlp.as_ref().and_then(|collector| {
             let sources = MetricSources {
                 ports: ports.limiters(),
@@ -66,6 +79,7 @@ impl Process {
             member_metrics,
             requests,
             registry,
+            activity,
             tenant_runtime,
             ports,
         })

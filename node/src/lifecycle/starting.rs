@@ -6,6 +6,7 @@ use std::{path::Path, sync::Arc, time::Duration};
 use kvfleet_api::admin::MemberAddress;
 use kvfleet_identity::ClusterId;
 use kvfleet_node_core::{
+    activity::reporter::ActivityReporter,
     admin,
     config::{DataLocation, Mode},
     data_dir::{self, DataDir},
@@ -170,6 +171,7 @@ async fn open_locked(
         data_dir: Arc::new(data_dir.path().to_owned()),
         health: health.clone(),
         registry: Arc::clone(&process.registry),
+        activity: process.activity.clone(),
     };
     let maintenance = Maintenance::new(flushes.clone());
     let releaser = FileReleaser::start(vec![data_dir.log_dir(), data_dir.state_dir(), data_dir.history_dir()]);
@@ -185,6 +187,8 @@ async fn open_locked(
     let measured = usage.clone();
     let signal_source = SignalSource::new(group.clone(), member.log.clone(), move || measured.bytes());
     group.start_peer_probes();
+    let reporter = ActivityReporter::new(&config.name, shard, group.clone(), member.views.clone(), signal_source.clone());
+    process.activity.set_reporter(reporter.clone());
     let admin_port = admin_port::open(&ports.admin, tls, admin::router(member.clone()))?;
     let (data_port, redis_port, relay, port_tls) = data_port::open(process, &member, feeds.clone())?;
     let source = metrics::source(
@@ -218,6 +222,7 @@ async fn open_locked(
     let mut tasks = JoinSet::new();
     tasks.spawn(joining::persist_members(member.group.clone(), data_dir.path().to_owned()));
     tasks.spawn(early_flush::run(member.log.clone(), [data_dir.state_dir(), data_dir.history_dir()]));
+    tasks.spawn(reporter.run());
     let joiner = Joiner {
         group: member.group.clone(),
         transport: transport.clone(),

@@ -17,6 +17,7 @@ use super::{
     clients::Connection,
     outcome::{Outcome, failed, is_unknown, partly_applied},
     pubsub::channels::Mailbox,
+    timing::{CommandLabel, JobTiming},
     watches::Watch,
 };
 
@@ -51,6 +52,7 @@ pub(super) struct Client {
     pub(super) principal: Locked<Principal>,
     /// The newest SCAN cursors.
     pub(super) cursors: Locked<VecDeque<u64>>,
+    pub(super) timing: JobTiming,
 }
 
 /// The pending units of one connection. The executor hands the job back after each round that has run some of them, so a connection
@@ -93,6 +95,10 @@ impl Call {
     pub(super) fn subcommand(&self) -> (&'static str, &[Bytes]) {
         let name = self.command.subcommand(self.arguments()).map_or("", |subcommand| subcommand.name);
         (name, self.words.get(2..).unwrap_or_default())
+    }
+
+    pub(super) fn label(&self, database: u8) -> CommandLabel {
+        CommandLabel::new(self.command, &self.words, database)
     }
 
     pub(super) fn server(&self) -> Option<Server> {

@@ -56,6 +56,7 @@ pub enum Server {
     Command,
     Config,
     Acl,
+    SlowLog,
     Wait,
     Multi,
     Exec,

@@ -67,6 +67,7 @@ const SCRIPT: &[Subcommand] = &[
     row("KILL", 2, ""),
     HELP,
 ];
+const SLOWLOG: &[Subcommand] = &[row("GET", -2, "[count]"), row("LEN", 2, ""), row("RESET", 2, ""), HELP];
 const XGROUP: &[Subcommand] = &[
     row("CREATE", -5, "key group id|$ [MKSTREAM] [ENTRIESREAD count]"),
     row("SETID", -5, "key group id|$ [ENTRIESREAD count]"),
@@ -92,6 +93,7 @@ pub(super) fn subcommands(command: &str) -> &'static [Subcommand] {
         "OBJECT" => OBJECT,
         "PUBSUB" => PUBSUB,
         "SCRIPT" => SCRIPT,
+        "SLOWLOG" => SLOWLOG,
         "XGROUP" => XGROUP,
         "XINFO" => XINFO,
         _ => &[],

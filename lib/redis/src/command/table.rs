@@ -48,6 +48,7 @@ pub(super) static GROUPS: &[(&str, &[Command])] = &[
         node("COMMAND", -1, Access::None, NO_KEYS, Server::Command),
         node("CONFIG", -2, Access::None, NO_KEYS, Server::Config),
         node("ACL", -2, Access::None, NO_KEYS, Server::Acl),
+        node("SLOWLOG", -2, Access::None, NO_KEYS, Server::SlowLog),
         node("WAIT", 3, Access::None, NO_KEYS, Server::Wait),
         data("ROLE", 1, Access::None, NO_KEYS, server::role),
         data("MEMORY", -2, Read, NO_KEYS, object::memory),

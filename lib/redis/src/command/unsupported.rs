@@ -78,8 +78,8 @@ pub(super) const OMISSIONS: &[Omission] = &[
     },
     Omission {
         feature: "server diagnostics",
-        commands: "MONITOR SLOWLOG LATENCY DEBUG PFDEBUG PFSELFTEST LOLWUT CONFIG|RESETSTAT MEMORY|DOCTOR MEMORY|STATS MEMORY|MALLOC-STATS",
-        remedy: "Use INFO, the cluster's metrics or `kubectl kv watch`.",
+        commands: "MONITOR LATENCY DEBUG PFDEBUG PFSELFTEST LOLWUT CONFIG|RESETSTAT MEMORY|DOCTOR MEMORY|STATS MEMORY|MALLOC-STATS",
+        remedy: "Use INFO, SLOWLOG, the cluster's metrics or `kubectl kv watch`.",
     },
     Omission {
         feature: "the script debugger",

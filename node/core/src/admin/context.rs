@@ -8,6 +8,7 @@ use tokio::{sync::Notify, time::Instant};
 
 use super::copier::Copier;
 use crate::{
+    activity::routes::ActivityEndpoint,
     auth::Authenticator,
     data_dir::{DataDir, MemberIdentity},
     log::Wal,
@@ -34,6 +35,7 @@ pub struct AdminContext {
     pub data_dir: Arc<PathBuf>,
     pub health: Health,
     pub registry: Arc<Registry>,
+    pub activity: ActivityEndpoint,
 }
 
 impl AdminContext {

@@ -8,7 +8,7 @@ use axum::{
     response::Response,
     routing::{delete, get, post, put},
 };
-use kvfleet_api::path::admin as path;
+use kvfleet_api::{activity, path::admin as path};
 
 use super::{
     access, access_files,
@@ -18,6 +18,7 @@ use super::{
     failure, fenced, formation, members, membership, rebuild, scrub, settings, shard, stats, tenants, transfers,
 };
 use crate::{
+    activity::routes::TenantNames,
     protocol::problem::{self, Failure},
     telemetry::metrics,
 };
@@ -50,6 +51,7 @@ pub fn router(member: AdminContext) -> Router {
         .route(path::COPY_FINGERPRINT, post(copy::fingerprint))
         .route(path::STATS, get(stats::read))
         .route(path::METRICS, get(scrape))
+        .route(activity::ADMIN_PATH, member.activity.route(TenantNames::Shown))
         .merge(transfers::routes())
         .fallback(problem::route_not_found)
         .method_not_allowed_fallback(problem::method_not_allowed)

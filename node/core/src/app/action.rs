@@ -3,6 +3,7 @@
 use kvfleet_api::Code;
 
 use crate::{
+    metering::{key::KeyAccess, request},
     protocol::problem::Failure,
     state::{
         Operation, ScanRange, Write,
@@ -12,6 +13,9 @@ use crate::{
 
 /// Maximum rows examined for one page. Expired records that have not been swept count too: they are skipped, but there may be millions.
 const MAX_SCAN_ROWS: usize = 10_000;
+
+/// A request with more keys than this does not count towards the hot keys, because its first key says little about its load.
+const MAX_COUNTED_KEYS: usize = 8;
 
 const READ: &[Scope] = &[Scope::Read];
 const WRITE: &[Scope] = &[Scope::Write];
@@ -100,6 +104,23 @@ impl<'a> Action<'a> {
             Keys::Range(_) => MAX_SCAN_ROWS,
         };
         CostEstimate { bytes_in, bytes_out, rows }
+    }
+
+    /// Passes the first key or the prefix to the meter of the running request.
+    pub(super) fn meter_key(&self) {
+        let access = if self.verb.is_write() { KeyAccess::Write } else { KeyAccess::Read };
+        let counted = |keys: usize| (keys <= MAX_COUNTED_KEYS).then_some(access);
+        let (key, access) = match self.keys {
+            Keys::None | Keys::InBody => return,
+            Keys::One(key) => (Some(key), Some(access)),
+            Keys::Many(keys) => (keys.first().map(String::as_str), counted(keys.len())),
+            Keys::Range(range) => (range.prefix.as_deref(), None),
+            Keys::Prefix(prefix) => (Some(prefix), None),
+            Keys::Write(write) => (write.all_operations().next().map(Operation::key), counted(write.operations.len())),
+        };
+        if let Some(key) = key.filter(|key| !key.is_empty()) {
+            request::set_first_key(key, access);
+        }
     }
 
     /// Checks that `permissions` allow the whole request. The outcome depends only on the request, never on the records.

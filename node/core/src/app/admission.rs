@@ -279,6 +279,7 @@ fn admit(view: &View, principal: &Principal, row: Option<Arc<CachedRow>>, action
     } else {
         action.check(&rights.permissions)?;
     }
+    action.meter_key();
     match tenant.config.limits.access {
         Access::Suspended => Err(failure::refusal(Refusal::TenantSuspended)),
         Access::ReadOnly if action.verb.is_write() => Err(failure::refusal(Refusal::TenantReadOnly)),

@@ -194,6 +194,19 @@ impl Principal {
         }
     }
 
+    /// Returns the subject for a log line. A token names it even if it is no longer accepted. Other credentials need a grant in `view`.
+    pub(super) fn claimed_subject(&self, view: &View) -> Option<String> {
+        match &self.credential.kind {
+            CredentialKind::Grant { name, .. } => Some(format!("grant:{name}")),
+            CredentialKind::Own { .. } | CredentialKind::Issued(_) => Some(self.subject(&Rights::none())),
+            CredentialKind::External(_) | CredentialKind::Password(_) => {
+                let tenant = self.tenant(view).ok()?;
+                let rights = self.rights(&tenant, None).ok()?;
+                Some(self.subject(&rights))
+            }
+        }
+    }
+
     /// Returns the condition that lets the state machine check that the credential, which `tenant` accepts, still holds.
     pub(super) fn proof(&self, tenant: &Tenant) -> Proof {
         let declared = Proof::Declared { revision: tenant.revision };
@@ -202,6 +215,13 @@ impl Principal {
 }
 
 impl<'a> Rights<'a> {
+    fn none() -> Self {
+        Rights {
+            permissions: Cow::Owned(Permissions::default()),
+            grants: Vec::new(),
+        }
+    }
+
     /// Adds up the permissions of `grants`. Returns `None` if there are none.
     fn of(grants: Vec<&'a Grant>) -> Option<Self> {
         let permissions = match (grants.as_slice(), grants.iter().find(|grant| grant.permissions.admin)) {

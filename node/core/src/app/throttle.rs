@@ -15,6 +15,7 @@ use super::{
 };
 use crate::{
     limits::rate::RateScope,
+    metering::request,
     protocol::problem::Failure,
     state::{TenantId, Write},
 };
@@ -65,7 +66,9 @@ impl<'a> StreamThrottle<'a> {
             if Instant::now() >= self.deadline {
                 return Err(failure::rate_limited(exceeded));
             }
-            tokio::time::sleep(exceeded.retry_after.min(MAX_RETRY_DELAY)).await;
+            let delay = exceeded.retry_after.min(MAX_RETRY_DELAY);
+            tokio::time::sleep(delay).await;
+            request::add_throttled(delay);
         }
         Ok(())
     }

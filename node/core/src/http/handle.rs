@@ -1,7 +1,7 @@
 //! Entry point of every request: routes it, runs its handler, renders a failure, and records metrics and logs.
 //!
-//! A failed request is logged with its tenant, code and trace id, never with a key, a value or a token. A missing key and a failed
-//! precondition are normal outcomes, and are logged at `debug` only. Other failures are logged at most once per second for each code.
+//! A failed request is logged with its tenant, caller, code and trace id, never with a key, a value or a token. A missing key and a
+//! failed precondition are normal outcomes, and are logged at `debug` only. Other failures are logged at most once per second for each code.
 
 use std::{pin::pin, sync::Arc, time::Instant};
 
@@ -20,8 +20,8 @@ use super::{
     fallback::{self, Fallback},
     request::{context::RequestContext, headers},
     resource::{
-        accounts, batch, changes, counter, create, delete, delete_range, error_pages, export, get, get_many, import, list, openapi, patch,
-        put, scan, swagger, usage, whoami,
+        accounts, activity, batch, changes, counter, create, delete, delete_range, error_pages, export, get, get_many, import, list,
+        openapi, patch, put, scan, swagger, usage, whoami,
     },
     response,
     route::{Resource, Route},
@@ -29,7 +29,7 @@ use super::{
     server::check_size,
 };
 use crate::{
-    app::is_moving,
+    app::{Principal, is_moving},
     ingress::{DataPort, plain::check_tls},
     protocol::problem::Failure,
     telemetry::{
@@ -155,8 +155,9 @@ impl DataPort {
             log_failure(&ctx, &tenant, code, extended, observation);
         }
 
+        let response = scheduled.finish(&ctx, observation, response);
         response::spare_headers::recycle(ctx.head.headers);
-        scheduled.finish(ctx.body.received(), response)
+        response
     }
 }
 
@@ -175,10 +176,12 @@ fn compress(ctx: &RequestContext, response: Response) -> impl Future<Output = Re
 }
 
 /// Logs at most one line per second for each code; `left_out` counts the lines suppressed since the last one.
-fn log_failure(ctx: &RequestContext, tenant: &str, code: Code, extended: Option<&ExtendedCode>, observation: Observation) {
+fn log_failure(ctx: &RequestContext, path_tenant: &str, code: Code, extended: Option<&ExtendedCode>, observation: Observation) {
     let name = extended.map_or(code.as_str(), |extended| extended.text);
     let trace_id = ctx.trace.id();
     let Observation { method, route, status, .. } = observation;
+    // The caller's name applies within the tenant of its credential, which the path may not name.
+    let tenant = ctx.local_principal().map_or(path_tenant, Principal::claimed_name);
     // These are expected outcomes, like a cache miss.
     if matches!(code, Code::KeyNotFound | Code::PreconditionFailed) {
         tracing::debug!(tenant, code = name, trace_id, method, route, status, "request refused");
@@ -187,10 +190,35 @@ fn log_failure(ctx: &RequestContext, tenant: &str, code: Code, extended: Option<
     let Some(left_out) = ctx.port.metrics.sample_log(code) else {
         return;
     };
+
+    let caller = ctx.local_principal().and_then(|principal| ctx.port.app.caller_name(principal));
+    let address = ctx.client_address().map(|address| address.to_string());
     if status >= 500 {
-        tracing::warn!(tenant, code = name, trace_id, method, route, status, left_out, "request failed");
+        tracing::warn!(
+            tenant,
+            caller,
+            address,
+            code = name,
+            trace_id,
+            method,
+            route,
+            status,
+            left_out,
+            "request failed"
+        );
     } else {
-        tracing::info!(tenant, code = name, trace_id, method, route, status, left_out, "request refused");
+        tracing::info!(
+            tenant,
+            caller,
+            address,
+            code = name,
+            trace_id,
+            method,
+            route,
+            status,
+            left_out,
+            "request refused"
+        );
     }
 }
 
@@ -225,6 +253,7 @@ async fn dispatch(ctx: &mut RequestContext, route: Route<'_>) -> Result<Response
             outcome.unwrap_or_else(|| Err(method_not_allowed(ctx)))
         }
         Resource::Usage if is_read => Box::pin(usage::usage(ctx, tenant.into_owned())).await,
+        Resource::Activity if is_read => Box::pin(activity::activity(ctx, tenant.into_owned())).await,
         Resource::Changes if is_read => Box::pin(changes::changes(ctx, tenant.into_owned())).await,
         Resource::Keys if is_read && ctx.query_count("key") == 0 => Box::pin(scan::scan(ctx, tenant.into_owned())).await,
         Resource::Keys if is_read && ctx.query_count("key") > 1 => Box::pin(get_many::from_query(ctx, tenant.into_owned())).await,

@@ -4,6 +4,7 @@
 //! A new endpoint needs a file here, a path in `route` and a line in `handle`.
 
 pub(super) mod accounts;
+pub(super) mod activity;
 pub(super) mod batch;
 pub(super) mod changes;
 pub(super) mod counter;

@@ -35,6 +35,8 @@ pub(super) enum Resource<'a> {
     Changes,
     /// `/usage`.
     Usage,
+    /// `/activity`.
+    Activity,
     Account(AccountResource),
     /// `/api/v1/whoami`.
     Whoami,
@@ -104,6 +106,7 @@ impl<'a> Route<'a> {
         let resource = match rest {
             "keys" => Resource::Keys,
             "usage" => Resource::Usage,
+            "activity" => Resource::Activity,
             "export" => Resource::Export,
             "import" => Resource::Import,
             "changes" => Resource::Changes,
@@ -157,6 +160,7 @@ impl<'a> Route<'a> {
             Resource::Deletion(_) => path::DELETION,
             Resource::OpenApi => path::OPENAPI,
             Resource::Usage => path::USAGE,
+            Resource::Activity => path::ACTIVITY,
             Resource::Changes => path::CHANGES,
             Resource::Whoami => path::WHOAMI,
             Resource::Account(AccountResource::Tokens) => path::TOKENS,

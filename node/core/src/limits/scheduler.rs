@@ -1,8 +1,10 @@
 //! Divides the CPU time of the client ports, and the log, among tenants (docs/internals/adr/0015).
 //!
-//! While only one tenant is active, nothing is measured or queued. Otherwise the CPU time of every request is charged to its tenant's
+//! While only one tenant is active, nothing is charged or queued. Otherwise the CPU time of every request is charged to its tenant's
 //! `account`. The requests of a light tenant run immediately. Those of a heavy tenant wait at the `gate` before each step, and long steps
 //! are cut into slices (`work`). Writes are charged by their estimated cost, and the `throttle` slows heavy writers while light tenants wait.
+//!
+//! Every request is also measured for the module `metering`, which does not affect the scheduling.
 
 mod account;
 mod gate;
@@ -26,6 +28,7 @@ use tokio::time::Instant;
 use self::{account::Account, gate::Gate, throttle::Throttle};
 use crate::{
     locked::{Locked, RwLocked},
+    metering::table::MeterTable,
     state::{TenantId, WorkLimit},
 };
 
@@ -52,6 +55,7 @@ pub struct Scheduler {
     gate: Arc<Gate>,
     active: Arc<AtomicU32>,
     throttle: Locked<Throttle>,
+    meters: MeterTable,
 }
 
 /// The values of the scheduler's metrics.
@@ -76,14 +80,20 @@ impl Scheduler {
             gate: Arc::new(Gate::new(cpus)),
             active: Arc::default(),
             throttle: Locked::new(Throttle::new()),
+            meters: MeterTable::default(),
         }
+    }
+
+    pub fn meters(&self) -> &MeterTable {
+        &self.meters
     }
 
     /// Starts a request of `tenant`.
     pub fn begin(&self, tenant: TenantId, weight: u32) -> Work {
         let account = self.active_account(tenant);
         account.set_weight(weight);
-        Work::new(account)
+        let meter = Arc::clone(account.meter.get_or_init(|| self.meters.meter(tenant)));
+        Work::new(account, meter)
     }
 
     /// Marks a tenant as active for a request that another member has received.

@@ -4,7 +4,11 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use kvfleet_api::{Code, access::TlsMode};
 use kvfleet_node_core::{
-    app::is_moving, config::Config, ingress::DataPort, limits::fair_share::SharePool, telemetry::metrics::Observation,
+    app::{Principal, is_moving},
+    config::Config,
+    ingress::DataPort,
+    limits::fair_share::SharePool,
+    telemetry::metrics::Observation,
 };
 use kvfleet_node_state::{resources::memory::MemoryBudget, state::TenantId};
 use kvfleet_redis::reply::Reply;
@@ -158,13 +162,13 @@ impl RedisPort {
     }
 
     /// Like [`RedisPort::observe`]. Successive successes of one command are counted together.
-    pub(super) fn observe_all(&self, tenant: &str, finished: Vec<(&'static str, Outcome)>, elapsed: Duration) -> Vec<Reply> {
+    pub(super) fn observe_all(&self, principal: &Principal, finished: Vec<(&'static str, Outcome)>, elapsed: Duration) -> Vec<Reply> {
         let is_success = |outcome: &Outcome| !matches!(outcome, Err(_) | Ok(Reply::Error(_)));
         let mut replies = Vec::with_capacity(finished.len());
         let mut finished = finished.into_iter().peekable();
         while let Some((method, outcome)) = finished.next() {
             if !is_success(&outcome) {
-                replies.push(self.observe(Some(tenant), method, outcome, elapsed));
+                replies.push(self.observe(Some(principal), method, outcome, elapsed));
                 continue;
             }
             let first = replies.len();
@@ -180,14 +184,15 @@ impl RedisPort {
                 elapsed,
             };
             self.data.metrics.observe_many(observation, (replies.len() - first) as u64);
-            (first..replies.len()).for_each(|_| self.data.metrics.tenants().observe(observation, || Some(tenant)));
+            (first..replies.len()).for_each(|_| self.data.metrics.tenants().observe(observation, || Some(principal.claimed_name())));
         }
         replies
     }
 
     /// Counts and logs a finished command, and returns its reply.
-    pub(super) fn observe(&self, tenant: Option<&str>, method: &'static str, outcome: Outcome, elapsed: Duration) -> Reply {
+    pub(super) fn observe(&self, principal: Option<&Principal>, method: &'static str, outcome: Outcome, elapsed: Duration) -> Reply {
         let metrics = &self.data.metrics;
+        let tenant = principal.map(Principal::claimed_name);
         let (status, code) = match &outcome {
             Ok(Reply::Error(_)) => (400, Some(Code::InvalidParameter)),
             Ok(_) => (200, None),
@@ -206,12 +211,15 @@ impl RedisPort {
         outcome.unwrap_or_else(|problem| {
             let code = problem.code.as_str();
             let route = observation.route;
-            match metrics.sample_log(problem.code) {
-                Some(left_out) if status >= 500 => tracing::warn!(tenant, code, method, route, status, left_out, "request failed"),
+            let sampled = metrics.sample_log(problem.code);
+            let caller = sampled.and(principal).and_then(|principal| self.data.app.caller_name(principal));
+            match sampled {
+                Some(left_out) if status >= 500 => tracing::warn!(tenant, caller, code, method, route, status, left_out, "request failed"),
                 // Many libraries hide this error, and retry forever.
                 Some(left_out) if problem.code == Code::BatchTooLarge => {
                     tracing::warn!(
                         tenant,
+                        caller,
                         code,
                         method,
                         route,
@@ -221,7 +229,7 @@ impl RedisPort {
                         "request refused"
                     );
                 }
-                Some(left_out) => tracing::info!(tenant, code, method, route, status, left_out, "request refused"),
+                Some(left_out) => tracing::info!(tenant, caller, code, method, route, status, left_out, "request refused"),
                 None => {}
             }
             error_reply(&problem)

@@ -3,6 +3,7 @@
 
 mod client;
 mod commands;
+mod meter;
 mod submit;
 mod subscribe;
 mod subscriptions;
@@ -27,10 +28,11 @@ use kvfleet_node_core::{
     auth::AuthError,
     ingress::Caller,
     limits::{fair_share::Share, rate::RateScope},
+    metering::{request as request_meter, tenant::TenantMeter},
     net::connections::{ConnectionActivity, RefusalThrottle},
     protocol::problem::Failure,
 };
-use kvfleet_node_state::state::Tenant;
+use kvfleet_node_state::state::{Tenant, TenantId};
 use kvfleet_redis::{reply::Reply, request};
 use kvfleet_sync::locked::Locked;
 use tokio::time::Instant;
@@ -45,6 +47,7 @@ use crate::redis::clients::{CommandName, Registration};
 use crate::redis::executor::reads::ThreadStreak;
 use crate::redis::job::{Call, Client, Unit};
 use crate::redis::outcome::{Outcome, error_reply, out_of_memory};
+use crate::redis::timing::JobTiming;
 use crate::redis::watches::Watch;
 
 /// Limit on a command, and on the commands of a transaction together.
@@ -134,6 +137,11 @@ pub(super) struct Session<'a> {
     subscriptions: Option<Subscriptions>,
     /// Covers everything that the client has sent and that is still held.
     memory: Option<Share>,
+    meter: Arc<TenantMeter>,
+    /// The storage id that `meter` belongs to. A restore changes it.
+    metered_id: TenantId,
+    /// The bytes of the commands that have arrived since the last job.
+    unmetered_bytes: u64,
 }
 
 impl<'a> Session<'a> {
@@ -153,7 +161,11 @@ impl<'a> Session<'a> {
                 term: peer.term,
                 principal: Locked::new(principal.clone()),
                 cursors: Locked::default(),
+                timing: JobTiming::default(),
             }),
+            metered_id: port.data.app.storage_id(&principal),
+            meter: port.data.app.tenant_meter(&principal),
+            unmetered_bytes: 0,
             registration,
             wire,
             peer,
@@ -287,7 +299,13 @@ impl<'a> Session<'a> {
             Standing::Admitted(_) => None,
         };
         self.standing = match self.admit().await {
-            Ok(tenant) => Standing::Admitted(tenant),
+            Ok(tenant) => {
+                if tenant.id != self.metered_id {
+                    self.metered_id = tenant.id;
+                    self.meter = self.app.tenant_meter(&self.principal);
+                }
+                Standing::Admitted(tenant)
+            }
             // Each command fails by itself, and the connection ends.
             Err(Failure(problem)) if app::is_moving(&problem) => return,
             Err(Failure(problem)) => Standing::Denied(problem.into(), since.unwrap_or_else(Instant::now)),
@@ -350,6 +368,7 @@ impl<'a> Session<'a> {
                     self.pipeline.commands += 1;
                     self.wait_for_rate(&words).await?;
                     self.pending_bytes += request::size(&words) + CALL_BYTES;
+                    self.unmetered_bytes += words.iter().map(Bytes::len).sum::<usize>() as u64;
                     self.accept(words).await?;
                     if let ReplyMode::Skip(count) = self.reply_mode {
                         Box::pin(self.skip_reply(count)).await?;
@@ -443,7 +462,9 @@ impl<'a> Session<'a> {
             let Ok(_slot) = self.wait_slot() else {
                 return self.close_with(&Reply::error(format!("TRYAGAIN {exceeded}")));
             };
+            let delay = retry_at.saturating_duration_since(Instant::now());
             self.wire.output.during(tokio::time::sleep_until(retry_at)).await?;
+            request_meter::add_throttled(delay);
             if self.has_moved() {
                 break;
             }
@@ -469,7 +490,13 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
+    /// Sends replies or messages that belong to no job.
     async fn send(&mut self, replies: &[Reply]) -> io::Result<()> {
+        self.meter_messages(replies);
+        self.write(replies).await
+    }
+
+    async fn write(&mut self, replies: &[Reply]) -> io::Result<()> {
         self.charge_sent(replies);
         self.wire.output.send(replies, self.tenant_memory()).await
     }

@@ -6,6 +6,7 @@ mod pubsub;
 use std::{
     hash::{BuildHasher, RandomState},
     sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
 };
 
 use bytes::Bytes;
@@ -72,6 +73,8 @@ pub(crate) struct Context<'a> {
     pub(crate) has_changed_collection: bool,
     pub(crate) draining: &'a mut Draining,
     pub(crate) continuation: Continuation,
+    /// The duration of the last command. That of a script includes its commands.
+    pub(crate) command_time: Duration,
 }
 
 /// Whether the running command goes on in a later round.
@@ -146,6 +149,7 @@ impl<'a> Context<'a> {
             has_changed_collection: false,
             draining,
             continuation: Continuation::Forbidden,
+            command_time: Duration::ZERO,
         }
     }
 

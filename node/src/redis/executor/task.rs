@@ -343,6 +343,7 @@ impl Executor {
         let term = round.required_term();
         let is_long = lock.is_some() || (round.overlay.view.level() >= Level::LONG_WRITES && app::is_long_write(&write));
         let mut write = Arc::new(write);
+        let started = Instant::now();
         // The write is proposed at most twice. If it is refused for lack of space, nothing was applied. It is then sent again if it
         // qualifies for an exemption, so that consumers can drain a full queue.
         let outcome = loop {
@@ -356,6 +357,11 @@ impl Executor {
                 Some(exemption) => Arc::make_mut(&mut write).exemption = exemption,
             }
         };
+        let commit_time = started.elapsed();
+        for queued in self.backlog.queue.iter().take(round.progress.len()) {
+            queued.job.client.timing.add_commit(commit_time);
+        }
+
         match outcome {
             Ok(WriteOutcome::Applied { results, .. }) => {
                 // No later command may see a key whose expiry passed during the round.

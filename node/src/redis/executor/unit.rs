@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use bytes::Bytes;
-use kvfleet_node_core::app::Keys;
+use kvfleet_node_core::app::{Keys, admit_blocking};
 use kvfleet_redis::{
     collection::STEP_ELEMENTS,
     command::{self, Access, Handler, Server},
@@ -19,6 +19,7 @@ use super::{
     replication::ReplicaWait,
 };
 use crate::redis::job::{Call, Unit};
+use crate::redis::slow_log;
 use crate::redis::watches::Watch;
 
 /// Ends a removal whose range other clients refill as fast as it proceeds.
@@ -43,7 +44,12 @@ fn json_overhead(element: &[u8]) -> u64 {
 impl Context<'_> {
     /// Runs a command whose reply goes to the client. Fails only with [`Error::Aborted`].
     pub(crate) fn call(&mut self, call: &Call) -> Result<Reply, Error> {
-        let reply = self.dispatch(call)?;
+        let database = self.database;
+        let result = self.dispatch(call);
+        let time = std::mem::take(&mut self.command_time);
+        self.client.timing.add_command(time, || call.label(database));
+
+        let reply = result?;
         self.overlay.charge(reply.size() as u64)?;
         Ok(reply)
     }
@@ -104,7 +110,8 @@ impl Context<'_> {
             Handler::Data(run) => run(self, arguments),
             Handler::Server(server) => self.run_server_command(server, call),
         };
-        self.state.shared.statistics.add_time(call.command, started.elapsed());
+        self.command_time = started.elapsed();
+        self.state.shared.statistics.add_time(call.command, self.command_time);
         if let Ok(reply) = &result {
             self.count_lookups(call, reply);
         }
@@ -139,6 +146,10 @@ impl Context<'_> {
             Server::Config => self.config(call),
             Server::Acl if call.subcommand().0 == "WHOAMI" => Ok(Reply::bulk(self.client.connection.state.lock().user.clone())),
             Server::Acl => Ok(command::help("ACL")),
+            Server::SlowLog => {
+                let admission = admit_blocking(&self.overlay.view, self.principal, &slow_log::action())?;
+                slow_log::run(&self.state.app, &admission, call)
+            }
             // A transaction does not wait.
             Server::Wait => Ok(Reply::count(ReplicaWait::parse(&self.state.app, arguments)?.count())),
             Server::FlushDb => self.flush(arguments, self.database..self.database + 1),

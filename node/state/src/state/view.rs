@@ -208,6 +208,12 @@ impl View {
         self.tables.tenants.iter().map(|tenant| self.status(tenant)).collect()
     }
 
+    /// Iterates over the tenants of [`View::tenants`] with their usage, without copying them. No I/O.
+    pub fn tenant_usage(&self) -> impl Iterator<Item = (&Tenant, kvfleet_api::tenant::Used)> {
+        let tenants = self.tables.tenants.iter();
+        tenants.map(|tenant| (&**tenant, self.tables.usage.get(tenant.id).used()))
+    }
+
     /// Whether any tenant has enabled keyspace notifications. No I/O.
     pub fn has_notifications(&self) -> bool {
         self.tables.tenants.any_notifies()

@@ -1,6 +1,6 @@
 //! The state of a request while it is handled, and the steps that all handlers share: authentication, common parameters and the deadline.
 
-use std::{sync::Arc, time::Duration};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use axum::{
     extract::Request,
@@ -191,6 +191,12 @@ impl RequestContext {
         if let (Some(activity), Some(Ok(caller))) = (self.head.extensions.get::<Arc<ConnectionActivity>>(), &self.caller) {
             activity.set_tenant(caller.connection_key());
         }
+    }
+
+    /// Returns the client's address. That of a forwarded request is unknown.
+    pub(in crate::http) fn client_address(&self) -> Option<SocketAddr> {
+        let activity = self.head.extensions.get::<Arc<ConnectionActivity>>()?;
+        activity.client().filter(|_| self.forwarded().is_none())
     }
 
     /// Returns the caller if its tenant is on this shard.

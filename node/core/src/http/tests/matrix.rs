@@ -118,6 +118,7 @@ let nothing = &Need::Nothing;
         case(("GET", path::SWAGGER), path::of(path::SWAGGER, "index.html"), "", &[nothing]),
         case(("GET", path::WHOAMI), format!("{}?tenant={tenant}", path::WHOAMI), "", &[any]),
         case(("GET", path::USAGE), "usage", "", &[any]),
+        case(("GET", path::ACTIVITY), "activity", "", &[any]),
         case(("GET", path::DELETION), "deletions/1", "", &[any]),
         case(("GET", path::EXPORT), "export", "", &[&Need::Read(String::new())]),
         case(("GET", path::CHANGES), "changes?timeout=0s", "", &[&Need::Read(String::new())]),

@@ -2,7 +2,7 @@
 
 use std::{
     sync::{
-        Arc, MutexGuard,
+        Arc, MutexGuard, OnceLock,
         atomic::{AtomicU8, AtomicU32, Ordering::Relaxed},
     },
     time::Duration,
@@ -11,7 +11,7 @@ use std::{
 use tokio::{sync::oneshot, time::Instant};
 
 use super::gate::{Gate, RunningSlice};
-use crate::{locked::Locked, state::TenantId};
+use crate::{locked::Locked, metering::tenant::TenantMeter, state::TenantId};
 
 /// A light tenant uses at most one in this many parts of one CPU, whatever the machine has. More active tenants than that divide one CPU.
 const LIGHT_SHARE_DIVISOR: u32 = 5;
@@ -34,6 +34,8 @@ const WORKING: u8 = 2;
 pub(super) struct Account {
     pub(super) tenant: TenantId,
     pub(super) gate: Arc<Gate>,
+    /// Set by the tenant's first request, which saves the later ones a lookup.
+    pub(super) meter: OnceLock<Arc<TenantMeter>>,
     /// The number of active tenants on the member.
     active: Arc<AtomicU32>,
     activity: AtomicU8,
@@ -55,6 +57,7 @@ impl Account {
         Account {
             tenant,
             gate,
+            meter: OnceLock::new(),
             active,
             activity: AtomicU8::new(INACTIVE),
             weight: AtomicU32::new(1),

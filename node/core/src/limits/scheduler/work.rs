@@ -15,7 +15,6 @@ use std::{
 };
 
 use futures::task::AtomicWaker;
-use rustix::time::{ClockId, clock_gettime};
 use tokio::{
     runtime::{Handle, RuntimeFlavor},
     sync::oneshot,
@@ -25,7 +24,15 @@ use super::{
     account::Account,
     gate::{Reservation, RunningSlice, SLICE},
 };
-use crate::state::TenantId;
+use crate::{
+    metering::{
+        cpu,
+        request::{self, OffloadedMeter, RequestMeter},
+        tally::{Tally, nanos},
+        tenant::TenantMeter,
+    },
+    state::TenantId,
+};
 
 /// Parsing this many bytes may take longer than a slice.
 const LONG_WORK_BYTES: usize = 64 << 10;
@@ -45,11 +52,17 @@ thread_local! {
 /// The scheduling state of one request.
 pub struct Work {
     account: Arc<Account>,
+    meter: RequestMeter,
     /// The step that is waiting at the gate.
-    queued: Option<oneshot::Receiver<()>>,
+    queued: Option<QueuedStep>,
     /// Set while a heavy tenant's request waits for something other than the gate.
     waiting: Option<Arc<Wakeup>>,
     reservation: Option<Reservation>,
+}
+
+struct QueuedStep {
+    released: oneshot::Receiver<()>,
+    since: Instant,
 }
 
 struct Slice {
@@ -64,14 +77,19 @@ struct Slice {
 }
 
 impl Work {
-    pub(super) fn new(account: Arc<Account>) -> Self {
+    pub(super) fn new(account: Arc<Account>, meter: Arc<TenantMeter>) -> Self {
         let is_light = account.is_contended() && !account.is_heavy();
         Work {
             reservation: is_light.then(|| account.gate.reserve()),
             account,
+            meter: RequestMeter::new(meter),
             queued: None,
             waiting: None,
         }
+    }
+
+    pub fn meter(&mut self) -> &mut RequestMeter {
+        &mut self.meter
     }
 
     /// Runs one poll of the request as a step. Returns `Pending` without calling `poll` while the step waits at the gate.
@@ -83,21 +101,31 @@ impl Work {
         }
         self.account.mark_active();
         if self.queued.is_none() && !self.account.is_contended() {
-            return poll(context);
+            return self.meter.step(|| run_alone(|| poll(context)));
         }
         if self.queued.is_none() && self.account.is_heavy() {
             self.reservation = None;
-            self.queued = Some(self.account.enqueue());
+            self.queued = Some(QueuedStep {
+                released: self.account.enqueue(),
+                since: Instant::now(),
+            });
         }
-        let Some(released) = &mut self.queued else {
-            return run_sliced(Arc::clone(&self.account), true, || poll(context));
+        let account = Arc::clone(&self.account);
+        let Some(queued) = &mut self.queued else {
+            return self.meter.step(|| run_sliced(account, true, || poll(context)));
         };
         // An error means that the runtime is shutting down.
-        let _ = ready!(Pin::new(released).poll(context));
+        let _ = ready!(Pin::new(&mut queued.released).poll(context));
+        self.meter.add(Tally {
+            throttled_ns: nanos(queued.since.elapsed()),
+            ..Tally::default()
+        });
         self.queued = None;
         let wakeup = Wakeup::new(context);
         let waker = Waker::from(Arc::clone(&wakeup));
-        let polled = run_sliced(Arc::clone(&self.account), true, || poll(&mut Context::from_waker(&waker)));
+        let polled = self
+            .meter
+            .step(|| run_sliced(account, true, || poll(&mut Context::from_waker(&waker))));
         self.waiting = polled.is_pending().then_some(wakeup);
         polled
     }
@@ -114,16 +142,24 @@ impl Work {
     }
 
     /// Charges the cost of a new connection.
-    pub fn charge_connection(&self) {
+    pub fn charge_connection(&mut self) {
         self.charge(CONNECTION_COST);
     }
 
     /// Charges the cost of writing response bytes to the socket.
-    pub fn charge_sent(&self, bytes: u64) {
+    pub fn charge_sent(&mut self, bytes: u64) {
+        self.meter.add(Tally {
+            sent_bytes: bytes,
+            ..Tally::default()
+        });
         self.charge(Duration::from_nanos(bytes.saturating_mul(SENT_BYTE_NANOS)));
     }
 
-    fn charge(&self, cost: Duration) {
+    fn charge(&mut self, cost: Duration) {
+        self.meter.add(Tally {
+            cpu_ns: nanos(cost),
+            ..Tally::default()
+        });
         if self.account.is_contended() {
             self.account.charge_extra(cost);
         }
@@ -138,9 +174,11 @@ pub fn current_tenant() -> Option<TenantId> {
 /// Prepares `work` for a blocking thread. It is charged to the request that is being polled, and may wait at its checkpoints.
 pub fn charged<T>(work: impl FnOnce() -> T) -> impl FnOnce() -> T {
     let account = CURRENT_SLICE.with_borrow(|slice| slice.as_ref().map(|slice| Arc::clone(&slice.account)));
-    move || match account {
-        Some(account) => run_sliced(account, false, work),
-        None => work(),
+    let meter = OffloadedMeter::for_current_request();
+    move || match (meter, account) {
+        (Some(meter), Some(account)) => meter.run(|| run_sliced(account, false, work)),
+        (Some(meter), None) => meter.run(|| run_blocking_alone(work)),
+        (None, _) => work(),
     }
 }
 
@@ -171,6 +209,11 @@ pub fn back_in_process<T>(work: impl FnOnce() -> T) -> T {
 }
 
 fn set_waiting(is_waiting: bool) {
+    if is_waiting {
+        request::enter_script();
+    } else {
+        request::leave_script();
+    }
     CURRENT_SLICE.with_borrow_mut(|slice| {
         let Some(slice) = slice else { return };
         slice.running = None;
@@ -188,12 +231,27 @@ pub fn before_processing(bytes: usize) {
     }
 }
 
+/// Runs a poll while no other tenant is active. The system calls of an exact measurement would slow down every request.
+fn run_alone<T>(work: impl FnOnce() -> T) -> T {
+    let (output, time) = cpu::estimate(work);
+    request::add_cpu(time);
+    output
+}
+
+/// Runs blocking work while no other tenant is active. Its wall time would include waits for the disk.
+fn run_blocking_alone<T>(work: impl FnOnce() -> T) -> T {
+    let start = cpu::thread_time();
+    let output = work();
+    request::add_cpu(cpu::thread_time().saturating_sub(start));
+    output
+}
+
 /// Runs one step, which may consist of several slices, and charges it.
 fn run_sliced<T>(account: Arc<Account>, is_poll: bool, work: impl FnOnce() -> T) -> T {
     CURRENT_SLICE.set(Some(Slice {
         account,
         started: Instant::now(),
-        cpu_start: cpu_time(),
+        cpu_start: cpu::thread_time(),
         running: None,
         waiting_since: None,
         is_poll,
@@ -207,8 +265,10 @@ fn run_sliced<T>(account: Arc<Account>, is_poll: bool, work: impl FnOnce() -> T)
 
 impl Slice {
     fn charge(&mut self) {
-        let start = std::mem::replace(&mut self.cpu_start, cpu_time());
-        self.account.charge_step(self.cpu_start.saturating_sub(start));
+        let start = std::mem::replace(&mut self.cpu_start, cpu::thread_time());
+        let time = self.cpu_start.saturating_sub(start);
+        self.account.charge_step(time);
+        request::add_cpu(time);
     }
 
     /// Charges this slice and begins the next one, after a wait at the gate if `must_wait` is set.
@@ -218,9 +278,11 @@ impl Slice {
         let mut wait = || {
             // Queue the next slice before this one frees its CPU, so that the dispatcher considers it.
             let released = account.enqueue_slice();
+            let since = Instant::now();
             *running = None;
             // An error means that the runtime is shutting down.
             *running = released.blocking_recv().ok();
+            request::add_throttled(since.elapsed());
         };
         if !must_wait || !account.is_contended() {
             *running = None;
@@ -234,11 +296,6 @@ impl Slice {
         }
         self.started = Instant::now();
     }
-}
-
-/// Returns this thread's CPU time. The wall clock would also charge a tenant for the time in which the thread was preempted.
-fn cpu_time() -> Duration {
-    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
 }
 
 fn can_block_in_place() -> bool {

@@ -4,6 +4,7 @@
 //! request either wins or loses, so an idle connection that is shed has started no request.
 
 use std::{
+    net::SocketAddr,
     sync::{
         Arc, OnceLock,
         atomic::{AtomicU64, Ordering},
@@ -71,6 +72,7 @@ pub struct ConnectionActivity {
     stalled: AtomicU64,
     /// The tenant of the first authenticated request.
     tenant: OnceLock<TenantId>,
+    client: OnceLock<SocketAddr>,
     pub(crate) input: InputBuffers,
     /// The connection to another member that serves this one.
     upstream: OnceLock<Arc<ConnectionActivity>>,
@@ -85,6 +87,7 @@ impl ConnectionActivity {
             unsent: AtomicU64::new(0),
             stalled: AtomicU64::new(0),
             tenant: OnceLock::new(),
+            client: OnceLock::new(),
             input: InputBuffers::default(),
             upstream: OnceLock::new(),
         };
@@ -103,6 +106,16 @@ impl ConnectionActivity {
 
     pub(crate) fn tenant(&self) -> Option<TenantId> {
         self.tenant.get().copied()
+    }
+
+    pub(super) fn set_client(&self, address: SocketAddr) {
+        self.client
+            .get_or_init(|| SocketAddr::new(address.ip().to_canonical(), address.port()));
+    }
+
+    /// Returns the address of the other end.
+    pub(crate) fn client(&self) -> Option<SocketAddr> {
+        self.client.get().copied()
     }
 
     /// Counts the buffers of `upstream` as this connection's.

@@ -154,6 +154,7 @@ impl ConnectionLimiter {
             match listener.accept().await {
                 Ok((stream, address)) => {
                     let slot = self.acquire_slot(address.ip()).await;
+                    slot.activity().set_client(address);
                     return (stream, address, slot);
                 }
                 Err(error) => {

@@ -13,6 +13,7 @@ use super::{
 };
 use crate::{
     limits::scheduler::Wait,
+    metering::request,
     peer::{CallError, Lane, RpcMethod},
     prefetch::Prefetch,
     raft::{
@@ -99,12 +100,17 @@ impl WriteRouter {
                 let outcome = Outcome::NotApplied;
                 return Err(ProposeError::NoLeader { outcome });
             }
+            let started = Instant::now();
             let attempt = match current.leader {
                 Some(_) if current.is_leader => self.propose_as_leader(&prepared, &command, deadline).await,
                 Some(leader) if leader != self.core.settings.id => Box::pin(self.forward(&prepared, cost, leader, deadline)).await,
                 Some(_) | None => ProposeAttempt::NotProposed,
             };
+            request::add_commit(started.elapsed());
             if let ProposeAttempt::Done(result) = attempt {
+                if result.is_ok() {
+                    request::add_write(prepared.cost(), prepared.bytes().len());
+                }
                 if let (Err(ProposeError::RateLimited(over)), Some(tenant)) = (&result, payer(&command)) {
                     sync_rate_limit(&self.core, tenant, *over);
                 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvfleet_api::Code;
+use kvfleet_api::{Code, path};
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
 /// One completed request.
@@ -17,6 +17,13 @@ pub struct Observation {
     pub code: Option<Code>,
     /// Time from the request head to the response head.
     pub elapsed: Duration,
+}
+
+impl Observation {
+    /// Whether the duration is a latency. On the other routes, the client determines it by its wait time or the size of its data.
+    pub fn is_timed(&self) -> bool {
+        !matches!(self.route, path::CHANGES | path::EXPORT | path::IMPORT)
+    }
 }
 
 /// 0.25 ms to 8.2 s in powers of two. A cached read falls in the first bucket, and the default timeout of 5 s in the last finite one.

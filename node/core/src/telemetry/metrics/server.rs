@@ -54,8 +54,9 @@ pub fn exposition(registry: &Registry) -> Result<String, std::fmt::Error> {
     Ok(text)
 }
 
-pub fn router(registry: Arc<Registry>) -> Router {
-    Router::new()
+/// Serves `/metrics`, and the port's other `routes`.
+pub fn router(registry: Arc<Registry>, routes: Router<Arc<Registry>>) -> Router {
+    routes
         .route("/metrics", get(scrape))
         .fallback(problem::route_not_found)
         .method_not_allowed_fallback(problem::method_not_allowed)

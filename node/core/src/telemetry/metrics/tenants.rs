@@ -6,7 +6,6 @@ mod ranking;
 
 use std::{sync::Arc, time::Instant};
 
-use kvfleet_api::path;
 use prometheus_client::{
     collector::Collector,
     encoding::{DescriptorEncoder, EncodeMetric},
@@ -22,8 +21,6 @@ use crate::locked::Locked;
 
 /// The label of all tenants without a series. No tenant has this name, because it is not a DNS label.
 const OTHER: &str = "_other";
-/// Routes whose duration the client determines, by its wait time or the size of its data.
-const UNTIMED_ROUTES: [&str; 3] = [path::CHANGES, path::EXPORT, path::IMPORT];
 
 const LIMIT_HELP: &str = "Maximum number of tenants with their own request metrics (--tenant-metrics); 0 if these metrics are off";
 const REQUESTS_HELP: &str = "Authenticated requests of the busiest tenants, and of the rest as _other. \
@@ -93,7 +90,7 @@ impl Series {
             500.. => &self.server_error,
         };
         counter.inc();
-        if !UNTIMED_ROUTES.contains(&observation.route) {
+        if observation.is_timed() {
             self.latency.observe(observation.elapsed.as_secs_f64());
         }
     }

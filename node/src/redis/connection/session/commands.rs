@@ -6,6 +6,7 @@ use bytes::Bytes;
 use kvfleet_node_core::protocol::problem::Failure;
 use kvfleet_redis::{
     command::{self, Server},
+    keyspace::Error,
     reply::{Protocol, Reply},
     request,
 };
@@ -17,6 +18,7 @@ use crate::redis::connection::login::{AUTH_TIMEOUT, Greeting, NO_AUTH, delay_ref
 use crate::redis::executor::{flush::check_mode, unit::select};
 use crate::redis::job::{Call, Unit};
 use crate::redis::outcome::{Outcome, error_reply, failed, rejected};
+use crate::redis::slow_log;
 use crate::redis::watches::Watch;
 
 fn needs_executor(server: Server, call: &Call) -> bool {
@@ -45,6 +47,7 @@ impl Session<'_> {
             return Box::pin(self.refuse(name, refusal)).await;
         }
         self.count_call(&call);
+        self.meter_key(&call);
 
         // An arm either yields the reply at once, or passes the command on and returns.
         let reply = match (server, &mut self.transaction) {
@@ -219,6 +222,7 @@ impl Session<'_> {
             },
             Server::Select => select(&mut self.database, arguments).or_else(rejected),
             Server::Client => self.client(&call).await.or_else(rejected),
+            Server::SlowLog => self.slow_log(&call).await.or_else(rejected),
             Server::Script => self.kill_script().await.or_else(failed),
             Server::Wait => self.wait_for_replicas(arguments).await?,
             Server::Reset => {
@@ -240,6 +244,15 @@ impl Session<'_> {
         self.update_registration();
         self.reply(name, outcome);
         Ok(())
+    }
+
+    /// Runs beside the executor, which slow commands may occupy.
+    async fn slow_log(&mut self, call: &Call) -> Result<Reply, Error> {
+        let admission = self
+            .app
+            .admit_part(&self.principal, slow_log::action(), self.app.deadline(None)?)
+            .await?;
+        slow_log::run(self.app, &admission, call)
     }
 
     async fn watch(&mut self, call: Call) -> io::Result<()> {

@@ -19,18 +19,23 @@ use crate::redis::job::{Job, Queued, Unit};
 impl Session<'_> {
     /// Runs the pending units and queues their replies.
     pub(super) async fn run_pending(&mut self) -> io::Result<()> {
+        let mut unfinished = None;
         while !self.pending.is_empty() {
+            let start = unfinished.take().unwrap_or_else(|| self.begin_job());
             let job = self.submit().await?;
             if let Some((_, Err(problem))) = job.finished.last() {
                 self.close_if_misplaced(problem)?;
+            }
+            if job.finished.is_empty() {
+                unfinished = Some(start);
+            } else {
+                self.meter_job(&job, start);
             }
             if self.pending.is_empty() {
                 self.pending.shrink_to(16);
                 self.release_memory();
             }
-            let replies = self
-                .port
-                .observe_all(self.principal.claimed_name(), job.finished, job.queued_at.elapsed());
+            let replies = self.port.observe_all(&self.principal, job.finished, job.queued_at.elapsed());
             if self.subscriptions.is_none() {
                 self.send_replies(&replies).await?;
             } else {
@@ -53,7 +58,7 @@ impl Session<'_> {
 
     async fn send_replies(&mut self, replies: &[Reply]) -> io::Result<()> {
         if self.reply_mode == ReplyMode::On {
-            self.send(replies).await?;
+            self.write(replies).await?;
         }
         Ok(())
     }

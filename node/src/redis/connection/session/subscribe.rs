@@ -116,9 +116,7 @@ impl Session<'_> {
 
     /// Replies to a subscriber's PING without the executor, which may be busy.
     pub(super) async fn pong(&mut self, reply: Reply) -> io::Result<()> {
-        let reply = self
-            .port
-            .observe(Some(self.principal.claimed_name()), "PING", Ok(reply), Duration::ZERO);
+        let reply = self.port.observe(Some(&self.principal), "PING", Ok(reply), Duration::ZERO);
         if self.reply_mode != ReplyMode::On {
             return Ok(());
         }
@@ -171,6 +169,6 @@ impl Session<'_> {
         };
         let reply = Reply::Push(vec![Reply::bulk(call.command.name.to_ascii_lowercase()), name, Reply::count(count)]);
         self.port
-            .observe(Some(self.principal.claimed_name()), call.command.name, Ok(reply), Duration::ZERO)
+            .observe(Some(&self.principal), call.command.name, Ok(reply), Duration::ZERO)
     }
 }

@@ -204,6 +204,8 @@ function navigate(url) {
 function search() {
   const url = new URL(location.href);
   url.searchParams.delete("cursor");
+  // Otherwise each typed character would start a scan.
+  url.searchParams.delete("largest");
   for (const { name, value } of [...main.querySelectorAll("input"), ...main.querySelectorAll("select")]) {
     if (value) url.searchParams.set(name, value);
     else url.searchParams.delete(name);

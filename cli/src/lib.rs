@@ -21,6 +21,9 @@ mod output;
 mod records;
 mod redact;
 mod sized_record;
+mod sizes;
+mod slowlog;
+mod suggestions;
 
 use std::process::ExitCode;
 
@@ -65,6 +68,8 @@ enum Command {
     Accounts(accounts::Command),
     #[command(flatten)]
     Fleet(fleet::Command),
+    /// Show a tenant's slow requests and hot keys
+    Slowlog(slowlog::Args),
     #[command(flatten)]
     Operations(operations::Command),
     /// Open the web console
@@ -89,7 +94,7 @@ pub fn main() -> ExitCode {
         .and_then(|matches| Arguments::from_arg_matches(&matches))
         .map_err(suggest_bare_flag)
         .map_err(redact::password)
-        .map_err(suggest_incr)
+        .map_err(suggestions::replace_misleading)
     {
         Ok(arguments) => arguments,
         Err(error) if error.use_stderr() && wants_json() => return Output::new(Format::Json).report(&Error::usage(error)),
@@ -126,6 +131,7 @@ async fn run(command: Command, context: &Context) -> Result<()> {
         Command::Redis(command) => migrate::run(command, context).await,
         Command::Accounts(command) => Box::pin(accounts::run(command, context)).await,
         Command::Fleet(command) => Box::pin(fleet::run(command, context)).await,
+        Command::Slowlog(args) => Box::pin(slowlog::run(&args, context)).await,
         Command::Operations(command) => Box::pin(operations::run(command, context)).await,
         Command::Console(args) => Box::pin(console::run(args, context)).await,
         Command::Completion(args) => completion::run(&args, context),
@@ -138,17 +144,6 @@ fn wants_json() -> bool {
     let is_joined = |word: &String| ["-ojson", "-o=json", "--output=json"].contains(&word.as_str());
     let is_pair = |pair: &[String]| matches!(pair, [flag, value] if (flag == "-o" || flag == "--output") && value == "json");
     words.iter().any(is_joined) || words.windows(2).any(is_pair)
-}
-
-/// Replaces the suggestion for Redis's `decr`, to which the most similar name is `del`.
-fn suggest_incr(mut error: clap::Error) -> clap::Error {
-    let name = error.get(ContextKind::InvalidSubcommand).map(ToString::to_string);
-    if name.is_some_and(|name| name.to_lowercase().starts_with("dec")) {
-        let tip = "to subtract from a counter, use `incr KEY -1`";
-        error.remove(ContextKind::SuggestedSubcommand);
-        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
-    }
-    error
 }
 
 /// Explains a value such as kubectl's `--dry-run=server`. Omits the usage, in which clap can list all arguments as alternatives.
@@ -168,7 +163,7 @@ mod tests {
 
     #[test]
     fn decr_suggests_incr_instead_of_del() {
-        let message = |name| suggest_incr(Arguments::try_parse_from(["kv", name, "k"]).unwrap_err()).to_string();
+        let message = |name| suggestions::replace_misleading(Arguments::try_parse_from(["kv", name, "k"]).unwrap_err()).to_string();
         assert!(message("decr").contains("incr KEY -1") && !message("decr").contains("'del'"));
         assert!(message("dell").contains("'del'"));
     }

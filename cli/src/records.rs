@@ -1,6 +1,7 @@
 //! Commands that read and write the records of a tenant.
 
 mod delete;
+mod du;
 mod export;
 mod flags;
 mod get;
@@ -43,6 +44,8 @@ pub enum Command {
     /// List keys and folders
     #[command(alias = "list")]
     Ls(list::Args),
+    /// Show the largest folders and keys, and their shares of the quotas
+    Du(du::Args),
     /// Change fields of a JSON value, or the value, metadata or expiry of a record, and keep the rest
     #[command(override_usage = "kubectl kv patch [OPTIONS] <KEY> [PATCH]")]
     Patch(update::patch::Args),
@@ -79,6 +82,7 @@ impl Command {
             Command::Get(args) | Command::Ttl(args) => args.flags.need(),
             Command::Mget(args) => args.read.need(),
             Command::Ls(args) => args.read.need(),
+            Command::Du(args) => args.read.need(),
             Command::Usage(flags) => flags.need(),
             _ => Need::Quorum,
         }
@@ -94,6 +98,7 @@ pub async fn run(command: Command, context: &Context) -> Result<()> {
         Command::Put(args) => put::run(&args, &tenant, output).await,
         Command::Del(args) => delete::run(&args, &tenant, output).await,
         Command::Ls(args) => list::run(&args, &tenant, output).await,
+        Command::Du(args) => du::run(&args, &tenant, output).await,
         Command::Patch(args) => update::patch::run(&args, &tenant, output).await,
         Command::Ttl(args) => update::ttl::show(&args, &tenant, output).await,
         Command::Expire(args) => update::ttl::expire(args, &tenant, output).await,

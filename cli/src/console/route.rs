@@ -91,6 +91,8 @@ pub struct KeyQuery {
     /// The selected key.
     pub key: Option<String>,
     pub format: Option<ValueFormat>,
+    /// Shows the largest folders and keys. Another number starts a new scan.
+    pub size_scan: Option<u32>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -120,6 +122,7 @@ impl Default for KeyQuery {
             cursor: None,
             key: None,
             format: None,
+            size_scan: None,
         }
     }
 }
@@ -269,6 +272,7 @@ impl Route {
                 cursor: filled("cursor"),
                 key: filled("key"),
                 format: ValueFormat::ALL.into_iter().find(is_chosen),
+                size_scan: text("largest").and_then(|number| number.parse().ok()),
             }),
             _ => return None,
         };
@@ -310,6 +314,7 @@ impl Route {
                             ("cursor", keys.cursor.clone()),
                             ("key", keys.key.clone()),
                             ("view", keys.format.map(|format| format.label().to_lowercase())),
+                            ("largest", keys.size_scan.map(|number| number.to_string())),
                         ]);
                         "/keys"
                     }

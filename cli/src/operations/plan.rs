@@ -30,7 +30,7 @@ pub struct Args {
     /// The manifest that you would apply; `-` for standard input
     #[arg(short, long, value_name = "FILE")]
     filename: PathBuf,
-    /// The operator's default member image. Needed for a new cluster, or an image without a tag
+    /// The operator's default member image. Needed to preview the rollout of an image without a tag
     #[arg(long, value_name = "REPOSITORY:TAG")]
     node_image: Option<String>,
 }

@@ -14,6 +14,7 @@ use crate::{
     connect::{TenantConnection, parse_response},
     error::Result,
     output::{self, Output, whole_seconds},
+    sizes::{Detail, SIZES_UNAVAILABLE},
 };
 
 const PAGE_SIZE: u64 = 1_000;
@@ -29,7 +30,7 @@ pub struct Args {
     /// List all keys instead of folders
     #[arg(short, short_alias = 'R', long, conflicts_with = "delimiter")]
     recursive: bool,
-    /// Also show kind, revision, time of the last write and expiry
+    /// Also show kind, revision, time of the last write, expiry, and the bytes that count against the quota
     #[arg(short, long)]
     long: bool,
     /// Print only the number of keys, including those in folders
@@ -83,6 +84,7 @@ struct Entry {
     revision: Option<u64>,
     updated_at: Option<String>,
     expires_at: Option<String>,
+    quota_bytes: Option<u64>,
 }
 
 fn limit(text: &str) -> std::result::Result<NonZeroU64, &'static str> {
@@ -97,16 +99,21 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
     let limit = args.limit.map_or(u64::MAX, NonZeroU64::get);
     let mut cursor = None;
     let mut listed = 0;
+    let mut detail = if args.long { Detail::Sizes } else { Detail::KeysOnly };
     loop {
         // One more than the limit shows whether the list is cut short.
         let page_size = (limit - listed).saturating_add(1).min(PAGE_SIZE);
         let query = [
             ("delimiter", (!args.recursive).then(|| args.delimiter.clone())),
-            ("keys_only", Some("true".to_owned())),
             ("limit", Some(page_size.to_string())),
             ("cursor", cursor),
         ];
-        let page: ScanPage = tenant.read_json("keys", &args.query(query)).await?;
+        let requested = detail;
+        let page: ScanPage = detail.read_page(tenant, &args.query(query)).await?;
+        if detail != requested {
+            output.note(SIZES_UNAVAILABLE);
+        }
+
         let entries = page.items.iter().chain(&page.prefixes);
         let entries = entries.map(|json| Ok((parse_response::<Entry>(json.get().as_bytes())?, json.get())));
         let mut entries = entries.collect::<Result<Vec<_>>>()?;
@@ -117,7 +124,7 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
         let is_cut = entries.len() as u64 > limit - listed;
         entries.truncate(usize::try_from(limit - listed).unwrap_or(usize::MAX));
         if listed == 0 && !entries.is_empty() && args.long && !output.is_json() {
-            output.text(row(["KIND", "REVISION", "UPDATED", "EXPIRES", "KEY"]))?;
+            output.text(row(["KIND", "REVISION", "UPDATED", "EXPIRES", "BYTES", "KEY"]))?;
         }
         print(&entries, args, output)?;
         listed += entries.len() as u64;
@@ -159,16 +166,18 @@ fn print(entries: &[(Entry, &str)], args: &Args, output: Output) -> Result<()> {
 
 fn long_row(entry: &Entry) -> String {
     let time = |time: &Option<String>| time.as_deref().map_or("-".to_owned(), whole_seconds);
+    let number = |number: Option<u64>| number.map_or("-".to_owned(), |number| number.to_string());
     row([
         entry.kind.as_deref().unwrap_or("folder"),
-        &entry.revision.map_or("-".to_owned(), |revision| revision.to_string()),
+        &number(entry.revision),
         &time(&entry.updated_at),
         &time(&entry.expires_at),
+        &number(entry.quota_bytes),
         &output::key(&entry.key),
     ])
 }
 
 /// The widths are fixed, so that the columns of all pages align.
-fn row([kind, revision, updated, expires, key]: [&str; 5]) -> String {
-    format!("{kind:<7}   {revision:<10}   {updated:<20}   {expires:<20}   {key}")
+fn row([kind, revision, updated, expires, bytes, key]: [&str; 6]) -> String {
+    format!("{kind:<7}   {revision:<10}   {updated:<20}   {expires:<20}   {bytes:>10}   {key}")
 }

@@ -22,6 +22,15 @@ def test_json_has_the_steps_of_the_text_and_nothing_is_created(kv, api, namespac
     assert api.kubectl("get", "kvclusters", "-n", namespace, "-o", "name") == ""
 
 
+def test_unknown_default_image_is_named_in_words(kv):
+    for image, expected in [
+        ({}, "the operator's default image"),
+        ({"tag": "9"}, "version 9 of the operator's default image"),
+        ({"repository": "example.org/kvnode"}, "image example.org/kvnode with the operator's default tag"),
+    ]:
+        assert f"3 pods, {expected}\n" in kv("plan", "-f", "-", stdin=manifest(image=image)).text
+
+
 def test_files_from_windows_give_the_same_plan(kv, tmp_path):
     expected = kv("plan", "-f", "-", stdin=manifest()).text
     for encoding in ["utf-8-sig", "utf-16"]:

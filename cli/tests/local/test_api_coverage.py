@@ -43,6 +43,7 @@ FLAGS = {
     "KV-Kind": "type",
     "KV-Metadata": "meta",
     "KV-Timeout": "request-timeout",
+    "sizes": "long",
     "view": "output",
 }
 # The commands encode, page and resume by themselves.

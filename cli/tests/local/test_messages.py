@@ -80,3 +80,15 @@ def test_misplaced_secret_is_not_quoted(kv):
 
 def test_wrong_port_is_not_a_missing_key(kv, group):
     assert "data port" in kv("get", "a", "--endpoint", f"http://127.0.0.1:{group.members[0].health}", code=1).stderr
+
+
+def test_familiar_command_of_another_tool_leads_to_its_equivalent(command):
+    for line, tip, misleading in [
+        ("mv a b", "`get OLD` to `put NEW`", "move"),
+        ("version", "--version", "persist"),
+        ("get --prefix a", "`export PREFIX`", "--profile"),
+        ("ls --prefix=a", "without --prefix", "--profile"),
+        ("user mv a b", "unrecognized subcommand", "key"),
+    ]:
+        message = command(*line.split(), code=2).stderr
+        assert (tip in message, misleading in message) == (True, False), message

@@ -1,22 +1,23 @@
-//! Pages of keys, single records, and the change feed that refreshes both.
+//! Pages of keys, single records, the change feed that refreshes both, and scans for the largest keys.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use kvfleet_api::error::ExtendedCode;
-use kvfleet_client::data::{self, Change, Page, Record, ScanOptions};
+use kvfleet_client::data::{self, Change, Record, raw::Backoff};
 use reqwest::Method;
 use serde::Deserialize;
 use tokio::{sync::watch, time::sleep};
 
 use super::{cache::Data, tenant::REFRESH_RETRIES};
 use crate::{
-    connect::{TenantConnection, send},
+    connect::{TenantConnection, parse_response, send, wait_to_retry},
     console::{
         route::{KeyQuery, TenantRef},
         source::Loaded,
     },
     error::{Error, ErrorKind, Result},
     sized_record::{SizedRecord, SizedRecords},
+    sizes::{Detail, KeyPage, SizeReport, SizeScan},
 };
 
 const PAGE_SIZE: u32 = 100;
@@ -25,6 +26,8 @@ const MAX_EMPTY_PAGES: usize = 20;
 const MIN_INTERVAL: Duration = Duration::from_millis(200);
 /// Detects an outage, and changes that the feed does not cover.
 const MAX_INTERVAL: Duration = Duration::from_secs(2);
+/// The rows of each ranking of the largest folders and keys.
+const RANKING_ROWS: usize = 10;
 const RETAINED_CHANGES: usize = 50;
 const FEED_BYTES: usize = 1 << 20;
 /// The limit of a long poll, which the server ends earlier.
@@ -45,19 +48,38 @@ struct FeedPage {
 }
 
 impl Data {
-    pub fn keys(self: &Arc<Self>, tenant: &TenantRef, query: &KeyQuery) -> Loaded<Page> {
+    pub fn keys(self: &Arc<Self>, tenant: &TenantRef, query: &KeyQuery) -> Loaded<KeyPage> {
         let data = Arc::clone(self);
         let tenant = tenant.clone();
-        let query = query.select(None);
+        let query = KeyQuery {
+            size_scan: None,
+            ..query.select(None)
+        };
         self.sources.read(format!("{tenant:?} {query:?}"), |publisher| async move {
             let mut changes = data.record_changes.subscribe();
+            let mut detail = Detail::Sizes;
             loop {
                 publisher
-                    .refresh(data.request(&tenant, |connection| scan(connection, &query)))
+                    .refresh(data.request(&tenant, |connection| scan(connection, &query, &mut detail)))
                     .await;
                 next_refresh(&mut changes).await;
             }
         })
+    }
+
+    /// Scans all keys with the prefix once for each `number`, and publishes the result after each page.
+    pub fn largest(self: &Arc<Self>, tenant: &TenantRef, prefix: &str, number: u32) -> Loaded<SizeReport> {
+        let data = Arc::clone(self);
+        let tenant = tenant.clone();
+        let mut scan = SizeScan::new(prefix, None, RANKING_ROWS);
+        self.sources
+            .read(format!("{tenant:?} {prefix:?} {number}"), |publisher| async move {
+                while !scan.is_complete() {
+                    publisher
+                        .refresh(data.request(&tenant, |connection| advance(connection, &mut scan)))
+                        .await;
+                }
+            })
     }
 
     /// The value is `None` if the key does not exist.
@@ -116,26 +138,42 @@ async fn next_refresh(changes: &mut watch::Receiver<()>) {
     let _ = tokio::time::timeout(MAX_INTERVAL, changes.changed()).await;
 }
 
-async fn scan(connection: TenantConnection, query: &KeyQuery) -> Result<Page> {
-    let client = connection.client().await?.with_retries(REFRESH_RETRIES);
-    let filled = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
-    let mut options = ScanOptions {
-        prefix: filled(&query.prefix),
-        delimiter: filled(&query.delimiter),
-        cursor: query.cursor.clone(),
-        limit: Some(PAGE_SIZE),
-        keys_only: true,
-        ..ScanOptions::default()
-    };
-    let mut page = client.scan(&options).await?;
+async fn scan(connection: TenantConnection, query: &KeyQuery, detail: &mut Detail) -> Result<KeyPage> {
+    let mut query = query.clone();
+    let mut page = read_page(&connection, &query, detail).await?;
     for _ in 0..MAX_EMPTY_PAGES {
         if page.cursor.is_none() || !page.items.is_empty() || !page.prefixes.is_empty() {
             break;
         }
-        options.cursor = page.cursor;
-        page = client.scan(&options).await?;
+        query.cursor = page.cursor;
+        page = read_page(&connection, &query, detail).await?;
     }
     Ok(page)
+}
+
+async fn read_page(connection: &TenantConnection, query: &KeyQuery, detail: &mut Detail) -> Result<KeyPage> {
+    let filled = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
+    let mut backoff = Backoff::new(REFRESH_RETRIES);
+    loop {
+        let parameters = [
+            ("prefix", filled(&query.prefix)),
+            ("delimiter", filled(&query.delimiter)),
+            ("cursor", query.cursor.clone()),
+            ("limit", Some(PAGE_SIZE.to_string())),
+            detail.parameter(),
+        ];
+        let request = connection.request(Method::GET, "keys").await?.query(&parameters);
+        match send(request).await.map_err(Error::from) {
+            Ok(response) => return parse_response(&response.bytes().await.map_err(data::Error::from)?),
+            Err(error) if detail.fall_back(&error) => {}
+            Err(error) => wait_to_retry(&mut backoff, error).await?,
+        }
+    }
+}
+
+async fn advance(connection: TenantConnection, scan: &mut SizeScan) -> Result<SizeReport> {
+    scan.advance(&connection, &[]).await?;
+    Ok(scan.report())
 }
 
 /// Transfers the value only if it differs from `known`.

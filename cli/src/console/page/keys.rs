@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use kvfleet_api::{access::Scope, account::Caller};
-use kvfleet_client::data::{Page, Record};
 use maud::{Markup, html};
 
-use super::record;
+use super::{largest, record};
 use crate::{
     console::{
         access::Mode,
@@ -15,17 +14,21 @@ use crate::{
         view::{self, Icon, units},
     },
     output::count,
+    sizes::{KeyPage, ListedKey, SIZES_UNAVAILABLE},
 };
 
 pub fn render(data: &Arc<Data>, mode: Mode, tenant: &TenantRef, query: &KeyQuery) -> Markup {
     let caller = data.caller(tenant);
     let alternatives = caller.value.as_ref().and_then(|caller| readable_instead(caller, &query.prefix));
-    let actions = html! { @if mode == Mode::Write {
-        @if !query.prefix.is_empty() && alternatives.is_none() {
-            button.button #delete-range data-action="open-delete-range" { (Icon::Trash) "Delete prefix" }
+    let actions = html! {
+        @if alternatives.is_none() { (scan_button(tenant, query)) }
+        @if mode == Mode::Write {
+            @if !query.prefix.is_empty() && alternatives.is_none() {
+                button.button #delete-range data-action="open-delete-range" { (Icon::Trash) "Delete prefix" }
+            }
+            button.button.primary #create data-action="open-create" { (Icon::Plus) "New key" }
         }
-        button.button.primary #create data-action="open-create" { (Icon::Plus) "New key" }
-    } };
+    };
     let usage = data.usage(tenant);
     let subtitle = html! {
         span { "Tenant " (data.tenant_name(tenant)) }
@@ -56,14 +59,29 @@ pub fn render(data: &Arc<Data>, mode: Mode, tenant: &TenantRef, query: &KeyQuery
                 (entries)
             }
             .stack {
-                section.panel #record aria-label="Record" { @match &query.key {
-                    Some(key) => (record::render(&data.record(tenant, key), mode, tenant, query)),
-                    None => (view::empty(Icon::Record, "Select a key", "Its value, metadata and expiry appear here.")),
-                } }
+                @if query.key.is_some() || query.size_scan.is_none() {
+                    section.panel #record aria-label="Record" { @match &query.key {
+                        Some(key) => (record::render(&data.record(tenant, key), mode, tenant, query)),
+                        None => (view::empty(Icon::Record, "Select a key", "Its value, metadata and expiry appear here.")),
+                    } }
+                }
+                @if let Some(number) = query.size_scan {
+                    (largest::render(&data.largest(tenant, &query.prefix, number), usage.value.as_deref(), tenant, query))
+                }
                 (view::panel("changes", "Live changes", "", &feed))
             }
         }
     }
+}
+
+/// A scan reads every key with the prefix, so it starts only on request.
+fn scan_button(tenant: &TenantRef, query: &KeyQuery) -> Markup {
+    let url = tenant.keys_url(KeyQuery {
+        size_scan: Some(query.size_scan.map_or(1, |number| number.wrapping_add(1))),
+        ..query.select(None)
+    });
+    let text = if query.size_scan.is_some() { "Scan again" } else { "Find largest" };
+    html! { a.button #find-largest href=(url) { (Icon::Gauge) (text) } }
 }
 
 /// Returns the prefixes that the caller may read, without nested ones, or `None` if it may read `prefix`.
@@ -131,23 +149,26 @@ fn folder_path(tenant: &TenantRef, query: &KeyQuery) -> Markup {
     } }
 }
 
-fn list(tenant: &TenantRef, query: &KeyQuery, page: &Page) -> Markup {
+fn list(tenant: &TenantRef, query: &KeyQuery, page: &KeyPage) -> Markup {
     let folder = query.folder_of(&query.prefix);
     let name = |key: &str| view::marked(key.strip_prefix(folder).filter(|name| !name.is_empty()).unwrap_or(key));
     let with_cursor = |cursor| tenant.keys_url(KeyQuery { cursor, ..query.clone() });
-    let key_row = |record: &Record| {
+    let key_row = |record: &ListedKey| {
         let is_selected = query.key.as_ref() == Some(&record.key);
         let url = tenant.keys_url(query.select(Some(&record.key)));
         html! { a.row href=(url) aria-current=[is_selected.then_some("true")] data-key=(format!("{:?}", record.key)) {
             (Icon::Record) span.name.mono.exact { (name(&record.key)) }
             @if let Some(expiry) = &record.expires_at { span.expiry { (Icon::Clock) (units::time_of(expiry)) } }
             span.kind { (record.kind) }
+            @if let Some(bytes) = record.quota_bytes {
+                span.size title=(format!("Key, value and metadata: {}", count(bytes, "byte"))) { (units::size(bytes)) }
+            }
         } }
     };
     let is_empty = page.items.is_empty() && page.prefixes.is_empty();
     html! {
         .list data-key=(format!("{:?} {:?}", query.prefix, query.cursor)) {
-            @for prefix in &page.prefixes { (folder_row(tenant, query, prefix, &name(prefix))) }
+            @for folder in &page.prefixes { (folder_row(tenant, query, &folder.prefix, &name(&folder.prefix))) }
             @for record in &page.items { (key_row(record)) }
             @if is_empty && page.cursor.is_some() {
                 (view::empty(Icon::Clock, "Only expired or deleted keys here", "More keys may follow on the next page."))
@@ -158,6 +179,9 @@ fn list(tenant: &TenantRef, query: &KeyQuery, page: &Page) -> Markup {
             } @else if is_empty {
                 (view::empty(Icon::Search, "No key has this prefix", "The search matches the start of a key, in its exact letter case."))
             }
+        }
+        @if page.items.iter().any(|record| record.quota_bytes.is_none()) {
+            p.footnote data-key="sizes" { (Icon::Info) (SIZES_UNAVAILABLE) }
         }
         footer.pager data-key="pager" {
             span {

@@ -92,14 +92,26 @@ fn switchover_refusal(Decision { observed, .. }: &Decision) -> Option<String> {
     (is_new && !is_for_sibling).then(|| format!("refusing maintenance.switchover: {}", status.message))
 }
 
+/// Names the operator's defaults in words if `--node-image` has not given them.
+fn describe_image(image: &str) -> String {
+    let unknown = Config::UNKNOWN;
+    let without_tag = image.strip_suffix(unknown).and_then(|rest| rest.strip_suffix(':'));
+    match (image.strip_prefix(unknown), without_tag) {
+        (Some(_), Some(_)) => "the operator's default image".to_owned(),
+        (Some(version), None) => format!("version {} of the operator's default image", version.trim_start_matches([':', '@'])),
+        (None, Some(repository)) => format!("image {repository} with the operator's default tag"),
+        (None, None) => format!("image {image}"),
+    }
+}
+
 fn to_line(step: &Step, Decision { set, observed, .. }: &Decision) -> Line {
     match step {
         Step::Converged | Step::MarkFormed | Step::RecordIntent(_) | Step::Hibernate => Line::Skip,
         Step::Wait(text) | Step::FormationLost(text) => Line::Wait(text.clone()),
         Step::StatefulSet if set.info.replicas == 0 => Line::Action("stopping all members; their volumes are kept".to_owned()),
         Step::StatefulSet => {
-            let image = set.image.as_deref().unwrap_or_default();
-            Line::Action(format!("writing the StatefulSet: {} pods, image {image}", set.info.replicas))
+            let image = describe_image(set.image.as_deref().unwrap_or_default());
+            Line::Action(format!("writing the StatefulSet: {} pods, {image}", set.info.replicas))
         }
         Step::Settings => Line::Action("applying the settings without a restart".to_owned()),
         Step::RecreateBlank(_) => Line::Action("recreating the pods of a group that has lost its data".to_owned()),

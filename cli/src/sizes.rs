@@ -1,0 +1,11 @@
+//! Finds the largest folders and keys of a tenant, for `du` and the console. A size is what a record counts against the storage quota.
+
+mod listing;
+mod scan;
+mod tally;
+
+pub use self::{
+    listing::{Detail, KeyPage, ListedKey, SIZES_UNAVAILABLE},
+    scan::{SizeReport, SizeScan, share},
+    tally::Entry,
+};

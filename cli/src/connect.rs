@@ -6,6 +6,7 @@ mod admin;
 mod kubeconfig;
 mod kubernetes;
 mod location;
+mod members;
 mod names;
 mod options;
 pub mod redis;
@@ -21,6 +22,7 @@ pub use self::{
     admin::{Admin, AdminMember, AdminOptions, AdminReports},
     kubernetes::{ApiCall, Kind, Kubernetes, Scope},
     location::cluster_of,
+    members::ShardMembers,
     options::{ConnectOptions, Need, read_text},
     retry::{Effect, parse_response, wait_to_retry},
     tenant::TenantConnection,

@@ -1,9 +1,12 @@
 //! Shows the health and the load of clusters, and collects support bundles. Nothing here changes a cluster.
 
 mod bundle;
+pub mod costs;
+pub mod diagnosis;
 mod members;
 pub mod moves;
-mod page;
+pub mod page;
+pub mod quotas;
 pub mod related;
 mod shards;
 mod status;
@@ -15,13 +18,13 @@ use crate::{context::Context, error::Result};
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Show the health of a cluster, or list all clusters
+    /// Show the health of a cluster and the cause of high latency, or list all clusters
     Status(status::Args),
     /// List the members of a cluster
     Members(target::TargetOptions),
     /// List the tenants of each shard by size and load
     Shards(shards::Args),
-    /// Show the request rates, errors and latency of members and tenants
+    /// Rank the tenants by cost, and show the request rates, errors and latency of the members
     Top(top::Args),
     /// Collect a cluster's resources, events, logs and metrics in an archive, without Secrets, keys or values
     SupportBundle(bundle::Args),

@@ -5,6 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bytes::Bytes;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 use kvfleet_api::{
@@ -63,6 +64,13 @@ struct Connection {
     overrides_session: bool,
     timeout: Duration,
     tunnel: Option<Tunnel>,
+}
+
+/// A port-forward to one member. Its requests use the credential of the [`TenantConnection`] that has opened it.
+pub(super) struct MemberConnection {
+    url: Url,
+    http: reqwest::Client,
+    _tunnel: Tunnel,
 }
 
 impl TenantConnection {
@@ -261,6 +269,37 @@ impl TenantConnection {
         {
             tunnel.leave_pod();
         }
+    }
+
+    /// Lists the pods of the tenant's shard. Returns `None` for a connection to `--endpoint`.
+    pub(super) async fn shard_pods(&self) -> Result<Option<Vec<String>>> {
+        match &self.0.tunnel {
+            Some(tunnel) => tunnel.shard_pods().await.map(Some),
+            None => Ok(None),
+        }
+    }
+
+    /// Connects to one of [`TenantConnection::shard_pods`].
+    pub(super) async fn open_member(&self, pod: &str) -> Result<MemberConnection> {
+        let own = self
+            .0
+            .tunnel
+            .as_ref()
+            .ok_or_else(|| Error::usage("--endpoint cannot reach a single pod"))?;
+        let tunnel = own.open_to(pod).await?;
+        let (http, url) = self.0.location.client(Some(&tunnel), Traffic::Requests(self.0.timeout))?;
+        Ok(MemberConnection {
+            url,
+            http,
+            _tunnel: tunnel,
+        })
+    }
+
+    /// Returns the body of one GET, without retries.
+    pub(super) async fn read_from(&self, member: &MemberConnection, resource: &str) -> Result<Bytes> {
+        let request = member.http.get(format!("{}/{resource}", member.url));
+        let response = send(request.bearer_auth(self.0.token().await?)).await?;
+        Ok(response.bytes().await.map_err(data::Error::from)?)
     }
 
     /// Builds a request without a token for an absolute path, such as [`path::LOGIN`].

@@ -104,6 +104,25 @@ impl Tunnel {
         self.address
     }
 
+    /// Lists the pods of the preferred shard by name, whether they are ready or not.
+    pub(super) async fn shard_pods(&self) -> Result<Vec<String>> {
+        let forwarder = &self.forwarder;
+        let (cluster, shard) = match &forwarder.target {
+            Target::Pod(pod) => return Ok(vec![pod.clone()]),
+            Target::Members { cluster, shard, .. } => (cluster, shard.to_string()),
+        };
+
+        let pods = forwarder.pods(cluster).await?;
+        let is_of_shard = |pod: &&Pod| pod.labels().get(names::LABEL_SHARD).is_none_or(|label| *label == shard);
+        Ok(pods.iter().filter(is_of_shard).map(ResourceExt::name_any).collect())
+    }
+
+    /// Opens another tunnel, to the same port of `pod`.
+    pub(super) async fn open_to(&self, pod: &str) -> Result<Self> {
+        let forwarder = &self.forwarder;
+        Tunnel::to_pod(&forwarder.kubernetes, &forwarder.namespace, pod, forwarder.port).await
+    }
+
     /// Polls the current member's pod, and returns its name once it is deleted.
     ///
     /// A port-forward can outlive its pod: if the pod's network is removed before all data is read, the end of the connection is lost.
@@ -288,13 +307,19 @@ impl Forwarder {
         !exists
     }
 
+    /// Lists the pods of a cluster's members, except those that are terminating.
+    async fn pods(&self, cluster: &str) -> Result<Vec<Pod>> {
+        let params = ListParams::default().labels(&ClusterNames::new(cluster).selector_text());
+        let mut pods = self.kubernetes.list::<Pod>(Scope::Namespace(&self.namespace), params).await?;
+        pods.retain(|pod| pod.metadata.deletion_timestamp.is_none());
+        Ok(pods)
+    }
+
     /// Lists the members to connect to, best first. The primary of the tenant's shard saves each request a hop.
     ///
     /// Without a quorum no pod is ready, but a member that has kept running still serves local reads.
     async fn candidates(&self, cluster: &str, shard: u32, need: Need) -> Result<Vec<Member>> {
-        let params = ListParams::default().labels(&ClusterNames::new(cluster).selector_text());
-        let mut pods = self.kubernetes.list::<Pod>(Scope::Namespace(&self.namespace), params).await?;
-        pods.retain(|pod| pod.metadata.deletion_timestamp.is_none());
+        let mut pods = self.pods(cluster).await?;
         if need == Need::Quorum || pods.iter().any(is_ready) {
             pods.retain(is_ready);
         } else {

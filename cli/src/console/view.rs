@@ -13,7 +13,7 @@ pub mod value;
 pub use self::{
     component::{
         MAX_ROWS, Tone, badge, bar, callout, empty, facts, failure, has_placeholder, heading, loaded, matches, message, panel, placeholder,
-        quota, search, segments, status, table, tile,
+        quota, search, segments, share, status, table, tile,
     },
     icon::Icon,
     name::{escaped, marked},

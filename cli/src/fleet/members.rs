@@ -6,14 +6,24 @@ use serde_json::json;
 use super::{
     page::{Page, Row, Tone, number, or_unknown, share},
     summary::{ClusterSummary, Health, MemberSummary},
-    target::TargetOptions,
+    target::{Access, TargetOptions},
 };
 use crate::{context::Context, error::Result, output};
 
-pub const HEADER: [&str; 10] = ["MEMBER", "SHARD", "ROLE", "READY", "LAG", "USED", "FREE", "VERSION", "ID", "NOTE"];
+pub const HEADER: [&str; 11] = [
+    "MEMBER", "SHARD", "ROLE", "READY", "RESPONDS", "LAG", "USED", "FREE", "VERSION", "ID", "NOTE",
+];
 
 pub async fn run(target: &TargetOptions, context: &Context) -> Result<()> {
-    let cluster = target.find(context).await?.summary;
+    let target = target.find(context).await?;
+    let mut cluster = target.summary.clone();
+    // Without the permission to port-forward, the status alone is shown.
+    if matches!(target.access, Access::Kubernetes(_))
+        && let Ok(sample) = target.sampler().snapshot().await
+    {
+        cluster.add_sample(&sample);
+    }
+
     let output = context.output;
     let mut warnings = cluster.warnings.clone();
     let verdict = &cluster.verdict;
@@ -34,6 +44,8 @@ pub async fn run(target: &TargetOptions, context: &Context) -> Result<()> {
 
 pub fn rows(cluster: &ClusterSummary) -> Vec<Row> {
     let has_lag = cluster.members().any(|member| member.lag.is_some());
+    // Without a quorum no member is ready, so readiness does not show which are lost.
+    let has_unready = cluster.members().any(|member| member.ready != Some(true));
     let row = |member: &MemberSummary| {
         let (tone, ready) = match member.ready {
             Some(false) => (Tone::Bad, "no"),
@@ -47,6 +59,11 @@ pub fn rows(cluster: &ClusterSummary) -> Vec<Row> {
             member.shard.to_string(),
             or_unknown(member.role.as_ref().map(variant_name)),
             ready.to_owned(),
+            match member.responds {
+                Some(true) if has_unready => "yes".to_owned(),
+                Some(false) if has_unready => "no".to_owned(),
+                _ => String::new(),
+            },
             if has_lag {
                 or_unknown(member.lag.map(number))
             } else {

@@ -144,3 +144,38 @@ pub fn share(used: Option<u64>, total: Option<u64>, format: impl Fn(u64) -> Stri
 pub fn number(value: u64) -> String {
     indicatif::HumanCount(value).to_string()
 }
+
+pub fn rate(per_second: f64) -> String {
+    match per_second {
+        ..=0.0 => "0".to_owned(),
+        ..0.1 => "<0.1".to_owned(),
+        ..100.0 => format!("{per_second:.1}"),
+        _ => number(per_second.round() as u64),
+    }
+}
+
+pub fn latency(seconds: f64) -> String {
+    match seconds {
+        ..=0.0 => "0".to_owned(),
+        ..0.01 => format!("{:.2}ms", seconds * 1e3),
+        ..1.0 => format!("{:.0}ms", seconds * 1e3),
+        _ => format!("{seconds:.1}s"),
+    }
+}
+
+/// Formats microseconds like [`latency`].
+pub fn micros(duration_us: u64) -> String {
+    latency(duration_us as f64 / 1e6)
+}
+
+/// Formats cores as Kubernetes does, such as `250m`.
+pub fn millicores(cores: f64) -> String {
+    if cores > 0.0 && cores < 0.001 {
+        return "<1m".to_owned();
+    }
+    format!("{:.0}m", cores * 1e3)
+}
+
+pub fn percent(fraction: f64) -> String {
+    format!("{:.0}%", fraction * 100.0)
+}

@@ -8,6 +8,7 @@ use kvfleet_api::tenant::TenantState;
 use kvfleet_crds::{
     Tenant,
     conditions::{self, ConditionType},
+    tenant::Eviction,
 };
 use serde::Serialize;
 
@@ -56,11 +57,20 @@ pub struct TenantSummary {
     #[serde(flatten)]
     pub readiness: Readiness,
     pub shard: Option<u32>,
-    /// In a Tenant's status, usage moves in steps of 1% of the quota.
     pub storage_bytes: Option<u64>,
     pub storage_quota_bytes: Option<u64>,
     pub keys: Option<u64>,
     pub key_quota: Option<u64>,
+    /// False for the usage in a Tenant's status, which moves in steps of 1% of the quota.
+    pub usage_exact: bool,
+    /// The uids by which the members may know it, the likelier first. A restored Tenant has its predecessor's.
+    #[serde(skip)]
+    pub uids: Vec<String>,
+    #[serde(skip)]
+    pub is_cache: bool,
+    /// The reason of the condition QuotaPressure.
+    #[serde(skip)]
+    pub quota_pressure: Option<String>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -174,6 +184,18 @@ impl TenantSummary {
             storage_quota_bytes: status.quota.as_ref().and_then(|quota| quota.storage.bytes().ok()),
             keys: status.usage.map(|usage| usage.keys),
             key_quota: status.quota.map(|quota| quota.keys),
+            usage_exact: false,
+            uids: status.predecessor_uid.into_iter().chain(tenant.uid()).collect(),
+            is_cache: tenant.spec.eviction == Eviction::LeastRecentlyUsed,
+            quota_pressure: conditions::find(&status.conditions, ConditionType::QUOTA_PRESSURE).map(|found| found.reason.clone()),
+        }
+    }
+
+    /// Returns the flags with which a command selects this tenant.
+    pub fn flags(&self) -> String {
+        match (&self.object, &self.namespace) {
+            (Some(object), Some(namespace)) => format!("-t {object} -n {namespace}"),
+            _ => format!("-t {}", self.name),
         }
     }
 }
@@ -230,6 +252,8 @@ pub async fn admin_tenants(admin: &Admin, reports: &AdminReports) -> Tenants {
         storage_quota_bytes: Some(tenant.config.limits.quota_storage),
         keys: Some(tenant.usage.keys),
         key_quota: Some(tenant.config.limits.quota_keys),
+        usage_exact: true,
+        is_cache: tenant.config.limits.evicts(),
         ..TenantSummary::default()
     }));
     tenants.items.sort_by(|a, b| a.name.cmp(&b.name));

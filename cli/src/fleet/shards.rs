@@ -7,11 +7,12 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::{
+    costs::{self, Costs},
     moves::MoveSummary,
-    page::{Page, Row, Tone, number, or_unknown, share},
+    page::{Page, Row, Tone, millicores, number, or_unknown, rate, share},
     summary::{ClusterSummary, ShardSummary},
     target::{Target, TargetOptions},
-    top::{TenantLoad, join, metrics_hint, rate},
+    top::{TenantLoad, join},
 };
 use crate::{
     context::Context,
@@ -43,6 +44,7 @@ pub struct Args {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 enum Order {
     Size,
+    /// By cost, as in `top`
     Load,
 }
 
@@ -63,8 +65,7 @@ pub async fn run(args: &Args, context: &Context) -> Result<()> {
     let target = args.target.find(context).await?;
     let output = context.output;
     let is_selected = |shard: &&ShardSummary| args.shard.is_none_or(|index| index == shard.index);
-    let selected: Vec<_> = target.summary.shards.iter().filter(is_selected).collect();
-    if selected.is_empty() {
+    if !target.summary.shards.iter().any(|shard| is_selected(&shard)) {
         let missing = args.shard.map_or_else(|| "shards yet".to_owned(), |index| format!("shard {index}"));
         return Err(Error::not_found(format!(
             "the cluster reports no {missing}; see `kubectl kv status`"
@@ -72,16 +73,23 @@ pub async fn run(args: &Args, context: &Context) -> Result<()> {
     }
     let (tenants, sample) = tokio::join!(Box::pin(target.tenants()), Box::pin(measure(&target, args.interval)));
     let mut cluster = target.summary.clone();
+    let names = target.tenant_names(&tenants).await;
     cluster.moves.extend(tenants.moves);
     let mut warnings = cluster.warnings.clone();
     warnings.extend(tenants.incomplete.map(|reason| format!("tenants may be missing: {reason}")));
     warnings.extend(load_warning(&cluster, sample.as_ref()));
     let sample = sample.ok();
-    let mut loads = join(&tenants.items, sample.as_ref());
+    if let Some(sample) = &sample {
+        cluster.add_sample(sample);
+    }
+
+    let costs = sample.as_ref().and_then(|sample| Costs::of(&sample.activity, &names));
+    let mut loads = join(&tenants.items, sample.as_ref(), costs.as_ref());
     if args.sort_by == Order::Size {
         loads.sort_by_key(|load| Reverse((load.storage_bytes, load.keys)));
     }
-    let shards: Vec<_> = selected.iter().map(|shard| ShardLoad::of(shard, &loads, sample.as_ref())).collect();
+    let selected = cluster.shards.iter().filter(is_selected);
+    let shards: Vec<_> = selected.map(|shard| ShardLoad::of(shard, &loads, sample.as_ref())).collect();
     if output.is_json() {
         return output.json(&json!({"items": shards, "placement": cluster.placement, "moves": cluster.moves, "warnings": warnings}));
     }
@@ -105,10 +113,14 @@ fn load_warning(cluster: &ClusterSummary, sample: std::result::Result<&Sample, &
         Ok(_) => return Some("the load is incomplete, because some members did not respond; see `kubectl kv top`".to_owned()),
         Err(error) => return Some(format!("the load is not shown: {error}")),
     };
+    if sample.activity.outdated.is_empty() {
+        return costs::hint(sample, cluster.namespace.as_deref());
+    }
+
     let other = sample.tenants.get(OTHER_TENANTS).map(|rates| rates.requests_per_second);
     match other.filter(|requests| *requests > 0.0) {
         Some(requests) => Some(format!("{} requests/s are of tenants without metrics of their own", rate(requests))),
-        None => metrics_hint(sample.tenant_metrics, cluster.namespace.as_deref()).map(str::to_owned),
+        None => costs::hint(sample, cluster.namespace.as_deref()),
     }
 }
 
@@ -131,7 +143,7 @@ impl<'a> ShardLoad<'a> {
     fn row(&self, cluster: &ClusterSummary) -> Row {
         let (storage, keys) = usage(&self.tenants);
         // The members' own rates include the requests that they forward to other shards.
-        let requests = self.tenants.iter().filter_map(|load| Some(load.rates?.requests_per_second));
+        let requests = self.tenants.iter().filter_map(|load| load.requests_per_second());
         let (tone, note) = if self.surplus {
             (Tone::Warning, "surplus")
         } else {
@@ -143,7 +155,7 @@ impl<'a> ShardLoad<'a> {
             storage,
             keys,
             or_unknown(requests.reduce(|sum, one| sum + one).map(rate)),
-            or_unknown(self.cpu_cores.map(|cores| format!("{:.0}m", cores * 1e3))),
+            or_unknown(self.cpu_cores.map(millicores)),
             share(self.used_bytes, cluster.volume_bytes, output::bytes),
             or_unknown(self.free_bytes.map(output::bytes)),
             note.to_owned(),
@@ -152,12 +164,12 @@ impl<'a> ShardLoad<'a> {
     }
 }
 
-/// Formats the total storage and keys. A Tenant's status rounds down to 1% of its quota, so a zero is shown as an upper bound.
+/// Formats the total storage and keys. An operator of 0.6.0 rounds down to 1% of the quota, so a zero in status is shown as an upper bound.
 fn usage(loads: &[&TenantLoad]) -> (String, String) {
     type Field = fn(&TenantLoad) -> Option<u64>;
     let total = |used: Field, quota: Field, format: fn(u64) -> String| {
         let used = loads.iter().copied().filter_map(used).fold(0, u64::saturating_add);
-        let quotas = loads.iter().copied().filter(|load| load.namespace.is_some()).filter_map(quota);
+        let quotas = loads.iter().copied().filter(|load| !load.usage_exact).filter_map(quota);
         match (used, quotas.fold(0, u64::saturating_add) / 100) {
             (0, step @ 2..) => format!("<{}", format(step)),
             _ => format(used),
@@ -178,7 +190,7 @@ fn page(cluster: &ClusterSummary, shards: &[ShardLoad<'_>], limit: usize) -> Pag
     if hidden > 0 {
         page.line(Tone::Plain, format_args!("… and {hidden} more; --shard N and -o json list all"));
     }
-    if cluster.namespace.is_some() {
+    if shards.iter().flat_map(|shard| &shard.tenants).any(|load| !load.usage_exact) {
         page.line(
             Tone::Plain,
             "STORAGE and KEYS are rounded down to steps of 1% of each tenant's quota.",
@@ -207,7 +219,7 @@ fn tenant_row(cluster: &ClusterSummary, load: &TenantLoad) -> Row {
         load.namespace.clone().unwrap_or_default(),
         or_unknown(load.storage_bytes.and(Some(storage))),
         or_unknown(load.keys.and(Some(keys))),
-        or_unknown(load.rates.map(|rates| rate(rates.requests_per_second))),
+        or_unknown(load.requests_per_second().map(rate)),
         placement,
     ];
     (tone, cells)

@@ -1,4 +1,4 @@
-//! `status`: the health of one cluster, or a list of clusters. With Kubernetes it contacts no member, so a dead node cannot delay it.
+//! `status`: the health of one cluster, or a list of clusters. A list contacts no member.
 
 mod detail;
 mod list;

@@ -4,6 +4,7 @@ use kube::core::DeserializeGuard;
 use kvfleet_crds::KvCluster;
 
 use super::{
+    costs::TenantNames,
     related::{self, TenantSummary, Tenants},
     summary::ClusterSummary,
 };
@@ -106,7 +107,10 @@ impl<'a> Target<'a> {
 
     pub fn sampler(&self) -> Sampler {
         match &self.access {
-            Access::Kubernetes(kubernetes) => Sampler::of_cluster(kubernetes, self.namespace(), &self.summary.name),
+            Access::Kubernetes(kubernetes) => {
+                let uid = self.tenant.as_ref().and_then(|tenant| tenant.uids.first());
+                Sampler::of_cluster(kubernetes, self.namespace(), &self.summary.name).with_usage_of(uid.map(String::as_str))
+            }
             Access::Admin(admin, _) => Sampler::of_admin(admin),
         }
     }
@@ -114,6 +118,20 @@ impl<'a> Target<'a> {
     /// Whether `-t` is absent, or selects the tenant with this name in URLs.
     pub fn includes(&self, name: &str) -> bool {
         self.tenant.as_ref().is_none_or(|tenant| tenant.name == name)
+    }
+
+    /// Returns the names of `listed`, the result of [`Target::tenants`]. With `-t`, it adds the other tenants, which may be the culprits.
+    pub async fn tenant_names(&self, listed: &Tenants) -> TenantNames {
+        let mut others = Tenants::default();
+        if let Access::Kubernetes(kubernetes) = self.access
+            && self.tenant.is_some()
+        {
+            // A tenant that the caller may not list is shown by its uid.
+            others = related::tenants(kubernetes, self.namespace(), &self.summary.name)
+                .await
+                .unwrap_or_default();
+        }
+        TenantNames::of(listed.items.iter().chain(&others.items))
     }
 
     /// Lists the tenants, or only that of `-t`. An error makes the list incomplete.

@@ -1,4 +1,4 @@
-//! `top`: the load of members and tenants, once, as a stream, or live on a terminal.
+//! `top`: the load of members and the cost of tenants, once, as a stream, or live on a terminal.
 
 mod fit;
 mod frame;
@@ -9,13 +9,10 @@ use std::{
     time::Duration,
 };
 
+pub(super) use self::frame::{TenantLoad, join};
 use self::{
     fit::FittedPage,
     frame::{Frame, Frames},
-};
-pub(super) use self::{
-    frame::{TenantLoad, join},
-    layout::{metrics_hint, rate},
 };
 use super::{
     page::{Tone, age},

@@ -6,6 +6,7 @@ use k8s_openapi::jiff::Timestamp;
 use serde::Serialize;
 
 use super::{
+    activity::{Activity, ActivityFailure},
     scrape::{Gauges, Scrape},
     traffic::{Rates, Traffic},
 };
@@ -33,6 +34,8 @@ pub struct Sample {
     pub tenants: BTreeMap<String, Rates>,
     /// Addresses that did not respond, and whose member is not known.
     pub warnings: Vec<String>,
+    #[serde(skip)]
+    pub activity: Activity,
 }
 
 #[derive(Clone, Debug, Default, Serialize)]
@@ -116,8 +119,28 @@ impl Sample {
             tenants: tenants.into_iter().map(|(name, traffic)| (name.clone(), traffic.rates())).collect(),
             members,
             warnings,
+            activity: activity(current),
         }
     }
+
+    pub fn member(&self, name: &str) -> Option<&MemberSample> {
+        self.members.iter().find(|member| member.name == name)
+    }
+}
+
+fn activity(round: &Round) -> Activity {
+    let mut activity = Activity::default();
+    for ((_, member), scrape) in round {
+        match scrape.as_ref().and_then(|scrape| scrape.activity.as_ref()) {
+            Ok(Some(report)) => activity.reports.push(report.clone()),
+            Ok(None) => activity.outdated.push(member.clone()),
+            Err(error) => activity.failures.push(ActivityFailure {
+                member: member.clone(),
+                cause: error.to_string(),
+            }),
+        }
+    }
+    activity
 }
 
 fn lag(round: &Round, shard: u32, member: &Scrape) -> Option<u64> {

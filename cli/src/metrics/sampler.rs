@@ -2,11 +2,15 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use futures::{StreamExt, future::join_all, stream};
-use kvfleet_api::path;
+use kvfleet_api::{
+    activity::{self, ActivityReport},
+    path,
+};
 use kvfleet_crds::{
     KvCluster,
     names::{ClusterNames, PORT_METRICS},
@@ -15,7 +19,7 @@ use reqwest::{RequestBuilder, header::ACCEPT, redirect::Policy};
 
 use super::{
     sample::{Round, Sample},
-    scrape::Scrape,
+    scrape::{Gauges, Scrape},
 };
 use crate::{
     connect::{Admin, AdminMember, Kubernetes, Tunnel},
@@ -25,6 +29,8 @@ use crate::{
 const CONCURRENT_SCRAPES: usize = 32;
 /// Allows for a new port-forward.
 const POD_TIMEOUT: Duration = Duration::from_secs(4);
+/// The time for all requests to one pod in [`Sampler::snapshot`], including its port-forward.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(3);
 /// For a member that has just sent its report.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -43,6 +49,10 @@ struct Pods {
     kubernetes: Kubernetes,
     namespace: String,
     cluster: String,
+    /// The uid of a tenant whose usage the reports must include.
+    uid: Option<String>,
+    /// A limit for all requests to one pod, in addition to that of each request.
+    timeout: Option<Duration>,
     /// The pods whose last scrape succeeded.
     connections: BTreeMap<String, PodMetrics>,
 }
@@ -54,6 +64,8 @@ impl Sampler {
             kubernetes: kubernetes.clone(),
             namespace: namespace.to_owned(),
             cluster: cluster.to_owned(),
+            uid: None,
+            timeout: None,
             connections: BTreeMap::new(),
         }))
     }
@@ -66,6 +78,22 @@ impl Sampler {
     fn new(source: Source) -> Self {
         let previous = Round::new();
         Sampler { source, previous }
+    }
+
+    /// Asks for the usage of this tenant, even if others are closer to their quotas. The admin ports list all usage anyway.
+    pub fn with_usage_of(mut self, uid: Option<&str>) -> Self {
+        if let Source::Pods(pods) = &mut self.source {
+            pods.uid = uid.map(str::to_owned);
+        }
+        self
+    }
+
+    /// Takes a single sample, which has no rates. It waits less for a pod than [`Sampler::sample`] does.
+    pub async fn snapshot(mut self) -> Result<Sample> {
+        if let Source::Pods(pods) = &mut self.source {
+            pods.timeout = Some(SNAPSHOT_TIMEOUT);
+        }
+        Box::pin(self.sample()).await
     }
 
     /// Scrapes all members concurrently. One that does not respond is marked, and delays the sample by a few seconds.
@@ -97,9 +125,11 @@ impl Pods {
         let pods = member_pods(&cluster).into_iter();
         let scrapes: Vec<_> = pods.map(|member| self.scrape_pod(open.remove(&member.1), member)).collect();
         let results: Vec<_> = stream::iter(scrapes).buffer_unordered(CONCURRENT_SCRAPES).collect().await;
+
         let mut round = Round::new();
         for (member, result) in results {
-            let scrape = result.map(|(connection, scrape)| {
+            let scrape = result.map(|(connection, mut scrape)| {
+                limit_to_volume(&mut scrape.gauges, &cluster);
                 self.connections.insert(member.1.clone(), connection);
                 scrape
             });
@@ -115,10 +145,31 @@ impl Pods {
                 None => PodMetrics::open(&self.kubernetes, &self.namespace, &member.1, PORT_METRICS).await?,
             };
             let text = connection.text(POD_TIMEOUT).await?;
-            Ok((connection, Scrape::parse(&text, Instant::now())))
+            let mut scrape = Scrape::parse(&text, Instant::now());
+            scrape.activity = connection.activity(self.uid.as_deref()).await;
+            Ok((connection, scrape))
         };
-        let result = scrape.await;
+
+        let result = match self.timeout {
+            Some(limit) => {
+                let result = tokio::time::timeout(limit, Box::pin(scrape)).await;
+                result.unwrap_or_else(|_| Err(Error::unavailable(format!("no response within {limit:?}"))))
+            }
+            None => Box::pin(scrape).await,
+        };
         (member, result)
+    }
+}
+
+/// A volume that shares a file system reports the free space of all of it.
+fn limit_to_volume(gauges: &mut Gauges, cluster: &KvCluster) {
+    let size = cluster.status.as_ref().and_then(|status| status.volume_size.as_ref()?.bytes().ok());
+    if let Some(size) = size
+        && !cluster.spec.storage.is_in_memory()
+    {
+        // Only the member's own figure can show that its disk is full.
+        let remaining = size.saturating_sub(gauges.storage_bytes.unwrap_or(0)).max(1);
+        gauges.free_bytes = gauges.free_bytes.map(|free| free.min(remaining));
     }
 }
 
@@ -149,8 +200,13 @@ async fn scrape_admin(admin: &Admin) -> Result<(Round, Vec<String>)> {
         round.extend(known.map(|member| ((shard, member.name.clone()), Err(Error::unavailable(cause)))));
     }
     let scrape = |AdminMember { address, report }| async move {
-        let text = fetch(admin.get(address, path::admin::METRICS), ADMIN_TIMEOUT).await;
-        ((report.shard, report.name), text.map(|text| Scrape::parse(&text, Instant::now())))
+        let metrics = async {
+            let text = fetch(admin.get(address, path::admin::METRICS), ADMIN_TIMEOUT).await?;
+            Ok(Scrape::parse(&text, Instant::now()))
+        };
+        let (scrape, activity): (Result<Scrape>, _) =
+            tokio::join!(metrics, fetch_activity(admin.get(address, activity::ADMIN_PATH), ADMIN_TIMEOUT));
+        ((report.shard, report.name), scrape.map(|scrape| Scrape { activity, ..scrape }))
     };
     round.extend(join_all(reports.members.into_iter().map(scrape)).await);
     Ok((round, reports.failures.into_iter().map(|error| error.message).collect()))
@@ -176,9 +232,31 @@ impl PodMetrics {
     pub async fn text(&self, timeout: Duration) -> Result<String> {
         fetch(self.http.get(format!("http://{}/metrics", self.tunnel.address())), timeout).await
     }
+
+    async fn activity(&self, uid: Option<&str>) -> Result<Option<Arc<ActivityReport>>> {
+        let mut request = self.http.get(format!("http://{}{}", self.tunnel.address(), activity::METRICS_PATH));
+        if let Some(uid) = uid {
+            request = request.query(&[(activity::UID_PARAMETER, uid)]);
+        }
+        fetch_activity(request, POD_TIMEOUT).await
+    }
+}
+
+/// Returns `None` for a release without the report.
+async fn fetch_activity(request: RequestBuilder, timeout: Duration) -> Result<Option<Arc<ActivityReport>>> {
+    let text = match read_body(request, timeout).await {
+        Err(error) if error.kind == ErrorKind::NotFound => return Ok(None),
+        text => text?,
+    };
+    let report = serde_json::from_str(&text).map_err(|error| Error::other(format!("cannot parse its activity report: {error}")))?;
+    Ok(Some(Arc::new(report)))
 }
 
 async fn fetch(request: RequestBuilder, timeout: Duration) -> Result<String> {
+    read_body(request.header(ACCEPT, "text/plain"), timeout).await
+}
+
+async fn read_body(request: RequestBuilder, timeout: Duration) -> Result<String> {
     let failed = |error: reqwest::Error| {
         if error.is_timeout() {
             Error::unavailable(format!("no response within {timeout:?}"))
@@ -186,7 +264,7 @@ async fn fetch(request: RequestBuilder, timeout: Duration) -> Result<String> {
             Error::unavailable(root_cause(&error))
         }
     };
-    let mut response = request.header(ACCEPT, "text/plain").timeout(timeout).send().await.map_err(failed)?;
+    let mut response = request.timeout(timeout).send().await.map_err(failed)?;
     let status = response.status();
     if !status.is_success() {
         return Err(Error::new(

@@ -1,11 +1,12 @@
 //! Parses the metrics of one member at one time.
 
-use std::{collections::BTreeMap, time::Instant};
+use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
-use kvfleet_api::path;
+use kvfleet_api::{activity::ActivityReport, path};
 use serde::Serialize;
 
 use super::traffic::{Outcome, Traffic};
+use crate::error::Result;
 
 /// A member's state. A metric that it does not export is `None`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -42,6 +43,8 @@ pub struct Scrape {
     /// `None` in a release without tenant metrics.
     pub tenant_limit: Option<u64>,
     pub tenants: BTreeMap<String, Traffic>,
+    /// Set by the sampler. `None` in a release without the report.
+    pub activity: Result<Option<Arc<ActivityReport>>>,
 }
 
 impl Scrape {
@@ -88,6 +91,7 @@ impl Scrape {
             tenant_limit: integer("kvfleet_tenant_metrics_limit"),
             traffic,
             tenants,
+            activity: Ok(None),
         }
     }
 }

@@ -6,7 +6,7 @@ use super::cache::Data;
 use crate::{
     connect::Kubernetes,
     console::{route::ClusterId, source::Loaded},
-    metrics::{Sample, Sampler},
+    metrics::{Activity, Sample, Sampler},
 };
 
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -15,7 +15,7 @@ const FIRST_INTERVAL: Duration = Duration::from_millis(700);
 /// Five minutes.
 const MAX_SAMPLES: usize = 150;
 
-/// Oldest first.
+/// Oldest first. Only the latest has the activity reports, which are large.
 pub type History = VecDeque<Arc<Sample>>;
 
 impl Data {
@@ -34,6 +34,9 @@ impl Data {
                     };
                     if history.len() >= MAX_SAMPLES {
                         history.pop_front();
+                    }
+                    if let Some(previous) = history.back_mut() {
+                        Arc::make_mut(previous).activity = Activity::default();
                     }
                     history.push_back(Arc::new(sample));
                     publisher.publish(history.clone());

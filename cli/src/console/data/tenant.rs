@@ -1,4 +1,4 @@
-//! Connections to tenants, and their usage and accounts.
+//! Connections to tenants, and their usage, slow requests and accounts.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,14 +10,16 @@ use kvfleet_client::data::{self, Client, PageOptions};
 
 use super::cache::{Data, Target};
 use crate::{
-    connect::TenantConnection,
+    connect::{ShardMembers, TenantConnection},
     console::{route::TenantRef, source::Loaded},
     error::{Error, ErrorKind, Result},
+    slowlog::SlowLog,
 };
 
 const MAX_CONNECTIONS: usize = 8;
 const USAGE_INTERVAL: Duration = Duration::from_secs(1);
 const ACCOUNTS_INTERVAL: Duration = Duration::from_secs(3);
+const SLOW_LOG_INTERVAL: Duration = Duration::from_secs(3);
 const ACCOUNTS_LIMIT: u32 = 100;
 /// A refresh is repeated anyway, so it reports an outage early.
 pub(super) const REFRESH_RETRIES: Duration = Duration::from_secs(1);
@@ -96,6 +98,24 @@ impl Data {
 
     pub fn usage(self: &Arc<Self>, tenant: &TenantRef) -> Loaded<Usage> {
         self.poll(tenant, USAGE_INTERVAL, |client| async move { client.usage().await })
+    }
+
+    pub fn slow_log(self: &Arc<Self>, tenant: &TenantRef) -> Loaded<SlowLog> {
+        let data = Arc::clone(self);
+        let tenant = tenant.clone();
+        self.sources.read(format!("{tenant:?}"), |publisher| async move {
+            let mut members = ShardMembers::default();
+            loop {
+                let members = &mut members;
+                let read = move |connection: TenantConnection| async move { SlowLog::read(&connection, members).await };
+                // Not `refresh`, which would mark the entries as stale whenever one member is down.
+                match data.request(&tenant, read).await {
+                    Ok(log) => publisher.publish(log),
+                    Err(error) => publisher.fail(error).await,
+                }
+                tokio::time::sleep(SLOW_LOG_INTERVAL).await;
+            }
+        })
     }
 
     pub fn caller(self: &Arc<Self>, tenant: &TenantRef) -> Loaded<Caller> {

@@ -1,9 +1,9 @@
 //! One cluster: its health, topology, load, tenants and events.
 
-use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::{api::core::v1::Event, jiff::Timestamp};
 use maud::{Markup, html};
 
-use super::{backups, health, load, moves, standby, tenants};
+use super::{backups, costs, health, load, moves, standby, tenants};
 use crate::{
     connect::Kubernetes,
     console::{
@@ -13,7 +13,9 @@ use crate::{
     },
     error::Error,
     fleet::{
-        related::is_event_of,
+        diagnosis::diagnose,
+        quotas,
+        related::{EventSummary, is_event_of},
         summary::{CertificateSummary, ClusterSummary, Health, MemberSummary, ShardSummary},
     },
     metrics::Sample,
@@ -44,11 +46,19 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId) -> Markup {
         cluster.add_standbys(&standbys);
         cluster.add_backups(&backups::summaries(&backups));
         let has_backups = cluster.backups.as_ref().is_some_and(|own| !own.is_empty());
-        let cluster = &cluster;
 
         let history = data.history(kubernetes, id);
-        let verdict = &cluster.verdict;
         let sample = load::current(&history);
+        if let Some(sample) = sample {
+            cluster.add_sample(sample);
+        }
+        let cluster = &cluster;
+
+        let own_tenants = tenants::ClusterTenants::read(data, kubernetes, id, sample);
+        let diagnoses = sample.map(|sample| diagnose(&sample.activity, &own_tenants.names));
+        let is_shown = |event: &Event| is_event_of(event, &id.name) && !cluster.has_outlived(&EventSummary::of(event));
+
+        let verdict = &cluster.verdict;
         let tone = health::tone(verdict.health);
         let subtitle = html! {
             span { "Namespace " (id.namespace) }
@@ -64,6 +74,8 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId) -> Markup {
         html! {
             (view::heading(&id.name, &view::badge(tone, &verdict.health.to_string()), &subtitle, &html! {}))
             @if verdict.health != Health::Healthy { (view::callout(tone, &verdict.reason, &view::message(&verdict.message))) }
+            (costs::diagnosis_callouts(diagnoses.iter().flatten()))
+            (costs::quota_callouts(&quotas::warnings(own_tenants.summaries())))
             @for warning in &cluster.warnings { (view::callout(Tone::Warning, "Warning", &view::message(warning))) }
             .tiles #tiles {
                 (view::tile("Members ready", &members, &html! {
@@ -84,11 +96,11 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId) -> Markup {
                 .charts { (plotter.traffic(|sample| sample.total)) }
                 (load::missing_members(sample))
             }))
-            (tenants::of_cluster(data, kubernetes, id, None, sample))
+            (own_tenants.panel(None, sample))
             @if !has_backups { (backups::of_cluster(&backups, cluster)) }
             .columns #details {
                 .stack { (health::conditions(&cluster.conditions)) (details(cluster)) }
-                (health::events(&data.events(kubernetes, &id.namespace), |event| is_event_of(event, &id.name)))
+                (health::events(&data.events(kubernetes, &id.namespace), is_shown))
             }
         }
     })

@@ -36,6 +36,7 @@ pub fn of_member(member: &MemberSummary) -> (Tone, &str) {
     match (member.ready, member.note.as_deref()) {
         (_, Some(note)) => (Tone::Warning, note),
         (Some(true), None) => (Tone::Good, "Ready"),
+        (Some(false), None) if member.responds == Some(true) => (Tone::Warning, "Not ready, but responds"),
         (Some(false), None) => (Tone::Bad, "Not ready"),
         (None, None) => (Tone::Unknown, "Unknown"),
     }
@@ -66,6 +67,7 @@ pub fn conditions(conditions: &[Condition]) -> Markup {
     let tone = |condition: &Condition| match (condition.type_.as_str(), condition.status.as_str()) {
         (_, "Unknown") => Tone::Unknown,
         ("Degraded" | "Stalled" | "CertificateExpiring" | "MajorityOnOneNode", "True") => Tone::Warning,
+        ("QuotaPressure" | "QuotasExceedStorage", "True") => Tone::Warning,
         ("Progressing" | "Reconciling", "True") => Tone::Busy,
         ("Degraded" | "Stalled" | "Progressing" | "Reconciling", _) | (_, "True") => Tone::Good,
         ("Available", _) => Tone::Bad,

@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-use super::{cluster, health, load, tenants};
+use super::{cluster, costs, health, load, tenants};
 use crate::{
     connect::Kubernetes,
     console::{
@@ -11,13 +11,12 @@ use crate::{
         view::{self, Tone, chart::Unit, units},
     },
     error::Error,
-    fleet::summary::{ClusterSummary, MemberSummary},
-    metrics::{Gauges, MemberSample, Sample},
+    fleet::{
+        diagnosis::diagnose,
+        summary::{ClusterSummary, MemberSummary},
+    },
+    metrics::{Gauges, MemberSample},
 };
-
-fn find<'a>(sample: &'a Sample, pod: &str) -> Option<&'a MemberSample> {
-    sample.members.iter().find(|member| member.name == pod)
-}
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Tab {
@@ -56,7 +55,7 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId, pod: &str) -
     with_heading(data, kubernetes, id, pod, Tab::Overview, |summary, member| {
         let history = data.history(kubernetes, id);
         let sample = load::current(&history);
-        let measured = sample.and_then(|sample| find(sample, pod));
+        let measured = sample.and_then(|sample| sample.member(pod));
         let gauge = |field: fn(&Gauges) -> Option<u64>| measured.and_then(|measured| field(measured.gauges.as_ref()?)).map(units::number);
         let (used, free) = cluster::member_disk(summary, member, sample);
         let facts = [
@@ -70,7 +69,14 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId, pod: &str) -
         ];
         let lag = units::or_none(measured.and_then(|measured| measured.lag), units::number);
         let events = data.events(kubernetes, &id.namespace);
+        let own_tenants = tenants::ClusterTenants::read(data, kubernetes, id, sample);
+        let mut diagnoses = sample
+            .map(|sample| diagnose(&sample.activity, &own_tenants.names))
+            .unwrap_or_default();
+        diagnoses.retain(|diagnosis| diagnosis.shard == Some(member.shard));
+
         html! {
+            (costs::diagnosis_callouts(&diagnoses))
             @if let Some(error) = measured.and_then(|measured| measured.error.as_ref()) {
                 (view::callout(Tone::Warning, "No metrics from this member", &view::message(error)))
             }
@@ -80,7 +86,7 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId, pod: &str) -
                 (view::tile("Disk", &units::or_none(used, units::size), &health::disk(used, free)))
             }
             (load::panel(&history, |plotter| charts(plotter, pod)))
-            (tenants::of_cluster(data, kubernetes, id, Some(member.shard), sample))
+            (own_tenants.panel(Some(member.shard), sample))
             .columns #details {
                 (view::panel("configuration", "Details", "", &view::facts(&facts)))
                 (health::events(&events, |event| event.involved_object.name.as_deref() == Some(pod)))
@@ -91,10 +97,10 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId, pod: &str) -
 
 fn charts(plotter: &load::Plotter<'_>, pod: &str) -> Markup {
     let chart = |title, name, unit, color, field: fn(&MemberSample) -> Option<f64>| {
-        plotter.chart(title, unit, vec![plotter.series(name, color, |sample| field(find(sample, pod)?))])
+        plotter.chart(title, unit, vec![plotter.series(name, color, |sample| field(sample.member(pod)?))])
     };
     html! { .charts {
-        (plotter.traffic(|sample| find(sample, pod)?.rates))
+        (plotter.traffic(|sample| sample.member(pod)?.rates))
         (chart("CPU in cores", "In use", Unit::Cores, "blue", |member| member.cpu_cores))
         (chart("Memory", "Resident", Unit::Bytes, "violet", |member| Some(member.gauges.as_ref()?.memory_bytes? as f64)))
         (chart("Replication lag in log entries", "Behind the primary", Unit::Entries, "blue", |member| Some(member.lag? as f64)))

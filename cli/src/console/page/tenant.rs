@@ -1,4 +1,4 @@
-//! The overview of a tenant: its quota, limits and load.
+//! The overview of a tenant: its quota, limits, cost and slow requests.
 
 use std::{sync::Arc, time::Duration};
 
@@ -7,7 +7,7 @@ use kvfleet_api::usage::Usage;
 use kvfleet_crds::{Tenant, variant_name};
 use maud::{Markup, html};
 
-use super::{health, load, moves, tenants};
+use super::{costs, health, load, moves, slowlog, tenants::ClusterTenants};
 use crate::{
     connect::Kubernetes,
     console::{
@@ -15,7 +15,13 @@ use crate::{
         route::{ClusterId, KeyQuery, TenantRef},
         view::{self, Icon, Tone, units},
     },
-    fleet::{moves::MoveSummary, related::TenantSummary},
+    fleet::{
+        costs::{Costs, TenantCosts, TenantNames, hint},
+        diagnosis::diagnose,
+        moves::MoveSummary,
+        quotas,
+        related::TenantSummary,
+    },
     metrics::{Sample, TenantMetrics},
     output::age,
 };
@@ -25,15 +31,23 @@ pub fn render(data: &Arc<Data>, tenant: &TenantRef) -> Markup {
         Some((object, kubernetes)) => view::loaded(&object, |object| with_object(data, kubernetes, tenant, object)),
         None => {
             let usage = data.usage(tenant);
+            let slow_log = data.slow_log(tenant);
+            let named = TenantSummary {
+                name: data.tenant_name(tenant).to_owned(),
+                ..TenantSummary::default()
+            };
             let subtitle = html! { "Connected directly, with the rights of your token." };
             html! {
                 (view::heading(data.tenant_name(tenant), &html! {}, &subtitle, &browse(tenant)))
                 (view::loaded(&usage, |usage| html! {
+                    @let summary = with_usage(named, usage);
+                    (costs::quota_callouts(&quotas::warnings([&summary])))
                     .tiles #tiles {
-                        (quota_tiles(&with_usage(TenantSummary::default(), usage)))
+                        (quota_tiles(&summary))
                         (view::tile("Change history", &units::size(usage.history.used), &html! { "Not part of the quota" }))
                         (view::tile("Tombstones", &units::size(usage.tombstones.used), &html! { "Not part of the quota" }))
                     }
+                    (slowlog::panels(&slow_log))
                     (view::panel("limits", "Limits", "", &limits(usage)))
                 }))
             }
@@ -52,6 +66,8 @@ fn with_usage(summary: TenantSummary, usage: &Usage) -> TenantSummary {
         storage_quota_bytes: Some(usage.storage.provisioned),
         keys: Some(usage.keys.used),
         key_quota: Some(usage.keys.provisioned),
+        usage_exact: true,
+        is_cache: usage.limits.evicts(),
         ..summary
     }
 }
@@ -60,13 +76,33 @@ fn with_object(data: &Arc<Data>, kubernetes: &Kubernetes, tenant: &TenantRef, ob
     let usage = data.usage(tenant);
     let cluster = ClusterId::of_tenant(object);
     let namespace = object.namespace().unwrap_or_default();
+    let history = data.history(kubernetes, &cluster);
+    let sample = load::current(&history);
+
     let mut summary = TenantSummary::of(object);
     if let Some(usage) = usage.current() {
         summary = with_usage(summary, usage);
+    } else if let Some(sample) = sample {
+        quotas::set_exact_usage(&mut summary, &sample.activity);
     }
-    let history = data.history(kubernetes, &cluster);
     let (tone, state) = health::of_tenant(&summary.readiness);
-    let sample = load::current(&history);
+
+    // Another tenant may be the cause of this one's latency.
+    let neighbours = ClusterTenants::read(data, kubernetes, &cluster, None);
+    let names = TenantNames::of(neighbours.summaries().chain([&summary]));
+    let mut diagnoses = sample.map(|sample| diagnose(&sample.activity, &names)).unwrap_or_default();
+    diagnoses.retain(|diagnosis| diagnosis.shard == summary.shard);
+
+    let all_costs = sample.and_then(|sample| Costs::of(&sample.activity, &names));
+    let own_costs = all_costs.map(|all| summary.shard.and(all.tenants.get(&summary.name).copied()).unwrap_or_default());
+    let has_rates = sample.is_none_or(|sample| {
+        matches!(
+            sample.tenant_metrics,
+            TenantMetrics::On | TenantMetrics::Partial | TenantMetrics::Unknown
+        )
+    });
+    let hint = sample.and_then(|sample| hint(sample, Some(&cluster.namespace)));
+
     // An absent tenant is idle, unless the members count some tenants together.
     let rates = |sample: &Sample| {
         let is_idle = sample.tenant_metrics == TenantMetrics::On && sample.complete;
@@ -92,17 +128,34 @@ fn with_object(data: &Arc<Data>, kubernetes: &Kubernetes, tenant: &TenantRef, ob
         (view::heading(&object.name_any(), &view::badge(tone, state), &subtitle, &browse(tenant)))
         @if !summary.readiness.ready { (view::callout(Tone::Warning, state, &view::message(&summary.readiness.message))) }
         @if let Some(entry) = own_move { (moves::callout(&MoveSummary::of(entry))) }
-        .tiles #tiles { (quota_tiles(&summary)) (load::tiles(sample.and_then(rates))) }
-        (load::panel(&history, |plotter| html! {
-            @let hint = sample.and_then(tenants::metrics_hint);
-            @if sample.is_some_and(|sample| matches!(sample.tenant_metrics, TenantMetrics::Off | TenantMetrics::Unsupported)) {
-                (view::empty(Icon::Pulse, "No metrics by tenant", hint.unwrap_or_default()))
-            } @else {
-                .charts { (plotter.traffic(rates)) }
-                @if let Some(hint) = hint { p.footnote { (Icon::Info) (view::message(hint)) } }
-                (load::missing_members(sample))
+        (costs::quota_callouts(&quotas::warnings([&summary])))
+        (costs::diagnosis_callouts(&diagnoses))
+        .tiles #tiles {
+            (quota_tiles(&summary))
+            @match &own_costs {
+                Some(own) if !has_rates => (recent_tiles(own)),
+                _ => (load::tiles(sample.and_then(rates))),
             }
-        }))
+        }
+        @if let Some((own, sample)) = own_costs.as_ref().zip(sample) {
+            (view::panel("cost", "Cost", "Totals cover the last 15 minutes", &html! {
+                (view::table(&costs::HEADER, &html! { tr { (costs::cells(own)) } }))
+                (costs::charts(&sample.activity, &names, &[&summary.name]))
+                @if let Some(hint) = &hint { p.footnote { (Icon::Info) (view::message(hint)) } }
+            }))
+        }
+        @if has_rates || own_costs.is_none() {
+            (load::panel(&history, |plotter| html! {
+                @if has_rates {
+                    .charts { (plotter.traffic(rates)) }
+                    @if let (Some(hint), None) = (&hint, &own_costs) { p.footnote { (Icon::Info) (view::message(hint)) } }
+                    (load::missing_members(sample))
+                } @else {
+                    (view::empty(Icon::Pulse, "No metrics by tenant", hint.as_deref().unwrap_or_default()))
+                }
+            }))
+        }
+        (slowlog::panels(&data.slow_log(tenant)))
         .columns #details {
             (view::panel("limits", "Limits", "", &view::loaded(&usage, limits)))
             .stack {
@@ -110,6 +163,16 @@ fn with_object(data: &Arc<Data>, kubernetes: &Kubernetes, tenant: &TenantRef, ob
                 (health::events(&data.events(kubernetes, &namespace), is_own_event))
             }
         }
+    }
+}
+
+/// Shows the last 20 to 30 seconds, which need no tenant metrics.
+fn recent_tiles(costs: &TenantCosts) -> Markup {
+    let recent = &costs.recent;
+    let p99 = units::or_none((recent.p99_us > 0).then_some(recent.p99_us), units::micros);
+    html! {
+        (view::tile("Requests", &units::rate(recent.requests_per_second), &html! { (units::rate(recent.refused_per_second)) " refused" }))
+        (view::tile("Latency, p99", &p99, &html! { "On the slowest member" }))
     }
 }
 

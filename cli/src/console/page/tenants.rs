@@ -1,18 +1,25 @@
-//! Lists of tenants: of the whole fleet, and of one cluster with their load.
+//! Lists of tenants: of the whole fleet, and of one cluster with their cost.
+
+use std::collections::BTreeSet;
 
 use kube::{ResourceExt, core::DeserializeGuard};
 use kvfleet_crds::Tenant;
 use maud::{Markup, html};
 
-use super::health;
+use super::{costs, health};
 use crate::{
     connect::Kubernetes,
     console::{
         data::{Data, Objects},
         route::{ClusterId, TenantId},
+        source::Loaded,
         view::{self, Icon, MAX_ROWS, matches, units},
     },
-    fleet::related::TenantSummary,
+    fleet::{
+        costs::{Costs, TenantCosts, TenantNames, hint},
+        quotas::{self, QuotaWarning},
+        related::TenantSummary,
+    },
     metrics::{OTHER_TENANTS, Rates, Sample, TenantMetrics},
 };
 
@@ -34,7 +41,10 @@ fn footnotes(objects: &Tenants, listed: usize) -> Markup {
 }
 
 fn name_cells(id: TenantId, summary: &TenantSummary) -> Markup {
-    let (tone, text) = health::of_tenant(&summary.readiness);
+    let (tone, text) = match QuotaWarning::of(summary) {
+        Some(warning) if summary.readiness.ready => costs::quota_state(&warning),
+        _ => health::of_tenant(&summary.readiness),
+    };
     html! {
         td { a.row href=(id.clone().url()) { (id.name) } span.sub { (id.namespace) } }
         td { (view::status(tone, text)) }
@@ -76,99 +86,175 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
     }
 }
 
-/// Lists the tenants of a cluster or of one of its shards, the busiest first and then the largest. `sample` must be current.
-pub fn of_cluster(data: &Data, kubernetes: &Kubernetes, cluster: &ClusterId, shard: Option<u32>, sample: Option<&Sample>) -> Markup {
-    let objects = data.tenants(kubernetes, &cluster.namespace);
-    let measured = sample.filter(|sample| matches!(sample.tenant_metrics, TenantMetrics::On | TenantMetrics::Partial));
-    let mut rates = measured.map(|sample| sample.tenants.clone()).unwrap_or_default();
-    let total: f64 = rates.values().map(|rates| rates.requests_per_second).sum();
-    let own = objects.value.iter().flat_map(|objects| readable(objects));
-    let mut rows = Vec::new();
-    for tenant in own.filter(|tenant| ClusterId::of_tenant(tenant) == *cluster) {
-        let summary = TenantSummary::of(tenant);
-        // A Tenant that the cluster has rejected may claim the name of another.
-        let load = summary.shard.and_then(|_| rates.remove(&summary.name));
-        rows.push((Some(TenantId::of(tenant)), summary, load));
+/// The tenants of one cluster, with their exact usage if the members have reported it.
+pub struct ClusterTenants {
+    objects: Loaded<Tenants>,
+    namespace: String,
+    listed: Vec<(TenantId, TenantSummary)>,
+    pub names: TenantNames,
+}
+
+struct TenantRow {
+    /// `None` if the caller may not list the Tenant.
+    id: Option<TenantId>,
+    summary: TenantSummary,
+    costs: TenantCosts,
+    /// From tenant metrics, for members that report no costs.
+    rates: Option<Rates>,
+}
+
+impl TenantRow {
+    fn requests_per_second(&self) -> f64 {
+        self.rates.map_or(0.0, |rates| rates.requests_per_second)
     }
-    // The members also name tenants whose objects the caller may not list.
-    rates.retain(|_, load| load.requests_per_second > 0.0);
-    rows.extend(rates.into_iter().map(|(name, load)| {
-        let name = if name == OTHER_TENANTS {
-            "All other tenants".to_owned()
-        } else {
-            name
-        };
-        (
-            None,
-            TenantSummary {
-                name,
-                ..TenantSummary::default()
-            },
-            Some(load),
-        )
-    }));
-    rows.retain(|(_, summary, _)| shard.is_none() || summary.shard == shard);
-    let requests = |load: &Option<Rates>| load.map_or(0.0, |load| load.requests_per_second);
-    rows.sort_by(|a, b| {
-        requests(&b.2)
-            .total_cmp(&requests(&a.2))
-            .then(b.1.storage_bytes.cmp(&a.1.storage_bytes))
-    });
-    let has_shards = shard.is_none() && rows.iter().any(|(_, summary, _)| summary.shard > Some(0));
-    let body = html! { @for (id, summary, load) in rows.iter().take(MAX_ROWS) {
-        tr data-key=(id.clone().map_or_else(|| summary.name.clone(), TenantId::url)) {
-            @match id {
-                Some(id) => (name_cells(id.clone(), summary)),
-                None => { td { (summary.name) } td.muted { (units::NONE) } },
+}
+
+/// The load that the members can report by tenant.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Columns {
+    Costs,
+    Rates,
+    UsageOnly,
+}
+
+impl ClusterTenants {
+    /// `sample` must be current.
+    pub fn read(data: &Data, kubernetes: &Kubernetes, cluster: &ClusterId, sample: Option<&Sample>) -> Self {
+        let objects = data.tenants(kubernetes, &cluster.namespace);
+        let all = objects.value.iter().flat_map(|objects| readable(objects));
+        let mut listed = Vec::new();
+        for tenant in all.filter(|tenant| ClusterId::of_tenant(tenant) == *cluster) {
+            let mut summary = TenantSummary::of(tenant);
+            if let Some(sample) = sample {
+                quotas::set_exact_usage(&mut summary, &sample.activity);
             }
-            @if has_shards { td.number { (units::or_none(summary.shard.map(u64::from), units::number)) } }
-            @if measured.is_some() { (load_cells(*load, total)) }
-            td.meter { (view::quota(summary.storage_bytes, summary.storage_quota_bytes, units::size)) }
-            @if measured.is_none() { td.meter { (view::quota(summary.keys, summary.key_quota, units::number)) } }
+            listed.push((TenantId::of(tenant), summary));
         }
-    } };
-    let mut header = vec!["Tenant", "State"];
-    header.extend(has_shards.then_some(">Shard"));
-    match measured {
-        Some(_) => header.extend(["Share of requests", ">p99", ">Errors", ">Throttled", "Storage"]),
-        None => header.extend(["Storage", "Keys"]),
+
+        ClusterTenants {
+            names: TenantNames::of(listed.iter().map(|(_, summary)| summary)),
+            namespace: cluster.namespace.clone(),
+            objects,
+            listed,
+        }
     }
-    let list = html! {
-        @if !rows.is_empty() { (view::table(&header, &body)) }
-        (view::loaded(&objects, |objects| html! {
-            @if rows.is_empty() { (view::empty(Icon::Tenant, "No tenants to show", "A Tenant appears once it is placed here.")) }
-            (footnotes(objects, rows.len()))
-        }))
-        @if let Some(hint) = sample.and_then(metrics_hint) { p.footnote { (Icon::Info) (view::message(hint)) } }
-    };
-    let title = shard.map_or_else(|| "Tenants".to_owned(), |shard| format!("Tenants of shard {shard}"));
-    view::panel(
-        "tenants",
-        &title,
-        measured.map_or("Usage moves in steps of 1% of the quota", |_| "Who is loading this cluster"),
-        &list,
-    )
+
+    pub fn summaries(&self) -> impl Iterator<Item = &TenantSummary> {
+        self.listed.iter().map(|(_, summary)| summary)
+    }
+
+    /// Returns the costliest tenants first, then the busiest, and then the largest.
+    fn rows(&self, costs: Option<&Costs>, sample: Option<&Sample>) -> Vec<TenantRow> {
+        let rates = sample.filter(|_| costs.is_none()).map(|sample| &sample.tenants);
+        let row = |id, summary: TenantSummary, is_measured: bool| {
+            let name = is_measured.then_some(&summary.name);
+            TenantRow {
+                id,
+                costs: name.and_then(|name| costs?.tenants.get(name).copied()).unwrap_or_default(),
+                rates: name.and_then(|name| rates?.get(name).copied()),
+                summary,
+            }
+        };
+
+        // A Tenant that the cluster has rejected may claim the name of another.
+        let listed = self.listed.iter();
+        let mut rows: Vec<_> = listed
+            .map(|(id, summary)| row(Some(id.clone()), summary.clone(), summary.shard.is_some()))
+            .collect();
+
+        // The members also report tenants whose objects the caller may not list.
+        let placed: BTreeSet<_> = self
+            .summaries()
+            .filter(|summary| summary.shard.is_some())
+            .map(|summary| &summary.name)
+            .collect();
+        let reported = costs.iter().flat_map(|costs| costs.tenants.keys());
+        for name in reported.chain(rates.iter().flat_map(|rates| rates.keys())) {
+            let summary = TenantSummary {
+                name: name.clone(),
+                ..TenantSummary::default()
+            };
+            let unlisted = row(None, summary, !placed.contains(name));
+            if unlisted.costs.rank() > 0.0 || unlisted.requests_per_second() > 0.0 {
+                rows.push(unlisted);
+            }
+        }
+
+        rows.sort_by(|a, b| {
+            let by_cost = b.costs.rank().total_cmp(&a.costs.rank());
+            let by_requests = b.requests_per_second().total_cmp(&a.requests_per_second());
+            by_cost
+                .then(by_requests)
+                .then(b.summary.storage_bytes.cmp(&a.summary.storage_bytes))
+        });
+        rows
+    }
+
+    /// Lists all tenants, or those of one shard. `sample` must be current.
+    pub fn panel(&self, shard: Option<u32>, sample: Option<&Sample>) -> Markup {
+        let costs = sample.and_then(|sample| Costs::of(&sample.activity, &self.names));
+        let mut rows = self.rows(costs.as_ref(), sample);
+        let total: f64 = rows.iter().map(TenantRow::requests_per_second).sum();
+        rows.retain(|row| shard.is_none() || row.summary.shard == shard);
+
+        let columns = match sample.map(|sample| sample.tenant_metrics) {
+            _ if costs.is_some() => Columns::Costs,
+            Some(TenantMetrics::On | TenantMetrics::Partial) => Columns::Rates,
+            _ => Columns::UsageOnly,
+        };
+        let has_shards = shard.is_none() && rows.iter().any(|row| row.summary.shard > Some(0));
+        let mut header = vec!["Tenant", "State"];
+        header.extend(has_shards.then_some(">Shard"));
+        let (titles, note): (&[&str], _) = match columns {
+            Columns::Costs => (&costs::HEADER, "By cost. Totals cover the last 15 minutes"),
+            Columns::Rates => (&["Share of requests", ">p99", ">Errors", ">Throttled"], "By requests"),
+            Columns::UsageOnly => (&[], "Usage moves in steps of 1% of the quota"),
+        };
+        header.extend(titles);
+        header.push("Storage");
+        header.extend((columns == Columns::UsageOnly).then_some("Keys"));
+
+        let body = html! { @for row in rows.iter().take(MAX_ROWS) {
+            @let summary = &row.summary;
+            tr data-key=(row.id.clone().map_or_else(|| summary.name.clone(), TenantId::url)) {
+                @match &row.id {
+                    Some(id) => (name_cells(id.clone(), summary)),
+                    None if summary.name == OTHER_TENANTS => { td { "All other tenants" } td.muted { (units::NONE) } },
+                    None => { td { (summary.name) } td.muted { (units::NONE) } },
+                }
+                @if has_shards { td.number { (units::or_none(summary.shard.map(u64::from), units::number)) } }
+                @if columns == Columns::Costs { (costs::cells(&row.costs)) }
+                @if columns == Columns::Rates { (load_cells(row.rates, total)) }
+                td.meter { (view::quota(summary.storage_bytes, summary.storage_quota_bytes, units::size)) }
+                @if columns == Columns::UsageOnly { td.meter { (view::quota(summary.keys, summary.key_quota, units::number)) } }
+            }
+        } };
+
+        let active = rows.iter().filter(|row| row.costs.rank() > 0.0);
+        let active: Vec<_> = active.map(|row| row.summary.name.as_str()).collect();
+        let list = html! {
+            @if !rows.is_empty() { .dense[columns == Columns::Costs] { (view::table(&header, &body)) } }
+            (view::loaded(&self.objects, |objects| html! {
+                @if rows.is_empty() { (view::empty(Icon::Tenant, "No tenants to show", "A Tenant appears once it is placed here.")) }
+                (footnotes(objects, rows.len()))
+            }))
+            @if let Some(sample) = sample {
+                @if !active.is_empty() { (costs::charts(&sample.activity, &self.names, &active)) }
+                @if let Some(hint) = hint(sample, Some(&self.namespace)) { p.footnote { (Icon::Info) (view::message(&hint)) } }
+            }
+        };
+        let title = shard.map_or_else(|| "Tenants".to_owned(), |shard| format!("Tenants of shard {shard}"));
+        view::panel("tenants", &title, note, &list)
+    }
 }
 
 fn load_cells(load: Option<Rates>, total: f64) -> Markup {
     let share = load.map_or(0.0, |load| load.requests_per_second / total.max(f64::MIN_POSITIVE));
     let rate = |field: fn(Rates) -> f64| units::or_none(load.map(field), units::rate);
     html! {
-        td.meter { .quota {
-            .numbers { span { (rate(|load| load.requests_per_second)) } span.muted { (format!("{:.0}%", share * 100.0)) } }
-            (view::bar(share, "accent"))
-        } }
+        td.meter { (view::share(&rate(|load| load.requests_per_second), share)) }
         td.number { (units::or_none(load.and_then(|load| load.p99_seconds), units::latency)) }
         td.number { (rate(|load| load.errors_per_second)) }
         td.number { (rate(|load| load.throttled_per_second)) }
-    }
-}
-
-pub fn metrics_hint(sample: &Sample) -> Option<&'static str> {
-    match sample.tenant_metrics {
-        TenantMetrics::Off => Some("To see requests by tenant, set `spec.monitoring.tenantMetrics: 20` in the KvCluster."),
-        TenantMetrics::Unsupported => Some("The members run a release without metrics by tenant. Upgrade them to see requests by tenant."),
-        TenantMetrics::Partial => Some("Only some members export metrics by tenant, so the rates are too low."),
-        TenantMetrics::On | TenantMetrics::Unknown => None,
     }
 }

@@ -10,8 +10,12 @@ use super::units;
 
 /// The lengths of the time axis in seconds, with the distance between its labels.
 const WINDOWS: [(u32, usize); 5] = [(60, 15), (120, 30), (180, 60), (240, 60), (300, 60)];
-/// A line is broken where samples are further apart than this many seconds.
-const MAX_GAP: f64 = 12.0;
+/// A line is broken where samples are further apart than this many intervals.
+const MAX_GAP: f64 = 4.0;
+/// The usual time between samples, in seconds.
+const SAMPLE_INTERVAL: f64 = 3.0;
+/// The time axis of a chart with one value per minute.
+const MINUTES_WINDOW: (u32, usize) = (900, 300);
 const MAX_READOUTS: usize = 40;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -68,6 +72,8 @@ pub struct Chart<'a> {
 
 struct Scale {
     window: f64,
+    /// The usual time between values, in seconds.
+    interval: f64,
     top: f64,
 }
 
@@ -98,11 +104,16 @@ impl Chart<'_> {
         // The time axis is the shortest window that holds the oldest sample.
         let oldest = self.ages.first().copied().unwrap_or_default();
         let [.., longest] = WINDOWS;
-        let (window, label_step) = WINDOWS
-            .into_iter()
-            .find(|(window, _)| f64::from(*window) >= oldest)
-            .unwrap_or(longest);
+        let axis = WINDOWS.into_iter().find(|(window, _)| f64::from(*window) >= oldest);
+        self.draw(axis.unwrap_or(longest), SAMPLE_INTERVAL)
+    }
 
+    /// Draws the last 15 minutes from one value per minute.
+    pub fn render_minutes(&self) -> Markup {
+        self.draw(MINUTES_WINDOW, 60.0)
+    }
+
+    fn draw(&self, (window, label_step): (u32, usize), interval: f64) -> Markup {
         // The value axis ends at a grid line, and has two to four steps.
         let visible = |series| self.points(series, f64::from(window)).filter_map(|(_, value)| value);
         let highest = self.series.iter().flat_map(visible).fold(0.0, f64::max);
@@ -110,6 +121,7 @@ impl Chart<'_> {
         let lines = (highest / step).ceil().clamp(2.0, 4.0) as u32;
         let scale = Scale {
             window: f64::from(window),
+            interval,
             top: step * f64::from(lines),
         };
 
@@ -155,7 +167,7 @@ impl Chart<'_> {
         let points: Vec<_> = self.points(series, scale.window).collect();
         let mut line = String::new();
         let mut area = String::new();
-        for run in points.chunk_by(|a, b| a.1.is_some() && b.1.is_some() && a.0 - b.0 <= MAX_GAP) {
+        for run in points.chunk_by(|a, b| a.1.is_some() && b.1.is_some() && a.0 - b.0 <= MAX_GAP * scale.interval) {
             let Some((first, Some(_))) = run.first() else { continue };
             let Some((last, _)) = run.last() else { continue };
             let point = |(age, value): &(f64, Option<f64>)| Some(format!("{:.2} {:.1}", scale.x(*age), scale.y((*value)?)));
@@ -171,7 +183,7 @@ impl Chart<'_> {
     fn readouts(&self, scale: &Scale) -> Markup {
         let stride = self.ages.len().div_ceil(MAX_READOUTS).max(1);
         let samples = self.ages.iter().enumerate().rev().step_by(stride);
-        let width = 100.0 * 3.0 * stride as f64 / scale.window;
+        let width = 100.0 * scale.interval * stride as f64 / scale.window;
         html! { g { @for (index, age) in samples.filter(|(_, age)| **age <= scale.window) {
             @let x = scale.x(*age);
             g.readout {
@@ -207,7 +219,12 @@ mod tests {
             ages: &[50.0, 48.0, 46.0, 44.0, 0.0],
             series: Vec::new(),
         };
-        let (line, _) = chart.paths(&series, &Scale { window: 100.0, top: 10.0 });
+        let scale = Scale {
+            window: 100.0,
+            interval: SAMPLE_INTERVAL,
+            top: 10.0,
+        };
+        let (line, _) = chart.paths(&series, &scale);
         assert_eq!(line, "M50.00 100.0L52.00 50.0h0M56.00 0.0h0M100.00 0.0h0");
     }
 

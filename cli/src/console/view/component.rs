@@ -147,6 +147,14 @@ pub fn bar(fraction: f64, class: &str) -> Markup {
     } }
 }
 
+/// Shows an amount with its fraction of a total.
+pub fn share(amount: &str, fraction: f64) -> Markup {
+    html! { .quota {
+        .numbers { span { (amount) } span.muted { (format!("{:.0}%", fraction * 100.0)) } }
+        (bar(fraction, "accent"))
+    } }
+}
+
 /// Shows usage against a limit, and warns from 80%.
 pub fn quota(used: Option<u64>, limit: Option<u64>, format: fn(u64) -> String) -> Markup {
     let Some(used) = used else {

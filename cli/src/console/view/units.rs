@@ -48,6 +48,10 @@ pub fn latency(seconds: f64) -> String {
     }
 }
 
+pub fn micros(duration_us: u64) -> String {
+    latency(duration_us as f64 / 1e6)
+}
+
 pub fn fractional_size(bytes: f64) -> String {
     scaled(bytes, 1_024.0, &[" B", " KiB", " MiB", " GiB", " TiB"])
 }

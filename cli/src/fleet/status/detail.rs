@@ -14,8 +14,9 @@ use crate::{
         members,
         moves::MoveSummary,
         page::{Page, Row, Tone, age, number, or_unknown, relative, share},
+        quotas::QuotaWarning,
         related::{EventSummary, Readiness, TenantSummary},
-        summary::{BackupSummary, ShardSummary},
+        summary::{BackupSummary, ClusterSummary, ShardSummary},
     },
     output,
 };
@@ -48,7 +49,11 @@ pub fn page(report: &StatusReport) -> Page {
     tenants.sort_by_key(|tenant| (tenant.readiness.ready, Reverse(quota_percent(tenant))));
     let rows = tenants.iter().copied().take(SHOWN_TENANTS).map(tenant).collect();
     page.section(&["TENANT", "NAMESPACE", "SHARD", "STORAGE", "KEYS", "STATE"], rows);
-    if tenants.iter().any(|tenant| tenant.namespace.is_some()) {
+    if tenants
+        .iter()
+        .take(SHOWN_TENANTS)
+        .any(|tenant| tenant.storage_bytes.is_some() && !tenant.usage_exact)
+    {
         page.line(
             Tone::Plain,
             "STORAGE and KEYS move in steps of 1% of the quota; `kubectl kv usage` is exact.",
@@ -60,7 +65,7 @@ pub fn page(report: &StatusReport) -> Page {
     page.section(&["BACKUP", "LAST FULL", "LAST DRILL", "LAG", "STATE"], rows);
     page.section(
         &["EVENT", "TYPE", "AGE", "OBJECT", "MESSAGE"],
-        events(report.events.as_deref().unwrap_or_default()),
+        events(cluster, report.events.as_deref().unwrap_or_default()),
     );
     page
 }
@@ -150,7 +155,7 @@ fn tenant(tenant: &TenantSummary) -> Row {
         share(tenant.keys, tenant.key_quota, number),
         state,
     ];
-    (if quota_percent(tenant) >= Some(90) { Tone::Warning } else { tone }, cells)
+    (if QuotaWarning::of(tenant).is_some() { Tone::Warning } else { tone }, cells)
 }
 
 fn backup(backup: &BackupSummary) -> Row {
@@ -166,7 +171,7 @@ fn backup(backup: &BackupSummary) -> Row {
 }
 
 /// Selects the newest warnings and events of the KvCluster. The kubelet's normal events would displace them.
-fn events(events: &[EventSummary]) -> Vec<Row> {
+fn events(cluster: &ClusterSummary, events: &[EventSummary]) -> Vec<Row> {
     let is_warning = |event: &EventSummary| event.type_ == "Warning";
     let row = |event: &EventSummary| {
         let repeats = if event.count > 1 {
@@ -189,6 +194,7 @@ fn events(events: &[EventSummary]) -> Vec<Row> {
     };
     let notable = events
         .iter()
+        .filter(|event| !cluster.has_outlived(event))
         .filter(|event| is_warning(event) || event.object.starts_with("KvCluster/"));
     notable.take(SHOWN_EVENTS).map(row).collect()
 }

@@ -11,6 +11,8 @@ use crate::{
     output,
 };
 
+const SHOWN_QUOTA_WARNINGS: usize = 5;
+
 /// The tone and the text of a line. `None` omits it.
 type Fact = Option<(Tone, String)>;
 
@@ -25,6 +27,11 @@ pub fn rows(report: &StatusReport) -> Vec<Row> {
         .join("/");
 
     let mut facts = vec![("Cluster", Some((Tone::Heading, name))), ("Health", health(cluster))];
+    for diagnosis in &report.diagnoses {
+        let tone = if diagnosis.is_incident() { Tone::Warning } else { Tone::Plain };
+        facts.push(("Latency", Some((tone, diagnosis.to_string()))));
+    }
+    facts.extend(quotas(report).into_iter().map(|fact| ("Quota", Some(fact))));
     facts.extend(
         cluster
             .warnings
@@ -68,6 +75,20 @@ fn health(cluster: &ClusterSummary) -> Fact {
     let verdict = &cluster.verdict;
     let since = verdict.since.map(|since| format!(" for {}", age(since))).unwrap_or_default();
     Some((Tone::of(verdict.health), format!("{}{since}: {}", verdict.health, verdict.message)))
+}
+
+fn quotas(report: &StatusReport) -> Vec<(Tone, String)> {
+    let mut lines = Vec::new();
+    for warning in report.quota_warnings.iter().take(SHOWN_QUOTA_WARNINGS) {
+        let tone = if warning.is_reached() { Tone::Bad } else { Tone::Warning };
+        lines.push((tone, warning.message.clone()));
+    }
+
+    let hidden = report.quota_warnings.len() - lines.len();
+    if hidden > 0 {
+        lines.push((Tone::Warning, format!("… and {hidden} more; -o json lists all")));
+    }
+    lines
 }
 
 fn standby(cluster: &ClusterSummary) -> Fact {

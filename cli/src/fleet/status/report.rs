@@ -8,8 +8,10 @@ use crate::{
     connect::Scope,
     error::Result,
     fleet::{
+        diagnosis::{Diagnosis, diagnose},
+        quotas::{self, QuotaWarning},
         related::{self, EventSummary, TenantSummary},
-        summary::{BackupSummary, ClusterSummary, StandbySummary},
+        summary::{BackupSummary, ClusterSummary, Health, StandbySummary},
         target::{Access, Target},
     },
 };
@@ -24,6 +26,10 @@ pub struct StatusReport {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
     pub tenants: Vec<TenantSummary>,
+    /// The causes of high latency, or one entry that says why there is none. Empty for a hibernated cluster.
+    pub diagnoses: Vec<Diagnosis>,
+    #[serde(rename = "quotaWarnings")]
+    pub quota_warnings: Vec<QuotaWarning>,
     /// Newest first. `None` without Kubernetes, or if they cannot be listed.
     pub events: Option<Vec<EventSummary>>,
     /// The reason why `tenants`, `backups`, `standbys` or `events` is absent or incomplete.
@@ -45,7 +51,18 @@ impl StatusReport {
             );
             Some(((backups, events), standbys))
         };
-        let (tenants, lists) = tokio::join!(target.tenants(), of_kubernetes);
+        let named_tenants = async {
+            let tenants = target.tenants().await;
+            let names = target.tenant_names(&tenants).await;
+            (tenants, names)
+        };
+        let snapshot = async {
+            if target.summary.verdict.health == Health::Hibernated {
+                return None;
+            }
+            Some(target.sampler().snapshot().await)
+        };
+        let ((mut tenants, names), lists, sample) = tokio::join!(Box::pin(named_tenants), of_kubernetes, Box::pin(snapshot));
         let (lists, standbys) = lists.unzip();
         let (backups, events) = lists.unzip();
 
@@ -72,8 +89,24 @@ impl StatusReport {
             cluster.add_backups(backups);
         }
 
+        let diagnoses = match &sample {
+            Some(Ok(sample)) => diagnose(&sample.activity, &names),
+            Some(Err(error)) => vec![Diagnosis::unknown(&error.message)],
+            None => Vec::new(),
+        };
+
+        // The admin ports have already reported the exact figures.
+        if let (Some(Ok(sample)), Access::Kubernetes(_)) = (&sample, &target.access) {
+            cluster.add_sample(sample);
+            for tenant in &mut tenants.items {
+                quotas::set_exact_usage(tenant, &sample.activity);
+            }
+        }
+
         StatusReport {
             cluster,
+            diagnoses,
+            quota_warnings: quotas::warnings(&tenants.items),
             tenant: target.tenant.as_ref().map(|tenant| tenant.name.clone()),
             tenants: tenants.items,
             events: events

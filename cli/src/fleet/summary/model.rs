@@ -1,14 +1,26 @@
 //! The summary of a cluster, as `status -o json` prints it. A value that is not known is null.
 
-use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Condition, jiff::Timestamp};
+use k8s_openapi::{
+    apimachinery::pkg::apis::meta::v1::Condition,
+    jiff::{SignedDuration, Timestamp},
+};
 use kvfleet_crds::{
     cluster::{InitialRestoreStatus, MemberRole, Pin, RestartStatus, StuckStatus, WindowStatus},
     restore::{RestoreFailure, StandbyMode},
 };
 use serde::Serialize;
 
-use super::health::Verdict;
-use crate::fleet::{moves::MoveSummary, related::Readiness};
+use super::health::{Health, Verdict};
+use crate::{
+    fleet::{
+        moves::MoveSummary,
+        related::{EventSummary, Readiness},
+    },
+    metrics::Sample,
+};
+
+/// The clocks of a kubelet and the operator can differ by this much.
+const CLOCK_SKEW: SignedDuration = SignedDuration::from_secs(5);
 
 /// Built by `of` from a KvCluster, or by `of_reports` from admin ports.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -98,6 +110,8 @@ pub struct MemberSummary {
     pub voter: bool,
     /// `None` for a member that was not reached through `--admin`.
     pub ready: Option<bool>,
+    /// Whether it has responded to this command. `None` if it was not asked.
+    pub responds: Option<bool>,
     /// What keeps it from serving normally, such as `fenced` or `no response`.
     pub note: Option<String>,
     pub storage_bytes: Option<u64>,
@@ -189,6 +203,25 @@ impl ClusterSummary {
     /// Returns the members of all shards.
     pub fn members(&self) -> impl Iterator<Item = &MemberSummary> {
         self.shards.iter().flat_map(|shard| &shard.members)
+    }
+
+    /// Marks the members that have responded, and replaces the rounded disk space of status with theirs.
+    pub fn add_sample(&mut self, sample: &Sample) {
+        for member in self.shards.iter_mut().flat_map(|shard| &mut shard.members) {
+            let Some(measured) = sample.member(&member.name) else { continue };
+            member.responds = Some(measured.error.is_none());
+            if let Some(gauges) = &measured.gauges {
+                member.storage_bytes = gauges.storage_bytes.or(member.storage_bytes);
+                member.free_bytes = gauges.free_bytes.or(member.free_bytes);
+            }
+        }
+    }
+
+    /// Whether an event is a failed probe from before the cluster became healthy. Every member fails some while it starts.
+    pub fn has_outlived(&self, event: &EventSummary) -> bool {
+        let is_probe = event.reason == "Unhealthy" && !event.message.starts_with("Liveness");
+        let is_earlier = |(time, since): (Timestamp, Timestamp)| time.duration_since(since) <= CLOCK_SKEW;
+        is_probe && self.verdict.health == Health::Healthy && event.time.zip(self.verdict.since).is_some_and(is_earlier)
     }
 
     /// Orders clusters with the least healthy first, and then by namespace and name.

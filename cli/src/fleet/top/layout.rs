@@ -1,21 +1,42 @@
 //! Lays out one frame of `top`.
 
+use std::time::Duration;
+
 use super::{
     fit::FittedPage,
     frame::{Frame, TenantLoad},
 };
 use crate::{
-    fleet::page::{Page, Row, Tone, UNKNOWN, number, or_unknown, share},
+    fleet::{
+        costs::TenantCosts,
+        page::{Page, Row, Tone, latency, micros, millicores, number, or_unknown, percent, rate, share},
+    },
     metrics::{MemberSample, Rates, TenantMetrics},
+    output::{self, bytes},
 };
 
 const MEMBER_HEADER: [&str; 11] = [
     "MEMBER", "STATE", "REQ/S", "5XX/S", "429/S", "P99", "LAG", "USED", "FREE", "CPU", "MEMORY",
 ];
 const TENANT_HEADER: [&str; 9] = ["TENANT", "NAMESPACE", "REQ/S", "5XX/S", "429/S", "P99", "4XX/S", "STORAGE", "KEYS"];
+const COST_HEADER: [&str; 10] = [
+    "TENANT",
+    "NOW",
+    "COST",
+    "P99",
+    "CPU",
+    "BYTES",
+    "LOG",
+    "REQUESTS",
+    "REFUSED",
+    "THROTTLED",
+];
 /// The columns that a narrow terminal hides, in this order.
 const MEMBER_OPTIONAL: [&str; 6] = ["USED", "MEMORY", "CPU", "429/S", "FREE", "LAG"];
 const TENANT_OPTIONAL: [&str; 5] = ["NAMESPACE", "4XX/S", "KEYS", "STORAGE", "429/S"];
+const COST_OPTIONAL: [&str; 7] = ["P99", "BYTES", "CPU", "THROTTLED", "REFUSED", "LOG", "REQUESTS"];
+
+const SHOWN_COSTS: usize = 20;
 
 /// Appends the frame to `page`. Notes precede the tables, so that a small terminal shows them.
 pub fn page(frame: &Frame, mut page: FittedPage) -> Page {
@@ -49,14 +70,18 @@ pub fn page(frame: &Frame, mut page: FittedPage) -> Page {
     for warning in &frame.warnings {
         page.line(Tone::Warning, warning);
     }
-    if let Some(hint) = metrics_hint(frame.tenant_metrics, frame.namespace.as_deref()) {
+    for diagnosis in frame.diagnoses.iter().filter(|diagnosis| diagnosis.is_incident()) {
+        page.line(Tone::Warning, format_args!("Latency: {diagnosis}"));
+    }
+    if let Some(hint) = &frame.cost_hint {
         page.line(Tone::Plain, hint);
     }
-    if frame.namespace.is_some() && !frame.tenants.is_empty() {
+    if frame.tenants.iter().any(|load| load.storage_bytes.is_some() && !load.usage_exact) {
         page.line(Tone::Plain, "STORAGE and KEYS move in steps of 1% of the quota.");
     }
 
     page.section(&MEMBER_HEADER, frame.members.iter().map(member).collect(), &MEMBER_OPTIONAL);
+    costs(frame, &mut page);
     page.section(
         &TENANT_HEADER,
         frame.tenants.iter().map(|load| tenant(load, frame.tenant_metrics)).collect(),
@@ -65,46 +90,54 @@ pub fn page(frame: &Frame, mut page: FittedPage) -> Page {
     page.page
 }
 
-/// `namespace` is that of the KvCluster, or `None` without Kubernetes.
-pub fn metrics_hint(metrics: TenantMetrics, namespace: Option<&str>) -> Option<&'static str> {
-    Some(match metrics {
-        TenantMetrics::On | TenantMetrics::Unknown => return None,
-        TenantMetrics::Partial => "Only some members export tenant metrics, so the tenants' rates are too low.",
-        TenantMetrics::Off if namespace.is_some() => "For the tenants' rates, set spec.monitoring.tenantMetrics: 20 in the KvCluster.",
-        TenantMetrics::Off => "For the tenants' rates, start the members with --tenant-metrics 20.",
-        TenantMetrics::Unsupported => "For the tenants' rates, upgrade the members: their release has no tenant metrics.",
-    })
+/// Lists the tenants that have sent requests.
+fn costs(frame: &Frame, page: &mut FittedPage) {
+    let costs = frame.tenants.iter().filter_map(|load| Some((&load.name, load.cost?)));
+    let active: Vec<_> = costs.filter(|(_, cost)| cost.total.requests > 0 || cost.rank() > 0.0).collect();
+    if active.is_empty() {
+        return;
+    }
+
+    let rows = active.iter().take(SHOWN_COSTS).map(|(name, cost)| cost_row(name, cost));
+    page.section(&COST_HEADER, rows.collect(), &COST_OPTIONAL);
+    if active.len() > SHOWN_COSTS {
+        page.line(
+            Tone::Plain,
+            format_args!("… and {} more; -o json lists all", active.len() - SHOWN_COSTS),
+        );
+    }
+
+    let span = match frame.cost_seconds.unwrap_or(0) {
+        // The current minute is incomplete.
+        840.. => "15m".to_owned(),
+        seconds => output::age(Duration::from_secs(seconds)),
+    };
+    page.line(
+        Tone::Plain,
+        format_args!("NOW and P99 cover up to 30s, and the other columns the last {span}."),
+    );
 }
 
-pub fn rate(per_second: f64) -> String {
-    match per_second {
-        ..=0.0 => "0".to_owned(),
-        ..0.1 => "<0.1".to_owned(),
-        ..100.0 => format!("{per_second:.1}"),
-        _ => number(per_second.round() as u64),
-    }
-}
-
-/// Formats bytes in at most five characters, such as `1.5Gi` or `120Mi`.
-fn size(bytes: u64) -> String {
-    let mut value = bytes as f64;
-    let mut unit = "";
-    for larger in ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"] {
-        if value >= 999.5 {
-            value /= 1024.0;
-            unit = larger;
-        }
-    }
-    let decimals = usize::from(value < 9.95 && !unit.is_empty());
-    format!("{value:.decimals$}{unit}")
-}
-
-fn latency(seconds: f64) -> String {
-    match seconds {
-        ..0.01 => format!("{:.2}ms", seconds * 1e3),
-        ..1.0 => format!("{:.0}ms", seconds * 1e3),
-        _ => format!("{seconds:.1}s"),
-    }
+fn cost_row(name: &str, cost: &TenantCosts) -> Row {
+    let total = &cost.total;
+    let cells = vec![
+        name.to_owned(),
+        format!("{} ({})", millicores(cost.recent.cores), percent(cost.recent_share)),
+        format!("{} ({})", millicores(cost.cores), percent(cost.share)),
+        or_unknown((cost.recent.p99_us > 0).then(|| micros(cost.recent.p99_us))),
+        micros(total.cpu_us),
+        bytes(cost.transferred_bytes()),
+        bytes(total.log_bytes),
+        number(total.requests),
+        number(total.refused),
+        micros(total.throttled_us),
+    ];
+    let tone = if cost.recent.refused_per_second > 0.0 {
+        Tone::Warning
+    } else {
+        Tone::Plain
+    };
+    (tone, cells)
 }
 
 fn rate_cells(rates: Option<Rates>) -> [String; 4] {
@@ -132,12 +165,10 @@ fn member(member: &MemberSample) -> Row {
     cells.extend(rate_cells(member.rates));
     cells.extend([
         or_unknown(member.lag.map(number)),
-        or_unknown(gauges.storage_bytes.map(size)),
-        or_unknown(gauges.free_bytes.map(size)),
-        member
-            .cpu_cores
-            .map_or_else(|| UNKNOWN.to_owned(), |cores| format!("{:.0}m", cores * 1e3)),
-        or_unknown(gauges.memory_bytes.map(size)),
+        or_unknown(gauges.storage_bytes.map(bytes)),
+        or_unknown(gauges.free_bytes.map(bytes)),
+        or_unknown(member.cpu_cores.map(millicores)),
+        or_unknown(gauges.memory_bytes.map(bytes)),
     ]);
     (tone, cells)
 }
@@ -150,7 +181,7 @@ fn tenant(load: &TenantLoad, metrics: TenantMetrics) -> Row {
     }
     let mut cells = vec![load.name.clone(), load.namespace.clone().unwrap_or_default()];
     cells.extend(rates);
-    cells.push(share(load.storage_bytes, load.storage_quota_bytes, size));
+    cells.push(share(load.storage_bytes, load.storage_quota_bytes, bytes));
     cells.push(share(load.keys, load.key_quota, number));
     (tone(load.rates), cells)
 }

@@ -1,0 +1,178 @@
+//! The metrics of one shard on which the rules operate, and the thresholds of high latency.
+
+use kvfleet_api::activity::{Latency, Signals};
+
+use crate::{
+    fleet::{
+        costs::{self, CostRates, TenantNames, fraction},
+        page::micros,
+    },
+    metrics::{Activity, OTHER_TENANTS},
+};
+
+pub const MIN_SAMPLES_FOR_MEDIAN: u64 = 10;
+/// With fewer samples, the 99th percentile is a single request.
+const MIN_SAMPLES_FOR_P99: u64 = 100;
+
+const ELEVATED_MEDIAN_US: u64 = 10_000;
+const ELEVATED_P99_US: u64 = 25_000;
+const HIGH_MEDIAN_US: u64 = 30_000;
+const HIGH_P99_US: u64 = 100_000;
+
+/// The share of its periods in which a member reaches the CPU limit. Short bursts reach it in a few.
+const THROTTLED_SHARE: f64 = 0.2;
+const MIN_THROTTLED_PERIODS: u64 = 10;
+/// The average number of a member's threads that wait for a CPU.
+const STARVED_THREADS: f64 = 0.5;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Level {
+    Normal,
+    /// An incident only if there is clear evidence of a cause. A busy cluster on network disks can be at this level.
+    Elevated,
+    /// An incident even without a known cause.
+    High,
+}
+
+impl Level {
+    fn of(latency: Latency) -> Self {
+        let median_us = if latency.count >= MIN_SAMPLES_FOR_MEDIAN {
+            latency.p50_us
+        } else {
+            0
+        };
+        let p99_us = if latency.count >= MIN_SAMPLES_FOR_P99 { latency.p99_us } else { 0 };
+        if median_us >= HIGH_MEDIAN_US || p99_us >= HIGH_P99_US {
+            Level::High
+        } else if median_us >= ELEVATED_MEDIAN_US || p99_us >= ELEVATED_P99_US {
+            Level::Elevated
+        } else {
+            Level::Normal
+        }
+    }
+}
+
+pub struct MemberEvidence<'a> {
+    pub name: &'a str,
+    pub is_leader: bool,
+    /// The time that `signals` covers.
+    pub seconds: f64,
+    pub signals: &'a Signals,
+}
+
+impl MemberEvidence<'_> {
+    /// Includes commits and read barriers, because many fast requests of another kind can hide them.
+    pub fn level(&self) -> Level {
+        let signals = self.signals;
+        Level::of(signals.requests)
+            .max(Level::of(signals.commit))
+            .max(Level::of(signals.read_barrier))
+    }
+
+    pub fn throttled_share(&self) -> f64 {
+        fraction(self.signals.cpu_throttled_periods as f64, self.signals.cpu_periods as f64)
+    }
+
+    pub fn is_throttled(&self) -> bool {
+        self.signals.cpu_throttled_periods >= MIN_THROTTLED_PERIODS && self.throttled_share() >= THROTTLED_SHARE
+    }
+
+    pub fn cores(&self) -> f64 {
+        self.signals.cpu_us as f64 / 1e6 / self.seconds
+    }
+
+    pub fn waiting_threads(&self) -> f64 {
+        self.signals.cpu_wait_us as f64 / 1e6 / self.seconds
+    }
+
+    /// Whether its threads wait for a CPU longer than they run, although no limit stops them.
+    pub fn is_starved(&self) -> bool {
+        !self.is_throttled() && self.waiting_threads() >= STARVED_THREADS.max(self.cores())
+    }
+}
+
+pub struct ShardEvidence<'a> {
+    pub index: u32,
+    pub members: Vec<MemberEvidence<'a>>,
+    /// The costliest first.
+    pub tenants: Vec<(String, CostRates)>,
+    /// The cost of all tenants, including those that the reports do not list.
+    cores: f64,
+}
+
+impl<'a> ShardEvidence<'a> {
+    pub fn of(index: u32, activity: &'a Activity, names: &TenantNames) -> Self {
+        let reports = || activity.reports.iter().filter(move |report| report.shard == index);
+        let members = reports().map(|report| MemberEvidence {
+            name: &report.member,
+            is_leader: report.is_leader,
+            seconds: costs::seconds(&report.recent),
+            signals: &report.recent.signals,
+        });
+
+        let mut rates = costs::rates_by_tenant(reports().map(|report| &report.recent), names);
+        let cores = rates.values().map(|rates| rates.cores).sum();
+        rates.remove(OTHER_TENANTS);
+        let mut tenants = Vec::from_iter(rates);
+        tenants.sort_by(|(_, a), (_, b)| b.cores.total_cmp(&a.cores));
+
+        ShardEvidence {
+            index,
+            members: members.collect(),
+            tenants,
+            cores,
+        }
+    }
+
+    pub fn leader(&self) -> Option<&MemberEvidence<'a>> {
+        self.members.iter().find(|member| member.is_leader)
+    }
+
+    pub fn member(&self, name: &str) -> Option<&MemberEvidence<'a>> {
+        self.members.iter().find(|member| member.name == name)
+    }
+
+    pub fn level(&self) -> Level {
+        self.members.iter().map(MemberEvidence::level).max().unwrap_or(Level::Normal)
+    }
+
+    pub fn share(&self, rates: &CostRates) -> f64 {
+        fraction(rates.cores, self.cores)
+    }
+
+    pub fn active_tenants(&self) -> usize {
+        self.tenants.iter().filter(|(_, rates)| rates.requests_per_second > 0.0).count()
+    }
+
+    /// Whether a fault of these members delays requests.
+    ///
+    /// A commit waits for the leader and for the fastest majority. So a minority of followers delays only the requests that it serves.
+    pub fn is_delayed_by(&self, faulty: &[&str]) -> bool {
+        let size = self
+            .leader()
+            .map_or(0, |leader| leader.signals.peers.len() + 1)
+            .max(self.members.len());
+        let has_leader = self.leader().is_some_and(|leader| faulty.contains(&leader.name));
+        if has_leader || faulty.len() * 2 >= size {
+            return self.level() >= Level::Elevated;
+        }
+
+        // If the other members are as slow, the cause is one that they share.
+        let level_of = |is_faulty: bool| {
+            let selected = self.members.iter().filter(|member| faulty.contains(&member.name) == is_faulty);
+            selected.map(MemberEvidence::level).max().unwrap_or(Level::Normal)
+        };
+        level_of(true) > level_of(false)
+    }
+
+    /// Describes the latency of the slowest member, and that of commits if they are slow.
+    pub fn latency(&self) -> String {
+        let requests = self.members.iter().map(|member| member.signals.requests);
+        let p99_us = requests.map(|latency| latency.p99_us).max().unwrap_or(0);
+        let commit = self.leader().map(|leader| leader.signals.commit);
+        match commit.filter(|commit| commit.p50_us >= ELEVATED_MEDIAN_US) {
+            Some(commit) => format!("request p99 {}, median commit {}", micros(p99_us), micros(commit.p50_us)),
+            None => format!("request p99 {}", micros(p99_us)),
+        }
+    }
+}

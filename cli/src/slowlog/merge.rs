@@ -1,0 +1,121 @@
+//! Reads a tenant's slow requests and hot keys from the members of its shard, and merges them.
+
+use std::{cmp::Reverse, collections::BTreeMap};
+
+use kvfleet_api::activity::{HotKey, SlowRequest, TenantActivity};
+use serde::Serialize;
+
+use crate::{
+    connect::{ShardMembers, TenantConnection},
+    error::{Error, Result},
+};
+
+const RESOURCE: &str = "activity";
+const MAX_HOT_KEYS: usize = 10;
+
+/// The document of `slowlog -o json`.
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SlowLog {
+    /// The members that have responded.
+    pub members: Vec<String>,
+    /// The reasons why the entries of other members may be missing.
+    pub warnings: Vec<String>,
+    pub slow_threshold_us: u64,
+    /// Newest first.
+    pub slow_requests: Vec<MemberSlowRequest>,
+    pub hot_keys_duration_ms: u64,
+    pub keyed_requests: u64,
+    /// The most requested first.
+    pub hot_keys: Vec<HotKey>,
+}
+
+#[derive(Debug, Serialize)]
+pub struct MemberSlowRequest {
+    pub member: String,
+    #[serde(flatten)]
+    pub request: SlowRequest,
+}
+
+impl SlowLog {
+    /// Fails only if no member responds.
+    pub async fn read(tenant: &TenantConnection, members: &mut ShardMembers) -> Result<Self> {
+        let Some(responses) = members.read::<TenantActivity>(tenant, RESOURCE).await? else {
+            let activity: TenantActivity = tenant.read_json(RESOURCE, &[("", ""); 0]).await.map_err(explain)?;
+            let warning = format!(
+                "this shows only member {}, which the endpoint has reached; each member keeps its own slow requests and hot keys",
+                activity.member
+            );
+            return Ok(SlowLog::merge(vec![activity], vec![warning]));
+        };
+
+        let mut activities = Vec::new();
+        let mut failures = Vec::new();
+        for (pod, response) in responses {
+            match response {
+                Ok(activity) => activities.push(activity),
+                Err(error) => failures.push(explain(error).context(pod)),
+            }
+        }
+        if activities.is_empty() {
+            // A member's refusal says more than the silence of another.
+            let cause = failures.into_iter().min_by_key(|error| error.problem.is_none());
+            return Err(cause.unwrap_or_else(|| Error::unavailable("the tenant's shard has no pods; see `kubectl kv status`")));
+        }
+
+        let warnings = failures.iter().map(|error| format!("no entries from {error}")).collect();
+        Ok(SlowLog::merge(activities, warnings))
+    }
+
+    fn merge(activities: Vec<TenantActivity>, warnings: Vec<String>) -> Self {
+        let mut log = SlowLog {
+            warnings,
+            ..SlowLog::default()
+        };
+        let mut hot_keys = BTreeMap::<String, HotKey>::new();
+        for activity in activities {
+            // After a move, the pods of the old shard may all forward to the same member.
+            if log.members.contains(&activity.member) {
+                continue;
+            }
+
+            log.slow_threshold_us = log.slow_threshold_us.max(activity.slow_threshold_us);
+            log.hot_keys_duration_ms = log.hot_keys_duration_ms.max(activity.hot_keys_duration_ms);
+            log.keyed_requests = log.keyed_requests.saturating_add(activity.keyed_requests);
+            log.slow_requests
+                .extend(activity.slow_requests.into_iter().map(|request| MemberSlowRequest {
+                    member: activity.member.clone(),
+                    request,
+                }));
+            for hot in activity.hot_keys {
+                let sum = hot_keys.entry(hot.key.clone()).or_default();
+                sum.key = hot.key;
+                sum.reads = sum.reads.saturating_add(hot.reads);
+                sum.writes = sum.writes.saturating_add(hot.writes);
+            }
+            log.members.push(activity.member);
+        }
+
+        log.slow_requests.sort_by_key(|entry| Reverse(entry.request.time_ms));
+        log.hot_keys = hot_keys.into_values().collect();
+        log.hot_keys.sort_by_key(|hot| Reverse(hot.reads.saturating_add(hot.writes)));
+        log.hot_keys.truncate(MAX_HOT_KEYS);
+        log
+    }
+
+    /// Returns a key's fraction of the requests that have a key.
+    pub fn share(&self, hot: &HotKey) -> f64 {
+        (hot.reads.saturating_add(hot.writes) as f64 / self.keyed_requests.max(1) as f64).min(1.0)
+    }
+}
+
+fn explain(mut error: Error) -> Error {
+    if error
+        .problem
+        .as_ref()
+        .is_some_and(|problem| problem.code_text() == "route-not-found")
+    {
+        error.message = "slow requests and hot keys are unavailable, because the member runs 0.6.0 or earlier; upgrade it".to_owned();
+    }
+    error
+}

@@ -1,4 +1,5 @@
-# Prometheus rules. KvfleetDigestMismatch, KvfleetRedisWritesRefused and KvfleetSlowDisk use the members' metrics, the others the operator's.
+# Prometheus rules. KvfleetDigestMismatch, KvfleetRedisWritesRefused and KvfleetSlowDisk use the members' metrics.
+# All others use the operator's.
 # In the first rule, the chart replaces the name `kvfleet` with that of the release's Lease.
 # No alert fires for an intended state: hibernation, a pause, a fenced member, a full cache, a suspended backup or a standby's wait.
 # dev/release/chart, or the value prometheusRule.runbookUrl, turns the path of each runbook into a URL.

@@ -30,9 +30,12 @@ pub struct Args {
     /// List all keys instead of folders
     #[arg(short, short_alias = 'R', long, conflicts_with = "delimiter")]
     recursive: bool,
-    /// Also show kind, revision, time of the last write, expiry, and the bytes that count against the quota
+    /// Also show kind, revision, time of the last write and expiry
     #[arg(short, long)]
     long: bool,
+    /// With -l: also show the bytes that count against the quota
+    #[arg(long, requires = "long")]
+    sizes: bool,
     /// Print only the number of keys, including those in folders
     #[arg(long, conflicts_with_all = ["long", "limit", "delimiter", "reverse"])]
     count: bool,
@@ -99,7 +102,7 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
     let limit = args.limit.map_or(u64::MAX, NonZeroU64::get);
     let mut cursor = None;
     let mut listed = 0;
-    let mut detail = if args.long { Detail::Sizes } else { Detail::KeysOnly };
+    let mut detail = if args.sizes { Detail::Sizes } else { Detail::KeysOnly };
     loop {
         // One more than the limit shows whether the list is cut short.
         let page_size = (limit - listed).saturating_add(1).min(PAGE_SIZE);
@@ -124,7 +127,7 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
         let is_cut = entries.len() as u64 > limit - listed;
         entries.truncate(usize::try_from(limit - listed).unwrap_or(usize::MAX));
         if listed == 0 && !entries.is_empty() && args.long && !output.is_json() {
-            output.text(row(["KIND", "REVISION", "UPDATED", "EXPIRES", "BYTES", "KEY"]))?;
+            output.text(row(["KIND", "REVISION", "UPDATED", "EXPIRES", "BYTES", "KEY"], args))?;
         }
         print(&entries, args, output)?;
         listed += entries.len() as u64;
@@ -159,25 +162,29 @@ fn print(entries: &[(Entry, &str)], args: &Args, output: Output) -> Result<()> {
     match entries {
         [] => Ok(()),
         _ if output.is_json() => output.json_text(&join(&|_, json| json.to_owned())),
-        _ if args.long => output.text(join(&|entry, _| long_row(entry))),
+        _ if args.long => output.text(join(&|entry, _| long_row(entry, args))),
         _ => output.text(join(&|entry, _| output::key_for_stdout(&entry.key).into_owned())),
     }
 }
 
-fn long_row(entry: &Entry) -> String {
+fn long_row(entry: &Entry, args: &Args) -> String {
     let time = |time: &Option<String>| time.as_deref().map_or("-".to_owned(), whole_seconds);
     let number = |number: Option<u64>| number.map_or("-".to_owned(), |number| number.to_string());
-    row([
-        entry.kind.as_deref().unwrap_or("folder"),
-        &number(entry.revision),
-        &time(&entry.updated_at),
-        &time(&entry.expires_at),
-        &number(entry.quota_bytes),
-        &output::key(&entry.key),
-    ])
+    row(
+        [
+            entry.kind.as_deref().unwrap_or("folder"),
+            &number(entry.revision),
+            &time(&entry.updated_at),
+            &time(&entry.expires_at),
+            &number(entry.quota_bytes),
+            &output::key(&entry.key),
+        ],
+        args,
+    )
 }
 
 /// The widths are fixed, so that the columns of all pages align.
-fn row([kind, revision, updated, expires, bytes, key]: [&str; 6]) -> String {
-    format!("{kind:<7}   {revision:<10}   {updated:<20}   {expires:<20}   {bytes:>10}   {key}")
+fn row([kind, revision, updated, expires, bytes, key]: [&str; 6], args: &Args) -> String {
+    let bytes = if args.sizes { format!("{bytes:>10}   ") } else { String::new() };
+    format!("{kind:<7}   {revision:<10}   {updated:<20}   {expires:<20}   {bytes}{key}")
 }

@@ -52,7 +52,7 @@ def test_sizes_of_every_kind_add_up_to_the_usage(kv, group):
         assert "quota_bytes" not in group.request("GET", "keys", params=params).text
     assert group.request("GET", "keys?sizes=true&count=true").json()["pointer"] == "sizes"
 
-    assert {row.split()[-1]: int(row.split()[-2]) for row in kv("ls", "-l").text.splitlines()[1:]} == listed
+    assert {row.split()[-1]: int(row.split()[-2]) for row in kv("ls", "-l", "--sizes").text.splitlines()[1:]} == listed
     assert kv("du", "-o", "json").json()["total"] == {"prefix": "", "bytes": sum(listed.values()), "keys": 7}
     assert "of that is in paged" in kv("du").text
 
@@ -104,7 +104,7 @@ def test_du_equals_a_sum_over_every_folder(kv, group):
 def test_sizes_follow_the_rules_of_a_credential_and_keys_stay_text(kv, group):
     load(group, {"carts/\x1b[2J\n/1": "x", "carts/\x1b[2J\n/2": "x", "secret/1": "x"})
     limited = kv.with_env(KVFLEET_TOKEN=kv("token", "create", "shop", "--allow=r:carts/", "--allow=w:secret/").text)
-    for arguments in [("du",), ("du", "secret/"), ("ls", "-l", "secret/")]:
+    for arguments in [("du",), ("du", "secret/"), ("ls", "-l", "--sizes", "secret/")]:
         denied = limited(*arguments, code=5)
         assert (denied.text, 'you may read the prefix "carts/"' in denied.stderr) == ("", True)
 

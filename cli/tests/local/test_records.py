@@ -148,7 +148,7 @@ def test_ls_merges_folders_and_follows_cursors(kv, group):
         result = kv("ls", "-r", "n/", "--limit", limit)
         assert (result.text.splitlines(), "more entries" in result.stderr) == (names[:limit], limit < 2500)
     header, record, folder = (line.split() for line in kv("ls", "-l").text.splitlines())
-    assert (header[0], record[:2], folder[::5]) == ("KIND", ["string", str(group.item("a:b")["revision"])], ["folder", "n/"])
+    assert (header[0], record[:2], folder[::4]) == ("KIND", ["string", str(group.item("a:b")["revision"])], ["folder", "n/"])
     with kv.background("ls", "-r", "-o", "json") as process:
         process.stdout.close()
         assert (process.wait(TIMEOUT), process.stderr.read()) == (0, b"")

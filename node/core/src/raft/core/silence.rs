@@ -10,7 +10,7 @@ use std::{
 
 use crate::raft::settings::GroupSettings;
 
-/// Counter of the ticks since the last contact, and the two decisions that depend on it.
+/// Counter of the ticks since the last contact, and the decisions that depend on it.
 pub(crate) struct SilenceCounter {
     ticks: AtomicU32,
     tick: Duration,
@@ -48,6 +48,11 @@ impl SilenceCounter {
         self.elapsed() >= self.lease / 2
     }
 
+    /// Whether the silence has lasted so long that an election should have ended it.
+    pub(crate) fn has_lost_contact(&self) -> bool {
+        self.elapsed() >= 2 * self.election_timeout
+    }
+
     /// Whether a leader may send heartbeats. One that reaches some followers but no quorum would keep them from voting for a better
     /// connected member. So after one election timeout it alternates between two timeouts of silence, which is enough for an election,
     /// and one of heartbeats, which finds a quorum that has returned.
@@ -71,6 +76,7 @@ mod tests {
         for ticks in 0..60 {
             assert_eq!(silence.allows_pre_vote(), ticks >= 4, "after {ticks} ticks");
             assert_eq!(silence.allows_heartbeats(), matches!(ticks, 0..12 | 36..48), "after {ticks} ticks");
+            assert_eq!(silence.has_lost_contact(), ticks >= 24, "after {ticks} ticks");
             silence.tick();
         }
         silence.reset();

@@ -175,11 +175,15 @@ impl StatusWatch {
         }
     }
 
-    /// A leader that has lost its quorum logs that like the loss of another leader.
+    /// Without a quorum, no election starts and openraft keeps reporting the last leader. The log counts that leader as lost.
     fn log_leader(&self, status: &GroupStatus) {
         let leadership = *self.core.leadership.borrow();
-        let lacks_quorum = leadership.is_leader && !leadership.has_quorum;
-        let available = status.leader.as_ref().filter(|_| !lacks_quorum);
+        let has_contact = if leadership.is_leader {
+            leadership.has_quorum
+        } else {
+            !self.core.silence.has_lost_contact()
+        };
+        let available = status.leader.as_ref().filter(|_| has_contact);
         self.leaders.lock().observe(status.term, available);
     }
 

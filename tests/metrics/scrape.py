@@ -45,8 +45,10 @@ def get(port: int) -> str:
 
 def member() -> str:
     # Group sends a request when it starts, which creates the series of the request metrics.
-    with tempfile.TemporaryDirectory() as home, Group(Path(home), flags=["--tenant-metrics=1"]) as group:
-        return get(group.members[0].metrics)
+    with tempfile.TemporaryDirectory() as home, Group(Path(home), size=3, flags=["--tenant-metrics=1"]) as group:
+        port = group.members[0].metrics
+        wait_for("the series of the other member", lambda: 'peer="b"' in get(port))
+        return get(port)
 
 
 def operator() -> str:

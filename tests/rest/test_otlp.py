@@ -78,6 +78,11 @@ def test_a_collector_gets_the_spans_of_recorded_traces_and_all_figures(tmp_path)
     assert kinds["process_resident_memory_bytes"] == "gauge"
     assert kinds["kvfleet_http_requests"] == "sum"
     assert kinds["kvfleet_http_request_duration_seconds"] == "histogram"
+    assert (kinds["kvfleet_cpu_throttled_seconds"], kinds["kvfleet_log_flush_pending_seconds"]) == ("sum", "gauge")
+    (flush,) = [metric for metric in figures.scope_metrics[0].metrics if metric.name == "kvfleet_log_flush_duration_seconds"]
+    (point,) = flush.histogram.data_points
+    assert 0 < point.count == sum(point.bucket_counts)
+    assert len(point.bucket_counts) == len(point.explicit_bounds) + 1
     assert span.name == "GET /api/v1/tenants/{tenant}/keys/{key}"
     assert span.kind == span.SPAN_KIND_SERVER
     assert 0 < span.start_time_unix_nano < span.end_time_unix_nano

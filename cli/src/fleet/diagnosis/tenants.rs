@@ -75,18 +75,19 @@ fn classify(rates: &CostRates, share: f64, shard: &ShardEvidence<'_>) -> Option<
         return Some(Cause::Scripts);
     }
 
-    let log_rate = rates.log_bytes_per_second;
-    let writes_much = log_rate >= NOTABLE_LOG_BYTES_PER_SECOND || rates.cores >= NOTABLE_CORES;
-    let has_large_writes = per_request(log_rate, rates) >= LARGE_WRITE_BYTES || log_rate >= HEAVY_LOG_BYTES_PER_SECOND;
-    if writes_much && has_large_writes && is_slow {
-        return Some(Cause::LargeWrites);
-    }
-
+    // A hot key with a large value also causes large writes. The key is the more exact finding.
     let hottest = rates.hottest_key_requests_per_second;
     let has_hot_key = hottest >= HOT_KEY_REQUESTS_PER_SECOND && per_request(hottest, rates) >= HOT_KEY_SHARE;
     let is_limited = rates.throttled_requests >= LIMITED || per_request(rates.refused_per_second, rates) >= LIMITED;
     if has_hot_key && share >= DOMINANT_SHARE && (is_heavy || is_limited || level == Level::High) {
         return Some(Cause::HotKey);
+    }
+
+    let log_rate = rates.log_bytes_per_second;
+    let writes_much = log_rate >= NOTABLE_LOG_BYTES_PER_SECOND || rates.cores >= NOTABLE_CORES;
+    let has_large_writes = per_request(log_rate, rates) >= LARGE_WRITE_BYTES || log_rate >= HEAVY_LOG_BYTES_PER_SECOND;
+    if writes_much && has_large_writes && is_slow {
+        return Some(Cause::LargeWrites);
     }
 
     if share < DOMINANT_SHARE || !is_heavy {

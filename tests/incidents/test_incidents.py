@@ -2,6 +2,7 @@
 
 import os
 import random
+import re
 
 import pytest
 from incidents.cluster import TENANTS, running_cluster
@@ -62,7 +63,7 @@ def test_hot_key_is_named(cluster):
         assert slowlog(cluster, culprit.tenant)["hotKeys"][0]["key"] == culprit.key
 
 
-@pytest.mark.parametrize(("incident", "cause"), [("slow_disk", "Disk"), ("cpu_limit", "CpuLimit"), ("slow_link", "Network")])
+@pytest.mark.parametrize(("incident", "cause"), [("slow_disk", "Disk"), ("cpu_limit", "CpuLimit")])
 def test_slow_member_is_named_and_no_tenant_is_blamed(cluster, incident, cause):
     with staged(cluster, incident, SEED) as culprit:
         diagnosis = only_diagnosis(cluster, cause)
@@ -71,17 +72,22 @@ def test_slow_member_is_named_and_no_tenant_is_blamed(cluster, incident, cause):
     assert not diagnosis.get("tenant")
 
 
+def test_slow_link_is_traced_to_its_member(cluster):
+    with staged(cluster, "slow_link", SEED) as culprit:
+        diagnosis = only_diagnosis(cluster, "Network")
+
+    assert f"Check the node and the zone of {culprit.member}" in diagnosis["message"]
+    assert not diagnosis.get("tenant")
+
+
 def test_folder_that_fills_a_quota_is_named(cluster):
     with staged(cluster, "full_quota", SEED) as culprit:
         status = cluster.kv("status", "-o", "json").json()
-        parent = culprit.key.partition("/")[0] + "/"
-        top_level = cluster.kv("du", "-t", culprit.tenant, "-o", "json").json()
-        within_parent = cluster.kv("du", parent, "-t", culprit.tenant, "-o", "json").json()
+        sizes = cluster.kv("du", "-t", culprit.tenant).text
 
     assert [one["cause"] for one in status["diagnoses"]] == ["None"]
     assert [(one["tenant"], one["reason"]) for one in status["quotaWarnings"]] == [(culprit.tenant, "QuotaReached")]
-    assert top_level["folders"][0]["prefix"] == parent
-    assert within_parent["folders"][0]["prefix"] == culprit.key
+    assert re.search(rf"^Storage: .* of that is in {culprit.key}$", sizes, re.MULTILINE), sizes
 
 
 def test_busiest_tenant_is_not_blamed_without_an_incident(cluster):

@@ -67,6 +67,7 @@ impl DataPort {
 
         // Check the head, identify the caller, and run the handler.
         let mut ctx = RequestContext::new(self, request);
+        ctx.client_address = connection.client_address(&ctx.head.extensions);
         let mut scheduled = Scheduled::default();
         let mut outcome = match check_head(&ctx).and(route) {
             Ok(route) => {
@@ -192,7 +193,7 @@ fn log_failure(ctx: &RequestContext, path_tenant: &str, code: Code, extended: Op
     };
 
     let caller = ctx.local_principal().and_then(|principal| ctx.port.app.caller_name(principal));
-    let address = ctx.client_address().map(|address| address.to_string());
+    let address = ctx.client_address.map(|address| address.to_string());
     if status >= 500 {
         tracing::warn!(
             tenant,

@@ -81,7 +81,7 @@ fn record(ctx: &RequestContext, meter: &mut RequestMeter, observation: Observati
         let sample = SlowSample {
             operation: OperationName::Rest(observation.method, observation.route),
             key: meter.key(),
-            address: ctx.client_address(),
+            address: ctx.client_address,
             bytes: ctx.body.received() + sent_bytes,
             total,
             compute: times.compute,

@@ -44,6 +44,8 @@ pub(in crate::http) struct RequestContext {
     pub(in crate::http) forward: Option<Destination>,
     /// The tenant of a login, or of a request with a ServiceAccount or OIDC token.
     pub(in crate::http) named_tenant: Option<String>,
+    /// Unknown for a forwarded request.
+    pub(in crate::http) client_address: Option<SocketAddr>,
     /// Set once the first route has failed.
     rerouting: Option<Routing>,
     credential: Option<Arc<Credential>>,
@@ -65,6 +67,7 @@ impl RequestContext {
             memory_tenant: None,
             forward: None,
             named_tenant: None,
+            client_address: None,
             rerouting: None,
             credential: None,
             caller: None,
@@ -191,12 +194,6 @@ impl RequestContext {
         if let (Some(activity), Some(Ok(caller))) = (self.head.extensions.get::<Arc<ConnectionActivity>>(), &self.caller) {
             activity.set_tenant(caller.connection_key());
         }
-    }
-
-    /// Returns the client's address. That of a forwarded request is unknown.
-    pub(in crate::http) fn client_address(&self) -> Option<SocketAddr> {
-        let activity = self.head.extensions.get::<Arc<ConnectionActivity>>()?;
-        activity.client().filter(|_| self.forwarded().is_none())
     }
 
     /// Returns the caller if its tenant is on this shard.

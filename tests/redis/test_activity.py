@@ -182,7 +182,7 @@ def test_costs_are_counted_once_and_only_the_admin_port_names_tenants(tmp_path):
 
 
 def test_recreated_tenant_starts_empty_and_activity_needs_no_leader(tmp_path):
-    with RedisGroup(tmp_path) as group:
+    with RedisGroup(tmp_path, flags=["--tenant-metrics=5"]) as group:
         first = group.new_tenant()
         send_slowly(group, first, "PUT", "keys/old", '"v"')
         config = group.admin("GET", f"tenants/{first.name}").json()["config"]
@@ -198,3 +198,6 @@ def test_recreated_tenant_starts_empty_and_activity_needs_no_leader(tmp_path):
             member.kill()
 
         assert {entry["key"] for entry in activity(group, second)["slowRequests"]} - {None} == {"new"}
+        # With tenant metrics, the metrics port names tenants.
+        report = group.http.get(f"http://127.0.0.1:{group.members[0].metrics}/activity").json()
+        assert second.name in {usage["name"] for usage in report["usage"]}

@@ -87,9 +87,8 @@ impl CostRanking {
 /// Sums up consecutive intervals, oldest first, and lists at most `max_tenants`.
 pub(super) fn to_period(intervals: &[&Interval], max_tenants: usize) -> Period {
     let mut period = Period::default();
-    let (Some(first), Some(last)) = (intervals.first(), intervals.last()) else {
-        return period;
-    };
+    let Some(first) = intervals.first() else { return period };
+    let last = intervals.last().unwrap_or(first);
 
     let mut costs = CostRanking::default();
     intervals.iter().for_each(|interval| costs.merge(&interval.costs));

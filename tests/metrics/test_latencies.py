@@ -125,8 +125,10 @@ def test_members_log_each_leader_once_and_its_loss(tmp_path: Path) -> None:
         second = wait_for("the second leader in the logs", lambda: logged_by_all(survivors))
 
         (last,) = [member for member in survivors if member is not second]
+        wait_for("the leader in the metric", lambda: series(last)["kvfleet_raft_has_leader"] == 1)
         second.kill()
         wait_for("the loss in the log", lambda: leader_log(last)[-1][0] == LOST_LEADER)
+        wait_for("the loss in the metric", lambda: series(last)["kvfleet_raft_has_leader"] == 0)
 
     for member in survivors:
         terms = [term for message, _, term in leader_log(member) if message == NEW_LEADER]

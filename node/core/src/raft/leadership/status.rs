@@ -20,6 +20,8 @@ pub struct GroupStatus {
     pub role: Option<Role>,
     pub term: u64,
     pub leader: Option<MemberAddress>,
+    /// Whether this member hears from `leader` or, as the leader, from a quorum. Without a quorum no term ends, so `leader` stays set.
+    pub has_contact: bool,
     /// The members according to the local log, sorted by id.
     pub members: Vec<MemberAddress>,
     /// The last log index that is on disk or being written.
@@ -37,6 +39,13 @@ pub struct GroupStatus {
 
 impl GroupStatus {
     pub(crate) fn of(core: &Core) -> Self {
+        let leadership = *core.leadership.borrow();
+        let has_contact = if leadership.is_leader {
+            leadership.has_quorum
+        } else {
+            !core.silence.has_lost_contact()
+        };
+
         let metrics = core.raft.metrics();
         let metrics = metrics.borrow_watched();
         let members = members(metrics.membership_config.membership());
@@ -62,6 +71,7 @@ impl GroupStatus {
             leader: metrics
                 .current_leader
                 .and_then(|id| members.iter().find(|member| member.id == id).cloned()),
+            has_contact,
             last_log_index: metrics.last_log_index,
             committed_index: metrics.cluster_committed.map(|id| id.index),
             applied_index: metrics.last_applied.map(|id| id.index),
@@ -177,13 +187,7 @@ impl StatusWatch {
 
     /// Without a quorum, no election starts and openraft keeps reporting the last leader. The log counts that leader as lost.
     fn log_leader(&self, status: &GroupStatus) {
-        let leadership = *self.core.leadership.borrow();
-        let has_contact = if leadership.is_leader {
-            leadership.has_quorum
-        } else {
-            !self.core.silence.has_lost_contact()
-        };
-        let available = status.leader.as_ref().filter(|_| has_contact);
+        let available = status.leader.as_ref().filter(|_| status.has_contact);
         self.leaders.lock().observe(status.term, available);
     }
 

@@ -28,7 +28,7 @@ pub fn raft(status: &GroupStatus, snapshots: &SnapshotCounters) -> Vec<MetricSam
         MetricSample::gauge(
             "raft_has_leader",
             "1 if this member knows the leader of its shard, 0 if it has lost the leader",
-            status.leader.is_some(),
+            status.leader.is_some() && status.has_contact,
         ),
         MetricSample::gauge(
             "raft_last_log_index",

@@ -107,6 +107,7 @@ mod tests {
             role: Some(Role::Primary),
             term,
             leader: None,
+            has_contact: false,
             members: Vec::new(),
             last_log_index: Some(2 * term),
             committed_index: None,

@@ -32,7 +32,7 @@ const KEY_HEADER: [&str; 4] = ["SHARE", "READS", "WRITES", "KEY"];
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The number of slow requests to show, newest first. -o json has all
+    /// The number of slow requests to show, slowest first. -o json has all
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..))]
     limit: u16,
 }
@@ -62,7 +62,7 @@ fn page(log: &SlowLog, limit: usize) -> Page {
     } else {
         page.line(
             Tone::Plain,
-            format_args!("Requests of {threshold} or more on {members}, newest first:"),
+            format_args!("Requests of {threshold} or more on {members}, slowest first:"),
         );
         page.table(&REQUEST_HEADER, log.slow_requests.iter().take(limit).map(request_row).collect());
     }

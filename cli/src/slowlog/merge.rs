@@ -12,6 +12,9 @@ use crate::{
 
 const RESOURCE: &str = "activity";
 const MAX_HOT_KEYS: usize = 10;
+/// A key with fewer than one in this many requests is not hot.
+const HOT_KEY_RATIO: u64 = 100;
+const RECENT_MS: u64 = 15 * 60_000;
 
 /// The document of `slowlog -o json`.
 #[derive(Debug, Default, Serialize)]
@@ -22,7 +25,7 @@ pub struct SlowLog {
     /// The reasons why the entries of other members may be missing.
     pub warnings: Vec<String>,
     pub slow_threshold_us: u64,
-    /// Newest first.
+    /// The slowest first. Those that are more than 15 minutes older than the newest follow all others.
     pub slow_requests: Vec<MemberSlowRequest>,
     pub hot_keys_duration_ms: u64,
     pub keyed_requests: u64,
@@ -96,9 +99,16 @@ impl SlowLog {
             log.members.push(activity.member);
         }
 
-        log.slow_requests.sort_by_key(|entry| Reverse(entry.request.time_ms));
-        log.hot_keys = hot_keys.into_values().collect();
-        log.hot_keys.sort_by_key(|hot| Reverse(hot.reads.saturating_add(hot.writes)));
+        // In an incident most entries are victims that waited briefly, and by time they would hide the few requests that cause it.
+        let newest_ms = log.slow_requests.iter().map(|entry| entry.request.time_ms).max().unwrap_or(0);
+        let is_old = |request: &SlowRequest| newest_ms - request.time_ms > RECENT_MS;
+        log.slow_requests
+            .sort_by_key(|entry| (is_old(&entry.request), Reverse(entry.request.total_us)));
+
+        let requests = |hot: &HotKey| hot.reads.saturating_add(hot.writes);
+        let min_requests = log.keyed_requests / HOT_KEY_RATIO;
+        log.hot_keys = hot_keys.into_values().filter(|hot| requests(hot) >= min_requests).collect();
+        log.hot_keys.sort_by_key(|hot| Reverse(requests(hot)));
         log.hot_keys.truncate(MAX_HOT_KEYS);
         log
     }

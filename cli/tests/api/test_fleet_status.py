@@ -181,3 +181,29 @@ def test_warning_conditions_are_shown_and_leave_the_cluster_healthy(kv, api, nam
     status = kv("status", "kvcluster/prod", "-o", "json").json()
     assert status["health"] == "Healthy"
     assert status["warnings"] == ["a CA expires", "they share a node", "backup nightly: a CA expires"]
+
+
+def test_healthy_cluster_omits_the_failed_probes_of_its_start(kv, api, namespace):
+    def probe(name, pod, time):
+        return event(name, "Pod", pod, f"Readiness probe failed {name}", namespace=namespace) | {"reason": "Unhealthy", "lastTimestamp": time}
+
+    api.apply(namespace, cluster("prod"), probe("early", "prod-s0-0", TIME), probe("late", "prod-s0-1", "2026-01-01T00:10:00Z"))
+    assert re.findall(r"probe failed (\w+)", kv("status").text) == ["late"]
+    assert len(kv("status", "-o", "json").json()["events"]) == 2
+
+    api.apply(namespace, cluster("prod", DEGRADED))
+    assert re.findall(r"probe failed (\w+)", kv("status").text) == ["late", "early"]
+
+
+def test_quota_conditions_are_shown_without_the_members(kv_as, api, namespace):
+    overcommitted = conditions("QuotasExceedStorage True StorageOvercommitted", message="the quotas exceed the volumes")
+    near = tenant("near", {"name": "prod"})
+    near["status"]["conditions"] += conditions("QuotaPressure True NearQuota")
+    near["status"]["usage"]["storage"] = "800Mi"
+    prod = cluster("prod", conditions=conditions("Available True QuorumAvailable", "Ready True Ready") + overcommitted)
+    api.apply(namespace, prod, near, tenant("fine", {"name": "prod"}))
+
+    text = kv_as(VIEW)("status").text
+    assert fact(text, "Health").startswith("Healthy")
+    assert fact(text, "Warning") == "the quotas exceed the volumes"
+    assert re.match(f"tenant near is near quota.storage: .*`kubectl kv du -t near -n {namespace}`", fact(text, "Quota"))

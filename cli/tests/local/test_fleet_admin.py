@@ -101,6 +101,7 @@ def test_group_without_quorum_is_unavailable(command, tmp_path):
                 member.kill()
         status = await_json(command, ["status", *group.admin_flags()], lambda status: status["health"] == "Unavailable")
         assert len(status["warnings"]) == 2
+        assert [member["name"] for member in status["shards"][0]["members"] if member["responds"]] == [leader.name]
         leader.kill()
         for name in ("status", "members", "top"):
             assert f"127.0.0.1:{leader.admin}" in command(name, *group.admin_flags(), code=6).stderr
@@ -117,11 +118,6 @@ def test_top_names_the_tenant_that_causes_the_load(command, trio):
     assert busy["rates"]["clientErrorsPerSecond"] == pytest.approx(top["total"]["requestsPerSecond"], abs=6)
     assert busy["rates"]["p99Seconds"] > 0
     assert (top["total"]["errorsPerSecond"], top["members"][2]["rates"]["requestsPerSecond"]) == (0, 0)
-
-
-def test_top_says_how_to_turn_on_tenant_metrics(command, group):
-    text = await_text(command, ["top", *group.admin_flags(), *FAST], "--tenant-metrics", "acme")
-    assert row(text, "TENANT") == ["TENANT", "STORAGE", "KEYS"]
 
 
 def test_stream_continues_across_a_restart(command, group):

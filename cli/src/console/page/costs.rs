@@ -20,7 +20,7 @@ use crate::{
 };
 
 pub const HEADER: [&str; 8] = [
-    "Cost",
+    "Cost in millicores",
     ">Now",
     ">CPU",
     ">Bytes",
@@ -98,7 +98,7 @@ pub fn diagnosis_callouts<'a>(diagnoses: impl IntoIterator<Item = &'a Diagnosis>
 pub fn quota_callouts(warnings: &[QuotaWarning]) -> Markup {
     html! { @for warning in warnings.iter().take(MAX_QUOTA_CALLOUTS) {
         @let (tone, title) = quota_state(warning);
-        (view::callout(tone, title, &html! { span.sentence { (view::message(&warning.message)) "." } }))
+        (view::callout(tone, title, &html! { span.sentence { (view::message(&format!("{}.", warning.message))) } }))
     } }
 }
 

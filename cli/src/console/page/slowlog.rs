@@ -19,7 +19,7 @@ pub fn panels(log: &Loaded<SlowLog>) -> Markup {
     let threshold = log
         .value
         .as_ref()
-        .map(|log| format!("{} or more, newest first", units::micros(log.slow_threshold_us)));
+        .map(|log| format!("{} or more, slowest first", units::micros(log.slow_threshold_us)));
     html! {
         (view::panel("slow-requests", "Slow requests", &threshold.unwrap_or_default(), &view::loaded(log, requests)))
         @if let Some(log) = &log.value {
@@ -51,7 +51,9 @@ fn requests(log: &SlowLog) -> Markup {
             .dense { (view::table(&header, &rows)) }
         }
         @if hidden > 0 {
-            p.footnote { span { (count(hidden as u64, "older request")) " not shown. " code { "kubectl kv slowlog" } " lists all." } }
+            p.footnote { span {
+                (count(hidden as u64, "other request")) " not shown. " code { "kubectl kv slowlog -o json" } " lists all."
+            } }
         }
         @for warning in &log.warnings { p.footnote { (Icon::Info) span.sentence { (view::message(warning)) "." } } }
     }
@@ -90,4 +92,27 @@ fn hot_keys(log: &SlowLog) -> Markup {
         }
     } };
     html! { .dense { (view::table(&["Key", "Requests", ">Reads", ">Writes"], &rows)) } }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn keys_and_callers_stay_text() {
+        let markup = "<img src=x>";
+        let request = from_value(json!({"operation": markup, "key": markup, "caller": markup, "address": markup})).unwrap();
+        let member = markup.to_owned();
+        let log = SlowLog {
+            slow_requests: vec![MemberSlowRequest { member, request }],
+            hot_keys: vec![from_value(json!({"key": markup})).unwrap()],
+            ..SlowLog::default()
+        };
+
+        let html = requests(&log).into_string() + &hot_keys(&log).into_string();
+        assert!(!html.contains("<img"), "{html}");
+        assert_eq!(html.matches("&lt;img").count(), 7);
+    }
 }

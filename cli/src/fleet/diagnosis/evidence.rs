@@ -167,12 +167,14 @@ impl<'a> ShardEvidence<'a> {
 
     /// Describes the latency of the slowest member, and that of commits if they are slow.
     pub fn latency(&self) -> String {
-        let requests = self.members.iter().map(|member| member.signals.requests);
-        let p99_us = requests.map(|latency| latency.p99_us).max().unwrap_or(0);
+        let slowest = self.members.iter().max_by_key(|member| member.signals.requests.p99_us);
+        let describe = |member: &MemberEvidence<'_>| format!("request p99 {} on {}", micros(member.signals.requests.p99_us), member.name);
+        let requests = slowest.map(describe).unwrap_or_default();
+
         let commit = self.leader().map(|leader| leader.signals.commit);
         match commit.filter(|commit| commit.p50_us >= ELEVATED_MEDIAN_US) {
-            Some(commit) => format!("request p99 {}, median commit {}", micros(p99_us), micros(commit.p50_us)),
-            None => format!("request p99 {}", micros(p99_us)),
+            Some(commit) => format!("{requests}, median commit {}", micros(commit.p50_us)),
+            None => requests,
         }
     }
 }

@@ -209,7 +209,8 @@ fn cause_and_culprit_follow_from_the_evidence() {
         ("the CPU limit delays flushes and probes",
             healthy().slow().throttled(&[A], 100, 95).flush(&[A], 60, 190).links(&[B, C], 1, 70), "CpuLimit a"),
         ("a small CPU limit beside the busiest tenant", healthy().slow().flood(100).throttled(&[A], 250, 90), "CpuLimit a"),
-        ("the CPU limit with only one tenant", healthy().slow().without_light_tenants().flood(100).throttled(&[A], 1_000, 90), "CpuLimit a"),
+        ("the CPU limit with only one tenant",
+            healthy().slow().without_light_tenants().flood(100).throttled(&[A], 1_000, 90), "CpuLimit a"),
         ("a busy node delays flushes and probes", healthy().slow().starved(&[A]).flush(&[A], 14, 150).links(&[B, C], 1, 30), "NodeCpu a"),
         // Network.
         ("the primary's links", healthy().slow().links(&[B, C], 40, 42), "Network a b c"),

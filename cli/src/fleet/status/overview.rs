@@ -27,11 +27,6 @@ pub fn rows(report: &StatusReport) -> Vec<Row> {
         .join("/");
 
     let mut facts = vec![("Cluster", Some((Tone::Heading, name))), ("Health", health(cluster))];
-    for diagnosis in &report.diagnoses {
-        let tone = if diagnosis.is_incident() { Tone::Warning } else { Tone::Plain };
-        facts.push(("Latency", Some((tone, diagnosis.to_string()))));
-    }
-    facts.extend(quotas(report).into_iter().map(|fact| ("Quota", Some(fact))));
     facts.extend(
         cluster
             .warnings
@@ -46,6 +41,15 @@ pub fn rows(report: &StatusReport) -> Vec<Row> {
                 .standby()
                 .and_then(|standby| Some((Tone::Warning, standby.promotion.clone()?))),
         ),
+    ]);
+
+    for diagnosis in &report.diagnoses {
+        let tone = if diagnosis.is_incident() { Tone::Warning } else { Tone::Plain };
+        facts.push(("Latency", Some((tone, diagnosis.to_string()))));
+    }
+    facts.extend(quotas(report).into_iter().map(|fact| ("Quota", Some(fact))));
+
+    facts.extend([
         ("Members", members(cluster)),
         ("Primary", primary(cluster)),
         ("Version", version(cluster)),

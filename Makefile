@@ -135,7 +135,7 @@ verify: ## check formatting, lints, imports, docs, generated files, packages, wo
 	$(LINT) promtool test rules dev/lint/alerts_test.yaml
 	$(LINT) cargo-deny --locked --log-level error check bans licenses sources
 	@! cargo tree --locked -p kvfleet-crds -e normal | grep 'kube-client' || { echo "error: crds pulls in a Kubernetes client: take kube with the feature derive only"; exit 1; }
-	dev/cargo package --quiet --no-verify --allow-dirty
+	dev/cargo package --quiet --no-verify --allow-dirty $$(dev/crates --exclude-unpublished)
 	python3 dev/lint/rust_test.py --quiet
 	dev/lint/rust
 	dev/cargo run mutations --check

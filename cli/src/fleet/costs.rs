@@ -119,8 +119,11 @@ pub struct TenantCosts {
 }
 
 impl TenantCosts {
-    /// Returns the sort key. It puts both a current culprit and one of a few minutes ago at the top.
+    /// Returns the sort key. The tenant with most of the current cost is first, and a culprit of a few minutes ago stays near the top.
     pub fn rank(&self) -> f64 {
+        if self.recent_share > 0.5 {
+            return f64::INFINITY;
+        }
         self.cores.max(self.recent.cores)
     }
 

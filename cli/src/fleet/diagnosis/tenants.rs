@@ -68,6 +68,8 @@ fn classify(rates: &CostRates, share: f64, shard: &ShardEvidence<'_>) -> Option<
     let level = shard.level();
     let is_slow = level >= Level::Elevated || rates.p99_us >= SLOW_REQUEST_US;
     let is_heavy = rates.cores >= HEAVY_CORES;
+    let log_rate = rates.log_bytes_per_second;
+    let is_notable = log_rate >= NOTABLE_LOG_BYTES_PER_SECOND || rates.cores >= NOTABLE_CORES;
 
     // A few slow scripts need not show in the percentiles, so their average time counts too.
     let has_scripts = rates.script_cores >= NOTABLE_CORES && rates.script_cores >= rates.cores / 2.0;
@@ -79,14 +81,13 @@ fn classify(rates: &CostRates, share: f64, shard: &ShardEvidence<'_>) -> Option<
     let hottest = rates.hottest_key_requests_per_second;
     let has_hot_key = hottest >= HOT_KEY_REQUESTS_PER_SECOND && per_request(hottest, rates) >= HOT_KEY_SHARE;
     let is_limited = rates.throttled_requests >= LIMITED || per_request(rates.refused_per_second, rates) >= LIMITED;
-    if has_hot_key && share >= DOMINANT_SHARE && (is_heavy || is_limited || level == Level::High) {
+    let is_harmful = is_heavy || is_limited || level == Level::High || (is_notable && is_slow);
+    if has_hot_key && share >= DOMINANT_SHARE && is_harmful {
         return Some(Cause::HotKey);
     }
 
-    let log_rate = rates.log_bytes_per_second;
-    let writes_much = log_rate >= NOTABLE_LOG_BYTES_PER_SECOND || rates.cores >= NOTABLE_CORES;
     let has_large_writes = per_request(log_rate, rates) >= LARGE_WRITE_BYTES || log_rate >= HEAVY_LOG_BYTES_PER_SECOND;
-    if writes_much && has_large_writes && is_slow {
+    if is_notable && has_large_writes && is_slow {
         return Some(Cause::LargeWrites);
     }
 

@@ -157,7 +157,7 @@ fn cause_and_culprit_follow_from_the_evidence() {
     let scans = json!({"name": "report", "requests": 100, "cpuUs": 10 * SECOND_US, "latency": latency(100, 100, 150)});
     let polled_key = json!({"name": "web", "requests": 10_000, "cpuUs": SECOND_US + 500_000, "hottestKeyRequests": 10_000});
     let large_key =
-        json!({"name": "web", "requests": 10_000, "cpuUs": 8 * SECOND_US, "logBytes": 200 * MIB, "hottestKeyRequests": 10_000});
+        json!({"name": "web", "requests": 10_000, "cpuUs": 3 * SECOND_US, "logBytes": 200 * MIB, "hottestKeyRequests": 10_000});
     let limited_key = json!({"name": "web", "requests": 40_000, "refused": 20_000, "cpuUs": 2 * SECOND_US, "hottestKeyRequests": 20_000});
 
     let cases = [
@@ -188,7 +188,8 @@ fn cause_and_culprit_follow_from_the_evidence() {
         ("two culprits", healthy().slow().scripts().batches(), "Scripts lua, LargeWrites bulk"),
         ("a hot key beside protected neighbours", healthy().flood(190_000), "HotKey web"),
         ("a hot key at the rate limit", healthy().tenant(limited_key), "HotKey web"),
-        ("a hot key with a large value", healthy().slow().tenant(large_key), "HotKey web"),
+        ("a hot key with a large value", healthy().requests(all, 4, 80).tenant(large_key.clone()), "HotKey web"),
+        ("the same key with fast requests", healthy().tenant(large_key), "None"),
         ("scans", healthy().tenant(scans), "CostlyRequests report"),
         ("many requests", healthy().slow().flood(100), "RequestRate web"),
         ("many requests reach a large CPU limit", healthy().slow().flood(100).throttled(&[A], 2_000, 60), "RequestRate web"),

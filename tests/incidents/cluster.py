@@ -26,6 +26,7 @@ TENANTS = ("billing", "catalog", "checkout", "gateway", "identity", "mail", "rev
 FOLDERS = ("accounts", "assets", "events", "orders", "reports", "sessions")
 KEYS_PER_FOLDER = 100
 QUOTA_MIB = 64
+VOLUME_SIZE = "20Gi"
 QUOTA_EXCEEDED = 403
 #: Requests per second of the busiest tenant, which is harmless, and of each other tenant.
 BUSIEST_RATE = 600
@@ -80,7 +81,8 @@ class Cluster:
         shard = {"index": 0, "primary": leader.name, "term": term, "members": members}
         version = re.search(r'^version = "(.*)"', (ROOT / "Cargo.toml").read_text(), re.MULTILINE)[1]
         conditions = self.conditions(statuses.HEALTHY, f"{leader.name} is the primary, 3 of 3 members are ready")
-        cluster = statuses.cluster(CLUSTER, shards=[shard], conditions=conditions, version=version, tenants=len(TENANTS))
+        status = {"shards": [shard], "conditions": conditions, "version": version, "tenants": len(TENANTS), "volumeSize": VOLUME_SIZE}
+        cluster = statuses.cluster(CLUSTER, spec={"storage": {"size": VOLUME_SIZE}}, **status)
         self.api.apply(NAMESPACE, cluster, *(tenant_resource(name) | {"status": self.tenant_status(name, leader)} for name in TENANTS))
 
     def conditions(self, texts, message):

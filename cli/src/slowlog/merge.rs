@@ -14,7 +14,8 @@ const RESOURCE: &str = "activity";
 const MAX_HOT_KEYS: usize = 10;
 /// A key with fewer than one in this many requests is not hot.
 const HOT_KEY_RATIO: u64 = 100;
-const RECENT_MS: u64 = 15 * 60_000;
+/// The time that the diagnosis covers. Slower entries of an earlier incident must not hide those of the current one.
+const RECENT_MS: u64 = 30_000;
 
 /// The document of `slowlog -o json`.
 #[derive(Debug, Default, Serialize)]
@@ -25,7 +26,7 @@ pub struct SlowLog {
     /// The reasons why the entries of other members may be missing.
     pub warnings: Vec<String>,
     pub slow_threshold_us: u64,
-    /// The slowest first. Those that are more than 15 minutes older than the newest follow all others.
+    /// The slowest first. Those that are more than 30 s older than the newest follow all others.
     pub slow_requests: Vec<MemberSlowRequest>,
     pub hot_keys_duration_ms: u64,
     pub keyed_requests: u64,

@@ -122,7 +122,7 @@ impl Culprit<'_> {
             Cause::LargeWrites => (
                 "sends large writes",
                 format!(
-                    "{}/s to the log, {} per request",
+                    "{}/s to the log, on average {} per request",
                     output::bytes(rates.log_bytes_per_second as u64),
                     output::bytes(per_request(rates.log_bytes_per_second, rates) as u64)
                 ),

@@ -239,6 +239,8 @@ def normalise(result, previous=None):
         # Server.
         case ["TIME" | "WAIT", *_] | ["CLIENT", "ID" | "INFO" | "LIST", *_] | ["COMMAND", "COUNT"] | ["MEMORY" | "OBJECT", _, _, *_]:
             return shape(reply)
+        case ["SLOWLOG", "GET" | "LEN", *_]:
+            content = None
         case [_, "HELP"] | ["COMMAND"] | ["COMMAND", "LIST" | "DOCS", *_] | ["COMMAND", "INFO"]:
             content = sorted({item.marker for item in content})
         case ["COMMAND", "INFO", *_]:

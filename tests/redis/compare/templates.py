@@ -95,8 +95,9 @@ GROUPS = {
     """,
 }
 
-#: These change the state of a connection, so they run on a new one, outside transactions and scripts.
+#: These change the state of a connection or read that of the member, so they run on a new one, outside transactions and scripts.
 SESSION = """
+    SLOWLOG GET 0|5|-1|-2?; SLOWLOG LEN|RESET|HELP
     AUTH default? token; HELLO; HELLO 2|3|2|3|4 login? setname?; RESET, GET s, AUTH token; MULTI, RESET, AUTH token, EXEC; QUIT
     CLIENT ID|INFO|LIST|HELP; CLIENT SETNAME label, CLIENT GETNAME; CLIENT SETINFO LIB-NAME|LIB-VER tea; CLIENT REPLY ON
     CLIENT KILL ID 999999999|0; CLIENT UNBLOCK 999999999 TIMEOUT|ERROR?

@@ -6,7 +6,7 @@ use kvfleet_identity::Certificate;
 
 const DAY_SECONDS: i64 = 86_400;
 
-/// Who renews a certificate, which decides how early it warns.
+/// The way in which a certificate is renewed, which decides how early it warns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Renewal {
     /// The operator or a user. The operator renews while at least a third of the lifetime remains, as most ACME clients do.

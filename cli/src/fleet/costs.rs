@@ -103,7 +103,7 @@ pub fn rates_by_tenant<'a>(periods: impl IntoIterator<Item = &'a Period>, names:
     rates
 }
 
-/// What one tenant has cost. A share is a fraction of the cost of all tenants.
+/// The cost of one tenant. A share is a fraction of the cost of all tenants.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TenantCosts {

@@ -47,7 +47,7 @@ struct QuotaUsage {
     field: &'static str,
     used: u64,
     limit: u64,
-    /// What a record of the tenant's average size adds.
+    /// The usage that a record of the tenant's average size adds.
     record: u64,
     format: fn(u64) -> String,
 }

@@ -11,7 +11,7 @@ use crate::{
 pub const SIZES_UNAVAILABLE: &str =
     "Sizes are unavailable, because a member runs release 0.6.0 or earlier. Upgrade the cluster to see them.";
 
-/// What a listing requests for each record.
+/// The detail that a listing requests for each record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Detail {
     Sizes,

@@ -13,7 +13,7 @@ use crate::{
     sizes::{Entry, SIZES_UNAVAILABLE, SizeReport, share},
 };
 
-/// What a table ranks by.
+/// The quantity by which a table is ranked.
 #[derive(Clone, Copy)]
 enum Measure {
     Bytes,

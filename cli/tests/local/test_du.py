@@ -19,7 +19,7 @@ TENANTS = [
 
 @pytest.fixture
 def group(tmp_path):
-    with Group(tmp_path / "group", TENANTS, redis=True) as started:
+    with Group(tmp_path / "group", TENANTS, flags=["--redis-page-above=16Ki"], redis=True) as started:
         yield started
 
 

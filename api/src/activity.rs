@@ -67,7 +67,7 @@ pub struct TenantCost {
     /// The tenant.
     #[serde(flatten)]
     pub tenant: TenantIdentity,
-    /// What its requests to this member have cost.
+    /// The cost of its requests to this member.
     #[serde(flatten)]
     pub cost: Cost,
     /// The latency of those requests, without long polls and blocking commands.
@@ -144,7 +144,7 @@ pub struct Signals {
     pub requests: Latency,
     /// Flushes of the log.
     pub flush: Latency,
-    /// How long the log had been waiting for the disk at the end of the period, in microseconds. A hanging flush is not yet in `flush`.
+    /// The log's unfinished wait for the disk at the end of the period, in microseconds. A hanging flush is not yet in `flush`.
     pub pending_flush_us: u64,
     /// On the leader, the time from the proposal of an entry until it is committed and applied there.
     pub commit: Latency,

@@ -241,6 +241,13 @@ find: "tokio::time::sleep(RETRY_DELAY).await;"
 replace: "let _ = RETRY_DELAY;"
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "raft::membership::finish"]
 ---
+name: a-change-is-checked-against-a-joint-configuration
+proves: a replacement that is retried between its two steps gets no final refusal
+file: node/core/src/raft/membership/check.rs
+find: "if group.is_joint {"
+replace: "if group.is_joint && group.members.is_empty() {"
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "raft::tests::membership_changes::replacement_is_retried"]
+---
 name: followers-apply-ahead-of-the-leader
 proves: no member shows an entry beyond the read index, which is the leader's applied index
 file: node/core/src/raft/network.rs

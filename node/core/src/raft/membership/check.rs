@@ -24,6 +24,8 @@ const MAX_VOTERS: usize = 7;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     AlreadyDone,
+    /// An earlier change of the voters must finish first.
+    FinishFirst,
     /// Another voter must become the leader first.
     TransferFirst,
     Proceed,
@@ -37,6 +39,10 @@ pub(super) fn refuse<T>(refusal: Refusal, detail: String) -> Result<T, Membershi
 
 /// Checks whether a change may start.
 pub(super) fn check(group: &GroupProgress, change: &MemberChange) -> CheckResult {
+    // The rules would count the old and the new voters together, which is never the resulting group.
+    if group.is_joint {
+        return Ok(Verdict::FinishFirst);
+    }
     match change {
         MemberChange::AddLearner(new) => match find_existing(group, new, None)? {
             Some(_) => Ok(Verdict::AlreadyDone),

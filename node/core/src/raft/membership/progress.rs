@@ -17,6 +17,8 @@ pub(super) struct GroupProgress {
     pub(super) leader: u64,
     /// Sorted by id. During joint consensus, a member that votes in either configuration is a voter.
     pub(super) members: Vec<MemberAddress>,
+    /// A change of the voters is between its two steps.
+    pub(super) is_joint: bool,
     pub(super) last_log_index: u64,
     pub(super) peers: BTreeMap<u64, PeerProgress>,
     /// A member that has not responded for this long is not live.
@@ -152,6 +154,7 @@ pub(super) fn group_progress(core: &Core) -> Option<GroupProgress> {
         leader: core.settings.id,
         peers: peers.collect(),
         members,
+        is_joint: metrics.membership_config.get_joint_config().len() > 1,
         last_log_index: metrics.last_log_index.unwrap_or(0),
         alive_within: core.settings.alive_within(),
     })

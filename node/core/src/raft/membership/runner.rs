@@ -151,6 +151,13 @@ impl ChangeRunner {
                 // The change is only in the log, so another leader could undo it.
                 Ok(Verdict::AlreadyDone) if Instant::now() < deadline => tokio::time::sleep(POLL_INTERVAL).await,
                 Ok(Verdict::AlreadyDone) => return ChangeResponse::Retry,
+                // The change that began it finishes it, or else `finish_changes`.
+                Ok(Verdict::FinishFirst) if Instant::now() + POLL_INTERVAL < deadline => tokio::time::sleep(POLL_INTERVAL).await,
+                Ok(Verdict::FinishFirst) => {
+                    let detail =
+                        "a change of the voters is in progress, and needs a majority of both the old and the new voters; try again";
+                    return ChangeResponse::Done(refuse(Refusal::OtherChange, detail.to_owned()));
+                }
                 Ok(Verdict::TransferFirst) => match transfer(&self.core, deadline.min(Instant::now() + TRANSFER_TIMEOUT), |_| true).await {
                     Ok(()) => return ChangeResponse::Retry,
                     Err(TransferError::Failed(reason)) => return ChangeResponse::Done(Err(MembershipError::Failed(reason))),

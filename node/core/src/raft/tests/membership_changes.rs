@@ -315,6 +315,38 @@ async fn change_leaves_an_unfinished_joint_configuration_first() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replacement_is_retried_during_its_joint_configuration() {
+    let (mut cluster, leader, [old, stopped]) = TestCluster::with_stable_leader().await;
+    let new = cluster.add_blank().await;
+    let replace = MemberChange::Replace {
+        old: cluster.members[old].id,
+        new: cluster.learner(new),
+    };
+    cluster.change(leader, MemberChange::AddLearner(cluster.learner(new))).await;
+    cluster.wait_for(new, "a learner", |group| group.status().members.len() == 4).await;
+    cluster.stop(stopped).await;
+    cluster.stop(new).await;
+
+    // As if an earlier leader had logged the first step. The new voters have no quorum, so the second step must wait.
+    let group = cluster.group(leader);
+    let remaining = [leader, stopped, new];
+    let old_and_new = [0, 1, 2, new];
+    let nodes: BTreeMap<u64, Member> = group.status().members.iter().map(|member| (member.id, member.into())).collect();
+    let joint = Membership::new(vec![ids(&cluster, &[0, 1, 2]), ids(&cluster, &remaining)], nodes).unwrap();
+    tokio::select! {
+        result = group.parts.core.raft.append_membership(joint, openraft::EntryPayload::Blank, []) => panic!("{result:?}"),
+        () = wait_for_voters(&cluster, leader, &old_and_new) => {}
+    }
+    let retried = group.change_members(replace.clone(), Instant::now() + Duration::from_secs(1));
+    assert_refused(retried.await, Refusal::OtherChange, &["in progress", "try again"]);
+
+    cluster.start(new).await;
+    cluster.change(leader, replace).await;
+    assert_eq!(voters(cluster.group(leader)), ids(&cluster, &remaining));
+    cluster.put(leader, "k", "v").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn uncommitted_removal_is_not_reported_as_done() {
     let (mut cluster, leader, [removed, stopped]) = TestCluster::with_stable_leader().await;
     cluster.put(leader, "k", "v").await;

@@ -36,6 +36,7 @@ fn group(voters: &[u64], learners: &[u64]) -> GroupProgress {
             .filter(|(id, _)| *id != 1)
             .collect::<BTreeMap<_, _>>(),
         members,
+        is_joint: false,
         last_log_index: 5_000,
         alive_within: LIVENESS_TIMEOUT,
     }

@@ -251,6 +251,8 @@ impl Channels {
         for (topic, message) in missed {
             if message.try_add_recipient() {
                 mailbox.deliver(topic, message);
+            } else {
+                mailbox.disconnect();
             }
         }
     }

@@ -4,13 +4,10 @@
 //! message. The two connections may use different members or threads, so both the read and the worker's PUBLISH can overtake the
 //! SUBSCRIBE. Without the kept message, Celery would then wait forever.
 
-use std::{
-    collections::VecDeque,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use kvfleet_redis::pubsub::TopicKind;
+use tokio::time::Instant;
 
 use super::{message::Message, topic::Topic};
 
@@ -81,5 +78,35 @@ impl TaskResults {
             self.bytes -= result.bytes;
         }
         self.recent.shrink_to(4 * self.recent.len());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kvfleet_node_core::limits::fair_share::SharePool;
+    use kvfleet_node_state::state::TenantId;
+    use kvfleet_sync::locked::Locked;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn result_expires_and_frees_its_memory() {
+        let pool = SharePool::new(1 << 20);
+        let key = format!("{MARKER}1");
+        let topic = Topic::new(TopicKind::Channel, &key.clone().into());
+        let message = Arc::new(Message {
+            channel: topic.name.clone(),
+            payload: "SUCCESS".into(),
+            memory: Locked::new(pool.try_acquire(TenantId(1), 100).unwrap()),
+        });
+        let kept = Arc::downgrade(&message);
+        let mut results = TaskResults::default();
+        results.keep(TaskResult { key, message, bytes: 100 });
+
+        tokio::time::advance(MAX_AGE).await;
+        assert_eq!(results.find(&topic).unwrap().payload, "SUCCESS");
+        tokio::time::advance(Duration::from_millis(1)).await;
+        assert!(results.find(&topic).is_none());
+        assert!(kept.upgrade().is_none());
     }
 }

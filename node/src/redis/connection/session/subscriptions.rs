@@ -188,7 +188,10 @@ impl Subscriptions {
         if self.mailbox.has_missed_message() {
             return Err(Failure::new(
                 Code::RequestTooLarge,
-                format!("a message was dropped: more than {MAX_UNREAD_BYTES} bytes are unread, or its write has an unknown outcome"),
+                format!(
+                    "a message was dropped: more than {MAX_UNREAD_BYTES} bytes are unread, the tenant has no free memory, or its write \
+                     has an unknown outcome"
+                ),
             ));
         }
         admit(&self.app, principal, &self.topics).await

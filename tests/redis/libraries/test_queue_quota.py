@@ -22,7 +22,7 @@ def test_workers_drain_a_full_tenant_without_losing_a_job(paging_group, library,
     options = {"result_ttl": 0} if library == "rq" else {"removeOnComplete": True}
     with Application(library, tenant, tmp_path, PAYLOAD_BYTES, job_options=options) as app:
         accepted, errors = app.try_enqueue(numbered("waiting", 2 * QUOTA_BYTES // PAYLOAD_BYTES), batch_size=1)
-        assert "quota" in errors
+        assert "used memory > 'maxmemory'" in errors
         assert used_bytes(tenant) > 0.98 * QUOTA_BYTES
         # This removes the gap that was too small for another job.
         paging_group.set_limits(tenant.name, quotaStorage=min(used_bytes(tenant), QUOTA_BYTES))

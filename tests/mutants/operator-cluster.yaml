@@ -179,7 +179,7 @@ proves: leadership is transferred before a restart
 file: operator/src/cluster/plan/restart.rs
 find: "Action::TransferLeadership(pod)\n    } else {"
 replace: "Action::Evict(pod)\n    } else {"
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::simulator::model::plan_is_safe_and_converges_under_random_faults"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "followers_restart_in_sequence_and_primary_last"]
 ---
 name: a-quarantined-member-is-released-too-early
 proves: a quarantined member is released only while all other voters are caught up

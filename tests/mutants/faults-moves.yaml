@@ -8,16 +8,6 @@ check: [cargo, test, --locked, -p, kvfleet-faults, --test, faults, --, "moves::"
 environment: {KVFLEET_SEED: "1"}
 minutes: 10
 ---
-name: a-move-omits-the-last-idempotency-records
-proves: a request that is retried across a move applies once
-file: node/state/src/state/view/carried.rs
-find: "if !page.pass.is_in_accounts && self"
-replace: "if freeze.is_none() && !page.pass.is_in_accounts && self"
-prepare: [[make, programs]]
-check: [cargo, test, --locked, -p, kvfleet-faults, --test, faults, --, "moves::"]
-environment: {KVFLEET_MOVES: "24", KVFLEET_SEED: "1"}
-minutes: 10
----
 name: an-increment-of-a-move-deletes-nothing
 proves: the model test detects a deleted record that returns after a move
 file: node/state/src/state/transfers/load.rs

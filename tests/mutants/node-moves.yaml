@@ -88,3 +88,10 @@ file: node/state/src/state/transfers/moves.rs
 find: ">= Level::FINISHED_MOVES"
 replace: "> Level::FINISHED_MOVES"
 check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, finished_move_is]
+---
+name: a-move-omits-the-last-idempotency-records
+proves: a request that is retried across a move applies once
+file: node/state/src/state/view/carried.rs
+find: "if !page.pass.is_in_accounts && self"
+replace: "if freeze.is_none() && !page.pass.is_in_accounts && self"
+check: [cargo, test, --locked, -p, kvfleet-node-state, --lib, --, "moves::passes_carry_exactly"]

@@ -24,7 +24,7 @@ use crate::{
     },
     changefeed::{self, Feeds, HistoryLimits},
     fixtures::{TEST_TIMEOUT, config, eventually},
-    limits::fair_share::Share,
+    limits::{fair_share::Share, scheduler::MAX_LEVEL},
     log::{Disk, RealDisk, Wal, WalOptions},
     peer::{Transport, TransportSettings},
     raft::{Group, GroupSettings},
@@ -120,9 +120,10 @@ impl TestMember {
     /// Keeps the highest throttle level until the test ends. On a runtime with one thread, no delay lets it end.
     pub(crate) fn keep_contended(&self) {
         let group = self.app.group.clone();
+        group.scheduler().fix_throttle_level(MAX_LEVEL);
         let mark = move || {
             group.scheduler().mark_active(TenantId(1));
-            group.scheduler().follow_leader(crate::limits::scheduler::MAX_LEVEL);
+            group.scheduler().mark_other_activity();
         };
         mark();
         tokio::spawn(async move {

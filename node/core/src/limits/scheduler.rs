@@ -112,6 +112,12 @@ impl Scheduler {
         self.throttle.lock().set_level(throttle_level);
     }
 
+    /// Makes the size of a slice independent of the machine's speed.
+    #[cfg(test)]
+    pub(crate) fn fix_throttle_level(&self, level: u32) {
+        self.throttle.lock().fixed_level = Some(level);
+    }
+
     /// Charges the estimated cost of a write, which has no tenant if it is a load. Returns whether it goes ahead of the heavy writers.
     pub fn charge_write(&self, tenant: Option<TenantId>, cost: Duration) -> bool {
         if !self.is_contended() {

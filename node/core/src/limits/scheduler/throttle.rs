@@ -30,6 +30,9 @@ pub(super) struct Throttle {
     commit_floor: Duration,
     /// The cost of recent heavy work beyond [`MIN_HEAVY_FACTOR`].
     heavy_lead: Duration,
+    /// Replaces the level, which falls with time.
+    #[cfg(test)]
+    pub(super) fixed_level: Option<u32>,
 }
 
 impl Throttle {
@@ -39,6 +42,8 @@ impl Throttle {
             read_floor: Duration::ZERO,
             commit_floor: Duration::ZERO,
             heavy_lead: Duration::ZERO,
+            #[cfg(test)]
+            fixed_level: None,
         }
     }
 
@@ -70,6 +75,10 @@ impl Throttle {
     }
 
     pub(super) fn level(&self) -> u32 {
+        #[cfg(test)]
+        if let Some(level) = self.fixed_level {
+            return level;
+        }
         let intervals = self
             .clear_at
             .saturating_duration_since(Instant::now())

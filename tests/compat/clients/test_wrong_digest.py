@@ -71,10 +71,14 @@ def test_write_to_a_torn_collection_destroys_nothing(tmp_path, level):
 
 def test_shard_that_0_5_0_has_quarantined_returns(tmp_path):
     earlier = [output("dev/before", RELEASES["0.5.0"])]
-    with Shards(tmp_path, count=1, size=3, flags=[*FLAGS, "--election-timeout=3s"], program=earlier) as shards:
+    flags = [*FLAGS, "--election-timeout=3s", "--log-level=debug"]
+    with Shards(tmp_path, count=1, size=3, flags=flags, program=earlier) as shards:
         shard, tenant, other = shards[0], shards.new_tenant(), shards.new_tenant()
         other.client().hset("hash", mapping=fields(50))
         tear_collections(shard, tenant)
+        # A member scrubs 10 s after each start. The next write makes its digest wrong, and a scrub would then stop it too early.
+        for member in shard.members:
+            member.wait_for("the first scrub", lambda member=member: "the scrub found no damage" in member.log.read_text())
         tenant.client().hset("hash", mapping=fields(300))
         other.put(last="acknowledged")
         for member in shard.members:

@@ -324,12 +324,12 @@ async fn failed_flush_stops_the_member() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn skewed_leader_transfers_once_to_member_with_correct_clock() {
     let (cluster, leader, others) = TestCluster::with_stable_leader().await;
+    let started = Instant::now();
     // One follower is skewed too, so it is not eligible as successor.
     cluster.transport(leader).clock().set_offset(-5_000);
     cluster.transport(others[0]).clock().set_offset(4_000);
     let is_skewed = |group: &Group| group.status().clock_skew_ms < -1_000;
     cluster.wait_for(leader, "skewed by seconds", is_skewed).await;
-    let started = Instant::now();
     let next = cluster.wait_for_other_leader(leader).await;
     let elapsed = started.elapsed();
     println!("leadership moved after {elapsed:?}");

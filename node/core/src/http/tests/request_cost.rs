@@ -11,8 +11,12 @@ use super::{
 };
 use crate::{
     auth::tests::{Signer, write_keys},
+    metering::slow_log::SLOW_THRESHOLD,
     state::TenantId,
 };
+
+/// The additional allocations of a request that enters the slow log.
+const SLOW_LOG_ALLOCATIONS: u64 = 6;
 
 fn raw_request(method: &str, token: &str, body: &str) -> String {
     format!(
@@ -23,7 +27,7 @@ fn raw_request(method: &str, token: &str, body: &str) -> String {
 }
 
 /// Counts the allocations of the thread that serves the connection, including hyper's. The member runs on other threads. A delay or a cache
-/// miss only adds allocations, so the minimum of many requests does not depend on the machine's load.
+/// miss only adds allocations, so the test takes the minimum of many requests. Slow requests count only if all were slow.
 #[test]
 fn put_and_get_stay_within_their_allocations() {
     let member = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
@@ -39,10 +43,13 @@ fn put_and_get_stay_within_their_allocations() {
                 // The server runs on this thread, so it has written the whole response before this read.
                 assert_ne!(stream.read(&mut response).await.unwrap(), 0);
             };
+            let started = std::time::Instant::now();
             let count = allocation_counter::measure(|| port.block_on(exchange)).count_total;
-            response.starts_with(status.as_bytes()).then_some(count)
+            let is_slow = started.elapsed() >= SLOW_THRESHOLD;
+            response.starts_with(status.as_bytes()).then_some((is_slow, count))
         });
-        counts.min().unwrap()
+        let (is_slow, count) = counts.min().unwrap();
+        if is_slow { count - SLOW_LOG_ALLOCATIONS } else { count }
     };
     let put = allocations("PUT", &"v".repeat(256), "HTTP/1.1 204");
     let get = allocations("GET", "", "HTTP/1.1 200");

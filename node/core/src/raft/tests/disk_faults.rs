@@ -39,7 +39,8 @@ impl TestCluster {
     }
 
     async fn wait_for_other_leader(&self, old: usize) -> usize {
-        let limit = deadline();
+        // If no voter responds in time for a transfer, the leader tries again after 30 s.
+        let limit = deadline() + Duration::from_secs(60);
         loop {
             let leads = |idx: &usize| *idx != old && self.group(*idx).status().role == Some(Role::Primary);
             if let Some(idx) = self.running().into_iter().find(leads) {

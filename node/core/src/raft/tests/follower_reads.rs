@@ -10,7 +10,7 @@ use crate::{
     locked::Locked,
     peer::{Lane, PeerRequest, PeerService, Responder, RpcMethod},
     raft::{
-        FollowerTerm, Group, MemberChange,
+        FollowerTerm, Group, MemberChange, ReadPoint,
         core::leader::Leadership,
         engine::encoding::{AppendRequest, ReadIndex, ReadIndexRequest, ReadIndexResponse, RpcBody},
         service::RaftService,
@@ -23,6 +23,7 @@ struct Rules {
     only_reads: bool,
     /// Removes the commit index from appends.
     hides_commits: bool,
+    append_delay: Duration,
     term_requests: usize,
     read_requests: usize,
 }
@@ -62,6 +63,8 @@ impl PeerService for Filter {
         let rules = Arc::clone(&self.rules);
         tokio::spawn(async move {
             while let Some((request, reply)) = requests.recv().await {
+                let delay = rules.lock().append_delay;
+                tokio::time::sleep(delay).await;
                 let request = rules.lock().apply(request);
                 if let Some(request) = request
                     && passed.send((request, reply)).await.is_err()
@@ -107,17 +110,30 @@ async fn request_index(cluster: &TestCluster, from: usize, leader: usize, checks
     }
 }
 
+/// Repeats a read until the follower has the entry. Before that, the read waits for a commit index that the filter removes.
+async fn read_without_commit_notice(follower: &Group) -> ReadPoint {
+    let limit = deadline();
+    loop {
+        match follower.read_barrier(Instant::now() + Duration::from_millis(200)).await {
+            Ok(point) => return point,
+            Err(error) => assert!(Instant::now() < limit, "timed out: {error:?}"),
+        }
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn read_through_a_follower_needs_no_other_message() {
     let (cluster, leader, followers) = TestCluster::with_stable_leader().await;
     cluster.group(leader).level_settled().await;
     let rules = followers.map(|idx| filter(cluster.group(idx)));
     rules.iter().for_each(|rules| rules.lock().hides_commits = true);
+    rules[0].lock().append_delay = Duration::from_millis(20);
 
     for number in 0..20 {
         let value = number.to_string();
         cluster.put(leader, "k", &value).await;
-        assert_eq!(cluster.get(followers[number % 2], "k").await, Some(value));
+        let point = read_without_commit_notice(cluster.group(followers[number % 2])).await;
+        assert_eq!(get(point, "k").await, Some(value));
     }
     // The leader's own tasks may check its term.
     let term_requests: usize = rules.iter().map(|rules| rules.lock().term_requests).sum();

@@ -111,8 +111,9 @@ SMOKE_TESTS := keys::tenant_serves_put_get_and_delete failover::killed_primary_l
 smoke: programs ## run the main e2e tests on kind: keys, failover, rollout, restore, uninstall (SIZE=full: also limits, lost volume, access, Redis, S3)
 	@$(CLUSTER_STEPS) cluster-up images load install probe $(call unless_quick,s3)
 	@dev/steps --keep-going smoke-e2e smoke-uninstall
+# On two cores, four tests at once starve each other's members for seconds, which causes elections and failed requests.
 smoke-e2e:
-	@dev/cluster/run dev/expect-tests $(words $(SMOKE_TESTS)) $(TEST) --test e2e -- --test-threads=4 --exact $(SMOKE_TESTS)
+	@dev/cluster/run dev/expect-tests $(words $(SMOKE_TESTS)) $(TEST) --test e2e -- --test-threads=2 --exact $(SMOKE_TESTS)
 smoke-uninstall:
 	@dev/cluster/run dev/expect-tests 1 $(TEST) --test uninstall -- --exact uninstalling_the_operator_leaves_data_alone
 e2e: programs ## run all end-to-end tests on kind, with freshly built images

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use kvfleet_e2e::{
     manifest,
     namespace::{Namespace, TIMEOUT},
@@ -19,13 +19,14 @@ fn pod_fields(namespace: &Namespace, cluster: &str, jsonpath: &str) -> Result<BT
     .collect()
 }
 
-/// All three members restart on request under write load, the primary last. No acknowledged write is lost.
+/// All three members restart on request under write load. No acknowledged write is lost.
+///
+/// The operator's simulator checks the order, because on a busy node an election can change the primary at any time.
 #[test]
 fn members_restart_on_request() -> Result<()> {
     let namespace = Namespace::new("rollout")?;
     let (probe, acme) = probe::deploy(&namespace, "rolled", 3, "")?;
     let before = pod_fields(&namespace, "rolled", ".metadata.uid")?;
-    let primary = namespace.primary("rolled")?;
     let load = probe.load(&acme, "rollout", 8, probe::UNTIL_ENDED)?;
 
     let now = manifest::now()?;
@@ -40,9 +41,6 @@ fn members_restart_on_request() -> Result<()> {
         Ok((are_new && namespace.condition("kvcluster/rolled", "Ready", "True")?).then_some(()))
     })?;
     println!("three members restarted in {took:?}");
-    let created = pod_fields(&namespace, "rolled", ".metadata.creationTimestamp")?;
-    let last = created.values().max().context("three pods")?;
-    assert_eq!(created.get(&primary), Some(last), "the primary restarts last: {created:?}");
 
     load.verify()?;
     Ok(())

@@ -17,6 +17,30 @@ fn stuck(replicas: i32, tag: &str) -> Simulator {
 }
 
 #[test]
+fn primary_restarts_last_whatever_its_ordinal() {
+    for primary in 0..3 {
+        let mut sim = Simulator::running(3);
+        sim.leader = Some(sim.group[primary]);
+        let ordinal = sim.group[primary].ordinal;
+        let uids = |sim: &Simulator| sim.pods.values().map(|pod| pod.uid.clone()).collect::<Vec<_>>();
+        let old_pods = uids(&sim);
+        let primary_pod = sim.pods[&ordinal].uid.clone();
+
+        sim.set_tag("2");
+        for _ in 0..60 {
+            sim.run(1);
+            let mut left = uids(&sim);
+            left.retain(|uid| old_pods.contains(uid));
+            assert!(
+                left.is_empty() || left.contains(&primary_pod),
+                "a follower restarts after {ordinal}"
+            );
+        }
+        assert_eq!(sim.tags(), ["2"; 3]);
+    }
+}
+
+#[test]
 fn bad_template_stops_at_one_member_until_fixed() {
     for bad in ["blocked", "mute"] {
         for fix in [OLD, "2"] {

@@ -151,12 +151,10 @@ impl ChangeRunner {
                 // The change is only in the log, so another leader could undo it.
                 Ok(Verdict::AlreadyDone) if Instant::now() < deadline => tokio::time::sleep(POLL_INTERVAL).await,
                 Ok(Verdict::AlreadyDone) => return ChangeResponse::Retry,
-                // The change that began it finishes it, or else `finish_changes`.
-                Ok(Verdict::FinishFirst) if Instant::now() + POLL_INTERVAL < deadline => tokio::time::sleep(POLL_INTERVAL).await,
                 Ok(Verdict::FinishFirst) => {
-                    let detail =
-                        "a change of the voters is in progress, and needs a majority of both the old and the new voters; try again";
-                    return ChangeResponse::Done(refuse(Refusal::OtherChange, detail.to_owned()));
+                    if let Err(response) = self.wait_while_joint(deadline).await {
+                        return response;
+                    }
                 }
                 Ok(Verdict::TransferFirst) => match transfer(&self.core, deadline.min(Instant::now() + TRANSFER_TIMEOUT), |_| true).await {
                     Ok(()) => return ChangeResponse::Retry,
@@ -179,6 +177,20 @@ impl ChangeRunner {
                     tokio::time::sleep(POLL_INTERVAL).await;
                 }
                 Err(error) => return ChangeResponse::Done(Err(error)),
+            }
+        }
+    }
+
+    /// Waits until the group has left its joint configuration, or this member no longer leads. `finish_changes` takes the second step.
+    async fn wait_while_joint(&self, deadline: Instant) -> Result<(), ChangeResponse> {
+        let mut metrics = self.core.raft.server_metrics();
+        let left = metrics.wait_until(|current| !current.state.is_leader() || current.membership_config.get_joint_config().len() == 1);
+        match tokio::time::timeout_at(deadline, left).await {
+            Ok(Ok(current)) if current.state.is_leader() => Ok(()),
+            Ok(_) => Err(ChangeResponse::Retry),
+            Err(_) => {
+                let detail = "a change of the voters is in progress, and needs a majority of both the old and the new voters; try again";
+                Err(ChangeResponse::Done(refuse(Refusal::OtherChange, detail.to_owned())))
             }
         }
     }

@@ -51,3 +51,11 @@ file: node/core/src/raft/leadership/leader_health.rs
 find: "grows && free == 0"
 replace: "grows && free == 7"
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, 'disk_faults::leader_without_space_adds']
+---
+name: a-leader-without-a-successor-stops-looking
+fails_with: applies only after a transfer
+proves: an unfit leader hands over soon after a successor has become available
+file: node/core/src/raft/leadership/leader_health.rs
+find: "&& self.can_yield(unfit)"
+replace: "&& (self.can_yield(unfit) || { delay.record_success(); false })"
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, 'disk_faults::skewed_leader_transfers_when']

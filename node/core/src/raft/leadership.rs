@@ -9,3 +9,4 @@ mod leader_log;
 mod quorum_space;
 pub(super) mod status;
 pub(super) mod transfer;
+mod transfer_delay;

@@ -29,12 +29,13 @@ use super::{
     disk_stall::{SLOW_STALL, StallMonitor},
     quorum_space::{QuorumSpace, quorum_minimum},
     transfer::transfer,
+    transfer_delay::TransferDelay,
 };
 use crate::{
     raft::{
         core::Core,
         engine::{encoding::ProposeAttempt, state_machine::progress::ApplyProgress},
-        error::{DiskShortage, ProposeError},
+        error::{DiskShortage, ProposeError, TransferError},
     },
     state::{Command, Write, transfers::TransferCommand},
 };
@@ -53,8 +54,6 @@ const MAX_SKEW_DURATION: Duration = Duration::from_secs(3);
 const TRANSFER_TIMEOUT: Duration = Duration::from_millis(1_000);
 /// Minimum interval between warnings about clock steps, so that an unstable clock does not flood the log.
 const CLOCK_WARNING_INTERVAL: Duration = Duration::from_secs(10);
-/// Delay after an attempted transfer before the next one for disk space or clock skew, so that leadership does not keep rotating.
-const TRANSFER_COOLDOWN: Duration = Duration::from_secs(30);
 /// Time for a new leader to learn the free space of every voter, and for a leadership transfer that timed out to finish after all.
 const SETTLING_TIME: Duration = Duration::from_secs(2);
 
@@ -195,7 +194,7 @@ impl LeaderHealth {
         let mut checks = tokio::time::interval(CHECK_INTERVAL);
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut skewed_since = None;
-        let mut cooldown_until: Option<Instant> = None;
+        let mut delay = TransferDelay::default();
         let mut quiet_until = Instant::now();
         let mut settled_at = Instant::now() + SETTLING_TIME;
         loop {
@@ -216,13 +215,19 @@ impl LeaderHealth {
             }
             let skewed = self.core.transport.clock().skew_ms().unsigned_abs() > MAX_SKEW_MS;
             skewed_since = if skewed { skewed_since.or(Some(Instant::now())) } else { None };
-            let cooled_down = cooldown_until.is_none_or(|until| Instant::now() >= until);
             let unfit = self
                 .unfit(skewed_since)
-                .filter(|unfit| cooled_down || matches!(unfit, Unfit::SlowDisk | Unfit::Fenced));
-            if let Some(unfit) = unfit {
-                self.yield_leadership(unfit).await;
-                cooldown_until = Some(Instant::now() + TRANSFER_COOLDOWN);
+                .filter(|unfit| delay.has_passed() || matches!(unfit, Unfit::SlowDisk | Unfit::Fenced));
+            if let Some(unfit) = unfit
+                && self.can_yield(unfit)
+            {
+                match self.yield_leadership(unfit).await {
+                    Ok(()) => delay.record_success(),
+                    Err(error) => {
+                        tracing::warn!(%error, "leadership transfer failed");
+                        delay.record_failure();
+                    }
+                }
                 settled_at = Instant::now() + SETTLING_TIME;
             }
             let quorum_space = self.quorum_space(None);
@@ -271,20 +276,26 @@ impl LeaderHealth {
         }
     }
 
-    async fn yield_leadership(&self, unfit: Unfit) {
+    /// Whether `member` would be a better leader.
+    fn is_eligible(&self, member: u64, unfit: Unfit) -> bool {
         let space = self.core.transport.disk_space();
         let clock = self.core.transport.clock();
-        let eligible = |member: u64| match unfit {
+        match unfit {
             _ if space.is_stalled(member) => false,
             Unfit::SlowDisk | Unfit::Fenced => true,
             Unfit::NoSpace => space.peer_free(member).is_some_and(|free| free > 0),
             Unfit::DiskFull => space.peer_usable(member).is_some_and(|usable| usable > 0),
             Unfit::ClockSkew => clock.skew_of(member).is_some_and(|skew| skew.unsigned_abs() <= MAX_SKEW_MS),
-        };
+        }
+    }
+
+    /// Whether another voter is eligible and can be elected.
+    fn can_yield(&self, unfit: Unfit) -> bool {
+        let space = self.core.transport.disk_space();
         let own_id = self.core.settings.id;
         let voters = self.core.voters();
-        if !voters.iter().any(|id| *id != own_id && eligible(*id)) {
-            return;
+        if !voters.iter().any(|id| *id != own_id && self.is_eligible(*id, unfit)) {
+            return false;
         }
         // A vote must be flushed. Without a majority of working disks, a transfer would only leave the group without a leader.
         let can_vote = |id: &&u64| {
@@ -294,9 +305,11 @@ impl LeaderHealth {
                 !space.is_stalled(**id)
             }
         };
-        if voters.iter().filter(can_vote).count() <= voters.len() / 2 {
-            return;
-        }
+        voters.iter().filter(can_vote).count() > voters.len() / 2
+    }
+
+    async fn yield_leadership(&self, unfit: Unfit) -> Result<(), TransferError> {
+        let clock = self.core.transport.clock();
         let reason = match unfit {
             Unfit::SlowDisk => self
                 .disk
@@ -309,9 +322,8 @@ impl LeaderHealth {
         };
         tracing::warn!(reason, "another member should lead");
         self.set_mode(WriteMode::Transferring);
-        if let Err(error) = transfer(&self.core, Instant::now() + TRANSFER_TIMEOUT, eligible).await {
-            tracing::warn!(%error, "leadership transfer failed");
-        }
+        let eligible = |member| self.is_eligible(member, unfit);
+        transfer(&self.core, Instant::now() + TRANSFER_TIMEOUT, eligible).await
     }
 
     fn set_mode(&self, mode: WriteMode) {

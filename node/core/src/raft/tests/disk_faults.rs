@@ -39,8 +39,7 @@ impl TestCluster {
     }
 
     async fn wait_for_other_leader(&self, old: usize) -> usize {
-        // If no voter responds in time for a transfer, the leader tries again after 30 s.
-        let limit = deadline() + Duration::from_secs(60);
+        let limit = deadline();
         loop {
             let leads = |idx: &usize| *idx != old && self.group(*idx).status().role == Some(Role::Primary);
             if let Some(idx) = self.running().into_iter().find(leads) {
@@ -347,6 +346,28 @@ async fn skewed_leader_transfers_once_to_member_with_correct_clock() {
     let term = cluster.group(next).status().term;
     cluster.put_many(50).await;
     assert_eq!((cluster.leader().await, cluster.group(next).status().term), (next, term));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn skewed_leader_transfers_when_a_successor_becomes_available() {
+    let (cluster, leader, [skewed, successor]) = TestCluster::with_stable_leader().await;
+    cluster.wait_ready(successor).await;
+    cluster.faults(successor).set(DiskMode::Hung);
+    cluster.put(leader, "k", "v").await;
+    let id = cluster.members[successor].id;
+    let is_stalled = |group: &Group| group.parts.core.transport.disk_space().is_stalled(id);
+    cluster.wait_for(leader, "aware of the stalled disk", is_stalled).await;
+
+    // The leader wants to transfer after 3 s of skew.
+    cluster.transport(leader).clock().set_offset(-5_000);
+    cluster.transport(skewed).clock().set_offset(4_000);
+    tokio::time::sleep(Duration::from_secs(4)).await;
+    assert_eq!(cluster.group(leader).status().role, Some(Role::Primary));
+
+    cluster.faults(successor).set(DiskMode::Healthy);
+    let next = tokio::time::timeout(Duration::from_secs(25), cluster.wait_for_other_leader(leader)).await;
+    assert_eq!(next, Ok(successor), "the delay of 30 s applies only after a transfer");
+    cluster.put(leader, "k", "again").await;
 }
 
 #[tokio::test]

@@ -181,12 +181,11 @@ find: "Action::TransferLeadership(pod)\n    } else {"
 replace: "Action::Evict(pod)\n    } else {"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "followers_restart_in_sequence_and_primary_last"]
 ---
-name: a-primary-restarts-first
-fails_with: a follower restarts after
+name: a-primary-restarts-before-a-follower
 proves: a rollout changes the primary only once
 file: operator/src/cluster/plan/restart.rs
 find: "            is_leader(slot),"
-replace: "            !is_leader(slot),"
+replace: "            is_leader(slot) && false,"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, primary_restarts_last_whatever_its_ordinal]
 ---
 name: a-quarantined-member-is-released-too-early

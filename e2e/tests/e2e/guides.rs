@@ -118,9 +118,9 @@ fn a_wrong_delete_is_undone_while_another_tenant_is_served() -> Result<()> {
         assert_eq!(load.verify()?.failed, 0);
 
         // The guide reads the tokens once, before the restore.
-        assert_eq!(
-            status_codes(&stdout),
-            [201, 201, 200, 404, 201, 201, 200, 200, 404, 200],
+        // The delete responds with 202 if a busy member takes too long to count the records.
+        assert!(
+            matches!(status_codes(&stdout)[..], [201, 201, 200 | 202, 404, 201, 201, 200, 200, 404, 200]),
             "{stdout}"
         );
         let after_restore = &responses(&stdout)[6..];

@@ -103,6 +103,8 @@ test-manifests:
 test-newest-kubernetes: ## run integration and test-cli-api against the Kubernetes version in dev/cluster/kubernetes-newest/go.mod
 	@KVFLEET_KUBERNETES=newest dev/steps --keep-going integration test-cli-api
 
+# On two cores, four tests at once starve each other's members for seconds, which causes elections and failed requests.
+KIND_THREADS := --test-threads=2
 SMOKE_TESTS := keys::tenant_serves_put_get_and_delete failover::killed_primary_loses_no_writes rollouts::members_restart_on_request \
 	guides::a_wrong_delete_is_undone_while_another_tenant_is_served \
 	$(call unless_quick,limits::limits_are_enforced_and_editable scaling::a_member_that_lost_its_volume_is_replaced \
@@ -111,14 +113,13 @@ SMOKE_TESTS := keys::tenant_serves_put_get_and_delete failover::killed_primary_l
 smoke: programs ## run the main e2e tests on kind: keys, failover, rollout, restore, uninstall (SIZE=full: also limits, lost volume, access, Redis, S3)
 	@$(CLUSTER_STEPS) cluster-up images load install probe $(call unless_quick,s3)
 	@dev/steps --keep-going smoke-e2e smoke-uninstall
-# On two cores, four tests at once starve each other's members for seconds, which causes elections and failed requests.
 smoke-e2e:
-	@dev/cluster/run dev/expect-tests $(words $(SMOKE_TESTS)) $(TEST) --test e2e -- --test-threads=2 --exact $(SMOKE_TESTS)
+	@dev/cluster/run dev/expect-tests $(words $(SMOKE_TESTS)) $(TEST) --test e2e -- $(KIND_THREADS) --exact $(SMOKE_TESTS)
 smoke-uninstall:
 	@dev/cluster/run dev/expect-tests 1 $(TEST) --test uninstall -- --exact uninstalling_the_operator_leaves_data_alone
 e2e: programs ## run all end-to-end tests on kind, with freshly built images
 	@$(CLUSTER_STEPS) cluster-up images load install probe s3
-	@dev/cluster/run $(TEST) --no-fail-fast $(call select,$(filter-out nodes cluster_upgrade lost_cluster soak,$(shell dev/crates --tests e2e))) -- --test-threads=4
+	@dev/cluster/run $(TEST) --no-fail-fast $(call select,$(filter-out nodes cluster_upgrade lost_cluster soak,$(shell dev/crates --tests e2e))) -- $(KIND_THREADS)
 
 # The operator with simulated pods and members (docs/internals/testing.md, "The operator"). KVFLEET_SEED repeats the random choices of a run.
 FLEET := $(HELM) KVFLEET_ENFORCE_LIMITS=1 KVFLEET_OPERATOR_BIN=$${KVFLEET_OPERATOR_BIN:-$(BUILT)/release/kvfleet-operator} \

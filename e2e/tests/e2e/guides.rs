@@ -117,12 +117,12 @@ fn a_wrong_delete_is_undone_while_another_tenant_is_served() -> Result<()> {
         let stdout = run(&steps.concat(), &namespace)?;
         assert_eq!(load.verify()?.failed, 0);
 
-        // The guide reads the tokens once, before the restore.
         // The delete responds with 202 if a busy member takes too long to count the records.
         assert!(
             matches!(status_codes(&stdout)[..], [201, 201, 200 | 202, 404, 201, 201, 200, 200, 404, 200]),
             "{stdout}"
         );
+        // The guide reads the tokens once, before the restore.
         let after_restore = &responses(&stdout)[6..];
         let records = [after_restore[0], after_restore[1], after_restore[3]];
         assert_eq!(records, ["tea [200]", "coffee [200]", "hello [200]"]);

@@ -209,4 +209,4 @@ extraVolumeMounts: []
 extraObjects: []
 
 # The version of these defaults. Do not set it: with `helm upgrade --reuse-values`, the chart uses it to identify new values.
-defaultsVersion: 0.7.0
+defaultsVersion: 0.8.0

@@ -6,7 +6,7 @@
 
 # A glibc-based image with cargo, a C compiler, bash and unzip. The default has the Rust version of rust-toolchain.toml.
 # With --platform for another architecture, the build cross-compiles, and the image also needs rustup and apt.
-ARG BUILDER=docker.io/library/rust:1.95.0-bookworm
+ARG BUILDER=docker.io/library/rust:1.100.1-bookworm
 
 FROM --platform=$BUILDPLATFORM ${BUILDER} AS build
 ARG TARGETARCH

@@ -65,7 +65,7 @@ func (c *Client) Changes(ctx context.Context, prefix string, opts ...Option) ite
 			return
 		}
 
-		reader := changeReader{feed: feed{outage: outage{client: c}, filter: prefix, isExact: o.exactKey}}
+		reader := changeReader{client: c, filter: prefix, isExact: o.exactKey}
 		for changes, err := range reader.batches(ctx, o) {
 			for _, change := range changes {
 				if err = c.interrupted(ctx); err != nil {

@@ -100,8 +100,7 @@ func isTransient(err error) bool {
 
 // details returns the Error in err, or an empty one.
 func details(err error) *Error {
-	var found *Error
-	if errors.As(err, &found) {
+	if found, ok := errors.AsType[*Error](err); ok {
 		return found
 	}
 	return &Error{}

@@ -79,8 +79,7 @@ func ExampleError() {
 		kvfleet.OpUpdate("stock/coffee", kvfleet.Text("3")),
 	})
 
-	var rejected *kvfleet.Error
-	if errors.As(err, &rejected) {
+	if rejected, ok := errors.AsType[*kvfleet.Error](err); ok {
 		fmt.Println(rejected.Status, rejected.Code, rejected.Pointer)
 	}
 	// Output: 404 key-not-found /ops/1

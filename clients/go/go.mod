@@ -1,3 +1,3 @@
 module kvfleet.invalid/kvfleet.git/clients/go
 
-go 1.24
+go 1.27

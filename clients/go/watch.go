@@ -65,7 +65,7 @@ type watcher struct {
 }
 
 func (c *Client) newWatcher(key string) *watcher {
-	return &watcher{feed: feed{outage: outage{client: c}, filter: key, isExact: true}, needsRead: true}
+	return &watcher{client: c, filter: key, isExact: true, needsRead: true}
 }
 
 // next waits for a state that differs from the last one.

@@ -129,7 +129,7 @@ def test_records_that_a_restore_discarded_do_not_return(site):
 def test_time_that_differs_from_the_clock_and_an_old_point_are_reported(site, shifted):
     site.put(key="old")
     site.back_up(**shifted(60))
-    noted = (datetime.fromisoformat(site.last_point().replace("Z", "+00:00")) + timedelta(seconds=60)).isoformat()
+    noted = (datetime.fromisoformat(site.last_point()) + timedelta(seconds=60)).isoformat()
     assert re.search(r"[56]\d s behind the agent's clock", site.run("export", "--tenant=acme", "--time", noted, **shifted(60)).stderr)
     site.back_up()
     assert "clock" not in site.run("export", "--tenant=acme", "--time", site.last_point()).stderr

@@ -3,7 +3,7 @@
 import contextlib
 import json
 import subprocess
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import httpx
 from harness.programs import TIMEOUT, background, built, free_ports, wait_for
@@ -11,7 +11,7 @@ from moves.stepping import record_lines, stored
 
 
 def now():
-    return datetime.now(timezone.utc).isoformat()
+    return datetime.now(UTC).isoformat()
 
 
 class Site:

@@ -1,5 +1,5 @@
 name: Set up
-description: Go, micromamba, disk space, and the cache of crates, tools and build output.
+description: Go, Python, Node.js, micromamba, disk space, and the cache of crates, tools and build output.
 runs:
   using: composite
   steps:
@@ -9,7 +9,11 @@ runs:
     - run: rustup toolchain install
       shell: bash
     - uses: actions/setup-go@v6
-      with: {go-version: '1.26', cache: false}
+      with: {go-version: '1.27', cache: false}
+    - uses: actions/setup-python@v6
+      with: {python-version: '3.15'}
+    - uses: actions/setup-node@v6
+      with: {node-version: '26'}
     - uses: mamba-org/setup-micromamba@v3
       with: {init-shell: none}
     # A cache entry cannot change, so each commit has its own key and starts from the newest entry with the same dependencies.

@@ -2,7 +2,7 @@
 
 import json
 import time
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 from harness.cli.examples import run_page
@@ -65,7 +65,7 @@ def test_restore_undoes_a_delete(kv, kind_demo):
         assert kv("backups").text.splitlines()[1].split()[:4] == ["demo", "demo", "Ready", "<2m"]
         # The first recovery point and the delete must be on either side of the time.
         time.sleep(1)
-        before = datetime.now(timezone.utc).isoformat(" ")
+        before = datetime.now(UTC).isoformat(" ")
         time.sleep(1)
         kv("del", "-t", "shop", "tea")
 

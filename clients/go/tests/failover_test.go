@@ -25,15 +25,13 @@ func TestFailover(t *testing.T) {
 	var stop atomic.Bool
 	var writers sync.WaitGroup
 	for range 4 {
-		writers.Add(1)
-		go func() {
-			defer writers.Done()
+		writers.Go(func() {
 			for !stop.Load() {
 				must(client.Add(ctx, "counter", 1))
 				added.Add(1)
 				time.Sleep(time.Millisecond)
 			}
-		}()
+		})
 	}
 
 	seen := int64(0)

@@ -40,13 +40,11 @@ func TestLockExcludesOthersAndItsFenceRises(t *testing.T) {
 	var contenders sync.WaitGroup
 	for _, client := range []*kvfleet.Client{connect(t), connect(t)} {
 		for range 10 {
-			contenders.Add(1)
-			go func() {
-				defer contenders.Done()
+			contenders.Go(func() {
 				if err := client.RunLocked(ctx, t.Name(), work, longTTL); err != nil {
 					t.Error(err)
 				}
-			}()
+			})
 		}
 	}
 	contenders.Wait()

@@ -12,7 +12,7 @@ from harness.programs import TIMEOUT, free_ports, wait_for
 
 
 def unix_ms(text):
-    return round(datetime.fromisoformat(text.replace("Z", "+00:00")).timestamp() * 1000)
+    return round(datetime.fromisoformat(text).timestamp() * 1000)
 
 
 class Follower:

@@ -8,7 +8,7 @@ import signal
 import subprocess
 import time
 from dataclasses import dataclass
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from functools import partial
 
 from backups.site import REFUSED
@@ -45,7 +45,7 @@ class OldRequest:
 
 
 def time_flag(time_ms):
-    return f"--time={datetime.fromtimestamp(time_ms / 1000, timezone.utc).isoformat(timespec='milliseconds')}"
+    return f"--time={datetime.fromtimestamp(time_ms / 1000, UTC).isoformat(timespec='milliseconds')}"
 
 
 class Life:

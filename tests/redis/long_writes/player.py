@@ -30,7 +30,7 @@ def comparable_record(record: Json) -> Json:
     # A stream has the times at which its consumers have read.
     kept["value"] = re.sub(r"\b\d{13}\b", "time", json.dumps(record.get("value")))
     if expires_at := record.get("expires_at"):
-        at_ms = round(datetime.fromisoformat(expires_at.replace("Z", "+00:00")).timestamp() * 1000)
+        at_ms = round(datetime.fromisoformat(expires_at).timestamp() * 1000)
         kept["expiry"] = at_ms if at_ms in DEADLINES else "relative"
     return kept
 

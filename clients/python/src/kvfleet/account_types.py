@@ -5,13 +5,11 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import httpx
 
 from .errors import Unexpected
-
-_T = TypeVar("_T")
 
 
 @dataclass(frozen=True)
@@ -105,15 +103,15 @@ class AuditEntry:
 
 
 @dataclass(frozen=True)
-class Listing(Generic[_T]):
+class Listing[T]:
     """One page of tokens, users or audit entries."""
 
-    items: list[_T]
+    items: list[T]
     #: The `cursor` argument for the next page. None on the last page.
     cursor: str | None
 
 
-def from_json(kind: type[_T], body: dict[str, Any]) -> _T:
+def from_json[T](kind: type[T], body: dict[str, Any]) -> T:
     """Builds one of this module's types, ignoring the fields that later servers add."""
     names = {one.name for one in dataclasses.fields(kind)}  # type: ignore[arg-type]
     known = {name: body[name] for name in names if name in body}
@@ -122,7 +120,7 @@ def from_json(kind: type[_T], body: dict[str, Any]) -> _T:
     return kind(**known)
 
 
-def parse(response: httpx.Response, reader: Callable[[Any], _T]) -> _T:
+def parse[T](response: httpx.Response, reader: Callable[[Any], T]) -> T:
     """Passes a JSON body to `reader`. The error omits the body, which may hold a token."""
     try:
         return reader(response.json())

@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 import json
 from collections.abc import Iterable
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote
 
 import httpx
@@ -16,8 +16,6 @@ from .errors import Refused
 from .operations import Duration, milliseconds
 from .session import Session
 from .types import Gauge, Kept, Usage, Whoami
-
-_T = TypeVar("_T")
 
 
 class AccountCalls(Calls):
@@ -132,7 +130,7 @@ class AccountCalls(Calls):
     def _named(self, resource: str, name: str) -> str:
         return f"{self._connection.endpoint}/{resource}/{quote(name, safe='')}"
 
-    async def _listing(self, kind: type[_T], resource: str, cursor: str | None, limit: int | None) -> Listing[_T]:
+    async def _listing[T](self, kind: type[T], resource: str, cursor: str | None, limit: int | None) -> Listing[T]:
         response = await self._call("GET", f"{self._connection.endpoint}/{resource}", **_given(cursor=cursor, limit=limit))
         return parse(response, lambda body: Listing([from_json(kind, item) for item in body["items"]], body.get("cursor")))
 
@@ -158,7 +156,7 @@ def _gauge(sent: dict[str, Any]) -> Gauge:
     return Gauge(used=sent["used"], provisioned=sent["provisioned"])
 
 
-def _typed(kind: type[_T], response: httpx.Response) -> _T:
+def _typed[T](kind: type[T], response: httpx.Response) -> T:
     return parse(response, lambda body: from_json(kind, body))
 
 

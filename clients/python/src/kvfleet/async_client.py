@@ -7,7 +7,7 @@ import functools
 import threading
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any
+from typing import Any, Self, Unpack
 
 import httpx
 
@@ -27,9 +27,6 @@ from .runtime import Runtime
 from .transfer import AsyncExport
 from .types import Imported, Page, Record
 from .watch import AsyncWatch
-
-if TYPE_CHECKING:
-    from typing_extensions import Self, Unpack
 
 #: Each waiting feed needs a connection. The server limits the number of feeds.
 _FEED_LIMITS = httpx.Limits(max_connections=None)

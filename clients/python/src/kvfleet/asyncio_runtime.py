@@ -6,13 +6,11 @@ import asyncio
 import contextlib
 import copy
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 import httpx
 
 from .runtime import Runtime, Signal, Task
-
-_T = TypeVar("_T")
 
 #: Maximum seconds that `close` waits for background tasks to end.
 _CLOSE_TIMEOUT = 0.25
@@ -44,7 +42,6 @@ class AsyncioRuntime(Runtime):
         try:
             for signal in signals:
                 signal.subscribe(wake)
-            # Before Python 3.12, `asyncio.wait_for` can swallow a cancellation.
             await asyncio.wait([woken], timeout=timeout)
         finally:
             for signal in signals:
@@ -58,7 +55,7 @@ class AsyncioRuntime(Runtime):
     async def discard(self, response: httpx.Response) -> None:
         await response.aclose()
 
-    def start(self, work: Callable[[], Awaitable[_T]]) -> Task[_T]:
+    def start[T](self, work: Callable[[], Awaitable[T]]) -> Task[T]:
         task = Task(work)
         running = asyncio.create_task(task.run(), name="kvfleet")
         self._tasks.add(running)

@@ -9,7 +9,7 @@ import ssl
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import Any, Self
 
 import httpx
 
@@ -19,16 +19,11 @@ from .runtime import Runtime
 from .secret import SecretOrigin, read_endpoint
 from .trust import OptionalCaFile, trusting
 
-if TYPE_CHECKING:
-    from typing_extensions import Self
-
-_Http = TypeVar("_Http", httpx.Client, httpx.AsyncClient)
-
 _TENANTS = "/api/v1/tenants/"
 _TIMEOUT = httpx.Timeout(65, connect=2)
 
 
-class BaseClient(ABC, Generic[_Http]):
+class BaseClient[Http: (httpx.Client, httpx.AsyncClient)](ABC):
     def __init__(
         self,
         endpoint: str,
@@ -36,7 +31,7 @@ class BaseClient(ABC, Generic[_Http]):
         *,
         token_file: str | os.PathLike[str] | None = None,
         ca: str | os.PathLike[str] | None = None,
-        http: _Http | None = None,
+        http: Http | None = None,
     ) -> None:
         """A client for the tenant at `endpoint` (``…/api/v1/tenants/<name>``).
 
@@ -69,12 +64,12 @@ class BaseClient(ABC, Generic[_Http]):
 
     @staticmethod
     @abstractmethod
-    def _new_http(options: dict[str, Any]) -> _Http:
+    def _new_http(options: dict[str, Any]) -> Http:
         """Creates an HTTP client with these arguments."""
 
     @staticmethod
     @abstractmethod
-    def _new_runtime(http: _Http, options: dict[str, Any] | None) -> Runtime:
+    def _new_runtime(http: Http, options: dict[str, Any] | None) -> Runtime:
         """Creates the runtime. `options` are for the HTTP clients of feeds, and None if `http` is the caller's."""
 
     @staticmethod

@@ -10,33 +10,31 @@ import socket
 import threading
 import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 import httpx
 
 from .runtime import Runtime, Signal, Task
 
-_T = TypeVar("_T")
 
-
-def run(coroutine: Coroutine[Any, Any, _T]) -> _T:
+def run[T](coroutine: Coroutine[Any, Any, T]) -> T:
     """Runs a coroutine that awaits only a `BlockingRuntime`. It never suspends, so its first step is also its last."""
     try:
         coroutine.send(None)
     except StopIteration as finished:
-        result: _T = finished.value
+        result: T = finished.value
         return result
     coroutine.close()
     raise TypeError("Client cannot wait for an asynchronous object: use AsyncClient")
 
 
-class AsAsync(AsyncIterator[_T]):
+class AsAsync[T](AsyncIterator[T]):
     """Presents an iterator as an asynchronous one. Unlike an async generator, it needs no event loop for its cleanup."""
 
-    def __init__(self, items: Iterator[_T]) -> None:
+    def __init__(self, items: Iterator[T]) -> None:
         self._items = items
 
-    async def __anext__(self) -> _T:
+    async def __anext__(self) -> T:
         try:
             return next(self._items)
         except StopIteration:
@@ -84,7 +82,7 @@ class BlockingRuntime(Runtime):
     async def discard(self, response: httpx.Response) -> None:
         response.close()
 
-    def start(self, work: Callable[[], Awaitable[_T]]) -> Task[_T]:
+    def start[T](self, work: Callable[[], Awaitable[T]]) -> Task[T]:
         task = Task(work)
         if self._feed is not None:
             task.cancel = self._feed.abort

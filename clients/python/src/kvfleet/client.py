@@ -27,7 +27,7 @@ from .types import Imported, Page, Record
 from .watch import Watch
 
 if TYPE_CHECKING:
-    from typing_extensions import Self, Unpack
+    from typing import Self, Unpack
 
 _T = TypeVar("_T")
 _P = ParamSpec("_P")

@@ -6,7 +6,7 @@ import json
 import uuid
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote
 
 import httpx
@@ -16,8 +16,6 @@ from .credentials import TokenSource
 from .errors import Refused, Unexpected
 from .headers import METADATA, without_metadata_header
 from .runtime import Runtime
-
-_T = TypeVar("_T")
 
 #: The server's wait for a change, plus the round trip.
 LONG_TIMEOUT = httpx.Timeout(35, connect=2)
@@ -114,7 +112,7 @@ def compact_json(value: Any) -> str:
     return json.dumps(value, ensure_ascii=False, separators=(",", ":"), allow_nan=False)
 
 
-def read_body(response: httpx.Response, reader: Callable[[str], _T]) -> _T:
+def read_body[T](response: httpx.Response, reader: Callable[[str], T]) -> T:
     """Passes the body to `reader`. Raises `Unexpected` if that fails."""
     try:
         return reader(response.content.decode())

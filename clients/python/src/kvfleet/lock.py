@@ -7,12 +7,11 @@ import dataclasses
 import functools
 import json
 import math
-import re
 import secrets
 import socket
 import time
 from abc import ABC, abstractmethod
-from datetime import datetime, timedelta, timezone
+from datetime import datetime, timedelta
 
 from . import arguments
 from .bulk import BulkCalls
@@ -341,7 +340,4 @@ def _lifetime(record: Record) -> float:
 
 
 def _seconds(rfc3339: str) -> float:
-    # `datetime.fromisoformat` of Python 3.10 accepts neither "Z" nor every number of decimals.
-    fraction = re.search(r"\.\d+", rfc3339)
-    whole = datetime.fromisoformat(rfc3339[:19]).replace(tzinfo=timezone.utc)
-    return whole.timestamp() + (float(fraction[0]) if fraction else 0)
+    return datetime.fromisoformat(rfc3339).timestamp()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, TypedDict
+from typing import Any, TypedDict, Unpack
 
 import httpx
 
@@ -15,9 +15,6 @@ from .headers import metadata, record_revision, required, stated_revision
 from .operations import Duration, Operation, Timestamp, milliseconds
 from .parameters import condition, read_query, write_query
 from .types import ChangedList, Counted, Item, Patched, Written
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 _BYTES = "application/octet-stream"
 _KEEP: Any = object()

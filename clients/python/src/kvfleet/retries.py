@@ -7,15 +7,12 @@ import logging
 import math
 import time
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
 
 import httpx
 
 from .connection import Connection
 from .errors import Error, Unreachable
 from .transport import Backoff
-
-_T = TypeVar("_T")
 
 #: Seconds of failures after which a watch or a lock gives up by default, and a feed without a limit logs a warning.
 GIVE_UP_AFTER = 30.0
@@ -32,15 +29,15 @@ class Retrier:
         if not self._limit > 0:
             raise ValueError(f"give_up_after={give_up_after!r} is not positive: give seconds, or None for no limit")
 
-    async def call(self, request: Callable[[], Awaitable[_T]], deadline: float = math.inf) -> _T:
+    async def call[T](self, request: Callable[[], Awaitable[T]], deadline: float = math.inf) -> T:
         """Retries a request that the server does not hold back, so the time for which it hangs counts as a failure."""
         return await self._retry(lambda _: request(), time.monotonic(), deadline)
 
-    async def poll(self, request: Callable[[bool], Awaitable[_T]], deadline: float = math.inf) -> _T:
+    async def poll[T](self, request: Callable[[bool], Awaitable[T]], deadline: float = math.inf) -> T:
         """Retries a long poll. The argument of `request` is true in a retry, which must not wait long for a change."""
         return await self._retry(request, math.inf, deadline)
 
-    async def _retry(self, request: Callable[[bool], Awaitable[_T]], failing_since: float, deadline: float) -> _T:
+    async def _retry[T](self, request: Callable[[bool], Awaitable[T]], failing_since: float, deadline: float) -> T:
         """Raises the last `Error` at the limit, and `TimeoutError` at `deadline`."""
         runtime = self._connection.runtime
         backoff = Backoff()

@@ -11,13 +11,11 @@ import math
 import time
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import httpx
 
 from .errors import Closed
-
-_T = TypeVar("_T")
 
 
 class Signal:
@@ -42,12 +40,12 @@ class Signal:
         self._callbacks.discard(callback)
 
 
-class Task(Generic[_T]):
+class Task[T]:
     """Work that runs in a thread or in an asyncio task."""
 
-    _value: _T
+    _value: T
 
-    def __init__(self, work: Callable[[], Awaitable[_T]]) -> None:
+    def __init__(self, work: Callable[[], Awaitable[T]]) -> None:
         self.done = Signal()
         #: Asks the work to stop, without waiting for it. The runtime sets it.
         self.cancel: Callable[[], object] = lambda: None
@@ -64,7 +62,7 @@ class Task(Generic[_T]):
         finally:
             self.done.set()
 
-    def result(self) -> _T:
+    def result(self) -> T:
         """Returns or raises the result of a task that is done."""
         if self._error is not None:
             raise self._error
@@ -95,7 +93,7 @@ class Runtime(ABC):
         """Closes a streamed response without reading it."""
 
     @abstractmethod
-    def start(self, work: Callable[[], Awaitable[_T]]) -> Task[_T]:
+    def start[T](self, work: Callable[[], Awaitable[T]]) -> Task[T]:
         """Runs `work` in the background. It does not keep the process alive."""
 
     @abstractmethod
@@ -130,7 +128,7 @@ class Runtime(ABC):
     async def sleep(self, seconds: float) -> None:
         await self.wait(deadline=time.monotonic() + seconds)
 
-    async def interruptible(self, work: Callable[[], Awaitable[_T]], deadline: float = math.inf) -> _T:
+    async def interruptible[T](self, work: Callable[[], Awaitable[T]], deadline: float = math.inf) -> T:
         """Runs `work`, but raises `Closed` or `TimeoutError` on time even if it hangs.
 
         A thread may still finish the work afterwards, so the work should return its result instead of storing it.

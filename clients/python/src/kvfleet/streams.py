@@ -4,27 +4,22 @@ from __future__ import annotations
 
 from abc import abstractmethod
 from collections.abc import AsyncIterator, Iterator
-from typing import TYPE_CHECKING, TypeVar
+from typing import Self
 
 from .blocking_runtime import run
 from .errors import Closed
 from .runtime import Signal
 
-if TYPE_CHECKING:
-    from typing_extensions import Self
 
-_T = TypeVar("_T")
-
-
-class Stream(Iterator[_T]):
+class Stream[T](Iterator[T]):
     """An iterator that waits for its next item until it is closed. After an `Error`, ``next`` continues without a gap."""
 
     _stop: Signal
 
     @abstractmethod
-    async def _next(self) -> _T: ...
+    async def _next(self) -> T: ...
 
-    def __next__(self) -> _T:
+    def __next__(self) -> T:
         try:
             return run(self._next())
         except Closed:
@@ -41,15 +36,15 @@ class Stream(Iterator[_T]):
         self.close()
 
 
-class AsyncStream(AsyncIterator[_T]):
+class AsyncStream[T](AsyncIterator[T]):
     """An iterator that waits for its next item until it is closed. After an `Error` or a cancellation, it continues without a gap."""
 
     _stop: Signal
 
     @abstractmethod
-    async def _next(self) -> _T: ...
+    async def _next(self) -> T: ...
 
-    async def __anext__(self) -> _T:
+    async def __anext__(self) -> T:
         try:
             return await self._next()
         except Closed:

@@ -6,7 +6,7 @@ import contextlib
 import os
 import ssl
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 from .credentials import read_text
 from .secret import read_endpoint
@@ -39,7 +39,7 @@ def _from_pem(text: str, name: str) -> ssl.SSLContext:
 class _CaFile(ssl.SSLContext):
     """Reads a CA file for each new connection. A context cannot forget a certificate, so this one delegates to a new context."""
 
-    def __new__(cls, path: Path) -> _CaFile:  # noqa: PYI034 (Self needs Python 3.11)
+    def __new__(cls, path: Path) -> Self:
         return super().__new__(cls, ssl.PROTOCOL_TLS_CLIENT)
 
     def __init__(self, path: Path) -> None:

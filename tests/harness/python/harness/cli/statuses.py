@@ -1,6 +1,6 @@
 """Builds resources with the statuses that the operator and the kubelet would write."""
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from harness.kubernetes import core, resource
 
@@ -11,7 +11,7 @@ UNAVAILABLE = ("Available False QuorumLost", "Degraded True MemberMissing", "Rea
 
 
 def ago(**age):
-    return f"{datetime.now(timezone.utc) - timedelta(**age):%FT%TZ}"
+    return f"{datetime.now(UTC) - timedelta(**age):%FT%TZ}"
 
 
 def conditions(*texts, message="as reported"):

@@ -177,7 +177,7 @@ impl RateLimiter {
         if let Some(account) = self.accounts.get(tenant) {
             let _ = account
                 .unreported
-                .fetch_update(Relaxed, Relaxed, |bytes_so_far| Some(bytes_so_far.saturating_add(bytes).min(max)));
+                .try_update(Relaxed, Relaxed, |bytes_so_far| Some(bytes_so_far.saturating_add(bytes).min(max)));
         }
     }
 

@@ -121,7 +121,7 @@ impl Compressor {
 
     fn should_skip(&self) -> bool {
         let decrement = |skip: u32| skip.checked_sub(1);
-        self.skip.fetch_update(Ordering::Relaxed, Ordering::Relaxed, decrement).is_ok()
+        self.skip.try_update(Ordering::Relaxed, Ordering::Relaxed, decrement).is_ok()
     }
 
     /// Counts a sent frame.

@@ -82,7 +82,7 @@ async fn relay(mut client: TcpStream, target: SocketAddr, losses: Arc<AtomicUsiz
             length = member.read(&mut response) => {
                 let bytes = &response[..length?];
                 ensure!(!bytes.is_empty(), "the member has closed the connection");
-                if std::mem::take(&mut is_put) && losses.fetch_update(SeqCst, SeqCst, |left| left.checked_sub(1)).is_ok() {
+                if std::mem::take(&mut is_put) && losses.try_update(SeqCst, SeqCst, |left| left.checked_sub(1)).is_ok() {
                     break;
                 }
                 client.write_all(bytes).await?;

@@ -28,7 +28,7 @@ impl Bucket {
             let debt = u128::from(full_at.saturating_sub(now)) * u128::from(old_rate) / u128::from(rate.max(1));
             Some(now.saturating_add(u64::try_from(debt).unwrap_or(u64::MAX).min(capacity)))
         };
-        let _ = self.full_at.fetch_update(Relaxed, Relaxed, rescaled);
+        let _ = self.full_at.try_update(Relaxed, Relaxed, rescaled);
     }
 
     /// Grants as many of `count` units as fit into `capacity`, at `cost` each, and returns their number.
@@ -39,7 +39,7 @@ impl Bucket {
             granted = (capacity.saturating_sub(start - now) / cost.max(1)).min(count);
             (granted > 0).then(|| start.saturating_add(granted.saturating_mul(cost)))
         };
-        match self.full_at.fetch_update(Relaxed, Relaxed, update) {
+        match self.full_at.try_update(Relaxed, Relaxed, update) {
             Ok(_) => granted,
             Err(_) => 0,
         }
@@ -54,7 +54,7 @@ impl Bucket {
         let cost = u64::try_from(u128::from(units) * u128::from(SECOND) / u128::from(rate)).unwrap_or(u64::MAX);
         let _ = self
             .full_at
-            .fetch_update(Relaxed, Relaxed, |full_at| Some(full_at.max(now).saturating_add(cost)));
+            .try_update(Relaxed, Relaxed, |full_at| Some(full_at.max(now).saturating_add(cost)));
     }
 
     /// Raises the debt to match a higher count on another member.

@@ -89,7 +89,7 @@ impl Account {
 
     /// Ends an activity interval. Returns whether the tenant is still active.
     pub(super) fn end_interval(&self) -> bool {
-        let previous = self.activity.fetch_update(Relaxed, Relaxed, |activity| activity.checked_sub(1));
+        let previous = self.activity.try_update(Relaxed, Relaxed, |activity| activity.checked_sub(1));
         if previous == Ok(EXPIRING) {
             self.active.fetch_sub(1, Relaxed);
         }

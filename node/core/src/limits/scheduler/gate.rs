@@ -169,10 +169,7 @@ impl Gate {
 
     pub(super) fn try_offload(&self) -> Option<OffloadPermit<'_>> {
         let take = |count| (count < MAX_OFFLOADED_POLLS).then_some(count + 1);
-        self.offloaded
-            .fetch_update(Relaxed, Relaxed, take)
-            .ok()
-            .map(|_| OffloadPermit(self))
+        self.offloaded.try_update(Relaxed, Relaxed, take).ok().map(|_| OffloadPermit(self))
     }
 
     /// Releases one slice of work for each free CPU.

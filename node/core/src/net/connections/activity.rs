@@ -178,7 +178,7 @@ impl ConnectionActivity {
         if self.state.load(Ordering::Relaxed) & PHASE_MASK == RESPONDING {
             let now = self.now();
             let idle = |state: u64| (state & PHASE_MASK == RESPONDING).then_some(now << PHASE_BITS | IDLE);
-            let _ = self.state.fetch_update(Ordering::Relaxed, Ordering::Relaxed, idle);
+            let _ = self.state.try_update(Ordering::Relaxed, Ordering::Relaxed, idle);
         }
         if self.unsent.load(Ordering::Relaxed) != 0 {
             self.unsent.store(0, Ordering::Relaxed);
@@ -259,7 +259,7 @@ impl ConnectionActivity {
 
     fn transition(&self, next: impl Fn(u64) -> Option<u64>) -> bool {
         let update = |state: u64| next(state & PHASE_MASK);
-        self.state.fetch_update(Ordering::Relaxed, Ordering::Relaxed, update).is_ok()
+        self.state.try_update(Ordering::Relaxed, Ordering::Relaxed, update).is_ok()
     }
 }
 

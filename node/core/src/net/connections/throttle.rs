@@ -57,7 +57,7 @@ impl Backlog {
     /// Adds a refusal, and returns the number of refusals beyond the allowance: at most `DOUBLINGS + 1`.
     fn add(&self, Allowance { burst, interval_ms }: Allowance, now: u64) -> u64 {
         let next = |empty_at: u64| (empty_at.max(now) + interval_ms).min(now + (burst + DOUBLINGS + 1) * interval_ms);
-        let (Ok(previous) | Err(previous)) = self.0.fetch_update(Relaxed, Relaxed, |empty_at| Some(next(empty_at)));
+        let (Ok(previous) | Err(previous)) = self.0.try_update(Relaxed, Relaxed, |empty_at| Some(next(empty_at)));
         (next(previous) - now).div_ceil(interval_ms).saturating_sub(burst)
     }
 
@@ -65,7 +65,7 @@ impl Backlog {
     fn remove(&self, allowance: Allowance) {
         let _ = self
             .0
-            .fetch_update(Relaxed, Relaxed, |empty_at| empty_at.checked_sub(allowance.interval_ms));
+            .try_update(Relaxed, Relaxed, |empty_at| empty_at.checked_sub(allowance.interval_ms));
     }
 }
 

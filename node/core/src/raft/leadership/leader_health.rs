@@ -171,7 +171,7 @@ impl LeaderHealth {
         let free = usable.min(above_reserve.unwrap_or(u64::MAX));
         let allowance = (free / FREE_DIVISOR).max(MIN_ADMITTED_BYTES);
         let admit = |admitted: u64| (admitted < allowance).then_some(admitted + bytes);
-        let is_throttled = free < THROTTLE_BELOW_BYTES && self.admitted.fetch_update(Ordering::Relaxed, Ordering::Relaxed, admit).is_err();
+        let is_throttled = free < THROTTLE_BELOW_BYTES && self.admitted.try_update(Ordering::Relaxed, Ordering::Relaxed, admit).is_err();
         is_throttled.then_some(ProposeAttempt::NotProposed)
     }
 

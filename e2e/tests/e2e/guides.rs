@@ -47,9 +47,9 @@ fn run(commands: &str, namespace: &Namespace) -> Result<String> {
         "trap 'kill $(jobs -p) 2> /dev/null || true' EXIT\nkubectl config set-context --current --namespace {} > /dev/null\n{commands}",
         namespace.name
     );
-    // Test binaries are in `deps`, below the directory of kubectl-kv.
+    // Test binaries are in `build/PACKAGE/HASH/out`, below the directory of kubectl-kv.
     let program = env::current_exe()?;
-    let built = program.ancestors().nth(2).context("the test binary is not in a target directory")?;
+    let built = program.ancestors().nth(5).context("the test binary is not in a target directory")?;
     let mut bash = Command::new("bash");
     bash.env("PATH", format!("{}:{}", built.display(), env::var("PATH")?));
     bash.args(["-e", "-c", &script]).env("KUBECONFIG", &kubeconfig).current_dir(&folder);

@@ -206,7 +206,8 @@ impl Binary {
             return Self::from_path(&PathBuf::from(configured)).context(variable);
         }
         let exe = std::env::current_exe()?;
-        let mut candidates = exe.ancestors().skip(1).take(2).map(|directory| directory.join(name));
+        // Programs are in the profile's directory, and tests in its `build/PACKAGE/HASH/out`.
+        let mut candidates = exe.ancestors().skip(1).take(5).map(|directory| directory.join(name));
         let path = candidates
             .find(|path| path.is_file())
             .with_context(|| format!("{name} is not built: run `dev/cargo build --bin {name}`, or set {variable}"))?;

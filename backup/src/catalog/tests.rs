@@ -271,7 +271,7 @@ async fn partial_listing_selects_the_same_chains_as_a_complete_one() {
             from = to;
         }
         let complete = load(&names.repository).await;
-        for time_ms in (0..8).map(|number| Some(rng.u64(..from * 10)).filter(|_| number > 0)) {
+        for time_ms in (0..8).map(|number| (number > 0).then_some(rng.u64(..from * 10))) {
             let scope = Scope::new(&["a".to_owned(), "b".to_owned()], time_ms);
             let listed = Catalog::load_for(&names.repository, std::slice::from_ref(&names.timeline), &scope)
                 .await

@@ -102,7 +102,7 @@ async fn long_stream_is_split_at_line_ends() {
     while content.len() < 6 << 20 {
         let mut line = vec![0; rng.usize(1..300_000)];
         rng.fill(&mut line);
-        content.extend(line.into_iter().filter(|byte| *byte != b'\n').chain([b'\n']));
+        content.extend(line.into_iter().filter(|byte| *byte != b'\n').chain(*b"\n"));
     }
     for piece in [50_001, content.len()] {
         let repository = in_memory();

@@ -72,7 +72,7 @@ fn losing_all_pods_reports_data_loss_and_forms_a_new_group() -> Result<()> {
         let ready = namespace.condition(&format!("kvcluster/{CLUSTER}"), "Ready", "True")?;
         let voters = namespace.voters(CLUSTER)?;
         let are_new = voters.len() == 3 && before.iter().all(|(pod, id)| voters.get(pod) != Some(id));
-        Ok(Some(voters).filter(|_| ready && are_new))
+        Ok((ready && are_new).then_some(voters))
     })?;
     println!("{before:?} {after:?}");
     // The tenant is recreated with new credentials, and the old ones are invalid.

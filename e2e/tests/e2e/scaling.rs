@@ -72,7 +72,7 @@ fn a_member_that_lost_its_volume_is_replaced() -> Result<()> {
     let (after, took) = wait::until("the member is replaced", TIMEOUT, || {
         let voters = namespace.voters("volume")?;
         let replaced = voters.len() == 3 && voters.get(&lost).is_some_and(|id| *id != before[&lost]);
-        Ok(Some(voters).filter(|_| replaced))
+        Ok(replaced.then_some(voters))
     })?;
     println!("replaced after {took:?}");
     for (pod, id) in before.iter().filter(|(pod, _)| **pod != lost) {

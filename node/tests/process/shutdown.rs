@@ -53,8 +53,8 @@ fn members_terminated_together_exit_cleanly() {
         assert_eq!(member.wait_for_exit().unwrap().code(), Some(0));
     }
     time_limit::check("shutdown of all members", started.elapsed(), Duration::from_secs(15));
-    for number in 0..3 {
-        let log = cluster.members[number].log();
+    for member in &cluster.members {
+        let log = member.log();
         assert!(!log.contains("took too long"), "a shutdown step timed out: {log}");
     }
 }

@@ -230,7 +230,7 @@ mod tests {
         let calls = Calls::default();
         let recorded = calls.clone();
         tokio::spawn(async move {
-            for number in 0.. {
+            for number in 0..=u32::MAX {
                 let stream = acceptor.accept(listener.accept().await.unwrap().0).await.unwrap();
                 let recorded = recorded.clone();
                 let service = service_fn(move |request| {

@@ -82,7 +82,7 @@ impl FeedReader {
                 String::from_utf8_lossy(lines.get(lines.len().saturating_sub(500)..).unwrap_or_default())
             );
             // The lines of the chunked encoding end with CRLF, and events with LF alone.
-            let [line_feeds, returns] = [b'\n', b'\r'].map(|byte| memchr_iter(byte, lines).count() as u64);
+            let [line_feeds, returns] = b"\n\r".map(|byte| memchr_iter(byte, lines).count() as u64);
             self.events += line_feeds.saturating_sub(returns);
             receive(index, lines);
         }

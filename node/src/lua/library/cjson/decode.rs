@@ -219,7 +219,7 @@ fn skip_numeral<'a>(text: &'a [u8], exponent: &str, is_digit: fn(&u8) -> bool) -
 
 /// Decodes one `\uXXXX`, or two for a surrogate pair, and returns the remaining text.
 fn unicode_escape(text: &[u8]) -> Option<(char, &[u8])> {
-    let units = text.chunks_exact(6).map_while(|escape| {
+    let units = text.as_chunks::<6>().0.iter().map_while(|escape| {
         let mut digits = escape.strip_prefix(b"\\u")?.iter();
         digits.try_fold(0, |unit: u16, digit| Some(unit << 4 | char::from(*digit).to_digit(16)? as u16))
     });

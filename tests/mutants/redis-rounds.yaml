@@ -168,7 +168,7 @@ name: a-late-subscriber-gets-a-deleted-result
 fails_with: would get the old result
 proves: a task that reuses an id does not get the deleted result of its predecessor
 file: node/src/redis/pubsub/task_results.rs
-find: "keys.filter(|key| key.contains(MARKER))"
-replace: "keys.filter(|key| !key.contains(MARKER))"
+find: "record.is_some_and(|record| record.value == self.message.payload)"
+replace: "record.is_none_or(|record| record.value == self.message.payload)"
 prepare: [[dev/cargo, build, --bin, kvnode]]
 check: [dev/pytest, tests/redis/test_pubsub.py, -k, whose_key_has_changed]

@@ -90,6 +90,24 @@ def test_late_subscriber_gets_no_result_whose_key_has_changed(tenant, removal):
     assert first_messages(tenant, "celery-task-meta-1") == {}, "a task with the same id would get the old result"
 
 
+@pytest.mark.parametrize(
+    ("method", "resource", "options"),
+    [
+        ("DELETE", "keys/celery-task-meta-1", {}),
+        ("PUT", "keys/celery-task-meta-1", {"content": "other"}),
+        ("DELETE", "keys", {"params": {"prefix": "celery-task-meta-1"}}),
+    ],
+)
+def test_late_subscriber_gets_no_result_whose_key_has_changed_over_rest(group, tenant, new_tenant, method, resource, options):
+    names, neighbour = ["celery-task-meta-1", "celery-task-meta-2"], new_tenant()
+    for name in names:
+        for owner in (tenant, neighbour):
+            store_result(Wire(owner), name, "SUCCESS")
+    assert group.request(method, resource, tenant.name, **options).is_success
+    assert list(first_messages(tenant, *names)) == names[1:], "a task with the same id would get the old result"
+    assert list(first_messages(neighbour, *names)) == names
+
+
 def test_results_for_late_subscribers_are_bounded(tenant):
     worker, names = Wire(tenant), [f"celery-task-meta-{number}" for number in range(4)]
     for name, size in zip(names, (400_000, 400_000, 400_000, 1 << 20), strict=True):

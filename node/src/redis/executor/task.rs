@@ -264,7 +264,6 @@ impl Executor {
             return Err(deposed());
         }
         let _closed = self.shared.direct_reads.close();
-        self.shared.channels.task_results.lock().clear();
         let principal = job.principal();
         let flushed = Box::pin(flush(&self.app, &principal, job.database, call));
         self.notifier.during_flush(call, job.database, flushed).await

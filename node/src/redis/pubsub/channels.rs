@@ -19,7 +19,12 @@ use kvfleet_redis::{pubsub::TopicKind, reply::Reply};
 use kvfleet_sync::locked::Locked;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
-use super::{event::UnreadEvents, message::Message, task_results::TaskResults, topic::Topic};
+use super::{
+    event::UnreadEvents,
+    message::Message,
+    task_results::{TaskResult, TaskResults},
+    topic::Topic,
+};
 
 /// A subscriber with more unread messages is disconnected.
 pub(crate) const MAX_UNREAD_BYTES: usize = 16 << 20;
@@ -40,6 +45,8 @@ pub(crate) enum SubscriptionChange {
 /// An item of a subscriber's queue. The queue has the order in which the commands have run.
 pub(crate) enum Mail {
     Message(Delivery),
+    /// A message from before the subscription. It is sent only if its result is still stored.
+    Missed(Delivery, Box<TaskResult>),
     /// The position of the next batch of [`Mailbox::next_event`].
     Events,
     /// The position of the subscriber's next reply from the executor.
@@ -138,11 +145,15 @@ impl Mailbox {
     }
 
     pub(crate) fn deliver(&self, topic: Topic, message: Arc<Message>) {
+        self.deliver_as(topic, message, Mail::Message);
+    }
+
+    fn deliver_as(&self, topic: Topic, message: Arc<Message>, mail: impl FnOnce(Delivery) -> Mail) {
         let bytes = (message.payload.len() + message.channel.len() + ENTRY_BYTES).min(MAX_COUNTED_BYTES);
         let Ok(_unread) = Arc::clone(&self.space).try_acquire_many_owned(bytes as u32) else {
             return self.disconnect();
         };
-        self.send(Mail::Message(Delivery { topic, message, _unread }));
+        self.send(mail(Delivery { topic, message, _unread }));
     }
 
     pub(crate) fn deliver_events(&self, events: UnreadEvents) {
@@ -211,8 +222,7 @@ impl Channels {
         }
     }
 
-    pub(crate) fn begin_commit<'a>(&self, written_keys: impl Iterator<Item = &'a str> + Clone) {
-        self.task_results.lock().forget_all(written_keys.clone());
+    pub(crate) fn begin_commit<'a>(&self, written_keys: impl Iterator<Item = &'a str>) {
         if let Some(publishing) = &mut *self.publishing.lock() {
             publishing.written_keys = Some(Arc::new(written_keys.map(str::to_owned).collect()));
         }
@@ -242,15 +252,16 @@ impl Channels {
                 for topic in topics {
                     // A connection that ends closes its queue before it unsubscribes.
                     self.edit(&topic, |all| all.extend((!mailbox.queue.is_closed()).then(|| Arc::clone(mailbox))));
-                    missed.extend(self.task_results.lock().find(&topic).map(|message| (topic, message)));
+                    missed.extend(self.task_results.lock().find(&topic).map(|result| (topic, result)));
                 }
             }
             SubscriptionChange::Remove(topics) => topics.iter().for_each(|topic| self.unsubscribe(topic, mailbox)),
         }
         mailbox.send(Mail::Changed);
-        for (topic, message) in missed {
+        for (topic, result) in missed {
+            let message = Arc::clone(&result.message);
             if message.try_add_recipient() {
-                mailbox.deliver(topic, message);
+                mailbox.deliver_as(topic, message, |delivery| Mail::Missed(delivery, Box::new(result)));
             } else {
                 mailbox.disconnect();
             }

@@ -6,6 +6,8 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
+use kvfleet_node_core::{app::App, protocol::problem::Failure};
+use kvfleet_node_state::state::TenantId;
 use kvfleet_redis::pubsub::TopicKind;
 use tokio::time::Instant;
 
@@ -21,11 +23,25 @@ pub(crate) fn is_result_channel(topic: &Topic) -> bool {
     topic.kind == TopicKind::Channel && topic.name.windows(MARKER.len()).any(|part| part == MARKER.as_bytes())
 }
 
+#[derive(Clone)]
 pub(crate) struct TaskResult {
     /// The record that has the same value as the message.
     pub(crate) key: String,
     pub(crate) message: Arc<Message>,
     pub(crate) bytes: usize,
+}
+
+impl TaskResult {
+    /// Whether the record still has the message as its value. A task may reuse the id of a deleted result, and must not get that result.
+    /// `tenant` is the permanent id.
+    pub(crate) async fn is_stored(&self, app: &App, tenant: TenantId) -> Result<bool, Failure> {
+        let view = app.latest_view();
+        let tenant = view.storage_id(tenant);
+        let key = self.key.clone();
+        let now_ms = app.now_ms();
+        let record = app.read_blocking(tenant, move || view.get(tenant, &key, now_ms)).await?;
+        Ok(record.is_some_and(|record| record.value == self.message.payload))
+    }
 }
 
 #[derive(Default)]
@@ -43,26 +59,14 @@ impl TaskResults {
         self.prune();
     }
 
-    /// Returns the last message of a channel, if it is recent.
-    pub(crate) fn find(&mut self, topic: &Topic) -> Option<Arc<Message>> {
+    /// Returns the last result of a channel, if it is recent. Its record may have changed since.
+    pub(crate) fn find(&mut self, topic: &Topic) -> Option<TaskResult> {
         if self.recent.is_empty() || !is_result_channel(topic) {
             return None;
         }
         self.prune();
         let (_, result) = self.recent.iter().rfind(|(_, result)| result.message.channel == topic.name)?;
-        Some(Arc::clone(&result.message))
-    }
-
-    /// Drops the results of keys that are being changed. A task may reuse the id of a deleted result, and must not get that result.
-    pub(crate) fn forget_all<'a>(&mut self, keys: impl Iterator<Item = &'a str>) {
-        if !self.recent.is_empty() {
-            keys.filter(|key| key.contains(MARKER)).for_each(|key| self.forget(key));
-            self.prune();
-        }
-    }
-
-    pub(crate) fn clear(&mut self) {
-        *self = TaskResults::default();
+        Some(result.clone())
     }
 
     fn forget(&mut self, key: &str) {
@@ -84,7 +88,6 @@ impl TaskResults {
 #[cfg(test)]
 mod tests {
     use kvfleet_node_core::limits::fair_share::SharePool;
-    use kvfleet_node_state::state::TenantId;
     use kvfleet_sync::locked::Locked;
 
     use super::*;
@@ -104,7 +107,7 @@ mod tests {
         results.keep(TaskResult { key, message, bytes: 100 });
 
         tokio::time::advance(MAX_AGE).await;
-        assert_eq!(results.find(&topic).unwrap().payload, "SUCCESS");
+        assert_eq!(results.find(&topic).unwrap().message.payload, "SUCCESS");
         tokio::time::advance(Duration::from_millis(1)).await;
         assert!(results.find(&topic).is_none());
         assert!(kept.upgrade().is_none());

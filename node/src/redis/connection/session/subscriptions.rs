@@ -127,6 +127,7 @@ impl Subscriptions {
         if matches!(this.next, Some(Mail::Changed)) && this.confirmed == 0 {
             this.confirm_leader().await?;
         }
+        this.check_missed_result().await?;
         let frames = this.take_frames();
         if this.mailbox.has_missed_message() {
             return Err(io::ErrorKind::OutOfMemory.into());
@@ -166,6 +167,22 @@ impl Subscriptions {
             }
         }
         frames
+    }
+
+    /// If a missed result is next, replaces it with its message or drops it. Cancel-safe.
+    async fn check_missed_result(&mut self) -> io::Result<()> {
+        let Some(Mail::Missed(_, result)) = &self.next else { return Ok(()) };
+        let tenant = self.mailbox.principal.lock().claimed_id();
+        // After a failure, Celery connects again and reads the result's key.
+        let is_stored = result
+            .is_stored(&self.app, tenant)
+            .await
+            .map_err(|_| io::ErrorKind::ConnectionAborted)?;
+        self.next = match self.next.take() {
+            Some(Mail::Missed(delivery, _)) if is_stored => Some(Mail::Message(delivery)),
+            _ => None,
+        };
+        Ok(())
     }
 
     /// A deposed leader would confirm a subscription that gets no messages.

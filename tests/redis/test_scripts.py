@@ -147,6 +147,21 @@ def stop_slow_child(node):
     return child
 
 
+@pytest.mark.parametrize("mode", ["delete", "release"])
+def test_executor_and_child_end_with_their_tenant(node, mode):
+    kept, deleted = node.new_tenant(), node.new_tenant()
+    with kept.client() as client:
+        script = client.script_load("return 7")
+    with deleted.client() as client:
+        child = start_child(node, client)
+
+    uid = node.admin("GET", f"tenants/{deleted.name}").json()["config"]["uid"]
+    assert node.admin("DELETE", f"tenants/{deleted.name}", params={"uid": uid, "mode": mode}).is_success
+    wait_for("the end of the deleted tenant's child", lambda: not stat(child))
+    with kept.client() as client:
+        assert client.evalsha(script, 0) == 7
+
+
 def raw_replies(address, commands):
     with socket.create_connection(address, TIMEOUT) as connection, connection.makefile("rb") as lines:
         for command in commands:

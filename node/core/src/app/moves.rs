@@ -100,6 +100,11 @@ impl App {
         self.check_not_moved(&self.views.peek(), id).is_err()
     }
 
+    /// Whether the tenant with this permanent id is on this shard in the latest view: it has not been deleted, released or moved.
+    pub fn serves(&self, id: TenantId) -> bool {
+        by_permanent_id(&self.views.peek(), id).is_some_and(|tenant| tenant.state == TenantState::Active && tenant.left_for().is_none())
+    }
+
     /// Resolves once [`App::has_moved`] is true.
     pub async fn moved(&self, id: TenantId) {
         while !self.has_moved(id) {

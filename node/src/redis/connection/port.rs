@@ -34,6 +34,8 @@ use crate::{
 
 /// Limit on the rounds that run at once, and on the reads. Most of their threads wait for the disk or for a script.
 const MAX_RUNNING_ROUNDS: u64 = 32;
+/// Interval at which each executor's tenant is looked up, to notice its deletion.
+const TENANT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct RedisPort {
     pub(super) data: Arc<DataPort>,
@@ -143,7 +145,19 @@ impl RedisPort {
                 tenants.remove(&tenant);
             }
         };
-        tokio::spawn(Executor::new(Arc::clone(&state)).run(inbox, remove_if_unused));
+        tokio::spawn(Executor::new(Arc::clone(&state)).run(inbox, remove_if_unused.clone()));
+
+        // This task ends the executor soon after its tenant and its last connection. It also ends when the handle is dropped.
+        let app = self.data.app.clone();
+        let handle = jobs.downgrade();
+        tokio::spawn(async move {
+            while handle.strong_count() > 0 {
+                if !app.serves(tenant) {
+                    remove_if_unused();
+                }
+                tokio::time::sleep(TENANT_CHECK_INTERVAL).await;
+            }
+        });
 
         // This task closes `present` when the tenant has left the shard. It also ends when the handle is dropped.
         let app = self.data.app.clone();

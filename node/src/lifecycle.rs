@@ -24,6 +24,7 @@ mod memory_limit;
 mod metrics;
 mod open_member;
 mod ports;
+mod previous_lease;
 mod process;
 mod provisioning;
 mod quarantined;

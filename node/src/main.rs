@@ -57,6 +57,7 @@ fn main() -> ExitCode {
 fn run(config: Config, signals: Signals) -> ExitCode {
     let level = logging::init(config.logging);
     panics::install();
+    data_dir::create_files_private();
     let runtimes = match lifecycle::size_threads(&config).and_then(|()| Runtimes::start()) {
         Ok(runtimes) => runtimes,
         Err(error) => return fail(&error),
@@ -145,6 +146,7 @@ fn run_dump_log(arguments: &DumpLogArguments) -> ExitCode {
 }
 
 fn run_salvage(arguments: &SalvageArguments) -> ExitCode {
+    data_dir::create_files_private();
     match salvage::write(&arguments.data_dir, &arguments.tenant, std::io::stdout().lock(), std::io::stderr()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => fail(&error),

@@ -161,8 +161,8 @@ check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "raft::write"]
 name: lease-reads-outlast-the-short-lease
 proves: a leader stops its lease reads well before an early election can replace it
 file: node/core/src/raft/read/linearizable.rs
-find: "core.settings.read_lease()"
-replace: "core.settings.read_lease() * 4"
+find: "Barrier::Lease => read_lease(core),"
+replace: "Barrier::Lease => read_lease(core) * 4,"
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "raft::tests::early_elections::live_leader"]
 ---
 name: multi-write-entries-ignore-the-level

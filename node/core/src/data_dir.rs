@@ -9,6 +9,7 @@
 //!          /members.json     last known group members, to contact if the log and the state machine are unreadable
 //!          /fenced.json      whether the member is fenced
 //!          /epoch.json       highest operator epoch received
+//!          /election.json    election timeout of the last run
 //!          /quarantine.json  reason why the member is quarantined
 //!          /rebuild.json     rebuild to perform at the next start
 //!          /aside.json       replacement in progress
@@ -23,17 +24,21 @@ mod hints;
 mod identity;
 mod lock;
 mod move_aside;
+mod permissions;
 mod quarantine;
 mod rebuild;
 
 use std::path::{Path, PathBuf};
 
 pub use error::DataDirError;
-pub use hints::{load_epoch, load_fenced, load_members, save_epoch, save_fenced, save_members, was_member};
+pub use hints::{
+    load_election_timeout, load_epoch, load_fenced, load_members, save_election_timeout, save_epoch, save_fenced, save_members, was_member,
+};
 pub use identity::{FORMAT, MemberIdentity, NoRandomness, new_cluster_id};
 use kvfleet_identity::ClusterId;
 pub use lock::{DirLock, acquire_lock};
 pub use move_aside::{AsideReason, Successor, move_aside};
+pub use permissions::create_files_private;
 pub use quarantine::quarantine;
 pub use rebuild::PendingRebuild;
 

@@ -94,6 +94,7 @@ impl Process {
             name: self.config.name.clone(),
             compress_above: self.config.compress_above,
             levels: self.config.levels.into(),
+            election_timeout: self.config.raft.election_timeout,
         };
         match &self.config.addresses.peer {
             Some(peer) => Transport::start(settings, &peer.listen, tls.clone()).await,

@@ -26,6 +26,7 @@ use super::{
     memory_limit,
     metrics::{self, DiskUsage},
     open_member::OpenMember,
+    previous_lease,
     process::Process,
     provisioning,
     quarantined::Quarantined,
@@ -137,6 +138,9 @@ async fn open_locked(
     rebuild::apply_pending(&data_dir, &log, &views, &self_address).await?;
     rebuild::check_fence(&tls_dir, &data_dir, &log)?;
     let (auth, data_tls) = data_port::load_access(process, identity.cluster, &token_keys, &tls_dir)?;
+    if cluster.is_some() {
+        previous_lease::wait_for_expiry(data_dir.path(), config.raft.election_timeout).await;
+    }
     let transport = process.transport(identity.cluster, identity.member, &tls).await?;
     let settings = GroupSettings {
         cluster_id: identity.cluster,

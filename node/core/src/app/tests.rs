@@ -75,6 +75,7 @@ impl TestMember {
             name: "m0".into(),
             compress_above: 4 << 10,
             levels: LevelSupport::ALL.into(),
+            election_timeout: Duration::from_millis(900),
         });
         let settings = GroupSettings {
             cluster_id: CLUSTER,

@@ -135,7 +135,7 @@ settings! {
          token.key for the data port. Required in a cluster";
     tls_mode: "tls-mode", "KVNODE_TLS_MODE", "tlsMode", "MODE", None, None,
         "Single-node mode only: TLS on the data port, Off, Optional or Required. It is stored in certs/access.json in the data directory, \
-         which starts with Off";
+         which starts with Optional";
     token_keys: "token-keys", "KVNODE_TOKEN_KEYS", "tokenKeys", "FILE", None, None,
         "JWK set with the public keys that verify tokens. Required in a cluster";
     heartbeat_interval: "heartbeat-interval", "KVNODE_HEARTBEAT_INTERVAL", "heartbeatInterval", "DURATION", Some("75ms"), Some("75ms"),

@@ -1,6 +1,6 @@
 //! Small JSON files that outlast a restart. A member also starts if they are missing or unreadable.
 
-use std::path::Path;
+use std::{path::Path, time::Duration};
 
 use kvfleet_api::admin::MemberAddress;
 use serde::de::DeserializeOwned;
@@ -31,6 +31,20 @@ pub fn save_fenced(directory: &Path, fenced: bool) -> Result<(), DataDirError> {
 /// Returns false if the file is missing or unreadable: the operator notices, and fences the member again. Blocking.
 pub fn load_fenced(directory: &Path) -> bool {
     load(&directory.join(FENCED_FILE))
+}
+
+/// The election timeout of the last run, in milliseconds. A leader's read lease may still rely on it.
+const ELECTION_TIMEOUT_FILE: &str = "election.json";
+
+/// Durably stores the timeout. Blocking.
+pub fn save_election_timeout(directory: &Path, timeout: Duration) -> Result<(), DataDirError> {
+    durable::write_json(&directory.join(ELECTION_TIMEOUT_FILE), &timeout.as_millis())
+}
+
+/// Returns zero if the file is missing or unreadable. Blocking.
+pub fn load_election_timeout(directory: &Path) -> Duration {
+    // Every valid timeout fits in 16 bits, so a damaged number cannot delay a start for long.
+    Duration::from_millis(load::<u16>(&directory.join(ELECTION_TIMEOUT_FILE)).into())
 }
 
 /// The last known group members, as peers to contact when the log and the state machine are unreadable. The file also shows that the

@@ -10,6 +10,7 @@ use std::{
 use super::{
     durable,
     error::{DataDirError, io_error},
+    permissions,
 };
 
 /// A held lock. Released when the last clone is dropped, or when the process exits for any reason.
@@ -25,10 +26,11 @@ impl DirLock {
     }
 }
 
-/// Locks the directory, creating it if needed. Waits up to `timeout` for another process to release the lock, because a force-deleted pod
-/// keeps running while its replacement starts.
+/// Creates the directory if needed, makes it private, and locks it. Waits up to `timeout` for another process to release the lock, because
+/// a force-deleted pod keeps running while its replacement starts.
 pub async fn acquire_lock(directory: &Path, timeout: Duration) -> Result<DirLock, DataDirError> {
     durable::create_directory(directory)?;
+    permissions::restrict(directory);
     let path = directory.join("lock");
     let fail = |error| io_error("lock", &path)(error);
     let lock = |file| DirLock {

@@ -1,4 +1,4 @@
-//! Listening sockets, with per-port connection limits and load shedding.
+//! Listening and dialed sockets, with per-port connection limits and load shedding.
 //!
 //! Each accepted connection gets a [`ConnectionSlot`]. The module is independent of the protocol: the server reports when a request starts
 //! and when its response is ready, and the stream shows whether the client reads.
@@ -21,7 +21,8 @@ use std::{
     time::Duration,
 };
 
-use tokio::net::{TcpListener, TcpSocket};
+use rustix::net::sockopt;
+use tokio::net::{TcpListener, TcpSocket, TcpStream, ToSocketAddrs};
 
 pub use activity::ConnectionActivity;
 pub use activity::WRITE_TIMEOUT;
@@ -31,7 +32,7 @@ pub use throttle::{Allowance, RefusalThrottle};
 pub use tracked::{StreamedBody, TrackedStream};
 pub use watchdog::watchdog;
 
-/// Idle time before TCP keepalive starts probing for a dead client (power loss, unplugged cable).
+/// Idle time before TCP keepalive starts probing for a dead peer (power loss, unplugged cable).
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 /// Approximate time after which unanswered probes or unacknowledged data close the connection.
@@ -43,15 +44,27 @@ const BACKLOG: i32 = 4_096;
 
 /// Sets a backlog for connection bursts, and keepalive options to detect dead clients. Accepted connections inherit the options.
 pub fn configure_listener(listener: impl AsFd) -> io::Result<()> {
-    use rustix::net::sockopt;
-    let listener = listener.as_fd();
-    rustix::net::listen(listener, BACKLOG)?;
-    sockopt::set_socket_keepalive(listener, true)?;
-    sockopt::set_tcp_keepidle(listener, KEEPALIVE_IDLE)?;
-    sockopt::set_tcp_keepintvl(listener, KEEPALIVE_INTERVAL)?;
+    rustix::net::listen(&listener, BACKLOG)?;
+    enable_keepalive(listener)
+}
+
+/// Connects to any port of another member, with the keepalive options of a listener.
+///
+/// During a partition, the other member closes its end, and the notice is lost. Without probes, an idle connection would stay open here.
+pub async fn dial_member(address: impl ToSocketAddrs) -> io::Result<TcpStream> {
+    let stream = TcpStream::connect(address).await?;
+    stream.set_nodelay(true)?;
+    enable_keepalive(&stream)?;
+    Ok(stream)
+}
+
+fn enable_keepalive(socket: impl AsFd) -> io::Result<()> {
+    sockopt::set_socket_keepalive(&socket, true)?;
+    sockopt::set_tcp_keepidle(&socket, KEEPALIVE_IDLE)?;
+    sockopt::set_tcp_keepintvl(&socket, KEEPALIVE_INTERVAL)?;
     // macOS lacks this option, and closes the connection after its default number of probes.
     #[cfg(target_os = "linux")]
-    sockopt::set_tcp_user_timeout(listener, u32::try_from(USER_TIMEOUT.as_millis()).unwrap_or(u32::MAX))?;
+    sockopt::set_tcp_user_timeout(&socket, u32::try_from(USER_TIMEOUT.as_millis()).unwrap_or(u32::MAX))?;
     Ok(())
 }
 
@@ -66,7 +79,7 @@ pub async fn bind(address: String) -> io::Result<TcpListener> {
 fn dual_stack(address: SocketAddrV6) -> io::Result<TcpListener> {
     let socket = TcpSocket::new_v6()?;
     // Override `net.ipv6.bindv6only`.
-    rustix::net::sockopt::set_ipv6_v6only(&socket, false)?;
+    sockopt::set_ipv6_v6only(&socket, false)?;
     socket.set_reuseaddr(true)?;
     socket.bind(SocketAddr::V6(address))?;
     socket.listen(1_024)

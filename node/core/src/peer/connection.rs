@@ -323,7 +323,7 @@ mod tests {
             sender: 1,
             target: 2,
         };
-        let hello = hello::local_hello(endpoints.cluster, 0, 1, "m1", FeatureLevels::default());
+        let hello = hello::local_hello(endpoints.cluster, 0, 1, "m1", FeatureLevels::default(), Duration::ZERO);
         let connection = PeerConnection::start(near, endpoints, Lane::Control, Arc::new(PeerContext::new(hello, 0)));
         let started = Instant::now();
         while connection.is_open() {

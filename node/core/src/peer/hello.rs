@@ -73,6 +73,9 @@ pub(super) struct Hello {
     pub(super) version: String,
     #[prost(message, required, tag = "8")]
     pub(super) levels: FeatureLevels,
+    /// The member's election timeout. Releases up to 0.7.0 omit it, which decodes as 0.
+    #[prost(uint32, tag = "9")]
+    pub(super) election_timeout_ms: u32,
 }
 
 impl Hello {
@@ -119,6 +122,7 @@ pub(super) struct Greeter {
 #[derive(Debug)]
 struct PeerRecord {
     levels: FeatureLevels,
+    election_timeout: Duration,
     /// Set if the peer's last hello was refused.
     error: Option<HelloError>,
     seen_at: Instant,
@@ -154,6 +158,11 @@ impl Greeter {
     pub(super) fn levels_of(&self, member: u64) -> Option<FeatureLevels> {
         let members = self.members.lock();
         members.get(&member).map(|record| record.levels)
+    }
+
+    /// Returns the election timeout from a member's last hello.
+    pub(super) fn election_timeout_of(&self, member: u64) -> Option<Duration> {
+        self.members.lock().get(&member).map(|record| record.election_timeout)
     }
 
     /// The address from which `member` last dialed this member.
@@ -255,6 +264,7 @@ impl Greeter {
         }
         let record = PeerRecord {
             levels: remote.levels,
+            election_timeout: Duration::from_millis(remote.election_timeout_ms.into()),
             error: rejection,
             seen_at: Instant::now(),
             source: members.get(&remote.sender).and_then(|record| record.source),
@@ -267,7 +277,14 @@ impl Greeter {
 }
 
 /// Builds a member's hello with the formats and version of this binary.
-pub(super) fn local_hello(cluster: ClusterId, shard: u32, sender: u64, name: &str, levels: FeatureLevels) -> Hello {
+pub(super) fn local_hello(
+    cluster: ClusterId,
+    shard: u32,
+    sender: u64,
+    name: &str,
+    levels: FeatureLevels,
+    election_timeout: Duration,
+) -> Hello {
     Hello {
         lowest: u32::from(frame::MIN_FORMAT),
         highest: u32::from(frame::MAX_FORMAT),
@@ -277,6 +294,7 @@ pub(super) fn local_hello(cluster: ClusterId, shard: u32, sender: u64, name: &st
         name: name.to_owned(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         levels,
+        election_timeout_ms: u32::try_from(election_timeout.as_millis()).unwrap_or(u32::MAX),
     }
 }
 

@@ -1,6 +1,6 @@
 //! The local member's identity and request handler, shared by all its connections.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use kvfleet_identity::ClusterId;
@@ -28,6 +28,8 @@ pub struct TransportSettings {
     pub compress_above: u64,
     /// The feature levels that this binary supports.
     pub levels: FeatureLevels,
+    /// Announced to peers, because it limits a leader's read lease.
+    pub election_timeout: Duration,
 }
 
 /// The response to an `Identify` request.
@@ -68,9 +70,10 @@ impl LocalMember {
             mut name,
             compress_above,
             levels,
+            election_timeout,
         } = settings;
         name.truncate(name.floor_char_boundary(MAX_NAME_BYTES));
-        let hello = hello::local_hello(cluster, shard, id, &name, levels);
+        let hello = hello::local_hello(cluster, shard, id, &name, levels, election_timeout);
         LocalMember {
             cluster,
             shard,

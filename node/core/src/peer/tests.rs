@@ -65,6 +65,7 @@ fn settings(id: u64, shard: u32) -> TransportSettings {
         name: format!("m{id:x}"),
         compress_above: 0,
         levels: levels(2),
+        election_timeout: Duration::from_millis(900),
     }
 }
 
@@ -73,7 +74,7 @@ fn hello_of(lowest: u32, highest: u32) -> Hello {
         lowest,
         highest,
         version: "9.9.9".to_owned(),
-        ..hello::local_hello(CLUSTER, 0, REMOTE, "m22", levels(7))
+        ..hello::local_hello(CLUSTER, 0, REMOTE, "m22", levels(7), Duration::ZERO)
     }
 }
 

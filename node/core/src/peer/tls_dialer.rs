@@ -14,7 +14,7 @@ use super::{
     lane::Lane,
     link::{DialParams, DialResult, Dialer, Established},
 };
-use crate::net::tls::TlsDirectory;
+use crate::net::{connections::dial_member, tls::TlsDirectory};
 
 /// Interval for resolving a name again while its address does not respond: at most 20 times in the 2 s of a dial.
 const RESOLVE_INTERVAL: Duration = Duration::from_millis(100);
@@ -77,7 +77,6 @@ impl Dialer for TlsDialer {
 }
 
 async fn handshake(tls: &TlsConnector, tcp: TcpStream, params: DialParams) -> DialResult {
-    tcp.set_nodelay(true).map_err(|error| error.to_string())?;
     // The verifier checks the certificate's URI and ignores this name, but rustls requires one.
     let name = ServerName::try_from("member.kvfleet.invalid").map_err(|error| error.to_string())?;
     let stream = tls.connect(name, tcp).await.map_err(|error| error.to_string())?;
@@ -93,7 +92,7 @@ async fn dial_source(tls: &TlsConnector, address: &str, params: &DialParams) -> 
     let greeter = &params.context.greeter;
     let member = params.endpoints.target;
     let source = SocketAddr::new(greeter.source_of(member)?, address.rsplit_once(':')?.1.parse().ok()?);
-    let open = match tokio::time::timeout(SOURCE_TIMEOUT, TcpStream::connect(source)).await {
+    let open = match tokio::time::timeout(SOURCE_TIMEOUT, dial_member(source)).await {
         Ok(Ok(tcp)) => handshake(tls, tcp, params.clone()).await.ok().filter(Established::reaches_target),
         Ok(Err(_)) | Err(_) => None,
     };
@@ -142,7 +141,7 @@ where
         };
         let new = tokio::select! {
             biased;
-            connected = TcpStream::connect(addresses.as_slice()) => return connected,
+            connected = dial_member(addresses.as_slice()) => return connected,
             new = moved => new,
         };
         tracing::info!(from = ?addresses, to = ?new, ?lane, "a member's address changed while it was being dialed");

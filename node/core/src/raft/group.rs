@@ -144,6 +144,7 @@ impl Group {
             runtime::spawn(heartbeats::run(Arc::clone(core))),
             runtime::spawn(early_election::run(Arc::clone(core))),
             runtime::spawn(Arc::clone(core).watch_recovery()),
+            runtime::spawn(Arc::clone(&parts.leader_probe).run(Arc::clone(core))),
             runtime::spawn(parts.writes.proposer()),
             runtime::spawn(sweep(Arc::clone(core), Arc::clone(&parts.writes), Arc::clone(&parts.evictor))),
             runtime::spawn(finish_long_write::run(Arc::clone(core), Arc::clone(&parts.writes))),
@@ -191,10 +192,15 @@ impl Group {
         self.readiness().is_ok()
     }
 
-    /// Checks whether clients should be routed here. A ready member is a voter in contact with a leader (or, as the leader, with a quorum),
-    /// is not far behind, serves local reads and has a working disk. The error is a human-readable reason.
+    /// Checks whether clients should be routed here. A ready member is a voter that hears from a leader and can call it (or, as the leader,
+    /// has a quorum), is not far behind, serves local reads and has a working disk. The error is a human-readable reason.
     pub fn readiness(&self) -> Result<(), String> {
-        readiness(&self.parts.core, &self.parts.health, &self.parts.freshness)
+        readiness(
+            &self.parts.core,
+            &self.parts.health,
+            &self.parts.freshness,
+            &self.parts.leader_probe,
+        )
     }
 
     /// The log or state machine call that has waited longest for this member's disk, if any.

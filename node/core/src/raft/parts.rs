@@ -14,7 +14,7 @@ use super::{
         scrub::Scrubber,
     },
     membership::{join::JoinHandler, runner::ChangeRunner},
-    read::{expiry::TimeRecorder, freshness::Freshness, term_check::TermCheck},
+    read::{expiry::TimeRecorder, freshness::Freshness, leader_probe::LeaderProbe, term_check::TermCheck},
     remote_history::RemoteHistory,
     round_trips::RoundTrips,
     snapshot::transfers::SnapshotTransfers,
@@ -30,6 +30,7 @@ pub(super) struct GroupParts {
     pub(super) health: Arc<LeaderHealth>,
     pub(super) writes: Arc<WriteRouter>,
     pub(super) freshness: Arc<Freshness>,
+    pub(super) leader_probe: Arc<LeaderProbe>,
     /// For the reads of followers.
     pub(super) terms: TermCheck,
     pub(super) time: TimeRecorder,
@@ -64,6 +65,7 @@ impl GroupParts {
         let scrubber = Arc::new(Scrubber::new(Arc::clone(&core)));
         GroupParts {
             status: Arc::new(StatusWatch::new(Arc::clone(&core))),
+            leader_probe: Arc::new(LeaderProbe::new()),
             terms: TermCheck::default(),
             time: TimeRecorder::new(Arc::clone(&core), Arc::clone(&writes)),
             joins: JoinHandler::new(Arc::clone(&writes), Arc::clone(&changes)),

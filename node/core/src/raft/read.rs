@@ -3,6 +3,7 @@
 pub(super) mod expiry;
 pub(super) mod follower_check;
 pub(super) mod freshness;
+pub(super) mod leader_probe;
 mod learned_commit;
 pub(super) mod linearizable;
 pub(super) mod point;

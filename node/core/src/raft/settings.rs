@@ -43,9 +43,10 @@ impl GroupSettings {
         self.lease() / 2
     }
 
-    /// The time for which a leader serves lease reads after a quorum's acknowledgement. Safe even if other clocks run twice as fast.
-    pub(super) fn read_lease(&self) -> Duration {
-        self.short_lease() / 2
+    /// The time for which a leader serves lease reads after a quorum's acknowledgement, given the election timeouts of the other members.
+    /// It is half of the shortest [short lease](Self::short_lease), and so is safe even if other clocks run twice as fast.
+    pub(super) fn read_lease(&self, other_timeouts: impl Iterator<Item = Duration>) -> Duration {
+        other_timeouts.fold(self.election_timeout, Duration::min) / 6
     }
 
     /// The time to keep waiting for an in-flight proposal after its leader is lost. By then the next leader has committed or overwritten

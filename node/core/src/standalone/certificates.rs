@@ -9,7 +9,7 @@
 //! data-ca.crt data-ca.key     the authority that clients of the data port trust; no member needs either
 //! data.crt data.key           the certificate of the data port
 //! token.key                   signs the tokens that members issue
-//! access.json                 the TLS mode and the token issuers
+//! access.json                 the TLS mode, at first `Optional`, and the token issuers
 //!
 //! backup/ transfer/           ca.crt, tls.crt and tls.key of these two roles, for `kvbackup --certs`
 //! ```
@@ -205,7 +205,9 @@ fn missing_access_files(directory: &Path, cluster: ClusterId, hosts: &[String]) 
         files.push((file::TOKEN_KEY, Signer::generate().map_err(CertificatesError::Key)?));
     }
     if !directory.join(file::SETTINGS).exists() {
-        files.push((file::SETTINGS, to_json(&AccessSettings::default())));
+        let mut settings = AccessSettings::default();
+        settings.tls = TlsMode::Optional;
+        files.push((file::SETTINGS, to_json(&settings)));
     }
     Ok(files)
 }

@@ -16,7 +16,7 @@ use kvfleet_node_core::{
     ingress::Caller,
     limits::fair_share::Share,
     net::{
-        connections::{ConnectionActivity, ConnectionLimiter, ConnectionSlot, TrackedStream, limit_buffers},
+        connections::{ConnectionActivity, ConnectionLimiter, ConnectionSlot, TrackedStream, dial_member, limit_buffers},
         tls::{MEMBER_SERVER_NAME, TlsDirectory},
     },
     protocol::problem::Failure,
@@ -27,7 +27,7 @@ use kvfleet_sync::locked::Locked;
 use rustls::pki_types::ServerName;
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
-    net::{TcpStream, ToSocketAddrs},
+    net::ToSocketAddrs,
     time::{Instant, sleep, timeout},
 };
 use tokio_rustls::TlsConnector;
@@ -188,8 +188,7 @@ impl Forwarder {
         announcement: Option<&str>,
         slot: &ConnectionSlot,
     ) -> io::Result<(Box<dyn Stream>, SocketAddr)> {
-        let tcp = TcpStream::connect(address).await?;
-        tcp.set_nodelay(true)?;
+        let tcp = dial_member(address).await?;
         let address = tcp.peer_addr()?;
         let name = ServerName::try_from(MEMBER_SERVER_NAME).map_err(io::Error::other)?;
         limit_buffers(&tcp)?;

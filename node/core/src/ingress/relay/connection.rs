@@ -6,14 +6,11 @@ use axum::{body::Body, extract::Request, http::StatusCode};
 use hyper::client::conn::http1::{Builder, SendRequest};
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
-use tokio::{
-    net::{TcpStream, ToSocketAddrs},
-    task::AbortHandle,
-};
+use tokio::{net::ToSocketAddrs, task::AbortHandle};
 use tokio_rustls::TlsConnector;
 
 use crate::net::{
-    connections::limit_buffers,
+    connections::{dial_member, limit_buffers},
     tls::{MEMBER_SERVER_NAME, TlsDirectory},
 };
 
@@ -37,8 +34,7 @@ pub(super) struct Connection {
 
 impl Connection {
     pub(super) async fn open(address: impl ToSocketAddrs, tls: &TlsDirectory) -> io::Result<Self> {
-        let tcp = TcpStream::connect(address).await?;
-        tcp.set_nodelay(true)?;
+        let tcp = dial_member(address).await?;
         limit_buffers(&tcp)?;
         let address = tcp.peer_addr()?;
         // The name selects mutual TLS on the server. The verifier ignores it, and checks the URI in the certificate.

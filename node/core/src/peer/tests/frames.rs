@@ -187,8 +187,13 @@ fn golden_frames_are_unchanged() {
         levels: levels(2),
         version: "1.2.3".to_owned(),
     };
+    let with_timeout = Hello {
+        election_timeout_ms: 900,
+        ..hello_of(3, 3)
+    };
     let mut samples = vec![
         ("hello".to_owned(), hello_of(3, 3).encode()),
+        ("hello with an election timeout".to_owned(), with_timeout.encode()),
         ("identified".to_owned(), prost::Message::encode_to_vec(&info).into()),
         (
             "frame request".to_owned(),

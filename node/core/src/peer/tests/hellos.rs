@@ -58,6 +58,9 @@ async fn newest_common_format_is_used_and_levels_are_recorded() {
     let (response, _) = conn.read_frame().await;
     assert_eq!((response.format, response.kind, response.request_id), (3, FrameKind::Response, 5));
     assert_eq!(member.levels_of(REMOTE), Some(levels(7)));
+    // Like release 0.7.0, the scripted peer announces no election timeout.
+    assert_eq!(member.election_timeout_of(REMOTE), Some(Duration::ZERO));
+    assert_eq!(hello.election_timeout_ms, 900);
     // The peer reconnects with another version.
     let mut conn = net.dial(&member).await;
     let older = Hello {

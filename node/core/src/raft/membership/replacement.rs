@@ -5,12 +5,14 @@
 //! voters, no membership change in progress, and every other voter to have responded within two heartbeats and to have all entries
 //! committed at the time of the request.
 
+use std::time::Duration;
+
 use openraft::{Instant as _, RaftMetrics, async_runtime::watch::WatchReceiver as _};
 use tokio::time::Instant;
 
 use crate::raft::core::Core;
 use crate::raft::engine::{
-    encoding::{Barrier, ReadIndex, ReleaseRequest, ReleaseResponse},
+    encoding::{ReadIndex, ReleaseRequest, ReleaseResponse},
     types::{LogId, Types, members},
 };
 use crate::raft::read::linearizable::heartbeat_read_index;
@@ -27,7 +29,7 @@ pub(crate) async fn release(core: &Core, sender: u64, request: ReleaseRequest) -
     }
     // A deposed leader must not allow any member to set its data aside.
     let deadline = Instant::now() + core.settings.grace();
-    let read = tokio::time::timeout_at(deadline, heartbeat_read_index(core, Barrier::Quorum)).await;
+    let read = tokio::time::timeout_at(deadline, heartbeat_read_index(core, Duration::ZERO)).await;
     if !matches!(read, Ok(ReadIndex::At { .. })) {
         return ReleaseResponse::NotLeader(None);
     }

@@ -20,7 +20,7 @@ use std::{
 };
 
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
-use openraft::raft::linearizable_read::LinearizerOption;
+use openraft::{async_runtime::watch::WatchReceiver as _, raft::linearizable_read::LinearizerOption};
 use tokio::{
     sync::{mpsc, oneshot},
     task::JoinHandle,
@@ -176,22 +176,32 @@ where
 /// change.
 pub(crate) async fn read_index(core: &Core, terms: &TermCheck, barrier: Barrier) -> ReadIndex {
     let stamp_ms = core.transport.clock().timestamp();
-    if barrier == Barrier::Quorum
+    let lease = match barrier {
+        Barrier::Quorum => Duration::ZERO,
+        Barrier::Lease => read_lease(core),
+    };
+    if lease.is_zero()
         && let Some(term) = terms.confirm(core).await
         && let Some(index) = core.commits.read_index(term)
     {
         return ReadIndex::At { index, stamp_ms };
     }
-    heartbeat_read_index(core, barrier).await
+    heartbeat_read_index(core, lease).await
 }
 
-/// Like `read_index`, with openraft's lease and heartbeats, which work in every configuration and with every release.
-pub(crate) async fn heartbeat_read_index(core: &Core, barrier: Barrier) -> ReadIndex {
+/// The lease that every member honours. A member that has sent no hello has acknowledged nothing, so it does not count.
+fn read_lease(core: &Core) -> Duration {
+    let metrics = core.raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let members = metrics.membership_config.nodes();
+    let timeouts = members.filter_map(|(id, _)| core.transport.election_timeout_of(*id));
+    core.settings.read_lease(timeouts)
+}
+
+/// Like `read_index`, with openraft's lease and heartbeats, which work in every configuration and with every release. Uses a quorum's
+/// acknowledgement that is younger than `max_age`, and otherwise waits for a new one.
+pub(crate) async fn heartbeat_read_index(core: &Core, max_age: Duration) -> ReadIndex {
     let stamp_ms = core.transport.clock().timestamp();
-    let max_age = match barrier {
-        Barrier::Quorum => Duration::ZERO,
-        Barrier::Lease => core.settings.read_lease(),
-    };
     let option = LinearizerOption::new(Some(max_age), core.silence.allows_heartbeats());
     match core.raft.get_read_log_id(option).await {
         Ok((read, _)) => ReadIndex::At {

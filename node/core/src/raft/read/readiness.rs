@@ -2,25 +2,27 @@
 
 use kvfleet_api::admin::Role;
 
-use super::{freshness::Freshness, point::local_read};
+use super::{freshness::Freshness, leader_probe::LeaderProbe, point::local_read};
 use crate::raft::core::Core;
 use crate::raft::leadership::{disk_stall::SLOW_STALL, leader_health::LeaderHealth, status::GroupStatus};
 
 /// A member with more committed but unapplied entries than this is not ready.
 const MAX_READY_LAG: u64 = 10_000;
 
-pub(crate) fn readiness(core: &Core, health: &LeaderHealth, freshness: &Freshness) -> Result<(), String> {
+pub(crate) fn readiness(core: &Core, health: &LeaderHealth, freshness: &Freshness, probe: &LeaderProbe) -> Result<(), String> {
     if health.is_fenced() {
         return Err("the member is fenced; take it out of maintenance.fencedMembers".to_owned());
     }
     if let Some(stall) = health.disk.isolated(SLOW_STALL) {
         return Err(format!("{stall}; check the volume of this member"));
     }
-    if is_participating(core, health, freshness) {
-        Ok(())
-    } else {
-        Err("the member knows no leader, is not a voter, or is far behind".to_owned())
+    if !is_participating(core, health, freshness) {
+        return Err("the member knows no leader, is not a voter, or is far behind".to_owned());
     }
+    if !core.leadership.borrow().is_leader && !probe.reaches_leader() {
+        return Err("the member cannot connect to the leader's peer port; check DNS, firewalls and NetworkPolicies".to_owned());
+    }
+    Ok(())
 }
 
 fn is_participating(core: &Core, health: &LeaderHealth, freshness: &Freshness) -> bool {

@@ -213,7 +213,10 @@ impl TestCluster {
         std::fs::create_dir_all(&home).unwrap();
         let member = &mut self.members[idx];
         let levels = member.levels;
-        let settings = transport_settings(member.id, &member.name, levels);
+        let settings = TransportSettings {
+            election_timeout: self.election_timeout,
+            ..transport_settings(member.id, &member.name, levels)
+        };
         let tls = TlsDirectory::open(&certificates, CLUSTER).unwrap();
         let transport = Transport::start(settings, &member.address, tls).await.unwrap();
         member.address = transport.local_address().unwrap().to_string();
@@ -438,6 +441,7 @@ pub(super) fn transport_settings(id: u64, name: &str, levels: LevelSupport) -> T
         name: name.to_owned(),
         compress_above: 4 << 10,
         levels: levels.into(),
+        election_timeout: ELECTION_TIMEOUT,
     }
 }
 

@@ -20,7 +20,7 @@ use crate::{
     peer::{Transport, TransportSettings, simulated},
     raft::{
         Group,
-        tests::test_cluster::{CLUSTER, group_settings},
+        tests::test_cluster::{CLUSTER, ELECTION_TIMEOUT, group_settings},
     },
     runtime::{self, simulated::SimProcess},
     state::{LevelSupport, Machine, Views},
@@ -157,6 +157,7 @@ impl SimMember {
             name: name(self.idx),
             compress_above: 4 << 10,
             levels: LevelSupport::ALL.into(),
+            election_timeout: ELECTION_TIMEOUT,
         });
         let listener = TcpListener::bind(("0.0.0.0", PORT)).await?;
         let local = listener.local_addr()?;

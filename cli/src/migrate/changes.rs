@@ -67,8 +67,9 @@ pub struct Subscription {
 }
 
 impl Subscription {
-    /// Returns when the source has confirmed the subscription.
-    pub fn start(source: &Endpoint<'_>, databases: Databases) -> Result<Self> {
+    /// Returns when the source has confirmed the subscription. Returns `None` if it is out of memory: Redis 8.8 then accepts none.
+    pub fn start(source: &Endpoint<'_>, databases: Databases) -> Result<Option<Self>> {
+        let (full_sender, is_full) = mpsc::sync_channel(1);
         let (requests, request_receiver) = mpsc::sync_channel(1);
         let (response_sender, responses) = mpsc::sync_channel(1);
         let bytes = Arc::default();
@@ -81,18 +82,22 @@ impl Subscription {
         let server = source.server.clone();
         let label = format!("the notifications of {}", source.label);
         std::thread::spawn(move || {
-            if let Err(error) = listener.run(&server) {
+            if let Err(error) = listener.run(&server, full_sender) {
                 listener.bytes.store(usize::MAX, Ordering::Relaxed);
                 // This fails only if the command has already ended.
                 let _ = listener.responses.send(Err(error.context(label)));
             }
         });
+        if is_full.recv().is_ok() {
+            return Ok(None);
+        }
+
         let subscription = Subscription {
             requests,
             responses,
             bytes,
         };
-        subscription.take().map(|_| subscription)
+        subscription.take().map(|_| Some(subscription))
     }
 
     /// Whether [`Self::take`] would return many keys or an error.
@@ -116,9 +121,15 @@ struct Listener {
 }
 
 impl Listener {
-    fn run(&self, server: &RedisServer) -> Result<()> {
+    /// Signals `is_full` if the source refuses the subscription for lack of memory, and otherwise closes it.
+    fn run(&self, server: &RedisServer, is_full: SyncSender<()>) -> Result<()> {
         let mut session = server.connect()?;
-        session.query::<()>(cmd("PSUBSCRIBE").arg("__keyevent@*__:*"))?;
+        match session.pipeline([cmd("PSUBSCRIBE").arg("__keyevent@*__:*").clone()])?.pop() {
+            Some(Value::ServerError(error)) if error.code() == "OOM" => return is_full.send(()).map_err(Error::other),
+            reply => session.convert::<()>(reply)?,
+        };
+        drop(is_full);
+
         let mut changes = Changes::default();
         loop {
             let request = self.requests.recv_timeout(POLL_INTERVAL);

@@ -27,11 +27,16 @@ const ROUNDS_PER_PAUSE: u32 = 3;
 const MAX_FINAL_ROUNDS: usize = 8;
 /// The number of unchecked keys at which a pass is interrupted for a round.
 const MAX_UNCHECKED_KEYS: usize = 100_000;
+const PROMPT: &str = "To finish, pause the writers, type `done`, and press Enter.";
+const STDIN_ENDED: &str = "stdin ended without `done`; keep it open for --follow";
 
 pub fn run(pair: &mut Pair<'_>, notifications: Notifications, report: Report) -> Result<()> {
     let requests = read_requests(report);
+    let Some(subscription) = Subscription::start(&pair.source, pair.databases)? else {
+        return run_without_notifications(pair, &requests, report);
+    };
     let mut follower = Follower {
-        subscription: Subscription::start(&pair.source, pair.databases)?,
+        subscription,
         observed: pair.observe()?,
         doubt: None,
         replicas: 0,
@@ -47,7 +52,7 @@ pub fn run(pair: &mut Pair<'_>, notifications: Notifications, report: Report) ->
     let copied_at = Instant::now();
     follower.compare_all(pair)?;
     let pass_time = copied_at.elapsed();
-    report.output.note("To finish, pause the writers, type `done`, and press Enter.");
+    report.output.note(PROMPT);
     loop {
         let started = Instant::now();
         let keys = follower.round(pair)?;
@@ -68,9 +73,28 @@ pub fn run(pair: &mut Pair<'_>, notifications: Notifications, report: Report) ->
                 }
             },
             Err(RecvTimeoutError::Timeout) => {}
-            Err(RecvTimeoutError::Disconnected) => return Err(Error::usage("stdin ended without `done`; keep it open for --follow")),
+            Err(RecvTimeoutError::Disconnected) => return Err(Error::usage(STDIN_ENDED)),
         }
     }
+}
+
+/// Copies all keys while the writers run. The pause is then a sync without `--follow`, which writes only what differs.
+fn run_without_notifications(pair: &mut Pair<'_>, requests: &Receiver<()>, report: Report) -> Result<()> {
+    report.output.note(
+        "warning: the source is at its maxmemory and refuses subscriptions; the pause will include two passes over all keys. \
+         For a shorter pause, raise its maxmemory, and run the command again",
+    );
+    let started = Instant::now();
+    pass::copy(pair, report, |_| Ok(()))?;
+    report.output.note(PROMPT);
+    match refusal(pair) {
+        Some(cause) => report.incomplete(&cause)?,
+        None => report.following(0, started.elapsed() * 2)?,
+    }
+
+    requests.recv().map_err(|_| Error::usage(STDIN_ENDED))?;
+    pass::copy(pair, report, |_| Ok(()))?;
+    pass::compare(pair, report)
 }
 
 /// Yields an item for each line `done` of stdin, and disconnects at its end.

@@ -127,11 +127,22 @@ def test_pushes_and_pops_do_not_rewrite_a_list(start):
     assert_equal(migration.source, migration.target)
 
 
-@pytest.mark.parametrize("program", ["redis-6.2", "redis-7.0"])
+@pytest.mark.parametrize("program", ["redis-6.2", "redis-7.0", "redis-8"])
 def test_full_source_is_copied(start, program):
     migration, source = start(program=program)
     send(source, "CONFIG SET maxmemory 1")
     migration("sync")
+    assert contents(migration.target, [0]) == contents(migration.source, [0])
+
+
+@pytest.mark.parametrize("program", ["redis-7.0", "redis-8"])
+def test_full_source_is_followed(start, program):
+    migration, source = start(program=program)
+    send(source, "CONFIG SET maxmemory 1")
+    with migration.follow() as sync:
+        sync.expect("following:")
+        send(source, "DEL hash", "LPOP list", "PERSIST string")
+        assert ("refuses subscriptions" in sync.finish()) == (program == "redis-8")
     assert contents(migration.target, [0]) == contents(migration.source, [0])
 
 

@@ -4,6 +4,7 @@
 //! and of cached data. `stream` renders it again when the data changes, and the script in `cli/assets` applies the difference.
 
 mod access;
+mod browser;
 mod data;
 mod edit;
 mod page;
@@ -26,7 +27,6 @@ use self::{
 use crate::{
     context::Context,
     error::{Error, Result},
-    output::Output,
 };
 
 #[derive(Debug, clap::Args)]
@@ -69,9 +69,18 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
         output.note(format_args!("The console {rights}. Press Ctrl+C to stop it. This link works once:"));
     }
     print()?;
-    if !args.no_open {
-        open_browser(link(access.issue_browser_code()?), output);
-    }
+    let browser_link = if args.no_open {
+        None
+    } else {
+        Some(link(access.issue_browser_code()?))
+    };
+    // Not a task of its own, so that its file is removed before the process exits.
+    let open_browser = async {
+        if let Some(link) = &browser_link {
+            browser::open(link, output).await;
+        }
+        std::future::pending::<()>().await;
+    };
     let print_further_links = async {
         loop {
             access.printed_code_used().await;
@@ -86,6 +95,7 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
     let listener = axum::serve::ListenerExt::tap_io(listener, |connection| drop(connection.set_nodelay(true)));
     tokio::select! {
         served = axum::serve(listener, router) => served.map_err(|error| Error::other(format!("the console stopped: {error}"))),
+        () = open_browser => Ok(()),
         () = print_further_links => Ok(()),
         () = data.evict_unused() => Ok(()),
         _ = tokio::signal::ctrl_c() => Ok(()),
@@ -116,13 +126,4 @@ async fn connect(context: &Context) -> Result<(Arc<Data>, Route)> {
         start = Route::Tenant(tenant, TenantPage::Overview);
     }
     Ok((Data::of_fleet(kubernetes.clone(), options.clone()), start))
-}
-
-fn open_browser(url: String, output: Output) {
-    // Some launchers return only when the browser exits. Their error would quote the link.
-    std::thread::spawn(move || {
-        if open::that(url).is_err() {
-            output.note("Cannot start a browser: open the link yourself.");
-        }
-    });
 }

@@ -7,7 +7,7 @@ prepare: [[make, programs]]
 check: [dev/pytest, cli/tests/local/test_updates.py, -k, lost_response]
 ---
 name: a-console-link-works-twice
-proves: a code that was visible in a browser's command line is useless after its first use
+proves: the code for a browser is useless after its first use
 file: cli/src/console/access.rs
 find: codes.browser.take_if(|(code, _)| self.matches(code, given))?
 replace: codes.browser.clone().filter(|(code, _)| self.matches(code, given))?

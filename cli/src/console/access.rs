@@ -12,8 +12,8 @@ use tokio::sync::Notify;
 
 use crate::error::{Error, Result};
 
-/// Other local users can read a browser's command line, so a code in it expires even if the browser never uses it.
-const BROWSER_CODE_LIFETIME: Duration = Duration::from_secs(60);
+/// A code in a file expires even if the browser never uses it.
+pub const BROWSER_CODE_LIFETIME: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
@@ -66,7 +66,7 @@ impl Access {
         Ok(self.codes.lock().printed.insert(random_text()?).clone())
     }
 
-    /// Replaces the code for a browser's command line.
+    /// Replaces the code for the file that a browser opens.
     pub fn issue_browser_code(&self) -> Result<String> {
         let code = random_text()?;
         self.codes.lock().browser = Some((code.clone(), Instant::now() + BROWSER_CODE_LIFETIME));
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn code_on_a_command_line_expires() {
+    fn code_in_a_file_expires() {
         let access = access();
         let code = access.issue_browser_code().unwrap();
         assert_eq!(access.redeem(&code, Instant::now() + BROWSER_CODE_LIFETIME), None);

@@ -3,32 +3,19 @@
 import contextlib
 import itertools
 import json
+import re
+import signal
 import socket
 import time
+from pathlib import Path
 
 import httpx
 import pytest
-from harness.cli.console import console
+from harness.cli.console import code_of, console, frames, http_session
 from harness.group import Group
 from harness.programs import TIMEOUT, wait_for
 
 KEY_PAGE = "/tenant/keys?key=a"
-
-
-def code_of(link):
-    return link.split("#code=")[1]
-
-
-@contextlib.contextmanager
-def signed_in(kv, *arguments):
-    with console(kv, *arguments) as running, httpx.Client(base_url=running.origin, trust_env=False, timeout=TIMEOUT) as http:
-        http.headers["x-console-secret"] = http.post("/api/session", content=code_of(running.link)).json()["secret"]
-        yield http
-
-
-def frames(http, url):
-    with http.stream("GET", "/api/page", params={"url": url}) as response:
-        yield from map(json.loads, response.iter_lines())
 
 
 def edit(http, action, url=KEY_PAGE, **fields):
@@ -49,21 +36,29 @@ def test_code_works_once_and_everything_with_data_needs_the_secret(kv):
         assert http.post("/api/session", content=code_of(running.next_link())).status_code == 200
 
 
-def test_browser_gets_a_code_of_its_own(kv, tmp_path):
+def test_browser_gets_its_code_from_a_private_file(kv, tmp_path):
     launcher = tmp_path / "bin/xdg-open"
     launcher.parent.mkdir()
-    launcher.write_text('#!/bin/sh\nprintf "%s\\n" "$1" > "$HOME/opened"\n')
+    launcher.write_text('#!/bin/sh\nprintf "%s\\n" "$*" > "$HOME/opened"\n')
     launcher.chmod(0o755)
-    with kv.with_env(PATH=launcher.parent).background("console") as process, httpx.Client(trust_env=False) as http:
+    with kv.with_env(PATH=launcher.parent, TMPDIR=tmp_path).background("console") as process, httpx.Client(trust_env=False) as http:
         printed, file = process.stdout.readline().decode().strip(), tmp_path / "opened"
-        opened = wait_for("the browser", lambda: file.exists() and file.read_text().strip())
+        arguments = wait_for("the browser", lambda: file.exists() and file.read_text().strip())
+        assert "code=" not in arguments
+        page = Path(arguments)
+        assert page.stat().st_mode & 0o777 == 0o600
+
+        [opened] = re.findall('content="0;url=([^"]+)"', page.read_text())
         session = f"{printed.split('/tenant')[0]}/api/session"
         assert [http.post(session, content=code_of(link)).status_code for link in (opened, opened, printed)] == [200, 401, 200]
+
+        process.send_signal(signal.SIGINT)
+        assert (process.wait(TIMEOUT), page.exists()) == (0, False)
 
 
 def test_foreign_host_or_origin_is_forbidden_even_with_the_secret(group, kv):
     group.request("PUT", "keys/a", content="x")
-    with signed_in(kv, "--write") as http:
+    with http_session(kv, "--write") as http:
         port = http.base_url.port
         foreign = [{"Host": f"example.com:{port}"}, {"Origin": "null"}, {"Origin": f"http://127.0.0.1:{port + 1}"}]
         for headers, path in itertools.product(foreign, ("/", "/assets/console.js", "/api/value", "/api/page")):
@@ -76,7 +71,7 @@ def test_foreign_host_or_origin_is_forbidden_even_with_the_secret(group, kv):
 
 def test_read_only_console_rejects_every_edit(group, kv):
     revision = group.request("PUT", "keys/a", content="kept").headers["kv-revision"]
-    with signed_in(kv) as http:
+    with http_session(kv) as http:
         for response in (
             edit(http, "create", key="b", value="x", kind="text", ttl=""),
             edit(http, "save", text="x", encoding="text", revision=revision),
@@ -92,7 +87,7 @@ def test_read_only_console_rejects_every_edit(group, kv):
 def test_deletes_need_the_revision_or_the_prefix(group, kv):
     old = group.request("PUT", "keys/a", content="1").headers["kv-revision"]
     group.request("PUT", "keys/a", content="2")
-    with signed_in(kv, "--write") as http:
+    with http_session(kv, "--write") as http:
         assert edit(http, "delete", revision=old).status_code == 409
         assert edit(http, "delete-range", "/tenant/keys?prefix=a", confirmation="b").status_code == 400
         assert edit(http, "delete-range", "/tenant/keys", confirmation="").status_code == 400
@@ -107,7 +102,7 @@ def test_edit_keeps_the_kind_and_media_type_of_every_value(group, kv):
         ({"KV-Kind": "counter"}, b"1", "text", "9007199254740993", b"9007199254740993"),
         ({"KV-Kind": "list"}, b'["a"]', "text", '["a","b"]', b'["a","b"]'),
     ]
-    with signed_in(kv, "--write") as http:
+    with http_session(kv, "--write") as http:
         for headers, value, encoding, text, expected in cases:
             group.request("PUT", "keys/a", content=value, headers=headers).raise_for_status()
             before = group.request("GET", "keys/a").headers
@@ -121,7 +116,7 @@ def test_edit_keeps_the_kind_and_media_type_of_every_value(group, kv):
 def test_ttl_edit_keeps_the_value_and_obeys_the_revision_and_the_maximum(command, tmp_path):
     with (
         Group(tmp_path / "group", [{"name": "acme", "ttl": {"max": "2h"}}]) as group,
-        signed_in(command.with_env(**group.env()), "--write") as http,
+        http_session(command.with_env(**group.env()), "--write") as http,
     ):
         for kind, value in {"bytes": b"\xff", "string": b"a", "json": b" [1.10]\n", "counter": b"7", "list": b'["a"]'}.items():
             revision = group.request("PUT", "keys/a", content=value, headers={"KV-Kind": kind}).headers["kv-revision"]
@@ -134,7 +129,7 @@ def test_ttl_edit_keeps_the_value_and_obeys_the_revision_and_the_maximum(command
 
 
 def test_formatting_stays_within_the_limit_of_the_editor(kv):
-    with signed_in(kv, "--write") as http:
+    with http_session(kv, "--write") as http:
         # Formatting adds two line feeds and two spaces to the brackets and quotes.
         for length, status in (((1 << 20) - 8, 200), ((1 << 20) - 7, 400)):
             assert edit(http, "format", text=json.dumps(["x" * length]), encoding="json", revision="1").status_code == status
@@ -143,7 +138,7 @@ def test_formatting_stays_within_the_limit_of_the_editor(kv):
 def test_no_response_has_a_token_or_a_stored_media_type(group, kv):
     group.request("PUT", "keys/a", content="<script>", headers={"Content-Type": "text/html"})
     created = group.request("POST", "tokens", json={"name": "deploy", "admin": True}).json()["token"]
-    with signed_in(kv) as http:
+    with http_session(kv) as http:
         value = http.get("/api/value", params={"url": KEY_PAGE})
         assert (value.text, value.headers["content-type"]) == ("<script>", "application/octet-stream")
         for url, expected in (("/tenant", "Limits"), ("/tenant/access", "deploy"), (KEY_PAGE, "&lt;script&gt;")):
@@ -154,7 +149,7 @@ def test_no_response_has_a_token_or_a_stored_media_type(group, kv):
 
 
 def test_streams_are_limited_in_rate_and_number(group, kv):
-    with signed_in(kv) as http:
+    with http_session(kv) as http:
         start = time.monotonic()
         for index, _ in zip(range(6), frames(http, KEY_PAGE), strict=False):
             group.request("PUT", "keys/a", content=str(index))

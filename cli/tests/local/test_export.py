@@ -54,10 +54,10 @@ def test_export_has_the_lines_of_the_api(kv, group, out, tmp_path):
     assert "3 records: one snapshot" in result.stderr
     assert kv("export", "-f", "/dev/stdout").stdout == kv("export", "-f", "-").stdout == result.stdout
     assert kv("export", "none").json()["count"] == 0
-    out.chmod(0o640)
+    out.chmod(0o644)
     (tmp_path / "link").symlink_to(out)
     assert kv("export", "a/", "-f", "link", "-o", "json").json()["count"] == 2
-    assert (exported(out), stat.S_IMODE(out.stat().st_mode)) == (["a/binary", "a/json"], 0o640)
+    assert (exported(out), stat.S_IMODE(out.stat().st_mode)) == (["a/binary", "a/json"], 0o600)
     code, output = finish(kv.on_terminal("export", "b"))
     assert (code, "b\\u009b" in output) == (0, True)
     code, output = finish(kv.on_terminal("export", "-f", "new"))

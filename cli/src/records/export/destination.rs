@@ -36,7 +36,7 @@ fn failed(path: &Path, error: &io::Error) -> String {
 }
 
 impl Destination {
-    /// A new file gets mode 0600, and an existing one keeps its mode. A symbolic link is followed.
+    /// The file gets mode 0600, also if it replaces another. A symbolic link is followed.
     pub fn create(path: &Path) -> Result<Self> {
         let unusable = |error| Error::usage(format!("{}; check its directory", failed(path, &error)));
         if is_stream(path) {
@@ -48,10 +48,6 @@ impl Destination {
         }
         let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         let temporary = NamedTempFile::with_prefix_in(".kv-export-", directory_of(&path)).map_err(unusable)?;
-        if let Ok(existing) = fs::metadata(&path) {
-            // Some file systems have no modes.
-            let _ = temporary.as_file().set_permissions(existing.permissions());
-        }
         Ok(Destination::File { temporary, path })
     }
 

@@ -7,6 +7,7 @@ import shutil
 import subprocess
 from urllib.parse import quote, urlsplit
 
+import httpx
 from harness.programs import TIMEOUT
 from playwright.sync_api import expect, sync_playwright
 
@@ -32,6 +33,23 @@ class Console:
 def console(command, *arguments):
     with command.background("console", "--no-open", "-o", "json", *arguments, stdin=subprocess.DEVNULL) as process:
         yield Console(process)
+
+
+def code_of(link):
+    return link.split("#code=")[1]
+
+
+@contextlib.contextmanager
+def http_session(kv, *arguments):
+    """Starts a console, and yields an HTTP client that is signed in."""
+    with console(kv, *arguments) as running, httpx.Client(base_url=running.origin, trust_env=False, timeout=TIMEOUT) as http:
+        http.headers["x-console-secret"] = http.post("/api/session", content=code_of(running.link)).json()["secret"]
+        yield http
+
+
+def frames(http, url):
+    with http.stream("GET", "/api/page", params={"url": url}) as response:
+        yield from map(json.loads, response.iter_lines())
 
 
 @contextlib.contextmanager

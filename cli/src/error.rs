@@ -26,6 +26,8 @@ pub enum ErrorKind {
     Unavailable = 6,
     /// A write may have taken effect.
     OutcomeUnknown = 7,
+    /// The command has run to its end, and its result lacks the parts that the output names.
+    Partial = 8,
 }
 
 impl ErrorKind {
@@ -51,6 +53,7 @@ impl ErrorKind {
             ErrorKind::Denied => ("denied", "A permission is missing", 403),
             ErrorKind::Unavailable => ("unavailable", "A server is unavailable", 503),
             ErrorKind::OutcomeUnknown => ("outcome-unknown", "The outcome is unknown", 504),
+            ErrorKind::Partial => ("partial", "The result is incomplete", 500),
         }
     }
 }
@@ -93,6 +96,10 @@ impl Error {
 
     pub fn unavailable(message: impl Display) -> Self {
         Error::new(ErrorKind::Unavailable, message)
+    }
+
+    pub fn partial(message: impl Display) -> Self {
+        Error::new(ErrorKind::Partial, message)
     }
 
     /// Converts the error of a write, which may have taken effect. The error of a read converts with `?`.

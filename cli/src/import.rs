@@ -47,7 +47,7 @@ pub struct Args {
     /// Prepend this to every key, after --strip-prefix
     #[arg(long, default_value = "", hide_default_value = true)]
     prefix: String,
-    /// What to do with a key that exists in the tenant. Default: overwrite, after a question unless the source is a pipe
+    /// What to do with a key that exists in the tenant. Default: ask before overwriting, or stop if the source cannot be checked first
     #[arg(long, value_enum, ignore_case = true, value_name = "ACTION")]
     on_conflict: Option<OnConflict>,
     /// The TTL of records that have no expiry in the source, and of etcd's leased keys. 0: none
@@ -56,7 +56,7 @@ pub struct Args {
     /// Check the source and show the numbers, but write nothing
     #[arg(long)]
     dry_run: bool,
-    /// List the records that cannot be imported, and import the others
+    /// List the records that cannot be imported, import the others, and exit with 8 if any were left out
     #[arg(long)]
     skip_invalid: bool,
     /// Import a source that is incomplete, such as an export without its end line
@@ -108,22 +108,26 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
         source,
         on_invalid: if args.skip_invalid { OnInvalid::Skip } else { OnInvalid::Stop },
     };
+
+    let mut may_overwrite = args.confirmation.is_given();
     if args.dry_run || import.source.is_repeatable() {
-        import
-            .check(Check::new(
-                &import.connection,
-                usage,
-                args.on_conflict.unwrap_or_default(),
-                args.retry_timeout,
-            ))
-            .await?;
+        let on_conflict = args.on_conflict.unwrap_or(OnConflict::Overwrite);
+        let mut check = Check::new(&import.connection, usage, on_conflict, args.retry_timeout);
+        import.check(&mut check).await?;
+        // The check has asked about the keys that it found.
+        may_overwrite |= check.replaced_keys() > 0;
     }
-    if args.dry_run { Ok(()) } else { import.write().await }
+    if args.dry_run {
+        return Ok(());
+    }
+
+    let default = if may_overwrite { OnConflict::Overwrite } else { OnConflict::Stop };
+    import.write(args.on_conflict.unwrap_or(default)).await
 }
 
 impl Import<'_> {
     /// Reads the whole source without writing, and fails if the import would.
-    async fn check(&self, mut check: Check<'_>) -> Result<()> {
+    async fn check(&self, check: &mut Check<'_>) -> Result<()> {
         let listing = match (self.args.dry_run, self.on_invalid) {
             (true, _) => Listing::All,
             (false, OnInvalid::Stop) => Listing::FirstRefused,
@@ -160,7 +164,7 @@ impl Import<'_> {
         }
     }
 
-    async fn write(&self) -> Result<()> {
+    async fn write(&self, on_conflict: OnConflict) -> Result<()> {
         let mut report = Report::new(
             self.context.output,
             self.source.progress(self.context.output, "writing"),
@@ -169,12 +173,7 @@ impl Import<'_> {
         if !self.source.is_repeatable() {
             report.warn_now("a stream cannot be checked before the first write; to have it checked, import a file");
         }
-        let mut writer = Writer::new(
-            &self.connection,
-            self.args.on_conflict.unwrap_or_default(),
-            self.on_invalid,
-            self.args.retry_timeout,
-        );
+        let mut writer = Writer::new(&self.connection, on_conflict, self.on_invalid, self.args.retry_timeout);
         let result = self
             .read(self.on_invalid, &mut report, async |batch, report| {
                 writer.batch(batch, report).await
@@ -232,7 +231,7 @@ impl Import<'_> {
         let done = writer.done().map(|position| format!("The source is imported up to {position}. "));
         let doubt = (unknown > 0).then(|| format!("The outcome for the next {} is unknown. ", count(unknown, "record")));
         let flag = match self.args.on_conflict {
-            None => " with --on-conflict overwrite",
+            None | Some(OnConflict::Stop) => " with --on-conflict skip, or with --on-conflict overwrite to replace existing keys",
             Some(OnConflict::Fail) => " with --on-conflict skip",
             Some(OnConflict::Overwrite | OnConflict::Skip) => "",
         };

@@ -40,7 +40,7 @@ use crate::{
 };
 
 const EXIT_CODES: &str = "Exit codes: 0 success; 1 other error; 2 invalid usage; 3 not found; 4 condition failed; 5 denied; \
-                          6 unavailable, nothing was done; 7 outcome unknown.";
+                          6 unavailable, nothing was done; 7 outcome unknown; 8 incomplete result.";
 
 /// Reads and writes records, and operates kvfleet clusters. Runs as `kubectl kv` or by itself.
 #[derive(Debug, Parser)]

@@ -187,8 +187,7 @@ impl Servers {
         };
         let source = RedisServer::new(self.source.trim(), &self.source_tls, SOURCE_LOGIN, timeout)?;
         let target = RedisServer::new(self.target.trim(), &target_tls, TARGET_LOGIN, timeout)?;
-        let names_database = |url: &str| reqwest::Url::parse(url).is_ok_and(|url| url.path().len() > 1);
-        let databases = if names_database(&self.source) || names_database(&self.target) {
+        let databases = if source.names_database || target.names_database {
             Databases::One {
                 source: source.database(),
                 target: target.database(),
@@ -197,7 +196,7 @@ impl Servers {
             Databases::All
         };
         let mut source = Endpoint::connect(&source, "source")?;
-        if names_database(&self.target) && !names_database(&self.source) {
+        if target.names_database && !source.server.names_database {
             refuse_other_databases(&mut source)?;
         }
         let target = Endpoint::connect(&target, "target")?;

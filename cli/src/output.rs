@@ -130,6 +130,11 @@ pub struct Confirmation {
 }
 
 impl Confirmation {
+    /// Whether the user has agreed in advance.
+    pub fn is_given(self) -> bool {
+        self.yes
+    }
+
     /// Succeeds if the user agrees to `action`, such as `delete 3 keys of tenant acme`.
     pub fn ask(self, action: &str) -> Result<()> {
         if self.yes {

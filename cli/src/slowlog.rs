@@ -11,7 +11,7 @@ pub use self::merge::{MemberSlowRequest, SlowLog};
 use crate::{
     connect::{Need, ShardMembers},
     context::Context,
-    error::Result,
+    error::{Error, Result},
     fleet::page::{Page, Row, Tone, UNKNOWN, age, micros, number, or_unknown, percent},
     output,
 };
@@ -44,11 +44,15 @@ pub async fn run(args: &Args, context: &Context) -> Result<()> {
 
     let output = context.output;
     if output.is_json() {
-        return output.json(&log);
+        output.json(&log)?;
+    } else {
+        page(&log, args.limit.into()).print(output)?;
+        for warning in &log.warnings {
+            output.note(format_args!("warning: {}", output::escape(warning)));
+        }
     }
-    page(&log, args.limit.into()).print(output)?;
-    for warning in &log.warnings {
-        output.note(format_args!("warning: {}", output::escape(warning)));
+    if log.has_failures {
+        return Err(Error::partial("the entries of some members are missing; see `kubectl kv status`"));
     }
     Ok(())
 }

@@ -84,7 +84,7 @@ fn problem(error: &Error) -> Response {
         ErrorKind::ConditionFailed => StatusCode::CONFLICT,
         ErrorKind::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
         ErrorKind::OutcomeUnknown => StatusCode::GATEWAY_TIMEOUT,
-        ErrorKind::Other | ErrorKind::ClosedPipe => StatusCode::INTERNAL_SERVER_ERROR,
+        ErrorKind::Other | ErrorKind::ClosedPipe | ErrorKind::Partial => StatusCode::INTERNAL_SERVER_ERROR,
     };
     (status, Json(json!({"error": error.message}))).into_response()
 }

@@ -99,7 +99,11 @@ pub async fn run(args: &Args, context: &Context) -> Result<()> {
         );
     }
     let document = serde_json::json!({"file": file.to_string_lossy(), "complete": summary.complete, "files": summary.files, "missing": summary.missing});
-    output.result(&document, text)
+    output.result(&document, text)?;
+    if !summary.complete {
+        return Err(Error::partial("the bundle is incomplete; its summary.json lists what is missing"));
+    }
+    Ok(())
 }
 
 async fn collect(

@@ -77,6 +77,8 @@ fn print_once(frame: &Frame, output: Output) -> Result<()> {
     }
     if frame.members.iter().all(|member| member.error.is_some()) {
         Err(Error::unavailable("no member responded; see `kubectl kv status`"))
+    } else if !frame.complete {
+        Err(Error::partial("the load of some members is missing; see `kubectl kv status`"))
     } else {
         Ok(())
     }

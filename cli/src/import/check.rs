@@ -58,7 +58,7 @@ impl<'a> Check<'a> {
         for (position, record) in &batch.records {
             match (existing.get(&record.key), self.on_conflict) {
                 (Some(_), OnConflict::Skip) => report.omit(&Omission::skipped(*position, &record.key, Skip::Exists))?,
-                (Some(_), OnConflict::Fail) => {
+                (Some(_), OnConflict::Fail | OnConflict::Stop) => {
                     self.conflicts += 1;
                     report.omit(&Omission::refused(*position, Invalid::new(&record.key, CONFLICT)))?;
                 }

@@ -8,12 +8,14 @@ use serde::Serialize;
 /// Characters of a key that a message shows.
 const SHOWN_KEY_LENGTH: usize = 120;
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum OnConflict {
-    #[default]
     Overwrite,
     Skip,
     Fail,
+    /// The user has not agreed to overwrite. Unlike `Fail`, this skips stale records, and writes the other records of the batch.
+    #[value(skip)]
+    Stop,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -141,9 +141,13 @@ impl Report {
         self.finish(result)
     }
 
-    /// Prints the summary, and returns `result`.
-    pub fn finish(mut self, result: Result<()>) -> Result<()> {
+    /// Prints the summary, and returns `result`. An import that has refused a record is not a success.
+    pub fn finish(mut self, mut result: Result<()>) -> Result<()> {
         self.progress.finish_and_clear();
+        if result.is_ok() && self.summary.refused > 0 {
+            let records = count(self.summary.refused, "invalid record");
+            result = Err(Error::partial(format!("--skip-invalid leaves out {records}")));
+        }
         self.summary.complete = result.is_ok();
         for warning in &self.summary.warnings {
             self.note(&format!("warning: {}", crate::output::escape(warning)));

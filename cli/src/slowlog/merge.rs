@@ -25,6 +25,9 @@ pub struct SlowLog {
     pub members: Vec<String>,
     /// The reasons why the entries of other members may be missing.
     pub warnings: Vec<String>,
+    /// Whether a member that was asked has sent no entries.
+    #[serde(skip)]
+    pub has_failures: bool,
     pub slow_threshold_us: u64,
     /// The slowest first. Those that are more than 30 s older than the newest follow all others.
     pub slow_requests: Vec<MemberSlowRequest>,
@@ -68,7 +71,10 @@ impl SlowLog {
         }
 
         let warnings = failures.iter().map(|error| format!("no entries from {error}")).collect();
-        Ok(SlowLog::merge(activities, warnings))
+        Ok(SlowLog {
+            has_failures: !failures.is_empty(),
+            ..SlowLog::merge(activities, warnings)
+        })
     }
 
     fn merge(activities: Vec<TenantActivity>, warnings: Vec<String>) -> Self {

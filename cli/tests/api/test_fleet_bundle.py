@@ -45,7 +45,7 @@ def planted(api, namespace):
 
 @pytest.mark.usefixtures("planted")
 def test_bundle_has_the_resources_and_no_planted_secret(kv, tmp_path):
-    result = kv("support-bundle", "prod", "-o", "json").json()
+    result = kv("support-bundle", "prod", "-o", "json", code=8).json()
     path = tmp_path / result["file"]
     files = read_bundle(path)
     assert path.stat().st_mode & 0o777 == 0o600
@@ -65,7 +65,7 @@ def test_bundle_has_the_resources_and_no_planted_secret(kv, tmp_path):
 @pytest.mark.usefixtures("planted")
 def test_viewer_is_told_what_is_missing_and_no_file_is_overwritten(kv_as, tmp_path):
     kv = kv_as(VIEW)
-    text = kv("support-bundle", "prod", "-f", "my bundle.tgz").text
+    text = kv("support-bundle", "prod", "-f", "my bundle.tgz", code=8).text
     for part in ("incomplete", "pods/portforward", 'list pods in namespace "kvfleet-system"', "list tenants.kvfleet.dev in all namespaces"):
         assert part in text
     written = (tmp_path / "my bundle.tgz").read_bytes()
@@ -101,6 +101,6 @@ def test_silent_node_ends_in_a_whole_bundle_or_in_none(kv, namespace, tmp_path):
         assert process.wait() == 1
     assert not list(tmp_path.glob("*bundle*"))
 
-    missing = kv("support-bundle", "-f", "bundle.tgz", "-o", "json").json()["missing"]
+    missing = kv("support-bundle", "-f", "bundle.tgz", "-o", "json", code=8).json()["missing"]
     assert {"pods/prod-s0-0/kvnode.log", "pods/prod-s0-0/kvnode.metrics"} <= {gap["path"] for gap in missing}
     assert namespace in read_bundle(tmp_path / "bundle.tgz")["resources/pods.yaml"]

@@ -27,7 +27,7 @@ def test_tenant_selects_its_cluster_in_any_namespace(kv, api, namespace):
             assert (shown["namespace"], shown["name"], [one["name"] for one in shown["tenants"]]) == (namespace, "prod", ["shop-eu"])
         assert (len(status["backups"]), len(status["events"])) == (1, 1)
         assert kv("members", *flags).json()["items"][0]["name"] == "prod-s0-0"
-        assert f"{namespace}-prod" in kv("support-bundle", *flags).json()["file"]
+        assert f"{namespace}-prod" in kv("support-bundle", *flags, code=8).json()["file"]
     assert "is on KvCluster prod" in kv("status", "dev", "-t", "acme", code=2).stderr
     kv("-t", "acme", "backups", "-A", code=2)
     assert "-t has no effect" in kv("-t", "acme", "status", "-A").stderr

@@ -70,7 +70,7 @@ def test_status_and_members_agree_with_the_resource(kv, kind_demo):
 
 def test_top_scrapes_every_pod(kv):
     def complete():
-        top = kv("top", "--interval=500ms", "-o", "json").json()
+        top = kv("top", "--interval=500ms", "-o", "json", code=None).json()
         return top["complete"] and top
 
     top = wait_for("rates of all members", complete)
@@ -83,7 +83,9 @@ def test_top_scrapes_every_pod(kv):
 def test_bundle_has_logs_and_metrics_and_no_secret(kv, kind_demo, tmp_path):
     kv("put", "-t", "acme", "planted-key", "planted-value")
     kv("del", "-t", "acme", "planted-key")
-    result = kv("support-bundle", "-f", "bundle.tar.gz", "--timeout=80s", "--request-timeout=60s", "-o", "json").json()
+    done = kv("support-bundle", "-f", "bundle.tar.gz", "--timeout=80s", "--request-timeout=60s", "-o", "json", code=None)
+    result = done.json()
+    assert done.code == (8 if result["missing"] else 0)
     files = read_bundle(tmp_path / "bundle.tar.gz")
     # The kubelet may have removed the log of a previous container.
     assert [gap for gap in result["missing"] if "previous" not in gap["path"]] == []
@@ -102,7 +104,7 @@ def test_bundle_has_logs_and_metrics_and_no_secret(kv, kind_demo, tmp_path):
 def test_viewer_gets_everything_but_metrics(command, kind_demo, tmp_path):
     viewer = command.with_env(KUBECONFIG=kind_demo.kind.kubeconfig_for(kind_demo.namespace, tmp_path, VIEW))
     assert viewer("status", "-o", "json").json()["missing"] == {}
-    result = viewer("support-bundle", "--timeout=80s", "--request-timeout=60s", "-o", "json").json()
+    result = viewer("support-bundle", "--timeout=80s", "--request-timeout=60s", "-o", "json", code=8).json()
     assert "pods/demo-s0-0/kvnode.log" in result["files"]
     assert "pods/portforward" in {gap["path"]: gap["reason"] for gap in result["missing"]}["pods/demo-s0-0/kvnode.metrics"]
 
@@ -123,7 +125,7 @@ def test_bundle_has_the_log_of_a_crashed_container(command, kind_demo, tmp_path)
         kind.kubectl("wait", "-n", namespace, "pod/crashing", "--timeout=3m", "--for=jsonpath={.status.containerStatuses[0].lastState.terminated}")
 
         def has_previous_log():
-            path = tmp_path / kv("support-bundle", "-o", "json").json()["file"]
+            path = tmp_path / kv("support-bundle", "-o", "json", code=8).json()["file"]
             files = read_bundle(path)
             path.unlink()
             return "no-such-flag" in files.get("pods/crashing/kvnode.previous.log", "")

@@ -29,5 +29,5 @@ def test_key_that_cannot_be_renamed_is_refused_before_any_write(kv, group):
     assert 'does not start with "a/"' in error
     assert values(group) == {}
 
-    assert counts(run_import(kv, source, "--strip-prefix=a/", "--skip-invalid", "-ojson")) == (1, 0, 2)
+    assert counts(run_import(kv, source, "--strip-prefix=a/", "--skip-invalid", "-ojson", code=8)) == (1, 0, 2)
     assert values(group) == {"x": "1"}

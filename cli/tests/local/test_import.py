@@ -124,9 +124,9 @@ def test_invalid_records_stop_a_file_before_its_first_write(kv, group):
         assert cause in line
     assert values(group, "small") == {}
 
-    *listed, summary = run_import(small, content, "--skip-invalid", "-ojson").json_lines()
+    *listed, summary = run_import(small, content, "--skip-invalid", "-ojson", code=8).json_lines()
     assert [line["position"] for line in listed] == [f"line {21 + index}" for index in range(len(INVALID))]
-    assert (summary["written"], summary["refused"], summary["complete"]) == (20, len(INVALID), True)
+    assert (summary["written"], summary["refused"], summary["complete"]) == (20, len(INVALID), False)
     assert "20 records: no expiry in the source, so the tenant's default TTL of 1h applies" in summary["warnings"][0]
     assert values(group, "small") == {f"k/{number:07}": f"value {number}" for number in range(20)}
 
@@ -134,7 +134,7 @@ def test_invalid_records_stop_a_file_before_its_first_write(kv, group):
 def test_record_that_only_the_member_rejects_is_reported(kv, group):
     content = ndjson([{"key": "a", "value": "1", "content_type": "application/vnd.kv.item+json"}, {"key": "b", "value": "2"}])
     assert 'stopped at line 1, key "a"' in run_import(kv, content, code=2).stderr
-    assert counts(run_import(kv, content, "--skip-invalid", "-ojson")) == (1, 0, 1)
+    assert counts(run_import(kv, content, "--skip-invalid", "-ojson", code=8)) == (1, 0, 1)
     assert values(group) == {"b": "2"}
 
 
@@ -143,7 +143,7 @@ def test_collection_in_parts_is_imported_whole_or_not_at_all(kv, group):
     other = {"key": "other", "value": "1"}
     for lines in ([other, first, second], [first, last, other], [second, last, other], [first, second, other]):
         assert "none of it is imported" in run_import(kv, ndjson(lines), "--allow-partial", code=2).stderr
-        assert counts(kv("import", "-", "--skip-invalid", "-ojson", stdin=ndjson(lines))) == (1, 0, 1)
+        assert counts(kv("import", "-", "--skip-invalid", "--yes", "-ojson", stdin=ndjson(lines), code=8)) == (1, 0, 1)
         assert (values(group), group.request("GET", "usage").json()["keys"]["used"]) == ({"other": "1"}, 1)
     whole = ndjson([first, first, second, last, {"end": True, "count": 1}])
     for expected in [(1, 0, 0), (0, 1, 0)]:
@@ -184,8 +184,8 @@ def test_rights_are_checked_before_the_first_write(kv, group):
     assert "may write only below orders/" in run_import(orders, content, code=2).stderr
     assert "may only read" in run_import(kv.with_env(**group.env(grant="reader")), content, "--dry-run", code=5).stderr
     assert values(group) == {}
-    for _ in range(2):
-        run_import(orders, content, "--prefix=orders/")
+    for code in (0, 4):
+        run_import(orders, content, "--prefix=orders/", code=code)
     assert values(group) == {"orders/orders/1": "1", "orders/users/1": "2"}
 
 

@@ -100,7 +100,7 @@ def test_items_expire_as_in_dynamodb(kv, group):
     now, year = int(time.time()), 365 * 86400
     times = {"live": now + 3600, "expired": now - 4 * year, "ancient": now - 6 * year, "zero": 0, "milliseconds": now * 1000}
     items = [{"id": {"S": key}, "until": {"N": str(at)}} for key, at in times.items()]
-    result = run_import(kv, scan([*items, ITEMS[0]]), KEY, "--ttl-attribute=until", "--prefix=ttl/", "--skip-invalid", "-ojson")
+    result = run_import(kv, scan([*items, ITEMS[0]]), KEY, "--ttl-attribute=until", "--prefix=ttl/", "--skip-invalid", "-ojson", code=8)
     assert counts(result) == (4, 1, 1)
     assert 0 < ttl(group, "ttl/live") <= 3600
     assert [ttl(group, f"ttl/{key}") for key in ("ancient", "zero", "a")] == [None] * 3

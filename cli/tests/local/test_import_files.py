@@ -148,14 +148,14 @@ def test_whole_numbers_may_have_an_exponent(kv, group):
     valid = ["1.800E+03", "1,80E+03", "18e2", "0.18E4", "180000E-02"]
     invalid = ["1.8005E+03", "-1.8E+03", "1E+30", "1E+99999", "1E-400", "E3", "1E", "1,800", "1,000", "1.000", "1.8.0E3"]
     table = "key;value;ttl\n" + "".join(f"{number};b;{text}\n" for number, text in enumerate(valid + invalid)) + "never;b;0.00E+00\n"
-    assert counts(run_import(kv, table, "--prefix=exponent/", "--skip-invalid", "-ojson")) == (len(valid) + 1, 0, len(invalid))
+    assert counts(run_import(kv, table, "--prefix=exponent/", "--skip-invalid", "-ojson", code=8)) == (len(valid) + 1, 0, len(invalid))
     lines = '{"key":"a","value":"b","ttl":1.8e3,"timestamp":1.7E12}\n{"key":"old","value":"b","expires_at":1.7e+12}\n'
     assert counts(run_import(kv, lines, "--prefix=exponent/", "-ojson")) == (1, 1, 0)
     assert all(1500 < ttl(group, f"exponent/{key}") <= 1800 for key in ["a", *range(len(valid))])
     assert ttl(group, "exponent/never") is None
     assert "not seconds" in run_import(kv, '{"key":"a","value":"b","expires_at":9e9}', code=2).stderr
     consul = '[{"key":"flags","flags":1e3,"value":"MQ=="},{"key":"rounded","flags":9.007199254740993e15,"value":"MQ=="}]'
-    assert counts(run_import(kv, consul, "--prefix=exponent/", "--skip-invalid", "-ojson")) == (1, 0, 1)
+    assert counts(run_import(kv, consul, "--prefix=exponent/", "--skip-invalid", "-ojson", code=8)) == (1, 0, 1)
     assert group.item("exponent/flags")["meta"] == {"consul-flags": "1000"}
 
 
@@ -176,7 +176,7 @@ def test_json_dump_of_redis_is_named_in_each_layout(kv, group):
 
 
 def test_spaces_after_delimiters_follow_the_header(kv, group):
-    result = run_import(kv, 'key, value\na, 1\nb, "2"\n', "--prefix=spaced/", "--skip-invalid")
+    result = run_import(kv, 'key, value\na, 1\nb, "2"\n', "--prefix=spaced/", "--skip-invalid", code=8)
     assert values(group, prefix="spaced/") == {"a": "1"}
     assert "line 3: a space precedes a quoted cell" in result.stderr
 

@@ -41,10 +41,10 @@ def test_leases_need_a_ttl_and_keys_must_be_text(kv, group, etcdctl):
     assert 'entry 4, key "/leased": the key has a lease' in result.stderr
     assert r'entry 5, key "/\xff": the key is not UTF-8' in result.stderr
     assert values(group) == {}
-    assert counts(run_import(kv, etcdctl(*DUMP), "--ttl=1h", "--skip-invalid", "-ojson")) == (4, 0, 1)
+    assert counts(run_import(kv, etcdctl(*DUMP), "--ttl=1h", "--skip-invalid", "-ojson", code=8)) == (4, 0, 1)
     assert ttl(group, "/leased") > 3300
     assert ttl(group, "/a/text") is None
-    run_import(kv, etcdctl(*DUMP), "--ttl=0", "--skip-invalid", "--yes")
+    run_import(kv, etcdctl(*DUMP), "--ttl=0", "--skip-invalid", "--yes", code=8)
     assert ttl(group, "/leased") is None
 
 

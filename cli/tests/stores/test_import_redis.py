@@ -47,7 +47,9 @@ def test_strings_lists_hashes_and_ttls_are_imported(kv, group, start):
         ("SELECT", 3),
         ("MSET", "other", "1", "another", "2"),
     )
-    result = kv("import", redis.url)
+    assert "database 3 has 2 keys" in kv("import", redis.url, code=2).stderr
+    assert values(group) == {}
+    result = kv("import", f"{redis.url}/0")
     assert result.text == "2,506 records written, 0 skipped, 0 refused\n"
     assert "database 3 has 2 keys" in result.stderr
     typed = {"binary": b"\xff\x00", "list": ["b", "", "a"], "hash": {"age": "007", "name": "Ann"}}
@@ -136,7 +138,7 @@ def test_unsupported_keys_stop_it_before_the_first_write(kv, group, start):
     redis(("SET", "good", 1), *((*name.split(), key, *rest) for key, ((name, *rest), _) in refused.items()))
     assert counts(kv("import", redis.url, "-ojson", code=2)) == (0, 0, 5)
     assert values(group) == {}
-    details = {line["key"]: line["detail"] for line in kv("import", redis.url, "--skip-invalid", "-ojson").json_lines()[:-1]}
+    details = {line["key"]: line["detail"] for line in kv("import", redis.url, "--skip-invalid", "-ojson", code=8).json_lines()[:-1]}
     assert {key: refused[key][1] in detail for key, detail in details.items()} == dict.fromkeys(refused, True)
     assert values(group) == {"good": "1"}
 

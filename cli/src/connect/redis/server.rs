@@ -42,6 +42,8 @@ pub struct RedisServer {
     client: Client,
     password: Option<String>,
     timeout: Duration,
+    /// Whether the URL has a database. Without one, the connection uses database 0.
+    pub names_database: bool,
 }
 
 pub struct Session<'a> {
@@ -98,6 +100,7 @@ impl RedisServer {
             client: client.map_err(|error| Error::usage(format!("cannot use the {flag_prefix}-*-file options: {error}")))?,
             password,
             timeout,
+            names_database: url.path().len() > 1,
         })
     }
 

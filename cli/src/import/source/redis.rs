@@ -31,7 +31,7 @@ const SCAN_COUNT: u64 = 500;
 
 pub fn read(server: &RedisServer, pattern: Option<&str>, sink: &mut Sink, progress: &ProgressBar) -> Result<()> {
     let mut session = server.connect()?;
-    check_scope(&mut session, server.database(), sink, progress)?;
+    check_scope(&mut session, server, sink, progress)?;
     let filter = pattern.map(|pattern| ("MATCH", pattern));
     let mut cursor = 0_u64;
     let mut number = 0;
@@ -72,7 +72,7 @@ fn distinct_keys(names: Vec<Vec<u8>>, number: &mut u64, sink: &mut Sink) -> Resu
 }
 
 /// Reports the keys that the scan cannot reach: those of other databases, of the other nodes of a cluster, and of a replica's primary.
-fn check_scope(session: &mut Session<'_>, database: i64, sink: &mut Sink, progress: &ProgressBar) -> Result<()> {
+fn check_scope(session: &mut Session<'_>, server: &RedisServer, sink: &mut Sink, progress: &ProgressBar) -> Result<()> {
     let Some(Value::BulkString(info)) = session.pipeline([cmd("INFO")])?.pop() else {
         sink.warn("INFO is not allowed, so it is unknown whether other databases or cluster nodes hold keys".to_owned());
         return Ok(());
@@ -88,7 +88,9 @@ fn check_scope(session: &mut Session<'_>, database: i64, sink: &mut Sink, progre
             ("master_link_down_since_seconds", "-1") => {
                 sink.partial("this replica has not synchronized with its primary; import the primary")?
             }
-            ("master_link_down_since_seconds", _) => sink.warn(format!("this replica lost its primary {value:.20} seconds ago")),
+            ("master_link_down_since_seconds", _) => sink.partial(&format!(
+                "this replica lost its primary {value:.20} seconds ago; import the primary"
+            ))?,
             ("kvfleet_version", _) if !knows_databases => {
                 sink.warn("kvfleet does not report other databases; `kubectl kv export` copies all".to_owned())
             }
@@ -96,7 +98,12 @@ fn check_scope(session: &mut Session<'_>, database: i64, sink: &mut Sink, progre
         }
         let keys = || value.strip_prefix("keys=")?.split(',').next()?.parse::<u64>().ok();
         match name.strip_prefix("db").and_then(|number| number.parse::<i64>().ok()).zip(keys()) {
-            Some((number, keys)) if number == database => progress.set_length(keys),
+            Some((number, keys)) if number == server.database() => progress.set_length(keys),
+            Some((number, keys)) if !server.names_database => sink.partial(&format!(
+                "database {number} has {}, and an import reads only one database; end the URL in /0 or /{number} to choose one, \
+                 copy all with `kubectl kv redis sync`",
+                count(keys, "key")
+            ))?,
             Some((number, keys)) => sink.warn(format!(
                 "database {number} has {}, which this import does not read; import it with a URL that ends in /{number} and with a --prefix, \
                  or copy all databases with `kubectl kv redis sync`",

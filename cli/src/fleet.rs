@@ -11,7 +11,7 @@ pub mod related;
 mod shards;
 mod status;
 pub mod summary;
-mod target;
+pub mod target;
 mod top;
 
 use crate::{context::Context, error::Result};

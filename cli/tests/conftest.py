@@ -8,7 +8,7 @@ import pytest
 from harness.cli.console import chromium
 from harness.command import Command
 from harness.group import Group
-from harness.kubernetes import Kubernetes, api_server, resource
+from harness.kubernetes import VIEW, Kubernetes, api_server, resource
 
 
 @pytest.fixture
@@ -55,7 +55,13 @@ def namespace(api):
 @pytest.fixture
 def kv_as(command, api, namespace):
     """Returns kubectl-kv in `namespace`, as an account with only the given RBAC rules, or as the administrator."""
-    return lambda rules=None: command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, command.home, rules))
+    return lambda rules=None, **scope: command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, command.home, rules, **scope))
+
+
+@pytest.fixture
+def status_reader(kv_as):
+    """kubectl-kv for clusters that have a status and no pods. It may not read pods, so nothing contradicts the status."""
+    return kv_as([VIEW[0], {**VIEW[1], "resources": ["events"]}], cluster_wide=True)
 
 
 @pytest.fixture(scope="module")

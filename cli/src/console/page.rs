@@ -14,6 +14,7 @@ mod load;
 mod log;
 mod member;
 mod moves;
+mod observed;
 mod record;
 mod restore;
 mod slowlog;

@@ -1,4 +1,4 @@
-//! `members`: the members of a cluster, as its status or their own reports describe them.
+//! `members`: the members of a cluster, as its status, their pods and their own reports describe them.
 
 use kvfleet_crds::variant_name;
 use serde_json::json;
@@ -6,7 +6,7 @@ use serde_json::json;
 use super::{
     page::{Page, Row, Tone, number, or_unknown, share},
     summary::{ClusterSummary, Health, MemberSummary},
-    target::{Access, TargetOptions},
+    target::TargetOptions,
 };
 use crate::{context::Context, error::Result, output};
 
@@ -16,13 +16,7 @@ pub const HEADER: [&str; 11] = [
 
 pub async fn run(target: &TargetOptions, context: &Context) -> Result<()> {
     let target = target.find(context).await?;
-    let mut cluster = target.summary.clone();
-    // Without the permission to port-forward, the status alone is shown.
-    if matches!(target.access, Access::Kubernetes(_))
-        && let Ok(sample) = target.sampler().snapshot().await
-    {
-        cluster.add_sample(&sample);
-    }
+    let cluster = Box::pin(target.observed()).await;
 
     let output = context.output;
     let mut warnings = cluster.warnings.clone();

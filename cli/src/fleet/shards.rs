@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     context::Context,
-    error::{Error, Result},
+    error::{Error, ErrorKind, Result},
     flags::duration_between,
     metrics::{OTHER_TENANTS, Sample},
     output,
@@ -71,13 +71,26 @@ pub async fn run(args: &Args, context: &Context) -> Result<()> {
             "the cluster reports no {missing}; see `kubectl kv status`"
         )));
     }
-    let (tenants, sample) = tokio::join!(Box::pin(target.tenants()), Box::pin(measure(&target, args.interval)));
+    let (tenants, sample, pods) = tokio::join!(
+        Box::pin(target.tenants()),
+        Box::pin(measure(&target, args.interval)),
+        Box::pin(target.ready_pods())
+    );
     let mut cluster = target.summary.clone();
+    if let Some(Ok(pods)) = &pods {
+        // The sample can be an hour newer than the status, so it is no evidence against it.
+        cluster.observe(Some(pods), None);
+    }
     let names = target.tenant_names(&tenants).await;
     cluster.moves.extend(tenants.moves);
     let mut warnings = cluster.warnings.clone();
+    warnings.extend(cluster.outdated.clone().filter(|message| !cluster.warnings.contains(message)));
     warnings.extend(tenants.incomplete.map(|reason| format!("tenants may be missing: {reason}")));
     warnings.extend(load_warning(&cluster, sample.as_ref()));
+    let lacks_load = match &sample {
+        Ok(sample) => !sample.complete,
+        Err(error) => error.kind != ErrorKind::Denied,
+    };
     let sample = sample.ok();
     if let Some(sample) = &sample {
         cluster.add_sample(sample);
@@ -91,11 +104,15 @@ pub async fn run(args: &Args, context: &Context) -> Result<()> {
     let selected = cluster.shards.iter().filter(is_selected);
     let shards: Vec<_> = selected.map(|shard| ShardLoad::of(shard, &loads, sample.as_ref())).collect();
     if output.is_json() {
-        return output.json(&json!({"items": shards, "placement": cluster.placement, "moves": cluster.moves, "warnings": warnings}));
+        output.json(&json!({"items": shards, "placement": cluster.placement, "moves": cluster.moves, "warnings": warnings}))?;
+    } else {
+        page(&cluster, &shards, args.shard.map_or(SHOWN_TENANTS, |_| usize::MAX)).print(output)?;
+        for warning in warnings {
+            output.note(format_args!("warning: {}", output::escape(&warning)));
+        }
     }
-    page(&cluster, &shards, args.shard.map_or(SHOWN_TENANTS, |_| usize::MAX)).print(output)?;
-    for warning in warnings {
-        output.note(format_args!("warning: {}", output::escape(&warning)));
+    if lacks_load {
+        return Err(Error::partial("the load of some members is missing; see `kubectl kv status`"));
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! `status`: the health of one cluster, or a list of clusters. A list contacts no member.
+//! `status`: the health of one cluster, or a list of clusters. A list reads the pods, but contacts no member.
 
 mod detail;
 mod list;
@@ -7,7 +7,7 @@ mod report;
 
 pub use self::report::StatusReport;
 use super::{
-    summary::{self, BackupSummary, StandbySummary},
+    summary,
     target::{self, Access, Target, TargetOptions},
 };
 use crate::{
@@ -37,12 +37,8 @@ pub async fn run(args: &Args, context: &Context) -> Result<()> {
         let kubernetes = target::kubernetes(context).await?;
         if args.all_namespaces {
             let scope = Scope::AllNamespaces;
-            let (clusters, backups, standbys) = tokio::join!(
-                summary::list(kubernetes, scope),
-                BackupSummary::list(kubernetes, scope),
-                StandbySummary::list(kubernetes, scope)
-            );
-            return list::print(clusters?, backups, &standbys, context.output);
+            let clusters = summary::list(kubernetes, scope).await?;
+            return list::print(clusters, kubernetes, scope, context.output).await;
         }
 
         // Without a name, the namespace's only cluster is shown in detail. Several are listed.
@@ -53,9 +49,7 @@ pub async fn run(args: &Args, context: &Context) -> Result<()> {
             _ => error,
         })?;
         if clusters.len() > 1 {
-            let scope = Scope::Namespace(namespace);
-            let (backups, standbys) = tokio::join!(BackupSummary::list(kubernetes, scope), StandbySummary::list(kubernetes, scope));
-            return list::print(clusters, backups, &standbys, context.output);
+            return list::print(clusters, kubernetes, Scope::Namespace(namespace), context.output).await;
         }
 
         let missing = || {

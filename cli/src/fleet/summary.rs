@@ -3,6 +3,7 @@
 mod backups;
 mod health;
 mod model;
+mod observed;
 mod reports;
 mod resource;
 mod standby;
@@ -10,5 +11,6 @@ mod standby;
 pub use self::{
     health::Health,
     model::{BackupSummary, CertificateSummary, ClusterSummary, MemberSummary, ShardSummary, StandbySummary, StandbyTenantSummary},
+    observed::ReadyPods,
     resource::list,
 };

@@ -6,10 +6,10 @@ use kvfleet_crds::KvCluster;
 use super::{
     costs::TenantNames,
     related::{self, TenantSummary, Tenants},
-    summary::ClusterSummary,
+    summary::{ClusterSummary, ReadyPods},
 };
 use crate::{
-    connect::{Admin, AdminOptions, AdminReports, Kubernetes},
+    connect::{Admin, AdminOptions, AdminReports, Kubernetes, Scope},
     context::Context,
     error::{Error, Result},
     metrics::Sampler,
@@ -113,6 +113,24 @@ impl<'a> Target<'a> {
             }
             Access::Admin(admin, _) => Sampler::of_admin(admin),
         }
+    }
+
+    /// Returns `None` without Kubernetes, where the summary already comes from the members.
+    pub async fn ready_pods(&self) -> Option<Result<ReadyPods>> {
+        match self.access {
+            Access::Kubernetes(kubernetes) => Some(ReadyPods::list(kubernetes, Scope::Namespace(self.namespace())).await),
+            Access::Admin(..) => None,
+        }
+    }
+
+    /// Returns the summary, checked against the pods and the members as far as the caller's permissions allow.
+    pub async fn observed(&self) -> ClusterSummary {
+        let mut cluster = self.summary.clone();
+        if let Some(pods) = self.ready_pods().await {
+            let sample = self.sampler().snapshot().await;
+            cluster.observe(pods.as_ref().ok(), sample.as_ref().ok());
+        }
+        cluster
     }
 
     /// Whether `-t` is absent, or selects the tenant with this name in URLs.

@@ -10,7 +10,7 @@ use super::{
     scrape::{Gauges, Scrape},
     traffic::{Rates, Traffic},
 };
-use crate::error::Result;
+use crate::error::{ErrorKind, Result};
 
 /// The name under which members count the tenants beyond their limit.
 pub const OTHER_TENANTS: &str = "_other";
@@ -46,6 +46,9 @@ pub struct MemberSample {
     pub shard: u32,
     /// The reason why the member could not be scraped. All values are then `None`.
     pub error: Option<String>,
+    /// Whether `error` is a missing permission, which says nothing about the member.
+    #[serde(skip)]
+    pub is_denied: bool,
     pub gauges: Option<Gauges>,
     /// `None` until two consecutive scrapes have succeeded. The latency excludes long polls.
     pub rates: Option<Rates>,
@@ -90,6 +93,7 @@ impl Sample {
                 name: name.clone(),
                 shard: *shard,
                 error: scrape.as_ref().err().map(ToString::to_string),
+                is_denied: scrape.as_ref().is_err_and(|error| error.kind == ErrorKind::Denied),
                 gauges: scrape.as_ref().ok().map(|scrape| scrape.gauges.clone()),
                 lag: scrape.as_ref().ok().and_then(|scrape| lag(current, *shard, scrape)),
                 ..MemberSample::default()

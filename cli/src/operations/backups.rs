@@ -22,7 +22,7 @@ use crate::{
     connect::{Kubernetes, Scope},
     context::Context,
     error::{Error, Result},
-    fleet::summary::{ClusterSummary, StandbySummary},
+    fleet::summary::{self, ClusterSummary, ReadyPods, StandbySummary},
     output::{age, count, escape, table},
 };
 
@@ -95,11 +95,12 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
     }
 
     // The backups are shown even if the standbys cannot be listed.
-    let warning = standbys.as_ref().err().map(|error| format!("standbys are not listed: {error}"));
+    let mut warnings = Vec::from_iter(standbys.as_ref().err().map(|error| format!("standbys are not listed: {error}")));
+    warnings.extend(outdated_clusters(kubernetes, scope, &summaries).await);
     if output.is_json() {
-        return output.json(&json!({"items": summaries, "standbys": standbys.ok(), "warnings": warning.as_slice()}));
+        return output.json(&json!({"items": summaries, "standbys": standbys.ok(), "warnings": warnings}));
     }
-    if let Some(warning) = warning {
+    for warning in warnings {
         output.note(format_args!("warning: {}", escape(&warning)));
     }
 
@@ -116,6 +117,21 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
     } else {
         output.text(blocks.join("\n\n"))
     }
+}
+
+/// Names the backups' clusters whose pods contradict their status. The same operator writes the status of the backups.
+async fn outdated_clusters(kubernetes: &Kubernetes, scope: Scope<'_>, backups: &[BackupSummary]) -> Vec<String> {
+    let Ok((mut clusters, pods)) = tokio::try_join!(summary::list(kubernetes, scope), ReadyPods::list(kubernetes, scope)) else {
+        return Vec::new();
+    };
+    clusters.retain(|cluster| {
+        let is_own = |backup: &BackupSummary| backup.cluster == cluster.name && cluster.namespace.as_ref() == Some(&backup.namespace);
+        backups.iter().any(is_own)
+    });
+    for cluster in &mut clusters {
+        cluster.observe(Some(&pods), None);
+    }
+    clusters.iter().filter_map(ClusterSummary::outdated_warning).collect()
 }
 
 fn describe(summaries: &[BackupSummary], args: &Args) -> String {

@@ -13,7 +13,7 @@ def reported(request, phase, message):
     return {**shard(), "switchover": {"request": request, "phase": phase, "message": message, "requestedAt": "2026-01-01T00:00:00Z"}}
 
 
-def test_obstacles_in_status_are_named_before_any_write(kv, prod):
+def test_obstacles_in_status_are_named_before_any_write(kv, status_reader, prod):
     prod.maintain(fencedMembers=["prod-s0-1"])
     prod.report(shards=[shard(m2={"ready": False}), shard(1, m1={"voter": False}), shard(2, size=1), shard(3, primary=None)])
     version = prod.get()["metadata"]["resourceVersion"]
@@ -30,7 +30,7 @@ def test_obstacles_in_status_are_named_before_any_write(kv, prod):
         (["--shard=3"], 4, "no primary"),
     ]:
         assert message in kv("failover", *arguments, code=code).stderr
-    assert "already the primary" in kv("failover", "prod", "--to", "pod/prod-s1-0").text
+    assert "already the primary" in status_reader("failover", "prod", "--to", "pod/prod-s1-0").text
     assert prod.get()["metadata"]["resourceVersion"] == version
 
     prod.maintain(fencedMembers=None, hibernated=True)

@@ -4,10 +4,16 @@ import json
 import re
 
 import pexpect
-from harness.cli.statuses import DEGRADED, TIME, UNAVAILABLE, cluster, conditions, event, kv_backup, shard, tenant
+import pytest
+from harness.cli.statuses import DEGRADED, TIME, UNAVAILABLE, cluster, conditions, event, kv_backup, shard, tenant, with_pods
 from harness.kubernetes import VIEW, resource
 
 HOSTILE = "disk\x1b[2J\nHealth: Healthy"
+
+
+@pytest.fixture
+def kv(status_reader):
+    return status_reader
 
 
 def fact(text, label):
@@ -39,7 +45,7 @@ def test_status_shows_every_subject_of_a_degraded_cluster(kv, api, namespace):
     assert "the fullest at 25%" in fact(text, "Volumes")
     assert re.match("stuck at prod-s0-2 .*ImagePullBackOff", fact(text, "Rollout"))
     assert "cannot pull" in text
-    assert (status["health"], status["reason"], status["message"], status["missing"]) == ("Degraded", "MemberMissing", HOSTILE, {})
+    assert (status["health"], status["reason"], status["message"], list(status["missing"])) == ("Degraded", "MemberMissing", HOSTILE, ["pods"])
     assert [one["name"] for one in status["tenants"]] == ["acme", "remote"]
     assert [one["object"] for one in status["events"]] == ["Pod/prod-s0-2"]
 
@@ -99,7 +105,7 @@ def test_several_shards_have_a_table(kv, api, namespace):
 
 
 def test_forbidden_part_is_named_and_the_rest_is_shown(kv_as, api, namespace):
-    api.apply(namespace, cluster("prod", tenants=2), tenant("acme", {"name": "prod"}))
+    api.apply(namespace, *with_pods(cluster("prod", tenants=2)), tenant("acme", {"name": "prod"}))
     viewer = kv_as(VIEW)
     status = viewer("status", "-o", "json").json()
     assert ([one["name"] for one in status["tenants"]], list(status["missing"])) == (["acme"], ["tenants"])
@@ -112,6 +118,7 @@ def test_forbidden_part_is_named_and_the_rest_is_shown(kv_as, api, namespace):
     text = kv_as(rules)("status", "prod").text
     assert fact(text, "Health").startswith("Healthy")
     assert f'list events in namespace "{namespace}"' in fact(text, "Events")
+    assert f'list pods in namespace "{namespace}"' in fact(text, "Pods")
     assert "list kvbackups" in fact(text, "Backups")
 
 
@@ -121,9 +128,9 @@ def test_missing_cluster_is_not_found(kv):
         assert "absent" in kv(name, "absent", code=3).stderr
 
 
-def test_top_fails_if_no_member_responds(kv, api, namespace):
+def test_top_fails_if_no_member_responds(kv_as, api, namespace):
     api.apply(namespace, cluster("prod"), tenant("acme", {"name": "prod"}))
-    top = kv("top", "--interval=200ms", "-o", "json", code=6).json()
+    top = kv_as()("top", "--interval=200ms", "-o", "json", code=6).json()
     assert [(bool(member["error"]), member["rates"]) for member in top["members"]] == [(True, None)] * 3
     assert [(one["name"], one["keys"], one["rates"]) for one in top["tenants"]] == [("acme", 1200, None)]
 
@@ -201,7 +208,7 @@ def test_quota_conditions_are_shown_without_the_members(kv_as, api, namespace):
     near["status"]["conditions"] += conditions("QuotaPressure True NearQuota")
     near["status"]["usage"]["storage"] = "800Mi"
     prod = cluster("prod", conditions=conditions("Available True QuorumAvailable", "Ready True Ready") + overcommitted)
-    api.apply(namespace, prod, near, tenant("fine", {"name": "prod"}))
+    api.apply(namespace, *with_pods(prod), near, tenant("fine", {"name": "prod"}))
 
     text = kv_as(VIEW)("status").text
     assert fact(text, "Health").startswith("Healthy")

@@ -150,7 +150,7 @@ def test_status_and_shards_show_moves_and_surplus_shards(kv_as, prod):
     prod.api.apply(prod.namespace, tenant("big", storage="900Mi"), tenant("last", on=2, storage="20Mi"))
     pin(prod, acme=1, big=0)
     prod.report(shards=[shard(index) for index in range(3)], moves=[entry("Copying"), entry("Pending", "last", **BLOCKED, **{"from": 2})])
-    viewer = kv_as(VIEW)
+    viewer = kv_as(VIEW[:1])
     status = words(viewer("status"))
     for part in ["9 of 9 ready", "Moves: 1 of 2 blocked", "2 (surplus) prod-s2-0"]:
         assert part in status

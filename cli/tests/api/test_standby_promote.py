@@ -40,7 +40,8 @@ def waiting_backup(name):
     return kv_backup(name, name, {"conditions": conditions("Ready False Suspended")})
 
 
-def test_standby_is_healthy_only_while_it_is_current(kv, api, namespace):
+def test_standby_is_healthy_only_while_it_is_current(status_reader, api, namespace):
+    kv = status_reader
     names = ["abandoned", "behind", "deleted", "fine", "loading", "unreadable"]
     unreadable = standby("unreadable", "unreadable", {"shop": 1})
     unreadable["status"]["standby"]["loaded"] = 2**40

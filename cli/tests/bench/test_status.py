@@ -5,7 +5,7 @@ import os
 import subprocess
 import time
 
-from harness.cli.statuses import DEGRADED, cluster
+from harness.cli.statuses import DEGRADED, cluster, with_pods
 from harness.cli.streams import read_bundle
 
 CLUSTERS = int(os.environ.get("BENCH_CLUSTERS", "500"))
@@ -40,7 +40,7 @@ def test_dead_node(command, kind_demo, tmp_path):
     node = kind_demo.kind.get(kind_demo.namespace, "pod", "demo-s0-0")["spec"]["nodeName"]
     with frozen_kubelet(node):
         status = timed(kv, "status")
-        bundle = timed(kv, "support-bundle")
+        bundle = timed(kv, "support-bundle", code=8)
         top = timed(kv, "top", code=None)
     assert (status["desiredMembers"], status["missing"]) == (3, {})
     assert {"pods/demo-s0-0/kvnode.log", "pods/demo-s0-0/kvnode.metrics"} <= {gap["path"] for gap in bundle["missing"]}
@@ -50,7 +50,8 @@ def test_dead_node(command, kind_demo, tmp_path):
 
 
 def test_many_clusters(kv_as, api, namespace):
-    api.apply(namespace, *(cluster(f"fine-{index}") for index in range(CLUSTERS - 1)), cluster("last", DEGRADED))
+    api.apply(namespace, *(one for index in range(CLUSTERS - 1) for one in with_pods(cluster(f"fine-{index}"))))
+    api.apply(namespace, *with_pods(cluster("last", DEGRADED)))
     kv = kv_as()
     started = time.monotonic()
     text = kv("status", "-A").text

@@ -5,7 +5,7 @@ import shlex
 import yaml
 from harness.cli.console import button, check_layout
 from harness.cli.operated import CLUSTER_ID
-from harness.cli.statuses import ago, cluster, conditions, kv_backup, standby, standby_cluster, tenant
+from harness.cli.statuses import ago, cluster, conditions, kv_backup, standby, standby_cluster, tenant, with_pods
 from harness.kubernetes import VIEW
 from playwright.sync_api import expect
 
@@ -23,7 +23,7 @@ def backup(name, failure=None, **status):
 
 
 def test_failing_backup_needs_attention(kv_as, api, namespace, open_console, viewport):
-    api.apply(namespace, cluster("prod"), backup("local"))
+    api.apply(namespace, *with_pods(cluster("prod")), backup("local"))
     page = open_console(kv_as(VIEW), viewport=viewport)
     attention = page.locator(".tile", has_text="Need attention").locator(".value")
     expect(attention).to_have_text("0")
@@ -47,7 +47,7 @@ def test_failing_backup_needs_attention(kv_as, api, namespace, open_console, vie
 
 
 def test_standby_shows_its_lag_and_needs_attention_once_its_status_is_old(kv_as, api, namespace, open_console, viewport):
-    api.apply(namespace, standby_cluster("prod"), standby("dr", "prod", {"shop": 5, "blog": 1}))
+    api.apply(namespace, *with_pods(standby_cluster("prod")), standby("dr", "prod", {"shop": 5, "blog": 1}))
     page = open_console(kv_as(VIEW), viewport=viewport)
     expect(page.locator("#clusters")).to_contain_text("standby dr is current")
     api.apply(namespace, standby("dr", "prod", {"shop": 5 * 3600, "blog": 3 * 3600}, report_age=3 * 3600, total=9))

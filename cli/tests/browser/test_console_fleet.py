@@ -6,7 +6,7 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 from harness.cli.console import check_layout
-from harness.cli.statuses import DEGRADED, UNAVAILABLE, cluster, conditions, event, loopback_node, ready_pod, shard
+from harness.cli.statuses import DEGRADED, UNAVAILABLE, cluster, conditions, event, loopback_node, shard, with_pods
 from harness.kubernetes import VIEW, core, resource
 from harness.servers import Handler, Server, server_tls
 from playwright.sync_api import expect
@@ -30,14 +30,13 @@ def tenant(name, cluster_name):
     return resource("Tenant", name, {"clusterRef": {"name": cluster_name}, "grants": grants}, status)
 
 
-def test_fleet_lists_unhealthy_clusters_first_and_follows_changes(api, namespace, command, tmp_path, open_console):
+def test_fleet_lists_unhealthy_clusters_first_and_follows_changes(api, namespace, status_reader, open_console):
     api.apply(namespace, cluster("alpha"), cluster("beta", DEGRADED, shards=[shard("beta", ready=2)]), cluster("gamma", UNAVAILABLE))
-    kv = command.with_env(KUBECONFIG=api.kubeconfig_for("default", tmp_path))
-    page = open_console(kv, path=f"/?q={namespace}")
+    page = open_console(status_reader, path=f"/?q={namespace}")
     names, states = page.locator("#clusters a.row"), page.locator("#clusters td:nth-child(2)")
     expect(names).to_have_text(["gamma", "beta", "alpha"])
     expect(states).to_have_text(["Unavailable", "Degraded", "Healthy"])
-    reports = [kv("status", name, "-n", namespace, "-o", "json", code=None).json() for name in ("gamma", "beta", "alpha")]
+    reports = [status_reader("status", name, "-n", namespace, "-o", "json", code=None).json() for name in ("gamma", "beta", "alpha")]
     expect(states).to_have_text([report["health"] for report in reports])
     page.keyboard.press("j")
     api.apply(namespace, cluster("gamma"))
@@ -57,7 +56,7 @@ def test_fleet_lists_unhealthy_clusters_first_and_follows_changes(api, namespace
 def test_view_only_account_sees_status_and_the_names_of_missing_permissions(kv_as, api, namespace, open_console):
     warning = event("one", "KvCluster", "prod", MARKUP, namespace=namespace) | {"reason": "<b>"}
     prod = cluster("prod", conditions=conditions(*DEGRADED, message=MARKUP), shards=[shard("prod", ready=2)], tenants=1)
-    api.apply(namespace, core("ServiceAccount", "default"), prod, ready_pod("prod-s0-0", "prod"), tenant("acme", "prod"), warning)
+    api.apply(namespace, core("ServiceAccount", "default"), *with_pods(prod), tenant("acme", "prod"), warning)
     page = open_console(kv_as(VIEW))
     expect(page.locator("#clusters")).to_contain_text(f"Only namespace {namespace} is shown")
     expect(page.locator("#clusters")).to_contain_text(MARKUP)
@@ -162,7 +161,7 @@ def test_moves_are_shown_with_their_cause_until_they_end(api, namespace, kv_as, 
     move = {"id": "a", "tenant": "acme", "from": 1, "to": 0, "phase": "Copying", "bytes": 8 << 20, "copiedBytes": 2 << 20}
     blocked, acme = move | {"reason": "WritesTooFast", "message": MARKUP}, tenant("acme", "prod")
     acme["status"]["shard"] = 1
-    api.apply(namespace, cluster("prod", shards=[shard("prod"), shard("prod", 1)], moves=[blocked]), acme)
+    api.apply(namespace, *with_pods(cluster("prod", shards=[shard("prod"), shard("prod", 1)], moves=[blocked])), acme)
     page = open_console(kv_as(VIEW), viewport=viewport)
     page.get_by_role("link", name="prod").click()
     expect(page.locator("#moves td")).to_contain_text(["acme", "1", "0", "Copying", "25% copied", f"WritesTooFast: {MARKUP}"])

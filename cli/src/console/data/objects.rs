@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, pin::pin, sync::Arc, time::Duration};
 
 use futures::StreamExt;
 use k8s_openapi::{
-    api::core::v1::Event,
+    api::core::v1::{Event, Pod},
     jiff::{SignedDuration, Timestamp},
 };
 use kube::{
@@ -23,6 +23,7 @@ use crate::{
         source::{Loaded, Publisher},
     },
     error::{Error, ErrorKind, Result, chain},
+    fleet::summary::ReadyPods,
 };
 
 /// A watch is silent both when nothing changes and when the API server hangs. A small request tells the two apart.
@@ -111,6 +112,17 @@ impl Data {
         self.watch(kubernetes, Selection::Matching { namespace, fields })
     }
 
+    pub fn member_pods(&self, kubernetes: &Kubernetes) -> Loaded<Objects<Pod>> {
+        let fallback = kubernetes.namespace.clone();
+        self.watch_labelled(kubernetes, Selection::Everywhere { fallback }, ReadyPods::selector())
+    }
+
+    pub fn member_pods_in(&self, kubernetes: &Kubernetes, namespace: &str) -> Loaded<Objects<Pod>> {
+        let namespace = namespace.to_owned();
+        let fields = String::new();
+        self.watch_labelled(kubernetes, Selection::Matching { namespace, fields }, ReadyPods::selector())
+    }
+
     /// Polls, because a tenant's team may have only the permission to get its Tenant.
     pub fn tenant_object(&self, tenant: &TenantRef) -> Option<Loaded<Tenant>> {
         let kubernetes = self.kubernetes()?.clone();
@@ -124,10 +136,19 @@ impl Data {
     }
 
     fn watch<K: Kind + Send + Sync + 'static>(&self, kubernetes: &Kubernetes, selection: Selection) -> Loaded<Objects<K>> {
+        self.watch_labelled(kubernetes, selection, String::new())
+    }
+
+    fn watch_labelled<K: Kind + Send + Sync + 'static>(
+        &self,
+        kubernetes: &Kubernetes,
+        selection: Selection,
+        labels: String,
+    ) -> Loaded<Objects<K>> {
         let kubernetes = kubernetes.clone();
-        self.sources.read(format!("{selection:?}"), |publisher| async move {
+        self.sources.read(format!("{selection:?} {labels}"), |publisher| async move {
             loop {
-                let follow = |scope, fields, limited_to| Box::pin(follow(&kubernetes, scope, fields, limited_to, &publisher));
+                let follow = |scope, fields, limited_to| Box::pin(follow(&kubernetes, scope, fields, &labels, limited_to, &publisher));
                 let error = match &selection {
                     Selection::Matching { namespace, fields } => follow(Scope::Namespace(namespace), fields.as_str(), None).await,
                     Selection::Everywhere { fallback } => match follow(Scope::AllNamespaces, "", None).await {
@@ -148,12 +169,13 @@ async fn follow<K: Kind + Send + Sync + 'static>(
     kubernetes: &Kubernetes,
     scope: Scope<'_>,
     fields: &str,
+    labels: &str,
     limited_to: Option<(String, Error)>,
     publisher: &Publisher<Objects<K>>,
 ) -> Error {
     let api = kubernetes.api::<K>(scope);
     let list = ApiCall::new::<K>("list", scope);
-    let mut events = pin!(watcher(api.clone(), watcher::Config::default().fields(fields)));
+    let mut events = pin!(watcher(api.clone(), watcher::Config::default().fields(fields).labels(labels)));
     let mut objects = BTreeMap::new();
     let mut is_listed = false;
     let probe = ListParams::default().fields(fields).limit(1);

@@ -5,7 +5,7 @@ use kube::ResourceExt;
 use kvfleet_crds::{KvBackup, KvBackupStatus};
 use maud::{Markup, html};
 
-use super::{backups, health, restore::Restore};
+use super::{backups, health, observed, restore::Restore};
 use crate::{
     connect::Kubernetes,
     console::{
@@ -52,6 +52,7 @@ fn with_object(data: &Data, kubernetes: &Kubernetes, id: &BackupId, query: &Rest
     html! {
         (view::heading(&id.name, &view::badge(tone, reason), &subtitle, &html! {}))
         @if tone != Tone::Good { (view::callout(tone, reason, &view::message(message))) }
+        (observed::callout(observed::cluster(data, kubernetes, cluster).as_slice()))
         (tiles(backup, status, summary))
         (restore.render(data, kubernetes))
         .columns #details {

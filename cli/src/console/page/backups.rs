@@ -7,7 +7,7 @@ use kvfleet_crds::{
 };
 use maud::{Markup, html};
 
-use super::{health, standby};
+use super::{health, observed, standby};
 use crate::{
     connect::Kubernetes,
     console::{
@@ -76,6 +76,7 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
     let subtitle = html! { "Failing backups come first. Open one to see its recovery points." };
     html! {
         (view::heading("Backups", &html! {}, &subtitle, &view::search("q", filter, "Filter backups")))
+        (observed::callout(&observed::clusters(data, kubernetes).unwrap_or_default()))
         (standby::list(data, kubernetes, filter))
         (view::panel("backups", "All backups", "", &list))
     }

@@ -3,7 +3,7 @@
 use k8s_openapi::{api::core::v1::Event, jiff::Timestamp};
 use maud::{Markup, html};
 
-use super::{backups, costs, health, load, moves, standby, tenants};
+use super::{backups, costs, health, load, moves, observed, standby, tenants};
 use crate::{
     connect::Kubernetes,
     console::{
@@ -24,8 +24,10 @@ use crate::{
 
 /// Renders a page of a cluster, or the reason why the cluster cannot be read.
 pub fn with_summary(data: &Data, kubernetes: &Kubernetes, id: &ClusterId, render: impl FnOnce(&ClusterSummary) -> Markup) -> Markup {
-    view::loaded(&data.cluster(kubernetes, id), |objects| match objects.items.first() {
-        Some(object) => render(&ClusterSummary::of_guarded(object)),
+    let summary = observed::cluster(data, kubernetes, id);
+    view::loaded(&data.cluster(kubernetes, id), |objects| match summary {
+        Some(summary) => render(&summary),
+        None if !objects.items.is_empty() => view::placeholder(),
         None => view::failure(&Error::not_found(format!(
             "namespace {} has no KvCluster {}",
             id.namespace, id.name
@@ -49,9 +51,6 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId) -> Markup {
 
         let history = data.history(kubernetes, id);
         let sample = load::current(&history);
-        if let Some(sample) = sample {
-            cluster.add_sample(sample);
-        }
         let cluster = &cluster;
 
         let own_tenants = tenants::ClusterTenants::read(data, kubernetes, id, sample);
@@ -119,13 +118,18 @@ pub fn member_disk(cluster: &ClusterSummary, member: &MemberSummary, sample: Opt
 }
 
 fn shard(id: &ClusterId, cluster: &ClusterSummary, shard: &ShardSummary, sample: Option<&Sample>) -> Markup {
+    let no_primary = if cluster.outdated.is_some() {
+        "Primary unknown"
+    } else {
+        "No primary"
+    };
     html! { .shard data-key=(shard.index) {
         .about {
             h3 { "Shard " (shard.index) }
             @if let Some(term) = shard.term { span { "Term " (term) } }
             @if let Some(level) = shard.level { span { "Feature level " (level) } }
             @if shard.surplus { (view::status(Tone::Info, "Surplus")) }
-            @if shard.primary.is_none() { (view::status(Tone::Warning, "No primary")) }
+            @if shard.primary.is_none() { (view::status(Tone::Warning, no_primary)) }
         }
         .members { @for one in &shard.members { (member(id, cluster, one, sample)) } }
         @if let Some(stuck) = &shard.stuck {

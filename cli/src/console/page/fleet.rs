@@ -3,7 +3,7 @@
 use kvfleet_crds::cluster::MemberRole;
 use maud::{Markup, html};
 
-use super::{backups, health, standby};
+use super::{backups, health, observed, standby};
 use crate::{
     connect::Kubernetes,
     console::{
@@ -19,13 +19,15 @@ const MAX_PIPS: usize = 9;
 
 pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
     let mut objects = data.clusters(kubernetes);
+    let clusters = observed::clusters(data, kubernetes);
     let backups = data.backups(kubernetes);
     let restores = data.restores(kubernetes);
     let standbys = standby::summaries(data, kubernetes, &restores);
-    // Without its backups and standbys, a cluster could appear healthy for a moment.
-    objects.value.take_if(|_| backups.is_loading() || standbys.is_none());
-    let items = objects.value.iter().flat_map(|objects| &objects.items);
-    let mut clusters: Vec<_> = items.map(|object| ClusterSummary::of_guarded(object)).collect();
+    // Without its pods, backups and standbys, a cluster could appear healthy for a moment.
+    objects
+        .value
+        .take_if(|_| clusters.is_none() || backups.is_loading() || standbys.is_none());
+    let mut clusters = clusters.filter(|_| objects.value.is_some()).unwrap_or_default();
     let summaries = backups::summaries(&backups);
     let standbys = standbys.unwrap_or(Ok(Vec::new()));
     for cluster in &mut clusters {
@@ -65,6 +67,9 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
             }
             @if shown.len() > MAX_ROWS { p.footnote { "Showing the first " (MAX_ROWS) ". Use the filter to find the others." } }
             (health::scope_note(objects))
+            @if let Some(error) = data.member_pods(kubernetes).error {
+                p.footnote { (Icon::Info) span { "Health is not checked against the pods: " (error.message) "." } }
+            }
             @if let Some(error) = backups.error.as_ref().or(limit) {
                 p.footnote { (Icon::Warning) span { "Health may omit failing backups: " (error.message) "." } }
             }

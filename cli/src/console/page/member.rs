@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-use super::{cluster, costs, health, load, tenants};
+use super::{cluster, costs, health, load, observed, tenants};
 use crate::{
     connect::Kubernetes,
     console::{
@@ -46,6 +46,7 @@ pub fn with_heading(
         ];
         html! {
             (view::heading(pod, &html! { (view::badge(tone, state)) (health::role(member)) }, &subtitle, &view::segments("View", tabs)))
+            (observed::callout(std::slice::from_ref(summary)))
             (render(summary, member))
         }
     })

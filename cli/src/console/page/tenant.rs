@@ -7,7 +7,7 @@ use kvfleet_api::usage::{Usage, UsageReport};
 use kvfleet_crds::{Tenant, variant_name};
 use maud::{Markup, html};
 
-use super::{costs, health, load, moves, slowlog, tenants::ClusterTenants};
+use super::{costs, health, load, moves, observed, slowlog, tenants::ClusterTenants};
 use crate::{
     connect::Kubernetes,
     console::{
@@ -85,6 +85,9 @@ fn with_object(data: &Arc<Data>, kubernetes: &Kubernetes, tenant: &TenantRef, ob
         summary = with_usage(summary, &report.usage);
     } else if let Some(sample) = sample {
         quotas::set_exact_usage(&mut summary, &sample.activity);
+    }
+    if let Some(cluster) = observed::cluster(data, kubernetes, &cluster) {
+        cluster.check_tenant(&mut summary);
     }
     let (tone, state) = health::of_tenant(&summary.readiness);
 

@@ -6,7 +6,7 @@ use kube::{ResourceExt, core::DeserializeGuard};
 use kvfleet_crds::Tenant;
 use maud::{Markup, html};
 
-use super::{costs, health};
+use super::{costs, health, observed};
 use crate::{
     connect::Kubernetes,
     console::{
@@ -52,9 +52,17 @@ fn name_cells(id: TenantId, summary: &TenantSummary) -> Markup {
 }
 
 pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
+    let clusters = observed::clusters(data, kubernetes).unwrap_or_default();
     let list = view::loaded(&data.tenants(kubernetes, &kubernetes.namespace), |objects| {
         let describe = |tenant| (TenantId::of(tenant), ClusterId::of_tenant(tenant), TenantSummary::of(tenant));
         let mut rows: Vec<_> = readable(objects).map(describe).collect();
+        for cluster in clusters.iter().filter(|cluster| cluster.outdated.is_some()) {
+            for (_, id, summary) in &mut rows {
+                if id.name == cluster.name && cluster.namespace.as_ref() == Some(&id.namespace) {
+                    cluster.check_tenant(summary);
+                }
+            }
+        }
         rows.retain(|(id, cluster, summary)| {
             let name = format!("{}/{}", id.namespace, id.name);
             matches(filter, &[&name, &summary.name, &cluster.name, &summary.readiness.reason])
@@ -82,6 +90,7 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
     let subtitle = html! { "Usage comes from status, and moves in steps of 1% of the quota." };
     html! {
         (view::heading("Tenants", &html! {}, &subtitle, &view::search("q", filter, "Filter tenants")))
+        (observed::callout(&clusters))
         (view::panel("tenants", "All tenants", "", &list))
     }
 }
@@ -122,11 +131,15 @@ impl ClusterTenants {
     pub fn read(data: &Data, kubernetes: &Kubernetes, cluster: &ClusterId, sample: Option<&Sample>) -> Self {
         let objects = data.tenants(kubernetes, &cluster.namespace);
         let all = objects.value.iter().flat_map(|objects| readable(objects));
+        let observed = observed::cluster(data, kubernetes, cluster);
         let mut listed = Vec::new();
         for tenant in all.filter(|tenant| ClusterId::of_tenant(tenant) == *cluster) {
             let mut summary = TenantSummary::of(tenant);
             if let Some(sample) = sample {
                 quotas::set_exact_usage(&mut summary, &sample.activity);
+            }
+            if let Some(cluster) = &observed {
+                cluster.check_tenant(&mut summary);
             }
             listed.push((TenantId::of(tenant), summary));
         }

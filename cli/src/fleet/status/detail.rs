@@ -29,8 +29,13 @@ pub fn page(report: &StatusReport) -> Page {
     let mut page = Page::default();
     let cluster = &report.cluster;
     page.table(&[], overview::rows(report));
+    let title = if cluster.outdated.is_some() {
+        "OUTDATED CONDITION"
+    } else {
+        "CONDITION"
+    };
     page.section(
-        &["CONDITION", "STATUS", "REASON", "AGE", "MESSAGE"],
+        &[title, "STATUS", "REASON", "AGE", "MESSAGE"],
         cluster.conditions.iter().map(condition).collect(),
     );
     if cluster.shards.len() > 1 {

@@ -3,10 +3,11 @@
 use serde_json::json;
 
 use crate::{
+    connect::{Kubernetes, Scope},
     error::Result,
     fleet::{
         page::{Page, Row, Tone, age, or_unknown},
-        summary::{BackupSummary, ClusterSummary, Health, StandbySummary},
+        summary::{BackupSummary, ClusterSummary, Health, ReadyPods, StandbySummary},
     },
     output::{self, Output},
 };
@@ -24,14 +25,16 @@ const HEADER: [&str; 9] = [
 ];
 const DETAIL_WIDTH: usize = 100;
 
-pub fn print(
-    mut clusters: Vec<ClusterSummary>,
-    backups: Result<Vec<BackupSummary>>,
-    standbys: &Result<Vec<StandbySummary>>,
-    output: Output,
-) -> Result<()> {
+/// Prints the clusters of `scope`, with the health that their pods, backups and standbys give them.
+pub async fn print(mut clusters: Vec<ClusterSummary>, kubernetes: &Kubernetes, scope: Scope<'_>, output: Output) -> Result<()> {
+    let (pods, backups, standbys) = tokio::join!(
+        ReadyPods::list(kubernetes, scope),
+        BackupSummary::list(kubernetes, scope),
+        StandbySummary::list(kubernetes, scope)
+    );
     for cluster in &mut clusters {
-        cluster.add_standbys(standbys);
+        cluster.observe(pods.as_ref().ok(), None);
+        cluster.add_standbys(&standbys);
     }
     let mut warnings = match backups {
         Ok(backups) => {
@@ -47,6 +50,10 @@ pub fn print(
             .iter()
             .flatten()
             .filter_map(|standby| orphan_standby_warning(standby, &clusters)),
+    );
+    warnings.extend(
+        pods.err()
+            .map(|error| format!("the health is not checked against the pods: {error}")),
     );
     ClusterSummary::sort(&mut clusters);
     if output.is_json() {

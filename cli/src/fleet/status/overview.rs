@@ -51,6 +51,7 @@ pub fn rows(report: &StatusReport) -> Vec<Row> {
 
     facts.extend([
         ("Members", members(cluster)),
+        ("Pods", report.missing.get("pods").map(|reason| not_listed(reason))),
         ("Primary", primary(cluster)),
         ("Version", version(cluster)),
         ("Endpoint", endpoint(cluster)),
@@ -120,6 +121,7 @@ fn primary(cluster: &ClusterSummary) -> Fact {
     let shard = only_shard(cluster)?;
     Some(match &shard.primary {
         Some(primary) => (Tone::Plain, format!("{primary}, term {}", or_unknown(shard.term))),
+        None if cluster.outdated.is_some() => (Tone::Warning, "unknown".to_owned()),
         None => (Tone::Warning, "none".to_owned()),
     })
 }

@@ -32,7 +32,7 @@ pub struct StatusReport {
     pub quota_warnings: Vec<QuotaWarning>,
     /// Newest first. `None` without Kubernetes, or if they cannot be listed.
     pub events: Option<Vec<EventSummary>>,
-    /// The reason why `tenants`, `backups`, `standbys` or `events` is absent or incomplete.
+    /// The reason why `tenants`, `backups`, `standbys` or `events` is absent or incomplete, or why `pods` could not confirm the health.
     pub missing: BTreeMap<&'static str, String>,
 }
 
@@ -62,7 +62,12 @@ impl StatusReport {
             }
             Some(target.sampler().snapshot().await)
         };
-        let ((mut tenants, names), lists, sample) = tokio::join!(Box::pin(named_tenants), of_kubernetes, Box::pin(snapshot));
+        let ((mut tenants, names), lists, sample, pods) = tokio::join!(
+            Box::pin(named_tenants),
+            of_kubernetes,
+            Box::pin(snapshot),
+            Box::pin(target.ready_pods())
+        );
         let (lists, standbys) = lists.unzip();
         let (backups, events) = lists.unzip();
 
@@ -76,10 +81,17 @@ impl StatusReport {
             ("tenants", tenants.incomplete),
             ("backups", backups.as_ref().and_then(|list| Some(list.as_ref().err()?.to_string()))),
             ("standbys", standbys_error),
+            ("pods", pods.as_ref().and_then(|list| Some(list.as_ref().err()?.to_string()))),
             ("events", events.as_ref().and_then(|list| Some(list.as_ref().err()?.to_string()))),
         ];
 
         let mut cluster = target.summary.clone();
+        if let Some(pods) = &pods {
+            cluster.observe(pods.as_ref().ok(), sample.as_ref().and_then(|sample| sample.as_ref().ok()));
+        }
+        for tenant in &mut tenants.items {
+            cluster.check_tenant(tenant);
+        }
         cluster.moves.extend(tenants.moves);
         cluster.moves.retain(|entry| target.includes(&entry.tenant));
         if let Some(standbys) = &standbys {
@@ -97,7 +109,6 @@ impl StatusReport {
 
         // The admin ports have already reported the exact figures.
         if let (Some(Ok(sample)), Access::Kubernetes(_)) = (&sample, &target.access) {
-            cluster.add_sample(sample);
             for tenant in &mut tenants.items {
                 quotas::set_exact_usage(tenant, &sample.activity);
             }

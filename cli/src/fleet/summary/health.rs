@@ -16,7 +16,7 @@ pub enum Health {
     Unavailable,
     /// Something is missing or stuck, a backup is failing, or a standby is not current.
     Degraded,
-    /// The status is absent, stale or unreadable, or the members cannot be observed.
+    /// The status is absent, outdated or unreadable, or the members cannot be observed.
     #[default]
     Unknown,
     /// The cluster is being formed or changed.

@@ -34,6 +34,8 @@ pub struct ClusterSummary {
     pub verdict: Verdict,
     /// Facts that need attention, such as a stale status or an expiring certificate.
     pub warnings: Vec<String>,
+    /// Set by `observe`: how the pods or the members contradict the operator's status. The verdict or a warning has the same text.
+    pub outdated: Option<String>,
     pub uid: Option<String>,
     pub cluster_id: Option<String>,
     pub created: Option<Timestamp>,
@@ -96,6 +98,9 @@ pub struct ShardSummary {
     /// Set only with several shards.
     pub conditions: Vec<Condition>,
     pub members: Vec<MemberSummary>,
+    /// Set by `observe` if no majority is ready, and the status does not show that.
+    #[serde(skip)]
+    pub has_unreported_outage: bool,
 }
 
 #[derive(Clone, Debug, Default, Serialize)]
@@ -108,7 +113,7 @@ pub struct MemberSummary {
     pub id: Option<String>,
     pub role: Option<MemberRole>,
     pub voter: bool,
-    /// `None` for a member that was not reached through `--admin`.
+    /// `None` for a member that was not reached, unless its pod is known not to be ready.
     pub ready: Option<bool>,
     /// Whether it has responded to this command. `None` if it was not asked.
     pub responds: Option<bool>,
@@ -208,13 +213,20 @@ impl ClusterSummary {
     /// Marks the members that have responded, and replaces the rounded disk space of status with theirs.
     pub fn add_sample(&mut self, sample: &Sample) {
         for member in self.shards.iter_mut().flat_map(|shard| &mut shard.members) {
-            let Some(measured) = sample.member(&member.name) else { continue };
+            let measured = sample.member(&member.name).filter(|measured| !measured.is_denied);
+            let Some(measured) = measured else { continue };
             member.responds = Some(measured.error.is_none());
             if let Some(gauges) = &measured.gauges {
                 member.storage_bytes = gauges.storage_bytes.or(member.storage_bytes);
                 member.free_bytes = gauges.free_bytes.or(member.free_bytes);
             }
         }
+    }
+
+    /// Returns `outdated` with the cluster's name, for a view of other objects.
+    pub fn outdated_warning(&self) -> Option<String> {
+        let namespace = self.namespace.as_ref()?;
+        Some(format!("KvCluster {namespace}/{}: {}", self.name, self.outdated.as_ref()?))
     }
 
     /// Whether an event is a failed probe from before the cluster became healthy. Every member fails some while it starts.

@@ -148,6 +148,7 @@ fn summarise_shard(shard: &ShardStatus, spec: &KvClusterSpec) -> ShardSummary {
         members: shard.members.iter().map(member).collect(),
         restarting: rollout.restarting,
         stuck: rollout.stuck,
+        has_unreported_outage: false,
     }
 }
 

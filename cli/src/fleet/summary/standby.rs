@@ -243,7 +243,7 @@ impl ClusterSummary {
     }
 
     /// Keeps the verdict that needs more attention. The other one becomes a warning.
-    fn add_verdict(&mut self, mut other: Verdict) {
+    pub(super) fn add_verdict(&mut self, mut other: Verdict) {
         // A standby has to wait for a cluster that is being formed.
         let is_forming = self.verdict.reason == Reason::FORMING.as_str();
         if other.health < self.verdict.health && !is_forming && self.verdict.health != Health::Deleting {

@@ -11,8 +11,13 @@ use super::{
     handover::{Args, Handover},
 };
 use crate::{
+    connect::Kubernetes,
     context::Context,
     error::{Error, ErrorKind, Result},
+    fleet::{
+        summary::{ClusterSummary, MemberSummary, ShardSummary},
+        target::{Access, Target},
+    },
     operations::{
         cluster::{self, ClusterApi, awaiting_operator, check_active, current_status},
         wait::{Progress, poll},
@@ -51,6 +56,7 @@ pub(super) async fn run(args: &Args, context: &Context) -> Result<Handover> {
     });
     let before = before_request(checked.await?)?;
     if target == Some(&before.primary) {
+        Box::pin(confirm_primary(kubernetes, &api.get().await?, &before)).await?;
         return Ok(before);
     }
     let request = Request { api, before, target };
@@ -69,6 +75,26 @@ pub(super) async fn run(args: &Args, context: &Context) -> Result<Handover> {
         },
     };
     request.conclude(ended, output).await
+}
+
+/// Fails if the pods or the members contradict the primary in the status, which does not change while the operator is down.
+async fn confirm_primary(kubernetes: &Kubernetes, cluster: &KvCluster, stored: &Handover) -> Result<()> {
+    let target = Target {
+        summary: ClusterSummary::of(cluster),
+        access: Access::Kubernetes(kubernetes),
+        tenant: None,
+    };
+    let observed = target.observed().await;
+
+    let is_primary = |member: &MemberSummary| member.name == stored.primary && member.ready == Some(true);
+    let is_confirmed = |shard: &ShardSummary| shard.primary.as_ref() == Some(&stored.primary) && shard.members.iter().any(is_primary);
+    match &observed.outdated {
+        Some(cause) if !observed.shards.iter().any(is_confirmed) => Err(Error::unavailable(format!(
+            "cannot confirm that {} is the primary: {cause}",
+            stored.primary
+        ))),
+        _ => Ok(()),
+    }
 }
 
 /// Returns the result of a wait that precedes the request.

@@ -70,18 +70,20 @@ class Kubernetes:
         finally:
             self.kubectl("delete", "namespace", name, "--wait=false")
 
-    def kubeconfig_for(self, namespace, directory, rules=None):
-        """Writes a kubeconfig that defaults to `namespace`: the administrator's, or that of an account with only `rules` there."""
+    def kubeconfig_for(self, namespace, directory, rules=None, cluster_wide=False):
+        """Writes a kubeconfig that defaults to `namespace`: the administrator's, or that of an account with only `rules`."""
         config = yaml.safe_load(self.kubectl("config", "view", "--raw", "--minify"))
         config["contexts"][0]["context"]["namespace"] = namespace
         name = f"user-{secrets.token_hex(4)}"
         if rules is not None:
             rbac = {"apiVersion": "rbac.authorization.k8s.io/v1", "metadata": {"name": name}}
-            role = {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": name}
+            kind = "ClusterRole" if cluster_wide else "Role"
+            role = {"apiGroup": "rbac.authorization.k8s.io", "kind": kind, "name": name}
+            account = {"kind": "ServiceAccount", "name": name, "namespace": namespace}
             self.apply(
                 namespace,
-                {**rbac, "kind": "Role", "rules": rules},
-                {**rbac, "kind": "RoleBinding", "roleRef": role, "subjects": [{"kind": "ServiceAccount", "name": name}]},
+                {**rbac, "kind": kind, "rules": rules},
+                {**rbac, "kind": f"{kind}Binding", "roleRef": role, "subjects": [account]},
                 core("ServiceAccount", name),
             )
             config["users"][0]["user"] = {"token": self.kubectl("create", "token", name, "-n", namespace).strip()}

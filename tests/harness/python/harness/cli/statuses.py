@@ -77,6 +77,12 @@ def ready_pod(name, cluster_name, **spec):
     return core("Pod", name, metadata=metadata, spec=spec, status={"conditions": [{"type": "Ready", "status": "True"}]})
 
 
+def with_pods(cluster_object: dict) -> list[dict]:
+    """Returns the KvCluster, and a ready pod for each member that its status calls ready."""
+    members = [member for one in cluster_object["status"]["shards"] for member in one["members"]]
+    return [cluster_object, *(ready_pod(member["pod"], cluster_object["metadata"]["name"]) for member in members if member["ready"])]
+
+
 def loopback_node(name, kubelet_port):
     addresses = [{"type": "InternalIP", "address": "127.0.0.1"}]
     return core("Node", name, status={"addresses": addresses, "daemonEndpoints": {"kubeletEndpoint": {"Port": kubelet_port}}})

@@ -28,11 +28,11 @@ def only_diagnosis(cluster, cause):
 
 
 def tenants_by_cost(cluster):
-    return [one["name"] for one in cluster.kv("top", "-o", "json").json()["tenants"]]
+    return [one["name"] for one in cluster.kv("top", "-o", "json", code=None).json()["tenants"]]
 
 
 def slowlog(cluster, tenant):
-    return cluster.kv("slowlog", "-t", tenant, "-o", "json").json()
+    return cluster.kv("slowlog", "-t", tenant, "-o", "json", code=None).json()
 
 
 def test_large_batches_are_traced_to_their_tenant_and_caller(cluster):

@@ -91,6 +91,7 @@ pub(super) fn pod(spec_hash: &str) -> PodInfo {
         state: PodState::Running,
         never_ready: false,
         filling: false,
+        stale_restore_container: false,
         never_ran: false,
         started: None,
         address: None,

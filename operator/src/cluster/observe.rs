@@ -239,6 +239,8 @@ pub struct PodInfo {
     pub never_ran: bool,
     /// Whether a restore tool has yet to fill the volume.
     pub filling: bool,
+    /// Whether the pod has run, and still has the init container of its restore.
+    pub stale_restore_container: bool,
     /// The node that the pod is scheduled on.
     pub node: Option<String>,
     /// The address of the admin port.

@@ -109,15 +109,25 @@ pub fn has_ended(pod: &Pod) -> bool {
     matches!(phase, Some("Succeeded" | "Failed"))
 }
 
+/// Whether the pod has run, and still has the init container of its restore. A reboot of the node runs that container again, and it then
+/// waits forever (velero-io/velero#8018).
+pub fn has_stale_restore_container(pod: &Pod) -> bool {
+    has_restore_container(pod) && !never_ran(pod)
+}
+
+fn has_restore_container(pod: &Pod) -> bool {
+    let mut init = pod.spec.iter().flat_map(|spec| spec.init_containers.iter().flatten());
+    init.any(|container| container.name == RESTORE_CONTAINER)
+}
+
 /// Whether a restore tool holds the pod back until it has filled the volume. A replacement would start on incomplete files.
 pub fn is_filling(pod: &Pod) -> bool {
-    let mut init = pod.spec.iter().flat_map(|spec| spec.init_containers.iter().flatten());
     let mut containers = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
     let awaits_init = |container: &ContainerStatus| {
         let reason = container.state.as_ref().and_then(|state| state.waiting.as_ref()?.reason.as_deref());
         reason == Some("PodInitializing")
     };
-    init.any(|container| container.name == RESTORE_CONTAINER) && containers.all(awaits_init)
+    has_restore_container(pod) && never_ran(pod) && containers.all(awaits_init)
 }
 
 /// Returns the earliest start of the member's container that the status still shows.

@@ -11,7 +11,7 @@ use kvfleet_crds::{
 
 use super::{
     Observed, PodInfo, claims,
-    pod_state::{PodState, is_filling, never_ran, never_ready, started},
+    pod_state::{PodState, has_stale_restore_container, is_filling, never_ran, never_ready, started},
 };
 use crate::{
     cluster::{shard::shard, spec_hash::spec_hash},
@@ -41,6 +41,7 @@ pub fn pod_info(pod: &Pod, address: Option<SocketAddr>) -> PodInfo {
         never_ready: never_ready(pod),
         never_ran: never_ran(pod),
         filling: is_filling(pod),
+        stale_restore_container: has_stale_restore_container(pod),
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
         address,
         ready: is_ready(pod),
@@ -84,11 +85,18 @@ pub fn template_image<'a>(observed: &'a Observed, pod: &'a PodInfo) -> Option<&'
 }
 
 /// Whether the pod must be restarted: its spec hash differs, a restart was requested, or it predates `maintenance.restartedAt`. A time in
-/// the future has no effect yet. A pod whose volume is being filled counts only afterwards.
+/// the future has no effect yet. A pod whose volume is being filled counts only afterwards, and then needs a restart to lose the init
+/// container of its restore.
 pub fn is_outdated(observed: &Observed, pod: &PodInfo, spec_hash: &str) -> bool {
     if pod.filling {
         return false;
     }
+    let spec = &observed.cluster.spec;
+    let has_only_copy = pod.ready && spec.storage.is_in_memory() && spec.replicas == 1;
+    if pod.stale_restore_container && !has_only_copy {
+        return true;
+    }
+
     let restarted_at = observed.cluster.spec.maintenance.restarted_at.as_ref().map(|at| at.0);
     let is_older = |at| at <= observed.now && pod.created.is_some_and(|created| created < at);
     // A failed pod is retried after any spec change, even in a field that the hash omits.
@@ -241,6 +249,30 @@ mod tests {
         assert!(!with("restartedAt: '2026-01-01T00:00:00Z'", "h"), "the pod was created later");
         assert!(with("restartedAt: '2026-01-03T00:00:00Z'", "h"));
         assert!(!with("restartedAt: '2999-01-01T00:00:00Z'", "h"), "the time is in the future");
+    }
+
+    #[test]
+    fn restored_pod_is_filling_until_it_has_run_and_then_outdated() {
+        let observed = observed("{storage: {size: 1Gi}}");
+        let initializing = "state: {waiting: {reason: PodInitializing}}";
+        let rebooted = format!("{initializing}, lastState: {{terminated: {{exitCode: 255}}}}");
+        for (init, state, filling, outdated) in [
+            ("restore-wait", initializing, true, false),
+            ("restore-wait", "state: {running: {}}", false, true),
+            ("restore-wait", &rebooted, false, true),
+            ("injected", &rebooted, false, false),
+        ] {
+            let pod = format!(
+                "{{metadata: {{annotations: {{{ANNOTATION_SPEC_HASH}: h}}}}, spec: {{containers: [], initContainers: [{{name: {init}}}]}}, \
+                 status: {{containerStatuses: [{{name: kvnode, image: i, imageID: '', ready: false, restartCount: 0, {state}}}]}}}}"
+            );
+            let info = pod_info(&serde_yaml::from_str(&pod).unwrap(), None);
+            assert_eq!(
+                (info.filling, is_outdated(&observed, &info, "h")),
+                (filling, outdated),
+                "{init} {state}"
+            );
+        }
     }
 
     /// Guards against regenerating a Secret that members use.

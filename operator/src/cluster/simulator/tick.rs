@@ -154,6 +154,7 @@ impl Simulator {
             never_ready: true,
             never_ran: true,
             filling: false,
+            stale_restore_container: false,
             address: None,
             node,
             ready: false,

@@ -1,5 +1,6 @@
 //! Commands that read and write the records of a tenant.
 
+mod apply_max_ttl;
 mod delete;
 mod du;
 mod export;
@@ -55,6 +56,8 @@ pub enum Command {
     Expire(update::ttl::ExpireArgs),
     /// Remove the TTL of a key
     Persist(update::ttl::PersistArgs),
+    /// Give the tenant's maximum TTL to all records that would outlive it
+    ApplyMaxTtl(apply_max_ttl::Args),
     /// Add to a counter, and print its new value. A missing counter starts at 0
     #[command(alias = "add")]
     Incr(update::counter::Args),
@@ -103,6 +106,7 @@ pub async fn run(command: Command, context: &Context) -> Result<()> {
         Command::Ttl(args) => update::ttl::show(&args, &tenant, output).await,
         Command::Expire(args) => update::ttl::expire(args, &tenant, output).await,
         Command::Persist(args) => update::ttl::persist(&args, &tenant, output).await,
+        Command::ApplyMaxTtl(args) => apply_max_ttl::run(&args, &tenant, output).await,
         Command::Incr(args) => update::counter::run(&args, &tenant, output).await,
         Command::Push(args) => update::list::push(&args, &tenant, output).await,
         Command::Pop(args) => update::list::pop(&args, &tenant, output).await,

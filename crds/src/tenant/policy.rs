@@ -151,7 +151,7 @@ pub struct TenantTtl {
 
     /// The highest TTL that a write may set, from 1s to 87600h (ten years). Default: the cluster's, or else no limit.
     ///
-    /// If set, every record expires.
+    /// If set, every new or replaced record expires. Older records keep their expiry until you run `kubectl kv apply-max-ttl`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Duration", extend("x-kubernetes-validations" = rules::duration("ttl.max", "1s", "87600h")))]
     pub max: Option<Duration>,

@@ -310,7 +310,13 @@ fn enforced(tenant: &Tenant, report: &StatusReport) -> String {
         (Access::ReadWrite, Some(Access::ReadOnly)) => ", but writes are refused while maintenance.readOnly of the KvCluster is true",
         _ => "",
     };
-    format!("this configuration is in force on every member{cap}")
+    // A restore can bring old records back, so the operator cannot know that none is left.
+    let max_ttl = report.stored.as_ref().and_then(|stored| stored.status.config.limits.ttl_max_ms);
+    let exemption = max_ttl.map_or(
+        "",
+        |_| "; records written before ttl.max was set or lowered may outlive it: `kubectl kv apply-max-ttl --dry-run` counts them",
+    );
+    format!("this configuration is in force on every member{cap}{exemption}")
 }
 
 /// Describes the fields that wait for a higher feature level, if there are any.

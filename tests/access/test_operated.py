@@ -6,6 +6,7 @@ import json
 import secrets
 import time
 
+import httpx
 import pytest
 from access.cluster import Cluster
 from access.issuers import Certificate, Provider
@@ -58,7 +59,7 @@ def test_prefix_that_kubectl_drops_does_not_open_all_keys(cluster):
     for rule, state, allows in [
         ({"prefix": None}, "Invalid", None),
         ({"prefix": "carts/"}, "Active", carts),
-        ({"prefix": None}, "Invalid", carts),
+        ({"prefix": None}, "Invalid", None),
         ({}, "Active", "read all keys"),
     ]:
         cluster.api.kubectl("apply", "--validate=false", "-f", "-", stdin=tenant("shop", serviceAccount="web", rules=[{**READ, **rule}]))
@@ -70,6 +71,34 @@ def test_prefix_that_kubectl_drops_does_not_open_all_keys(cluster):
 
         wait_for(f"{state} for {rule}", is_reported)
         cluster.wait_for_condition("tenants/shop", "Ready", str(state == "Active"))
+
+
+def test_invalid_edit_keeps_a_grant_only_if_it_removes_no_access(cluster):
+    carts, orders = ({**READ, "prefix": prefix} for prefix in ("carts/", "orders/"))
+    # JSON needs six bytes for this character, so two grants with these rules exceed the limit of 32 KiB.
+    large = [{**READ, "prefix": "\x01" * 250 + str(number)} for number in range(12)]
+
+    def edit(ready, *rules):
+        grants = [{"name": "bulk", "serviceAccount": "bulk", "rules": large}, {"name": "web", "secretName": "edited-web", "rules": rules}]
+        cluster.api.apply("default", resource("Tenant", "edited", {"clusterRef": {"name": "prod"}, "grants": grants}))
+        cluster.wait_for_condition("tenants/edited", "Ready", ready)
+
+    edit("True", carts, orders)
+    headers = {"authorization": f"Bearer {cluster.secret('edited-web')['token']}"}
+
+    def read():
+        return httpx.get(f"{cluster.members[0].url}/api/v1/tenants/edited/keys/orders/1", headers=headers, trust_env=False).status_code
+
+    edit("False", carts, orders, *large)
+    assert read() == 404
+    edit("False", carts, *large)
+    assert read() == 401
+
+
+def test_status_says_that_records_may_outlive_the_maximum_ttl(cluster):
+    for spec in ({}, {"ttl": {"max": "1h"}}):
+        cluster.api.apply("default", resource("Tenant", "limited", {"clusterRef": {"name": "prod"}, **spec}))
+        assert ("apply-max-ttl" in cluster.wait_for_condition("tenants/limited", "Ready")["message"]) == bool(spec)
 
 
 def test_login_works_across_key_rotations_and_bad_tokens_cause_few_fetches(cluster, provider):

@@ -106,7 +106,7 @@ def test_no_request_fails_while_a_password_rotates_through_two_grants(cluster):
     print(f"{2 * rounds.total()} requests")
 
 
-def test_previous_password_outlasts_a_weak_or_missing_secret_and_a_restart(cluster):
+def test_weak_or_missing_secret_revokes_the_previous_password(cluster):
     first, second, weak = f"edited_{secrets.token_hex(16)}", secrets.token_hex(16), f"edited_{secrets.token_hex(11)}"
     put_tenant(cluster, "edited", "False", grants=[grant("app", "edited")])
     assert "previous" not in wait_for_grant(cluster, "edited", "Invalid", "the Secret edited does not exist")["message"]
@@ -119,16 +119,20 @@ def test_previous_password_outlasts_a_weak_or_missing_secret_and_a_restart(clust
     wait_for_grant(cluster, "edited", "Active", "must send the user name edited")
     wait_for_status(cluster, "edited", first, 401)
     put_secret(cluster, "edited", weak)
-    seen = [str(wait_for_grant(cluster, "edited", "Invalid", "basic-auth; the previous password stays valid"))]
+    seen = [str(wait_for_grant(cluster, "edited", "Invalid", "basic-auth"))]
     wait_for_status(cluster, "edited", weak, 401)
-    wait_for_status(cluster, "edited", second, 204)
+    wait_for_status(cluster, "edited", second, 401)
 
-    cluster.api.kubectl("delete", "secret", "edited")
-    wait_for_grant(cluster, "edited", "Invalid", "does not exist")
+    put_secret(cluster, "edited", second)
+    wait_for_status(cluster, "edited", second, 204)
     cluster.restart_operator()
-    put_tenant(cluster, "edited", "False", grants=[grant("app", "edited", ["read"])])
+    put_tenant(cluster, "edited", grants=[grant("app", "edited", ["read"])])
     wait_for_status(cluster, "edited", second, 403)
     assert connect_as(cluster, "edited", second) == "+OK"
+
+    cluster.api.kubectl("delete", "secret", "edited")
+    assert "previous" not in wait_for_grant(cluster, "edited", "Invalid", "does not exist")["message"]
+    wait_for_status(cluster, "edited", second, 401)
 
     seen += [str(cluster.get("tenants")), str(cluster.get("events")), str(cluster.secret("edited-kv-credentials"))]
     seen += [log.read_text() for log in cluster.directory.glob("*.log")]

@@ -95,8 +95,8 @@ find: "} else {\n            RedisPort::Pending"
 replace: "} else {\n            RedisPort::Published"
 check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, "redis::redis_address_is_published"]
 ---
-name: an-unusable-secret-revokes-the-password
-proves: a grant keeps its stored password
+name: an-unread-secret-revokes-the-password
+proves: a grant keeps its stored password while its Secret cannot be read
 file: operator/src/tenant/validate/grants.rs
 find: 'grant.name == name && grant.holder.is_password()'
 replace: 'grant.name != name && grant.holder.is_password()'

@@ -11,7 +11,7 @@ use kvfleet_api::access::{Grant, Holder, InvalidField, Permissions, RequiredClai
 use kvfleet_crds::{Tenant, names::LAST_APPLIED, tenant as spec};
 use serde_json::Value;
 
-use super::password::Passwords;
+use super::password::{PasswordError, Passwords};
 
 #[derive(Debug)]
 pub struct ResolvedGrants {
@@ -26,8 +26,8 @@ pub fn resolve(tenant: &Tenant, stored: &TenantAccess) -> ResolvedGrants {
     resolve_with(tenant, stored, &Passwords::new())
 }
 
-/// Resolves the grants of the spec. An invalid grant keeps its version in `stored`, unless its holder has changed. A grant without a usable
-/// entry in `passwords` keeps only its stored password, so that its rules can still be narrowed.
+/// Resolves the grants of the spec. An invalid grant keeps its version in `stored` only if the spec still allows all of that version. A
+/// grant whose Secret could not be read keeps its stored password, so that its rules can still be narrowed.
 pub fn resolve_with(tenant: &Tenant, stored: &TenantAccess, passwords: &Passwords) -> ResolvedGrants {
     let namespace = tenant.namespace().unwrap_or_default();
     let specs = &tenant.spec.grants;
@@ -47,8 +47,11 @@ pub fn resolve_with(tenant: &Tenant, stored: &TenantAccess, passwords: &Password
     if access.grants.len() < specs.len() || access.validate().is_err() {
         // Start from the stored versions, which fit into the size limit together, and apply each edit that still fits.
         let is_declared = |grant: &&Grant| {
-            let mut same_name = specs.iter().filter(|spec| spec.name == grant.name);
-            same_name.any(|spec| holder_of(spec).is_ok_and(|holder| holder == grant.holder))
+            // A null prefix reads as all keys, so it would cover any rule that the edit has removed.
+            let mut same_name = specs
+                .iter()
+                .filter(|spec| spec.name == grant.name && check_applied(spec, &applied).is_ok());
+            same_name.any(|spec| holder_of(spec).is_ok_and(|holder| holder == grant.holder) && covers(spec, grant))
         };
         access.grants = stored.grants.iter().filter(is_declared).cloned().collect();
         for (index, (spec, grant)) in specs.iter().zip(converted).enumerate() {
@@ -70,6 +73,23 @@ pub fn resolve_with(tenant: &Tenant, stored: &TenantAccess, passwords: &Password
 pub fn revokes(tenant: &Tenant, stored: &TenantAccess, passwords: &Passwords) -> bool {
     let desired = resolve_with(tenant, stored, passwords).access;
     (stored.own_token && !desired.own_token) || stored.grants.iter().any(|grant| !desired.grants.contains(grant))
+}
+
+/// Whether `spec`, which may be invalid, allows everything that `stored` does, for at least as long.
+fn covers(spec: &spec::Grant, stored: &Grant) -> bool {
+    let lasts = match spec.expires_at.as_deref().map(unix_seconds) {
+        None => true,
+        Some(expiry) => expiry.is_ok_and(|new| stored.expires_at.is_some_and(|old| old <= new)),
+    };
+
+    let rules: Vec<Rule> = spec.rules.iter().map(rule).collect();
+    let allows = |prefix: &str, scope| {
+        rules
+            .iter()
+            .any(|new| prefix.starts_with(&new.prefix) && new.scopes.contains(&scope))
+    };
+    let is_kept = |old: &Rule| old.scopes.iter().all(|scope| allows(&old.prefix, *scope));
+    lasts && (spec.admin || (!stored.admin && stored.rules.iter().all(is_kept)))
 }
 
 fn with_grant(access: &TenantAccess, grant: Grant) -> Result<TenantAccess, InvalidField> {
@@ -110,12 +130,14 @@ fn convert(spec: &spec::Grant, holder: Holder) -> Result<Grant, InvalidField> {
 }
 
 fn password_holder(name: &str, stored: &TenantAccess, passwords: &Passwords) -> Result<Holder, InvalidField> {
-    if let Some(Ok(password)) = passwords.get(name) {
-        return Ok(Holder::Password(password.hash));
-    }
     let previous = stored.grants.iter().find(|grant| grant.name == name && grant.holder.is_password());
-    let previous = previous.map(|grant| grant.holder.clone());
-    previous.ok_or_else(|| InvalidField::new("/passwordFrom", "has no usable password"))
+    let holder = match passwords.get(name) {
+        Some(Ok(password)) => Some(Holder::Password(password.hash)),
+        // The Secret no longer has the stored password, which may have been removed because it leaked.
+        Some(Err(PasswordError::Missing(_) | PasswordError::Unusable { .. })) => None,
+        Some(Err(PasswordError::Unreadable(_))) | None => previous.map(|grant| grant.holder.clone()),
+    };
+    holder.ok_or_else(|| InvalidField::new("/passwordFrom", "has no usable password"))
 }
 
 fn holder(spec: &spec::Grant, own_namespace: &str) -> Result<Holder, InvalidField> {
@@ -201,17 +223,54 @@ mod tests {
     #[test]
     fn invalid_grant_keeps_its_stored_version_and_does_not_block_a_removal() {
         let stored = access(&[OPS, WEB]);
-        let invalid = |account| format!("{{name: web, serviceAccount: {account}, admin: true, expiresAt: soon}}");
+        let too_long = "x".repeat(300);
+        let invalid = |account| {
+            format!("{{name: web, serviceAccount: {account}, rules: [{{scopes: [read, write]}}, {{scopes: [read], prefix: {too_long}}}]}}")
+        };
         let same_holder = resolved(&[&invalid("web")], &stored);
         assert_eq!(same_holder.access, access(&[WEB]));
-        assert!(same_holder.errors["web"].starts_with("grants[0].expiresAt: "), "{same_holder:?}");
+        assert!(
+            same_holder.errors["web"].starts_with("grants[0].rules[1].prefix: "),
+            "{same_holder:?}"
+        );
         assert_eq!(resolved(&[OPS, &invalid("other")], &stored).access, access(&[OPS]));
         let without_rules = resolved(&[OPS, "{name: new, secretName: new}"], &stored);
         assert!(without_rules.errors["new"].starts_with("grants[1].rules: "), "{without_rules:?}");
     }
 
     #[test]
-    fn unusable_password_keeps_the_stored_one_with_the_new_rules() {
+    fn invalid_edit_that_removes_access_revokes_the_grant() {
+        let invalid = format!("{{scopes: [read], prefix: {}}}", "x".repeat(300));
+        let both = "{scopes: [read, write], prefix: a/}, {scopes: [read], prefix: b/}";
+        let in_2030 = "expiresAt: '2030-01-01T00:00:00Z'";
+        let expiring = format!("{{name: web, serviceAccount: web, rules: [{both}], {in_2030}}}");
+        for (stored, rules, fields, is_kept) in [
+            (WEB, both, "", true),
+            (WEB, "{scopes: [read]}, {scopes: [write], prefix: a}", "", true),
+            (WEB, "{scopes: [read, write], prefix: a/}", "", false),
+            (WEB, "{scopes: [read]}", "", false),
+            (WEB, "{scopes: [read]}, {scopes: [write], prefix: a/1}", "", false),
+            (WEB, both, in_2030, false),
+            (WEB, both, "expiresAt: soon", false),
+            (&expiring, both, in_2030, true),
+            (&expiring, both, "expiresAt: '2029-01-01T00:00:00Z'", false),
+            (
+                "{name: web, serviceAccount: web, admin: true}",
+                "{scopes: [read, write]}",
+                "",
+                false,
+            ),
+        ] {
+            let edit = format!("{{name: web, serviceAccount: web, rules: [{rules}, {invalid}], {fields}}}");
+            let result = resolved(&[&edit], &access(&[stored]));
+            assert!(result.errors.contains_key("web"), "{edit}");
+            assert_eq!(result.access == access(&[stored]), is_kept, "{stored} {rules} {fields}");
+            assert_eq!(result.access.grants.is_empty(), !is_kept);
+        }
+    }
+
+    #[test]
+    fn only_an_unread_secret_keeps_the_stored_password_with_the_new_rules() {
         let app = "{name: app, passwordFrom: {name: app, key: password}, rules: [{scopes: [read]}]}";
         let holder = Holder::Password(kvfleet_identity::password::hash("acme", "previous"));
         let stored = TenantAccess::new(vec![Grant::new("app", holder.clone(), Permissions::admin())]);
@@ -219,6 +278,14 @@ mod tests {
             resolved(&[app], &stored).access.grants,
             [Grant::new("app", holder, Permissions::rules(vec![Rule::read("")]))]
         );
+        let spec = tenant("name: acme", &format!("grants: [{app}]"));
+        for (error, grants) in [
+            (PasswordError::Unreadable(String::new()), 1),
+            (PasswordError::Missing(String::new()), 0),
+        ] {
+            let passwords = Passwords::from([("app".to_owned(), Err(error))]);
+            assert_eq!(resolve_with(&spec, &stored, &passwords).access.grants.len(), grants);
+        }
         let with_token = access(&["{name: app, secretName: app, admin: true}"]);
         assert_eq!(resolved(&[app], &with_token).access.grants, []);
     }

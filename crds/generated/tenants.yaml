@@ -187,7 +187,7 @@ spec:
                 description: |-
                   The policy for the data when the Tenant is deleted. Default Retain.
 
-                  Retain keeps it, inaccessible, for a new Tenant of the same namespace and name. Delete destroys it before the Tenant is removed.
+                  Retain keeps it, inaccessible, for a new Tenant of the same namespace and name. A namespace that was deleted and created again needs the KvCluster's consent. Delete destroys the data before the Tenant is removed.
                 enum:
                 - Retain
                 - Delete
@@ -495,7 +495,7 @@ spec:
                     description: |-
                       The highest TTL that a write may set, from 1s to 87600h (ten years). Default: the cluster's, or else no limit.
 
-                      If set, every record expires.
+                      If set, every new or replaced record expires. Older records keep their expiry until you run `kubectl kv apply-max-ttl`.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:

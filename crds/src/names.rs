@@ -50,6 +50,8 @@ pub const ANNOTATION_DRILL_REQUESTED: &str = "kvfleet.dev/drill-requested-at";
 pub const ANNOTATION_FULL_REQUESTED: &str = "kvfleet.dev/full-requested-at";
 /// On a KvRestore: renews `acknowledgeDataLoss`. The message of the stalled restore has the value, which is valid once.
 pub const ANNOTATION_CONFIRM: &str = "kvfleet.dev/confirm";
+/// The prefix of [`adoption_annotation`].
+pub const ANNOTATION_ADOPT_PREFIX: &str = "adopt.kvfleet.dev/";
 
 /// The finalizer of a Tenant whose data is to be destroyed with it.
 pub const FINALIZER_TENANT_DATA: &str = "kvfleet.dev/tenant-data";
@@ -86,6 +88,11 @@ pub const PORT_METRICS: u16 = 9090;
 pub const PORT_ADMIN: u16 = 9443;
 /// The peer port, mTLS.
 pub const PORT_PEER: u16 = 7400;
+
+/// Returns the annotation of a KvCluster that gives the data of `tenant` to a Tenant in a recreated namespace. Its value is that Tenant's uid.
+pub fn adoption_annotation(tenant: &str) -> String {
+    format!("{ANNOTATION_ADOPT_PREFIX}{tenant}")
+}
 
 /// Labels, sorted by key.
 pub type Labels = BTreeMap<String, String>;

@@ -178,7 +178,8 @@ pub struct TenantSpec {
 
     /// The policy for the data when the Tenant is deleted. Default Retain.
     ///
-    /// Retain keeps it, inaccessible, for a new Tenant of the same namespace and name. Delete destroys it before the Tenant is removed.
+    /// Retain keeps it, inaccessible, for a new Tenant of the same namespace and name. A namespace that was deleted and created again
+    /// needs the KvCluster's consent. Delete destroys the data before the Tenant is removed.
     #[serde(default)]
     pub deletion_policy: DeletionPolicy,
 }

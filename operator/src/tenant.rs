@@ -34,6 +34,7 @@ use self::{
         fetch::{Lookup, fetch},
         input::ReconcileInput,
         restores::awaited,
+        succession::is_of_earlier_namespace,
     },
     plan::{Checks, input::PlanInput, needs_placement, plan, rotation},
     shared::SharedState,
@@ -42,7 +43,7 @@ use self::{
         outcome::{ApplyOutcome, ConfigProgress, CredentialsState, StatusReport},
         report,
     },
-    validate::{acceptance::Acceptance, validate},
+    validate::{NameOwner, acceptance::Acceptance, validate},
 };
 use crate::{
     error::Error,
@@ -144,9 +145,13 @@ async fn reconcile_input(input: &ReconcileInput<'_>, state: &mut ObjectState<Rec
         Ok(true) => return Ok(Some(SIGNING_KEY_RETRY)),
         Err(error) => return report_failure(&shared.context, tenant, error, state).await,
     }
+    let owner = match Box::pin(is_of_earlier_namespace(&observed)).await {
+        Ok(false) => observed.lookup.name_owner(names),
+        Ok(true) => NameOwner::EarlierNamespace,
+        Err(error) => return report_failure(&shared.context, tenant, error, state).await,
+    };
 
     // 2. Validate.
-    let owner = observed.lookup.name_owner(names);
     let validate = |()| validate(tenant, names, observed.cluster.as_deref(), &observed.competitors, owner);
     let verdict = observed.consent.clone().and_then(validate);
 

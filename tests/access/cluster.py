@@ -37,10 +37,16 @@ class Cluster(contextlib.ExitStack):
         self.api = self.enter_context(api_server(directory / "api"))
         subprocess.run([ROOT / "dev/cluster/api-server", "control", directory / "api"], check=True)
         self.http = self.enter_context(self.api.http())
-        flags = ["--node-image=kvnode:0.4.0", "--backup-image=kvbackup:0.4.0", "--watch-namespaces=default", "--namespace=default"]
+        flags = ["--node-image=kvnode:0.4.0", "--backup-image=kvbackup:0.4.0", "--namespace=default"]
         flags += ["--service-account=operator", "--pod-name=operator", "--health-listen=127.0.0.1:0", "--metrics-listen=127.0.0.1:0"]
         log, environment = self.enter_context((directory / "operator.log").open("w")), {"KUBECONFIG": self.api.kubeconfig, **environment}
-        self.run_operator = lambda: self.enter_context(background([built("kvfleet-operator"), *flags], env=environment, stdout=log, stderr=log))
+        self.watched = ["default"]
+
+        def run_operator():
+            command = [built("kvfleet-operator"), *flags, *(f"--watch-namespaces={namespace}" for namespace in self.watched)]
+            return self.enter_context(background(command, env=environment, stdout=log, stderr=log))
+
+        self.run_operator = run_operator
         self.operator = self.run_operator()
         self.api.apply(
             "default",

@@ -23,6 +23,7 @@ use super::{
     observe::{
         fetch::{Lookup, fetch},
         input::ReconcileInput,
+        succession::is_of_earlier_namespace,
     },
     shared::SharedState,
     status::write_deleting,
@@ -82,6 +83,7 @@ pub async fn clean_up(input: &ReconcileInput<'_>) -> Result<Option<Duration>, Er
                 .lookup
                 .stored()
                 .filter(|stored| owns_data(stored, names) && !is_outdated(stored))
+                && !Box::pin(is_of_earlier_namespace(&observed)).await?
             {
                 if is_elsewhere {
                     record_shard(input, members.shard()).await?;

@@ -9,3 +9,4 @@ pub mod members;
 pub mod passwords;
 pub mod redis_port;
 pub mod restores;
+pub mod succession;

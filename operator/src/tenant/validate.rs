@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use kube::ResourceExt;
 use kvfleet_api::tenant::{TenantLimits, TenantOptions, Weight};
-use kvfleet_crds::{KvCluster, Tenant, conditions::Reason};
+use kvfleet_crds::{KvCluster, Tenant, conditions::Reason, names::adoption_annotation};
 
 use super::names::{TenantNames, owner};
 use rejection::TenantRejection;
@@ -44,6 +44,8 @@ pub enum NameOwner<'a> {
     Own,
     /// Another Tenant, possibly deleted, as `<namespace>/<name>`.
     Other(&'a str),
+    /// A Tenant of the same name, in a deleted namespace that had the name of this Tenant's.
+    EarlierNamespace,
 }
 
 /// Decides whether the cluster accepts the tenant. `competitors` are its other Tenants that claim the same name. They matter only while the
@@ -114,6 +116,14 @@ fn name_conflict(
         NameOwner::Other(other) => Some(format!(
             "the cluster holds the tenant name {name}, and its data, for {}: choose another tenantName in a new Tenant, or ask the owner of that data to release the name",
             describe(other, tenant)
+        )),
+        NameOwner::EarlierNamespace => Some(format!(
+            "the cluster holds the tenant name {name}, and its data, for an earlier namespace of this name: choose another tenantName in \
+             a new Tenant. If the data is yours, ask the team that runs the cluster for: kubectl annotate --overwrite -n {} kvcluster {} {}={}",
+            cluster.namespace().unwrap_or_default(),
+            cluster.name_any(),
+            adoption_annotation(name),
+            tenant.uid().unwrap_or_default()
         )),
         NameOwner::Free => {
             let first = competitors.iter().find(|competitor| has_priority(competitor, tenant, cluster))?;

@@ -2382,7 +2382,7 @@ spec:
                             description: |-
                               The highest TTL that a write may set, from 1s to 87600h (ten years). Default: no limit.
 
-                              If set, every record expires.
+                              If set, every new or replaced record expires. Older records keep their expiry until you run `kubectl kv apply-max-ttl`.
                             maxLength: 32
                             type: string
                             x-kubernetes-validations:

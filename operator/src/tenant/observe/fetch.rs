@@ -72,7 +72,7 @@ impl Lookup {
     }
 
     /// Returns the owner of the name according to the members. A Tenant with the same namespace and name owns it regardless of uid, because
-    /// a recreated Tenant adopts its data.
+    /// a recreated Tenant adopts its data. [`super::succession`] checks that the namespace is still the same.
     pub fn name_owner(&self, names: &TenantNames) -> NameOwner<'_> {
         match (self, self.stored()) {
             (Lookup::Reached { .. }, stored) => name_owner(&names.owner, stored),

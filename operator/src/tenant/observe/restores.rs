@@ -20,10 +20,7 @@ pub enum AwaitedRestore {
 
 /// Returns the KvRestore that the tenant `name` waits for.
 pub async fn awaited(context: &Context, cluster: &KvCluster, name: &str) -> Result<Option<AwaitedRestore>, Error> {
-    let restores = match context.caches.restores_of(&key(cluster)) {
-        Some(cached) => cached,
-        None => list(context, cluster).await?,
-    };
+    let restores = of_cluster(context, cluster).await?;
     if let Some(standby) = restores.iter().find(|restore| restore.is_standby_of(cluster)) {
         return Ok(Some(AwaitedRestore::Standby(standby.name_any())));
     }
@@ -34,6 +31,13 @@ pub async fn awaited(context: &Context, cluster: &KvCluster, name: &str) -> Resu
         .iter()
         .filter(|restore| restore.is_pending() && restore.spec.may_create(name));
     Ok(pending.map(|restore| restore.name_any()).min().map(AwaitedRestore::Ordinary))
+}
+
+pub async fn of_cluster(context: &Context, cluster: &KvCluster) -> Result<Vec<Arc<KvRestore>>, Error> {
+    match context.caches.restores_of(&key(cluster)) {
+        Some(cached) => Ok(cached),
+        None => list(context, cluster).await,
+    }
 }
 
 /// Replaces the cache until it has synced. It never does if the CRD or the permission is missing, and then no restore runs either.

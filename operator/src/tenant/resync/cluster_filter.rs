@@ -11,6 +11,7 @@ use kvfleet_api::access::{LEVEL_ACCESS, LEVEL_CLAIMS, LEVEL_PASSWORDS};
 use kvfleet_crds::{
     KvCluster, KvRestore,
     cluster::{MovePhase, Tenancy, TlsMode},
+    names::ANNOTATION_ADOPT_PREFIX,
 };
 
 use crate::{
@@ -46,6 +47,8 @@ struct ClusterSummary {
     redis: Option<RedisPort>,
     /// The names of the OIDC issuers.
     issuers: Vec<String>,
+    /// The annotations that consent to an adoption, with their values.
+    adoptions: Vec<(String, String)>,
     /// The pending KvRestores, which placement may wait for.
     restores: BTreeSet<String>,
     awaits_restore: bool,
@@ -124,6 +127,7 @@ impl ClusterSummary {
     fn of(cluster: Option<&KvCluster>, restores: &[Arc<KvRestore>]) -> Self {
         let status = cluster.and_then(|cluster| cluster.status.as_ref());
         let issuers = cluster.into_iter().flat_map(|cluster| &cluster.spec.auth.issuers);
+        let annotations = cluster.into_iter().flat_map(ResourceExt::annotations);
         ClusterSummary {
             uid: cluster.and_then(ResourceExt::uid),
             tenancy: cluster.map(|cluster| Tenancy {
@@ -141,6 +145,10 @@ impl ClusterSummary {
                 .map(|tls| (tls.mode, tls.endpoint.clone(), tls.ca_bundle.clone())),
             redis: cluster.map(RedisPort::of),
             issuers: issuers.map(|issuer| issuer.name.clone()).collect(),
+            adoptions: annotations
+                .filter(|(key, _)| key.starts_with(ANNOTATION_ADOPT_PREFIX))
+                .map(|(key, uid)| (key.clone(), uid.clone()))
+                .collect(),
             restores: restores
                 .iter()
                 .filter(|restore| restore.is_pending())

@@ -33,7 +33,7 @@ name: restore-of-another-tenant-opens-a-name
 proves: a restore opens only the tenants that it may create
 file: operator/src/tenant/observe/succession.rs
 find: "restore.spec.may_create(name)"
-replace: "(restore.spec.may_create(name) || true)"
+replace: "(restore.spec.may_create(name) || !name.is_empty())"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, only_a_restore_that_was_running]
 ---
 name: invalid-edit-keeps-removed-access

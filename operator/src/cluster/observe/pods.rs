@@ -259,8 +259,8 @@ mod tests {
         for (init, state, filling, outdated) in [
             ("restore-wait", initializing, true, false),
             ("restore-wait", "state: {running: {}}", false, true),
-            ("restore-wait", &rebooted, false, true),
-            ("injected", &rebooted, false, false),
+            ("restore-wait", rebooted.as_str(), false, true),
+            ("injected", rebooted.as_str(), false, false),
         ] {
             let pod = format!(
                 "{{metadata: {{annotations: {{{ANNOTATION_SPEC_HASH}: h}}}}, spec: {{containers: [], initContainers: [{{name: {init}}}]}}, \
@@ -272,6 +272,17 @@ mod tests {
                 (filling, outdated),
                 "{init} {state}"
             );
+        }
+    }
+
+    #[test]
+    fn restored_pod_with_the_only_copy_in_memory_stays_while_it_is_ready() {
+        for (replicas, ready, outdated) in [(1, true, false), (1, false, true), (3, true, true)] {
+            let observed = observed(&format!("{{replicas: {replicas}, storage: {{engine: memory, size: 1Gi}}}}"));
+            let mut pod = pod("h");
+            pod.stale_restore_container = true;
+            pod.ready = ready;
+            assert_eq!(is_outdated(&observed, &pod, "h"), outdated, "{replicas} {ready}");
         }
     }
 

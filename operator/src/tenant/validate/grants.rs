@@ -252,8 +252,8 @@ mod tests {
             (WEB, "{scopes: [read]}, {scopes: [write], prefix: a/1}", "", false),
             (WEB, both, in_2030, false),
             (WEB, both, "expiresAt: soon", false),
-            (&expiring, both, in_2030, true),
-            (&expiring, both, "expiresAt: '2029-01-01T00:00:00Z'", false),
+            (expiring.as_str(), both, in_2030, true),
+            (expiring.as_str(), both, "expiresAt: '2029-01-01T00:00:00Z'", false),
             (
                 "{name: web, serviceAccount: web, admin: true}",
                 "{scopes: [read, write]}",

@@ -71,11 +71,11 @@ replace: |2-
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "http::tests::updates"]
 ---
 name: a-put-outlives-its-token
-proves: a token that is revoked during an upload does not write
+proves: a token that lapses during an upload does not write
 file: node/core/src/app/write.rs
 find: "self.admit_part(admission.principal(), action, deadline).await?;"
 replace: "let _ = action;"
-check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "http::tests::grants::write_is_refused"]
+check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "http::tests::request_cost::put_is_refused"]
 ---
 name: a-refresh-token-is-admitted-for-data
 proves: a refresh token only renews or ends its session
@@ -167,7 +167,8 @@ proves: a request is admitted again after any log entry
 file: node/core/src/app/admission.rs
 find: "self.applied == view.applied()"
 replace: "self.applied.is_some() == view.applied().is_some()"
-check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "http::tests::grants::write_is_refused"]
+prepare: [[make, programs]]
+check: [dev/pytest, tests/redis/test_revocation.py, -k, ended_credential]
 ---
 name: an-else-branch-is-not-checked
 proves: both branches of a transaction need permission

@@ -88,8 +88,8 @@ check: [cargo, test, --locked, -p, kvfleet-node, --test, process, --, "tls::requ
 name: a-push-reveals-metadata
 proves: a push returns a list's metadata only to a reader
 file: node/core/src/http/resource/list.rs
-find: "if !may_read {"
-replace: "if !may_read && request.key.is_empty() {"
+find: "if !request.may_read(ctx).await? {"
+replace: "if !request.may_read(ctx).await? && request.key.is_empty() {"
 check: [cargo, test, --locked, -p, kvfleet-node-core, --lib, --, "http::tests::grants::push_returns"]
 ---
 name: a-refused-body-is-drained-without-limit

@@ -9,8 +9,8 @@ check: [dev/pytest, tests/redis, -k, rules_cover]
 name: a-redis-writer-reads
 proves: a command that reveals a value needs the scope read
 file: node/src/redis/executor/keyspace.rs
-find: "&[Verb::Get, Verb::Put]"
-replace: "&[Verb::Modify, Verb::Put]"
+find: "(Verb::Modify, &mut self.modifies_all)"
+replace: "(Verb::Put, &mut self.modifies_all)"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis, -k, scopes_and_access]
 ---

@@ -17,8 +17,8 @@ check: [dev/pytest, tests/redis/test_notifications.py, -k, prefix_credential]
 name: publish-reaches-every-event-subscriber
 proves: PUBLISH to a channel of events needs access to the channel from each recipient
 file: node/src/redis/executor/keyspace/pubsub.rs
-find: "if channel.starts_with(CHANNEL_PREFIX)"
-replace: "if channel.ends_with(CHANNEL_PREFIX)"
+find: "let may_read = mailbox.may_read("
+replace: "let may_read = subscription.is_for_events() || mailbox.may_read("
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis/test_notifications.py, -k, prefix_credential]
 ---

@@ -61,6 +61,18 @@ def test_scopes_and_access_modes(group, tenant):
     assert kinds(wire.pipeline("MULTI", "SET a 3")) == ["-NOPERM", ""]
 
 
+def test_own_token_with_only_the_write_scope_reads_nothing_over_rest(group, tenant):
+    own = json.loads(base64.urlsafe_b64decode(tenant.token.split(".")[1] + "=="))
+    writer = {"Authorization": f"Bearer {group.sign(own | {'scope': 'write'})}"}
+    for method, resource, body, status in [
+        ("POST", "lists/jobs", {"op": "push", "values": ["a"]}, 201),
+        ("POST", "lists/jobs", {"op": "pop"}, 403),
+        ("POST", "counters/n", {"add": 1}, 403),
+        ("PATCH", "keys/jobs?ttl=1h", None, 403),
+    ]:
+        assert group.request(method, resource, tenant.name, headers=writer, json=body).status_code == status, (resource, body)
+
+
 def test_storing_a_result_needs_to_read_the_source_and_to_write_the_destination(group, tenant):
     Wire(tenant).pipeline("SADD set 1", "ZADD scores 1 a")
     stores = ["COPY set to", "SORT set STORE to", "SDIFFSTORE to set", "ZINTERSTORE to 1 set", "ZRANGESTORE to scores 0 -1"]

@@ -38,8 +38,8 @@ pub use collections::omission::require_value;
 pub use collections::parts::PartReader;
 pub use collections::redis::takes_several_entries;
 pub use failure::{
-    batch_too_large, history_left_behind, is_moving, key_exists, key_not_found, moving, needs_kind, new_value_of_other_kind,
-    precondition_failed, refusal as refused, sweep_incomplete, unauthenticated, unexpected, value_too_large,
+    batch_too_large, history_left_behind, is_access_changed, is_moving, key_exists, key_not_found, moving, needs_kind,
+    new_value_of_other_kind, precondition_failed, refusal as refused, sweep_incomplete, unauthenticated, unexpected, value_too_large,
 };
 pub use feed::{EventFormat, Feed, FeedEvent, FeedPage, FeedStart};
 pub use memory::{TenantMemory, UNTRACKED_BYTES};

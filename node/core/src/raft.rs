@@ -6,6 +6,7 @@
 //! Every member accepts every request. A follower forwards commands to the leader, which timestamps them, and gets read indexes from it. An
 //! outcome that cannot be determined is reported as unknown without waiting for the deadline.
 
+mod access;
 mod core;
 mod engine;
 mod error;
@@ -31,6 +32,7 @@ mod snapshot;
 mod tests;
 mod write;
 
+pub(crate) use access::{ACCESS_LEASE, has_access_changed};
 #[cfg(any(test, fuzzing))]
 pub(crate) use engine::encoding::fuzzing;
 pub use engine::encoding::{Barrier, JoinCredential, JoinRequest, JoinResponse, MemberChange, ReleaseRequest, ReleaseResponse};

@@ -57,10 +57,7 @@ class AccountCalls(Calls):
         return await self._listing(TokenInfo, "tokens", cursor, limit)
 
     async def revoke_token(self, id: str, *, ack: str = "quorum") -> None:
-        """Revokes a token, and succeeds if it does not exist. Requires an admin.
-
-        With ``ack="all"``, every voting member rejects the token when this returns.
-        """
+        """Revokes a token, and succeeds if it does not exist. Requires an admin."""
         # An id is never reused, so a duplicate has no effect.
         await self._call("DELETE", self._named("tokens", id), is_repeatable=True, ack=ack)
 

@@ -60,8 +60,7 @@ impl Client {
         self.listing("tokens", page).await
     }
 
-    /// Revokes a token, and succeeds if it does not exist. With [`Ack::All`], every voting member rejects the token when this returns.
-    /// Requires an admin.
+    /// Revokes a token, and succeeds if it does not exist. Requires an admin.
     pub async fn revoke_token(&self, id: &str, ack: Ack) -> Result<(), Error> {
         // An id is never reused, so a duplicate has no effect.
         let request = with_ack(self.named_request(Method::DELETE, "tokens", id), ack);

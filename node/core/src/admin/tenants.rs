@@ -52,7 +52,24 @@ pub(super) async fn put(
     let (config, extras) = parse_body(&json::to_utf8(body)?)?;
     validate(&name, &config)?;
     let command = Command::put_tenant(name, config, &extras);
-    respond_to_change(&headers, member.group.propose(command, member.deadline()).await?)
+    respond_to_change(&headers, propose_change(&member, command).await?)
+}
+
+/// Proposes a change of a tenant. Any change may end a credential, so it also waits for the members that serve local reads.
+async fn propose_change(member: &AdminContext, command: Command) -> Result<Response, Failure> {
+    let deadline = member.deadline();
+    let response = member.group.propose(command, deadline).await?;
+    let revision = match (response.tenant_report(), &response) {
+        (Some(report), _) => report.status.revision,
+        // This response has no revision.
+        (None, Response::TenantDeleted { existed: true }) => {
+            let barrier = member.group.read_barrier(deadline).await;
+            barrier.map_or(u64::MAX, |point| point.view.revision())
+        }
+        (None, _) => return Ok(response),
+    };
+    member.group.wait_for_revocation(revision).await;
+    Ok(response)
 }
 
 /// Parses the fields of a `TenantConfig`, and the optional fields `access`, `weight` and `options` next to them.
@@ -100,7 +117,7 @@ pub(super) async fn delete(
         DeleteMode::Release => Command::ReleaseTenant { name, uid },
         DeleteMode::Delete => Command::DeleteTenant { name, uid },
     };
-    match member.group.propose(command, member.deadline()).await? {
+    match propose_change(&member, command).await? {
         Response::TenantDeleted { existed } => {
             Ok((StatusCode::NO_CONTENT, [(kvfleet_api::header::EXISTED, existed.to_string())]).into_response())
         }

@@ -157,7 +157,8 @@ impl App {
         let deadline = call.options.deadline;
         for _ in 0..MAX_ATTEMPTS {
             let action = Action::new(&call.admission.tenant().name, call.verb, Keys::None, 0);
-            let admission = self.admit_part(principal, action, deadline).await?;
+            // The state machine does not check whether the tenant of an issued token is suspended.
+            let admission = self.admit_behind_barrier(principal, action, deadline).await?;
             let tenant = admission.tenant();
             let subject = admission.actor()?;
             match self
@@ -170,9 +171,7 @@ impl App {
                 )
                 .await?
             {
-                Err(AccountRefusal::ConfigurationChanged) => {
-                    self.group.read_barrier(deadline).await.map_err(|error| not_applied(error.into()))?;
-                }
+                Err(AccountRefusal::ConfigurationChanged) => {}
                 outcome => return outcome.map_err(|refusal| failure::refused(&refusal)),
             }
         }
@@ -189,6 +188,7 @@ impl App {
         options: &AccountOptions,
     ) -> Result<Result<AccountOutcome, AccountRefusal>, Failure> {
         self.wait_for_thaw(tenant, options.deadline).await?;
+        let is_revocation = is_revocation(&change);
         let trace_id = options.trace_id.clone();
         let actor = Actor { subject, trace_id, proof };
         let command = Command::Account(Box::new(AccountCommand { tenant, actor, change }));
@@ -209,7 +209,22 @@ impl App {
         | AccountOutcome::Refreshed { revision, .. } = &outcome
         {
             self.wait_for_ack(options.ack, Some(*revision), options.deadline).await?;
+            if is_revocation {
+                self.group.wait_for_revocation(*revision).await;
+            }
         }
         Ok(Ok(outcome))
+    }
+}
+
+/// Whether the purpose of a change is, or may be, to end a credential.
+fn is_revocation(change: &AccountChange) -> bool {
+    match change {
+        AccountChange::DeleteToken { .. }
+        | AccountChange::DeleteAllTokens
+        | AccountChange::UpdateUser { .. }
+        | AccountChange::DeleteUser { .. }
+        | AccountChange::Logout { .. } => true,
+        AccountChange::CreateToken(_) | AccountChange::CreateUser(_) | AccountChange::Login { .. } | AccountChange::Refresh { .. } => false,
     }
 }

@@ -55,6 +55,7 @@ impl App {
     /// Returns the slow requests and hot keys that the caller may see, without the member's name. It needs no leader, and counts as a
     /// local read. Fails like [`App::admit`].
     pub async fn activity(&self, principal: &Principal, tenant: &str, deadline: Instant) -> Result<TenantActivity, Failure> {
+        self.renew_access_lease().await;
         let action = Action::new(tenant, Verb::Usage, Keys::None, 0);
         let admission = self.admit_part(principal, action, deadline).await?;
         self.count_request(&admission, RateScope::Local)?;

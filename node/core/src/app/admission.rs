@@ -4,6 +4,8 @@
 //! A member may lag behind the group, so a denial based on its latest view is checked again behind a read barrier. A slow member therefore
 //! never rejects a tenant that was just created or got new credentials. A wrong password is the exception, so that unauthenticated
 //! clients cannot cause work for the group.
+//!
+//! An admission may be outdated too. The leader confirms that of a write, and a local read relies on a lease (`raft::access`).
 
 use std::sync::Arc;
 
@@ -24,6 +26,7 @@ use crate::{
     auth::{CachedRow, Credential, CredentialKind},
     limits::rate::RateScope,
     protocol::problem::Failure,
+    raft::ForwardCost,
     state::{EntryId, Level, Refusal, Tenant, View, access::Permissions},
 };
 
@@ -42,6 +45,8 @@ pub struct Admission {
     is_rate_limited: bool,
     /// The last entry of the view that admitted the request.
     applied: Option<EntryId>,
+    /// The revision of that view.
+    revision: u64,
 }
 
 /// The identity and permissions of an admitted caller.
@@ -131,6 +136,46 @@ impl App {
         }
         self.wait_for_thaw(principal.claimed_id(), deadline).await?;
         self.admit_or_confirm(principal, action, deadline).await
+    }
+
+    /// Runs `propose`, which must pass its argument to the group. If the leader finds that the tenant's access has changed since
+    /// `admission`, nothing is applied. `action` is then admitted again behind a read barrier, and `propose` is repeated until the deadline.
+    pub(super) async fn propose_admitted<T, F: Future<Output = Result<T, Failure>>>(
+        &self,
+        admission: &Admission,
+        action: Action<'_>,
+        mut cost: ForwardCost,
+        deadline: Instant,
+        propose: impl Fn(ForwardCost) -> F,
+    ) -> Result<T, Failure> {
+        cost.admitted_at = Some(admission.revision);
+        loop {
+            match propose(cost).await {
+                Err(Failure(problem)) if failure::is_access_changed(&problem) && Instant::now() < deadline => {}
+                result => return result,
+            }
+            let renewed = Box::pin(self.admit_behind_barrier(&admission.principal, action, deadline)).await?;
+            cost.admitted_at = Some(renewed.revision);
+            // The leader has counted the request already.
+            cost.requests = 0;
+        }
+    }
+
+    /// Authorises a change, which has not been proposed, in a view that has every acknowledged revocation.
+    pub(super) async fn admit_behind_barrier(
+        &self,
+        principal: &Principal,
+        action: Action<'_>,
+        deadline: Instant,
+    ) -> Result<Admission, Failure> {
+        let barrier = self.group.read_barrier(deadline).await;
+        let view = barrier.map_err(|error| failure::not_applied(error.into()))?.view;
+        self.admit_in(&view, Freshness::UpToDate, principal, &action, deadline).await
+    }
+
+    /// Precedes the admission of a request that this member serves alone. Waits briefly if its view may lack a revocation.
+    pub async fn renew_access_lease(&self) {
+        self.group.renew_access_lease().await;
     }
 
     /// Whether the latest view allows an optional part of a request, such as returning the written record. A denial is not confirmed.
@@ -273,12 +318,7 @@ fn admit(view: &View, principal: &Principal, row: Option<Arc<CachedRow>>, action
         let detail = "the token gives no access to the tenant in the path; `@me` stands for the token's own";
         return Err(Failure::new(Code::TenantForbidden, detail));
     }
-    if principal.is_own_token() && action.verb.is_write() {
-        // Every release lets a tenant's own token make any write with the scope `write` alone.
-        Action::new(action.tenant, Verb::Put, Keys::None, 0).check(&rights.permissions)?;
-    } else {
-        action.check(&rights.permissions)?;
-    }
+    action.check(&rights.permissions)?;
     action.meter_key();
     match tenant.config.limits.access {
         Access::Suspended => Err(failure::refusal(Refusal::TenantSuspended)),
@@ -290,6 +330,7 @@ fn admit(view: &View, principal: &Principal, row: Option<Arc<CachedRow>>, action
             estimate: action.estimate(),
             is_rate_limited: view.level() >= Level::FULL_API,
             applied: view.applied(),
+            revision: view.revision(),
         }),
     }
 }

@@ -7,7 +7,7 @@ use kvfleet_api::{Code, Problem, error::Outcome};
 use crate::{
     auth::AuthError,
     limits::rate::RateExceeded,
-    protocol::problem::Failure,
+    protocol::problem::{ACCESS_CHANGED_POINTER, Failure},
     raft::NotFullyApplied,
     state::{Kind, Refusal, Response},
 };
@@ -117,6 +117,11 @@ pub fn is_moving(problem: &Problem) -> bool {
     problem.code == Code::Overloaded && problem.pointer.as_deref() == Some(MOVING_POINTER) && problem.outcome != Some(Outcome::Unknown)
 }
 
+/// Whether the leader has refused a write because its admission is outdated. Nothing was applied.
+pub fn is_access_changed(problem: &Problem) -> bool {
+    problem.code == Code::Overloaded && problem.pointer.as_deref() == Some(ACCESS_CHANGED_POINTER)
+}
+
 /// Converts the state machine's refusal of a command on records.
 pub fn refusal(refusal: Refusal) -> Failure {
     match refusal {
@@ -131,7 +136,7 @@ pub fn refusal(refusal: Refusal) -> Failure {
         Refusal::TenantMoving => moving(),
         Refusal::TenantSuspended => Failure::new(
             Code::TenantSuspended,
-            "the tenant is suspended; its owner can change spec.access of the Tenant to resume it",
+            "the tenant is suspended; to resume it, change spec.access of its Tenant, or its entry in --tenants",
         ),
         Refusal::TenantReadOnly => Failure::new(
             Code::TenantReadOnly,

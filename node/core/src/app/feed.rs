@@ -373,6 +373,7 @@ impl Feed {
 
     /// Checks that the caller may still read the selected records, and that no restore or move has replaced them.
     async fn check_access(&self) -> Result<(), Failure> {
+        self.app.renew_access_lease().await;
         let principal = self.admission.principal();
         let action = action(&self.admission.tenant().name, &self.filter);
         let cached = self.app.admit_cached(principal, &action).ok();

@@ -61,7 +61,22 @@ impl App {
         Ok(oversized.map(|(part, refusal)| WriteOutcome::Refused { part, refusal }))
     }
 
-    /// Executes `write` in one log entry. It is all or a slice of `whole`, which has passed [`App::check_write`].
+    /// Like [`App::execute`], for the write of one caller. `whole` has passed [`App::check_write`].
+    pub(super) async fn execute_admitted(
+        &self,
+        cost: ForwardCost,
+        admission: &Admission,
+        write: &Write,
+        whole: &Write,
+        deadline: Instant,
+    ) -> Result<WriteOutcome, Failure> {
+        let tenant = admission.tenant();
+        let action = Action::new(&tenant.name, Verb::Put, Keys::Write(whole), 0);
+        let execute = |cost| self.execute(cost, tenant, write, whole, deadline);
+        self.propose_admitted(admission, action, cost, deadline, execute).await
+    }
+
+    /// Executes `write` in one log entry. It is all or a slice of `whole`.
     pub(super) async fn execute(
         &self,
         cost: ForwardCost,
@@ -137,9 +152,8 @@ impl App {
         if let Some(refused) = self.check_write(admission, &write, deadline).await.map_err(at_key)? {
             return refused.into_single();
         }
-        self.execute(cost, admission.tenant(), &write, &write, deadline)
-            .await?
-            .into_single()
+        let outcome = self.execute_admitted(cost, admission, &write, &write, deadline).await;
+        outcome.map_err(at_key)?.into_single()
     }
 
     /// Applies `patch` to the latest version of a JSON value. Retries if a concurrent write changed the record.

@@ -98,10 +98,6 @@ impl Principal {
         self.issued().is_some_and(|token| token.purpose == Purpose::Refresh)
     }
 
-    pub(super) fn is_own_token(&self) -> bool {
-        matches!(self.credential.kind, CredentialKind::Own { .. })
-    }
-
     pub(super) fn depends_on_grants(&self) -> bool {
         matches!(
             self.credential.kind,

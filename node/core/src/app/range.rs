@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::{
     action::{Action, Keys, Verb},
-    admission::Admission,
+    admission::{Admission, Freshness},
     blocking::blocking,
     failure,
     principal::Principal,
@@ -20,7 +20,7 @@ use super::{
 use crate::{
     protocol::problem::Failure,
     raft,
-    state::{Command, RangeBacklog, RangeProgress, Response, Tenant, TenantId},
+    state::{Command, RangeBacklog, RangeProgress, Response, TenantId},
 };
 
 /// Maximum number of records removed before responding. That costs as much as a batch of this many deletions.
@@ -44,11 +44,9 @@ impl App {
     /// deletes are unfinished.
     pub async fn delete_range(&self, admission: &Admission, prefix: String, deadline: Instant) -> Result<RangeDeleteResult, Failure> {
         let tenant = admission.tenant().id;
-        if !self
-            .may_have_prefix(admission.tenant(), prefix.clone(), deadline)
-            .await
-            .map_err(failure::not_applied)?
-        {
+        let action = Action::new(&admission.tenant().name, Verb::Delete, Keys::Prefix(&prefix), 0);
+        let found = self.may_have_prefix(admission, action, prefix.clone(), deadline).await;
+        if !found.map_err(failure::not_applied)? {
             // Nothing changes, so no revision is used.
             return Ok(RangeDeleteResult {
                 records: Some(0),
@@ -56,8 +54,12 @@ impl App {
             });
         }
         let cost = raft::ForwardCost::request(prefix.len() as u64);
-        let command = Command::DeleteRange { tenant, prefix };
-        let revision = match self.group.propose_with_cost(command, cost, deadline).await? {
+        let propose = |cost| {
+            let prefix = prefix.clone();
+            let command = Command::DeleteRange { tenant, prefix };
+            async move { self.group.propose_with_cost(command, cost, deadline).await.map_err(Failure::from) }
+        };
+        let revision = match self.propose_admitted(admission, action, cost, deadline, propose).await? {
             Response::RangeDeleted(RangeProgress { revision, .. }) => revision,
             Response::Refused(refusal) => return Err(self.command_refused(refusal)),
             other => return Err(failure::unexpected_response(&other)),
@@ -69,10 +71,13 @@ impl App {
         })
     }
 
-    async fn may_have_prefix(&self, tenant: &Tenant, prefix: String, deadline: Instant) -> Result<bool, Failure> {
+    /// The result reveals whether there are records, so `action` is admitted in the view that is read.
+    async fn may_have_prefix(&self, admission: &Admission, action: Action<'_>, prefix: String, deadline: Instant) -> Result<bool, Failure> {
         let point = self.group.read_barrier(deadline).await?;
-        self.check_storage_id(&point.view, tenant)?;
-        let tenant = tenant.id;
+        self.check_storage_id(&point.view, admission.tenant())?;
+        self.admit_in(&point.view, Freshness::UpToDate, admission.principal(), &action, deadline)
+            .await?;
+        let tenant = admission.tenant().id;
         // Use the log's time: a record whose expiry the log has not recorded could reappear, so it must be deleted too.
         let read = move || point.view.may_have_prefix(tenant, &prefix, point.view.clock_ms());
         blocking(&self.pools.scans, tenant, deadline, read).await

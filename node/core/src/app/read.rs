@@ -30,7 +30,7 @@ use crate::{
     limits::{fair_share::Share, rate::RateScope},
     prefetch::Prefetch,
     protocol::problem::Failure,
-    raft::{Barrier, ReadError, ReadPoint},
+    raft::{ACCESS_LEASE, Barrier, ReadError, ReadPoint},
     state::{PageEnd, PageSink, Record, ScanLimits, ScanPosition, ScanRange, TenantId},
     storage::StoreError,
 };
@@ -426,7 +426,7 @@ impl App {
         TenantMemory::new(&self.memory, &self.waiting, tenant)
     }
 
-    /// Admits a read and returns the point to read at. Every wait is boxed, to keep the future small for local reads, which never wait.
+    /// Admits a read and returns the point to read at. Every wait is boxed, to keep the future small for local reads, which rarely wait.
     pub(super) async fn read_point(
         &self,
         principal: &Principal,
@@ -470,6 +470,11 @@ impl App {
             Consistency::Bounded(_) | Consistency::Any => self.group.local_read(),
         };
         let mut point = point?;
+        if point.age.is_some_and(|age| age > ACCESS_LEASE) {
+            drop(point);
+            Box::pin(self.group.renew_access_lease()).await;
+            point = self.group.local_read()?;
+        }
         if let Consistency::Bounded(bound) = consistency
             && point.age.is_none_or(|age| age > bound)
         {

@@ -55,11 +55,10 @@ impl App {
         let mut next_len = |operations: &[Operation]| slicer.next_len(operations.iter().map(Operation::charge));
         // The leader charges the whole request with the first slice, so the rate limit cannot reject a later one.
         let mut cost = ForwardCost::request(whole.all_operations().map(Operation::charge).sum());
-        let tenant = admission.tenant();
         let mut remaining = whole.operations.as_slice();
         let mut length = next_len(remaining);
         if slicing == Slicing::Forbidden || length == remaining.len() || !self.is_divisible(whole) {
-            return self.execute(cost, tenant, whole, whole, deadline).await;
+            return self.execute_admitted(cost, admission, whole, whole, deadline).await;
         }
         while !remaining.is_empty() {
             let (operations, later) = remaining.split_at(length);
@@ -67,7 +66,7 @@ impl App {
                 all_or_nothing: whole.all_or_nothing,
                 ..Write::new(whole.tenant, operations.to_vec())
             };
-            match self.execute(cost, tenant, &slice, whole, deadline).await? {
+            match self.execute_admitted(cost, admission, &slice, whole, deadline).await? {
                 WriteOutcome::Applied { results, .. } => done.extend(results),
                 refused @ WriteOutcome::Refused { .. } => return Ok(refused),
             }

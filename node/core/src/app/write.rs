@@ -49,9 +49,9 @@ impl App {
         if tenant.config.limits.evicts() && checks::may_ever_fit(&tenant.config.limits, bytes) {
             return put_result(Box::pin(self.write_one(admission, Operation::Put(put), deadline)).await?);
         }
-        // The credential may have been revoked during the upload.
+        // The credential may have lapsed during the upload.
+        let action = Action::new(&tenant.name, Verb::Put, Keys::One(&put.key), 0);
         if !admission.holds_in(&self.views.peek()) {
-            let action = Action::new(&tenant.name, Verb::Put, Keys::One(&put.key), 0);
             self.admit_part(admission.principal(), action, deadline).await?;
         }
         // A failed condition takes precedence over the quota, and only the state machine can evaluate it.
@@ -59,17 +59,20 @@ impl App {
             Box::pin(self.check_quota(tenant, &put, deadline)).await?;
         }
         let write = || Write::single(tenant.id, Operation::Put(put.clone()));
-        let outcome = self
-            .propose_with_retries(raft::ForwardCost::request(bytes), tenant, write, bytes, None, deadline)
-            .await?;
+        let propose = |cost| self.propose_with_retries(cost, tenant, write, bytes, None, deadline);
+        let cost = raft::ForwardCost::request(bytes);
+        let outcome = self.propose_admitted(admission, action, cost, deadline, propose).await?;
         put_result(outcome.into_single()?)
     }
 
     /// Deletes one record. Fails like [`App::put`].
     pub async fn delete(&self, admission: &Admission, delete: Operation, deadline: Instant) -> Result<DeleteResult, Failure> {
         let cost = raft::ForwardCost::request(admission.estimate().bytes_in);
-        let write = Write::single(admission.tenant().id, delete);
-        match self.propose_write(cost, write, deadline).await?.into_single()? {
+        let tenant = admission.tenant();
+        let action = Action::new(&tenant.name, Verb::Delete, Keys::One(delete.key()), 0);
+        let propose = |cost| self.propose_write(cost, Write::single(tenant.id, delete.clone()), deadline);
+        let outcome = self.propose_admitted(admission, action, cost, deadline, propose).await?;
+        match outcome.into_single()? {
             Ok(OpResponse::Delete(deletion)) => Ok(deletion),
             result => Err(into_failure(result)),
         }

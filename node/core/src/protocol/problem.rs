@@ -63,6 +63,9 @@ fn internal_detail(reason: &str) -> String {
     "this member has failed and will be restarted; retry, preferably on another member".to_owned()
 }
 
+/// Distinguishes [`ProposeError::AccessChanged`] from other causes of `overloaded`.
+pub(crate) const ACCESS_CHANGED_POINTER: &str = "Authorization";
+
 impl From<ProposeError> for Failure {
     fn from(error: ProposeError) -> Self {
         let detail = match &error {
@@ -77,6 +80,10 @@ impl From<ProposeError> for Failure {
             ProposeError::NoSpace => (Code::InsufficientStorage, Outcome::NotApplied),
             ProposeError::NotYetSupported { .. } => (Code::NotYetSupported, Outcome::NotApplied),
             ProposeError::Overloaded => (Code::Overloaded, Outcome::NotApplied),
+            ProposeError::AccessChanged => {
+                let failure = Failure::new(Code::Overloaded, detail).pointer(ACCESS_CHANGED_POINTER);
+                return failure.outcome(Outcome::NotApplied);
+            }
             ProposeError::RateLimited(_) => (Code::RateLimited, Outcome::NotApplied),
             ProposeError::Failed(_) => (Code::Internal, Outcome::Unknown),
         };

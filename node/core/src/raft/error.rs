@@ -86,6 +86,9 @@ pub enum ProposeError {
     /// The tenant has exceeded its rate limit, summed over all members. The command was not proposed.
     #[error("{0}")]
     RateLimited(RateExceeded),
+    /// The leader cannot confirm the admission of a write. It was not proposed.
+    #[error("the tenant's credentials or limits have changed during the request; try again")]
+    AccessChanged,
     /// The command may or may not have been applied.
     #[error("the member has failed: {0}")]
     Failed(String),

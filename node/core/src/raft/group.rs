@@ -7,6 +7,7 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use tokio::{sync::watch, time::Instant};
 
 use super::{
+    access::{AccessLease, RENEWAL_TIMEOUT, REVOCATION_WAIT},
     core::{Core, Raft, commit_gate::CommitGate, data_faults::DataFaults, leader::Leadership},
     engine::{
         encoding::{Barrier, MemberChange},
@@ -69,6 +70,7 @@ pub struct GroupLatencies {
 pub struct Group {
     pub(super) parts: Arc<GroupParts>,
     reads: Arc<ReadQueues>,
+    access_lease: Arc<AccessLease>,
 }
 
 impl Group {
@@ -160,7 +162,11 @@ impl Group {
         ]);
         let reads = Arc::new(ReadQueues::new(core, runtime::spawn));
         core.transport.set_service(Some(Arc::new(RaftService::new(Arc::clone(&parts)))));
-        Ok(Group { parts, reads })
+        Ok(Group {
+            parts,
+            reads,
+            access_lease: Arc::default(),
+        })
     }
 
     /// Forms a group of `members`, which must all be voters and include this one. Call it on one member only, while all are blank.
@@ -350,6 +356,29 @@ impl Group {
     pub async fn wait_all_applied(&self, revision: u64, deadline: Instant) -> Result<(), NotFullyApplied> {
         self.reads.expedite();
         wait_for_all(&self.parts.core, revision, deadline).await
+    }
+
+    /// Waits until no member that can reach the leader admits a local read on a view before `revision`.
+    pub async fn wait_for_revocation(&self, revision: u64) {
+        // After this time, the lease of a voter that has not responded has expired.
+        let _ = self.wait_all_applied(revision, Instant::now() + REVOCATION_WAIT).await;
+    }
+
+    /// Waits until this member's view has every acknowledged revocation, unless the member is cut off from its leader. Usually contacts no
+    /// other member.
+    pub async fn renew_access_lease(&self) {
+        let applied = self.parts.core.views.peek().applied();
+        let age = self.parts.freshness.age(applied.map(|applied| applied.index));
+        if !self.access_lease.needs_renewal(age) {
+            return;
+        }
+
+        // The timeout is not the request's, so that a client cannot make the member count as cut off.
+        let started = Instant::now();
+        match Box::pin(self.read_barrier(started + RENEWAL_TIMEOUT)).await {
+            Ok(_) => self.access_lease.record_success(started),
+            Err(_) => self.access_lease.record_failure(),
+        }
     }
 
     /// Returns a read point that includes every write that any member acknowledged before this call.

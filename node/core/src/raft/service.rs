@@ -122,6 +122,7 @@ async fn dispatch(
                 bytes: rpc.cost,
                 requests: rpc.requests,
                 only_in_term: None,
+                admitted_at: rpc.admitted_at,
             };
             let deadline = deadline_after(rpc.timeout_ms);
             let attempt = parts.writes.propose_forwarded(prepared, command, cost, deadline).await;

@@ -71,9 +71,10 @@ pub(crate) struct Context<'a> {
     pub(crate) database: u8,
     /// The access that the running command needs to each of its keys.
     pub(crate) access: Access,
-    /// Whether the principal may read, and write, every key. Each is decided once, because the view does not change.
+    /// Whether the principal may read, write, and modify every key. Each is decided once, because the view does not change.
     reads_all: Option<bool>,
     writes_all: Option<bool>,
+    modifies_all: Option<bool>,
     pub(crate) has_changed_collection: bool,
     pub(crate) draining: &'a mut Draining,
     pub(crate) continuation: Continuation,
@@ -163,6 +164,7 @@ impl<'a> Context<'a> {
             access: Access::None,
             reads_all: None,
             writes_all: None,
+            modifies_all: None,
             has_changed_collection: false,
             draining,
             continuation: Continuation::Forbidden,
@@ -172,22 +174,14 @@ impl<'a> Context<'a> {
     }
 
     pub(crate) fn admit(&mut self, keys: Keys<'_>) -> Result<(), Error> {
-        // `Verb::Modify` would not do: it lets a tenant's own token read with the scope `write` alone.
-        let verbs: &[Verb] = match self.access {
-            Access::Read => &[Verb::Get],
-            Access::Write => &[Verb::Put],
-            Access::Modify | Access::None => &[Verb::Get, Verb::Put],
+        let (verb, allows_all) = match self.access {
+            Access::Read => (Verb::Get, &mut self.reads_all),
+            Access::Write => (Verb::Put, &mut self.writes_all),
+            Access::Modify | Access::None => (Verb::Modify, &mut self.modifies_all),
         };
-        for &verb in verbs {
-            let admit = |keys| app::admit_blocking(&self.overlay.view, self.principal, &Action::new(SELF_ALIAS, verb, keys, 0));
-            let allows_all = if verb == Verb::Get {
-                &mut self.reads_all
-            } else {
-                &mut self.writes_all
-            };
-            if !*allows_all.get_or_insert_with(|| admit(Keys::Prefix("")).is_ok()) {
-                admit(keys)?;
-            }
+        let admit = |keys| app::admit_blocking(&self.overlay.view, self.principal, &Action::new(SELF_ALIAS, verb, keys, 0));
+        if !*allows_all.get_or_insert_with(|| admit(Keys::Prefix("")).is_ok()) {
+            admit(keys)?;
         }
         Ok(())
     }

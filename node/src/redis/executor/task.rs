@@ -212,7 +212,7 @@ impl Executor {
                 }
                 Step::Commit => {
                     let may_outlast_pops = self.backlog.blocked.count() > 0 && (lock.is_some() || app::takes_several_entries(&write));
-                    self.commit(round, write, lock).await?;
+                    self.commit(round, write, basis, lock).await?;
                     if may_outlast_pops {
                         self.backlog.blocked.expire(&mut self.backlog.queue, Duration::ZERO);
                     }

@@ -195,10 +195,7 @@ impl<'a> Draft<'a> {
 
     async fn read(&self, key: &str) -> Result<DraftState, Failure> {
         let deadline = self.app.deadline(None)?;
-        let action = Action {
-            keys: Keys::One(&self.key),
-            ..self.action
-        };
+        let action = self.key_action();
         let (admission, point) = self
             .app
             .read_point(self.principal, &action, ReadOptions::default(), deadline)
@@ -226,7 +223,17 @@ impl<'a> Draft<'a> {
             all_or_nothing: true,
             ..Write::new(admission.tenant().id, operations)
         };
-        self.app.execute(cost, admission.tenant(), &write, &write, deadline).await
+        let execute = |cost| self.app.execute(cost, admission.tenant(), &write, &write, deadline);
+        self.app
+            .propose_admitted(admission, self.key_action(), cost, deadline, execute)
+            .await
+    }
+
+    fn key_action(&self) -> Action<'_> {
+        Action {
+            keys: Keys::One(&self.key),
+            ..self.action
+        }
     }
 }
 

@@ -15,7 +15,7 @@ use super::{page_debt, staged_pages};
 use crate::{
     app::{failure, propose::WriteOutcome, reclaim::sweep::SweepResult, service::App},
     protocol::problem::Failure,
-    raft::ReadPoint,
+    raft::{ProposeError, ReadPoint, has_access_changed},
     state::{Operation, PageWrite, Refusal, TenantId, View, Write},
 };
 
@@ -50,7 +50,19 @@ impl App {
     /// Like [`App::commit`], but only on the leader. Each step has its own request timeout.
     ///
     /// `is_wanted` is called just before the seal. If it returns false, the write is refused as if a condition had failed.
-    pub async fn commit_long(&self, write: &Arc<Write>, term: Option<u64>, is_wanted: impl Fn() -> bool) -> Result<WriteOutcome, Failure> {
+    pub async fn commit_long(
+        &self,
+        write: &Arc<Write>,
+        term: Option<u64>,
+        admitted_at: Option<u64>,
+        is_wanted: impl Fn() -> bool,
+    ) -> Result<WriteOutcome, Failure> {
+        if let Some(revision) = admitted_at {
+            let point = self.read_barrier(self.deadline(None)?).await.map_err(failure::not_applied)?;
+            if has_access_changed(&point.view, write.tenant, revision) {
+                return Err(ProposeError::AccessChanged.into());
+            }
+        }
         self.pay_page_debt(write.tenant, page_debt::added_bytes(write), self.deadline(None)?)
             .await;
         let swept = self.free_quota(write).await.map_err(failure::not_applied)?;

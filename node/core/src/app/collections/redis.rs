@@ -90,8 +90,16 @@ impl App {
     }
 
     /// Executes a write that combines the commands of several principals. Each has been admitted and counted. Fails like [`App::put`].
-    /// With a `term`, it also fails unless this member still leads in it.
-    pub async fn commit(&self, tenant: &Tenant, write: &Write, term: Option<u64>, deadline: Instant) -> Result<WriteOutcome, Failure> {
+    /// With a `term`, it also fails unless this member still leads in it. With `admitted_at`, the revision of the view that admitted the
+    /// commands, it also fails if the tenant's access has changed since.
+    pub async fn commit(
+        &self,
+        tenant: &Tenant,
+        write: &Write,
+        term: Option<u64>,
+        admitted_at: Option<u64>,
+        deadline: Instant,
+    ) -> Result<WriteOutcome, Failure> {
         if let Some(Operation::Put(first)) = write.operations.first()
             && write.exemption == Exemption::None
             && !tenant.config.limits.evicts()
@@ -101,6 +109,7 @@ impl App {
         }
         let cost = ForwardCost {
             only_in_term: term,
+            admitted_at,
             ..ForwardCost::part(write.operations.iter().map(Operation::charge).sum())
         };
         if staged_pages::is_needed(write) {

@@ -24,11 +24,11 @@ pub(in crate::http) async fn change(ctx: &mut RequestContext, tenant: String, pa
     let value = &request.body.value;
     let raw: RawListChange<'_> = json::parse(value)?;
     let operation = raw.into_operation(value, request.key.clone(), request.condition, ctx.port.app.now_ms())?;
-    let may_read = request.may_read(ctx).await?;
     let OpResponse::List(mut result) = request.execute(ctx, Kind::List, operation).await? else {
         return Err(unexpected("the result of another operation"));
     };
-    if !may_read {
+    // The write may have shown that the permissions have changed.
+    if !request.may_read(ctx).await? {
         result.header.metadata = Default::default();
     }
     let created = result.created && result.changed;

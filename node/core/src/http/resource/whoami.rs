@@ -29,6 +29,7 @@ pub(in crate::http) async fn whoami(ctx: &mut RequestContext) -> Result<Response
     let tenant = query.take("tenant")?;
     query.finish()?;
     headers::check(ctx.headers(), &[], &[])?;
+    ctx.port.app.renew_access_lease().await;
     let deadline = ctx.deadline()?;
     let action = Action::new(tenant.as_deref().unwrap_or(principal.claimed_name()), Verb::Whoami, Keys::None, 0);
     let identity = ctx.port.app.admit(&principal, action, deadline).await?.identity()?;

@@ -24,6 +24,8 @@ pub struct ForwardCost {
     pub requests: u64,
     /// Forbids forwarding: the command is proposed only while this member leads in this term.
     pub only_in_term: Option<u64>,
+    /// The revision of the view that admitted a write. The leader refuses the write if its tenant's access has changed since.
+    pub admitted_at: Option<u64>,
 }
 
 impl ForwardCost {

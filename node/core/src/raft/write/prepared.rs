@@ -22,6 +22,8 @@ pub(crate) struct PreparedCommand {
     bytes: Bytes,
     kind: Kind,
     payer: Option<TenantId>,
+    /// See [`ForwardCost::admitted_at`](super::forward_budget::ForwardCost::admitted_at).
+    pub(super) admitted_at: Option<u64>,
 }
 
 /// The batching class of a command.
@@ -37,19 +39,24 @@ enum Kind {
 
 impl PreparedCommand {
     pub(crate) fn new(command: Command) -> (Self, Command) {
-        let kind = kind(&command);
-        let payer = payer(&command);
         let proposal = Proposal { time_ms: 0, command };
         let bytes = proposal.encode();
-        (PreparedCommand { bytes, kind, payer }, proposal.command)
+        (Self::of(bytes, &proposal.command), proposal.command)
     }
 
     /// Decodes a command forwarded by a follower, because nothing undecodable may enter the log.
     pub(crate) fn decode(bytes: Bytes) -> Result<(Self, Command), DecodeError> {
         let Proposal { command, .. } = Proposal::decode(&bytes)?;
-        let kind = kind(&command);
-        let payer = payer(&command);
-        Ok((PreparedCommand { bytes, kind, payer }, command))
+        Ok((Self::of(bytes, &command), command))
+    }
+
+    fn of(bytes: Bytes, command: &Command) -> Self {
+        PreparedCommand {
+            bytes,
+            kind: kind(command),
+            payer: payer(command),
+            admitted_at: None,
+        }
     }
 
     /// Makes the command the shard's own, so that the tenant does not become a heavy writer by it.

@@ -65,7 +65,8 @@ impl WriteRouter {
         cost: ForwardCost,
         deadline: Instant,
     ) -> impl Future<Output = Result<Response, ProposeError>> {
-        let (prepared, command) = PreparedCommand::new(command);
+        let (mut prepared, command) = PreparedCommand::new(command);
+        prepared.admitted_at = cost.admitted_at;
         self.route(prepared, command, cost, deadline)
     }
 
@@ -149,7 +150,7 @@ impl WriteRouter {
     /// Proposes a forwarded command if this member is the leader and the tenant is within its rate limit and forward budget.
     pub(crate) async fn propose_forwarded(
         &self,
-        prepared: PreparedCommand,
+        mut prepared: PreparedCommand,
         command: Command,
         cost: ForwardCost,
         deadline: Instant,
@@ -176,6 +177,7 @@ impl WriteRouter {
         if let Some(prefetch) = self.prefetch(&command) {
             Box::pin(prefetch.wait(deadline)).await;
         }
+        prepared.admitted_at = cost.admitted_at;
         self.propose_as_leader(&prepared, &command, deadline).await
     }
 
@@ -239,6 +241,7 @@ impl WriteRouter {
             proposal: prepared.bytes().clone(),
             cost: cost.bytes,
             requests: cost.requests,
+            admitted_at: cost.admitted_at,
         };
         let body = request.encode();
         if body.len() > MAX_COMMAND_BYTES {

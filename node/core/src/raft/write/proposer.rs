@@ -19,6 +19,7 @@ use super::{
 use crate::{
     limits::scheduler::NEGLIGIBLE,
     raft::{
+        access::has_access_changed,
         core::{Core, leader::Leadership},
         engine::{
             encoding::ProposeAttempt,
@@ -148,12 +149,13 @@ impl Proposer {
     async fn propose(&self, mut batch: Vec<QueuedCommand>, in_flight: &mut InFlight) {
         loop {
             let leadership = *self.core.leadership.borrow();
-            let Some(earliest) = batch.iter().map(|queued| queued.deadline).min() else {
-                return;
-            };
             if !leadership.is_leader {
                 return respond_all(batch, || ProposeAttempt::NotProposed);
             }
+            self.refuse_outdated_admissions(&mut batch, leadership.term);
+            let Some(earliest) = batch.iter().map(|queued| queued.deadline).min() else {
+                return;
+            };
             let data = match self.entry(&batch) {
                 Ok(bytes) => EntryData(bytes),
                 Err(error) => return respond_all(batch, || ProposeAttempt::Done(Err(ProposeError::Failed(error.to_string())))),
@@ -176,6 +178,22 @@ impl Proposer {
                     batch = remaining;
                 }
             }
+        }
+    }
+
+    /// Removes the writes that were admitted before a change of their tenant's access.
+    ///
+    /// A revocation is acknowledged only after the leader has applied it. So a write that passes here enters the log before every write
+    /// that follows the acknowledgement. A new leader knows all revocations only once it has applied an entry of its own term.
+    fn refuse_outdated_admissions(&self, batch: &mut Vec<QueuedCommand>, term: u64) {
+        let has_all_revocations = self.core.commits.read_index(term).is_some();
+        let view = self.core.views.peek();
+        let is_outdated = |queued: &mut QueuedCommand| match (queued.prepared.payer(), queued.prepared.admitted_at) {
+            (Some(tenant), Some(revision)) => !has_all_revocations || has_access_changed(&view, tenant, revision),
+            _ => false,
+        };
+        for queued in batch.extract_if(.., is_outdated) {
+            queued.responder.send(ProposeAttempt::Done(Err(ProposeError::AccessChanged)));
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kvfleet_api::Code;
 use kvfleet_node_core::app::Keys;
-use kvfleet_redis::{event::CHANNEL_PREFIX, keyspace::Error, pubsub::TopicKind};
+use kvfleet_redis::{keyspace::Error, pubsub::TopicKind};
 use kvfleet_sync::locked::Locked;
 
 use super::{Context, Effect, lookup_key};
@@ -30,10 +30,14 @@ impl Context<'_> {
         }
         self.overlay.needs_leader = true;
         let mut recipients = Arc::clone(&self.state.shared.channels).recipients(topic, |pattern| self.matches(pattern, channel))?;
-        // A subscription to notifications or invalidations needs no access to the channel itself.
-        if channel.starts_with(CHANNEL_PREFIX) || topic.is_for_invalidations() {
-            recipients.retain(|(_, mailbox)| mailbox.may_read(&self.overlay.view, Keys::One(&key)));
-        }
+        recipients.retain(|(subscription, mailbox)| {
+            let may_read = mailbox.may_read(&self.overlay.view, Keys::One(&key));
+            // A subscription to notifications or invalidations needs no access to the channel itself. Any other has lost its access.
+            if !may_read && !subscription.is_for_events() && !subscription.is_for_invalidations() {
+                mailbox.disconnect();
+            }
+            may_read
+        });
         let count = recipients.len();
         if count > 0 {
             let memory = self.state.app.tenant_memory(self.overlay.tenant.id);

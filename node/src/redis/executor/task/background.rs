@@ -64,6 +64,7 @@ impl Executor {
         let deadline = app.deadline(None)?;
         let mut work = app.begin_tenant_work(self.tenant);
         let tenant = Arc::clone(&round.overlay.tenant);
+        let admitted_at = Some(round.overlay.view.revision());
         let in_flight = InFlightRound {
             jobs: self.backlog.queue.drain(..round.progress.len()).collect(),
             round,
@@ -72,7 +73,7 @@ impl Executor {
         };
 
         let write = Arc::clone(&in_flight.write);
-        let commit = async move { work.run(pin!(app.commit(&tenant, &write, None, deadline))).await };
+        let commit = async move { work.run(pin!(app.commit(&tenant, &write, None, admitted_at, deadline))).await };
         self.in_flight.push(in_flight, commit);
         Ok(())
     }

@@ -11,7 +11,7 @@ use kvfleet_node_state::state::{Exemption, Level, OpOutcome, Refusal, Write};
 use tokio::time::{Instant, sleep};
 
 use super::{Executor, MAX_UNITS, lacks_space};
-use crate::redis::executor::{backlog::Backlog, keyspace::Effect, overlay, round::Round};
+use crate::redis::executor::{backlog::Backlog, decision::Basis, keyspace::Effect, overlay, round::Round};
 use crate::redis::outcome::{deposed, is_unknown};
 
 /// The state machine gives a record at least 1 ms, and the shard's clock may lag by another.
@@ -28,7 +28,13 @@ pub(super) enum Locking {
 
 impl Executor {
     /// Proposes the write of a round, and waits for its outcome.
-    pub(super) async fn commit(&mut self, mut round: Round, write: Write, lock: Option<&TenantLock<'_>>) -> Result<(), Failure> {
+    pub(super) async fn commit(
+        &mut self,
+        mut round: Round,
+        write: Write,
+        basis: Basis,
+        lock: Option<&TenantLock<'_>>,
+    ) -> Result<(), Failure> {
         // The round has ended between a push and the pops that wait for it. Redis does both in one step, so reads must go through the
         // executor until a later round has served those pops.
         if round.ready.first().is_some() {
@@ -42,6 +48,8 @@ impl Executor {
             return Ok(());
         }
         let term = round.required_term();
+        // A view behind a barrier has every revocation that was acknowledged before the commands arrived.
+        let admitted_at = (basis == Basis::LatestView).then(|| round.overlay.view.revision());
         let is_long = lock.is_some() || (round.overlay.view.level() >= Level::LONG_WRITES && app::is_long_write(&write));
         let mut write = Arc::new(write);
         let started = Instant::now();
@@ -49,9 +57,10 @@ impl Executor {
         // qualifies for an exemption, so that consumers can drain a full queue.
         let outcome = loop {
             let outcome = if is_long {
-                Box::pin(self.commit_long(&round, &write, lock)).await
+                Box::pin(self.commit_long(&round, &write, admitted_at, lock)).await
             } else {
-                self.app.commit(&round.overlay.tenant, &write, term, self.app.deadline(None)?).await
+                let deadline = self.app.deadline(None)?;
+                self.app.commit(&round.overlay.tenant, &write, term, admitted_at, deadline).await
             };
             match (write.exemption == Exemption::None && lacks_space(&outcome)).then(|| Self::exemption(&round, &write, &outcome)) {
                 None | Some(Exemption::None) => break outcome,
@@ -107,8 +116,8 @@ impl Executor {
             }
             // Nothing was applied. Shorter rounds find the unit that has caused the refusal, such as one above the quota.
             Ok(WriteOutcome::Refused { refusal, .. }) => self.refuse(round, overlay::plan::refused(refusal)),
-            // The next round waits for the end of the freeze, or finds that the tenant has left.
-            Err(failure) if app::is_moving(&failure.0) => {
+            // The next round waits for the end of the freeze, finds that the tenant has left, or admits the commands again.
+            Err(failure) if app::is_moving(&failure.0) || app::is_access_changed(&failure.0) => {
                 self.had_conflict = true;
                 self.discard(round);
             }

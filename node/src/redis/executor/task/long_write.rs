@@ -22,6 +22,7 @@ impl Executor {
         &mut self,
         round: &Round,
         write: &Arc<Write>,
+        admitted_at: Option<u64>,
         lock: Option<&TenantLock<'_>>,
     ) -> Result<WriteOutcome, Failure> {
         let _closed = self.shared.direct_reads.close();
@@ -30,7 +31,7 @@ impl Executor {
         let is_wanted = move || !backlog.is_abandoned(pop);
         let outcome = match lock {
             Some(lock) => lock.commit(write, is_wanted).await,
-            None => self.app.commit_long(write, round.required_term(), is_wanted).await,
+            None => self.app.commit_long(write, round.required_term(), admitted_at, is_wanted).await,
         };
 
         // A conflict or a failure of the shard can repeat without progress, so its time counts.

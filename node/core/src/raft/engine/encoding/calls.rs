@@ -138,6 +138,9 @@ pub(crate) struct ForwardRequest {
     /// Requests to charge to the tenant's rate limit. A sender that sets this understands a rate-limit rejection.
     #[prost(uint64, tag = "5")]
     pub(crate) requests: u64,
+    /// The revision of the view that admitted a write. A sender that sets this understands [`ProposeError::AccessChanged`].
+    #[prost(uint64, optional, tag = "6")]
+    pub(crate) admitted_at: Option<u64>,
 }
 
 fn to_micros(RateExceeded { retry_after }: RateExceeded) -> u64 {
@@ -175,6 +178,7 @@ mod propose_kind {
     pub(super) const OVERLOADED: u32 = 8;
     pub(super) const NOT_YET_SUPPORTED: u32 = 9;
     pub(super) const RATE_LIMITED: u32 = 10;
+    pub(super) const ACCESS_CHANGED: u32 = 11;
 }
 
 impl ReplyCodec for ProposeAttempt {
@@ -194,6 +198,7 @@ impl ReplyCodec for ProposeAttempt {
             ProposeAttempt::Done(Err(ProposeError::Failed(reason))) => RpcReply::new(propose_kind::FAILED).text(reason),
             ProposeAttempt::Done(Err(ProposeError::NoSpace)) => RpcReply::new(propose_kind::NO_SPACE),
             ProposeAttempt::Done(Err(ProposeError::Overloaded)) => RpcReply::new(propose_kind::OVERLOADED),
+            ProposeAttempt::Done(Err(ProposeError::AccessChanged)) => RpcReply::new(propose_kind::ACCESS_CHANGED),
             ProposeAttempt::Done(Err(ProposeError::NotYetSupported { needs, level })) => RpcReply {
                 number: needs.0.into(),
                 other_number: level.0.into(),
@@ -219,6 +224,7 @@ impl ReplyCodec for ProposeAttempt {
             propose_kind::FAILED => Err(ProposeError::Failed(reply.text)),
             propose_kind::NO_SPACE => Err(ProposeError::NoSpace),
             propose_kind::OVERLOADED => Err(ProposeError::Overloaded),
+            propose_kind::ACCESS_CHANGED => Err(ProposeError::AccessChanged),
             propose_kind::NOT_YET_SUPPORTED => Err(ProposeError::NotYetSupported {
                 needs: level(reply.number)?,
                 level: level(reply.other_number)?,

@@ -136,6 +136,11 @@ fn commands() -> Vec<Sample> {
         proposal: Bytes::from_static(b"\x01proposal"),
         cost: 300,
         requests: 0,
+        admitted_at: None,
+    };
+    let admitted = ForwardRequest {
+        admitted_at: Some(7),
+        ..forward.clone()
     };
     let counted = ForwardRequest {
         requests: 1,
@@ -158,11 +163,16 @@ fn commands() -> Vec<Sample> {
         ("overloaded", ProposeError::Overloaded),
         ("not yet supported", not_yet_supported),
         ("rate limited", rate_limited),
+        ("access changed", ProposeError::AccessChanged),
     ];
     let retry = [("again", ProposeAttempt::NotProposed)].into_iter();
     let responses = retry.chain(errors.map(|(name, error)| (name, ProposeAttempt::Done(Err(error)))));
     [
-        vec![sample("forward", forward), sample("forward counted", counted)],
+        vec![
+            sample("forward", forward),
+            sample("forward counted", counted),
+            sample("forward admitted", admitted),
+        ],
         samples("forward answer", responses),
     ]
     .concat()

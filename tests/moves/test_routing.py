@@ -412,3 +412,8 @@ def test_provisioning_neither_recreates_a_moved_tenant_nor_changes_its_token(new
     shards.move("acme", 1)
     assert (provision(shards[0]), provision(shards[1]), shards[0].report("acme")) == ([], [token], None)
     assert everywhere(shards, tenant) == {"1"}
+
+    # A file that lacks the tenant suspends none that came by a move.
+    (tmp_path / "tenants.yaml").write_text(yaml.safe_dump({"tenants": []}))
+    assert provision(shards[1]) == []
+    assert everywhere(shards, tenant) == {"1"}

@@ -79,6 +79,12 @@ async fn provision_tenants(open: &OpenMember<'_>) -> std::convert::Infallible {
     group.level_settled().await;
     let mut level = views.peek().level();
     let mut outcome = apply_tenants(open, open.provisioning.tenants.iter().collect()).await;
+    if matches!(&open.process.config.mode, Mode::Cluster { standalone, .. } if standalone.tenants.is_some()) {
+        let suspended_at = provision::suspend_undeclared(group, views, &open.provisioning.tenants).await;
+        outcome.revision = outcome.revision.max(suspended_at);
+        // The file may have ended a credential, and this member's readiness acknowledges that.
+        group.wait_for_revocation(outcome.revision).await;
+    }
     // A follower applies the entry after the leader has responded. A timeout is harmless: a lagging member is not ready anyway.
     let _ = group
         .wait_revision(outcome.revision, tokio::time::Instant::now() + APPLY_TIMEOUT)

@@ -10,11 +10,11 @@ use std::{
 
 use kvfleet_api::{
     access::{TenantAccess, TenantExtras, TenantReport},
-    tenant::Weight,
+    tenant::{Access, TenantState, Weight},
 };
 use kvfleet_identity::{ClusterId, Signer};
 
-use super::tenants::TenantSpec;
+use super::tenants::{TenantSpec, is_from_file};
 use crate::{
     raft::{Group, ProposeError},
     state::{Command, Refusal, Response, Views, first_level_limits, without_raised_batch_limits},
@@ -108,6 +108,55 @@ pub async fn put(group: &Group, views: &Views, spec: &TenantSpec) -> Result<Tena
             }
         }
     }
+}
+
+/// Suspends the tenants that an earlier file declared and `declared` lacks. Their data and their credentials stay, so declaring one again
+/// resumes it. Returns the revision of the last change, or 0.
+pub async fn suspend_undeclared(group: &Group, views: &Views, declared: &[TenantSpec]) -> u64 {
+    let reports = loop {
+        match group.read_barrier(tokio::time::Instant::now() + ATTEMPT_TIMEOUT).await {
+            Ok(point) => break point.view.tenant_reports(),
+            Err(_) => tokio::time::sleep(RETRY_DELAY).await,
+        }
+    };
+
+    let mut revision = 0;
+    for report in reports {
+        let tenant = report.status.name.as_str();
+        let is_declared = declared.iter().any(|spec| spec.name == tenant);
+        let is_served = report.status.state == TenantState::Active && report.status.config.limits.access != Access::Suspended;
+        if is_declared || !is_served || !is_from_file(&report.status) || report.departure.is_some() {
+            continue;
+        }
+        // Its entry may still be in the file of the shard that it came from.
+        if report.origin.is_some() {
+            tracing::warn!(
+                tenant,
+                "the tenant came by a move, and stays in service although --tenants lacks it; add it to the file"
+            );
+            continue;
+        }
+
+        let mut spec = TenantSpec {
+            name: tenant.to_owned(),
+            config: report.status.config,
+            access: report.access,
+            weight: report.weight,
+            options: report.options,
+        };
+        spec.config.limits.access = Access::Suspended;
+        match put(group, views, &spec).await {
+            Ok(suspended) => {
+                revision = suspended.status.revision;
+                tracing::warn!(
+                    tenant,
+                    "suspended the tenant, because --tenants lacks it; its data stays, and adding it again resumes it"
+                );
+            }
+            Err(error) => tracing::error!(tenant, error = &error as &dyn std::error::Error, "failed to suspend the tenant"),
+        }
+    }
+    revision
 }
 
 /// A signed token of a provisioned tenant.

@@ -23,7 +23,7 @@ use std::{
 
 use kvfleet_api::{
     access::TenantAccess,
-    tenant::{Access, DefaultConsistency, Eviction, RateLimit, TenantConfig, TenantLimits, TenantOptions, Weight, bounds},
+    tenant::{Access, DefaultConsistency, Eviction, RateLimit, TenantConfig, TenantLimits, TenantOptions, TenantStatus, Weight, bounds},
 };
 use kvfleet_units::{duration, encoding, quantity};
 use serde::Deserialize;
@@ -71,7 +71,7 @@ impl TenantSpec {
     pub fn with_limits(name: &str, limits: TenantLimits) -> TenantSpec {
         let config = TenantConfig {
             uid: UID.to_owned(),
-            owner: format!("{UID}/{name}"),
+            owner: owner(name),
             generation: 1,
             cluster_generation: 1,
             credential_generation: 1,
@@ -86,6 +86,15 @@ impl TenantSpec {
             options: TenantOptions::default(),
         }
     }
+}
+
+fn owner(name: &str) -> String {
+    format!("{UID}/{name}")
+}
+
+/// Whether a stored configuration comes from a tenants file, on any shard.
+pub(super) fn is_from_file(tenant: &TenantStatus) -> bool {
+    tenant.config.uid == UID && tenant.config.owner == owner(&tenant.name)
 }
 
 #[derive(Deserialize)]

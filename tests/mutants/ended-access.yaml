@@ -17,8 +17,8 @@ check: [dev/pytest, tests/redis/test_revocation.py, -k, ended_credential]
 name: a-lagging-member-trusts-its-view
 proves: a member with an old view takes a barrier before a local read
 file: node/core/src/raft/access.rs
-find: "!is_valid && !is_cut_off"
-replace: "is_valid && is_cut_off"
+find: "now < *deadline"
+replace: "now == *deadline"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis/test_revocation.py, -k, ended_credential]
 ---

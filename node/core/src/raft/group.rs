@@ -7,7 +7,7 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use tokio::{sync::watch, time::Instant};
 
 use super::{
-    access::{AccessLease, RENEWAL_TIMEOUT, REVOCATION_WAIT},
+    access::{AccessLease, REVOCATION_WAIT},
     core::{Core, Raft, commit_gate::CommitGate, data_faults::DataFaults, leader::Leadership},
     engine::{
         encoding::{Barrier, MemberChange},
@@ -369,15 +369,14 @@ impl Group {
     pub async fn renew_access_lease(&self) {
         let applied = self.parts.core.views.peek().applied();
         let age = self.parts.freshness.age(applied.map(|applied| applied.index));
-        if !self.access_lease.needs_renewal(age) {
+        // The deadline is not the request's, so that a client cannot skip the barrier with a short timeout.
+        let Some(deadline) = self.access_lease.renewal_deadline(age) else {
             return;
-        }
+        };
 
-        // The timeout is not the request's, so that a client cannot make the member count as cut off.
         let started = Instant::now();
-        match Box::pin(self.read_barrier(started + RENEWAL_TIMEOUT)).await {
-            Ok(_) => self.access_lease.record_success(started),
-            Err(_) => self.access_lease.record_failure(),
+        if Box::pin(self.read_barrier(deadline)).await.is_ok() {
+            self.access_lease.record_success(started);
         }
     }
 

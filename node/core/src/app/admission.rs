@@ -139,7 +139,8 @@ impl App {
     }
 
     /// Runs `propose`, which must pass its argument to the group. If the leader finds that the tenant's access has changed since
-    /// `admission`, nothing is applied. `action` is then admitted again behind a read barrier, and `propose` is repeated until the deadline.
+    /// `admission`, nothing is applied. `action` is then admitted again behind a read barrier, and `propose` is repeated.
+    /// That ends at the deadline.
     pub(super) async fn propose_admitted<T, F: Future<Output = Result<T, Failure>>>(
         &self,
         admission: &Admission,

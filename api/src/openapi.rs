@@ -408,7 +408,7 @@ fn record_schemas() -> Value {
                 "description": "With a delimiter: the common prefixes of the keys that are not in items.",
             },
             "cursor": text(),
-            "left": {"type": "array", "items": text(), "description": "In a read of several keys: those that did not fit in the page."},
+            "left": {"type": "array", "items": text(), "description": "In a read of several keys with max_bytes: those that did not fit."},
             "count": absent(number()),
             "revision": number(),
         })),
@@ -423,7 +423,7 @@ fn record_schemas() -> Value {
         })),
         "Changes": object(&["changes", "revision"], json!({"changes": list("Change"), "revision": number()})),
         "Count": object(&["count", "revision"], json!({
-            "count": number(), "cursor": text(), "revision": number(),
+            "count": number(), "cursor": absent(text()), "revision": number(),
             "items": absent(list("Item")), "prefixes": absent(json!({"type": "array", "items": prefix})),
             "left": absent(json!({"type": "array", "items": text()})),
         })),

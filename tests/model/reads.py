@@ -144,7 +144,7 @@ class Reader:
         expected = self.rng.sample(self.everything(), min(len(self.store.records), MAX_ITEMS - 1))
         found, keys = [], ["missing", *(item["key"] for item in expected)]
         while keys:
-            page = self.target.request("POST", "batch/get", json={"keys": keys}).json()
+            page = self.target.request("POST", "batch/get", json={"keys": keys}, params={"max_bytes": 1 << 20}).json()
             found, keys = found + page["items"], page.get("left")
         same(found, expected)
 

@@ -1,22 +1,22 @@
 name: an-export-skips-a-large-collection
 proves: an export has every key, whatever its size
 file: node/core/src/http/resource/export.rs
-find: "self.large_key = Some(key.to_owned());"
-replace: ""
+find: "if record.omission().is_some() {"
+replace: "if record.omission().is_some() {\n            return true;\n        } else if false {"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis/test_large_records.py, -k, one_byte_above]
 ---
 name: an-export-mixes-revisions-of-a-collection
 proves: all parts of a collection are from one revision
-file: node/core/src/app/collections/parts.rs
-find: "current.revision == header.revision"
-replace: "current.revision >= header.revision"
+file: node/core/src/app/snapshot.rs
+find: "self.checked_revision = Some(point.view.revision());"
+replace: ""
 prepare: [[make, programs]]
 check: [dev/pytest, tests/redis/test_large_records.py, -k, slow_export]
 ---
 name: a-stalled-export-keeps-its-view
 proves: a slow client cannot keep all later writes in memory
-file: node/core/src/app/collections/parts.rs
+file: node/core/src/app/snapshot.rs
 find: "!is_old(view)"
 replace: "!is_old(view) || true"
 prepare: [[make, programs]]

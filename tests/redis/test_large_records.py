@@ -1,8 +1,10 @@
 """REST reads, exports and imports of paged collections, on both sides of 8 MiB."""
 
+import contextlib
 import json
 import random
 
+import httpx
 import pytest
 from harness.parts import MAX_JOINED, compact, elements, exported, in_parts, joined, post, typed
 from harness.redis_group import RedisGroup, issue
@@ -101,22 +103,22 @@ def test_slow_export_has_one_revision_of_a_key_or_fails(alone, changes, other_mi
     client.set("a", 1)
     push(client, "jobs", words)
     with alone.http.stream("GET", f"{alone.endpoint(tenant.name)}/export", headers={"Authorization": f"Bearer {tenant.token}"}) as response:
-        chunks = response.iter_bytes(1 << 16)
+        chunks = response.iter_bytes()
         first = next(chunks)
         if changes:
             client.lpop("jobs", 3)
         for number in range(other_mib):
             client.set("a", bytes([number]) * (1 << 20))
-        export = first + b"".join(chunks)
-    if changes and other_mib:
+        is_outdated = changes and other_mib
+        export = bytearray(first)
+        with pytest.raises(httpx.RemoteProtocolError) if is_outdated else contextlib.nullcontext():
+            for chunk in chunks:
+                export += chunk
+    if is_outdated:
         end = json.loads(export.splitlines()[-1])
-        assert (end["end"], end["start_after"], end["problem"]["code"]) == (False, "a", "overloaded")
-        resumed = alone.request("GET", "export?start_after=a", tenant.name).content
-        target = alone.new_tenant()
-        assert post(alone, export[: export.rindex(b"\n", 0, -1) + 1] + resumed, target.name).json()["imported"] == 2
-        assert exported(alone, target.name)[0]["jobs"] == compact(words[3:])
+        assert (end["end"], end["start_after"], end["problem"]["code"]) == (False, "a", "revision-compacted")
     else:
-        assert joined(export)[0]["jobs"] == compact(words)
+        assert joined(export)[0] == {"a": b'"1"', "jobs": compact(words)}
 
 
 def test_cut_import_stores_nothing_of_the_key(group):

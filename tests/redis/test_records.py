@@ -72,9 +72,9 @@ def test_records_of_rest_keep_their_attributes(group, tenant):
 
     wire, hash_type = Wire(tenant), "application/vnd.kv.hash+json"
     put("page", "<p>", "text/html", **{"kv-meta-by": "ada"})
-    put("broken", "[1, 2]", hash_type)
+    put("hash", '{"a": "1"}', hash_type)
     put("empty", "[]", "application/json", **{"kv-kind": "list"})
-    replies = wire.pipeline("RENAME page moved", "EXPIRE moved 999", "HGET broken a", "DEL broken", "KEYS *", "SADD empty x")
+    replies = wire.pipeline("RENAME page moved", "EXPIRE moved 999", "SCARD hash", "DEL hash", "KEYS *", "SADD empty x")
     assert kinds(replies) == ["+OK", ":1", "-WRONGTYPE", ":1", [b"moved"], ":1"]
     moved = group.request("GET", "keys/moved", tenant.name)
     assert (moved.text, moved.headers["content-type"], moved.headers["kv-meta-by"]) == ("<p>", "text/html", "ada")

@@ -110,4 +110,9 @@ pub(super) const TENANT: Parameter = text(
 
 pub(super) const MAX_BYTES: Parameter = number("max_bytes", "Maximum page size in bytes, up to 8388608.");
 
+pub(super) const REVISION: Parameter = number(
+    "revision",
+    "To continue an export or a read of several keys: the revision of the first response. Fails if a remaining record has changed.",
+);
+
 pub(super) const READ_PARAMS: [Parameter; 3] = [CONSISTENCY, MAX_STALENESS, MIN_REVISION];

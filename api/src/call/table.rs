@@ -136,7 +136,7 @@ pub const CALLS: &[Call] = &[
         path: path::KEY,
         id: "patchKey",
         summary: "Update the value, metadata or expiry of an existing record. A JSON value accepts merge patches and JSON patches. A body of \
-             any other media type, including application/json, replaces the whole value.",
+             any other media type replaces the whole value. It may remove a field of a JSON document only with KV-Kind: json.",
         query: &[TTL, EXPIRES_AT, TIMESTAMP, ACK, KEY_ENCODING],
         headers: &[KIND, METADATA, IF_MATCH, IF_REVISION, PREFER, IDEMPOTENCY_KEY],
         body: Body::Patch,
@@ -212,16 +212,14 @@ pub const CALLS: &[Call] = &[
                 "delimiter",
                 "Group keys by their common prefix, up to and including the first delimiter after prefix.",
             ),
-            flag(
-                "count",
-                "Return only the number of records. If the response has a cursor, continue and add up the counts.",
-            ),
+            flag("count", "Return only the number of all records in the range."),
             text("cursor", "The cursor of the previous page."),
             Parameter {
                 name: "key",
-                about: "If repeated: read these keys from one snapshot. Can be combined with max_bytes, key_encoding and consistency.",
+                about: "If repeated: read these keys from one snapshot. Accepts max_bytes, revision, key_encoding and consistency.",
                 form: ParameterType::Texts,
             },
+            REVISION,
             KEY_ENCODING,
             READ_PARAMS[0],
             READ_PARAMS[1],
@@ -231,7 +229,7 @@ pub const CALLS: &[Call] = &[
         body: Body::None,
         answers: &[Response {
             status: 200,
-            about: "The page or the count, with a cursor if there is more.",
+            about: "The count, or the page with a cursor if there is more.",
             body: ResponseBody::Json("Listing"),
         }],
         // The last two apply when a single `key=` reads one record.
@@ -239,6 +237,7 @@ pub const CALLS: &[Call] = &[
             Code::InvalidKey,
             Code::InvalidCursor,
             Code::BatchTooLarge,
+            Code::RevisionCompacted,
             TOO_STALE,
             Code::KeyNotFound,
             Code::PreconditionFailed,
@@ -372,12 +371,12 @@ pub const CALLS: &[Call] = &[
         path: path::BATCH_GET,
         id: "batchGet",
         summary: "Read several records by key from one snapshot. Needs only the read scope.",
-        query: &[MAX_BYTES, READ_PARAMS[0], READ_PARAMS[1], READ_PARAMS[2]],
+        query: &[MAX_BYTES, REVISION, READ_PARAMS[0], READ_PARAMS[1], READ_PARAMS[2]],
         headers: &[],
         body: Body::Json("Keys"),
         answers: &[Response {
             status: 200,
-            about: "The records that exist, in the order of the keys. Keys that did not fit in the page are listed in left.",
+            about: "The records that exist, in the order of the keys. Only with max_bytes, keys that did not fit are listed in left.",
             body: ResponseBody::Json("Page"),
         }],
         errors: &[
@@ -385,6 +384,7 @@ pub const CALLS: &[Call] = &[
             Code::InvalidBody,
             Code::BatchTooLarge,
             Code::UnsupportedMediaType,
+            Code::RevisionCompacted,
             TOO_STALE,
         ],
     },
@@ -502,10 +502,11 @@ pub const CALLS: &[Call] = &[
         method: "GET",
         path: path::EXPORT,
         id: "exportRecords",
-        summary: "Export all records as NDJSON in key order. The last line reports whether the export is complete.",
+        summary: "Export one revision of all records as NDJSON in key order. A failure sends a line with the problem, and aborts the body.",
         query: &[
             text("prefix", "Only keys with this prefix."),
             text("start_after", "Start after this key, to resume an interrupted export."),
+            REVISION,
             READ_PARAMS[0],
             READ_PARAMS[1],
             READ_PARAMS[2],
@@ -517,13 +518,13 @@ pub const CALLS: &[Call] = &[
             about: "The records, in the format that importRecords accepts.",
             body: ResponseBody::Lines,
         }],
-        errors: &[TOO_STALE],
+        errors: &[Code::RevisionCompacted, TOO_STALE],
     },
     Call {
         method: "POST",
         path: path::IMPORT,
         id: "importRecords",
-        summary: "Import records from NDJSON in the format of an export.",
+        summary: "Import records from NDJSON in the format of an export. Exported records need their end line.",
         query: &[
             Parameter {
                 name: "on_conflict",

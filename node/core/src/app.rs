@@ -10,6 +10,7 @@ mod activity;
 mod admission;
 mod blocking;
 mod collections;
+mod count;
 mod failure;
 mod feed;
 mod memory;
@@ -23,9 +24,12 @@ mod reclaim;
 mod restored;
 mod service;
 mod sliced;
+mod snapshot;
 #[cfg(test)]
 pub(crate) mod tests;
 mod throttle;
+mod unchanged;
+mod updates;
 mod write;
 
 pub use accounts::{AccountCall, AccountOptions, AccountVerb, TokenRequest, UserChange};
@@ -35,8 +39,8 @@ pub use admission::{Admission, Identity, SELF_ALIAS};
 pub use collections::draft::{Draft, Piece, Progress, malformed_collection};
 pub use collections::long_write::{TenantLock, is_long_write};
 pub use collections::omission::require_value;
-pub use collections::parts::PartReader;
 pub use collections::redis::takes_several_entries;
+pub use collections::shape::check_collection;
 pub use failure::{
     batch_too_large, history_left_behind, is_access_changed, is_moving, key_exists, key_not_found, moving, needs_kind,
     new_value_of_other_kind, precondition_failed, refusal as refused, sweep_incomplete, unauthenticated, unexpected, value_too_large,
@@ -53,5 +57,7 @@ pub use range::RangeDeleteResult;
 pub use read::{CountAs, GetResult, KeysRequest, PageLimits, PageResult, ReadInfo, ReadOptions, ScanRequest};
 pub use service::App;
 pub use sliced::{SlicedOutcome, Slicing};
+pub use snapshot::Snapshot;
 pub use throttle::StreamThrottle;
+pub use updates::{RejectedUpdate, UpdateFault};
 pub(crate) use write::{check_sizes, put_result};

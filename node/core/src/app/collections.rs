@@ -5,6 +5,6 @@ mod early_paging;
 pub(super) mod long_write;
 pub(super) mod omission;
 pub(super) mod page_debt;
-pub(super) mod parts;
 pub(super) mod redis;
+pub(super) mod shape;
 pub(super) mod staged_pages;

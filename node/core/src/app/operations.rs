@@ -8,7 +8,7 @@ use super::{
     action::{Action, Keys, Verb},
     admission::Admission,
     blocking::blocking,
-    collections::{omission::require_value, page_debt},
+    collections::{omission::require_value, page_debt, shape::check_collection},
     failure,
     principal::Principal,
     propose::WriteOutcome,
@@ -231,6 +231,7 @@ impl App {
             require_value(key, &record)?;
             let text = std::str::from_utf8(&record.value).map_err(|_| failure::unexpected_response(&Response::None))?;
             let value = Bytes::from(patch(text)?);
+            check_collection(record.kind, record.content_type.as_deref(), &value)?;
             let update = Operation::Update(Update {
                 key: key.to_owned(),
                 value: Some(NewValue {

@@ -106,7 +106,7 @@ impl App {
 
 impl WriteOutcome {
     /// Returns the result of a write of one operation.
-    pub(super) fn into_single(self) -> Result<OpOutcome, Failure> {
+    pub(crate) fn into_single(self) -> Result<OpOutcome, Failure> {
         match self {
             WriteOutcome::Applied { mut results, .. } => results.pop().ok_or_else(|| failure::unexpected_response(&Response::None)),
             WriteOutcome::Refused { refusal, .. } => Ok(Err(refusal)),

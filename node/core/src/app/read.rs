@@ -25,6 +25,7 @@ use super::{
     principal::Principal,
     reclaim::read_tracking::TrackedPage,
     service::App,
+    unchanged::Remaining,
 };
 use crate::{
     limits::{fair_share::Share, rate::RateScope},
@@ -82,16 +83,13 @@ pub struct GetResult {
 
 /// One page of a scan.
 pub struct ScanRequest {
-    /// The verb to authorise. With any but [`Verb::List`], the page must keep neither keys nor values.
-    pub verb: Verb,
     pub range: ScanRange,
     pub limits: PageLimits,
 }
 
 impl ScanRequest {
     pub fn list(range: ScanRange, limits: PageLimits) -> Self {
-        let verb = Verb::List;
-        ScanRequest { verb, range, limits }
+        ScanRequest { range, limits }
     }
 }
 
@@ -102,6 +100,8 @@ pub struct KeysRequest {
     pub memory: u64,
     /// The memory that the request already holds for its keys.
     pub held: Option<Share>,
+    /// The revision of an earlier read that this one continues. It fails if one of the keys has changed since.
+    pub revision: Option<u64>,
 }
 
 /// Size limits of a page.
@@ -242,7 +242,7 @@ impl App {
     }
 
     /// [`App::read_point`] for a read of many records. A linearizable one waits until the log has recorded every expiry of the tenant.
-    async fn multi_read_point(
+    pub(super) async fn multi_read_point(
         &self,
         principal: &Principal,
         action: &Action<'_>,
@@ -277,16 +277,29 @@ impl App {
         deadline: Instant,
         new_page: impl FnOnce(u64, Share) -> P + Send + 'static,
     ) -> Result<PageResult<P, ScanPosition>, Failure> {
-        let ScanRequest { verb, range, limits } = request;
-        let action = Action::new(tenant, verb, Keys::Range(&range), limits.memory);
+        let ScanRequest { range, limits } = request;
+        let action = Action::new(tenant, Verb::List, Keys::Range(&range), limits.memory);
         let (admission, point) = self.multi_read_point(principal, &action, options, deadline).await?;
+        self.scan_at(&admission, point, range, limits, deadline, new_page).await
+    }
+
+    /// Like [`App::scan`], for a read that has been admitted with the page's memory.
+    pub(super) async fn scan_at<P: PageSink + Send + 'static>(
+        &self,
+        admission: &Admission,
+        point: ReadPoint,
+        range: ScanRange,
+        limits: PageLimits,
+        deadline: Instant,
+        new_page: impl FnOnce(u64, Share) -> P + Send + 'static,
+    ) -> Result<PageResult<P, ScanPosition>, Failure> {
         let limits = ScanLimits {
             items: limits.items,
             rows: admission.estimate().rows,
             read_bytes: MAX_SCAN_BYTES,
         };
         self.fill_page(
-            &admission,
+            admission,
             point,
             None,
             deadline,
@@ -307,9 +320,20 @@ impl App {
         deadline: Instant,
         new_page: impl FnOnce(u64, Share) -> P + Send + 'static,
     ) -> Result<PageResult<P, usize>, Failure> {
-        let KeysRequest { keys, memory, held } = request;
+        let KeysRequest {
+            keys,
+            memory,
+            held,
+            revision,
+        } = request;
         let action = Action::new(tenant, Verb::List, Keys::Many(&keys), memory);
+        let min_revision = options.min_revision.max(revision);
+        let options = ReadOptions { min_revision, ..options };
         let (admission, point) = self.multi_read_point(principal, &action, options, deadline).await?;
+        if let Some(since) = revision {
+            let remaining = Remaining::Keys(keys.iter().cloned().collect());
+            Box::pin(self.check_unchanged(admission.tenant(), &point.view, since, remaining, deadline)).await?;
+        }
         if let Some(prefetch) = self.prefetch(admission.tenant().id, keys.iter()) {
             prefetch.wait(deadline).await;
         }

@@ -15,6 +15,7 @@ use self::raw::RawCondition;
 pub(in crate::http) use self::raw::{BoundedList, OpType, RawAdd, RawCheck, RawListChange, RawOperation, present};
 use super::{expiry, kind, metadata, timestamp};
 use crate::{
+    app::check_collection,
     limits::scheduler,
     protocol::{
         json::{Object, invalid},
@@ -60,6 +61,11 @@ impl<'b> RawOperation<'b> {
     /// For a create, a failed condition is reported as `key-exists`.
     pub(in crate::http) fn is_create(&self) -> bool {
         self.op == Some(OpType::Create)
+    }
+
+    /// Whether this is an update with a value whose kind is left to the member.
+    pub(in crate::http) fn is_undeclared_update(&self) -> bool {
+        self.op == Some(OpType::Update) && self.value.is_some() && self.kind.is_none()
     }
 
     /// Converts the operation at the JSON pointer `pointer`.
@@ -151,6 +157,8 @@ impl<'b> RawOperation<'b> {
                 let (value, kind) = self
                     .value(body, pointer)?
                     .ok_or_else(|| invalid(pointer, "`value` or `value_base64` is missing"))?;
+                check_collection(kind, self.content_type.as_deref(), &value)
+                    .map_err(|failure| failure.pointer(format!("{pointer}/value")))?;
                 Ok(Operation::Put(Put {
                     key,
                     value,

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use axum::{http::StatusCode, response::Response};
 use bytes::Bytes;
-use futures::FutureExt;
 use kvfleet_api::{
     batch::{BatchResponse, OperationResult, TransactionResponse},
     header as kv,
@@ -14,7 +13,7 @@ use kvfleet_api::{
 use serde::Deserialize;
 
 use crate::{
-    app::{self, Action, Keys, Slicing, Verb, batch_too_large, key_exists, sweep_incomplete},
+    app::{self, Action, Keys, RejectedUpdate, Slicing, UpdateFault, Verb, batch_too_large, key_exists, sweep_incomplete},
     http::{
         request::{
             body::BufferedBody,
@@ -66,10 +65,11 @@ struct ParsedRequest {
     atomic: bool,
 }
 
-/// The parts of an operation that its result needs.
+/// The parts of an operation that its checks and its result need.
 struct OpInfo {
     key: String,
     is_create: bool,
+    is_undeclared_update: bool,
 }
 
 /// The outcome of a write, with the operations of both branches.
@@ -192,12 +192,15 @@ async fn execute(
     let deadline = ctx.deadline()?;
     let app = &ctx.port.app;
     let slicing = if parsed.atomic { Slicing::Forbidden } else { Slicing::Allowed };
+    let undeclared: Vec<_> = undeclared_updates(&operations, WritePart::Operation)
+        .chain(undeclared_updates(&otherwise, WritePart::Otherwise))
+        .collect();
     let propose = |write, request: Option<RequestId>| {
         let request = request.map(Box::new);
-        app.write(&admission, Write { request, ..write }, slicing, deadline)
-            .map(|outcome| outcome.rest)
+        app.write_with_updates(&admission, Write { request, ..write }, &undeclared, slicing, deadline)
     };
     let outcome = ids.submit(write, propose).await?;
+    let outcome = outcome.map_err(|rejected| explain_rejection(rejected, if has_else { "/then" } else { "/ops" }))?;
     if let app::WriteOutcome::Applied { results: outcomes, .. } = &outcome {
         let revisions = outcomes.iter().flatten().filter_map(|done| done.revision());
         ctx.port.app.wait_for_ack(ack, revisions.max(), deadline).await?;
@@ -207,6 +210,32 @@ async fn execute(
         otherwise,
         outcome,
     })
+}
+
+fn undeclared_updates(infos: &[OpInfo], part_at: fn(u32) -> WritePart) -> impl Iterator<Item = WritePart> {
+    let numbered = (0..).zip(infos);
+    numbered.filter_map(move |(index, info)| info.is_undeclared_update.then_some(part_at(index)))
+}
+
+fn explain_rejection(RejectedUpdate { part, fault }: RejectedUpdate, list: &str) -> Failure {
+    let pointer = pointer_to(part, list);
+    match fault {
+        UpdateFault::Malformed(failure) => failure.pointer(format!("{pointer}/value")),
+        UpdateFault::Ambiguous(effect) => {
+            let detail =
+                format!(r#"{effect}; to replace the whole value, add "kind":"json". To change some fields, use PATCH with a merge patch"#);
+            json::invalid(&format!("{pointer}/value"), &detail)
+        }
+    }
+}
+
+/// `list` is the JSON pointer of the main branch.
+fn pointer_to(part: WritePart, list: &str) -> String {
+    match part {
+        WritePart::Check(index) => format!("/if/{index}"),
+        WritePart::Operation(index) => format!("{list}/{index}"),
+        WritePart::Otherwise(index) => format!("/else/{index}"),
+    }
 }
 
 /// Both branches of a transaction count towards the size, because both are logged.
@@ -225,16 +254,24 @@ fn convert(raw: Vec<RawOperation<'_>>, body: &Bytes, list: &str, now_ms: u64) ->
     numbered
         .map(|(index, op)| {
             let is_create = op.is_create();
+            let is_undeclared_update = op.is_undeclared_update();
             let operation = op.into_operation(body, &format!("{list}/{index}"), now_ms)?;
             let key = operation.key().to_owned();
-            Ok((OpInfo { key, is_create }, operation))
+            Ok((
+                OpInfo {
+                    key,
+                    is_create,
+                    is_undeclared_update,
+                },
+                operation,
+            ))
         })
         .collect()
 }
 
 fn to_results(infos: Vec<OpInfo>, outcomes: Vec<OpOutcome>) -> Vec<OperationResult> {
     let both = infos.into_iter().zip(outcomes);
-    both.map(|(OpInfo { key, is_create }, outcome)| to_result(key, is_create, outcome))
+    both.map(|(OpInfo { key, is_create, .. }, outcome)| to_result(key, is_create, outcome))
         .collect()
 }
 
@@ -296,11 +333,12 @@ impl Executed {
     /// Maps the first refusal of an atomic write to a failure that points to the check or operation.
     fn to_error(&self, part: WritePart, refusal: &Refusal, list: &str) -> Failure {
         let is_create_at = |infos: &[OpInfo], index: u32| infos.get(index as usize).is_some_and(|info| info.is_create);
-        let (pointer, is_create) = match part {
-            WritePart::Check(index) => (format!("/if/{index}"), false),
-            WritePart::Operation(index) => (format!("{list}/{index}"), is_create_at(&self.operations, index)),
-            WritePart::Otherwise(index) => (format!("/else/{index}"), is_create_at(&self.otherwise, index)),
+        let is_create = match part {
+            WritePart::Check(_) => false,
+            WritePart::Operation(index) => is_create_at(&self.operations, index),
+            WritePart::Otherwise(index) => is_create_at(&self.otherwise, index),
         };
+        let pointer = pointer_to(part, list);
         let Failure(mut problem) = to_failure(is_create, refusal.clone()).pointer(&pointer);
         problem.detail = format!("{pointer}: {}; nothing was changed", problem.detail);
         Failure(problem)

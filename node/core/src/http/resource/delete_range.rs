@@ -9,14 +9,13 @@ use kvfleet_api::{
     Code, header as kv, path,
     range::{RangeDeleted, RangeLeft},
 };
-use tokio::time::Instant;
 
-use super::scan::{CountSink, check_range};
+use super::scan::check_range;
 use crate::{
-    app::{Action, App, Keys, PageLimits, Principal, ReadOptions, ScanRequest, Verb},
+    app::{Action, Keys, ReadOptions, Verb},
     http::{
         request::{context::RequestContext, headers, reject},
-        response::{body, page::PAGE_OVERHEAD},
+        response::body,
     },
     protocol::problem::Failure,
     state::ScanRange,
@@ -44,9 +43,14 @@ pub(in crate::http) async fn delete(ctx: &mut RequestContext, tenant: String) ->
     let action = Action::new(&tenant, Verb::Delete, Keys::Range(&range), 0);
     let admission = ctx.port.app.admit(&principal, action, deadline).await?;
     if dry_run {
-        let would_delete = Some(count(&ctx.port.app, &principal, &tenant, &range, deadline).await?);
+        let options = ReadOptions::default();
+        let (count, _) = ctx
+            .port
+            .app
+            .count(&principal, &tenant, Verb::DryRun, &range, options, deadline)
+            .await?;
         return body::json(&RangeDeleted {
-            would_delete,
+            would_delete: Some(count),
             ..RangeDeleted::default()
         });
     }
@@ -108,31 +112,5 @@ fn check_all(prefix: &str, all: bool) -> Result<(), Failure> {
         }
         ("", true) | (_, false) => Ok(()),
         (_, true) => Err(reject::parameter("all", "requires an empty prefix")),
-    }
-}
-
-/// Counts the records page by page, until the deadline. Each page is a separate read, as in a scan.
-async fn count(app: &App, principal: &Principal, tenant: &str, range: &ScanRange, deadline: Instant) -> Result<u64, Failure> {
-    let mut count = 0;
-    let mut rest = range.clone();
-    let limits = PageLimits {
-        items: usize::MAX,
-        memory: PAGE_OVERHEAD,
-    };
-    loop {
-        let new_page = |_, _| CountSink(0);
-        let request = ScanRequest {
-            verb: Verb::DryRun,
-            range: rest,
-            limits,
-        };
-        let page = app
-            .scan(principal, tenant, request, ReadOptions::default(), deadline, new_page)
-            .await?;
-        count += page.page.0;
-        match page.next {
-            Some(position) => rest = range.clone().after(position),
-            None => return Ok(count),
-        }
     }
 }

@@ -1,19 +1,23 @@
-//! `GET /export`: streams a tenant's records, one per line, in the format that `POST /import` takes. The body is produced as the client
-//! reads it. The last line confirms that the export is complete, and gives the revision from which `/changes` has the concurrent writes.
+//! `GET /export`: streams one revision of a tenant's records, one per line, in the format that `POST /import` takes. The body is produced
+//! as the client reads it. The last line confirms that the export is complete. After a failure, it has the problem instead, and the body is
+//! aborted, so that a client that reads no line also fails.
 //!
 //! A collection above 8 MiB is sent in parts, one per chunk. The range advances only after its last line.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{io, sync::Arc, time::Duration};
 
 use axum::{body::Body, http::HeaderName, response::Response};
 use bytes::Bytes;
-use kvfleet_api::{Code, header as kv, record::Consistency};
+use kvfleet_api::header as kv;
 use serde_json::json;
-use tokio::time::Instant;
+use tokio::{
+    sync::oneshot,
+    time::{Instant, timeout},
+};
 
 use super::scan::check_range;
 use crate::{
-    app::{CountAs, PageLimits, PageResult, PartReader, Principal, ReadOptions, ScanRequest, moving},
+    app::{PageLimits, PageResult, Principal, Snapshot, moving},
     http::{
         request::{context::RequestContext, headers},
         response::body,
@@ -25,7 +29,7 @@ use crate::{
         json::to_line,
         problem::Failure,
     },
-    state::{Header, PageSink, Record, ScanPosition, ScanRange, TenantId},
+    state::{Header, PageSink, Record, ScanPosition, ScanRange},
 };
 
 const NDJSON_TYPE: &str = "application/x-ndjson";
@@ -45,6 +49,7 @@ pub(in crate::http) async fn export(ctx: &mut RequestContext, tenant: String) ->
         start_after: query.take("start_after")?,
         ..ScanRange::default()
     };
+    let revision = query.number("revision")?;
     let options = ctx.read_options(&mut query)?;
     query.finish()?;
     headers::check(ctx.headers(), &[], &[])?;
@@ -52,26 +57,24 @@ pub(in crate::http) async fn export(ctx: &mut RequestContext, tenant: String) ->
     let mut export = Export {
         port: Arc::clone(&ctx.port),
         trace_id: ctx.trace.id().to_owned(),
+        snapshot: Snapshot::new(principal.clone(), tenant, revision, options),
         principal,
-        tenant,
         start_after: range.start_after.clone(),
         range: Some(range),
-        options,
-        revision: 0,
-        storage_id: None,
         count: 0,
         large: None,
+        error_sent: None,
     };
     // Read the first chunk before sending the head, so that an early failure gets an error status.
     let deadline = ctx.deadline()?;
     let first = export.read(deadline).await?;
-    let revision = export.revision;
+    let revision = export.snapshot.revision();
     let chunks = futures::stream::unfold((Some(first), export), |(first, mut export)| async {
         let chunk = match first {
-            Some(first) => first,
+            Some(first) => Ok(first),
             None => Box::pin(export.next_chunk()).await?,
         };
-        Some((Ok::<_, Infallible>(chunk), (None, export)))
+        Some((chunk, (None, export)))
     });
     let mut response = body::with_type(NDJSON_TYPE, Body::from_stream(chunks));
     // The end line has the revision too, but an interrupted export lacks that line.
@@ -85,37 +88,64 @@ struct Export {
     port: Arc<DataPort>,
     trace_id: String,
     principal: Principal,
-    tenant: String,
+    snapshot: Snapshot,
     /// From the query. The end line repeats it, so that an import knows that this export continues another.
     start_after: Option<String>,
     /// The remaining range; `None` after the end line.
     range: Option<ScanRange>,
-    options: ReadOptions,
-    /// The revision of the first chunk.
-    revision: u64,
-    /// The tenant's storage id in the first chunk.
-    storage_id: Option<TenantId>,
     count: u64,
     /// The first record of the range, while its parts are being sent.
     large: Option<LargeCollection>,
+    /// Resolves when the connection has taken the line with the problem.
+    error_sent: Option<oneshot::Receiver<()>>,
 }
 
 struct LargeCollection {
-    reader: PartReader,
+    key: String,
+    header: Header,
     position: usize,
     sent_parts: u64,
 }
 
+/// A line that closes its channel when the connection drops it.
+struct TrackedLine {
+    line: Vec<u8>,
+    _sent: oneshot::Sender<()>,
+}
+
+impl AsRef<[u8]> for TrackedLine {
+    fn as_ref(&self) -> &[u8] {
+        &self.line
+    }
+}
+
 impl Export {
-    async fn next_chunk(&mut self) -> Option<Bytes> {
+    async fn next_chunk(&mut self) -> Option<io::Result<Bytes>> {
+        if let Some(sent) = self.error_sent.take() {
+            // An abort discards what the connection has buffered. If it has copied the line, it flushes when this task yields.
+            let _ = timeout(CHUNK_TIMEOUT, sent).await;
+            tokio::task::yield_now().await;
+            return Some(Err(io::ErrorKind::ConnectionAborted.into()));
+        }
+
         let from = self.range.clone()?;
-        let result = self.read(Instant::now() + CHUNK_TIMEOUT).await;
-        let Err(failure) = result else { return result.ok() };
+        Some(Ok(match self.read(Instant::now() + CHUNK_TIMEOUT).await {
+            Ok(chunk) => chunk,
+            Err(failure) => self.fail(failure, from).await,
+        }))
+    }
+
+    /// Returns the last line of an export that lacks the records of `rest`.
+    async fn fail(&mut self, failure: Failure, rest: ScanRange) -> Bytes {
         self.range = None;
         let Failure(mut problem) = Box::pin(explain_end(&self.port, &self.principal, failure, moving)).await;
         problem.trace_id.clone_from(&self.trace_id);
-        let end = json!({"end": false, "start_after": from.start_after, "problem": problem});
-        Some(to_line(&end).into())
+        tracing::info!(tenant = self.principal.claimed_name(), trace_id = self.trace_id, code = ?problem.code, "an export has failed");
+
+        let line = to_line(&json!({"end": false, "start_after": rest.start_after, "problem": problem}));
+        let (sender, receiver) = oneshot::channel();
+        self.error_sent = Some(receiver);
+        Bytes::from_owner(TrackedLine { line, _sent: sender })
     }
 
     async fn read(&mut self, deadline: Instant) -> Result<Bytes, Failure> {
@@ -126,45 +156,25 @@ impl Export {
             return self.read_part(large, range, deadline).await;
         }
         let new_page = |now_ms, share| ExportPage {
-            large_key: None,
+            large: None,
             lines: Vec::new(),
             count: 0,
             now_ms,
             share,
         };
-        let app = &Arc::clone(&self.port).app;
-        let request = ScanRequest::list(range.clone(), CHUNK_LIMITS);
-        let listing = app
-            .scan(&self.principal, &self.tenant, request, self.options, deadline, new_page)
-            .await?;
-        let PageResult { page, next, info } = listing;
-        self.check_not_restored(info.tenant)?;
+        let app = &self.port.app;
+        let PageResult { page, next, info } = self.snapshot.scan(app, range.clone(), CHUNK_LIMITS, deadline, new_page).await?;
         let ExportPage {
             mut lines,
             count,
             share,
-            large_key,
+            large,
             ..
         } = page;
         self.count += count;
         app.charge_bytes(info.tenant, RateScope::Leader, 0, lines.len() as u64);
-        if self.revision == 0 {
-            self.revision = info.revision;
-            // Later chunks may be read locally, provided they are not older than the first.
-            self.options = ReadOptions {
-                consistency: Consistency::Any,
-                min_revision: Some(info.revision),
-                count_as: CountAs::Part,
-            };
-        }
-        if let Some(key) = large_key {
-            // If the key was replaced meanwhile, the next chunk scans it again.
-            let reader = app.open_parts(&self.principal, &self.tenant, key, self.options, deadline).await?;
-            self.large = reader.map(|reader| LargeCollection {
-                reader,
-                position: 0,
-                sent_parts: 0,
-            });
+        if large.is_some() {
+            self.large = large;
             return Ok(Bytes::new());
         }
         self.range = match next {
@@ -174,7 +184,7 @@ impl Export {
             }),
             _ => {
                 let count = self.count;
-                let revision = self.revision;
+                let revision = self.snapshot.revision();
                 lines.extend_from_slice(&to_line(&match &self.start_after {
                     None => json!({"end": true, "count": count, "revision": revision}),
                     Some(key) => json!({"end": true, "count": count, "revision": revision, "start_after": key}),
@@ -185,56 +195,41 @@ impl Export {
         Ok(body::chunk(lines, Some(share)))
     }
 
-    async fn read_part(&mut self, large: LargeCollection, range: ScanRange, deadline: Instant) -> Result<Bytes, Failure> {
-        let LargeCollection {
-            reader,
-            position,
-            mut sent_parts,
-        } = large;
-        let read = reader.read(&self.port.app, &self.principal, &self.tenant, position, self.options, deadline);
+    async fn read_part(&mut self, mut large: LargeCollection, range: ScanRange, deadline: Instant) -> Result<Bytes, Failure> {
+        let app = &self.port.app;
+        let read = self
+            .snapshot
+            .read_part(app, &range, &large.key, &large.header, large.position, deadline);
         let PageResult {
             page: (value, share),
             next,
             info,
         } = read.await?;
-        self.check_not_restored(info.tenant)?;
         let mut lines = Vec::with_capacity(value.len() + 1_024);
         let part = Record {
-            header: reader.header.clone(),
+            header: large.header.clone(),
             value,
         };
-        item::write_part(&mut lines, &reader.key, sent_parts, &part);
+        item::write_part(&mut lines, &large.key, large.sent_parts, &part);
         lines.push(b'\n');
-        sent_parts += 1;
+        large.sent_parts += 1;
         if let Some(position) = next {
-            self.large = Some(LargeCollection {
-                reader,
-                position,
-                sent_parts,
-            });
+            self.large = Some(LargeCollection { position, ..large });
         } else {
-            item::write(&mut lines, &reader.key, &part, info.now_ms, Detail::AfterParts(sent_parts));
+            item::write(&mut lines, &large.key, &part, info.now_ms, Detail::AfterParts(large.sent_parts));
             lines.push(b'\n');
             self.count += 1;
-            self.range = Some(range.after(ScanPosition::Key(reader.key)));
+            self.range = Some(range.after(ScanPosition::Key(large.key)));
         }
-        self.port.app.charge_bytes(info.tenant, RateScope::Leader, 0, lines.len() as u64);
+        app.charge_bytes(info.tenant, RateScope::Leader, 0, lines.len() as u64);
         Ok(body::chunk(lines, Some(share)))
-    }
-
-    fn check_not_restored(&mut self, storage_id: TenantId) -> Result<(), Failure> {
-        if *self.storage_id.get_or_insert(storage_id) != storage_id {
-            let detail = "a restore replaced the tenant's records during the export; discard it and export again from the start";
-            return Err(Failure::new(Code::RevisionCompacted, detail));
-        }
-        Ok(())
     }
 }
 
 /// Encodes records as they are read.
 struct ExportPage {
     /// A collection that needs parts. It is the only record of its page.
-    large_key: Option<String>,
+    large: Option<LargeCollection>,
     lines: Vec<u8>,
     count: u64,
     now_ms: u64,
@@ -243,12 +238,17 @@ struct ExportPage {
 
 impl PageSink for ExportPage {
     fn may_fit(&self, header: &Header) -> bool {
-        self.large_key.is_none() && (self.lines.is_empty() || header.value_length() <= CHUNK_LIMITS.memory)
+        self.large.is_none() && (self.lines.is_empty() || header.value_length() <= CHUNK_LIMITS.memory)
     }
 
     fn add(&mut self, key: &str, record: &Record) -> bool {
         if record.omission().is_some() {
-            self.large_key = Some(key.to_owned());
+            self.large = Some(LargeCollection {
+                key: key.to_owned(),
+                header: record.header.clone(),
+                position: 0,
+                sent_parts: 0,
+            });
             return true;
         }
         let bytes = self.lines.len() as u64 + item::encoded_len(key, record, self.now_ms, Detail::Export) + 1;

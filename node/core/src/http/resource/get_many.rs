@@ -1,12 +1,17 @@
 //! `GET /keys?key=a&key=b` and `POST /batch/get`: reads several records by key from one snapshot.
+//!
+//! The response has all of them, unless the caller sets `max_bytes`. It then lists the keys that did not fit.
 
 use std::sync::Arc;
 
 use axum::response::Response;
-use kvfleet_api::tenant::bounds::{BATCH_BYTES, BATCH_OPERATIONS};
+use kvfleet_api::{
+    Code,
+    tenant::bounds::{BATCH_BYTES, BATCH_OPERATIONS},
+};
 use serde::Deserialize;
 
-use super::scan::parse_max_bytes;
+use super::scan::{MAX_PAGE_BYTES, default_max_bytes, parse_max_bytes};
 use crate::{
     app::{Action, CountAs, Keys, KeysRequest, PageResult, Principal, ReadOptions, Verb, batch_too_large},
     http::{
@@ -33,7 +38,9 @@ struct GetManyRequest {
     /// The tenant memory that a large request body holds.
     body_share: Option<Share>,
     /// Limit on the records' bytes.
-    max_bytes: u64,
+    max_bytes: Option<u64>,
+    /// The revision of the response that this request continues.
+    revision: Option<u64>,
     options: ReadOptions,
 }
 
@@ -41,7 +48,8 @@ pub(in crate::http) async fn from_query(ctx: &mut RequestContext, tenant: String
     let principal = ctx.principal()?;
     let mut query = ctx.query()?;
     let keys = key::parse_all(&mut query)?;
-    let max_bytes = parse_max_bytes(ctx, &mut query)?;
+    let max_bytes = parse_max_bytes(&mut query)?;
+    let revision = query.number("revision")?;
     let options = ctx.read_options(&mut query)?;
     query.finish()?;
     headers::check(ctx.headers(), &[], &[])?;
@@ -49,6 +57,7 @@ pub(in crate::http) async fn from_query(ctx: &mut RequestContext, tenant: String
         keys,
         body_share: None,
         max_bytes,
+        revision,
         options,
     };
     get(ctx, &principal, &tenant, request).await
@@ -57,7 +66,8 @@ pub(in crate::http) async fn from_query(ctx: &mut RequestContext, tenant: String
 pub(in crate::http) async fn from_body(ctx: &mut RequestContext, tenant: String) -> Result<Response, Failure> {
     let principal = ctx.principal()?;
     let mut query = ctx.query()?;
-    let max_bytes = parse_max_bytes(ctx, &mut query)?;
+    let max_bytes = parse_max_bytes(&mut query)?;
+    let revision = query.number("revision")?;
     let options = ReadOptions {
         // The request is charged at admission, before its body is read.
         count_as: CountAs::Part,
@@ -85,6 +95,7 @@ pub(in crate::http) async fn from_body(ctx: &mut RequestContext, tenant: String)
         keys,
         body_share: share,
         max_bytes,
+        revision,
         options,
     };
     get(ctx, &principal, &tenant, request).await
@@ -95,31 +106,45 @@ async fn get(ctx: &mut RequestContext, principal: &Principal, tenant: &str, requ
         keys,
         body_share,
         max_bytes,
+        revision,
         options,
     } = request;
     if keys.len() > BATCH_OPERATIONS {
         return Err(too_many());
     }
     let deadline = ctx.deadline()?;
-    let page_options = PageOptions {
-        max_bytes,
-        measure: SizeMeasure::Json,
-        // The keys themselves, plus the unread ones in the response, where JSON may escape one byte as six.
-        overhead: PAGE_OVERHEAD + keys.iter().map(|key| 32 + 7 * key.len() as u64).sum::<u64>(),
-        detail: Detail::Full,
-    };
+    // The keys themselves, plus the unread ones in the response, where JSON may escape one byte as six.
+    let overhead = PAGE_OVERHEAD + keys.iter().map(|key| 32 + 7 * key.len() as u64).sum::<u64>();
     let keys: Arc<[String]> = keys.into();
-    let request = KeysRequest {
-        keys: Arc::clone(&keys),
-        memory: page_options.max_bytes + page_options.overhead,
-        held: body_share,
+    let app = &ctx.port.app;
+    let read = |max_bytes: u64, held: Option<Share>, options: ReadOptions| {
+        let page_options = PageOptions {
+            max_bytes,
+            measure: SizeMeasure::Json,
+            overhead,
+            detail: Detail::Full,
+        };
+        let request = KeysRequest {
+            keys: Arc::clone(&keys),
+            memory: max_bytes + overhead,
+            held,
+            revision,
+        };
+        let new_page = move |now_ms, share| PageWriter::new(page_options, now_ms, share);
+        app.get_many(principal, tenant, request, options, deadline, new_page)
     };
-    let new_page = move |now_ms, share| PageWriter::new(page_options, now_ms, share);
-    let listing = ctx
-        .port
-        .app
-        .get_many(principal, tenant, request, options, deadline, new_page)
-        .await?;
+
+    // A read reserves the memory of its limit, and most fit into the default.
+    let mut listing = read(max_bytes.unwrap_or_else(|| default_max_bytes(ctx)), body_share, options).await?;
+    if max_bytes.is_none() && listing.next.is_some() {
+        drop(listing);
+        let count_as = CountAs::Part;
+        listing = read(MAX_PAGE_BYTES, None, ReadOptions { count_as, ..options }).await?;
+        if listing.next.is_some() {
+            return Err(too_large());
+        }
+    }
+
     let PageResult { page, next, info } = listing;
     ctx.record_read(&info);
     let unread = next.and_then(|read_count| keys.get(read_count..));
@@ -128,4 +153,11 @@ async fn get(ctx: &mut RequestContext, principal: &Principal, tenant: &str, requ
 
 fn too_many() -> Failure {
     batch_too_large("keys", BATCH_OPERATIONS as u64)
+}
+
+fn too_large() -> Failure {
+    let detail = format!(
+        "the records exceed the {MAX_PAGE_BYTES} bytes of one response; read fewer keys, or set max_bytes and then read the keys in `left`"
+    );
+    Failure::new(Code::BatchTooLarge, detail).limit(MAX_PAGE_BYTES)
 }

@@ -98,6 +98,8 @@ pub(in crate::http) async fn import(ctx: &mut RequestContext, tenant: String) ->
         conflict,
         max_put_bytes: max_value_bytes.saturating_add(LINE_OVERHEAD),
         pacer: StreamThrottle::new(&port.app, &principal, action, lines.deadline()),
+        may_continue: upload.is_some(),
+        needs_end: false,
         collections: CollectionWriter::new(&port.app, &principal, action, conflict, upload),
         batch: ImportBatch::default(),
         summary: ImportSummary::default(),
@@ -118,6 +120,10 @@ struct Import<'a> {
     /// Only a collection can have a longer line.
     max_put_bytes: u64,
     pacer: StreamThrottle<'a>,
+    /// Whether a later request may have the rest of the file.
+    may_continue: bool,
+    /// Whether an exported record has come since the last end line.
+    needs_end: bool,
     collections: CollectionWriter<'a>,
     batch: ImportBatch,
     summary: ImportSummary,
@@ -155,6 +161,9 @@ impl Import<'_> {
             read = self.read_batch(lines).await;
         }
         self.collections.check_end().map_err(|failure| self.at_line(failure))?;
+        if self.needs_end && !self.may_continue {
+            return Err(self.at_line(truncated_export()));
+        }
         self.write_records().await
     }
 
@@ -214,9 +223,11 @@ impl Import<'_> {
         self.summary.end_seen = false;
         if parsed.is_end()? {
             self.collections.check_end()?;
+            self.needs_end = false;
             self.summary.end_seen = parsed.check_count(std::mem::take(&mut self.summary.since_end))?;
             return Ok(None);
         }
+        self.needs_end |= parsed.is_exported();
         let limits = &self.admission.tenant().config.limits;
         let is_whole = parsed.extent()? == Extent::Whole;
         if is_whole {
@@ -356,6 +367,12 @@ impl ImportBatch {
         }
         first_error.map_or(Ok(()), |(line, refusal)| Err(at_line(to_failure(refusal), line, summary)))
     }
+}
+
+fn truncated_export() -> Failure {
+    let detail =
+        r#"the export has no end line, so it may be truncated; export again, or append the line {"end":true} if you edited the file"#;
+    Failure::new(Code::InvalidBody, detail)
 }
 
 fn too_many_blank_lines() -> Failure {

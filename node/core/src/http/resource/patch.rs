@@ -1,13 +1,15 @@
 //! `PATCH /keys/{key}`: changes an existing record. Returns 200 with the result, or 404 if there is no record.
 //!
-//! A merge patch or JSON Patch edits a JSON value. Any other body replaces the value. Without a body, only metadata and expiry change.
+//! A merge patch or JSON Patch edits a JSON value. Any other body replaces the value, but removes a field only with `KV-Kind`.
+//! Without a body, only metadata and expiry change.
 
 use axum::{http::header, response::Response};
 use kvfleet_api::{Code, header as kv};
+use serde_json::value::RawValue;
 
 use super::write_response::build_idempotent;
 use crate::{
-    app::{Action, Keys, PatchOptions, Verb, check_sizes, new_value_of_other_kind, refused, value_too_large},
+    app::{Action, Keys, PatchOptions, Slicing, UpdateFault, Verb, check_sizes, new_value_of_other_kind, refused, value_too_large},
     http::request::{
         body::BufferedBody,
         condition,
@@ -23,7 +25,7 @@ use crate::{
     },
     limits::scheduler,
     protocol::{json, problem::Failure},
-    state::{Kind, NewValue, Operation, Refusal, Update},
+    state::{Kind, NewValue, Operation, Refusal, RequestId, Update, Write, WritePart},
 };
 
 pub(in crate::http) async fn patch(ctx: &mut RequestContext, tenant: String, path_key: Option<&str>) -> Result<Response, Failure> {
@@ -66,7 +68,7 @@ pub(in crate::http) async fn patch(ctx: &mut RequestContext, tenant: String, pat
     let ids = ctx.request_ids(&value, payload, preferred != Some(PreferReturn::Minimal))?;
     let app = &ctx.port.app;
     let json_patch = match media.as_str() {
-        "application/merge-patch+json" => Some(Patch::Merge(json::parse(&value)?)),
+        "application/merge-patch+json" => Some(parse_merge_patch(&value)?),
         "application/json-patch+json" => Some(Patch::Json(json::parse(&value)?)),
         _ => None,
     };
@@ -134,9 +136,17 @@ pub(in crate::http) async fn patch(ctx: &mut RequestContext, tenant: String, pat
             ttl,
             condition,
         });
-        let propose = |update, request| app.write_once(&admission, update, request, deadline);
-        let outcome = ids.submit(update.with_timestamp(timestamp_ms), propose).await?;
-        outcome.map_err(|refusal| match refusal {
+        let write = Write::single(admission.tenant().id, update.with_timestamp(timestamp_ms));
+        let undeclared: &[WritePart] = if has_kind_header { &[] } else { &[WritePart::Operation(0)] };
+        let propose = |write, request: Option<RequestId>| {
+            let request = request.map(Box::new);
+            app.write_with_updates(&admission, Write { request, ..write }, undeclared, Slicing::Forbidden, deadline)
+        };
+        let outcome = ids.submit(write, propose).await?.map_err(|rejected| match rejected.fault {
+            UpdateFault::Ambiguous(effect) => ambiguous_value(&effect),
+            UpdateFault::Malformed(failure) => failure,
+        })?;
+        outcome.into_single()?.map_err(|refusal| match refusal {
             Refusal::KindMismatch { found } => new_value_of_other_kind(found),
             other => refused(other),
         })?
@@ -145,6 +155,24 @@ pub(in crate::http) async fn patch(ctx: &mut RequestContext, tenant: String, pat
     drop(share);
     let tenant_name = &admission.tenant().name;
     build_idempotent(ctx, &principal, tenant_name, &key, &result, PreferReturn::Representation, deadline).await
+}
+
+fn ambiguous_value(effect: &str) -> Failure {
+    let detail = format!(
+        "{effect}; to change some fields, send Content-Type: application/merge-patch+json, or application/json-patch+json for a JSON \
+         Patch. To replace the whole value, send KV-Kind: json, or use PUT"
+    );
+    Failure::new(Code::UnsupportedMediaType, detail).pointer("Content-Type")
+}
+
+/// RFC 7396 lets any JSON but an object replace the document. That is usually a JSON Patch, or an object that was encoded twice.
+fn parse_merge_patch(body: &[u8]) -> Result<Patch<'_>, Failure> {
+    let patch: &RawValue = json::parse(body)?;
+    if patch.get().starts_with('{') {
+        return Ok(Patch::Merge(patch));
+    }
+    let detail = "a merge patch must be a JSON object; send a JSON Patch as application/json-patch+json, and a whole new value with PUT";
+    Err(Failure::new(Code::UnsupportedPatch, detail).pointer(""))
 }
 
 fn to_failure(error: PatchError) -> Failure {

@@ -5,7 +5,7 @@ use kvfleet_api::header as kv;
 
 use super::write_response;
 use crate::{
-    app::{self, Action, Keys, Verb, check_sizes, value_too_large},
+    app::{self, Action, Keys, Verb, check_collection, check_sizes, value_too_large},
     http::request::{
         body::BufferedBody,
         condition,
@@ -53,6 +53,7 @@ pub(in crate::http) async fn put(ctx: &mut RequestContext, tenant: &str, path_ke
     let BufferedBody { value, share } = ctx.body.read(limit, Some(memory), || value_too_large(limit)).await?;
     let value = declared.decode(value)?;
     kind::check(declared.kind, &value)?;
+    check_collection(declared.kind, declared.content_type.as_deref(), &value)?;
 
     let DeclaredKind { kind, content_type } = declared;
     let put = Put {

@@ -5,7 +5,7 @@ use kvfleet_api::tenant::bounds;
 use serde::Serialize;
 
 use crate::{
-    app::{PageLimits, PageResult, ScanRequest},
+    app::{PageLimits, PageResult, ScanRequest, Verb},
     http::{
         request::{context::RequestContext, cursor, headers, query::Query, reject},
         response::{
@@ -14,7 +14,7 @@ use crate::{
         },
     },
     protocol::{item::Detail, problem::Failure},
-    state::{PageSink, Record, ScanPosition, ScanRange},
+    state::{ScanPosition, ScanRange},
 };
 
 pub(super) const MAX_PAGE_ITEMS: u64 = 1_000;
@@ -80,46 +80,22 @@ pub(in crate::http) async fn scan(ctx: &mut RequestContext, tenant: String) -> R
             Ok(page.into_response(&encode_cursor(next).map_or(Continuation::None, Continuation::Cursor), info.revision))
         }
         ScanMode::Count => {
-            // The count is bounded only by the number of rows that one page may visit.
-            let limits = PageLimits {
-                items: usize::MAX,
-                memory: PAGE_OVERHEAD,
-            };
-            let new_page = |_, _| CountSink(0);
-            let request = ScanRequest::list(page_range, limits);
-            let listing = ctx.port.app.scan(&principal, &tenant, request, options, deadline, new_page).await?;
-            let PageResult { page, next, info } = listing;
+            let (count, info) = ctx
+                .port
+                .app
+                .count(&principal, &tenant, Verb::List, &page_range, options, deadline)
+                .await?;
             ctx.record_read(&info);
-            body::json(&CountResponse {
-                count: page.0,
-                cursor: encode_cursor(next),
-                revision: info.revision,
-            })
+            let revision = info.revision;
+            body::json(&CountResponse { count, revision })
         }
     }
 }
 
-/// Counts records without keeping them.
-pub(super) struct CountSink(pub(super) u64);
-
-impl PageSink for CountSink {
-    fn needs_values(&self) -> bool {
-        false
-    }
-
-    fn add(&mut self, _: &str, _: &Record) -> bool {
-        self.0 += 1;
-        true
-    }
-}
-
-/// The response to a count. With a cursor, the count is partial.
 #[derive(Serialize)]
-pub(super) struct CountResponse {
-    pub(super) count: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) cursor: Option<String>,
-    pub(super) revision: u64,
+struct CountResponse {
+    count: u64,
+    revision: u64,
 }
 
 /// Parses `limit`, `max_bytes`, `keys_only` and `sizes`. The limits default to the cluster's settings.
@@ -131,7 +107,7 @@ fn parse_page(ctx: &RequestContext, query: &mut Query) -> Result<ScanMode, Failu
         MAX_PAGE_ITEMS,
     )?;
     let page_options = PageOptions {
-        max_bytes: parse_max_bytes(ctx, query)?,
+        max_bytes: parse_max_bytes(query)?.unwrap_or_else(|| default_max_bytes(ctx)),
         measure: SizeMeasure::Content,
         overhead: PAGE_OVERHEAD,
         detail: parse_detail(query)?,
@@ -147,16 +123,23 @@ fn parse_detail(query: &mut Query) -> Result<Detail, Failure> {
     Ok(if is_keys_only { Detail::KeyOnly } else { Detail::Full })
 }
 
-pub(super) fn parse_max_bytes(ctx: &RequestContext, query: &mut Query) -> Result<u64, Failure> {
-    bounded(query, "max_bytes", ctx.port.app.latest_view().settings().scan_bytes, MAX_PAGE_BYTES)
+pub(super) fn parse_max_bytes(query: &mut Query) -> Result<Option<u64>, Failure> {
+    parse_limit(query, "max_bytes", MAX_PAGE_BYTES)
+}
+
+pub(super) fn default_max_bytes(ctx: &RequestContext) -> u64 {
+    ctx.port.app.latest_view().settings().scan_bytes.clamp(1, MAX_PAGE_BYTES)
+}
+
+pub(super) fn bounded(query: &mut Query, name: &str, default: u64, ceiling: u64) -> Result<u64, Failure> {
+    Ok(parse_limit(query, name, ceiling)?.unwrap_or(default.clamp(1, ceiling)))
 }
 
 /// Parses a limit that the client may set. A value above the ceiling is rejected, not clamped.
-pub(super) fn bounded(query: &mut Query, name: &str, default: u64, ceiling: u64) -> Result<u64, Failure> {
+fn parse_limit(query: &mut Query, name: &str, ceiling: u64) -> Result<Option<u64>, Failure> {
     match query.number(name)? {
-        None => Ok(default.clamp(1, ceiling)),
-        Some(value) if (1..=ceiling).contains(&value) => Ok(value),
-        Some(_) => Err(reject::out_of_range(name, ceiling)),
+        Some(value) if !(1..=ceiling).contains(&value) => Err(reject::out_of_range(name, ceiling)),
+        value => Ok(value),
     }
 }
 

@@ -228,7 +228,8 @@ async fn different_request_with_the_same_key_is_refused() {
     .enumerate()
     {
         let key = number.to_string();
-        let headers = [("content-type", media), ("idempotency-key", &key)];
+        let kind = if media == JSON.1 { "json" } else { "string" };
+        let headers = [("content-type", media), ("kv-kind", kind), ("idempotency-key", &key)];
         assert_eq!(client.call("PATCH", path, &headers, first).await.status, 200);
         let refused = client.call("PATCH", path, &headers, second).await;
         assert_eq!(refused.error(), (422, Code::IdempotencyMismatch), "{second}");

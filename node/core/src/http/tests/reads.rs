@@ -227,7 +227,7 @@ async fn count_matches_the_items_and_excludes_expired_records() {
     }
     for reverse in [false, true] {
         let counted = pages(&client, &format!("count=true&reverse={reverse}")).await;
-        assert_eq!((count(&counted), counted.len()), (10_501, 2), "one page examines 10,000 records");
+        assert_eq!((count(&counted), counted.len()), (10_501, 1), "a count has no pages");
     }
     for query in [
         "prefix=gone/",

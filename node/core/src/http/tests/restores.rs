@@ -139,7 +139,11 @@ async fn export_never_mixes_records_from_before_and_after_a_restore() {
     client.restore("t", entries()).await;
     let export = Arc::clone(&client.port).handle(client.request("GET", "export", &[], "")).await;
     client.restore("u", entries()).await;
-    let body = export.into_body().collect().await.unwrap().to_bytes();
+    let mut chunks = export.into_body().into_data_stream();
+    let mut body = Vec::new();
+    while let Ok(chunk) = futures::StreamExt::next(&mut chunks).await.expect("the body must be aborted") {
+        body.extend_from_slice(&chunk);
+    }
     let end: Value = serde_json::from_str(std::str::from_utf8(&body).unwrap().lines().last().unwrap()).unwrap();
     assert_eq!(
         (&end["end"], &end["problem"]["code"]),

@@ -196,10 +196,12 @@ async fn inapplicable_json_patch_is_a_conflict() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn patch_with_plain_json_replaces_the_document() {
+async fn patch_with_plain_json_removes_fields_only_with_its_kind() {
     let client = Client::upgraded().await;
     client.call("PUT", "keys/o", &[JSON], r#"{"name":"ann","age":3}"#).await;
-    assert_eq!(client.call("PATCH", "keys/o", &[JSON], r#"{"age":4}"#).await.status, 200);
+    assert_eq!(client.call("PATCH", "keys/o", &[JSON], r#"{"age":4}"#).await.status, 415);
+    let declared = [JSON, ("kv-kind", "json")];
+    assert_eq!(client.call("PATCH", "keys/o", &declared, r#"{"age":4}"#).await.status, 200);
     assert_eq!(client.get("o").await.body, r#"{"age":4}"#);
 }
 

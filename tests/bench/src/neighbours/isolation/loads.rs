@@ -116,12 +116,8 @@ pub(super) const LOADS: &[Load] = &[
     Load {
         name: "counts",
         title: "counts over 20,000 keys",
-        // One request counts at most 10,000 records.
-        requests: |client, _| {
-            let half = |start| client.get(&format!("keys?prefix=k&start={}&count=true", key("k", start)));
-            vec![half(0), half(RECORDS / 2)]
-        },
-        intended: |response| response.contains(r#""count":10000"#),
+        requests: |client, _| vec![client.get("keys?prefix=k&count=true")],
+        intended: |response| response.contains(r#""count":20000"#),
         ..PAGES
     },
     Load {

@@ -10,7 +10,7 @@ use kvfleet_collections::{
 };
 
 use crate::{
-    app::collections::omission::tree_failure,
+    app::collections::{omission::tree_failure, shape},
     limits::scheduler,
     protocol::problem::Failure,
     raft::ReadPoint,
@@ -73,7 +73,7 @@ impl PiecePlan {
     /// Returns the write of the piece's elements from `start` on, and the first one that it lacks. Blocks.
     pub(super) fn write_from(self, start: usize) -> Result<(PutPaged, Option<usize>), Failure> {
         let failed = |error| tree_failure(&self.key, error);
-        let elements = <Collection>::decode(self.piece.value_type, &self.piece.json).ok_or_else(malformed_collection)?;
+        let elements = shape::decode(self.piece.value_type, &self.piece.json).ok_or_else(malformed_collection)?;
         if elements.has_string_above(self.max_value_size).map_err(failed)? {
             let limit = self.max_value_size;
             let detail = format!("an element may have at most {limit} bytes; raise the Tenant's spec.limits.maxValueSize");

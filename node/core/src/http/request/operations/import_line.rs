@@ -84,11 +84,18 @@ impl<'b> ImportLine<'b> {
         Some(CollectionValue { value_type, shape, json })
     }
 
-    /// Replaces the value, which a draft has, with an empty array.
+    /// Replaces the value, which a draft has, with an empty collection.
     pub(in crate::http) fn without_value(mut self) -> Self {
+        let shape = Shape::of(self.fields.kind.as_deref().unwrap_or_default(), self.fields.content_type.as_deref());
+        let empty = shape.unwrap_or(Shape::Array).join(std::iter::empty::<&[u8]>());
         self.fields.value = None;
-        self.fields.value_base64 = Some(STANDARD.encode("[]"));
+        self.fields.value_base64 = empty.map(|json| STANDARD.encode(json));
         self
+    }
+
+    /// Whether a member wrote this record, so that an end line must follow.
+    pub(in crate::http) fn is_exported(&self) -> bool {
+        self.fields.create_revision.is_some()
     }
 
     /// Tests whether this is the end line of an export.
@@ -118,7 +125,7 @@ impl<'b> ImportLine<'b> {
         match self.fields.check_count(records) {
             CountCheck::Differs(count) => {
                 let detail = format!(
-                    "the end line counts {count} records, but {records} precede it; export again, or remove the end line if you edited the file"
+                    "the end line counts {count} records, but {records} precede it; export again, or remove `count` if you edited the file"
                 );
                 Err(invalid("/count", &detail))
             }

@@ -25,6 +25,15 @@
   - {call: put, with: {key: b, value: text, content_type: text/plain}}
   - {call: patch, with: {key: b, merge: {a: 1}}, fails: {code: kind-mismatch, status: 409}}
 
+- scenario: an update replaces the whole document
+  steps:
+  - {call: create, with: {key: a, value: {json: {a: 1, b: 2, c: 3, d: 4}}}}
+  - {call: update, with: {key: a, value: '{"a":1,"b":2,"c":3}'}, gives: {record: {value: '{"a":1,"b":2,"c":3}'}}}
+  - {call: update, with: {key: a, value: '{"a":1,"b":2}', content_type: application/json}, key: shrink, keep: {first: revision}}
+  - {call: update, with: {key: a, value: '{"a":1,"b":2}', content_type: application/json}, key: shrink, gives: {revision: $first}}
+  - {call: batch, with: {operations: [{op: update, key: a, value: {json: {a: 1}}}]}}
+  - {call: get, with: {key: a}, gives: {value: '{"a":1}'}}
+
 - scenario: a counter adds up
   steps:
   - {call: add, with: {key: a, amount: 5}, gives: {value: 5}}

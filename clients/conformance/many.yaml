@@ -59,6 +59,17 @@
   - {call: get_many, with: {keys: [none]}, gives: {items: []}}
   - {call: get_many, with: {keys: [""]}, fails: {code: invalid-key, status: 400}}
 
+- scenario: several records are read whole, although they exceed one response
+  steps:
+  - {call: put, with: {key: a, value: {repeat: x, times: 1000000}}}
+  - {call: put, with: {key: b, value: one}, keep: {written: revision}}
+  - call: get_many
+    with: {keys: [a, a, a, a, a, a, a, a, a, none, b]}
+    gives:
+      items: [{key: a}, {key: a}, {key: a}, {key: a}, {key: a}, {key: a}, {key: a}, {key: a}, {key: a}, {key: b, value: one}]
+      left: []
+      revision: $written
+
 - scenario: a scan goes on until there is no cursor
   steps:
   - call: batch

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"strconv"
 )
 
 // OpResult is the result of one [Op].
@@ -138,20 +139,49 @@ func (o *options) operations(name string, ops []Op) []operation {
 type Snapshot struct {
 	// Records has the records that exist, in the order of the request.
 	Records []Record
-	// Left has the keys that did not fit in the response. Read them in another call.
+	// Left has the keys that did not fit in one response. It is empty in the result of [Client.GetMany], which reads them too.
 	Left     []string
 	Revision uint64
 }
 
+const (
+	// firstResponseBytes limits the first response of GetMany. A member reserves that much memory, however small the records are.
+	firstResponseBytes = 1 << 20
+	maxResponseBytes   = 8 << 20
+)
+
 // GetMany reads up to 1,000 records at one revision.
+// More than 8 MiB take several requests, and fail with the code revision-compacted if a record changes before it is read.
 //
 // Options: [WithConsistency], [WithMaxStaleness], [WithMinRevision].
 func (c *Client) GetMany(ctx context.Context, keys []string, opts ...Option) (Snapshot, error) {
-	r, err := getManyRequest(keys, opts...)
-	if err != nil {
-		return Snapshot{}, err
+	read := func(keys []string, maxBytes int, revision string) (Snapshot, error) {
+		r, err := getManyRequest(keys, opts...)
+		if err != nil {
+			return Snapshot{}, err
+		}
+		r.query.Set("max_bytes", strconv.Itoa(maxBytes))
+		if revision != "" {
+			r.query.Set("revision", revision)
+		}
+		return snapshot(c.send(ctx, r))
 	}
-	return snapshot(c.send(ctx, r))
+
+	found, err := read(keys, firstResponseBytes, "")
+	if len(found.Left) > 0 {
+		// Start again, because concurrent writes cannot fail a single response.
+		found, err = read(keys, maxResponseBytes, "")
+	}
+
+	for len(found.Left) > 0 {
+		rest, err := read(found.Left, maxResponseBytes, formatRevision(found.Revision))
+		if err != nil {
+			return Snapshot{}, err
+		}
+		found.Records = append(found.Records, rest.Records...)
+		found.Left = rest.Left
+	}
+	return found, err
 }
 
 func getManyRequest(keys []string, opts ...Option) (*request, error) {

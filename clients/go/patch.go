@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http"
 )
@@ -70,7 +71,7 @@ func (c *Client) Update(ctx context.Context, key string, value Value, opts ...Op
 		o.kind = cmp.Or(o.kind, KindJSON)
 	}
 	if len(value.data) > 0 || o.contentType != "" || o.kind != "" {
-		return c.patch(ctx, key, value.data, o)
+		return c.replace(ctx, key, value.data, o)
 	}
 
 	// An empty body without a media type or a kind would leave the value unchanged. Two kinds can be empty.
@@ -79,6 +80,17 @@ func (c *Client) Update(ctx context.Context, key string, value Value, opts ...Op
 	if errors.Is(err, ErrKindMismatch) || errors.Is(err, Code("idempotency-mismatch")) {
 		o.kind = KindBytes
 		return c.patch(ctx, key, nil, o)
+	}
+	return result, err
+}
+
+// replace repeats the request with the kind json if the server requires that to remove fields of a document.
+func (c *Client) replace(ctx context.Context, key string, body []byte, o *options) (PatchResult, error) {
+	result, err := c.patch(ctx, key, body, o)
+	needsKind := errors.Is(err, Code("unsupported-media-type")) || errors.Is(err, Code("idempotency-mismatch"))
+	if needsKind && o.kind == "" && json.Valid(body) {
+		o.kind = KindJSON
+		return c.patch(ctx, key, body, o)
 	}
 	return result, err
 }

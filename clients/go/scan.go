@@ -98,7 +98,7 @@ func (c *Client) ScanPage(ctx context.Context, prefix string, opts ...Option) (P
 	return decodePage(c.send(ctx, r))
 }
 
-// Count counts the records with a prefix. Above 10,000 records, it takes several reads, which may reflect different revisions.
+// Count counts the records with a prefix.
 //
 // Options: [WithStart], [WithEnd], [WithStartAfter], and those of [Client.Get].
 func (c *Client) Count(ctx context.Context, prefix string, opts ...Option) (int64, error) {
@@ -108,6 +108,7 @@ func (c *Client) Count(ctx context.Context, prefix string, opts ...Option) (int6
 		return 0, err
 	}
 
+	// A member of 0.7.0 counts in pages.
 	var total int64
 	for {
 		var part struct {

@@ -17,7 +17,14 @@ def client(member):
 
 @pytest.mark.parametrize(
     ("first", "second", "stored"),
-    [("a", "b", b"b"), ("a", "", b""), (b"a", "", b""), (b"a", bytearray(b"\xff"), b"\xff"), ({"n": 1}, {"n": 2}, b'{"n":2}')],
+    [
+        ("a", "b", b"b"),
+        ("a", "", b""),
+        (b"a", "", b""),
+        (b"a", bytearray(b"\xff"), b"\xff"),
+        ({"n": 1, "old": 1}, {"n": 2}, b'{"n":2}'),
+        ({"n": 1}, ["a"], b'["a"]'),
+    ],
 )
 def test_update_takes_the_values_that_create_takes(client, first, second, stored):
     client.create("k", first)
@@ -101,10 +108,12 @@ def test_a_mistaken_argument_is_named_and_writes_nothing(client, call, remedy):
 
 
 @pytest.mark.parametrize("document", ["paid", 5, None, [], [{"op": "x"}]], ids=repr)
-def test_a_merge_patch_that_is_no_object_replaces_the_document(client, document):
+def test_a_merge_patch_that_is_no_object_is_refused(client, document):
     client.create("doc", {"a": 1}, ttl=60)
-    record = client.patch("doc", merge=document, ttl=False).record
-    assert (json.loads(record.value), record.expires_at) == (document, None)
+    with pytest.raises(Refused, match="unsupported-patch"):
+        client.patch("doc", merge=document)
+    record = client.patch("doc", merge={}, ttl=False).record
+    assert (json.loads(record.value), record.expires_at) == ({"a": 1}, None)
 
 
 @pytest.mark.parametrize("count", [80, 95, 150])

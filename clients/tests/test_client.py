@@ -276,7 +276,7 @@ def test_an_export_goes_on_where_it_broke():
 
     def answer(resource, query):
         asked.append(query.get("start_after"))
-        assert (resource, query["prefix"]) == ("export", "p")
+        assert (resource, query["prefix"], query.get("revision")) == ("export", "p", "7" if "start_after" in query else None)
         return answers[len(asked) - 1]
 
     export = fed_by(answer).repeating(10).export_records(prefix="p")

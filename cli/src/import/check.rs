@@ -89,6 +89,8 @@ impl<'a> Check<'a> {
         let mut keys: Vec<_> = batch.records.iter().map(|(_, record)| record.key.clone()).collect();
         while self.usage.keys.used > 0 && self.sees_existing && !keys.is_empty() {
             let request = Request::repeatable("batch/get", json!({"keys": keys}).to_string());
+            // With a limit, the member lists the keys that do not fit instead of failing.
+            let request = request.with_parameter("max_bytes", "1048576");
             match request.send(self.connection, &mut Backoff::new(self.retry_timeout)).await {
                 Ok(SizedRecords { items, left }) if left.len() < keys.len() => {
                     existing.extend(items.iter().map(|item| (item.record.key.clone(), size(item))));

@@ -12,12 +12,12 @@ use std::{
 use indicatif::ProgressBar;
 use kvfleet_api::export::end_line;
 use kvfleet_client::data::{
-    self, ScanOptions,
+    self,
     raw::{ExportError, ExportLine, ExportLines},
 };
 use reqwest::Method;
 use serde::Serialize;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use self::{destination::Destination, spool::PartSpool};
 use super::{
@@ -29,7 +29,6 @@ use crate::{
     error::{Error, Result},
     interrupt,
     output::{self, Output},
-    records::pages::{ChangesPage, ScanPage},
 };
 
 /// Replaces the time limit of a whole response, which an export does not need.
@@ -52,10 +51,8 @@ pub struct Args {
 #[derive(Serialize)]
 struct Summary {
     count: u64,
-    /// The change feed has every write since the start of the export after this revision.
+    /// The revision of the exported state.
     revision: u64,
-    /// Whether the records are the state at one point in time. `None` if that could not be checked.
-    snapshot: Option<bool>,
     /// The number of responses that continued an interrupted one.
     resumed: u64,
 }
@@ -126,25 +123,11 @@ impl Export<'_> {
         }
         let count = self.count;
         let revision = self.revision.unwrap_or_default();
-        let snapshot = loop {
-            let error = match is_snapshot(self.tenant, self.prefix, revision, count).await {
-                Ok(is_snapshot) => break Some(is_snapshot),
-                Err(error) => error,
-            };
-            // A member detects a restore only within one response. Between two, only the change feed shows it.
-            if self.resumed == 0 {
-                break None;
-            }
-            let waited = self.wait(error, output).await;
-            waited
-                .map_err(|error| error.context("cannot verify that no restore or move happened while it was interrupted; export again"))?;
-        };
         self.destination.write(end_line(count, revision).as_bytes())?;
         self.destination.finish()?;
         Ok(Summary {
             count,
             revision,
-            snapshot,
             resumed: self.resumed,
         })
     }
@@ -160,6 +143,7 @@ impl Export<'_> {
         let start_after = self.lines.last_key();
         let request = self.tenant.stream_request("export").await?;
         let request = request.query(&[("prefix", self.prefix), ("start_after", start_after)]);
+        let request = request.query(&[("revision", start_after.and(self.revision))]);
         let response = async {
             let response = timeout(self.tenant.request_timeout(), send(request.timeout(RESPONSE_TIMEOUT))).await;
             Ok(response.map_err(|_| Error::unavailable("no response within --request-timeout"))??)
@@ -220,62 +204,6 @@ impl Export<'_> {
 
 impl Summary {
     fn text(&self) -> String {
-        let records = output::count(self.count, "record");
-        let revision = self.revision;
-        match self.snapshot {
-            Some(true) => format!("exported {records}: one snapshot"),
-            Some(false) => {
-                format!("exported {records}: not a snapshot, because keys changed meanwhile; `watch --since {revision}` prints the changes")
-            }
-            None => format!("exported {records}: possibly not a snapshot, because the changes after revision {revision} are unavailable"),
-        }
+        format!("exported {} at revision {}", output::count(self.count, "record"), self.revision)
     }
-}
-
-/// Whether the `count` records that were read from revision `start` on are the state at one point in time.
-/// A member reads each chunk separately, so concurrent writes may be in some and not others.
-async fn is_snapshot(tenant: &TenantConnection, prefix: Option<&str>, start: u64, count: u64) -> Result<bool> {
-    if current_revision(tenant, prefix).await? == start {
-        return Ok(true);
-    }
-    // A range delete hides records long before the feed reports them. If the feed has no change, the current records are a subset of the
-    // exported ones, so an equal count means an equal set.
-    let options = ScanOptions {
-        prefix: prefix.map(str::to_owned),
-        ..ScanOptions::default()
-    };
-    let is_same_count = tenant.client().await?.count(&options).await? == count;
-    Ok(!has_changed(tenant, prefix, start).await? && is_same_count)
-}
-
-async fn current_revision(tenant: &TenantConnection, prefix: Option<&str>) -> Result<u64> {
-    let query = [
-        ("prefix", prefix),
-        ("limit", Some("1")),
-        ("keys_only", Some("true")),
-        ("consistency", Some("linearizable")),
-    ];
-    Ok(tenant.read_json::<ScanPage>("keys", &query).await?.revision)
-}
-
-async fn has_changed(tenant: &TenantConnection, prefix: Option<&str>, mut since: u64) -> Result<bool> {
-    // The feed of a lagging member ends early, so a linearizable read sets the revision that it must reach.
-    let now = current_revision(tenant, prefix).await?;
-
-    let deadline = Instant::now() + tenant.timeout();
-    while Instant::now() < deadline {
-        let start = since.to_string();
-        let query = [
-            ("prefix", prefix),
-            ("since", Some(&start)),
-            ("limit", Some("1")),
-            ("timeout", Some("50ms")),
-        ];
-        let page: ChangesPage = tenant.read_json("changes", &query).await?;
-        if !page.changes.is_empty() || page.revision >= now {
-            return Ok(!page.changes.is_empty());
-        }
-        since = page.revision;
-    }
-    Err(Error::unavailable("the change feed did not reach the current revision"))
 }

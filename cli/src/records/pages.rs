@@ -15,7 +15,6 @@ pub struct ScanPage {
     #[serde(default)]
     pub prefixes: Vec<Box<RawValue>>,
     pub cursor: Option<String>,
-    pub revision: u64,
 }
 
 #[derive(Deserialize)]

@@ -83,7 +83,7 @@ def test_records_are_copied_across_a_killed_member(command, tmp_path, killed):
             return result
 
         summary = run("source", ("export", "-f", file), lambda: any(path.stat().st_size for path in file.parent.iterdir()))
-        assert (summary["count"], summary["snapshot"]) == (RECORDS, True)
+        assert summary["count"] == RECORDS
         run("target", ("import", file), lambda: group.request("GET", "usage", "target").json()["keys"]["used"] > RECORDS // 10)
         with file.open() as lines:
             exported = fingerprint(lines)

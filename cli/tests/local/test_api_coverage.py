@@ -54,8 +54,9 @@ WITHOUT_FLAG = {
     "getKey": {"If-Match", "If-None-Match"},
     # `put --if-absent` fails if it is repeated.
     "createKey": {"Idempotency-Key"},
-    # The check for one snapshot needs current data and the whole export. So does `del --wait`.
-    "exportRecords": {"start_after", *CONSISTENCY},
+    # `export` and `del --wait` read current data. `export` resumes by itself, and `mget` and `ls` continue no read.
+    "exportRecords": {"start_after", "revision", *CONSISTENCY},
+    **{name: {"revision"} for name in ("batchGet", "listKeys")},
     "getDeletion": CONSISTENCY,
     # A member asks the primary about a credential that it does not know yet.
     **{name: {"ack"} for name in ("createToken", "registerUser", "login", "refreshSession")},

@@ -51,7 +51,7 @@ def test_export_has_the_lines_of_the_api(kv, group, out, tmp_path):
     result = kv("export")
     *records, end = result.stdout.splitlines()
     assert (records, json.loads(end)) == (expected[:-1], json.loads(expected[-1]))
-    assert "3 records: one snapshot" in result.stderr
+    assert f"3 records at revision {json.loads(end)['revision']}" in result.stderr
     assert kv("export", "-f", "/dev/stdout").stdout == kv("export", "-f", "-").stdout == result.stdout
     assert kv("export", "none").json()["count"] == 0
     out.chmod(0o644)
@@ -75,19 +75,20 @@ def test_export_resumes_after_a_restart_as_one_snapshot(kv, group, out):
         group.start(group.members[0])
         assert process.wait(TIMEOUT) == 0, process.stderr.read()
         summary = json.load(process.stdout)
-    assert (summary["count"], summary["snapshot"], summary["resumed"]) == (3000, True, 1)
+    assert (summary["count"], summary["resumed"]) == (3000, 1)
     assert (exported(out), os.listdir(out.parent)) == (list(RECORDS), [out.name])
     response = group.request("POST", "import", content=out.read_bytes(), headers={"Content-Type": "application/x-ndjson"})
     assert response.json()["end_seen"]
 
 
 @pytest.mark.parametrize("write", [("put", "k/2999", "new"), ("del", "--all", "--yes")])
-def test_export_beside_a_write_is_not_a_snapshot(kv, group, out, write):
+def test_resumed_export_fails_if_a_remaining_record_has_changed(kv, group, out, write):
     with stalled_export(kv, group, out) as (process, relay):
         kv(*write)
         relay.cut()
-        assert process.wait(TIMEOUT) == 0, process.stderr.read()
-        assert json.load(process.stdout)["snapshot"] is False
+        assert process.wait(TIMEOUT) == 4
+        assert b"export again" in process.stderr.read()
+    assert out.read_text() == "earlier"
 
 
 def test_resumed_export_fails_if_the_history_cannot_rule_out_a_restore(command, tmp_path, out):

@@ -77,4 +77,4 @@ def test_export_across_a_move_fails_and_can_be_repeated(command, shards, tmp_pat
         stdout, stderr = process.communicate(timeout=TIMEOUT)
         assert process.returncode == 4 and b"export again" in stderr and b'"end":true' not in stdout, stderr
     summary = kv("export", "-f", tmp_path / "records.ndjson", "-o", "json").json()
-    assert (summary["count"], summary["snapshot"]) == (4, True)
+    assert summary["count"] == 4

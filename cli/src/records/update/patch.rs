@@ -3,8 +3,9 @@
 use std::{ffi::OsString, path::PathBuf};
 
 use bytes::Bytes;
-use kvfleet_api::record::Kind;
+use kvfleet_api::{Code, header, record::Kind};
 use reqwest::{RequestBuilder, header::CONTENT_TYPE};
+use serde::de::IgnoredAny;
 use serde_json::json;
 
 use super::{conversion, request::RecordUpdate};
@@ -72,7 +73,17 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
         }
     };
     let key = &args.record.key;
-    let response = match args.record.patch(tenant, build).await {
+    let mut result = args.record.patch(tenant, &build).await;
+    // The record's kind is unknown. If it is JSON, a member removes fields only when the request names that kind.
+    if let Err(error) = &result
+        && (error.has_code(Code::UnsupportedMediaType) || error.has_code(Code::IdempotencyMismatch))
+        && media_type.is_none()
+        && serde_json::from_slice::<IgnoredAny>(&body).is_ok()
+    {
+        let as_json = |request| build(request).header(header::KIND, Kind::Json.as_str());
+        result = args.record.patch(tenant, as_json).await;
+    }
+    let response = match result {
         Ok(response) => response,
         Err(error) if media_type.is_some() => return Err(conversion::explain(error, tenant, key, Kind::Json).await),
         Err(error) => return Err(conversion::explain_new_value(error)),

@@ -22,7 +22,7 @@ def keys(given: Iterable[str]) -> list[str]:
 
 
 def merge_patch(given: Any) -> Any:
-    """Returns a merge patch. Raises TypeError for serialized JSON and for the steps of a JSON patch, which would replace the document."""
+    """Returns a merge patch. Raises TypeError for serialized JSON and for the steps of a JSON patch."""
     if isinstance(given, (bytes, bytearray)) or (isinstance(given, str) and given.lstrip().startswith(("{", "["))):
         raise TypeError("merge takes a dict, not JSON text: pass json.loads(text), or replace the whole document with value=")
     if isinstance(given, (list, tuple)) and given and all(isinstance(step, Mapping) and "op" in step and "path" in step for step in given):

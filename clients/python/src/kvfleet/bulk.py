@@ -12,6 +12,10 @@ from .operations import Check, Duration, Operation
 from .parameters import read_query, write_query
 from .types import BatchAnswer, Done, Page, RangeDeletion, RangeLeft, Several, TransactionAnswer
 
+#: Limit on the first response of `get_many`. A member reserves that much memory, however small the records are.
+_FIRST_RESPONSE_BYTES = str(1 << 20)
+_MAX_RESPONSE_BYTES = str(8 << 20)
+
 
 class ScanOptions(TypedDict, total=False):
     prefix: str | None
@@ -57,9 +61,25 @@ class BulkCalls(Calls):
         max_staleness: Duration | None = None,
         min_revision: int | None = None,
     ) -> Several:
-        """Reads up to 1,000 records, all as of one moment; those that are absent are left out. Refused: ``batch-too-large``."""
-        query = read_query(consistency, max_staleness, min_revision)
-        return read_body(await self._connection.post("batch/get", {"keys": arguments.keys(keys)}, query, is_read=True), envelopes.several)
+        """Reads up to 1,000 records, all as of one moment; those that are absent are left out.
+
+        Refused: ``batch-too-large``. More than 8 MiB take several requests: ``revision-compacted`` if a record changes before it is read.
+        """
+        keys = arguments.keys(keys)
+        options = read_query(consistency, max_staleness, min_revision)
+
+        async def read(wanted: Sequence[str], **query: str) -> Several:
+            return read_body(await self._connection.post("batch/get", {"keys": wanted}, options | query, is_read=True), envelopes.several)
+
+        found = await read(keys, max_bytes=_FIRST_RESPONSE_BYTES)
+        if found.left:
+            # Start again, because concurrent writes cannot fail a single response.
+            found = await read(keys, max_bytes=_MAX_RESPONSE_BYTES)
+
+        while found.left:
+            rest = await read(found.left, max_bytes=_MAX_RESPONSE_BYTES, revision=str(found.revision))
+            found = Several(items=found.items + rest.items, left=rest.left, revision=found.revision)
+        return found
 
     async def batch(self, operations: Iterable[Operation]) -> BatchAnswer:
         """Does all operations, or none. Refused: as the first one that cannot be done; `Refused.pointer` names it (``/ops/3``)."""
@@ -120,10 +140,11 @@ class BulkCalls(Calls):
         return read_body(response, envelopes.page)
 
     async def count(self, *, prefix: str | None = None, start: str | None = None, end: str | None = None) -> int:
-        """How many records a scan of these would find. Above 10,000 it takes several reads, which may see different states."""
+        """How many records a scan of these would find."""
         bounds = {"prefix": prefix, "start": start, "end": end}
         query = {name: bound for name, bound in bounds.items() if bound is not None} | {"count": "true"}
         number: int = 0
+        # A member of 0.7.0 counts in pages.
         while True:
             part: dict[str, Any] = read_body(await self._connection.send("GET", "keys", query=query), json.loads)
             number += int(part["count"])

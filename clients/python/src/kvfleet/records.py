@@ -109,29 +109,35 @@ class RecordCalls(Calls):
             raise ValueError("patch takes one of value, merge and steps")
         headers = metadata(meta or {}) | condition(if_revision, if_exists)
         content: str | bytes | None = value
-        # Headers for a second attempt, if the value also fits another kind of record.
-        other_kind: dict[str, str] | None = None
+        # The kind for a second attempt, if the value also fits another kind of record.
+        other_kind: str | None = None
         if merge is not _KEEP:
             content, headers["content-type"] = compact_json(arguments.merge_patch(merge)), "application/merge-patch+json"
         elif steps is not None:
             content, headers["content-type"] = compact_json(arguments.steps(steps)), "application/json-patch+json"
         elif value is not None:
-            if isinstance(value, int) and not isinstance(value, bool) and not content_type:
-                other_kind = headers | {"kv-kind": "counter"}
+            if isinstance(value, (dict, int, float)) and not content_type:
+                headers["kv-kind"] = "json"
+                other_kind = "counter" if isinstance(value, int) and not isinstance(value, bool) else None
             content, content_type = arguments.body(value, content_type)
             if content_type:
                 headers["content-type"] = content_type
             elif not content:
                 # An empty body with neither a media type nor a kind would leave the value as it is.
                 headers["kv-kind"] = "bytes"
-                other_kind = headers | {"kv-kind": "string"}
+                other_kind = "string"
         query = write_query(ack, timestamp, ttl)
         try:
             response = await self._connection.send_for_key("PATCH", "keys", key, query=query, headers=headers, content=content)
         except Refused as error:
-            if other_kind is None or error.code not in ("kind-mismatch", "idempotency-mismatch"):
+            if other_kind and error.code in ("kind-mismatch", "idempotency-mismatch"):
+                headers = {name: text for name, text in headers.items() if name != "content-type"} | {"kv-kind": other_kind}
+            elif "kv-kind" not in headers and error.code in ("unsupported-media-type", "idempotency-mismatch") and _is_json(value):
+                # The server removes fields of a JSON record only when the request names that kind.
+                headers["kv-kind"] = "json"
+            else:
                 raise
-            response = await self._connection.send_for_key("PATCH", "keys", key, query=query, headers=other_kind, content=content)
+            response = await self._connection.send_for_key("PATCH", "keys", key, query=query, headers=headers, content=content)
         # The record may have changed again: then its entity tag is of a later revision.
         revision = stated_revision(response)
         return Patched(revision, None if response.status_code == 204 else read_body(response, envelopes.record))
@@ -250,6 +256,14 @@ class RecordCalls(Calls):
             "POST", "lists", body.pop("key"), query=query, headers=headers, content=compact_json(body)
         )
         return read_body(response, lambda text: _changed_list(json.loads(text)))
+
+
+def _is_json(value: Any) -> bool:
+    try:
+        json.loads(arguments.body(value, None)[0])
+    except TypeError, ValueError:
+        return False
+    return True
 
 
 def _written(response: httpx.Response) -> Written:

@@ -27,12 +27,13 @@ class ExportReader:
 
     #: The key of the last record that was given: another export goes on from here with it as `start_after`.
     reached: str | None
-    #: `Client.changes` with this as `since` has all that was written during the export. None before the first record.
+    #: The revision of the exported state: `Client.changes` with this as `since` has every later write. None before the first record.
     revision: int | None
 
     def __init__(self, connection: Connection, prefix: str | None, start_after: str | None, query: dict[str, str]) -> None:
         self.reached = start_after
         self.revision = None
+        self._start_after = start_after
         self._connection = connection
         self._query = query if prefix is None else {"prefix": prefix} | query
         self._lines: _Lines | None = None
@@ -115,11 +116,15 @@ class ExportReader:
     async def _open(self) -> _Lines:
         runtime = self._connection.runtime
         query = self._query | ({} if self.reached is None else {"start_after": self.reached})
+        # Before the first record, any revision will do.
+        is_resumed = self.reached != self._start_after
+        if is_resumed:
+            query["revision"] = str(self.revision)
         request = self._connection.request("GET", "export", query=query, timeout=LONG_TIMEOUT)
         response = await send_once(runtime, request, self._connection.auth, is_stream=True)
 
         try:
-            if self.revision is None:
+            if not is_resumed:
                 self.revision = stated_revision(response)
         except Unexpected:
             await runtime.discard(response)

@@ -104,7 +104,7 @@ class Several:
 
     #: Those that are there, in the order of the keys.
     items: list[Record]
-    #: Keys that the answer had no room for: ask for them in another call.
+    #: Keys that did not fit in one response. Empty in the result of `get_many`, which reads them too.
     left: list[str]
     #: The last revision that the answer sees.
     revision: int

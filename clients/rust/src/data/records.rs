@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvfleet_api::{Code, header};
 use reqwest::{Method, Response, StatusCode};
+use serde::de::IgnoredAny;
 
 use super::{
     client::{Client, Effect, header_str},
@@ -98,26 +99,36 @@ impl Client {
     /// # Errors
     /// [`Code::KeyNotFound`], [`Code::KindMismatch`], [`Code::Conflict`], [`Code::UnsupportedPatch`], and the errors of [`Client::put`].
     pub async fn patch(&self, key: &str, patch: &Patch, options: &PutOptions) -> Result<Patched, Error> {
-        let send = |header: Option<(&'static str, &str)>, body: Bytes| {
+        let send = |media_type: Option<&str>, kind: Option<&str>, body: Bytes| {
             let mut request = options.apply(self.key_request(Method::PATCH, "keys", key)).body(body);
-            if let Some((name, text)) = header {
-                request = request.header(name, text.as_bytes());
+            for (name, text) in [("content-type", media_type), (header::KIND, kind)] {
+                if let Some(text) = text {
+                    request = request.header(name, text.as_bytes());
+                }
             }
             self.send_with_metadata(Effect::Idempotent, request, &options.meta)
         };
-        let typed = |media_type| Some(("content-type", media_type));
         let response = match (patch, options.content_type.as_deref()) {
-            (Patch::Keep, _) => send(None, Bytes::new()).await?,
+            (Patch::Keep, _) => send(None, None, Bytes::new()).await?,
             // An empty body with neither a media type nor a kind would leave the value as it is.
-            (Patch::Value(value), None) if value.is_empty() => match send(Some((header::KIND, "bytes")), Bytes::new()).await {
+            (Patch::Value(value), None) if value.is_empty() => match send(None, Some("bytes"), Bytes::new()).await {
                 Err(Error::Refused(problem)) if matches!(problem.code, Code::KindMismatch | Code::IdempotencyMismatch) => {
-                    send(Some((header::KIND, "string")), Bytes::new()).await?
+                    send(None, Some("string"), Bytes::new()).await?
                 }
                 result => result?,
             },
-            (Patch::Value(value), media_type) => send(media_type.and_then(typed), value.clone()).await?,
-            (Patch::Merge(patch), _) => send(typed("application/merge-patch+json"), patch.to_string().into()).await?,
-            (Patch::Steps(steps), _) => send(typed("application/json-patch+json"), steps.to_string().into()).await?,
+            // The record's kind is unknown. If it is JSON, the server removes fields only when the request names that kind.
+            (Patch::Value(value), media_type) => match send(media_type, None, value.clone()).await {
+                Err(Error::Refused(problem))
+                    if matches!(problem.code, Code::UnsupportedMediaType | Code::IdempotencyMismatch)
+                        && serde_json::from_slice::<IgnoredAny>(value).is_ok() =>
+                {
+                    send(media_type, Some("json"), value.clone()).await?
+                }
+                result => result?,
+            },
+            (Patch::Merge(patch), _) => send(Some("application/merge-patch+json"), None, patch.to_string().into()).await?,
+            (Patch::Steps(steps), _) => send(Some("application/json-patch+json"), None, steps.to_string().into()).await?,
         };
         // Not the entity tag, which has a later revision if the record has changed again.
         let revision = response_revision(&response)?;

@@ -7,13 +7,17 @@ use bytes::Bytes;
 use kvfleet_api::export::present;
 use reqwest::Method;
 use serde::Deserialize;
-use serde_json::value::RawValue;
+use serde_json::{Value, json, value::RawValue};
 
 use super::{
     client::{Client, Effect},
     error::Error,
     options::GetOptions,
 };
+
+/// Limit on the first response of [`Client::get_many`]. A member reserves that much memory, however small the records are.
+const FIRST_RESPONSE_BYTES: u64 = 1 << 20;
+const MAX_RESPONSE_BYTES: u64 = 8 << 20;
 
 /// Options of a scan. The default starts at the first key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -65,7 +69,7 @@ pub struct Page {
 pub struct GetManyResponse {
     /// The records that exist, in the order of the keys.
     pub items: Vec<Record>,
-    /// Keys that did not fit in the response. Read them with another request.
+    /// Keys that did not fit in one response. Empty in the result of [`Client::get_many`], which reads them too.
     #[serde(default)]
     pub left: Vec<String>,
     /// The revision at which the records were read.
@@ -196,12 +200,12 @@ impl Client {
         Ok(self.send(Effect::Read, request).await?.json().await?)
     }
 
-    /// Counts the records selected by `prefix`, `start` and `end`, ignoring the other options. More than 10,000 records take several reads,
-    /// which may see different states.
+    /// Counts the records selected by `prefix`, `start` and `end`, ignoring the other options.
     pub async fn count(&self, options: &ScanOptions) -> Result<u64, Error> {
         let bounds = [("prefix", &options.prefix), ("start", &options.start), ("end", &options.end)];
         let bounds: Vec<_> = bounds.into_iter().filter_map(|(name, text)| Some((name, text.as_ref()?))).collect();
         let mut count = 0;
+        // A member of 0.7.0 counts in pages.
         let mut cursor = None;
         loop {
             let request = self.request(Method::GET, "keys").query(&bounds).query(&[("count", "true")]);
@@ -218,11 +222,30 @@ impl Client {
     /// Reads up to 1,000 records by key from one snapshot. Absent records are omitted.
     ///
     /// # Errors
-    /// [`Error::Refused`] with `invalid-key`, `batch-too-large` or `too-stale`.
+    /// [`Error::Refused`] with `invalid-key`, `batch-too-large` or `too-stale`. More than 8 MiB take several requests, and fail with
+    /// `revision-compacted` if a record changes before it is read.
     pub async fn get_many(&self, keys: &[impl AsRef<str>], options: &GetOptions) -> Result<GetManyResponse, Error> {
         let keys: Vec<_> = keys.iter().map(AsRef::as_ref).collect();
+        let mut found = self.read_keys(json!(keys), FIRST_RESPONSE_BYTES, None, options).await?;
+        if !found.left.is_empty() {
+            // Start again, because concurrent writes cannot fail a single response.
+            found = self.read_keys(json!(keys), MAX_RESPONSE_BYTES, None, options).await?;
+        }
+
+        while !found.left.is_empty() {
+            let rest = self
+                .read_keys(json!(found.left), MAX_RESPONSE_BYTES, Some(found.revision), options)
+                .await?;
+            found.items.extend(rest.items);
+            found.left = rest.left;
+        }
+        Ok(found)
+    }
+
+    async fn read_keys(&self, keys: Value, max_bytes: u64, revision: Option<u64>, options: &GetOptions) -> Result<GetManyResponse, Error> {
         let request = self.request(Method::POST, "batch/get").query(&options.query());
-        let request = request.json(&serde_json::json!({ "keys": keys }));
+        let request = request.query(&[("max_bytes", Some(max_bytes)), ("revision", revision)]);
+        let request = request.json(&json!({ "keys": keys }));
         Ok(self.send(Effect::Read, request).await?.json().await?)
     }
 }

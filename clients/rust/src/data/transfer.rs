@@ -65,7 +65,7 @@ pub struct ExportedRecord {
 }
 
 impl Client {
-    /// Exports all records, or those with a prefix. Concurrent writes may or may not be included; see [`Export::revision`].
+    /// Exports all records, or those with a prefix, as they were at one [revision](Export::revision).
     pub fn export_records(&self, options: ExportOptions) -> Export {
         Export {
             client: self.clone(),
@@ -97,7 +97,7 @@ impl Export {
     ///
     /// # Errors
     /// - [`Error::BrokenOff`] or [`Error::Transport`] if the response was interrupted.
-    /// - [`Error::Refused`] if the server reports a problem.
+    /// - [`Error::Refused`] if the server reports a problem. After `revision-compacted`, start a new export.
     /// - [`Error::Unexpected`] if fewer records arrived than the server sent.
     pub async fn next(&mut self) -> Result<Option<Record>, Error> {
         Ok(self.next_with_timestamp().await?.map(|exported| exported.record))
@@ -130,8 +130,8 @@ impl Export {
         self.lines.last_key().or(self.options.start_after.as_deref())
     }
 
-    /// Returns the revision after which the [changes](Client::changes) include every write made during the export. `None` before the first
-    /// record.
+    /// Returns the revision of the exported state, after which the [changes](Client::changes) have every later write. `None` before the
+    /// first record.
     pub fn revision(&self) -> Option<u64> {
         self.revision
     }
@@ -166,10 +166,13 @@ impl Export {
     async fn open(&mut self) -> Result<Response, Error> {
         let range = [("prefix", self.options.prefix.as_deref()), ("start_after", self.last_key())];
         let request = self.client.request(Method::GET, "export").query(&range);
+        // Before the first record, any revision will do.
+        let revision = self.revision.filter(|_| self.lines.last_key().is_some());
+        let request = request.query(&[("revision", revision)]);
         let request = request.query(&self.options.read.query()).timeout(EXPORT_TIMEOUT);
         let response = timeout(CHUNK_TIMEOUT, self.client.execute(request)).await;
         let response = check_status(response.map_err(|_| Error::BrokenOff)??).await?;
-        if self.revision.is_none() {
+        if revision.is_none() {
             self.revision = Some(response_revision(&response)?);
         }
         Ok(response)

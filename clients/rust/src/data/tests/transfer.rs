@@ -43,7 +43,7 @@ async fn export_resumes_after_interruption() {
     assert_eq!(export.next().await.unwrap(), None);
     assert_eq!(export.next().await.unwrap(), None);
     let queries = server.head_lines("get /api/v1/tenants/acme/export");
-    let resumed = "?start_after=b&consistency=linearizable http/1.1";
+    let resumed = "?start_after=b&revision=1&consistency=linearizable http/1.1";
     assert_eq!(queries, ["?consistency=linearizable http/1.1", resumed, resumed]);
 }
 

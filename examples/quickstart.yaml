@@ -3,7 +3,7 @@
 #   kubectl apply -f examples/quickstart.yaml
 #   kubectl wait --for=condition=Ready kvcluster/demo tenant/acme --timeout=60s
 #
-# The operator then writes the Secret acme-kv-credentials with the tenant's name, its URL, its token, and redisUrl for Redis clients.
+# The operator then writes the Secret acme-kv-credentials with the tenant's name, its URLs, the CA, its token, and redisUrl for Redis clients.
 apiVersion: kvfleet.dev/v1alpha1
 kind: KvCluster
 metadata:

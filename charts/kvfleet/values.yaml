@@ -78,6 +78,16 @@ rbac:
   # Whether the roles view, edit and admin include kvfleet's kinds: true, false, or auto, which is true without watchNamespaces.
   aggregateClusterRoles: auto
 
+# The default PriorityClass of the operator, and of the members of new clusters.
+priorityClass:
+  # Whether the chart creates it: true, false, or auto, which is true without watchNamespaces. It preempts no pod. It is kept on uninstall,
+  # because Kubernetes rejects a pod whose class is missing.
+  create: auto
+  # Defaults to the name of the other objects. If the chart creates no class, this names an existing one, or none.
+  name: ""
+  # Kubernetes does not allow changing the value of an existing class.
+  value: 1000000
+
 admissionPolicies:
   # If false, the operator is not restricted to its own objects, and deletionProtection has no effect.
   enabled: true
@@ -144,8 +154,8 @@ podDisruptionBudget:
 
 resources:
   requests:
-    cpu: 10m
-    memory: 32Mi
+    cpu: 100m
+    memory: 128Mi
   limits:
     memory: 384Mi
 
@@ -182,6 +192,7 @@ tolerations: []
 # By default, replicas prefer different nodes and zones. These two values override that.
 affinity: {}
 topologySpreadConstraints: []
+# Defaults to the class in `priorityClass`.
 priorityClassName: ""
 runtimeClassName: ""
 schedulerName: ""

@@ -1589,7 +1589,7 @@ spec:
                 - message: 'podSecurityContext may not run members as root: set runAsUser above 0 or omit it, and omit runAsNonRoot'
                   rule: (!has(self.runAsNonRoot) || self.runAsNonRoot) && (!has(self.runAsUser) || self.runAsUser > 0)
               priorityClassName:
-                description: 'The PriorityClass of the members'' pods. Default: the namespace''s own.'
+                description: 'The PriorityClass of the members'' pods. Default: that of the operator''s chart, unless `status.podDefaults` is Minimal.'
                 maxLength: 253
                 minLength: 1
                 type: string
@@ -1733,7 +1733,10 @@ spec:
                   message: 'replication.electionTimeout must be at least six heartbeats, or members would start an election whenever one is late: raise electionTimeout or lower heartbeatInterval'
                   rule: '!self.heartbeatInterval.matches(r''^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$'') || !self.electionTimeout.matches(r''^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$'') || (168 * int(duration(''0'' + self.electionTimeout.find(''[0-9.]+w'').replace(''w'', '''') + ''h'')) + 24 * int(duration(''0'' + self.electionTimeout.find(''[0-9.]+d'').replace(''d'', '''') + ''h'')) + int(duration(''0s'' + self.electionTimeout.find(''([0-9.]+(ms|s|m|h))*$'')))) >= 6 * (168 * int(duration(''0'' + self.heartbeatInterval.find(''[0-9.]+w'').replace(''w'', '''') + ''h'')) + 24 * int(duration(''0'' + self.heartbeatInterval.find(''[0-9.]+d'').replace(''d'', '''') + ''h'')) + int(duration(''0s'' + self.heartbeatInterval.find(''([0-9.]+(ms|s|m|h))*$''))))'
               resources:
-                description: 'CPU and memory of each member. Default: requests of 20m and 64Mi, and no limit.'
+                description: |-
+                  CPU and memory of each member. Default: requests of 100m and 512Mi and no limit, within any LimitRange.
+
+                  A cluster whose `status.podDefaults` is Minimal requests 20m and 64Mi instead.
                 properties:
                   limits:
                     additionalProperties:
@@ -1764,7 +1767,7 @@ spec:
                     additionalProperties:
                       x-kubernetes-int-or-string: true
                     description: |-
-                      Guaranteed resources, such as `cpu: 500m` and `memory: 512Mi`. Default: the limit if set, otherwise 20m and 64Mi.
+                      Guaranteed resources, such as `cpu: 500m` and `memory: 512Mi`. Default: the limit if set, otherwise the default in `resources`.
 
                       Write a fraction as `500m` or `"0.5"`. Unlike a Pod, a custom resource cannot take the number `0.5`.
                     maxProperties: 16
@@ -2439,7 +2442,7 @@ spec:
                 minimum: 10
                 type: integer
               tls:
-                description: 'TLS on the data port. A change takes effect without a restart. Default: plain HTTP.'
+                description: 'TLS on the data port. A change takes effect without a restart. Default: a new cluster serves TLS.'
                 properties:
                   caOverlap:
                     default: 24h
@@ -2466,8 +2469,10 @@ spec:
                     - message: 'tls.dnsNames must be host names in lower case, without a scheme or a port: kv.example.org, *.kv.example.org or 192.0.2.7'
                       rule: self.all(name, name.matches(r'^(\*\.)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'))
                   mode:
-                    default: 'Off'
-                    description: Whether the data port serves plain HTTP (Off), both (Optional) or only TLS (Required). Default Off.
+                    description: |-
+                      Whether the data port serves plain HTTP (Off), both (Optional) or only TLS (Required). Default: the mode that the cluster already serves.
+
+                      A new cluster gets Optional, or Required if `service.type` is NodePort or LoadBalancer.
                     enum:
                     - 'Off'
                     - Optional
@@ -2795,6 +2800,12 @@ spec:
                 description: The generation of the spec that this status describes; -1 until the operator has seen the object.
                 format: int64
                 type: integer
+              podDefaults:
+                description: 'The defaults of `resources` and `priorityClassName`: Standard, or Minimal for a cluster that was created before 0.8.0.'
+                enum:
+                - Minimal
+                - Standard
+                type: string
               readyMembers:
                 description: 'Ready and desired members of all shards, for display: `2/3`.'
                 type: string
@@ -3292,6 +3303,10 @@ spec:
           message: 'storage.size may not shrink: a volume cannot be made smaller, so set it to the current size (status.volumeSize) or more'
           reason: FieldValueForbidden
           rule: '!isQuantity(string(self.spec.storage.size)) || quantity(string(self.spec.storage.size)).compareTo(quantity(string(oldSelf.spec.storage.size))) >= 0 || (has(oldSelf.status) && has(oldSelf.status.volumeSize) && quantity(string(self.spec.storage.size)).compareTo(quantity(string(oldSelf.status.volumeSize))) >= 0)'
+        - fieldPath: .spec.service.type
+          message: 'service.type cannot expose an existing cluster while tls.mode is unset: first set tls.mode to Required, or to Optional or Off to accept plain text from outside'
+          reason: FieldValueForbidden
+          rule: self.spec.service.type == 'ClusterIP' || oldSelf.spec.service.type != 'ClusterIP' || (has(self.spec.tls) && has(dyn(self.spec.tls).mode))
         - message: 'metadata.name must be at most 40 characters: lower-case letters, digits and `-`, beginning with a letter and ending with a letter or digit, because the names of pods and Services derive from it'
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$')
         - message: 'metadata.name may not end in -peers, -primary or -s and a number: another cluster''s Services and pods may have that name'

@@ -41,7 +41,7 @@ pub use moves::{MovePhase, MoveStatus, Pin};
 pub use network_policy::NetworkPolicy;
 pub use otlp::Otlp;
 pub(crate) use pods::resource_rules;
-pub use pods::{MAX_CORES, MAX_LIMIT_CORES, MIN_LIMIT_MIB, Resources, Spread};
+pub use pods::{MAX_CORES, MAX_LIMIT_CORES, MIN_LIMIT_MIB, PodDefaults, Resources, Spread};
 pub use rebuild::{Rebuild, RebuildPhase, RebuildSource, RebuildStatus};
 pub use redis::Redis;
 pub use rollout::{KnownImage, RestartStatus, Rollout, StuckStatus, Template, Window, WindowStatus};
@@ -162,7 +162,9 @@ pub struct KvClusterSpec {
     /// The members' data storage.
     pub storage: Storage,
 
-    /// CPU and memory of each member. Default: requests of 20m and 64Mi, and no limit.
+    /// CPU and memory of each member. Default: requests of 100m and 512Mi and no limit, within any LimitRange.
+    ///
+    /// A cluster whose `status.podDefaults` is Minimal requests 20m and 64Mi instead.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     #[schemars(extend("x-kubernetes-validations" = pods::resource_rules()))]
     pub resources: Resources,
@@ -191,7 +193,7 @@ pub struct KvClusterSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub topology_spread_constraints: Vec<TopologySpreadConstraint>,
 
-    /// The PriorityClass of the members' pods. Default: the namespace's own.
+    /// The PriorityClass of the members' pods. Default: that of the operator's chart, unless `status.podDefaults` is Minimal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub priority_class_name: Option<String>,
@@ -256,7 +258,7 @@ pub struct KvClusterSpec {
     #[serde(default)]
     pub service: Service,
 
-    /// TLS on the data port. A change takes effect without a restart. Default: plain HTTP.
+    /// TLS on the data port. A change takes effect without a restart. Default: a new cluster serves TLS.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub tls: Tls,
 
@@ -445,6 +447,7 @@ pub(crate) fn object_rules() -> Rules {
             ),
         ),
         storage::no_shrink_rule(),
+        tls::exposure_rule(),
         // The name, from which the names of pods and Services derive.
         rules::rule(
             "self.metadata.name.matches('^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$')",

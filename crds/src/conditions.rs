@@ -23,6 +23,8 @@ impl ConditionType {
     pub const MAJORITY_ON_ONE_NODE: Self = Self("MajorityOnOneNode");
     /// KvCluster: the storage quotas on a shard exceed what its volumes can hold. Present only while true. Does not affect Ready.
     pub const QUOTAS_EXCEED_STORAGE: Self = Self("QuotasExceedStorage");
+    /// KvCluster: the members' memory limit is too low for a member under load. Present only while true, and does not affect Ready.
+    pub const MEMORY_LIMIT_LOW: Self = Self("MemoryLimitLow");
     /// Tenant: its usage is near or at a quota, and it is not a cache. Present only while true. Does not affect Ready.
     pub const QUOTA_PRESSURE: Self = Self("QuotaPressure");
     /// Tenant: the cluster exists and allows the namespace, and the values are within its ceilings.
@@ -142,6 +144,8 @@ impl Reason {
     pub const NODE_SHARED: Self = Self("NodeShared");
     /// QuotasExceedStorage: the message gives the sum of the quotas and the capacity of a volume.
     pub const STORAGE_OVERCOMMITTED: Self = Self("StorageOvercommitted");
+    /// MemoryLimitLow: the message gives the limit, and whether the spec or a LimitRange sets it.
+    pub const MEMORY_LIMIT_LOW: Self = Self("MemoryLimitLow");
     /// Degraded: a volume cannot be expanded.
     pub const RESIZE_FAILED: Self = Self("ResizeFailed");
     /// Degraded: a member's volume is nearly full.

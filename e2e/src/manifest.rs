@@ -2,14 +2,18 @@
 
 use std::{process::Command, time::Duration};
 
+const SMALL_REQUESTS: &str = "  resources: {requests: {cpu: 30m}}\n";
+
 /// A cluster of `replicas` members.
 pub fn cluster(name: &str, replicas: u32) -> String {
     cluster_with(name, replicas, "")
 }
 
+/// Unless `extra` sets `resources`, the CPU request is small, so that the clusters of two tests fit on a node with two cores.
 pub fn cluster_with(name: &str, replicas: u32, extra: &str) -> String {
+    let resources = if extra.contains("resources:") { "" } else { SMALL_REQUESTS };
     format!(
-        "apiVersion: kvfleet.dev/v1alpha1\nkind: KvCluster\nmetadata: {{name: {name}}}\nspec:\n  replicas: {replicas}\n  storage: {{size: 256Mi}}\n{extra}\n"
+        "apiVersion: kvfleet.dev/v1alpha1\nkind: KvCluster\nmetadata: {{name: {name}}}\nspec:\n  replicas: {replicas}\n  storage: {{size: 256Mi}}\n{resources}{extra}\n"
     )
 }
 

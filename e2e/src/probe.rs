@@ -21,7 +21,7 @@ use crate::{
 pub const IMAGE: &str = "localhost/kvfleet-probe:dev";
 /// The directory in which [`Probe::start_with_account`] mounts the Secret, and the ServiceAccount token as `account-token`.
 const MOUNT: &str = "/var/run/kvfleet";
-/// The same as a member's. Without a request, a pod gets almost no CPU on a busy node.
+/// Without a request, a pod gets almost no CPU on a busy node.
 const CPU_REQUEST: &str = "20m";
 
 /// The credential of a request that [`Probe::curl`] sends.

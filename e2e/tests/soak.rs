@@ -88,7 +88,7 @@ fn deploy(namespace: &Namespace) -> Result<()> {
     let spec = json!({
         "shards": 2, "replicas": 3, "storage": { "size": "1Gi" }, "tenancy": pins(0),
         "redis": { "enabled": true, "pageAbove": format!("{}Ki", collections::PAGE_ABOVE_KIB) },
-        "resources": { "limits": { "memory": "320Mi" } }, "expiry": { "historyRetention": "5m" },
+        "resources": { "requests": { "cpu": "30m" }, "limits": { "memory": "320Mi" } }, "expiry": { "historyRetention": "5m" },
     });
     namespace.apply(&manifest::resource("KvCluster", "soak", &spec))?;
     // The second shard starts only after the first has formed.

@@ -28,11 +28,12 @@ use self::{
 use crate::{
     error::{Error, ErrorKind, chain},
     expiry,
-    kvbackup::{repository_ca::RepositoryCa, resources::limit_ranges, workload::is_hibernated},
+    kvbackup::{repository_ca::RepositoryCa, workload::is_hibernated},
     runtime::{
         caches::triggers::Queues,
         context::Context,
         controller::{self, Reconciler, object_state::ObjectState},
+        limit_ranges::limit_ranges,
     },
 };
 

@@ -20,6 +20,7 @@ mod plan;
 mod poll_interval;
 pub mod preview;
 mod reconcile_state;
+mod resources;
 mod runnable;
 mod shard;
 mod shards;

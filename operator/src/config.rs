@@ -74,6 +74,9 @@ pub struct RunArguments {
     /// The architectures that the image is built for, such as amd64. Members are scheduled only on these. Default: all.
     #[arg(long, env = "KVFLEET_NODE_IMAGE_ARCHITECTURES", value_delimiter = ',')]
     pub node_image_architectures: Vec<String>,
+    /// The PriorityClass of members whose KvCluster names none. It must exist. Default: none.
+    #[arg(long, env = "KVFLEET_NODE_PRIORITY_CLASS")]
+    pub node_priority_class: Option<String>,
     /// The default image of the pods that run kvbackup. It shares the pull policy, pull secrets and architectures of the member image.
     #[arg(long, env = "KVFLEET_BACKUP_IMAGE")]
     pub backup_image: Option<String>,
@@ -142,6 +145,8 @@ pub struct Config {
     pub node_image_pull_secrets: Vec<String>,
     /// The architectures that the image is built for. Empty means all.
     pub node_image_architectures: Vec<String>,
+    /// The default PriorityClass of members.
+    pub node_priority_class: Option<String>,
     /// The default kvbackup image.
     pub backup_image: Option<String>,
     /// The operator's own namespace.
@@ -202,6 +207,7 @@ impl Config {
             node_image_pull_policy,
             node_image_pull_secrets,
             node_image_architectures,
+            node_priority_class,
             backup_image,
             namespace,
             service_account,
@@ -241,6 +247,7 @@ impl Config {
             node_image_pull_policy,
             node_image_pull_secrets,
             node_image_architectures,
+            node_priority_class: node_priority_class.filter(|class| !class.is_empty()),
             backup_image: backup_image.filter(|image| !image.is_empty()),
             namespace: required(namespace, "--namespace", "KVFLEET_NAMESPACE")?,
             service_account: required(service_account, "--service-account", "KVFLEET_SERVICE_ACCOUNT")?,

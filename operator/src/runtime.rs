@@ -21,6 +21,7 @@ pub mod issuers;
 pub mod key;
 pub mod key_delivery;
 pub mod lease;
+pub mod limit_ranges;
 pub mod metrics;
 pub mod role_binding;
 pub mod secret_watch;

@@ -65,8 +65,8 @@ async fn dry_run(env: &TestEnv, object: &DynamicObject) -> Result<()> {
         None => Api::all_with(env.client.clone(), &resource),
     };
     let mut parameters = PatchParams::apply("kvfleet-tests").force().validation_strict();
-    // A pod is admitted only if its ServiceAccount exists.
-    parameters.dry_run = kind(object) != "ServiceAccount";
+    // A pod is admitted only if its ServiceAccount and its PriorityClass exist.
+    parameters.dry_run = !["ServiceAccount", "PriorityClass"].contains(&kind(object));
     api.patch(&object.name_any(), &parameters, &Patch::Apply(object)).await?;
     Ok(())
 }
@@ -141,7 +141,36 @@ fn disabled_objects_are_not_rendered() -> Result<()> {
         assert!(object.namespace().is_some(), "{} {}", kind(&object), object.name_any());
     }
     let has_keep_policy = |object: &DynamicObject| object.annotations().contains_key("helm.sh/resource-policy");
-    assert!(!render(&["--set=crds.keep=false"])?.iter().any(has_keep_policy));
+    let objects = render(&["--set=crds.keep=false"])?;
+    let kept: Vec<&str> = objects.iter().filter(|object| has_keep_policy(object)).map(kind).collect();
+    assert_eq!(kept, ["PriorityClass"]);
+    Ok(())
+}
+
+#[test]
+fn priority_class_is_named_only_where_it_exists() -> Result<()> {
+    for (values, created, used) in [
+        ("replicas=2", Some("rendered-kvfleet"), Some("rendered-kvfleet")),
+        ("priorityClass.create=false", None, None),
+        ("watchNamespaces={a}", None, None),
+        ("watchNamespaces={a},priorityClass.name=shared", None, Some("shared")),
+        (
+            "watchNamespaces={a},priorityClass.create=true,priorityClass.name=own",
+            Some("own"),
+            Some("own"),
+        ),
+    ] {
+        let objects = render(&["--set", values])?;
+        let class = objects.iter().find(|object| kind(object) == "PriorityClass");
+        assert_eq!(class.map(ResourceExt::name_any).as_deref(), created, "{values}");
+        assert!(class.is_none_or(|class| class.data["preemptionPolicy"] == "Never"));
+
+        let pod = &operator_pod(&objects)["spec"];
+        let mut variables = pod["containers"][0]["env"].as_array().unwrap().iter();
+        let of_members = variables.find(|variable| variable["name"] == "KVFLEET_NODE_PRIORITY_CLASS");
+        assert_eq!(of_members.and_then(|variable| variable["value"].as_str()), used, "{values}");
+        assert_eq!(pod["priorityClassName"].as_str(), used, "{values}");
+    }
     Ok(())
 }
 

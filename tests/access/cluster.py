@@ -50,7 +50,7 @@ class Cluster(contextlib.ExitStack):
         self.operator = self.run_operator()
         self.api.apply(
             "default",
-            resource("KvCluster", "prod", {"replicas": replicas, "storage": {"size": "1Gi"}, **spec}),
+            resource("KvCluster", "prod", {"replicas": replicas, "storage": {"size": "1Gi"}, "tls": {"dnsNames": [self.address]}, **spec}),
             resource("Tenant", "acme", {"clusterRef": {"name": "prod"}}),
         )
         for _ in range(replicas):

@@ -3,6 +3,7 @@
 import concurrent.futures
 import itertools
 import json
+import re
 import secrets
 import time
 
@@ -140,6 +141,22 @@ def test_login_works_across_key_rotations_and_bad_tokens_cause_few_fetches(clust
     assert all(map(accepts, tokens))
 
 
+def test_clients_encrypt_with_the_secret_of_a_new_cluster_and_plain_http_works(cluster):
+    def plain_requests():
+        metrics = httpx.get(f"http://{cluster.address}:9090/metrics").text
+        return float(re.search(r"^kvfleet_http_plain_requests_total (.+)", metrics, re.MULTILINE)[1])
+
+    assert "mode" not in cluster.get("kvclusters/prod")["spec"]["tls"]
+    before = plain_requests()
+    with both_clients(cluster.client_secret) as exchange:
+        exchange()
+    assert plain_requests() == before
+
+    endpoint, token = ((cluster.client_secret / name).read_text() for name in ("endpoint", "token"))
+    assert httpx.get(f"{endpoint}/keys/python", headers={"authorization": f"Bearer {token}"}).text == "1"
+    assert plain_requests() == before + 1
+
+
 def test_no_request_fails_while_the_mode_and_the_issuer_change(cluster, tmp_path):
     root, other_root = Certificate(tmp_path), Certificate(tmp_path)
     first, second, third = (Certificate(tmp_path, issuer) for issuer in (other_root, other_root, root))
@@ -181,7 +198,9 @@ def test_no_request_fails_while_the_mode_and_the_issuer_change(cluster, tmp_path
             until("the new CA alone", lambda: client_ca.read_text() == published.pem and leaf.pem in served.read_text())
 
         exchange()
-        set_tls(mode="Required", dnsNames=[cluster.address])
+        set_tls(mode="Off")
+        follow(lambda: not client_ca.exists())
+        set_tls(mode="Required")
         follow(client_ca.exists)
         change(root, [], root, published=root)
         change(first, [], first, published=first)

@@ -8,8 +8,8 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, ca_is_ro
 name: a-changed-quantity-counts-as-equal
 proves: only equal values keep their earlier notation
 file: operator/src/cluster/notation.rs
-find: "are_equal(&values(&candidate), &values(spec))"
-replace: "are_equal(&values(spec), &values(spec))"
+find: "are_equal(&values(&candidate, defaults), &values(spec, defaults))"
+replace: "are_equal(&values(spec, defaults), &values(spec, defaults))"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, other_values_are_rolled_out]
 ---
 name: a-claim-grows-above-the-maximum
@@ -66,8 +66,8 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, leadership_moves
 name: a-failed-template-stays-in-the-statefulset
 proves: a pod that is lost during a failed rollout returns on the last good template
 file: operator/src/cluster/plan/rollout.rs
-find: "(stuck(observed).is_some() || wait"
-replace: "(hash.is_empty() || wait"
+find: "let has_failed = stuck(observed).is_some() ||"
+replace: "let has_failed = hash.is_empty() ||"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::simulator::model::rollouts::pod_lost_during_stuck_rollout_gets_last_good_template"]
 ---
 name: a-fence-is-lost-with-its-kvcluster
@@ -127,6 +127,20 @@ file: operator/src/cluster/status/conditions.rs
 find: "&& is_about_members {"
 replace: "&& !is_about_members {"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, lasting_quorum_loss_sets_stalled]
+---
+name: a-member-ignores-the-limit-range
+proves: the default resources of a member fit the LimitRanges
+file: operator/src/cluster/observe/fetch.rs
+find: "Ok(ranges) => observed.infra.limit_ranges = ranges,"
+replace: "Ok(ranges) => drop(ranges),"
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, members_fit_the_limit_range]
+---
+name: a-member-is-evicted-despite-a-quota
+proves: no member is evicted while a quota forbids its new pod
+file: operator/src/cluster/observe/admission.rs
+find: "if added > 0.0 && needed > hard {"
+replace: "if added < 0.0 && needed > hard {"
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, member_is_not_evicted_while_a_quota]
 ---
 name: a-new-data-ca-is-served-at-once
 proves: a certificate of another CA is served only after the overlap
@@ -487,6 +501,13 @@ find: "&& !(in_election && is_member(polled))"
 replace: "&& !(in_election && is_member(polled) && member.ready)"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::status::tests::election_keeps_available_for_the_grace_period"]
 ---
+name: an-exposed-cluster-accepts-plain-text
+proves: a new cluster behind a load balancer requires TLS
+file: operator/src/cluster/pki/access.rs
+find: "ServiceType::LoadBalancer => TlsMode::Required"
+replace: "ServiceType::LoadBalancer => TlsMode::Optional"
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, unset_mode_is_that_of_an_existing_cluster]
+---
 name: an-image-below-the-level-is-rolled-out
 proves: an image that cannot read the data restarts no member
 file: operator/src/cluster/plan/rollout.rs
@@ -500,6 +521,20 @@ file: operator/src/cluster/observe/missing_nodes.rs
 find: "node}\")))?.is_none())"
 replace: "node}\")))?.is_none() || !node.is_empty())"
 check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, pod_is_force_deleted_only]
+---
+name: an-upgrade-changes-the-tls-mode
+proves: a cluster without a mode in its spec keeps the one that it serves
+file: operator/src/cluster/pki/access.rs
+find: "spec.tls.mode.or(existing)"
+replace: "spec.tls.mode.or(existing.filter(|mode| *mode != TlsMode::Off))"
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, new_cluster_encrypts_and_an_existing_one_keeps_its_mode]
+---
+name: an-upgrade-raises-the-requests
+proves: a cluster of an earlier release keeps its default requests
+file: operator/src/cluster/observe/pod_defaults.rs
+find: ".or(of_set).or(of_pod).unwrap_or(without_record)"
+replace: ".or(of_set.and(of_pod).and(None)).unwrap_or(without_record)"
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, only_a_new_cluster_gets_the_standard_defaults]
 ---
 name: any-secret-is-copied-to-members
 proves: tls.secretName cannot expose a Secret of another type

@@ -13,6 +13,17 @@
 {{ .Values.serviceAccount.name | default (include "kvfleet.name" .) }}
 {{- end }}
 
+{{/* Empty unless the release creates its PriorityClass. */}}
+{{- define "kvfleet.createsPriorityClass" -}}
+{{- $wanted := toString .Values.priorityClass.create -}}
+{{ if or (eq $wanted "true") (and (eq $wanted "auto") (not .Values.watchNamespaces)) }}true{{ end }}
+{{- end }}
+
+{{/* The name of the default PriorityClass. Empty if there is none. */}}
+{{- define "kvfleet.priorityClass" -}}
+{{ .Values.priorityClass.name | default (empty (include "kvfleet.createsPriorityClass" .) | ternary "" (include "kvfleet.name" .)) }}
+{{- end }}
+
 {{/* The API server's username of the operator's ServiceAccount, for the admission policies. */}}
 {{- define "kvfleet.username" -}}
 system:serviceaccount:{{ include "kvfleet.namespace" . }}:{{ include "kvfleet.account" . }}

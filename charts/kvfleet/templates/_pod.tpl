@@ -43,7 +43,10 @@ enableServiceLinks: false
 automountServiceAccountToken: true
 securityContext:
   {{- toYaml .Values.podSecurityContext | nindent 2 }}
-{{- range $field := list "imagePullSecrets" "priorityClassName" "runtimeClassName" "schedulerName" "tolerations" "hostNetwork" "dnsPolicy" "dnsConfig" }}
+{{- with .Values.priorityClassName | default (include "kvfleet.priorityClass" .) }}
+priorityClassName: {{ . | quote }}
+{{- end }}
+{{- range $field := list "imagePullSecrets" "runtimeClassName" "schedulerName" "tolerations" "hostNetwork" "dnsPolicy" "dnsConfig" }}
 {{- with get $.Values $field }}
 {{ dict $field . | toYaml }}
 {{- end }}
@@ -120,6 +123,7 @@ KVFLEET_NODE_IMAGE: {{ include "kvfleet.image" (dict "root" . "image" .Values.no
 KVFLEET_NODE_IMAGE_PULL_POLICY: {{ .Values.node.image.pullPolicy }}
 KVFLEET_NODE_IMAGE_PULL_SECRETS: "{{ range $index, $secret := .Values.node.imagePullSecrets }}{{ if $index }},{{ end }}{{ $secret.name }}{{ end }}"
 KVFLEET_NODE_IMAGE_ARCHITECTURES: {{ join "," .Values.architectures | quote }}
+KVFLEET_NODE_PRIORITY_CLASS: {{ include "kvfleet.priorityClass" . | quote }}
 KVFLEET_BACKUP_IMAGE: {{ include "kvfleet.image" (dict "root" . "image" .Values.backup.image) | quote }}
 KVFLEET_WATCH_NAMESPACES: {{ join "," .Values.watchNamespaces | quote }}
 KVFLEET_HEALTH_LISTEN: "[::]:{{ .Values.health.port }}"

@@ -14,7 +14,7 @@ use crate::rules::{self, Rules};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Resources {
-    /// Guaranteed resources, such as `cpu: 500m` and `memory: 512Mi`. Default: the limit if set, otherwise 20m and 64Mi.
+    /// Guaranteed resources, such as `cpu: 500m` and `memory: 512Mi`. Default: the limit if set, otherwise the default in `resources`.
     ///
     /// Write a fraction as `500m` or `"0.5"`. Unlike a Pod, a custom resource cannot take the number `0.5`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -109,6 +109,16 @@ pub(crate) fn resource_rules() -> Rules {
         rules::ratcheted(&rule, &message)
     };
     ["cpu", "memory", "ephemeral-storage"].map(within_limit).concat()
+}
+
+/// The requests and the priority that members get where the spec sets none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum PodDefaults {
+    /// 20m, 64Mi and no PriorityClass.
+    #[default]
+    Minimal,
+    /// 100m, 512Mi and the PriorityClass of the operator's chart.
+    Standard,
 }
 
 /// The strictness of anti-affinity between the members of a shard.

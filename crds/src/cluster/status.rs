@@ -8,6 +8,7 @@ use super::{
     auth::AuthStatus,
     certificates::CertificateStatus,
     moves::MoveStatus,
+    pods::PodDefaults,
     rebuild::RebuildStatus,
     rollout::{Rollout, WindowStatus},
     storage::VolumeChangeStatus,
@@ -56,6 +57,11 @@ pub struct KvClusterStatus {
     /// The address of the data port inside the Kubernetes cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
+
+    /// The defaults of `resources` and `priorityClassName`: Standard, or Minimal for a cluster that was created before 0.8.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "PodDefaults")]
+    pub pod_defaults: Option<PodDefaults>,
 
     /// TLS on the data port. Absent while it is off.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -15,10 +15,13 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Tls {
-    /// Whether the data port serves plain HTTP (Off), both (Optional) or only TLS (Required). Default Off.
-    #[serde(deserialize_with = "mode_or_false")]
+    /// Whether the data port serves plain HTTP (Off), both (Optional) or only TLS (Required). Default: the mode that the cluster
+    /// already serves.
+    ///
+    /// A new cluster gets Optional, or Required if `service.type` is NodePort or LoadBalancer.
+    #[serde(deserialize_with = "mode_or_false", skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "mode_schema")]
-    pub mode: TlsMode,
+    pub mode: Option<TlsMode>,
 
     /// A Secret of type `kubernetes.io/tls` in the cluster's namespace, with the certificate to serve. Default: the operator issues one.
     ///
@@ -44,7 +47,7 @@ pub struct Tls {
 impl Default for Tls {
     fn default() -> Self {
         Tls {
-            mode: TlsMode::Off,
+            mode: None,
             secret_name: None,
             dns_names: Vec::new(),
             ca_overlap: "24h".into(),
@@ -53,7 +56,7 @@ impl Default for Tls {
 }
 
 /// The use of TLS on the data port.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub enum TlsMode {
     /// Only plain HTTP.
     #[default]
@@ -101,11 +104,23 @@ fn mode_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "x-kubernetes-preserve-unknown-fields": true, "enum": ["Off", "Optional", "Required", false] })
 }
 
-fn mode_or_false<'de, D: Deserializer<'de>>(deserializer: D) -> Result<TlsMode, D::Error> {
+fn mode_or_false<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<TlsMode>, D::Error> {
     match Value::deserialize(deserializer)? {
-        Value::Bool(false) => Ok(TlsMode::Off),
-        other => TlsMode::deserialize(other).map_err(D::Error::custom),
+        Value::Bool(false) => Ok(Some(TlsMode::Off)),
+        other => Option::deserialize(other).map_err(D::Error::custom),
     }
+}
+
+/// The default of a new cluster depends on its Service, but a running one keeps its mode. `mode` has no type, so CEL reaches it only
+/// through `dyn`.
+pub(super) fn exposure_rule() -> Rules {
+    let rule = rules::transition(
+        "self.spec.service.type == 'ClusterIP' || oldSelf.spec.service.type != 'ClusterIP' \
+         || (has(self.spec.tls) && has(dyn(self.spec.tls).mode))",
+        "service.type cannot expose an existing cluster while tls.mode is unset: first set tls.mode to Required, or to Optional or Off \
+         to accept plain text from outside",
+    );
+    rules::at_field("spec.service.type", rule)
 }
 
 fn dns_name_rules() -> Rules {
@@ -123,7 +138,7 @@ mod tests {
 
     #[test]
     fn unquoted_off_is_read_as_off() {
-        let mode = |value: Value| serde_json::from_value::<Tls>(json!({ "mode": value })).ok().map(|tls| tls.mode);
+        let mode = |value: Value| serde_json::from_value::<Tls>(json!({ "mode": value })).ok()?.mode;
         assert_eq!(mode(json!(false)), Some(TlsMode::Off));
         assert_eq!(mode(json!("Required")), Some(TlsMode::Required));
         assert_eq!(mode(json!(true)), None);

@@ -14,7 +14,7 @@ use kvfleet_e2e::{
 };
 
 /// The load saturates the machine. With the CPU requests of idle pods, the members and the probe would be starved.
-const MEMBER_REQUESTS: &str = "  resources: {requests: {cpu: 250m}}";
+const MEMBER_REQUESTS: &str = "  resources: {requests: {cpu: 200m}}";
 const PROBE_CPU: &str = "200m";
 
 #[derive(Parser)]

@@ -239,7 +239,7 @@ fn edits(waiting: usize, count: usize) -> Result<()> {
 fn create_namespaces(count: usize) -> Result<Vec<Namespace>> {
     let namespaces = (0..count).map(|_| Namespace::new("doomed")).collect::<Result<Vec<_>>>()?;
     for (namespace, next) in namespaces.iter().zip(namespaces.iter().cycle().skip(1)) {
-        let small = "  tenancy: {allowedNamespaces: {from: All}}\n  resources: {requests: {cpu: 10m}}";
+        let small = "  tenancy: {allowedNamespaces: {from: All}}\n  resources: {requests: {cpu: 10m, memory: 64Mi}}";
         let objects = [
             manifest::cluster_with("prod", 1, small),
             manifest::tenant("retained", "prod", ""),

@@ -18,6 +18,8 @@ const OVERLAP: &str = "2m";
 /// Timeout of a change that includes the overlap.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(420);
 
+const METRICS_PORT: u16 = 9090;
+
 const WEB: &str = "{name: web, serviceAccount: web, rules: [{scopes: [read, write], prefix: carts/}]}";
 const OPS: &str = "{name: ops, secretName: acme-admin, admin: true}";
 
@@ -75,11 +77,42 @@ fn pod_uses_tls_and_its_service_account_until_the_grant_is_removed() -> Result<(
     Ok(())
 }
 
+#[test]
+fn client_encrypts_with_the_secret_of_a_default_cluster_and_plain_http_still_works() -> Result<()> {
+    let namespace = Namespace::new("encrypted")?;
+    namespace.apply(&manifest::store("secure", 1, ""))?;
+    namespace.store_ready("secure")?;
+    let probe = Probe::start_with_account(&namespace, "secure")?;
+    let metrics = format!(
+        "http://{}:{METRICS_PORT}/metrics",
+        namespace.pod_field("secure-s0-0", ".status.podIP")?
+    );
+    let plain_requests = || -> Result<f64> {
+        let text = probe.http("GET", &metrics, &[])?.body;
+        let count = text
+            .lines()
+            .find_map(|line| line.strip_prefix("kvfleet_http_plain_requests_total "));
+        Ok(count.context("the metric is missing")?.parse()?)
+    };
+
+    probe.load_following_secret("own")?.verify()?;
+    assert_eq!(plain_requests()?, 0.0);
+
+    assert_eq!(
+        probe
+            .key(&Credentials::of(&namespace, "acme")?, "PUT", "k", &["--body", "1"])?
+            .status,
+        201
+    );
+    assert_eq!(plain_requests()?, 1.0);
+    Ok(())
+}
+
 /// One client uses the token in its Secret, and one its ServiceAccount. Both reconnect every few seconds, to the members of either shard.
 #[test]
 fn no_request_fails_while_tls_is_enabled_and_the_ca_and_the_signing_key_are_replaced() -> Result<()> {
     let namespace = Namespace::new("migration")?;
-    let spec = format!("  shards: 2\n  tls: {{caOverlap: {OVERLAP}}}\n  auth: {{keyOverlap: {OVERLAP}}}");
+    let spec = format!("  shards: 2\n  tls: {{mode: 'Off', caOverlap: {OVERLAP}}}\n  auth: {{keyOverlap: {OVERLAP}}}");
     namespace.apply(&manifest::cluster_with("secure", 1, &spec))?;
     namespace.apply(&manifest::tenant("acme", "secure", &format!("  grants: [{WEB}]")))?;
     namespace.ready(CLUSTER)?;

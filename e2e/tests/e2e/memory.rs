@@ -91,7 +91,7 @@ fn losing_all_pods_reports_data_loss_and_forms_a_new_group() -> Result<()> {
 fn member_follows_an_in_place_resize_and_is_restarted_only_if_it_cannot() -> Result<()> {
     let namespace = Namespace::new("resize")?;
     let probe = Probe::start(&namespace)?;
-    let resources = "  resources: {requests: {memory: 256Mi}, limits: {memory: 2Gi}}";
+    let resources = "  resources: {requests: {cpu: 30m, memory: 256Mi}, limits: {memory: 2Gi}}";
     namespace.apply(&manifest::cluster_with("resized", 3, resources))?;
     namespace.apply(&manifest::tenant("acme", "resized", ""))?;
     namespace.store_ready("resized")?;

@@ -6,6 +6,7 @@ use k8s_openapi::{api::core::v1::PersistentVolumeClaim, apimachinery::pkg::apis:
 use kvfleet_api::admin::{LevelRange, MemberAddress, MemberInfo, MemberReport, MemberState, Role};
 use kvfleet_crds::{
     KvCluster, KvClusterStatus,
+    cluster::PodDefaults,
     names::{ANNOTATION_FORMED, LABEL_CLUSTER_ID},
 };
 
@@ -22,6 +23,7 @@ pub(crate) fn config() -> Config {
         node_image_pull_policy: "IfNotPresent".to_owned(),
         node_image_pull_secrets: Vec::new(),
         node_image_architectures: Vec::new(),
+        node_priority_class: None,
         backup_image: Some("example.org/kvbackup:1.0.0".to_owned()),
         namespace: "kvfleet-system".to_owned(),
         service_account: "kvfleet".to_owned(),
@@ -100,6 +102,7 @@ pub(super) fn pod(spec_hash: &str) -> PodInfo {
         image: None,
         container_image: None,
         amounts: None,
+        defaults: PodDefaults::Standard,
         restart_requested: false,
         labelled_primary: false,
         spec_hash: Some(spec_hash.to_owned()),

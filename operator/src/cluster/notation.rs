@@ -5,16 +5,17 @@
 
 use kvfleet_crds::{
     KvClusterSpec,
-    cluster::{Replication, Resources},
+    cluster::{PodDefaults, Replication, Resources},
 };
 use kvfleet_units::duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{
-    observe::Observed,
+    observe::{Observed, pod_defaults},
+    resources,
     shard::shard,
-    spec_hash::{resources, spec_hash},
+    spec_hash::spec_hash,
 };
 use crate::runtime::apply::quantity;
 
@@ -47,6 +48,7 @@ pub fn keep_in_use(observed: &Observed, image: &str) -> KvClusterSpec {
     let mut in_use = set
         .chain(pods.map(|pod| (pod.spec_hash.as_ref(), pod.amounts.as_ref())))
         .chain(last_good.map(|good| (Some(&good.hash), Some(&good.fields))));
+    let defaults = pod_defaults::of(observed);
     let own_hash = spec_hash(spec, image);
     let matching = in_use.find_map(|(hash, amounts)| {
         if *hash? == own_hash {
@@ -58,7 +60,8 @@ pub fn keep_in_use(observed: &Observed, image: &str) -> KvClusterSpec {
             replication: amounts.replication,
             ..spec.clone()
         };
-        (are_equal(&values(&candidate), &values(spec)) && spec_hash(&candidate, image) == *hash?).then_some(candidate)
+        let has_same_values = are_equal(&values(&candidate, defaults), &values(spec, defaults));
+        (has_same_values && spec_hash(&candidate, image) == *hash?).then_some(candidate)
     });
     matching.unwrap_or_else(|| spec.clone())
 }
@@ -76,8 +79,8 @@ fn with_portable_units(mut spec: KvClusterSpec) -> KvClusterSpec {
 }
 
 /// The amounts that a pod gets, including default requests and those that Kubernetes derives from limits.
-fn values(spec: &KvClusterSpec) -> Value {
-    let mut resources = resources(spec);
+fn values(spec: &KvClusterSpec, defaults: PodDefaults) -> Value {
+    let mut resources = resources::with_defaults(spec, defaults);
     for (name, limit) in &resources.limits {
         resources.requests.entry(name.clone()).or_insert_with(|| limit.clone());
     }
@@ -144,7 +147,7 @@ mod tests {
                 "resources: {limits: {cpu: '2'}}",
                 "resources: {limits: {cpu: '2'}, requests: {cpu: 2000m}}",
             ),
-            ("", "resources: {requests: {cpu: 20m, memory: 64Mi}}"),
+            ("", "resources: {requests: {cpu: 100m, memory: 512Mi}}"),
             ("", "replication: {compressAbove: 4096}"),
             (
                 "redis: {enabled: true, pageAbove: 16Ki}",
@@ -168,6 +171,7 @@ mod tests {
                 "resources: {limits: {cpu: '1'}}",
                 "resources: {limits: {cpu: 1000m}}, priorityClassName: high",
             ),
+            ("", "resources: {requests: {cpu: 20m, memory: 64Mi}}"),
             ("", "replication: {maxBatch: 7}"),
             ("redis: {enabled: true, pageAbove: 16Ki}", "redis: {enabled: true, pageAbove: 16k}"),
             ("replication: {electionTimeout: 1m}", "replication: {electionTimeout: 1s}"),

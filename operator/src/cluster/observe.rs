@@ -3,6 +3,7 @@
 //! [`fetch`] reads it. The other submodules, such as [`claims`], [`members`], [`pods`] and [`sizing`], derive facts from it and write
 //! nothing.
 
+pub mod admission;
 pub mod blockers;
 pub mod claims;
 pub mod class_change;
@@ -17,6 +18,7 @@ pub mod live_claims;
 pub mod members;
 pub mod missing_nodes;
 pub mod nodes;
+pub mod pod_defaults;
 pub mod pod_state;
 pub mod pods;
 pub mod release_0_1;
@@ -26,11 +28,18 @@ pub mod volumes;
 
 use std::{collections::BTreeMap, net::SocketAddr, sync::Arc};
 
-use k8s_openapi::{api::core::v1::PersistentVolumeClaim, jiff::Timestamp};
+use k8s_openapi::{
+    api::core::v1::{LimitRangeItem, PersistentVolumeClaim},
+    jiff::Timestamp,
+};
 use kube::ResourceExt;
 use kvfleet_api::{access::AccessReport, admin::MemberReport};
 use kvfleet_client::admin::AdminClient;
-use kvfleet_crds::{KvCluster, KvClusterStatus, cluster::Formation, names::ClusterNames};
+use kvfleet_crds::{
+    KvCluster, KvClusterStatus,
+    cluster::{Formation, PodDefaults, TlsMode},
+    names::ClusterNames,
+};
 
 use self::pod_state::PodState;
 use super::shard::shard;
@@ -112,13 +121,19 @@ impl Observed {
         self.cluster.namespace().unwrap_or_default()
     }
 
+    /// The TLS mode that status advertises. `None` until status describes the cluster's Secrets, as for a new or a restored cluster.
+    pub fn advertised_tls_mode(&self) -> Option<TlsMode> {
+        let mode = self.status.tls.as_ref().map(|tls| tls.mode);
+        mode.or(self.status.trust.as_ref().map(|_| TlsMode::Off))
+    }
+
     /// The formation phase that status records.
     pub fn formation(&self) -> Formation {
         shard(&self.status).map(|shard| shard.formation).unwrap_or_default()
     }
 }
 
-/// State of nodes and volumes that the pods and PVCs do not show.
+/// State of nodes, volumes and the namespace that the pods and PVCs do not show.
 #[derive(Clone, Debug, Default)]
 pub struct InfraState {
     /// The pods whose node is cordoned.
@@ -143,6 +158,9 @@ pub struct InfraState {
     pub resize_rejection: Option<String>,
     /// The reason why the classes of the spec cannot be used. Checked only while the volumes differ from them.
     pub class_problem: Option<classes::ClassProblem>,
+    pub limit_ranges: Vec<LimitRangeItem>,
+    /// The reason why Kubernetes would reject a pod of the desired template. Checked only while a pod is outdated.
+    pub pod_rejection: Option<String>,
 }
 
 /// One ordinal of the StatefulSet, with or without a pod.
@@ -252,6 +270,7 @@ pub struct PodInfo {
     pub container_image: Option<String>,
     /// The value of [`pods::ANNOTATION_AMOUNTS`].
     pub amounts: Option<String>,
+    pub defaults: PodDefaults,
     /// Whether `kubectl rollout restart` or the member itself has requested a restart.
     pub restart_requested: bool,
     /// Whether the pod has the primary label.

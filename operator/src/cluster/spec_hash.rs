@@ -1,20 +1,14 @@
-//! The hash of the spec fields that affect a pod, and the pod's effective resources.
+//! The hash of the spec fields that affect a pod.
 
 use std::sync::LazyLock;
 
-use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use kvfleet_crds::{
-    KvClusterSpec,
-    cluster::{PROCESS_MEMORY_MIB, Resources},
-};
+use kvfleet_crds::KvClusterSpec;
 use serde_json::{Value, json};
 
 use crate::hash;
 
 /// The default of earlier releases, which the API server has stored in their KvClusters. It still counts as a default.
 const LEGACY_GRACE_SECONDS: i64 = 75;
-/// About the usage of an idle member. A node evicts pods without requests first.
-const DEFAULT_REQUESTS: [(&str, &str); 2] = [("cpu", "20m"), ("memory", "64Mi")];
 
 /// Hashes the image and the pod fields. A pod with another hash is outdated, and is restarted. The rendered template and default values are
 /// excluded, because another operator release may render differently or add defaults.
@@ -69,35 +63,6 @@ fn pod_fields(spec: &KvClusterSpec) -> Value {
         "redis": spec.redis.enabled.then_some(&spec.redis),
         "tenantMetrics": spec.monitoring.tenant_metrics,
     })
-}
-
-/// Returns the resources with default requests. In-memory data counts toward the pod's memory: without a request for it, the pod could be
-/// scheduled on a node that is too small, and would be evicted first under memory pressure.
-pub fn resources(spec: &KvClusterSpec) -> Resources {
-    let mut resources = spec.resources.clone();
-    let is_set = [&resources.requests, &resources.limits]
-        .iter()
-        .any(|amounts| amounts.contains_key("memory"));
-    if spec.storage.is_in_memory() && !is_set {
-        let bytes = spec
-            .storage
-            .size
-            .bytes()
-            .unwrap_or_default()
-            .saturating_add(PROCESS_MEMORY_MIB << 20);
-        resources.requests.insert("memory".to_owned(), Quantity(bytes.to_string()));
-    }
-    // If only a limit is set, Kubernetes sets the request to the limit.
-    for (name, amount) in DEFAULT_REQUESTS
-        .into_iter()
-        .filter(|(name, _)| !resources.limits.contains_key(*name))
-    {
-        resources
-            .requests
-            .entry(name.to_owned())
-            .or_insert_with(|| Quantity(amount.to_owned()));
-    }
-    resources
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ mod conditions;
 pub mod events;
 mod maintenance;
 mod members;
+mod memory_limit;
 pub mod merge;
 mod overcommit;
 mod quorum_loss;
@@ -87,6 +88,7 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
     let mut observations = inputs.observations();
     observations.extend(colocation::observation(observed));
     observations.extend(overcommit::observation(observed));
+    observations.extend(outcome.validated.as_ref().and_then(memory_limit::observation));
     let pods = observed.members.iter().filter_map(|member| member.pod_info.as_ref());
     let count = |count: usize| i32::try_from(count).ok();
     let tls = outcome.tls.as_ref().map_or(&previous.tls, |tls| &tls.status).clone();
@@ -106,6 +108,11 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
         selector: Some(names.selector_text()),
         version: version(observed).or_else(|| previous.version.clone().filter(|_| none_responded(observed))),
         endpoint: endpoint.or_else(|| Some(names.endpoint(&observed.namespace()))),
+        pod_defaults: outcome
+            .validated
+            .as_ref()
+            .map(|validated| validated.pod_defaults)
+            .or(previous.pod_defaults),
         tls,
         trust: outcome.trust.clone().or_else(|| previous.trust.clone()),
         certificates: certificates::entries(observed, outcome).to_vec(),

@@ -2,18 +2,18 @@
 
 use std::time::Duration;
 
-use k8s_openapi::{apimachinery::pkg::apis::meta::v1::OwnerReference, jiff::Timestamp};
+use k8s_openapi::{api::core::v1::LimitRangeItem, apimachinery::pkg::apis::meta::v1::OwnerReference, jiff::Timestamp};
 use kube::ResourceExt;
 use kvfleet_api::admin::Settings;
 use kvfleet_crds::{
     KvCluster, KvClusterSpec,
-    cluster::{FromNamespaces, ShardStatus, TlsMode, WhenDeleted},
+    cluster::{FromNamespaces, PodDefaults, ShardStatus, TlsMode, WhenDeleted},
     names::{ClusterNames, LEVEL_REDIS},
     variant_name,
 };
 use kvfleet_units::{duration, quantity};
 
-use super::observe::{Observed, claims::cluster_id, pods::running_image, sizing::size, volumes::Volumes};
+use super::observe::{Observed, claims::cluster_id, pod_defaults, pods::running_image, sizing::size, volumes::Volumes};
 use super::{
     notation::keep_in_use,
     stop_all::{self, HeldBack},
@@ -46,6 +46,11 @@ pub struct Validated {
     pub operator_repository: String,
     /// The architectures that the images in `operator_repository` support. Empty means all.
     pub architectures: Vec<String>,
+    pub pod_defaults: PodDefaults,
+    /// The members' PriorityClass, unless the spec names one.
+    pub default_priority_class: Option<String>,
+    /// The LimitRanges that the default resources must fit.
+    pub limit_ranges: Vec<LimitRangeItem>,
     /// The size of a new member's volume, at least `storage.size`.
     pub storage_bytes: u64,
     /// Whether the volumes are deleted with the KvCluster.
@@ -105,9 +110,10 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
     if let Some(size) = &spec.redis.page_above {
         bytes("redis.pageAbove", size.as_str())?;
     }
-    let data_protocols = match (spec.tls.mode, observed.status.tls.as_ref().map(|tls| tls.mode)) {
-        (TlsMode::Off, None) => TlsMode::Off,
-        (TlsMode::Required, Some(TlsMode::Required)) => TlsMode::Required,
+    let desired_mode = spec.tls.mode.or(observed.advertised_tls_mode());
+    let data_protocols = match (desired_mode, observed.status.tls.as_ref().map(|tls| tls.mode)) {
+        (Some(TlsMode::Off), None) => TlsMode::Off,
+        (Some(TlsMode::Required), Some(TlsMode::Required)) => TlsMode::Required,
         _ => TlsMode::Optional,
     };
     let (mut image, image_pull_policy) = image(observed, config);
@@ -117,6 +123,7 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
         image: held_image,
         fields: stop_all::restrict(observed, &image, &mut running_spec, &mut settings),
     };
+    let pod_defaults = pod_defaults::of(observed);
     Ok(Validated {
         namespace: cluster.namespace().unwrap_or_default(),
         names: observed.names(),
@@ -129,6 +136,9 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
         operator_pull_secrets: config.node_image_pull_secrets.clone(),
         operator_repository: config.node_image_repository.clone(),
         architectures: config.node_image_architectures.clone(),
+        pod_defaults,
+        default_priority_class: config.node_priority_class.clone().filter(|_| pod_defaults == PodDefaults::Standard),
+        limit_ranges: observed.infra.limit_ranges.clone(),
         storage_bytes: bytes("storage.size", spec.storage.size.as_str())?.max(Volumes::of(observed).size_for_new()),
         when_deleted: spec.storage.retention.when_deleted,
         awaits_restore: observed.shard == 0 && observed.status.initial_restore.is_some(),

@@ -21,7 +21,7 @@ use kvfleet_crds::{
 use super::{
     diagnose,
     job::{self, JobOptions},
-    network_policy, outcome, pod, poll, resources,
+    network_policy, outcome, pod, poll,
     workload::{Component, Workload, is_hibernated, is_selected},
 };
 use crate::{
@@ -32,6 +32,7 @@ use crate::{
         apply::{adoption::controller, controller_of, delete_owned},
         context::Context,
         key::key,
+        limit_ranges::limit_ranges,
     },
 };
 
@@ -148,7 +149,7 @@ async fn run(context: &Context, cluster: &KvCluster) -> Result<MoverStatus, Erro
         return Mover.remove(context, cluster).await.map(|()| MoverStatus::default());
     }
     let workload = Workload {
-        limit_ranges: &resources::limit_ranges(context, &key(cluster).0).await?,
+        limit_ranges: &limit_ranges(context, &key(cluster).0).await?,
         ..workload(cluster, &context.config)?
     };
     let desired = build(&workload)?;

@@ -23,10 +23,9 @@ use crate::{
     kvbackup::{
         job::agent_node,
         poll::{self, PollError},
-        resources::limit_ranges,
         versions,
     },
-    runtime::{apply::adoption::controller, context::Context, key::key},
+    runtime::{apply::adoption::controller, context::Context, key::key, limit_ranges::limit_ranges},
 };
 
 /// The annotation of a Job with the number of attempts that failed before it.

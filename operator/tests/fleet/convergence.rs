@@ -5,7 +5,7 @@ use anyhow::{Context, Result, ensure};
 use crate::{
     objects::{CONFIG_MAP, JsonExt, NETWORK_POLICY, POD, PVC, SECRET, SERVICE, STS, TENANT},
     simulator::{
-        readiness::{check_cluster_applied, check_tenant_applied},
+        readiness::{check_cluster_applied, check_tenant_applied, tls_mode},
         state::{PROD, SimState},
     },
 };
@@ -23,7 +23,7 @@ pub fn converged(state: &SimState) -> Result<()> {
         "the Service has the wrong type"
     );
     // The Services follow `status.tls`, so they change one reconcile after the cluster is Ready.
-    let protocol = match cluster.text("/spec/tls/mode") {
+    let protocol = match tls_mode(cluster) {
         "Required" => "https",
         "Optional" => "tcp",
         _ => "http",

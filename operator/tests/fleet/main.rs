@@ -15,6 +15,7 @@ mod classes;
 mod convergence;
 mod crashes;
 mod custom_ca;
+mod defaults;
 mod fixed_point;
 mod grants;
 mod harness;

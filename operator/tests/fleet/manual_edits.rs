@@ -180,6 +180,7 @@ async fn reverted_edit_emits_an_event() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::with_cluster(&fleet, 0).await?;
     // The operator's own changes must not count as manual edits. A larger size makes it delete the StatefulSet.
+    run.edit_cluster(json!({ "tls": { "mode": "Optional" } })).await?;
     run.edit_cluster(json!({ "storage": { "size": "2Gi" }, "service": { "type": "NodePort" }, "replication": { "maxBatch": 7 } }))
         .await?;
     run.fixed_point(converged).await?;

@@ -145,6 +145,8 @@ async fn random_walk(fleet: &Fleet, number: u64, mut rng: Rng) -> Result<Vec<Out
     let run = TestRun::with_tenant(fleet, number).await?;
     run.edit_cluster(json!({ "tenancy": { "ceilings": { "limits": { "maxKeyLength": 1024 } } } }))
         .await?;
+    // A cluster without a mode cannot be exposed.
+    run.edit_cluster(json!({ "tls": { "mode": "Optional" } })).await?;
     run.wait_until(&converged).await?;
     let mut outcomes = Vec::new();
     for _ in 0..env_or("KVFLEET_EDITS", 24).div_ceil(CONCURRENCY) {

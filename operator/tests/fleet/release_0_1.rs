@@ -19,8 +19,12 @@ const SPEC_HASH: &str = "54cc803e2ca2f319";
 /// Sets up a cluster without `spec.image`, with the annotations and status that operator 0.1.0 writes. Leaves the operator stopped.
 async fn installed_by_0_1(fleet: &Fleet) -> Result<TestRun<'_>> {
     let run = TestRun::new(fleet, 0).await?;
-    run.create(CLUSTER, PROD, json!({ "image": { "tag": "0.1.0" }, "storage": { "size": "1Gi" } }))
-        .await?;
+    run.create(
+        CLUSTER,
+        PROD,
+        json!({ "image": { "tag": "0.1.0" }, "storage": { "size": "1Gi" }, "tls": { "mode": "Off" } }),
+    )
+    .await?;
     run.create_tenant("acme", "Delete").await?;
     run.fixed_point(converged).await?;
     fleet.operator.kill();

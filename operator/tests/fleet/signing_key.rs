@@ -103,8 +103,12 @@ async fn rotation_on_two_shards_survives_a_crash_at_every_write() -> Result<()> 
 async fn rotation_waits_for_an_old_image_a_failing_tenant_and_the_overlap() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;
-    run.create(CLUSTER, PROD, json!({ "storage": { "size": "1Gi" }, "image": { "tag": "0.2.0" } }))
-        .await?;
+    run.create(
+        CLUSTER,
+        PROD,
+        json!({ "storage": { "size": "1Gi" }, "image": { "tag": "0.2.0" }, "tls": { "mode": "Off" } }),
+    )
+    .await?;
     run.create_tenant("acme", "Retain").await?;
     run.wait_until(&converged).await?;
     let token = || run.get(SECRET, "acme-kv-credentials").map(|secret| file(&secret["data"], "token"));

@@ -140,8 +140,12 @@ async fn new_cluster_waits_for_its_certificate_and_picks_up_a_renewal() -> Resul
 async fn old_image_is_reported_until_it_is_upgraded() -> Result<()> {
     let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;
-    run.create(CLUSTER, PROD, json!({ "storage": { "size": "1Gi" }, "image": { "tag": "0.2.0" } }))
-        .await?;
+    run.create(
+        CLUSTER,
+        PROD,
+        json!({ "storage": { "size": "1Gi" }, "image": { "tag": "0.2.0" }, "tls": { "mode": "Off" } }),
+    )
+    .await?;
     run.create_tenant("acme", "Delete").await?;
     run.wait_until(&converged).await?;
     run.edit_cluster(json!({ "tls": { "mode": "Required", "caOverlap": "0s" } }))

@@ -35,7 +35,7 @@ async fn expired_cas_of_an_issuer_and_a_collector_are_reported_until_they_are_re
     let cluster = env.wait_for_cluster(EXPIRING, "CertificateExpired", &fragments).await?;
     let sources: Vec<String> = cluster.status.unwrap().certificates.into_iter().map(|entry| entry.source).collect();
     ensure!(
-        sources == ["prod-ca", "prod-peer-tls", "prod-operator-tls", "corp", "old"],
+        sources == ["prod-ca", "prod-peer-tls", "prod-operator-tls", "prod-data-ca", "corp", "old"],
         "{sources:?}"
     );
 

@@ -82,7 +82,7 @@ async fn quota_rejection_is_reported_and_degrades_if_it_persists() -> Result<()>
     // Simulate the ResourceQuota controller.
     let quota_status = json!({ "hard": zero_quota, "used": zero_quota });
     env.edit_status::<ResourceQuota>("q", quota_status).await?;
-    let load_balancer = json!({ "spec": { "service": { "type": "LoadBalancer" } } });
+    let load_balancer = json!({ "spec": { "service": { "type": "LoadBalancer" }, "tls": { "mode": "Optional" } } });
     let edited: KvCluster = env.edit("prod", load_balancer).await?;
 
     let fragments = ["exceeded quota: q"];

@@ -91,6 +91,7 @@ impl TestEnv {
             node_image_pull_policy: "IfNotPresent".to_owned(),
             node_image_pull_secrets: Vec::new(),
             node_image_architectures: Vec::new(),
+            node_priority_class: None,
             backup_image: Some("example.org/kvbackup:1.0.0".to_owned()),
             namespace: self.namespace.clone(),
             service_account: "kvfleet".to_owned(),

@@ -329,7 +329,7 @@ spec:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
                         description: |-
-                          Guaranteed resources, such as `cpu: 500m` and `memory: 512Mi`. Default: the limit if set, otherwise 20m and 64Mi.
+                          Guaranteed resources, such as `cpu: 500m` and `memory: 512Mi`. Default: the limit if set, otherwise the default in `resources`.
 
                           Write a fraction as `500m` or `"0.5"`. Unlike a Pod, a custom resource cannot take the number `0.5`.
                         maxProperties: 16

@@ -62,9 +62,9 @@ to the operator's own objects.
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]
-# The resources of kvbackup pods are adjusted to them.
+# Default resources are fitted to the LimitRanges. A member is not evicted if either kind would reject its new pod.
 - apiGroups: [""]
-  resources: [limitranges]
+  resources: [limitranges, resourcequotas]
   verbs: [list]
 # Warning events explain why a pod is not created, scheduled or started.
 - apiGroups: [""]
@@ -84,6 +84,10 @@ to the operator's own objects.
 # To check that a class exists before any volume is changed.
 - apiGroups: [storage.k8s.io]
   resources: [storageclasses, volumeattributesclasses]
+  verbs: [get]
+# To check that a class exists before a member is evicted.
+- apiGroups: [scheduling.k8s.io]
+  resources: [priorityclasses]
   verbs: [get]
 # Namespace labels, for `tenancy.allowedNamespaces.selector`.
 - apiGroups: [""]

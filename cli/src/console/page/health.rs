@@ -67,7 +67,7 @@ pub fn conditions(conditions: &[Condition]) -> Markup {
     let tone = |condition: &Condition| match (condition.type_.as_str(), condition.status.as_str()) {
         (_, "Unknown") => Tone::Unknown,
         ("Degraded" | "Stalled" | "CertificateExpiring" | "MajorityOnOneNode", "True") => Tone::Warning,
-        ("QuotaPressure" | "QuotasExceedStorage", "True") => Tone::Warning,
+        ("QuotaPressure" | "QuotasExceedStorage" | "MemoryLimitLow", "True") => Tone::Warning,
         ("Progressing" | "Reconciling", "True") => Tone::Busy,
         ("Degraded" | "Stalled" | "Progressing" | "Reconciling", _) | (_, "True") => Tone::Good,
         ("Available", _) => Tone::Bad,

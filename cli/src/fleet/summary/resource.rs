@@ -59,7 +59,11 @@ impl ClusterSummary {
             warnings.push("maintenance.readOnly is set: a tenant refuses writes once the operator has applied it".to_owned());
         }
         warnings.extend(certificate_warnings(status, &certificates));
-        for type_ in [ConditionType::MAJORITY_ON_ONE_NODE, ConditionType::QUOTAS_EXCEED_STORAGE] {
+        for type_ in [
+            ConditionType::MAJORITY_ON_ONE_NODE,
+            ConditionType::QUOTAS_EXCEED_STORAGE,
+            ConditionType::MEMORY_LIMIT_LOW,
+        ] {
             warnings.extend(conditions::find(&status.conditions, type_).map(|found| found.message.clone()));
         }
         let members = status.shards.iter().flat_map(|shard| &shard.members);

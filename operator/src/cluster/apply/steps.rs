@@ -2,7 +2,7 @@
 //!
 //! A decision is recorded in status before it is executed, so that a restarted operator resumes where the previous one stopped.
 
-use kvfleet_crds::cluster::Formation;
+use kvfleet_crds::{cluster::Formation, conditions::Reason, names::ClusterNames};
 
 use super::objects;
 use crate::{
@@ -10,9 +10,9 @@ use crate::{
         decide,
         execute::{execute, manual_edits, settings, stateful_set},
         objects::{Objects, build},
-        observe::Observed,
+        observe::{Member, Observed, admission, pods::is_outdated},
         outcome::Outcome,
-        plan::{Step, input::Drift, membership::ChangeCause},
+        plan::{Step, input::Drift, membership::ChangeCause, rollout, volumes},
         reconcile_state::ReconcileState,
         status::write::write,
         validate::Validated,
@@ -32,6 +32,10 @@ pub async fn run(
     mut result: Result<(), Error>,
 ) -> Outcome {
     let mut outcome = Outcome::default();
+    if result.is_ok() {
+        let rejection = Box::pin(rollout_rejection(context, observed, &objects)).await;
+        result = rejection.map(|rejection| observed.infra.pod_rejection = rejection);
+    }
     let recorded = observed.status.shards.clone();
     if let Some(last_good) = decide::update_status(observed, validated, state.blockers.last_found()) {
         let fallback = build(&last_good);
@@ -77,7 +81,10 @@ pub async fn run(
                 .await;
                 state.infra.recreating_set &= result.is_err() || observed.stateful_set.is_some();
             }
-            step => result = result.and(Box::pin(execute(context, validated, observed, state, step)).await),
+            step => match Box::pin(check_replacement(context, observed, &objects, step)).await {
+                Ok(()) => result = result.and(Box::pin(execute(context, validated, observed, state, step)).await),
+                Err(error) => result = Err(error),
+            },
         }
     }
     if is_formed && outcome.settings_error.is_none() {
@@ -111,6 +118,47 @@ pub async fn run(
     outcome.step = steps.pop();
     outcome.error = result.err();
     outcome
+}
+
+/// Returns the reason why the outdated and the missing pods could not be created from the desired template.
+///
+/// Nothing is checked between an eviction and the creation of the new pod, because a quota may still count the old one.
+async fn rollout_rejection(context: &Context, observed: &Observed, objects: &Objects) -> Result<Option<String>, Error> {
+    let restarting = rollout::recorded(observed).and_then(|rollout| rollout.restarting.as_ref());
+    let is_evicted = |member: &Member| {
+        restarting.is_some_and(|restart| restart.pod == member.pod) && member.pod_info.as_ref().is_none_or(|pod| pod.deleting)
+    };
+    if !rollout::has_outdated(observed, &objects.spec_hash) || observed.members.iter().any(is_evicted) {
+        return Ok(None);
+    }
+
+    let is_due = |member: &&Member| {
+        member
+            .pod_info
+            .as_ref()
+            .is_none_or(|pod| is_outdated(observed, pod, &objects.spec_hash))
+    };
+    let pods: Vec<&str> = observed.members.iter().filter(is_due).map(|member| member.pod.as_str()).collect();
+    admission::rejection(context, observed, &objects.stateful_set, &pods).await
+}
+
+/// Fails if `step` takes the volume of a serving member, whose pod could then not be recreated.
+async fn check_replacement(context: &Context, observed: &Observed, objects: &Objects, step: &Step) -> Result<(), Error> {
+    let is_stopped = |member: &&Member| match step {
+        Step::Volumes(volumes::Action::Evict(pod)) => *pod == member.pod,
+        Step::Volumes(volumes::Action::DeleteOutdated { claim, .. }) => *claim == ClusterNames::claim_of(&member.pod),
+        _ => false,
+    };
+    let Some(Member { pod, .. }) = observed.members.iter().find(is_stopped) else {
+        return Ok(());
+    };
+    match admission::rejection(context, observed, &objects.stateful_set, &[pod]).await? {
+        Some(cause) => Err(Error::Halted {
+            reason: Reason::POD_BLOCKED,
+            message: format!("{pod} keeps its volume, because Kubernetes would reject its new pod: {cause}"),
+        }),
+        None => Ok(()),
+    }
 }
 
 /// A rejected write may persist for days, and a replacement needs only requests to members. Scaling waits, because it needs the StatefulSet

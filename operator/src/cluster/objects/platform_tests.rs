@@ -74,10 +74,10 @@ fn empty_security_context_sets_no_ids() {
 #[test]
 fn default_request_is_omitted_if_limit_is_set() {
     let requests = |fields| pod_field(fields, "/containers/0/resources/requests");
-    assert_eq!(requests("resources: {limits: {cpu: 10m}}"), json!({"memory": "64Mi"}));
+    assert_eq!(requests("resources: {limits: {cpu: 10m}}"), json!({"memory": "512Mi"}));
     assert_eq!(
         requests("resources: {requests: {memory: 1Gi}}"),
-        json!({"cpu": "20m", "memory": "1Gi"})
+        json!({"cpu": "100m", "memory": "1Gi"})
     );
 }
 

@@ -20,13 +20,19 @@ use super::{
 };
 use crate::cluster::{
     notation,
-    observe::pods::{ANNOTATION_AMOUNTS, ANNOTATION_IMAGE},
-    spec_hash::{resources, spec_hash},
+    observe::{
+        pod_defaults,
+        pods::{ANNOTATION_AMOUNTS, ANNOTATION_IMAGE},
+    },
+    resources,
+    spec_hash::spec_hash,
     validate::Validated,
 };
 
 /// Startup probe budget. A member may need this long to replay a long log or to migrate its data.
 const STARTUP_SECONDS: i32 = 3_600;
+/// Liveness probe budget. A member that does not respond is usually starved of CPU time, which a restart makes worse.
+const LIVENESS_SECONDS: i32 = 300;
 
 /// Builds the fields that all pods of a cluster share, so that a platform that admits the members also admits the kvbackup pods.
 pub fn shared_spec(spec: &KvClusterSpec, names: &ClusterNames, operator_pull_secrets: &[String]) -> PodSpec {
@@ -54,6 +60,7 @@ pub(super) fn build(validated: &Validated, config_map: &str) -> PodTemplateSpec 
     annotations.insert(ANNOTATION_SPEC_HASH.to_owned(), spec_hash(spec, &validated.image));
     annotations.insert(ANNOTATION_IMAGE.to_owned(), validated.image.clone());
     annotations.extend(notation::record(spec).map(|amounts| (ANNOTATION_AMOUNTS.to_owned(), amounts)));
+    annotations.extend(pod_defaults::annotation(validated.pod_defaults));
     let mut metadata = ObjectMeta {
         labels: Some(labels),
         annotations: Some(annotations),
@@ -65,6 +72,10 @@ pub(super) fn build(validated: &Validated, config_map: &str) -> PodTemplateSpec 
         spec: Some(PodSpec {
             affinity: Some(placement::affinity(validated)),
             topology_spread_constraints: Some(placement::constraints(validated)),
+            priority_class_name: spec
+                .priority_class_name
+                .clone()
+                .or_else(|| validated.default_priority_class.clone()),
             termination_grace_period_seconds: Some(spec.termination_grace_period_seconds),
             containers: vec![container(validated)],
             volumes: Some(volumes(validated, config_map)),
@@ -158,9 +169,9 @@ fn container(validated: &Validated) -> Container {
         env: Some(environment(validated)),
         ports: Some(ports),
         startup_probe: Some(probe("/startupz", 1, STARTUP_SECONDS, 2)),
-        readiness_probe: Some(probe("/readyz", 1, 2, 1)),
-        liveness_probe: Some(probe("/livez", 10, 3, 5)),
-        resources: resources(&validated.spec).to_requirements(),
+        readiness_probe: Some(probe("/readyz", 1, 3, 3)),
+        liveness_probe: Some(probe("/livez", 10, LIVENESS_SECONDS / 10, 5)),
+        resources: resources::fitted(&validated.spec, validated.pod_defaults, &validated.limit_ranges).to_requirements(),
         security_context: Some(security::container(&validated.spec)),
         volume_mounts: Some(mounts.into_iter().chain(otlp::mounts(&validated.spec)).collect()),
         ..Container::default()

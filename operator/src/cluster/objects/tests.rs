@@ -218,7 +218,7 @@ fn memory_engine_has_no_claim_and_adds_to_the_memory_request() {
             .and_then(|mut requests| requests.remove("memory"))
             .map(|amount| amount.0)
     };
-    let total = Some((2560_u64 << 20).to_string());
+    let total = Some("2560Mi".to_owned());
     assert_eq!(requested("{}"), total);
     assert_eq!(requested("{requests: {cpu: 500m}}"), total);
     assert_eq!(requested("{requests: {memory: 4Gi}}").as_deref(), Some("4Gi"));

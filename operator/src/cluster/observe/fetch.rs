@@ -29,7 +29,7 @@ use crate::{
     },
     error::{Error, chain},
     hash,
-    runtime::{admin_clients::member_port, apply::adoption::controller, context::Context, key::key},
+    runtime::{admin_clients::member_port, apply::adoption::controller, context::Context, key::key, limit_ranges::limit_ranges},
 };
 
 /// Observes one shard. A failed read is returned in `Observed::fetch_error`.
@@ -136,6 +136,10 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, state: &mut Reco
         live_claims::add_future(context, namespace, &names, future, is_scaled, &mut observed, &mut state.claims).await;
     }
     observed.infra = nodes::inspect(context, &observed, &mut state.infra).await;
+    match limit_ranges(context, namespace).await {
+        Ok(ranges) => observed.infra.limit_ranges = ranges,
+        Err(error) => observed.fetch_error = observed.fetch_error.or(Some(error)),
+    }
     state.track_responses(&mut observed);
     observed
 }

@@ -10,7 +10,7 @@ use kvfleet_crds::{
 };
 
 use super::{
-    Observed, PodInfo, claims,
+    Observed, PodInfo, claims, pod_defaults,
     pod_state::{PodState, has_stale_restore_container, is_filling, never_ran, never_ready, started},
 };
 use crate::{
@@ -48,6 +48,7 @@ pub fn pod_info(pod: &Pod, address: Option<SocketAddr>) -> PodInfo {
         image: pod.annotations().get(ANNOTATION_IMAGE).cloned(),
         container_image: pod.spec.as_ref().and_then(container_image),
         amounts: pod.annotations().get(ANNOTATION_AMOUNTS).cloned(),
+        defaults: pod_defaults::recorded_in(Some(pod.annotations())),
         restart_requested: pod.annotations().contains_key(ANNOTATION_RESTART),
         labelled_primary: pod.labels().get(LABEL_ROLE).is_some_and(|role| role == ROLE_PRIMARY),
         spec_hash: pod.annotations().get(ANNOTATION_SPEC_HASH).filter(|_| !is_edited).cloned(),

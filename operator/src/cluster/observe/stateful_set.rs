@@ -2,10 +2,14 @@
 
 use k8s_openapi::{api::apps::v1::StatefulSet, apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry, jiff::Timestamp};
 use kube::{Api, ResourceExt};
-use kvfleet_crds::names::{ANNOTATION_SPEC_HASH, MANAGER};
+use kvfleet_crds::{
+    cluster::PodDefaults,
+    names::{ANNOTATION_SPEC_HASH, MANAGER},
+};
 
 use super::{
     classes::VolumeClasses,
+    pod_defaults,
     pods::{ANNOTATION_AMOUNTS, ANNOTATION_IMAGE, container_image},
 };
 use crate::{
@@ -39,6 +43,8 @@ pub struct StatefulSetInfo {
     pub image: Option<String>,
     /// The value of [`ANNOTATION_AMOUNTS`] in the pod template.
     pub amounts: Option<String>,
+    /// The defaults that the pod template was built with.
+    pub pod_defaults: PodDefaults,
     /// The image in the StatefulSet's own annotations, if operator 0.1.0 was the last to apply it.
     pub applied_by_0_1: Option<String>,
 }
@@ -55,7 +61,8 @@ impl StatefulSetInfo {
             "/f:template/f:metadata/f:annotations/f:{}",
             ANNOTATION_RESTARTED_AT.replace('/', "~1")
         );
-        let annotation = |key: &str| spec?.template.metadata.as_ref()?.annotations.as_ref()?.get(key).cloned();
+        let annotations = spec.and_then(|spec| spec.template.metadata.as_ref()?.annotations.as_ref());
+        let annotation = |key: &str| annotations?.get(key).cloned();
         // In a template of an earlier operator release, the request may be months old, and an upgrade must restart nothing.
         let is_requested = annotation(ANNOTATION_IMAGE).is_some() && edits.iter().any(|fields| fields.pointer(&restart).is_some());
         let own = set.annotations();
@@ -75,6 +82,7 @@ impl StatefulSetInfo {
             spec_hash: annotation(ANNOTATION_SPEC_HASH),
             image: annotation(ANNOTATION_IMAGE).or_else(|| container_image(spec?.template.spec.as_ref()?)),
             amounts: annotation(ANNOTATION_AMOUNTS),
+            pod_defaults: pod_defaults::recorded_in(annotations),
             applied_by_0_1: own.get(ANNOTATION_IMAGE).filter(|_| own.contains_key(ANNOTATION_MEMBERS)).cloned(),
         }
     }

@@ -5,7 +5,7 @@ use k8s_openapi::{api::core::v1::Secret, jiff::Timestamp};
 use kube::{Api, ResourceExt};
 use kvfleet_api::access::{self, AccessReport, AccessSettings, LEVEL_ACCESS, file};
 use kvfleet_crds::{
-    cluster::{AuthStatus, CertificateStatus, TlsMode},
+    cluster::{AuthStatus, CertificateStatus, ServiceType, TlsMode},
     conditions::Reason,
 };
 use kvfleet_identity::{Pair, ServerCertificate, Signer, fingerprint};
@@ -39,6 +39,8 @@ pub struct AccessPlan {
     pub files: Files,
     /// The expiry of the data port's certificate.
     pub certificate: Option<CertificateStatus>,
+    /// The mode that the cluster has or is changing to.
+    mode: TlsMode,
     auth: AuthStatus,
     outcome: TlsOutcome,
     /// The time of the next check, in Unix seconds.
@@ -59,6 +61,7 @@ pub struct AccessState {
 }
 
 struct LastCheck {
+    mode: TlsMode,
     outcome: TlsOutcome,
     inputs: Inputs,
     /// The report of a member that has loaded the files.
@@ -76,11 +79,12 @@ impl SecretManager<'_> {
     /// Computes the next content of the access files from that of `peer`, the members' Secret.
     ///
     /// # Errors
-    /// [`Error::Halted`] if a new cluster requires TLS and has no certificate. Its pods then wait for their Secret.
+    /// [`Error::Halted`] if a new cluster has no certificate, and requires TLS or has it by default. Its pods then wait for their Secret.
     pub async fn plan_access(&self, peer: &StoredSecret, token_key: Option<String>) -> Result<AccessPlan, Error> {
         let observed = self.observed;
         let served = served_in(peer);
         let spec = &observed.cluster.spec.tls;
+        let mode = desired_mode(observed, (!peer.data.is_empty()).then_some(served.mode));
         let now = observed.now.as_second();
         let phase = match self.origin {
             _ if observed.cluster.spec.maintenance.paused => Phase::Paused,
@@ -91,14 +95,15 @@ impl SecretManager<'_> {
         let mut problem = None;
         let mut source_version = None;
         let mut renewal = Renewal::Standard;
-        if spec.mode != TlsMode::Off && (phase != Phase::Paused || served.mode != TlsMode::Off) {
+        if mode != TlsMode::Off && (phase != Phase::Paused || served.mode != TlsMode::Off) {
             let found = self.target_certificate(served.certificate.as_ref()).await?;
             source_version = found.version;
             renewal = found.renewal;
             match (found.certificate, &served.certificate) {
                 (Ok(certificate), _) => target = Some(certificate),
                 (Err(message), Some(_)) => problem = Some(format!("{message}. Members keep the last good certificate")),
-                (Err(message), None) if phase == Phase::New && spec.mode == TlsMode::Required => {
+                // Without a mode in the spec, a cluster that once served only plain HTTP would keep that mode.
+                (Err(message), None) if spec.mode.is_none() || (phase == Phase::New && mode == TlsMode::Required) => {
                     let reason = Reason::CERTIFICATE_UNUSABLE;
                     return Err(Error::Halted { reason, message });
                 }
@@ -107,14 +112,14 @@ impl SecretManager<'_> {
         }
         let target_expiry = target.as_ref().map(|target| tls::first_to_expire(target).expires);
         // A usable target replaces the served certificate before that expires, so the overlap of two CAs needs no warning.
-        let newest = if spec.mode == TlsMode::Off {
+        let newest = if mode == TlsMode::Off {
             None
         } else {
             target.as_ref().or(served.certificate.as_ref())
         };
         let certificate = newest.map(|newest| self.data_port_expiry(newest, renewal));
         let plan = tls::next(&TlsInput {
-            desired: spec.mode,
+            desired: mode,
             overlap: spec.ca_overlap.get().map_or(0, |overlap| overlap.as_secs().cast_signed()),
             hosts: self.client_hosts(),
             served,
@@ -146,11 +151,12 @@ impl SecretManager<'_> {
         }
         files.retain(|_, content| !content.0.is_empty());
         let problem = problem.map(|message| (Reason::CERTIFICATE_UNUSABLE, message));
-        let problem = problem.or_else(|| unsupported(observed));
+        let problem = problem.or_else(|| unsupported(observed, mode));
         let retry = problem.as_ref().map(|_| now + PROBLEM_POLL_SECONDS);
         Ok(AccessPlan {
             files,
             certificate,
+            mode,
             auth: issuers.status,
             outcome: TlsOutcome {
                 status: plan.status,
@@ -196,7 +202,7 @@ impl AccessState {
         if last.due.is_some_and(|due| due <= now)
             || last.inputs != inputs(observed)
             || last.outcome.status != observed.status.tls
-            || last.outcome.problem.is_none() && unsupported(observed).is_some()
+            || last.outcome.problem.is_none() && unsupported(observed, last.mode).is_some()
             || stale_pods(observed, &last.expected).next().is_some()
         {
             return false;
@@ -241,6 +247,7 @@ impl AccessState {
         self.auth = Some(plan.auth);
         self.stale_pods = stale.iter().copied().cloned().collect();
         self.last = Some(LastCheck {
+            mode: plan.mode,
             outcome: plan.outcome,
             inputs: inputs(observed),
             due: if stale.is_empty() { plan.due } else { Some(now) },
@@ -262,6 +269,20 @@ pub(super) fn files_in(peer: &StoredSecret) -> Files {
     let mut files = peer.data.clone();
     files.retain(|name, _| names.contains(&name.as_str()));
     files
+}
+
+/// Returns `tls.mode`, or its default. `served` is the mode in the members' Secret, if that exists.
+///
+/// The Secret and status each record the mode of an existing cluster, so it survives the loss of either. They differ during a change, and
+/// then the stricter one counts.
+fn desired_mode(observed: &Observed, served: Option<TlsMode>) -> TlsMode {
+    let spec = &observed.cluster.spec;
+    let for_new_cluster = match spec.service.type_ {
+        ServiceType::ClusterIP => TlsMode::Optional,
+        ServiceType::NodePort | ServiceType::LoadBalancer => TlsMode::Required,
+    };
+    let existing = served.max(observed.advertised_tls_mode());
+    spec.tls.mode.or(existing).unwrap_or(for_new_cluster)
 }
 
 fn served_in(peer: &StoredSecret) -> Served {
@@ -345,19 +366,58 @@ fn stale_pods<'a>(observed: &'a Observed, expected: &AccessReport) -> impl Itera
     })
 }
 
-/// Returns the problem if the spec asks for TLS and a member is too old for it.
-fn unsupported(observed: &Observed) -> Option<(Reason, String)> {
-    let mode = Some(observed.cluster.spec.tls.mode).filter(|mode| *mode != TlsMode::Off)?;
+/// Returns the problem if `mode` needs TLS and a member is too old for it.
+fn unsupported(observed: &Observed, mode: TlsMode) -> Option<(Reason, String)> {
+    if mode == TlsMode::Off {
+        return None;
+    }
     let (pod, _) = mounted_pods(observed).find(|(_, loaded)| **loaded == LoadedAccess::Unsupported)?;
     let message = format!(
-        "tls.mode is {mode:?}, but {pod} runs a kvnode that serves only plain HTTP: set spec.image to 0.3.0 or newer, or remove spec.tls"
+        "tls.mode is {mode:?}, but {pod} runs a kvnode that serves only plain HTTP: set spec.image to 0.3.0 or newer, or tls.mode to Off"
     );
     Some((Reason::TLS_UNSUPPORTED, message))
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
+    use crate::cluster::fixtures::observed;
+
+    #[test]
+    fn unset_mode_is_that_of_an_existing_cluster_and_encrypts_a_new_one() {
+        use TlsMode::{Off, Optional, Required};
+
+        let balancer = "service: {type: LoadBalancer}";
+        let lost = json!({});
+        let trust = json!({"authorityExpiresAt": "2036-01-01T00:00:00Z", "certificatesExpireAt": "2027-01-01T00:00:00Z"});
+        let plain = json!({"trust": trust});
+        let advertising = |mode: &str| json!({"trust": trust, "tls": {"mode": mode}});
+        for (fields, served, status, expected) in [
+            ("", None, &lost, Optional),
+            ("tls: {dnsNames: [kv.example.org]}", None, &lost, Optional),
+            ("service: {type: NodePort}", None, &lost, Required),
+            (balancer, None, &lost, Required),
+            ("service: {type: LoadBalancer}, tls: {mode: 'Off'}", None, &lost, Off),
+            // The operator is upgraded.
+            ("", Some(Off), &plain, Off),
+            (balancer, Some(Off), &plain, Off),
+            // The namespace is restored.
+            (balancer, Some(Off), &lost, Off),
+            ("", Some(Required), &lost, Required),
+            ("", Some(Optional), &advertising("Off"), Optional),
+            // The Secret is deleted.
+            ("", None, &plain, Off),
+            ("", None, &advertising("Required"), Required),
+            ("", Some(Optional), &advertising("Required"), Required),
+            ("tls: {mode: Optional}", Some(Required), &advertising("Required"), Optional),
+        ] {
+            let mut observed = observed(&format!("{{storage: {{size: 1Gi}}, {fields}}}"));
+            observed.status = serde_json::from_value(status.clone()).unwrap();
+            assert_eq!(desired_mode(&observed, served), expected, "{fields} {served:?} {status}");
+        }
+    }
 
     #[test]
     fn token_key_waits_until_every_shard_can_forward_tokens() {

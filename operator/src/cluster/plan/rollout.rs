@@ -45,7 +45,12 @@ pub fn stuck(observed: &Observed) -> Option<&StuckStatus> {
 
 /// Describes a stuck rollout and its remedy, for status.
 pub fn stuck_message(observed: &Observed) -> Option<String> {
-    let StuckStatus { pod, cause, hash, .. } = stuck(observed)?;
+    let Some(StuckStatus { pod, cause, hash, .. }) = stuck(observed) else {
+        let cause = observed.infra.pod_rejection.as_ref()?;
+        return Some(format!(
+            "no member is restarted, because Kubernetes would reject its new pod: {cause}"
+        ));
+    };
     let Some(pod) = pod else { return Some(cause.clone()) };
     let cause = cause.trim_end_matches('.');
     let fallback_hint = fallback(observed, hash).map_or("", |_| ", and a lost pod is recreated from the last good template");
@@ -125,7 +130,7 @@ pub fn is_rolling(observed: &Observed, hash: &str) -> bool {
     is_restarting || stuck(observed).is_some() || has_outdated(observed, hash)
 }
 
-fn has_outdated(observed: &Observed, hash: &str) -> bool {
+pub fn has_outdated(observed: &Observed, hash: &str) -> bool {
     let mut pods = observed.members.iter().filter_map(|member| member.pod_info.as_ref());
     pods.any(|pod| is_outdated(observed, pod, hash))
 }
@@ -142,7 +147,8 @@ pub fn fallback<'a>(observed: &'a Observed, hash: &str) -> Option<&'a Template> 
     let has_begun = rollout.restarting.is_some() || observed.members.iter().any(|member| pod_with_hash(member, hash).is_some());
     let is_later_shard = observed.siblings.iter().any(|other| other.is_rolling) && has_outdated(observed, hash);
     let waits = (is_window_closed(observed) || is_later_shard) && !needs_fix(observed, hash);
-    (stuck(observed).is_some() || wait_for_platform(observed, hash).is_some() || (!has_begun && waits)).then_some(last_good)
+    let has_failed = stuck(observed).is_some() || observed.infra.pod_rejection.is_some();
+    (has_failed || wait_for_platform(observed, hash).is_some() || (!has_begun && waits)).then_some(last_good)
 }
 
 /// Returns the rollout state after this reconcile. `blockers` provide the cause of a failure.

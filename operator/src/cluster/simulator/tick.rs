@@ -161,6 +161,7 @@ impl Simulator {
             image: set.image.clone(),
             container_image: set.image,
             amounts: set.info.amounts,
+            defaults: set.info.pod_defaults,
             restart_requested: false,
             labelled_primary: false,
             spec_hash: set.info.spec_hash,

@@ -60,6 +60,7 @@ fn warning_events(before: &KvClusterStatus, after: &KvClusterStatus) -> Vec<Stat
         expiry::changed(&before.conditions, &after.conditions),
         begun(ConditionType::MAJORITY_ON_ONE_NODE),
         begun(ConditionType::QUOTAS_EXCEED_STORAGE),
+        begun(ConditionType::MEMORY_LIMIT_LOW),
     ];
     let event = |condition: &Condition| StatusEvent {
         type_: EventType::Warning,

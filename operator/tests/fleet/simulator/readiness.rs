@@ -44,9 +44,15 @@ pub fn check_cluster_applied(state: &SimState, cluster: &Value) -> Result<()> {
     for process in state.processes.values().filter(|process| state.group_of(process).is_some()) {
         ensure_matches(spec.at("/image/tag"), &process.version.as_str().into(), &process.name)?;
         let mode = json!(access::mode(process));
-        ensure_matches(&json!(spec.at("/tls/mode").as_str().unwrap_or("Off")), &mode, "the TLS mode")?;
+        ensure_matches(&json!(tls_mode(cluster)), &mode, "the TLS mode")?;
     }
     Ok(())
+}
+
+/// Returns the mode in the spec, or else the advertised one.
+pub fn tls_mode(cluster: &Value) -> &str {
+    let mode = cluster.at("/spec/tls/mode").as_str();
+    mode.or(cluster.at("/status/tls/mode").as_str()).unwrap_or("Off")
 }
 
 pub fn check_tenant_applied(state: &SimState, tenant: &Value) -> Result<()> {

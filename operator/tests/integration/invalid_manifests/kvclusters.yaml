@@ -949,6 +949,26 @@ spec:
     size: 1Gi
   service: {type: LoadBalancer, loadBalancerClass: example.org/other}
 ---
+# case: cluster-exposed-without-tls-mode
+# expect: service.type cannot expose an existing cluster while tls.mode is unset
+apiVersion: kvfleet.dev/v1alpha1
+kind: KvCluster
+metadata:
+  name: exposed-later
+spec:
+  storage:
+    size: 1Gi
+---
+apiVersion: kvfleet.dev/v1alpha1
+kind: KvCluster
+metadata:
+  name: exposed-later
+spec:
+  storage:
+    size: 1Gi
+  service: {type: LoadBalancer}
+  tls: {dnsNames: [kv.example.org]}
+---
 # case: cluster-service-label-key
 # expect: service.labels has a malformed key
 apiVersion: kvfleet.dev/v1alpha1

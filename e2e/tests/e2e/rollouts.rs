@@ -2,11 +2,12 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use kvfleet_e2e::{
     manifest,
     namespace::{Namespace, TIMEOUT},
-    probe, wait,
+    probe::{self, Credentials, Probe},
+    wait,
 };
 
 /// Returns the value at `jsonpath` for each pod of a three-member cluster.
@@ -19,15 +20,19 @@ fn pod_fields(namespace: &Namespace, cluster: &str, jsonpath: &str) -> Result<BT
     .collect()
 }
 
-/// All three members restart on request under write load. No acknowledged write is lost.
-///
-/// The operator's simulator checks the order, because on a busy node an election can change the primary at any time.
+/// All three members restart on request under write load, the primary last. No acknowledged write is lost.
 #[test]
 fn members_restart_on_request() -> Result<()> {
     let namespace = Namespace::new("rollout")?;
-    let (probe, acme) = probe::deploy(&namespace, "rolled", 3, "")?;
+    let probe = Probe::start(&namespace)?;
+    // Other tests can stall a member for longer than the default timeout. After an election, another member would rightly be last.
+    namespace.apply(&manifest::cluster_with("rolled", 3, "  replication: {electionTimeout: 5s}"))?;
+    namespace.apply(&manifest::tenant("acme", "rolled", ""))?;
+    namespace.store_ready("rolled")?;
+    let acme = Credentials::of(&namespace, "acme")?;
     let before = pod_fields(&namespace, "rolled", ".metadata.uid")?;
     let load = probe.load(&acme, "rollout", 8, probe::UNTIL_ENDED)?;
+    let primary = namespace.primary("rolled")?;
 
     let now = manifest::now()?;
     let edit = format!(r#"{{"spec":{{"maintenance":{{"restartedAt":"{now}"}}}}}}"#);
@@ -41,6 +46,13 @@ fn members_restart_on_request() -> Result<()> {
         Ok((are_new && namespace.condition("kvcluster/rolled", "Ready", "True")?).then_some(()))
     })?;
     println!("three members restarted in {took:?}");
+    let created = pod_fields(&namespace, "rolled", ".metadata.creationTimestamp")?;
+    let last = created.values().max().context("three pods")?;
+    assert_eq!(
+        created.get(&primary),
+        Some(last),
+        "the primary {primary} restarts last: {created:?}"
+    );
 
     load.verify()?;
     Ok(())

@@ -130,10 +130,10 @@ check: [dev/pytest, tests/backups/standby, -k, unusable_increment and damaged]
 name: force-hides-a-missing-tenant
 proves: a forced promotion names each tenant that it could not load
 file: backup/src/restore/standby/warnings.rs
-find: "missing.push(name);"
-replace: "missing.extend(Some(name).filter(|_| false));"
+find: "missing.push((name, cause));"
+replace: "missing.extend(Some((name, cause)).filter(|_| false));"
 prepare: [[make, programs]]
-check: [dev/pytest, tests/backups/standby, -k, reported_as_missing]
+check: [dev/pytest, tests/backups/standby, -k, fails_the_promotion]
 ---
 name: force-waits-for-stalled-downloads
 proves: a forced promotion goes on without a bucket that only lists
@@ -208,8 +208,8 @@ check: [dev/pytest, tests/backups/standby, -k, arrive_late]
 name: promote-trusts-points-that-arrive-late
 proves: old points of a replicated bucket are no proof
 file: backup/src/restore/standby/freshness.rs
-find: "newest_ms >= self.since_ms"
-replace: "newest_ms >= self.since_ms / 2"
+find: "newest_ms >= self.since_ms + self.lead_ms"
+replace: "newest_ms >= (self.since_ms + self.lead_ms) / 2"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/backups/standby, -k, arrive_late]
 ---

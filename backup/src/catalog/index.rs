@@ -27,6 +27,8 @@ pub struct Increment {
     pub is_own: bool,
     last_part: u32,
     pub encrypted: bool,
+    /// The time of its last part, by the clock of the store.
+    pub stored_ms: u64,
 }
 
 impl Increment {
@@ -305,6 +307,7 @@ impl IndexBuilder {
                     is_own: tenant.is_some(),
                     last_part: number,
                     encrypted,
+                    stored_ms: info.modified_ms,
                 };
                 match tenant {
                     Some(tenant) => self.index.tenants.entry(tenant).or_default().increments.push(increment),

@@ -9,6 +9,7 @@
 mod commit;
 mod context;
 mod freshness;
+mod guard;
 mod inventory;
 mod load;
 mod plan;
@@ -57,7 +58,10 @@ pub async fn run(members: &Members, options: &StandbyOptions<'_>, progress: &Pro
     let context = Context::new(members, options, progress);
     let mut jobs = Jobs::new();
     let error = tokio::select! {
-        () = Box::pin(work(&context, &mut jobs)) => return warnings::finish(&context.state(), progress),
+        () = Box::pin(work(&context, &mut jobs)) => {
+            let guarded = Box::pin(guard::update(&context)).await;
+            return warnings::finish(&context.state(), progress).and(guarded);
+        }
         error = Box::pin(source::watch(&context)) => error,
         error = Box::pin(target::watch(&context)) => error,
         never = Box::pin(verify::run(&context)) => match never {},

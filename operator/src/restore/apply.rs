@@ -86,7 +86,7 @@ async fn follow(context: &Context, observed: &Observed, job: &Job, pod: &Pod, st
     Outcome::Running(state.progress.get(pod).await)
 }
 
-/// Finds the Tenants without data before the completion is recorded, because they are then created empty.
+/// Finds the Tenants without data before the completion is recorded, because they would then be created empty.
 async fn finish_promotion(context: &Context, observed: &Observed, result: Box<JobOutcome>) -> Outcome {
     let without_data = match &observed.cluster {
         Some(cluster) => tenants_without_data(context, cluster).await,

@@ -201,17 +201,29 @@ pub fn record_end(status: &mut KvRestoreStatus, mode: Option<StandbyMode>, resul
     }
 }
 
+/// Returns the message of Ready for a forced promotion that has no data for these Tenants.
+pub fn describe_missing(without_data: &[String]) -> String {
+    format!(
+        "the other tenants are promoted, but these Tenants got no data, and are not served: {}. To retry, delete this KvRestore and \
+         create it again. To continue without their data, delete these Tenants",
+        list(without_data)
+    )
+}
+
+fn list(names: &[String]) -> String {
+    let (named, others) = names.split_at(names.len().min(MAX_LISTED));
+    let more = (!others.is_empty()).then(|| format!(" and {} more", others.len()));
+    format!("{}{}", named.join(", "), more.unwrap_or_default())
+}
+
 /// Returns the warnings about a completed promotion that only the operator can give.
 pub fn promotion_warnings(observed: &Observed, result: &JobOutcome, without_data: &[String]) -> Vec<String> {
     let mut warnings = Vec::new();
     if !without_data.is_empty() {
-        let (named, others) = without_data.split_at(without_data.len().min(MAX_LISTED));
-        let more = (!others.is_empty()).then(|| format!(" and {} more", others.len()));
         warnings.push(format!(
-            "these Tenants got no data: {}{}. Each starts empty if its tenant is missing, or reports TenantNameTaken if that belonged to a \
+            "these Tenants got no data: {}. Each starts empty if its tenant is missing, or reports TenantNameTaken if that belonged to a \
              Tenant with another namespace or name",
-            named.join(", "),
-            more.unwrap_or_default()
+            list(without_data)
         ));
     }
     if result.report.is_none() && observed.restore.spec.standby == Some(StandbyMode::Force) {

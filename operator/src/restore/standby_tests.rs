@@ -304,17 +304,31 @@ fn follower_on_a_lost_node_is_replaced() {
 
 #[test]
 fn promotion_warns_of_tenants_without_data_a_lost_report_and_read_only() {
+    for (mode, count, expected) in [
+        (StandbyMode::Promote, 25, "apps/t19 and 5 more"),
+        (StandbyMode::Force, 0, "report is lost"),
+    ] {
+        let mut observed = following();
+        set_mode(&mut observed, mode);
+        cluster(&mut observed).spec.maintenance.read_only = true;
+        assert_eq!(store(&mut observed, promoted_without(count)), "Ready=True/Completed");
+        let warnings = observed.status().warnings.join("\n");
+        assert!(warnings.contains(expected) && warnings.contains("readOnly"), "{warnings}");
+    }
+}
+
+#[test]
+fn forced_promotion_stalls_while_a_tenant_has_no_data() {
     let mut observed = following();
     set_mode(&mut observed, StandbyMode::Force);
-    cluster(&mut observed).spec.maintenance.read_only = true;
-    let without_data = (0..25).map(|index| format!("apps/t{index}")).collect();
-    let outcome = Outcome::Promoted {
+    assert!(store(&mut observed, promoted_without(1)).ends_with("Stalled=True/NoBackup") && observed.is_standby());
+    assert!(observed.status().conditions[0].message.contains("not served: apps/t0."));
+    assert_eq!(store(&mut observed, promoted_without(0)), "Ready=True/Completed");
+}
+
+fn promoted_without(tenants: u32) -> Outcome {
+    Outcome::Promoted {
         result: result(None),
-        without_data,
-    };
-    assert_eq!(store(&mut observed, outcome), "Ready=True/Completed");
-    let warnings = observed.status().warnings.join("\n");
-    for part in ["apps/t19 and 5 more", "report is lost", "readOnly"] {
-        assert!(warnings.contains(part), "{warnings}");
+        without_data: (0..tenants).map(|index| format!("apps/t{index}")).collect(),
     }
 }

@@ -12,7 +12,7 @@ use kvfleet_crds::{
     KvRestore,
     conditions::{ConditionType, Observation, Reason, find, transition},
     names::MANAGER,
-    restore::{FailedAttempts, KvRestoreStatus},
+    restore::{FailedAttempts, KvRestoreStatus, StandbyMode},
 };
 use serde_json::json;
 
@@ -154,6 +154,13 @@ pub fn compose(observed: &Observed, outcome: Outcome) -> KvRestoreStatus {
             Reason::LOADING,
             format!("the Job {job} is running, but its progress is unknown: {error}"),
         ),
+        // A completion would create these Tenants empty. The Job stays, so each reconcile looks for them again.
+        Outcome::Promoted { result, without_data } if mode == Some(StandbyMode::Force) && !without_data.is_empty() => {
+            status.standby = None;
+            status.warnings = standby::promotion_warnings(observed, &result, &[]);
+            set_result(&mut status, *result);
+            (Reason::NO_BACKUP, standby::describe_missing(&without_data))
+        }
         Outcome::Promoted { result, without_data } => {
             status.standby = None;
             status.warnings = standby::promotion_warnings(observed, &result, &without_data);

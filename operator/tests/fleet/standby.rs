@@ -163,16 +163,26 @@ async fn tenants_are_adopted_as_they_are_promoted_and_never_before() -> Result<(
         json!({ "finished": true, "total": count, "restored": count, "warnings": ["stale"] }),
     )
     .await?;
+    let named = "not served: run-0000/foreign, run-0000/missing.";
+    run.wait_for_condition(RESTORE, "dr", "Stalled", "NoBackup", named).await?;
+    ensure!(has_agent(&run).await, "the promoted tenants have no backup");
+    run.delete(TENANT, "foreign").await?;
+    run.wait_for_condition(RESTORE, "dr", "Stalled", "NoBackup", "not served: run-0000/missing.")
+        .await?;
+    ensure!(
+        run.state.borrow().stored_tenant("missing").is_null(),
+        "a tenant without data is served empty"
+    );
+
+    run.delete(TENANT, "missing").await?;
     run.wait_for_condition(RESTORE, "dr", "Ready", "Completed", "").await?;
     let restore = run.get(RESTORE, "dr")?;
-    let is_named = restore
-        .text("/status/warnings/0")
-        .contains("no data: run-0000/foreign, run-0000/missing.");
-    ensure!(is_named && restore.text("/status/warnings/1") == "stale", "{restore}");
+    ensure!(restore.text("/status/warnings/0") == "stale", "{restore}");
     ensure!(
         restore.at("/status/standby").is_null() && restore.items("/status/conditions").count() == 1,
         "{restore}"
     );
+    run.create_tenant("missing", "Retain").await?;
     run.wait_for_condition(TENANT, "missing", "Ready", "Ready", "").await?;
     ensure!(has_agent(&run).await && run.state.borrow().stored_tenant("foreign")["state"] == "Released");
     Ok(())

@@ -162,8 +162,9 @@ class Regions(contextlib.ExitStack):
         return self.follower("force", *flags, repository=self.directory / "unmounted")
 
     def all_stages(self):
+        """Omits the empty stages with which a forced promotion keeps missing tenants from being created."""
         listings = (checked(shard.call("POST", "transfers/standby", json={"id": "test", "step": "list"})) for shard in self.standby.shards)
-        return [stage for listing in listings for stage in listing["stages"]]
+        return [stage for listing in listings for stage in listing["stages"] if stage["tenant"] != "incomplete-promotion"]
 
     def stages(self):
         """Returns the standby's sealed stages by tenant."""
@@ -183,9 +184,9 @@ class Regions(contextlib.ExitStack):
         assert len(shards) == 1, f"{len(shards)} shards of the standby have the tenant {name}"
         return put_tenant(shards[0], name)
 
-    def differences(self, promotion):
+    def differences(self, promotion, code=0):
         """Waits for a promotion. Returns the keys in which each tenant differs from the backup's export of its reported point."""
-        promotion.finish()
+        promotion.finish(code)
         points = {event["tenant"]: event["point"] for event in promotion.events("promoted")}
         exports = {name: self.run("export", f"--tenant={name}", f"--time={point}") for name, point in points.items()}
         return {name: different_keys(expected, export(self.adopt(name))) for name, expected in exports.items()}

@@ -9,7 +9,7 @@ import time
 
 import pytest
 from backups.bucket import DROP, error
-from backups.site import flip
+from backups.site import REFUSED, flip
 from backups.standby.regions import export
 from harness.programs import TIMEOUT, background, wait_for
 from harness.shards import checked
@@ -230,7 +230,7 @@ def test_force_commits_each_tenant_when_it_is_ready_and_an_interruption_hides_no
     promotion = regions.follower("force")
     promotion.wait_for("the small tenants", lambda _: promotion.logged("promoted") == ["acme", "other"])
     promotion.kill()
-    assert regions.follower().warned("missing", "large")
+    assert [failure["tenant"] for failure in regions.follower().finish(REFUSED)["failures"]] == ["large"]
     promotion = regions.follower("promote")
     promotion.wait_for("the large tenant", lambda status: "large" in (status["waiting"] or ""))
     promotion.terminate()

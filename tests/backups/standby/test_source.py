@@ -3,6 +3,7 @@
 import shutil
 
 import pytest
+from backups.site import REFUSED
 from backups.standby.regions import delete_tenant
 from moves import volumes
 from moves.site import now
@@ -46,7 +47,7 @@ def test_force_applies_the_changes_of_tenants_that_no_follower_saw(regions):
     regions.assert_promoted(regions.follower("force"))
 
 
-def test_tenant_without_a_full_copy_lags_and_is_reported_as_missing(regions):
+def test_tenant_without_a_full_copy_lags_and_fails_the_promotion(regions):
     follower = regions.start().following()
     with follower.paused():
         regions.add_tenant("late")
@@ -58,8 +59,8 @@ def test_tenant_without_a_full_copy_lags_and_is_reported_as_missing(regions):
     assert (follower.points()["late"], follower.status()["current"]) == (None, False)
     follower.terminate()
     promotion = regions.follower("force")
-    assert regions.differences(promotion) == {"acme": [], "other": []}
-    assert promotion.warned("missing", "late")
+    assert regions.differences(promotion, REFUSED) == {"acme": [], "other": []}
+    assert [failure["tenant"] for failure in promotion.finish(REFUSED)["failures"]] == ["late"]
 
 
 def test_restored_tenant_keeps_its_stage_until_its_new_copy_is_complete(regions):

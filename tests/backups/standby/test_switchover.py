@@ -44,7 +44,11 @@ def withhold_points(regions, count):
     return deliver
 
 
-@pytest.mark.parametrize(("clock", "late_points"), [(-60, 1), (0, 2)], ids=["slow_upload_and_clock_skew", "replicated_bucket"])
+@pytest.mark.parametrize(
+    ("clock", "late_points"),
+    [(-60, 1), (0, 2), (-60, 3)],
+    ids=["slow_upload_and_clock_skew", "replicated_bucket", "replicated_bucket_and_clock_skew"],
+)
 def test_read_only_points_that_arrive_late_are_no_proof(regions, shifted, clock, late_points):
     regions.start(["acme"]).set_access("acme", "ReadOnly")
     regions.following().terminate()

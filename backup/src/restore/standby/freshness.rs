@@ -3,7 +3,9 @@
 //! A listing that starts after the moment gives each timeline's newest point. The next point may have been read earlier, and uploaded
 //! slowly. But the agent reads a point only when it has stored the previous one, so the second new point is fresh.
 //!
-//! A replicated bucket can show several old points late. So the time of a fresh point must also follow the moment.
+//! A replicated bucket can show several old points late. So the time of a fresh point must also follow the moment. A slow clock would date
+//! the moment too early, so it is dated by the fastest clock in sight: that of this process, a shard of the standby, the store or the
+//! primary (docs/internals/adr/0070).
 
 use std::{collections::BTreeMap, time::Instant};
 
@@ -13,9 +15,14 @@ use crate::{
     repository::names::{Ending, Timeline},
 };
 
+/// The time that a point may spend in the store before it is observed. The lead of a clock is underestimated by that much.
+const OBSERVATION_DELAY_MS: u64 = 2_000;
+
 pub(super) struct FreshPoints {
     pub(super) since: Instant,
     since_ms: u64,
+    /// The largest lead that any other clock has shown over that of this process.
+    lead_ms: u64,
     /// `None` until the first listing.
     timelines: Option<BTreeMap<Timeline, Observed>>,
     /// The time of each shard's first fresh point.
@@ -34,13 +41,16 @@ impl FreshPoints {
         FreshPoints {
             since: Instant::now(),
             since_ms: clock::now_ms(),
+            lead_ms: 0,
             timelines: None,
             shards: BTreeMap::new(),
         }
     }
 
     /// `indexes` must come from a listing that started after [`Self::since`].
-    pub(super) fn observe<'a>(&mut self, indexes: impl Iterator<Item = &'a TimelineIndex>) {
+    pub(super) fn observe<'a>(&mut self, indexes: impl Iterator<Item = &'a TimelineIndex>, shard_lead_ms: u64) {
+        let now_ms = clock::now_ms();
+        self.lead_ms = self.lead_ms.max(shard_lead_ms);
         let is_new = self.timelines.is_some();
         let timelines = self.timelines.get_or_insert_default();
         for index in indexes {
@@ -51,7 +61,9 @@ impl FreshPoints {
                 if newest_ms <= observed.newest_ms {
                     continue;
                 }
-                if observed.is_new && newest_ms >= self.since_ms {
+                let shown_ms = newest_ms.max(point.stored_ms).saturating_add(OBSERVATION_DELAY_MS);
+                self.lead_ms = self.lead_ms.max(shown_ms.saturating_sub(now_ms));
+                if observed.is_new && newest_ms >= self.since_ms + self.lead_ms {
                     self.shards.entry(index.timeline.shard).or_insert(newest_ms);
                 }
                 *observed = Observed { newest_ms, is_new };

@@ -84,7 +84,8 @@ fn shard_without_fresh_point(state: &mut State) -> Option<u32> {
         state.request_inventory();
         return Some(0);
     };
-    fresh.observe(state.timelines.values().map(|followed| &followed.index));
+    let shard_lead_ms = state.shards.values().map(|shard| shard.clock_lead_ms).max().unwrap_or_default();
+    fresh.observe(state.timelines.values().map(|followed| &followed.index), shard_lead_ms);
     (0..inventory.shards).find(|shard| fresh.first_ms(*shard).is_none())
 }
 

@@ -76,6 +76,8 @@ pub(super) struct TargetShard {
     pub(super) error: Option<Error>,
     pub(super) served: BTreeMap<String, TenantSummary>,
     pub(super) details: BTreeMap<String, TenantDetails>,
+    /// The lead of the shard's clock over that of this process, or 0.
+    pub(super) clock_lead_ms: u64,
 }
 
 #[derive(Default)]

@@ -12,10 +12,12 @@ use tokio::time::{sleep, timeout};
 use super::{
     commit,
     context::Context,
+    guard,
     stage::{Note, Stage},
     state::{State, TargetShard},
 };
 use crate::{
+    clock,
     error::{Error, Reason, Result},
     transfer,
 };
@@ -70,6 +72,7 @@ async fn read(context: &Context<'_>, number: u32) -> Result<()> {
     let started = Instant::now();
     // The tenants are read first, so that one that a concurrent commit has created is known to be promoted.
     let ShardListing { served, details, .. } = shard.listing().await?;
+    let clock_lead_ms = served.read_at_ms.saturating_sub(clock::now_ms());
     if !shard.has_level(LEVEL_STANDBY).await {
         let message =
             format!("shard {number} is below feature level {LEVEL_STANDBY}; upgrade the standby first, and stop holding its level");
@@ -81,7 +84,7 @@ async fn read(context: &Context<'_>, number: u32) -> Result<()> {
     }
     let StandbyState { listing, atomic, .. } = shard.standby(id, StandbyStep::List).await?;
     let mut stages = BTreeMap::new();
-    for stored in listing.stages {
+    for stored in listing.stages.into_iter().filter(|stage| !guard::is_guard(stage)) {
         let note = Note::decode(&stored.seal.note)?;
         let cluster = &note.point.timeline.cluster;
         let other = &stored.id;
@@ -118,6 +121,7 @@ async fn read(context: &Context<'_>, number: u32) -> Result<()> {
             error,
             served,
             details,
+            clock_lead_ms,
         },
     );
     Ok(())

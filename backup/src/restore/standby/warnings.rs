@@ -45,7 +45,7 @@ pub(super) fn of_stage(state: &State, stage: &Stage) -> String {
     words.collect::<Vec<_>>().join(" ")
 }
 
-/// Reports the result of a promotion.
+/// Reports the result of a promotion. Each tenant that is known to be missing is a failure.
 pub(super) fn finish(state: &State, progress: &Progress) -> Result<()> {
     for (word, meaning) in KINDS {
         let promoted = state.tenants.values().filter_map(|tenant| tenant.promoted.as_ref());
@@ -70,9 +70,8 @@ pub(super) fn finish(state: &State, progress: &Progress) -> Result<()> {
             .as_ref()
             .map(|failed| &failed.error)
             .or_else(|| state.newest(name)?.as_ref().err());
-        tracing::warn!(tenant = name, cause = cause.map(|cause| &cause.message), "missing");
         first_cause = first_cause.or(cause);
-        missing.push(name);
+        missing.push((name, cause));
     }
 
     if missing.len() == state.tenants.len() {
@@ -85,11 +84,22 @@ pub(super) fn finish(state: &State, progress: &Progress) -> Result<()> {
         return Err(first_cause.cloned().unwrap_or_else(empty));
     }
 
-    warn(progress, "are missing: they were not loaded", &missing);
+    for (name, cause) in missing {
+        let error = match cause.or(state.problems().next()) {
+            Some(cause) => Error {
+                message: format!("the tenant {name:?} is not promoted: {cause}"),
+                ..cause.clone()
+            },
+            None => Error::new(
+                Reason::NoBackup,
+                format!("the tenant {name:?} is not promoted, because it was not loaded; promote the standby again"),
+            ),
+        };
+        progress.fail(Some(name), error);
+    }
     if let Some(unnamed @ 1..) = state.inventory.as_ref().map(|inventory| inventory.unnamed) {
-        progress.findings.warn(format!(
-            "{unnamed} new tenants are missing, because their first full copies had not started"
-        ));
+        let message = format!("{unnamed} new tenants are not promoted, because their first full copies had not started");
+        progress.fail(None, Error::new(Reason::NoBackup, message));
     }
     if let Some(problem) = state.problems().next() {
         progress

@@ -31,6 +31,11 @@ pub enum ProvisionError {
     Refused { name: String, reason: String },
     #[error("tenant `{name}` is on another shard or is being moved; list it only in --tenants of the shard that serves it")]
     Moved { name: String },
+    #[error(
+        "tenant `{name}` is not created, because the cluster is a standby, or its forced promotion may have missed tenants; promote or \
+         restore the tenant, or run `kvbackup abort standby` to let it start empty, and then restart the member"
+    )]
+    AwaitsPromotion { name: String },
     /// The member is shutting down or has failed.
     #[error("tenant `{name}`: this member cannot propose it any more: {source}")]
     Stopped {
@@ -47,6 +52,17 @@ pub enum ProvisionError {
     },
 }
 
+/// Whether the tenant is missing while the shard has a standby's sealed stage. Its records may then be in the primary's backup.
+async fn awaits_promotion(group: &Group, views: &Views, name: &str) -> bool {
+    while views.latest().tenant(name).is_none() {
+        match group.read_barrier(tokio::time::Instant::now() + ATTEMPT_TIMEOUT).await {
+            Ok(point) => return point.view.tenant(name).is_none() && !point.view.standby().stages.is_empty(),
+            Err(_) => tokio::time::sleep(RETRY_DELAY).await,
+        }
+    }
+    false
+}
+
 /// Proposes the tenant until the group responds. A configuration that is already in effect changes nothing. Options, a weight, grants and
 /// limits that the group's feature level does not support yet keep their defaults, which the returned report shows.
 ///
@@ -54,6 +70,10 @@ pub enum ProvisionError {
 /// Fails if the group rejects the tenant, another shard has it, or this member stops.
 pub async fn put(group: &Group, views: &Views, spec: &TenantSpec) -> Result<TenantReport, ProvisionError> {
     let name = &spec.name;
+    if awaits_promotion(group, views, name).await {
+        return Err(ProvisionError::AwaitsPromotion { name: name.clone() });
+    }
+
     let mut config = spec.config.clone();
     let mut extras = TenantExtras::new(spec.access.clone(), spec.weight, spec.options);
     loop {

@@ -11,6 +11,7 @@
 
 mod audit;
 mod context;
+mod departures;
 mod fingerprints;
 mod full;
 mod increments;
@@ -24,6 +25,7 @@ mod progress;
 mod recipients;
 mod resume;
 mod session;
+mod settings;
 mod status;
 mod summary;
 mod supervisor;
@@ -86,7 +88,10 @@ impl Agent {
             let mut board = self.0.board();
             if board.is_complete(self.0.full_due_before()) {
                 board.log_second_copy();
-                return Ok(());
+                return board
+                    .unfound_tenants()
+                    .first()
+                    .map_or(Ok(()), |(name, _)| Err(departures::not_found(name)));
             }
             if let Some(error) = board.persistent_problem() {
                 return Err(error);

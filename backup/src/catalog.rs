@@ -7,6 +7,7 @@ mod forks;
 mod index;
 mod listing;
 mod select;
+mod settings;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -17,4 +18,5 @@ pub use self::{
     index::{Full, Increment, MAX_POINT_AGE_MS, TenantIndex, TimelineIndex},
     listing::Scope,
     select::Catalog,
+    settings::RecordedSettings,
 };

@@ -26,7 +26,6 @@ const CONCURRENT_DELETES: usize = 8;
 
 #[derive(Clone, Copy, Debug)]
 pub struct PruneOptions {
-    pub retention: Duration,
     /// Unix milliseconds.
     pub now_ms: u64,
     /// Only counts what would be deleted.
@@ -54,8 +53,15 @@ async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -
     result.map_err(|error| Error::internal(format!("cannot plan the pruning: {error}")))
 }
 
+/// `retention_of` returns the retention of a writer. One that has none keeps all its recovery points.
+///
 /// Holds only one timeline in memory at a time.
-pub async fn prune(repository: &Repository, cluster: &str, options: PruneOptions) -> Result<Pruned> {
+pub async fn prune(
+    repository: &Repository,
+    cluster: &str,
+    retention_of: impl Fn(&str) -> Option<Duration>,
+    options: PruneOptions,
+) -> Result<Pruned> {
     let timelines = catalog::timelines(repository, cluster).await?;
     let mut protected = Protected::default();
     let mut newest_ms = None;
@@ -74,11 +80,12 @@ pub async fn prune(repository: &Repository, cluster: &str, options: PruneOptions
         .await?;
     }
     let protected = Arc::new(protected);
-    let retention_ms = u64::try_from(options.retention.as_millis()).unwrap_or(u64::MAX);
-    let cutoff_ms = options.now_ms.saturating_sub(retention_ms).saturating_sub(MAX_POINT_AGE_MS);
     let mut pruned = Pruned::default();
     let grace_ms = if options.is_immediate { 0 } else { plan::GRACE_MS };
     for (timeline, damaged) in timelines.iter().zip(damaged) {
+        let retention = retention_of(&timeline.writer).unwrap_or(Duration::MAX);
+        let retention_ms = u64::try_from(retention.as_millis()).unwrap_or(u64::MAX);
+        let cutoff_ms = options.now_ms.saturating_sub(retention_ms).saturating_sub(MAX_POINT_AGE_MS);
         let mut index = TimelineIndex::load(repository, timeline).await?;
         index.damaged.extend(damaged);
         let protected = Arc::clone(&protected);

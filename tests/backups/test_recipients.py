@@ -9,7 +9,7 @@ from harness.programs import TIMEOUT, wait_for
 #: Generated for these tests.
 NEW_IDENTITY = "AGE-SECRET-KEY-1DDFGDQYXC3W6F2402ZXK237Z4PAF5LFL685SYS2MZZ3D7WGUKXCSGG6063"
 NEW_RECIPIENT = "age175hjd86cnjfmulgj0d57ruxxh0k9fh9anm7re46xd5xdc0sntuvsnnwjy2"
-OLD, NEW = f"--recipient={RECIPIENT}", f"--recipient={NEW_RECIPIENT}"
+OLD, NEW, NONE = f"--recipient={RECIPIENT}", f"--recipient={NEW_RECIPIENT}", "--recipient=none"
 
 
 def identities(site, *keys):
@@ -36,16 +36,16 @@ def test_status_names_the_old_key_until_the_new_key_restores(site, bucket):
 
 @pytest.mark.slow
 def test_each_change_of_recipients_starts_one_full_copy(site):
-    steps = [([], 1), ([OLD], 2), ([NEW], 3), ([OLD, NEW], 4), ([f"{NEW}\r\n", OLD, OLD], 4), ([], 5), ([], 5)]
+    steps = [([], 1), ([OLD], 2), ([NEW], 3), ([OLD, NEW], 4), ([f"{NEW}\r\n", OLD, OLD], 4), ([NONE], 5), ([], 5)]
     for number, (flags, copies) in enumerate(steps):
         site.put(key=str(number))
         site.back_up(*flags)
         assert len(list(site.repository.glob("**/manifest_*"))) == copies
-        read = [identities(site, NEW_IDENTITY if NEW in flags else IDENTITY)] if flags else []
+        read = [identities(site, NEW_IDENTITY if NEW in flags else IDENTITY)] if flags and NONE not in flags else []
         assert site.exported(*read) == {"key": str(number)}
 
 
-@pytest.mark.parametrize("flags", [[NEW], []])
+@pytest.mark.parametrize("flags", [[NEW], [NONE]])
 @pytest.mark.slow
 def test_copies_for_unrecorded_recipients_are_replaced(site, flags):
     site.put(key="value")

@@ -35,14 +35,16 @@ class Site:
         assert code in (None, done.returncode), f"{arguments} exited with {done.returncode}: {done.stdout}{done.stderr}"
         return done
 
-    def back_up(self):
-        self.run("run", "--once")
+    def back_up(self, has_all_tenants=True):
+        """With `None`, the tenant `acme` may or may not be served by any shard."""
+        done = self.run("run", "--once", code={True: 0, False: 1, None: None}[has_all_tenants])
+        assert done.returncode == 0 or "the tenant acme has left its shard" in done.stderr, done.stderr
 
     @contextlib.contextmanager
-    def agent(self):
+    def agent(self, command=None):
         """Yields a function that returns the status."""
         address = f"127.0.0.1:{free_ports(1)[0]}"
-        with background(self.command("run", "--interval=1s", f"--status-address={address}"), env={}):
+        with background([*(command or self.command("run")), "--interval=1s", f"--status-address={address}"], env={}):
             yield lambda: wait_for("the status", lambda: self.shards.http.get(f"http://{address}/status"), retry_on=httpx.HTTPError).json()
 
     def exported(self, name, *flags):

@@ -30,7 +30,7 @@ def test_running_agent_follows_a_move_and_the_way_back(site):
 def test_tenant_between_two_shards_is_kept_and_not_duplicated(site, new_shards, shifted):
     site.change()
     with stopped_after("leave", site.shards, "acme", to=0) as mover:
-        site.back_up()
+        site.back_up(has_all_tenants=False)
         assert "its writes after" in site.run("export", "--tenant=acme").stderr
         assert "is moving" in site.run("restore", code=1).stderr
         assert "since its move" in site.run("drill", code=3, **shifted(7_200)).stderr
@@ -82,6 +82,42 @@ def test_agent_catches_up_with_moves_and_shards(site, script):
     site.assert_restorable(shard=int("back" in script.split()))
 
 
+def run_command(site, shard_count, *flags):
+    """Returns the command of an agent that knows only the first shards."""
+    members = [f"--member=127.0.0.1:{shard.member().admin}" for shard in site.shards.shards[:shard_count]]
+    return [built("kvbackup"), "run", f"--repository={site.repository}", f"--certs={site.shards.certs / 'backup'}", *members, *flags]
+
+
+@pytest.mark.parametrize("known_shards", [1, 2])
+def test_move_to_an_unknown_shard_counts_in_the_status_until_the_tenant_is_found(site, known_shards):
+    site.shards.resize(3)
+    command = run_command(site, known_shards, f"--shards={known_shards}")
+
+    def assert_reported(status):
+        wait_for("the problem", lambda: status()["problem"])
+        report = status()
+        assert (report["problem"]["tenant"], report["slowestTenant"], report["tenants"]) == ("other", "other", known_shards)
+        assert report["lagMs"] >= 7_000 and "--member" in report["problem"]["message"]
+
+    with site.agent(command) as status:
+        wait_for("a point", lambda: status()["earliestPointMs"] and status()["tenantsWithoutPoint"] == 0)
+        site.shards.move("other", 2)
+        assert_reported(status)
+    with site.agent(command) as status:
+        assert_reported(status)
+    done = subprocess.run([*command, "--once"], env={}, capture_output=True, text=True, timeout=TIMEOUT, check=False)
+    assert (done.returncode, "the tenant other has left its shard" in done.stderr) == (1, True), done.stderr
+    site.change()
+    site.assert_restorable(shard=1)
+
+
+def test_omitted_shards_flag_means_the_recorded_number(site):
+    site.change()
+    with site.agent(run_command(site, 1)) as status:
+        assert "shard 1" in wait_for("the problem", lambda: status()["problem"])["message"]
+        assert status()["lagMs"] is None
+
+
 def test_missed_move_to_an_unreachable_shard_is_no_deletion(site):
     site.change()
     site.shards.move("acme", 0)
@@ -110,7 +146,7 @@ def test_old_shard_is_pruned_after_the_retention(site, shifted, count):
 def test_tenant_that_is_deleted_after_its_move_stays_deleted(site, is_copied):
     site.change()
     with stopped_after("leave", site.shards, "acme", to=0) as mover:
-        site.back_up()
+        site.back_up(has_all_tenants=False)
         mover.finish()
     if is_copied:
         site.change()

@@ -118,7 +118,7 @@ def test_tenant_that_is_lost_before_its_new_full_copy_is_restored(site, is_seen,
                 manifest.unlink()
     if is_recreated:
         site.shards.new_tenant(TARGET, "acme")
-    site.back_up()
+    site.back_up(has_all_tenants=is_seen or is_recreated)
     if is_seen or is_recreated:
         lines = site.run("restore", code=3).stderr.splitlines()
         flag = choices("--time", "".join(line for line in lines if "acme" in line))[0]
@@ -179,7 +179,7 @@ def test_tenant_that_is_lost_after_two_missed_moves_is_restored(tmp_path):
         shards.move("acme", TARGET)
         with rolled_back(shards[2]):
             shards.move("acme", 2)
-        site.back_up()
+        site.back_up(has_all_tenants=False)
         assert "2 of 2" in site.run("restore").stdout
 
 
@@ -263,7 +263,7 @@ class LossyMove:
                 if moment not in ("freeze", "seal", "leave"):
                     self.write()
                 if self.rng.random() < (0.5 if moment == lost_at else 0.1):
-                    self.site.back_up()
+                    self.site.back_up(has_all_tenants=moment != "leave")
                     self.backed_up = len(self.states) - 1
             roll_back()
             if mover and self.rng.random() < 0.7:
@@ -286,7 +286,7 @@ class LossyMove:
     def run(self, side, saved_at, lost_at):
         site, oldest = self.site, self.move(side, saved_at, lost_at)
         if self.rng.random() < 0.3:
-            site.back_up()
+            site.back_up(has_all_tenants=None)
         self.end()
         if oldest is None:
             site.acme = self.shards.new_tenant(self.rng.choice([SOURCE, TARGET]), "acme")

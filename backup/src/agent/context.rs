@@ -1,6 +1,9 @@
 //! The state that all tasks of an agent share.
 
-use std::{sync::MutexGuard, time::Duration};
+use std::{
+    sync::{MutexGuard, OnceLock},
+    time::Duration,
+};
 
 use kvfleet_sync::locked::Locked;
 use tokio::sync::watch;
@@ -8,7 +11,7 @@ use tokio::sync::watch;
 use super::{limits::Limits, status::Board, ticks::Tick};
 use crate::{
     members::Members,
-    repository::{RepositoryOptions, keys::Recipients},
+    repository::{Note, RepositoryOptions, keys::Recipients},
 };
 
 /// A single run does not wait a whole interval for the next step.
@@ -18,11 +21,14 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(5);
 pub struct AgentOptions {
     pub repository: RepositoryOptions,
     pub recipients: Recipients,
+    /// If so, the agent refuses an encrypted repository.
+    pub is_recipient_omitted: bool,
     /// Must satisfy [`is_writer`](crate::repository::names::is_writer).
     pub writer: String,
     pub interval: Duration,
     pub full_every: Duration,
-    pub retention: Duration,
+    /// `None` for the recorded one.
+    pub retention: Option<Duration>,
     /// Limits the uncompressed bytes of all full copies.
     pub bytes_per_second: u64,
     /// Stops when every tenant has a new recovery point with a fingerprint, and does not prune.
@@ -37,6 +43,8 @@ pub(super) struct Context {
     pub(super) options: AgentOptions,
     pub(super) members: Members,
     pub(super) limits: Limits,
+    /// The note that each timeline needs. Unset if the retention is unknown.
+    pub(super) retention_note: OnceLock<Note>,
     started: Tick,
     /// Must not be locked while the progress of a shard is.
     board: Locked<Board>,
@@ -49,6 +57,7 @@ impl Context {
             limits: Limits::new(options.bytes_per_second),
             options,
             members,
+            retention_note: OnceLock::new(),
             started: Tick::now(),
             board: Locked::default(),
             is_stopping: watch::Sender::new(false),

@@ -15,8 +15,10 @@ use tokio::time::{sleep, timeout};
 
 use super::{
     context::Context,
+    departures::{Departure, Departures},
     session::{RETRY_TIMEOUT, Session},
     summary,
+    ticks::Tick,
 };
 use crate::{
     catalog::{self, TimelineIndex},
@@ -229,10 +231,8 @@ pub(super) async fn review_regularly(context: Arc<Context>, repository: Reposito
     loop {
         let (requested, is_due) = {
             let board = context.board();
-            (
-                board.moves_seen,
-                board.has_all_shards && board.moves_reviewed != Some(board.moves_seen),
-            )
+            let has_all_sessions = board.has_all_shards && board.shards.values().all(|entry| entry.progress.is_some());
+            (board.moves_seen, has_all_sessions && board.moves_reviewed != Some(board.moves_seen))
         };
         if !is_due {
             sleep(context.retry_delay() / 5).await;
@@ -242,9 +242,19 @@ pub(super) async fn review_regularly(context: Arc<Context>, repository: Reposito
         {
             let mut board = context.board();
             board.review_problem.record("the review of moved tenants", &result);
-            // A single run does not wait for the end of a move.
-            if result == Ok(true) || (result.is_ok() && context.options.once) {
-                board.moves_reviewed = Some(requested);
+            if let Ok(review) = &result {
+                board.has_reviewed = true;
+                // The review may have missed a tenant that left meanwhile.
+                if board.moves_seen == requested {
+                    board.departures.retain(|name, _| review.unfound.contains_key(name));
+                }
+                for (name, departure) in &review.unfound {
+                    board.departures.entry(name.clone()).or_insert(*departure);
+                }
+                // A single run does not wait for the end of a move.
+                if context.options.once || (review.unfound.is_empty() && !review.has_unfinished_moves) {
+                    board.moves_reviewed = Some(requested);
+                }
             }
         }
         if !context.options.once || result.is_err() {
@@ -253,15 +263,22 @@ pub(super) async fn review_regularly(context: Arc<Context>, repository: Reposito
     }
 }
 
+#[derive(Default)]
+struct Review {
+    /// The tenants that have moved, are not deleted, and are not served by any known shard.
+    unfound: Departures,
+    has_unfinished_moves: bool,
+}
+
 /// Stores the ends that no session sees: of the tenants that moved from a shard which was removed while no agent ran, and of those that
-/// were deleted before the session of their new shard found them. Returns `false` if it must be repeated after the current moves.
-async fn review(context: &Context, repository: &Repository) -> Result<bool> {
+/// were deleted before the session of their new shard found them.
+async fn review(context: &Context, repository: &Repository) -> Result<Review> {
     let mut timelines = catalog::timelines(repository, context.members.cluster()).await?;
     timelines.retain(|timeline| timeline.writer == context.options.writer);
     timelines.sort();
     let newest: BTreeMap<u32, Timeline> = timelines.into_iter().map(|timeline| (timeline.shard, timeline)).collect();
-    if newest.keys().all(|shard| *shard == 0) {
-        return Ok(true);
+    if newest.keys().all(|shard| *shard == 0) && !context.board().has_moves() {
+        return Ok(Review::default());
     }
     let mut stranded = Vec::new();
     let mut last_ends = BTreeMap::new();
@@ -289,7 +306,7 @@ async fn review(context: &Context, repository: &Repository) -> Result<bool> {
     }
     last_ends.retain(|_, last| matches!(last, Some((_, Some((EndCause::Moved, _)), ..))));
     if stranded.is_empty() && last_ends.is_empty() {
-        return Ok(true);
+        return Ok(Review::default());
     }
     // One pass misses a tenant that moves between the reads of its two shards.
     let mut locations = Locations::default();
@@ -306,6 +323,7 @@ async fn review(context: &Context, repository: &Repository) -> Result<bool> {
             mark_end(repository, timeline, &key, EndCause::Moved, end).await?;
         }
     }
+    let mut unfound = Departures::new();
     for last in last_ends.into_values() {
         let Some((_, Some((_, end)), timeline, key)) = last else { continue };
         let name = &key.name;
@@ -316,15 +334,23 @@ async fn review(context: &Context, repository: &Repository) -> Result<bool> {
         };
         match locations.fate(name, end.position, source) {
             Fate::Exists => {}
-            Fate::Lost => tracing::warn!("the tenant {name} has moved, but no shard remembers its arrival; it may need a restore"),
+            Fate::Lost => tracing::warn!("the tenant {name} has moved, but no shard that the agent knows remembers its arrival"),
             Fate::Ended(cause) => {
                 let time_ms = end.time_ms + 1;
                 mark_end(repository, timeline, &key, cause, Moment { time_ms, ..end }).await?;
                 if cause == EndCause::Deleted {
                     tracing::warn!("no shard has the tenant {name}, so it counts as deleted; if it exists, add its shard to --member");
                 }
+                continue;
             }
         }
+        if !locations.is_served(name) {
+            let lag_start = Tick::from_unix_ms(end.position.time_ms);
+            unfound.insert(name.clone(), Departure::new(lag_start, context.interval()));
+        }
     }
-    Ok(!locations.has_departures)
+    Ok(Review {
+        unfound,
+        has_unfinished_moves: locations.has_departures,
+    })
 }

@@ -2,7 +2,7 @@
 
 use super::{context::Context, session::Session, summary::Summary};
 use crate::{
-    error::Result,
+    error::{Error, Result},
     repository::{
         Note, Repository,
         keys::UNENCRYPTED_LABEL,
@@ -16,6 +16,13 @@ pub(super) async fn record(context: &Context, repository: &Repository, timeline:
     repository
         .mark(&timeline.name(&Object::Note(Note::Recipients { at_ms, label })))
         .await
+}
+
+/// Returns the error for an encrypted repository and no `--recipient`.
+pub(super) fn omitted() -> Error {
+    Error::invalid(
+        "--recipient is required, because the repository is encrypted; give its public keys, or `none` to store readable records",
+    )
 }
 
 /// Returns the time and the label of each change, oldest first.
@@ -40,6 +47,9 @@ pub(super) async fn reconcile(session: &Session, summary: &Summary) -> Result<()
     let mut changes = changes(summary);
     let own = session.context.options.recipients.label();
     if differ(&session.context, summary) {
+        if session.context.options.is_recipient_omitted {
+            return Err(omitted());
+        }
         let copies = summary.tenants.values().flatten().map(|coverage| coverage.completed.time_ms);
         let times = copies
             .chain(summary.last_point_ms)
@@ -52,7 +62,7 @@ pub(super) async fn reconcile(session: &Session, summary: &Summary) -> Result<()
             session.timeline.shard
         );
         if own == UNENCRYPTED_LABEL {
-            tracing::warn!("the backup was encrypted, and its new objects are not; to encrypt them, give --recipient");
+            tracing::warn!("the backup was encrypted, and its new objects are not");
         }
         changes.push((at_ms, own.clone()));
     }

@@ -15,6 +15,7 @@ use super::{
     progress::{Chain, ShardProgress, TenantProgress},
     recipients,
     session::{NO_TENANT, RETRY_TIMEOUT, Session},
+    settings,
     summary::{self, last_point, last_view, timelines},
     tenants,
     ticks::Tick,
@@ -93,6 +94,7 @@ pub(super) async fn resume(context: &Arc<Context>, repository: &Repository, shar
         }
     }
     recipients::reconcile(&session, &summary).await?;
+    settings::record_retention(context, repository, &session.timeline, &summary.notes).await?;
     Ok(session)
 }
 
@@ -215,6 +217,7 @@ pub(super) async fn start(
     if !context.options.recipients.is_empty() {
         recipients::record(context, repository, &timeline, listing.read_at_ms.saturating_sub(1)).await?;
     }
+    settings::record_retention(context, repository, &timeline, &[]).await?;
     let mut progress = ShardProgress {
         position: listing.view,
         last_view: listing.view,

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use kvfleet_api::backup::{AgentReport, AgentStatus, ChainRestart, ClusterPeriod, MAX_LISTED};
 
 use super::{
+    departures::{self, Departure, Departures},
     placement::Placement,
     problem::Problem,
     progress::{SharedProgress, TenantProgress},
@@ -32,6 +33,10 @@ pub(super) struct Board {
     /// The number of chains that a move has ended, and its value at the start of the last complete review.
     pub(super) moves_seen: u64,
     pub(super) moves_reviewed: Option<u64>,
+    /// Whether any review has succeeded, even if it must be repeated.
+    pub(super) has_reviewed: bool,
+    /// The tenants that had not reached a known shard at the last review, and those that have left since.
+    pub(super) departures: Departures,
     pub(super) earliest_point_ms: Option<u64>,
     pub(super) earlier_clusters: Option<Vec<ClusterPeriod>>,
     last_full_ms: Option<u64>,
@@ -71,6 +76,21 @@ impl Board {
         })
     }
 
+    /// Whether a move has ended a chain in the timeline of any session.
+    pub(super) fn has_moves(&self) -> bool {
+        let mut sessions = self.shards.values().filter_map(|entry| entry.progress.as_ref());
+        self.moves_seen > 0 || sessions.any(|progress| !progress.lock().moved_ids.is_empty())
+    }
+
+    /// Returns the departures of the tenants that no session has.
+    pub(super) fn unfound_tenants(&self) -> Vec<(&String, &Departure)> {
+        if self.departures.is_empty() {
+            return Vec::new();
+        }
+        let found: BTreeSet<_> = self.shards.keys().flat_map(|shard| self.tenant_names(*shard)).collect();
+        self.departures.iter().filter(|(name, _)| !found.contains(*name)).collect()
+    }
+
     fn placement(&self) -> Placement {
         Placement::new(
             self.shards
@@ -92,10 +112,13 @@ impl Board {
     pub(super) fn status(&self) -> AgentReport {
         let damage = self.find_damage();
         let retried = self.repository.as_ref().and_then(Repository::problem);
+        let unfound = self.unfound_tenants();
+        let overdue = unfound.iter().find(|(_, departure)| departure.is_overdue());
         let problem = damage
             .clone()
             .or(retried.map(|error| (None, error)))
-            .or_else(|| self.find_problem(|_| true));
+            .or_else(|| self.find_problem(|_| true))
+            .or_else(|| overdue.map(|(name, _)| (Some((*name).clone()), departures::not_found(name))));
         let mut status = AgentStatus {
             problem: problem.map(|(tenant, error)| error.into_failure(tenant.as_deref())),
             earliest_point_ms: self.earliest_point_ms,
@@ -112,6 +135,8 @@ impl Board {
                 is_known = false;
                 continue;
             };
+            // The tenants that left before the agent started are unknown until the first review.
+            is_known &= self.has_reviewed || progress.moved_ids.is_empty();
             // A tenant that is not known yet is as far behind as its shard.
             let slowest = progress.tenants.values().min_by_key(|tenant| tenant.lag_start());
             let start = slowest.map_or(progress.confirmed, |tenant| tenant.lag_start().min(progress.confirmed));
@@ -121,6 +146,13 @@ impl Board {
             }
             status.tenants += progress.tenants.len() as u64;
             status.tenants_without_point += progress.tenants.values().filter(|tenant| tenant.point.is_none()).count() as u64;
+        }
+        for (name, departure) in unfound {
+            status.tenants += 1;
+            if departure.lag_start <= oldest {
+                oldest = departure.lag_start;
+                status.slowest_tenant = Some(name.clone());
+            }
         }
         status.lag_ms = is_known.then(|| u64::try_from(oldest.elapsed().as_millis()).unwrap_or(u64::MAX));
         status.slowest_tenant.take_if(|_| !is_known);

@@ -8,12 +8,13 @@ use tokio::{
     time::sleep,
 };
 
-use super::{audit, context::Context, fingerprints, increments, jobs, moves, resume, session::Session, ticks::Tick};
+use super::{audit, context::Context, fingerprints, increments, jobs, moves, resume, session::Session, settings, ticks::Tick};
 use crate::{
-    catalog, clock,
+    catalog::{self, RecordedSettings},
+    clock,
     error::{Error, Reason, Result},
     members::Topology,
-    prune::{PruneOptions, prune},
+    prune::{PruneOptions, Pruned, prune},
     repository::{Access, Repository},
 };
 
@@ -30,7 +31,7 @@ const PRUNE_RETRY_DELAY: Duration = Duration::from_secs(300);
 pub(super) async fn run(context: &Arc<Context>) -> Result<()> {
     let mut shards = JoinSet::new();
     let work = async {
-        let repository = open(context).await?;
+        let (repository, expected_shards) = open(context).await?;
         let mut pruner = JoinSet::new();
         pruner.spawn(moves::review_regularly(Arc::clone(context), repository.clone()));
         if !context.options.once {
@@ -38,6 +39,10 @@ pub(super) async fn run(context: &Arc<Context>) -> Result<()> {
             pruner.spawn(prune_regularly(Arc::clone(context), repository.clone()));
         }
         let mut running = BTreeMap::new();
+        for shard in 0..expected_shards {
+            context.board().shards.entry(shard).or_default();
+            running.insert(shard, shards.spawn(run_shard(Arc::clone(context), repository.clone(), shard)));
+        }
         loop {
             let topology = context.members.discover().await;
             update_shards(context, &topology, &mut running, |shard| {
@@ -56,22 +61,30 @@ pub(super) async fn run(context: &Arc<Context>) -> Result<()> {
     Ok(())
 }
 
-async fn open(context: &Context) -> Result<Repository> {
+/// Returns the repository, and the result of [`settings::resolve`].
+async fn open(context: &Context) -> Result<(Repository, u32)> {
     loop {
-        let options = context.options.repository.clone();
-        let opened = tokio::task::spawn_blocking(move || Repository::open(&options, Access::Create)).await;
-        match opened.unwrap_or_else(|error| Err(Error::internal(error.to_string()))) {
+        match Box::pin(try_open(context)).await {
             Err(error) if context.options.once || error.reason == Reason::InvalidArgument => return Err(error),
             result => {
-                let mut board = context.board();
-                board.repository_problem.record("opening the repository", &result);
-                if let Ok(repository) = result {
-                    return Ok(board.repository.insert(repository).clone());
+                context.board().repository_problem.record("opening the repository", &result);
+                if result.is_ok() {
+                    return result;
                 }
             }
         }
         sleep(context.retry_delay()).await;
     }
+}
+
+async fn try_open(context: &Context) -> Result<(Repository, u32)> {
+    let options = context.options.repository.clone();
+    let opened = tokio::task::spawn_blocking(move || Repository::open(&options, Access::Create)).await;
+    let repository = opened.unwrap_or_else(|error| Err(Error::internal(error.to_string())))?;
+    // The status shows the requests that the repository retries.
+    context.board().repository = Some(repository.clone());
+    let shards = settings::resolve(context, &repository).await?;
+    Ok((repository, shards))
 }
 
 /// A shard that has disappeared is forgotten only if it had no tenants. Otherwise their lag must keep growing.
@@ -171,12 +184,11 @@ async fn prune_regularly(context: Arc<Context>, repository: Repository) {
     loop {
         sleep(delay).await;
         let options = PruneOptions {
-            retention: context.options.retention,
             now_ms: clock::now_ms(),
             dry_run: false,
             is_immediate: false,
         };
-        let result = prune(&repository, context.members.cluster(), options).await;
+        let result = Box::pin(prune_backups(&context, &repository, options)).await;
         let mut board = context.board();
         board.prune_problem.record("pruning", &result);
         delay = result.as_ref().map_or(PRUNE_RETRY_DELAY, |_| PRUNE_INTERVAL);
@@ -192,6 +204,29 @@ async fn prune_regularly(context: Arc<Context>, repository: Repository) {
             board.earliest_point_ms = pruned.earliest_point_ms.or(recent);
         }
     }
+}
+
+/// Prunes the backup of each writer by its own retention.
+async fn prune_backups(context: &Context, repository: &Repository, options: PruneOptions) -> Result<Pruned> {
+    let cluster = context.members.cluster();
+    let own = context.options.writer.as_str();
+    let recorded = RecordedSettings::read(repository, cluster).await?;
+    let retention_of = |writer: &str| context.options.retention.filter(|_| writer == own).or(recorded.retention(writer));
+    for writer in recorded.writers() {
+        match retention_of(writer) {
+            Some(_) => {}
+            None if writer == own => {
+                return Err(Error::invalid(
+                    "nothing is pruned, because the backup has not recorded its retention; restart the agent with --retention",
+                ));
+            }
+            None => tracing::warn!(
+                "the backup of the writer {writer} is not pruned, because it has not recorded its retention; upgrade its agent, or run \
+                 `kvbackup prune --writer {writer} --retention DURATION`"
+            ),
+        }
+    }
+    prune(repository, cluster, retention_of, options).await
 }
 
 /// Checks them again at growing intervals, because a running cluster seems to have ended until its next recovery point.

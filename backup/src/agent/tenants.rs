@@ -6,6 +6,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use kvfleet_api::backup::{Begin, ShardListing, TenantSummary};
 
 use super::{
+    departures::Departure,
     moves::{self, CONCURRENT_MARKERS, Locations},
     progress::{ShardProgress, TenantProgress},
     session::Session,
@@ -104,12 +105,20 @@ async fn end(session: &Session, key: TenantKey, listing: &ShardListing, location
         None => (EndCause::Deleted, moment),
     };
     moves::mark_end(&session.repository, &session.timeline, &key, cause, moment).await?;
+    let lag_start = session.with_tenant(key.id, |tenant| tenant.lag_start()).unwrap_or_else(Tick::now);
+    {
+        let mut board = session.context.board();
+        if cause == EndCause::Moved {
+            let departure = Departure::new(lag_start, session.context.interval());
+            board.departures.insert(key.name.clone(), departure);
+            board.moves_seen += 1;
+        } else {
+            board.departures.remove(&key.name);
+        }
+    }
     session.progress().tenants.remove(&key.id);
     match cause {
-        EndCause::Moved => {
-            session.context.board().moves_seen += 1;
-            tracing::info!("the tenant {} has left shard {}", key.name, session.timeline.shard);
-        }
+        EndCause::Moved => tracing::info!("the tenant {} has left shard {}", key.name, session.timeline.shard),
         EndCause::Replaced => session.record_restart(&key.name, "it was restored, or deleted and created again"),
         EndCause::Deleted => tracing::info!("the tenant {} was deleted; its recovery points remain for the retention", key.name),
     }

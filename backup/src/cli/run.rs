@@ -33,14 +33,15 @@ pub(super) struct Arguments {
     /// The time between two full copies of a tenant
     #[arg(long, default_value = "24h", value_name = "DURATION", value_parser = values::period)]
     full_every: Duration,
-    /// Keep every recovery point of this period
-    #[arg(long, default_value = "168h", value_name = "DURATION", value_parser = values::period)]
-    retention: Duration,
+    /// Keep every recovery point of this period. Default: the recorded retention, or 168h for a new backup
+    #[arg(long, value_name = "DURATION", value_parser = values::period)]
+    retention: Option<Duration>,
     /// The rate at which all full copies together are read from the members
     #[arg(long, default_value = "50Mi", value_name = "BYTES", value_parser = values::rate)]
     bytes_per_second: u64,
-    /// Encrypt for this age public key. Repeatable
-    #[arg(long, value_name = "age1…")]
+    // The operator sets `none` as a variable, which an image of an earlier release ignores.
+    /// Encrypt for this age public key. Repeatable. Required if the repository is encrypted; `none` turns encryption off
+    #[arg(long, value_name = "age1…", env = "KVBACKUP_RECIPIENT", hide_env = true)]
     recipient: Vec<String>,
     /// The name of this backup. An agent resumes only the timelines of its own writer
     #[arg(long, default_value = "default", value_name = "ID", value_parser = values::writer)]
@@ -58,6 +59,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
     let options = AgentOptions {
         repository: arguments.repository,
         recipients: Recipients::parse(&arguments.recipient)?,
+        is_recipient_omitted: arguments.recipient.is_empty(),
         writer: arguments.writer,
         interval: arguments.interval,
         full_every: arguments.full_every,

@@ -67,7 +67,7 @@ pub(super) async fn build(backup: &Backup, names: &[String], max_age: Option<Dur
     };
     let mut wanted = BTreeMap::new();
     let mut listed = Vec::new();
-    let mut skipped = None;
+    let mut skipped = Vec::new();
 
     let mut tenants: BTreeSet<&str> = names.iter().map(|name| name.trim()).collect();
     if names.is_empty() {
@@ -89,7 +89,7 @@ pub(super) async fn build(backup: &Backup, names: &[String], max_age: Option<Dur
             }
             Ok(Availability::TooNew(error)) if names.is_empty() && last_copy_ms(backup, name).is_none_or(is_recent) => {
                 tracing::info!(tenant = name, "skipped, because it has no recovery point yet");
-                skipped = Some(error);
+                skipped.push(error);
             }
             Ok(Availability::TooNew(error)) | Err(error) => planner.fail(Some(name), error),
         }
@@ -103,7 +103,7 @@ pub(super) async fn build(backup: &Backup, names: &[String], max_age: Option<Dur
                 storage_id = id,
                 "skipped, because its first full copy has not started"
             );
-            skipped = Some(tenant.no_backup());
+            skipped.push(tenant.no_backup());
         }
         let directories = index.tenants.iter().filter(|(key, _)| key.id == *id);
         if directories
@@ -121,8 +121,8 @@ pub(super) async fn build(backup: &Backup, names: &[String], max_age: Option<Dur
             .await?;
     }
 
-    progress.set_total(planner.plan.tenants.len() + planner.failed);
-    match skipped {
+    progress.set_total(planner.plan.tenants.len() + planner.failed + skipped.len());
+    match skipped.pop() {
         Some(error) if planner.plan.tenants.is_empty() && planner.failed == 0 => {
             Err(Error::new(Reason::NoBackup, format!("the drill has nothing to restore: {error}")))
         }

@@ -104,6 +104,11 @@ impl Members {
         &self.0.cluster
     }
 
+    /// Returns the value of `--shards`.
+    pub fn required_shards(&self) -> Option<u32> {
+        self.0.required_shards
+    }
+
     /// Returns a client for the admin requests that are neither copies nor transfers.
     pub fn admin_client(&self) -> Result<AdminClient> {
         let client = AdminClient::new(&self.state().certificates.files, self.cluster());

@@ -266,6 +266,7 @@ impl Plan {
                 (note, later),
                 (Note::Clock { .. }, Note::Clock { .. })
                     | (Note::FullRequested { .. }, Note::FullRequested { .. })
+                    | (Note::Retention { .. }, Note::Retention { .. })
                     | (Note::Shards { .. }, Note::Shards { .. })
             );
             is_same_kind && later > note && later.at_ms() < self.cutoff_ms
@@ -282,8 +283,10 @@ impl Plan {
                 other => self.deletes(other, modified_ms),
             },
             Object::Gap(time_ms) => is_old(*time_ms),
-            // This note concerns the other shards, so an empty shard keeps it too.
-            Object::Note(note @ Note::Shards { .. }) if self.is_active => is_old(note.at_ms()) && self.is_superseded(note),
+            // These notes concern the other shards, so an empty shard keeps them too.
+            Object::Note(note @ (Note::Retention { .. } | Note::Shards { .. })) if self.is_active => {
+                is_old(note.at_ms()) && self.is_superseded(note)
+            }
             Object::Note(note) => is_old(note.at_ms()) && (self.tenant_spans.is_empty() || self.is_superseded(note)),
             // The manifest is deleted before the other objects, and is not counted with them.
             Object::Full(tenant, id, FullFile::Manifest(_)) if self.retire.iter().any(|copy| (&copy.0, &copy.1) == (tenant, id)) => false,

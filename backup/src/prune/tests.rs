@@ -24,13 +24,13 @@ async fn points(timeline: &Names, hours: std::ops::Range<u64>) {
 }
 
 async fn prune_at(timeline: &Names, hour: u64, retention_hours: u64) -> Pruned {
+    let retention = Duration::from_hours(retention_hours);
     let options = PruneOptions {
-        retention: Duration::from_millis(retention_hours * HOUR_MS),
         now_ms: timeline.moment(hour).time_ms,
         dry_run: false,
         is_immediate: false,
     };
-    prune(&timeline.repository, CLUSTER, options).await.unwrap()
+    prune(&timeline.repository, CLUSTER, |_| Some(retention), options).await.unwrap()
 }
 
 async fn restorable(timeline: &Names, name: &str, hour: u64) -> bool {
@@ -54,12 +54,12 @@ async fn manifest_goes_first_and_its_data_a_day_later() {
 
     let before = names(&timeline.repository).await;
     let options = PruneOptions {
-        retention: Duration::ZERO,
         now_ms: timeline.moment(60).time_ms,
         dry_run: true,
         is_immediate: false,
     };
-    assert_eq!(prune(&timeline.repository, CLUSTER, options).await.unwrap().retired, 1);
+    let counted = prune(&timeline.repository, CLUSTER, |_| Some(Duration::ZERO), options).await;
+    assert_eq!(counted.unwrap().retired, 1);
     assert_eq!(names(&timeline.repository).await, before);
 
     let pruned = prune_at(&timeline, 60, 10).await;

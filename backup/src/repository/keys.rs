@@ -24,7 +24,11 @@ pub struct Recipients {
 }
 
 impl Recipients {
+    /// The single value `none` gives no recipients.
     pub fn parse(texts: &[String]) -> Result<Self> {
+        if matches!(texts, [only] if only.trim() == UNENCRYPTED_LABEL) {
+            return Ok(Recipients::default());
+        }
         let parse = |(text, number): (&String, u32)| {
             parse_recipient(text.trim()).ok_or_else(|| {
                 let is_private = text.to_ascii_uppercase().contains(IDENTITY_PREFIX);

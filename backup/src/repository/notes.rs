@@ -1,6 +1,6 @@
 //! The names in a timeline's `notes` directory: facts about the whole timeline. Times are Unix milliseconds, by the shard's clock.
 
-use std::fmt;
+use std::{fmt, time::Duration};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Note {
@@ -12,6 +12,8 @@ pub enum Note {
     FullRequested { at_ms: u64, request: String },
     /// Later objects are encrypted for the recipients with this [label](super::keys::Recipients::label).
     Recipients { at_ms: u64, label: String },
+    /// At this time, by its own clock, a command made this the retention of all timelines of the writer.
+    Retention { at_ms: u64, retention: Duration },
     /// From this time on, the cluster has this many shards. Only shard 0 has this note.
     Shards { at_ms: u64, count: u32 },
 }
@@ -26,6 +28,10 @@ impl Note {
             "diverged" => Some(Note::Diverged { at_ms, from: text }),
             "full" => Some(Note::FullRequested { at_ms, request: text }),
             "recipients" => Some(Note::Recipients { at_ms, label: text }),
+            "retention" => {
+                let retention = Duration::from_millis(value.parse().ok()?);
+                Some(Note::Retention { at_ms, retention })
+            }
             "shards" => value.parse().ok().map(|count| Note::Shards { at_ms, count }),
             _ => None,
         }
@@ -44,6 +50,7 @@ impl Note {
         | Note::Diverged { at_ms, .. }
         | Note::FullRequested { at_ms, .. }
         | Note::Recipients { at_ms, .. }
+        | Note::Retention { at_ms, .. }
         | Note::Shards { at_ms, .. }) = self;
         *at_ms
     }
@@ -56,6 +63,7 @@ impl fmt::Display for Note {
             Note::Diverged { at_ms, from } => write!(out, "diverged_{at_ms:013}_{from}"),
             Note::FullRequested { at_ms, request } => write!(out, "full_{at_ms:013}_{request}"),
             Note::Recipients { at_ms, label } => write!(out, "recipients_{at_ms:013}_{label}"),
+            Note::Retention { at_ms, retention } => write!(out, "retention_{at_ms:013}_{}", retention.as_millis()),
             Note::Shards { at_ms, count } => write!(out, "shards_{at_ms:013}_{count}"),
         }
     }

@@ -58,6 +58,11 @@ impl<'a> Agent<'a> {
         flags.extend(recipients.map(|recipient| format!("--recipient={}", recipient.trim())));
         let request = validated.backup.annotations().get(ANNOTATION_FULL_REQUESTED);
         flags.extend(request.map(|value| format!("--full-request={}", hash::short(value.as_bytes()))));
+        let mut template = pod::template(&workload, flags)?;
+        if spec.encryption.is_none() {
+            // The agent refuses an encrypted repository unless it is told not to encrypt. Release 0.7.0 rejects this value as a flag.
+            pod::set_variable(&mut template, "KVBACKUP_RECIPIENT", "none");
+        }
         let deployment = Deployment {
             metadata: workload.metadata(deployment_name(validated.backup)),
             spec: Some(DeploymentSpec {
@@ -69,7 +74,7 @@ impl<'a> Agent<'a> {
                     type_: Some("Recreate".to_owned()),
                     rolling_update: None,
                 }),
-                template: pod::template(&workload, flags)?,
+                template,
                 ..DeploymentSpec::default()
             }),
             status: None,
@@ -242,6 +247,17 @@ mod tests {
             .unwrap()
         });
         assert!(first != second && first.contains("--full-request="));
+    }
+
+    #[test]
+    fn backup_without_encryption_says_so_in_a_way_that_earlier_images_ignore() {
+        let backup = backup(BUCKET);
+        let cluster = cluster("");
+        let config = config();
+        let agent = Agent::build(&validate(&backup).unwrap(), &cluster, &[], &config).unwrap();
+        let text = serde_json::to_string(&agent.deployment).unwrap();
+        assert!(text.contains(r#"{"name":"KVBACKUP_RECIPIENT","value":"none"}"#), "{text}");
+        assert!(text.contains("--retention=168h") && !text.contains("--recipient"), "{text}");
     }
 
     #[test]

@@ -27,7 +27,7 @@ all-suites:
 	@dev/steps cluster-downloads
 	@dev/steps --keep-going test-optimized+idle-test-install test,application-suites+remaining-suites
 remaining-suites:
-	@dev/steps --keep-going verify test-simulation fuzz test-release test-compat-clients test-compat-members test-interop \
+	@dev/steps --keep-going verify test-simulation fuzz test-release test-compat-members test-interop \
 	  test-go test-redis-compared test-cli-servers integration test-newest-kubernetes upgrade short-life faults
 # This suite mostly compiles. At idle priority, it takes no CPU time from the pods of the e2e tests.
 idle-test-install:
@@ -64,7 +64,7 @@ test-processes: programs
 HIDE_EMPTY := sed --unbuffered '/^$$/d; /^running 0 tests/d; /ok. 0 passed/d'
 test-doc:
 	@$(TEST) --no-fail-fast --quiet --doc | $(HIDE_EMPTY)
-t test-mutations test-compat-members: export override KVFLEET_SIZE = $(FULL_BY_DEFAULT)
+t test-mutations: export override KVFLEET_SIZE = $(FULL_BY_DEFAULT)
 t: ## run the library tests whose names contain T, for example make t T=log:: (IN=node/state: compile only that crate)
 	$(if $(IN),$(if $(wildcard $(IN)/src/lib.rs),,$(error IN is "$(IN)": use the folder of a library crate, such as node/state)))
 	@dev/expect-tests 1 $(if $(IN),cargo test --locked --manifest-path $(IN)/Cargo.toml,$(TEST)) --quiet --lib -- --include-ignored $(T) | $(HIDE_EMPTY)
@@ -159,7 +159,7 @@ test-redis-migration: programs ## test the migration guide under load, and with 
 test-backups: programs ## test ambiguous restores, damaged objects, failing buckets and the standby
 	$(call unless_quick,KVFLEET_FLIPS=200 KVFLEET_STALL_SECONDS=60 KVFLEET_INCREMENTS=500000 KVFLEET_TENANTS=1000) dev/pytest tests/backups -k 'not test_clouds' $(PYTHON_TIER)
 
-test-clients: programs ## test the REST API, the Python client, the metrics page, and the surface, accounts and backups of each release
+test-clients: programs ## test the REST API, the Python client, the metrics page, and the stored data and backups of each release
 	dev/pytest clients/tests tests/rest tests/metrics $(INTEROP_CLIENTS:%=--ignore=%) tests/compat/tests --ignore=tests/compat/tests/api
 
 test-go: ## test the Go client with the race detector, also behind nginx, and the recipes and locks of all clients
@@ -181,11 +181,8 @@ test-cli-kind: programs ## test kubectl kv and its documented examples on kind
 	@$(CLUSTER_STEPS) cluster-up images load install probe s3
 	@dev/cluster/run dev/pytest cli/tests/kind $(PYTHON_TIER)
 
-test-compat-clients: ## test the Rust and Python clients of each release in tests/compat/releases against this kvnode
-	dev/cargo build --bin kvnode
-	dev/pytest tests/compat/clients -k 'not earlier_member and not earlier_kvbackup'
-test-compat-members: programs ## build the kvnode of each release and test this Rust client against it (KVNODE_RELEASES=dir: use dir/kvnode-VERSION)
-	dev/pytest tests/compat/clients -k 'earlier_member or earlier_kvbackup'
+test-compat-members: programs ## build the programs of 0.5.0, and test the repair of its wrong digests and the restores that it has committed
+	dev/pytest tests/compat/members
 
 test-image: ## test the node image without Kubernetes, started as in docs/getting-started/install.md
 	@. dev/cluster/env; choose_engine; ENGINE=$$engine KVNODE_IMAGE=localhost/kvfleet-node:dev dev/pytest tests/rest/test_image.py

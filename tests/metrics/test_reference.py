@@ -1,14 +1,20 @@
 """docs/reference/metrics.md lists every metric."""
 
 import re
+from pathlib import Path
 
 import pytest
-from compat.tests.surface import rust
 from harness.programs import ROOT
 from metrics import reference, scrape
 
 PAGE = reference.PAGE.read_text()
 LABELS = dict(re.findall(r"^\| `(\w+)` \| \w+ \|(.*?)\|", PAGE, re.MULTILINE))
+
+
+def rust(*directories: Path) -> str:
+    """Returns the Rust sources in these directories, without tests."""
+    files = [file for directory in directories for file in directory.rglob("*.rs") if "tests" not in (file.stem, file.parent.name)]
+    return "\n".join(re.split(r"#\[cfg\(test\)\]\s*mod \w+ \{", file.read_text())[0] for file in files)
 
 
 @pytest.fixture(scope="module")

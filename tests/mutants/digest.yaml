@@ -17,7 +17,7 @@ proves: a Redis write to a torn collection destroys nothing at any level
 file: node/src/redis/executor/overlay/plan.rs
 find: "put.paged.id != stored.id || put.pages.is_empty()"
 replace: "true"
-check: [dev/pytest, tests/compat/clients/test_wrong_digest.py, -k, torn_collection]
+check: [dev/pytest, tests/compat/members/test_wrong_digest.py, -k, torn_collection]
 prepare: [[make, programs]]
 ---
 name: a-digest-is-corrected-twice

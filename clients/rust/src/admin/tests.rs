@@ -1,5 +1,4 @@
-//! Tests of the admin client against mock members of earlier releases. The 0.1.0 responses were recorded from its `kvnode`. `make
-//! test-compat-members` runs the real binaries.
+//! Tests of the admin client against mock members of earlier releases. The files in `responses` were recorded from the `kvnode` of 0.1.0.
 
 use std::{
     io::{BufRead, BufReader, Read, Write},
@@ -14,10 +13,10 @@ use serde_json::{Value, json};
 
 use super::*;
 
-const MEMBERS: &str = include_str!("../../../../tests/compat/0.1.0/client/responses/members.json");
-const TENANT: &str = include_str!("../../../../tests/compat/0.1.0/client/responses/tenant.json");
-const SETTINGS: &str = include_str!("../../../../tests/compat/0.1.0/client/responses/settings.json");
-const UNKNOWN_LIMIT: &str = include_str!("../../../../tests/compat/0.1.0/client/responses/unknown-limit.json");
+const MEMBERS: &str = include_str!("responses/members.json");
+const TENANT: &str = include_str!("responses/tenant.json");
+const SETTINGS: &str = include_str!("responses/settings.json");
+const UNKNOWN_LIMIT: &str = include_str!("responses/unknown-limit.json");
 
 /// Starts a mock member that sends these statuses and bodies in order. The returned channel receives the request bodies.
 fn mock_member(responses: &[(u16, &str)]) -> (AdminClient, SocketAddr, mpsc::Receiver<Value>) {

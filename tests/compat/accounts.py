@@ -2,7 +2,8 @@
 
 from typing import Any
 
-from compat.lone_member import Member, succeeded
+from compat.lone_member import Member
+from compat.release_group import succeeded
 from httpx import Response
 
 PASSWORD = "correct horse grüß"

@@ -4,8 +4,9 @@ import json
 
 import pytest
 from compat import accounts
-from compat.lone_member import FORMATION, PROVISIONING, Member
+from compat.lone_member import Member
 from compat.recording import as_recorded
+from compat.release_group import FORMATION, PROVISIONING
 from harness.programs import RELEASES, built
 
 # Earlier releases have neither.

@@ -1,0 +1,85 @@
+"""The killed groups of three that each release has left (tests/compat/make-groups) open whole, take writes, and reach the newest level."""
+
+import pytest
+from compat.recording import as_recorded, releases_since
+from compat.three_members import ThreeMembers
+from harness.programs import built, wait_for
+from harness.shards import checked
+
+
+@pytest.fixture
+def recorded(unpack, name):
+    return unpack("groups")[name]
+
+
+@pytest.fixture
+def group(recorded, name, tmp_path):
+    """The recorded group, with no member running."""
+    group = ThreeMembers(built("kvnode"), tmp_path / name)
+    group.adopt(recorded)
+    with group.http:
+        yield group
+        group.stop()
+
+
+def start(group, members):
+    """Does not wait for readiness, which an absent member delays while it holds the level."""
+    for member in members:
+        group.start(member)
+
+
+def assert_whole_and_writable(group, recorded):
+    assert as_recorded(group.contents(), recorded["contents"]) == recorded["contents"]
+    for member in group.running_members():
+        assert group.request("PUT", f"keys/new/{member.name}", "kinds", member, content=member.name).is_success
+
+
+def assert_members_agree_at_the_newest_level(group):
+    """Each member has replayed its own log onto its own rows."""
+    group.wait_for_level(group.report("stats")["supportedLevels"]["highest"])
+    group.wait_until_serving()
+    group.put("kinds", "newest", b"level")
+
+    def digest(member):
+        lines = group.admin("GET", "metrics", member).text.splitlines()
+        return tuple(line for line in lines if line.startswith(("kvfleet_state_digest ", "kvfleet_state_digest_index ")))
+
+    wait_for("equal digests", lambda: len(digests := set(map(digest, group.members))) == 1 and len(digests.pop()) == 2)
+    for member in group.members:
+        assert checked(group.admin("POST", "scrub", member)) == {"clean": True, "correctedAtMs": 0}
+        assert group.request("GET", "keys/newest", "kinds", member).text == "level"
+
+
+@pytest.mark.parametrize("name", ["plain"])
+@pytest.mark.parametrize("release", releases_since("0.7.0"))
+def test_all_members_start(group, recorded):
+    start(group, group.members)
+    assert_whole_and_writable(group, recorded)
+    assert_members_agree_at_the_newest_level(group)
+
+
+@pytest.mark.parametrize("name", ["plain"])
+@pytest.mark.parametrize("release", releases_since("0.7.0"))
+def test_two_members_serve_until_the_former_leader_returns(group, recorded):
+    """Only one of the two has the last acknowledged writes."""
+    (absent,) = (member for member in group.members if member.name == recorded["leader"])
+    start(group, [member for member in group.members if member is not absent])
+    assert_whole_and_writable(group, recorded)
+    # The absent member may still run the release. Data of 0.1.0 is migrated to level 1.
+    assert group.levels() == [recorded["level"] or 1] * 2
+
+    group.start(absent)
+    assert_members_agree_at_the_newest_level(group)
+
+
+@pytest.mark.parametrize("name", ["held"])
+@pytest.mark.parametrize("release", releases_since("0.7.0"))
+def test_stored_hold_keeps_the_level_until_it_is_released(group, recorded):
+    group.resume(*group.members)
+    assert_whole_and_writable(group, recorded)
+    reasons = wait_for("the hold", lambda: checked(group.admin("GET", "members", group.leader())).get("levelHeldBy"))
+    assert reasons == ["the settings hold it (holdLevel)"]
+    assert group.levels() == [recorded["level"]] * 3
+
+    group.set_settings(generation=2, holdLevel=False)
+    assert_members_agree_at_the_newest_level(group)

@@ -88,7 +88,7 @@ def run_command(site, shard_count, *flags):
     return [built("kvbackup"), "run", f"--repository={site.repository}", f"--certs={site.shards.certs / 'backup'}", *members, *flags]
 
 
-@pytest.mark.parametrize("known_shards", [1, 2])
+@pytest.mark.parametrize("known_shards", [1, pytest.param(2, marks=pytest.mark.slow)])
 def test_move_to_an_unknown_shard_counts_in_the_status_until_the_tenant_is_found(site, known_shards):
     site.shards.resize(3)
     command = run_command(site, known_shards, f"--shards={known_shards}")

@@ -269,16 +269,31 @@ def malformed_streams():
         yield STORED | {"state": STORED["state"] | members}
 
 
+def restore(group, tenant, stream):
+    """Stores a value that REST rejects, as the backup of an earlier release can."""
+    put(group, tenant, STORED)
+    record = json.loads(group.request("GET", "export", tenant.name).text.splitlines()[0]) | {"value": stream}
+    name = {"id": f"{tenant.name}-{record['revision']}", "tenant": tenant.name}
+    stage = {"storageId": group.admin("POST", "transfers/stage", json=name | {"bytes": 0}).raise_for_status().json()["storageId"]}
+    group.admin("POST", "transfers/load", params=stage, content=json.dumps(record)).raise_for_status()
+
+    target = {"existing": {"uid": group.admin("GET", f"tenants/{tenant.name}").json()["config"]["uid"], "replace": True}}
+    commit = {"newestRevision": record["revision"], "target": target, "summary": {"pointMs": 1, "records": 1, "expired": 0}}
+    group.admin("POST", "transfers/commit", json=name | stage | commit).raise_for_status()
+    assert group.request("GET", "keys/s", tenant.name).json() == stream
+
+
 def test_malformed_state_fails_only_the_commands_that_need_it(group, tenant):
-    wire, errors = Wire(tenant), set()
+    errors = set()
     commands = ["XINFO STREAM s FULL", "XINFO CONSUMERS s g", "XPENDING s g", "XPENDING s g - + 9 ada", "XADD s * f v"]
     commands += ["XREADGROUP GROUP g ada STREAMS s s 0 >", "XAUTOCLAIM s g bob 0 0", "XGROUP DELCONSUMER s g ada", "XGROUP DESTROY s g"]
     for stream in malformed_streams():
-        put(group, tenant, stream)
-        *replies, deleted = wire.pipeline(*commands, "DEL s")
+        store = restore if [{}] in stream["entries"].values() else put
+        store(group, tenant, stream)
+        *replies, deleted = Wire(tenant).pipeline(*commands, "DEL s")
         errors |= {reply.split(":")[0] for reply in replies if reply[:1] == "-" and "NOGROUP" not in reply}
         assert deleted == ":1", stream
     assert errors == {"-ERR the stored collection is damaged"}
     for stream in (["x"], {"entries": {}}, {"entries": {"x": []}, "state": {}}):
-        put(group, tenant, stream)
-        assert kinds(wire.pipeline(*commands)) == ["-WRONGTYPE"] * len(commands)
+        restore(group, tenant, stream)
+        assert kinds(Wire(tenant).pipeline(*commands)) == ["-WRONGTYPE"] * len(commands)

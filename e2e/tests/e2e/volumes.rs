@@ -261,7 +261,7 @@ fn volumes_outlive_the_cluster_and_the_namespace_terminates() -> Result<()> {
         remaining.sort();
         Ok::<_, anyhow::Error>(remaining)
     };
-    let keys = ["secret/deletion-ca", "secret/deletion-jwt"];
+    let keys = ["secret/deletion-ca", "secret/deletion-data-ca", "secret/deletion-jwt"];
     wait::until_true("pods, Services and the other Secrets are deleted", TIMEOUT, || {
         Ok(remaining()? == keys)
     })?;

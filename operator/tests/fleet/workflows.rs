@@ -255,11 +255,11 @@ pub fn hibernated(state: &SimState) -> Result<()> {
     Ok(())
 }
 
-/// Checks that only the PVCs remain, with the CA and the signing key that belong to their data.
+/// Checks that only the PVCs remain, with the two CAs and the signing key that belong to their data.
 fn only_data_remains(state: &SimState) -> Result<()> {
     for kind in KINDS.into_iter().filter(|kind| *kind != PVC) {
         ensure!(
-            state.all(kind).count() == if kind == SECRET { 2 } else { 0 },
+            state.all(kind).count() == if kind == SECRET { 3 } else { 0 },
             "a {} is left",
             kind.name
         );

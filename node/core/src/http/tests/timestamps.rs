@@ -31,7 +31,7 @@ async fn last_writer_wins_on_every_route() {
     let merge = &[("content-type", "application/merge-patch+json")];
     for (method, path, headers, body) in [
         ("PUT", "keys/a?timestamp=1999", json_body, "1"),
-        ("PATCH", "keys/a?timestamp=1999", json_body, "1"),
+        ("PATCH", "keys/a?timestamp=1999", json_body, r#"{"n":2}"#),
         ("PATCH", "keys/a?timestamp=1999", merge, r#"{"n":2}"#),
         ("PATCH", "keys/a?ttl=1h&timestamp=1999", &[("kv-meta-by", "me")], ""),
         ("DELETE", "keys/a?timestamp=1970-01-01T00:00:01.999Z", &[("if-match", "*")], ""),

@@ -3,7 +3,7 @@
 import pytest
 from compat.recording import as_recorded, releases_since
 from compat.three_members import ThreeMembers
-from harness.programs import built, wait_for
+from harness.programs import RELEASES, built, wait_for
 from harness.shards import checked
 
 
@@ -51,7 +51,7 @@ def assert_members_agree_at_the_newest_level(group):
 
 
 @pytest.mark.parametrize("name", ["plain"])
-@pytest.mark.parametrize("release", releases_since("0.3.0"))
+@pytest.mark.parametrize("release", RELEASES)
 def test_all_members_start(group, recorded):
     start(group, group.members)
     assert_whole_and_writable(group, recorded)
@@ -59,7 +59,7 @@ def test_all_members_start(group, recorded):
 
 
 @pytest.mark.parametrize("name", ["plain"])
-@pytest.mark.parametrize("release", releases_since("0.3.0"))
+@pytest.mark.parametrize("release", RELEASES)
 def test_two_members_serve_until_the_former_leader_returns(group, recorded):
     """Only one of the two has the last acknowledged writes."""
     (absent,) = (member for member in group.members if member.name == recorded["leader"])
@@ -73,7 +73,7 @@ def test_two_members_serve_until_the_former_leader_returns(group, recorded):
 
 
 @pytest.mark.parametrize("name", ["held"])
-@pytest.mark.parametrize("release", releases_since("0.3.0"))
+@pytest.mark.parametrize("release", releases_since("0.2.0"))
 def test_stored_hold_keeps_the_level_until_it_is_released(group, recorded):
     group.resume(*group.members)
     assert_whole_and_writable(group, recorded)

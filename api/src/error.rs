@@ -8,7 +8,7 @@ macro_rules! codes {
     ($($(#[$doc:meta])* $variant:ident = $text:literal, $status:literal, $title:literal, $retryable:literal;)*) => {
         /// A stable error code: the last path segment of a problem's `type`.
         ///
-        /// This enum gets no more variants. A newer code is read as [`Code::Internal`], and [`Problem::code_text`] returns its text.
+        /// A code that this version does not know is read as [`Code::Internal`], and [`Problem::code_text`] returns its text.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
         #[expect(clippy::exhaustive_enums, reason = "released")]
         pub enum Code { $($(#[$doc])* #[serde(rename = $text)] $variant,)* }

@@ -34,7 +34,7 @@ def test_rust_test_that_hangs_fails(tmp_path):
     run(tmp_path, "cargo", "generate-lockfile", "--offline").check_returncode()
     result = run(tmp_path, "dev/cargo", "test", "--lib", CARGO_TARGET_DIR=str(tmp_path / "target"))
     assert result.returncode == 124, result.stderr
-    assert "deps/stuck-" in result.stderr
+    assert "out/stuck-" in result.stderr
 
 
 def test_python_test_that_hangs_fails_with_its_stack(tmp_path):

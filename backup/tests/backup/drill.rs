@@ -62,7 +62,8 @@ async fn drill_with_its_own_member_verifies_each_tenant_and_leaves_no_files() {
         .refused(drill(cluster.path("missing")), FailureReason::InvalidArgument, "--kvnode")
         .await;
     let report = backup.report(drill(kvnode()), 0).await;
-    assert_eq!((report.total, report.restored, report.records), (2, 2, 2));
+    // The total includes the tenant that has no recovery point yet.
+    assert_eq!((report.total, report.restored, report.records), (3, 2, 2));
     for name in ["acme", "globex"] {
         assert_eq!(verified_ms(&backup, name).await, Some(point_ms));
     }

@@ -144,6 +144,7 @@ impl Load {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_request_fails_while_tls_is_introduced_and_the_certificate_is_replaced() {
     let cluster = Cluster::stable();
+    set_mode(&cluster, TlsMode::Off);
     let token = &cluster.acme.token;
     let mut plain = Load::default();
     let mut encrypted = Load::default();

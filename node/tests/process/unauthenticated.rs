@@ -137,10 +137,13 @@ fn connection_flood_on_any_port_blocks_no_client() {
     let health = get(server.member.logged_address("health"), "/readyz");
     let metrics = get(server.member.logged_address("metrics"), "/metrics");
     time_limit::check("/readyz and /metrics on full ports", started.elapsed(), 2 * LATENCY_LIMIT);
-    assert_eq!(health.status, 200);
+    assert_eq!((health.status, metrics.status), (200, 200));
+    // A connection is open once it is in the kernel's backlog, so the member may still be accepting the last flood.
     for port in ["data", "health", "metrics", "admin"] {
-        let shed = metrics.metric(&format!("kvfleet_connections_shed_total{{port=\"{port}\"}}"));
-        assert!(shed > 500, "{port}: {shed}\n{}", metrics.text());
+        let name = format!("kvfleet_connections_shed_total{{port=\"{port}\"}}");
+        let shed = || get(server.member.logged_address("metrics"), "/metrics").metric(&name);
+        let waited = wait::blocking(TIMEOUT, || (shed() > 500).then_some(()));
+        assert!(waited.is_ok(), "{port}: {}", shed());
     }
 }
 

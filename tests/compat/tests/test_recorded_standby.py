@@ -1,5 +1,6 @@
 """The paged collections, streams, passwords and stages that each release has written (tests/compat/make-standby) work in this version."""
 
+import os
 import shutil
 from dataclasses import replace
 
@@ -114,7 +115,9 @@ def test_stages_are_promoted_without_the_repository(recorded, standby, tmp_path)
 
 
 @every_release
-def test_backup_and_stages_are_continued_in_a_planned_promotion(recorded, primary, standby):
+def test_backup_and_stages_are_continued_in_a_planned_promotion(recorded, primary, standby, monkeypatch):
+    # The promotion waits for the fastest clock, so the repository must be in the time of the recording too.
+    monkeypatch.setenv("KVFLEET_FILE_CLOCK_SHIFT", os.environ["KVFLEET_CLOCK_SHIFT"])
     for name in TENANTS:
         primary.put_tenant(name, "ReadOnly")
     agent = [primary.backup_program, "run", REPOSITORY, "--interval=1s", "--shards=1", *primary.backup_flags("backup")]

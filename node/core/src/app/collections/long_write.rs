@@ -57,12 +57,6 @@ impl App {
         admitted_at: Option<u64>,
         is_wanted: impl Fn() -> bool,
     ) -> Result<WriteOutcome, Failure> {
-        if let Some(revision) = admitted_at {
-            let point = self.read_barrier(self.deadline(None)?).await.map_err(failure::not_applied)?;
-            if has_access_changed(&point.view, write.tenant, revision) {
-                return Err(ProposeError::AccessChanged.into());
-            }
-        }
         self.pay_page_debt(write.tenant, page_debt::added_bytes(write), self.deadline(None)?)
             .await;
         let swept = self.free_quota(write).await.map_err(failure::not_applied)?;
@@ -71,6 +65,11 @@ impl App {
         // A write that cannot fit does not lock its tenant.
         self.check_long_write_space(write)?;
         let lock = turn.lock(write.tenant).await?;
+        // This member has applied the lock, so its view has every revocation that was acknowledged before.
+        if admitted_at.is_some_and(|revision| has_access_changed(&self.views.peek(), write.tenant, revision)) {
+            lock.release().await.map_err(failure::not_applied)?;
+            return Err(ProposeError::AccessChanged.into());
+        }
         let outcome = lock.commit(write, is_wanted).await?;
         lock.release().await.map_err(failure::not_applied)?;
 

@@ -111,7 +111,10 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
 
     let mut may_overwrite = args.confirmation.is_given();
     if args.dry_run || import.source.is_repeatable() {
-        let on_conflict = args.on_conflict.unwrap_or(OnConflict::Overwrite);
+        // The import of a pipe has no check, so it cannot ask.
+        let may_replace = may_overwrite || import.source.is_repeatable();
+        let default = if may_replace { OnConflict::Overwrite } else { OnConflict::Stop };
+        let on_conflict = args.on_conflict.unwrap_or(default);
         let mut check = Check::new(&import.connection, usage, on_conflict, args.retry_timeout);
         import.check(&mut check).await?;
         // The check has asked about the keys that it found.

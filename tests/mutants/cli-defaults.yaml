@@ -30,6 +30,14 @@ replace: "let mut may_overwrite = args.confirmation.is_given() || args.on_confli
 prepare: [[make, programs]]
 check: [dev/pytest, cli/tests/local/test_import_defaults.py, -k, consent]
 ---
+name: a-dry-run-of-a-pipe-assumes-consent
+proves: a dry run fails at the existing keys at which the import of a pipe stops
+file: cli/src/import.rs
+find: "let may_replace = may_overwrite || import.source.is_repeatable();"
+replace: "let may_replace = may_overwrite || args.dry_run || import.source.is_repeatable();"
+prepare: [[make, programs]]
+check: [dev/pytest, cli/tests/local/test_import_defaults.py, -k, predicts]
+---
 name: an-import-with-refused-records-succeeds
 proves: an import that leaves out invalid records exits with 8
 file: cli/src/import/report.rs

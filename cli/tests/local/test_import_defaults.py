@@ -1,7 +1,7 @@
 """An import overwrites only with consent, and succeeds only if it has refused nothing."""
 
 import pytest
-from harness.cli.imports import load, ndjson, run_import, values
+from harness.cli.imports import counts, load, ndjson, run_import, values
 from harness.group import Group
 from harness.parts import in_parts
 
@@ -39,6 +39,20 @@ def test_existing_key_is_overwritten_only_with_consent(kv, group, source, record
         SOURCES[source](kv, group, text, consent)
         assert values(group, prefix="key") != {"": "old"}
     assert values(group, "other") == {}
+
+
+@pytest.mark.parametrize("source", ["pipe", "named pipe"])
+@pytest.mark.parametrize(
+    ("flags", "code", "expected"),
+    [([], 4, (1, 0, 1)), (["--yes"], 0, (2, 0, 0)), (["--on-conflict=overwrite"], 0, (2, 0, 0)), (["--on-conflict=skip"], 0, (1, 1, 0))],
+)
+def test_dry_run_predicts_the_import_of_a_pipe(kv, group, source, flags, code, expected):
+    load(group, {"predicted/old": "old"})
+    group.request("DELETE", "keys/predicted/new")
+    text = ndjson({"key": f"predicted/{name}", "value": "imported"} for name in ("old", "new"))
+    assert counts(SOURCES[source](kv, group, text, *flags, "-ojson", "--dry-run", code=code)) == expected
+    assert values(group, prefix="predicted/") == {"old": "old"}
+    assert counts(SOURCES[source](kv, group, text, *flags, "-ojson", code=code)) == expected
 
 
 def test_pipe_writes_new_keys_and_skips_stale_ones(kv, group):

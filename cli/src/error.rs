@@ -233,7 +233,7 @@ fn describe_transport(error: &reqwest::Error) -> (ErrorKind, String) {
         let remedy = if cause.to_lowercase().contains("expired") {
             "renew the server's certificate, or correct this machine's clock"
         } else {
-            "pass the cluster's CA with --ca-file, and use a host name that its certificate lists"
+            "set --ca-file to the Secret's `ca.crt`, or `data-ca.crt` of `kvnode certs`, and use a host name that the certificate lists"
         };
         (ErrorKind::Other, format!("cannot verify {server}: {cause}; {remedy}"))
     } else if error.is_builder() {

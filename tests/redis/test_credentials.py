@@ -118,7 +118,8 @@ def test_external_tokens_tls_and_disabled_scripts(tmp_path):
         assert kinds([external("GET a")]) == ["-WRONGPASS"]
 
         configure(tls="Required")
-        assert "rediss://" in Wire(tenant, login=False)("AUTH", tenant.token)
+        refusal = Wire(tenant, login=False)("AUTH", tenant.token)
+        assert "rediss://" in refusal and "Secret's ca.crt" in refusal and "data-ca.crt" in refusal
         assert plain.read() == ""
         with redis.Redis.from_url(tenant.url.replace("redis:", "rediss:"), ssl_ca_certs=group.certs / "data-ca.crt") as secure:
             assert secure.get("a") == b"1"

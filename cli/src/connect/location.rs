@@ -141,7 +141,8 @@ impl Location {
         if tunnel.is_some() || self.is_loopback() {
             builder = builder.no_proxy();
         }
-        let unusable = || Error::usage("--ca-file is not a bundle of PEM certificates; use `ca.crt` of the Tenant's Secret");
+        let unusable =
+            || Error::usage("--ca-file is not a bundle of PEM certificates; use the Secret's `ca.crt`, or `data-ca.crt` of `kvnode certs`");
         if let Some(pem) = &self.ca {
             // A bundle that was copied from a manifest may be indented.
             let pem = pem.lines().map(str::trim).collect::<Vec<_>>().join("\n");

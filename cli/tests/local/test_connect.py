@@ -44,8 +44,10 @@ def test_tls_is_verified_against_the_ca_file(kv, group, tmp_path):
         assert secure.with_env(KVFLEET_CA_FILE="ca.crt")("get", "a").text == encoding
     subprocess.run([built("kvnode"), "certs", "--out", tmp_path / "other"], check=True, capture_output=True)
     for arguments in [("--ca-file", "other/data-ca.crt"), ()]:
-        assert "--ca-file" in secure("put", "a", "unverified", *arguments, code=1).stderr
-    assert "PEM" in secure("get", "a", "--ca-file", group.token_file(), code=2).stderr
+        message = secure("put", "a", "unverified", *arguments, code=1).stderr
+        assert "--ca-file" in message and "Secret's `ca.crt`" in message and "data-ca.crt" in message
+    message = secure("get", "a", "--ca-file", group.token_file(), code=2).stderr
+    assert "PEM" in message and "data-ca.crt" in message
     assert secure("get", "a", "--ca-file", "ca.crt").text == ENCODINGS[-1]
 
 

@@ -136,7 +136,7 @@ async fn serve_commands(
     let activity = slot.activity();
     if port.lacks_tls(origin) {
         wire.output.push(&Reply::error(
-            "ERR this cluster requires TLS; use a rediss:// URL, and trust the cluster's ca.crt",
+            "ERR this cluster requires TLS; use a rediss:// URL, and trust the Secret's ca.crt, or data-ca.crt of kvnode certs",
         ));
         return Ok(());
     }

@@ -13,6 +13,7 @@ find: ".filter(|response| !response.is_denied)"
 replace: ""
 prepare: [[make, programs]]
 check: [dev/pytest, cli/tests/api/test_outdated_status.py, -k, one_pod]
+fails_with: the health
 ---
 name: a-failover-trusts-an-outdated-primary
 proves: kubectl kv failover does not confirm a primary that the members contradict

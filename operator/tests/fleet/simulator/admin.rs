@@ -67,6 +67,8 @@ pub fn handle(state: &mut SimState, process: &SimProcess, head: &Parts, body: &V
             group.revision += 1;
             Ok(group.notes.entry(note).or_insert_with(|| body["text"].clone()).clone())
         }
+        // The operator also asks an older member while a restored KvCluster has no level in its status.
+        ("POST", ["transfers", "note"]) => reject(Code::RouteNotFound, "no such route"),
         ("GET", ["settings"]) => Ok(group.settings.clone()),
         ("PUT", ["settings"]) => {
             if body.number("/generation") < group.settings.number("/settings/generation") {

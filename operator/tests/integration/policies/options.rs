@@ -92,7 +92,7 @@ async fn service_options_are_applied_and_reset() -> Result<()> {
     });
     // A rejected NetworkPolicy does not block the other objects.
     let invalid_policy = json!({ "dataFrom": [{ "ipBlock": { "cidr": "the-office" } }] });
-    env.edit_cluster(json!({ "service": options, "networkPolicy": invalid_policy }))
+    env.edit_cluster(json!({ "service": options, "tls": { "mode": "Required" }, "networkPolicy": invalid_policy }))
         .await?;
     for (field, value) in options.as_object().unwrap() {
         wait_for_fields::<Service>(&env, "prod", &[(&format!("/spec/{field}"), value.clone())]).await?;

@@ -37,6 +37,7 @@ find: "Ok(shards.unwrap_or_default())"
 replace: "Ok(shards.unwrap_or_default().min(1))"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/moves/test_backups.py, -k, omitted_shards]
+fails_with: the problem
 ---
 name: a-moved-tenant-leaves-the-status
 proves: a tenant on an unknown shard counts in the status
@@ -45,6 +46,7 @@ find: "if !locations.is_served(name) {"
 replace: "if locations.is_served(name) {"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/moves/test_backups.py, -k, unknown_shard]
+fails_with: the problem
 ---
 name: a-missed-tenant-is-created-empty
 proves: --tenants creates no tenant after a forced promotion has missed one
@@ -57,8 +59,8 @@ check: [dev/pytest, tests/backups/test_missing_tenants.py]
 name: promote-trusts-a-slow-clock
 proves: a slow clock does not make late points fresh
 file: backup/src/restore/standby/freshness.rs
-find: "newest_ms.max(point.stored_ms)"
-replace: "newest_ms.min(point.stored_ms)"
+find: "self.since_ms + self.lead_ms"
+replace: "self.since_ms"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/backups/standby, -k, arrive_late]
 ---

@@ -50,6 +50,7 @@ find: " && check_applied(spec, &applied).is_ok()"
 replace: ""
 prepare: [[make, programs]]
 check: [dev/pytest, tests/access/test_operated.py, -k, prefix_that_kubectl_drops]
+fails_with: waiting for Invalid
 ---
 name: deleted-secret-keeps-the-password
 proves: a missing or unusable Secret revokes its password

@@ -274,7 +274,10 @@ def test_ended_credential_gets_and_changes_nothing(group, other_shard, ending):
         succeeded[label] = has_secret(wire.file)
 
     assert [label for label, success in succeeded.items() if success != (ending == "nothing")] == [], statuses
-    assert {label: status for label, status in statuses.items() if status >= 300 and status not in (401, 403)} == {}
+    # The other shard's only route is the paused follower, so it may report that it got no response.
+    unreached = {label for label, status in statuses.items() if status == 503 and label.endswith(f"through {other_shard.name}")}
+    refused = {label for label, status in statuses.items() if status in (401, 403)}
+    assert {label: status for label, status in statuses.items() if status >= 300 and label not in refused | unreached} == {}
     if ending != "nothing" and ending not in CLOSED:
         keys = {item["key"] for item in account.call("GET", "keys").json()["items"]}
         assert keys == {"kept", "deleted", "range/1", "jobs", "secret", "stream", "queue", "blocked"}

@@ -19,9 +19,9 @@ const BUSY_LOOPS: &str = "for _ in 1 2 3 4 5 6 7 8; do (while :; do :; done) < /
 fn default_cluster_has_no_failed_write_restart_or_election_beside_busy_loops() -> Result<()> {
     let namespace = Namespace::new("neighbour")?;
     let spec = json!({ "replicas": 3, "storage": { "size": "1Gi" } });
-    namespace.apply(&manifest::resource("KvCluster", "calm", &spec))?;
-    namespace.apply(&manifest::tenant("acme", "calm", ""))?;
-    namespace.store_ready("calm")?;
+    namespace.apply(&manifest::resource("KvCluster", "store", &spec))?;
+    namespace.apply(&manifest::tenant("acme", "store", ""))?;
+    namespace.store_ready("store")?;
     let acme = Credentials::of(&namespace, "acme")?;
     // The client must not be the one that starves.
     let probe = Probe::start_with_cpu(&namespace, "100m")?;
@@ -30,7 +30,7 @@ fn default_cluster_has_no_failed_write_restart_or_election_beside_busy_loops() -
     probe::start_pod(&namespace, "busy", &["idle"], None)?;
 
     let containers = || namespace.field_of_pods("app.kubernetes.io/name=kvnode", ".status.containerStatuses[0].containerID");
-    let term = || namespace.field("kvcluster/calm", ".status.shards[0].term");
+    let term = || namespace.field("kvcluster/store", ".status.shards[0].term");
     let containers_before = containers()?;
     let term_before = term()?;
     let load = probe.paced_load(&acme)?;
@@ -42,7 +42,7 @@ fn default_cluster_has_no_failed_write_restart_or_election_beside_busy_loops() -
     namespace.kubectl(&["delete", "pod", "busy"])?;
 
     assert_eq!(load.verify()?.failed, 0, "a write failed");
-    namespace.ready("kvcluster/calm")?;
+    namespace.ready("kvcluster/store")?;
     assert_eq!(containers()?, containers_before, "a member was restarted");
     assert_eq!(term()?, term_before, "there was an election");
     Ok(())

@@ -74,8 +74,12 @@ def reserve_port():
         probe.bind(("", 0))
         address = ("127.0.0.1", probe.getsockname()[1])
         # This leaves the port in TIME_WAIT. For a minute the kernel gives it to no other test, but a server can bind it.
-        with socket.create_server(address) as server, socket.create_connection(address):
-            server.accept()[0].close()
+        try:
+            with socket.create_server(address) as server, socket.create_connection(address):
+                server.accept()[0].close()
+        except ConnectionRefusedError:
+            # A firewall rule diverts this port, such as that of a killed container's published port. The probe keeps it out of the choice.
+            return reserve_port()
         return address[1]
 
 

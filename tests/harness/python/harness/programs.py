@@ -68,18 +68,22 @@ def free_ports(count):
     return [reserve_port() for _ in range(count)]
 
 
-def reserve_port():
+def reserve_port(attempts=5):
     with socket.socket() as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         probe.bind(("", 0))
         address = ("127.0.0.1", probe.getsockname()[1])
         # This leaves the port in TIME_WAIT. For a minute the kernel gives it to no other test, but a server can bind it.
         try:
-            with socket.create_server(address) as server, socket.create_connection(address):
+            with socket.create_server(address) as server, socket.create_connection(address, timeout=5):
+                server.settimeout(5)
                 server.accept()[0].close()
-        except ConnectionRefusedError:
-            # A firewall rule diverts this port, such as that of a killed container's published port. The probe keeps it out of the choice.
-            return reserve_port()
+        except OSError:
+            # A firewall rule can divert a free port, such as that of a killed container's published port. The error depends on what
+            # remains of the rule's target. The probe keeps this port out of the next choice.
+            if attempts == 1:
+                raise
+            return reserve_port(attempts - 1)
         return address[1]
 
 

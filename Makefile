@@ -11,9 +11,8 @@ MAKEFLAGS += --no-print-directory
 CLUSTER ?= kvfleet
 KIND_CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/kvfleet-kind
 OPTIMIZE ?= no
-FULL ?= no
-$(foreach name,FULL OPTIMIZE,$(eval override $(name) := $(patsubst 1,yes,$(patsubst 0,no,$($(name))))))
-$(foreach name,FULL OPTIMIZE,$(if $(filter _yes_ _no_,_$($(name))_),,$(error $(name) is "$($(name))": use $(name)=yes or $(name)=no)))
+override OPTIMIZE := $(patsubst 1,yes,$(patsubst 0,no,$(OPTIMIZE)))
+$(if $(filter _yes_ _no_,_$(OPTIMIZE)_),,$(error OPTIMIZE is "$(OPTIMIZE)": use OPTIMIZE=yes or OPTIMIZE=no))
 export CLUSTER KIND_CACHE OPTIMIZE
 # Tests and the demo use only this file and ignore KUBECONFIG, so they never touch the user's current context.
 OWN_KUBECONFIG := $(KIND_CACHE)/$(CLUSTER).kubeconfig

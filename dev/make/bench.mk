@@ -88,7 +88,7 @@ benchmark-limits-cluster: ## enforce the wall-clock limits of the e2e tests on k
 
 benchmark-tenants: ## measure 1,000 new Tenants, edits while another cluster has no quorum, and 50 namespace deletions (ONLY=edits: one part)
 	@$(CLUSTER_STEPS) cluster-up images load install probe
-	@dev/cluster/run dev/cargo run tenants $(or $(ONLY),$(BARS),thousand edits namespaces uninstalled)
+	@dev/cluster/run dev/cargo run tenants $(or $(ONLY),thousand edits namespaces uninstalled)
 
 benchmark-promotion: ## measure the time from the forced promotion of a standby until the last of TENANTS=1000 serves, on kind
 	@$(CLUSTER_STEPS) cluster-up images load install probe s3
@@ -96,7 +96,7 @@ benchmark-promotion: ## measure the time from the forced promotion of a standby 
 
 benchmark-endurance: ## measure the operator's writes under load, and an API server outage, for 10 min each (ONLY=outage: one part)
 	@$(CLUSTER_STEPS) cluster-up images load install probe
-	@dev/cluster/run dev/cargo run endurance $(or $(ONLY),$(BARS),writes outage)
+	@dev/cluster/run dev/cargo run endurance $(or $(ONLY),writes outage)
 
 benchmark-cli: ## measure export, import, status beside a dead node, and the console (ONLY=transfer: one part)
 	@dev/preflight rust python api browser cluster
@@ -106,8 +106,3 @@ benchmark-cli: ## measure export, import, status beside a dead node, and the con
 benchmark-volume-loss: ## measure the time from the loss of a pod and its volume to full redundancy, on kind
 	@$(CLUSTER_STEPS) cluster-up images load install probe
 	@KVFLEET_ENFORCE_LIMITS=1 dev/cluster/run $(TEST) --test e2e volumes::deleted_claims -- --nocapture
-
-# Names of earlier releases.
-bench-beside: benchmark-commits
-bench-neighbours: benchmark-isolation
-$(addprefix bench-,$(filter-out neighbours,$(BENCHMARKS))): bench-%: benchmark-%

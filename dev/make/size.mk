@@ -2,8 +2,8 @@
 #   SIZE=quick   fewer seeds and rounds, and no test that is marked as slow
 #   SIZE=full    every test, with all its cases
 #   SIZE=long    the same, and the fault and upgrade tests run many more rounds, with release builds and their wall-clock limits
-# FULL=yes is an alias of SIZE=long. Cross toolchains and conda set SIZE to the path of size(1), which is ignored.
-REQUESTED_SIZE := $(strip $(or $(filter-out %size,$(SIZE)),$(if $(filter yes,$(FULL)),long),$(KVFLEET_SIZE)))
+# Cross toolchains and conda set SIZE to the path of size(1), which is ignored.
+REQUESTED_SIZE := $(strip $(or $(filter-out %size,$(SIZE)),$(KVFLEET_SIZE)))
 $(if $(filter __ _quick_ _full_ _long_,_$(REQUESTED_SIZE)_),,$(error the test size is "$(REQUESTED_SIZE)": use SIZE=quick, SIZE=full or SIZE=long))
 export override KVFLEET_SIZE := $(or $(REQUESTED_SIZE),quick)
 

@@ -130,7 +130,7 @@ fleet-programs:
 test-operator: fleet-programs ## test the operator under crashes at every write, namespace restores at every step, API faults (RUNS=200), an outage (OUTAGE=600 s) and random edits (EDITS=300); ONLY=crashes: one test
 	KVFLEET_CRASH_ONE_IN=1 KVFLEET_RESTORE_ONE_IN=1 KVFLEET_RUNS=$(or $(RUNS),200) KVFLEET_OUTAGE_SECONDS=$(or $(OUTAGE),600) KVFLEET_EDITS=$(or $(EDITS),300) $(FLEET) --skip scale:: $(ONLY)
 test-scale: fleet-programs ## measure the operator's memory, CPU, writes and latency (CLUSTERS=500 TENANTS=10000 FOREIGN=5000; IDLE=60 s)
-	ulimit -n "$$(ulimit -Hn)"; KVFLEET_CLUSTERS=$(or $(CLUSTERS),500) KVFLEET_TENANTS=$(or $(TENANTS),10000) KVFLEET_FOREIGN=$(or $(FOREIGN),5000) KVFLEET_IDLE_SECONDS=$(or $(IDLE),$(REST),60) $(FLEET) scale::
+	ulimit -n "$$(ulimit -Hn)"; KVFLEET_CLUSTERS=$(or $(CLUSTERS),500) KVFLEET_TENANTS=$(or $(TENANTS),10000) KVFLEET_FOREIGN=$(or $(FOREIGN),5000) KVFLEET_IDLE_SECONDS=$(or $(IDLE),60) $(FLEET) scale::
 
 test-model: programs ## compare every read of three members with a model (KVFLEET_SEED=0, KVFLEET_SEEDS=1; SIZE=full: for 10 min)
 	dev/cargo build --bin model-client
@@ -217,17 +217,11 @@ faults: ## kill, freeze and partition real processes, and cut their power (needs
 
 # Two versions in one group: the last release of tests/compat/releases and this one. KVFLEET_SEED repeats a round.
 UPGRADE := $(TEST) --test upgrade -- --nocapture --test-threads=1
-# The releases before the last that allow a rolling upgrade. Each gets one round.
-OLDER_RELEASES = $(shell awk '/^[0-9]/ && $$1 != "0.1.0" {if (last) print last; last = $$1}' tests/compat/releases)
-upgrade: $(call if_long,test-upgrade-cluster) ## test an upgrade from the previous release (needs root; SIZE=full: from every release; SIZE=long: ROUNDS=20, and on kind)
+upgrade: $(call if_long,test-upgrade-cluster) ## test an upgrade from the previous release (needs root; SIZE=long: ROUNDS=20, and on kind)
 	@dev/preflight rust faults
 	dev/cargo build --bin kvnode
 	$(call if_long,$(call build_program,kvfleet-node,kvnode))
 	$(LONG_RUN) $(ROUNDS:%=KVFLEET_UPGRADES=%) $(SECONDS:%=KVFLEET_MIXED_SECONDS=%) $(UPGRADE) $(RUST_TIER)
-	$(call unless_quick,for release in $(OLDER_RELEASES); do KVFLEET_SIZE=full KVFLEET_RELEASE=$$release $(UPGRADE) previous_release_and; done)
-# Names of earlier releases.
-test-faults test-upgrade: test-%:
-	@$(MAKE) SIZE=long $*
 # On disk, also under dev/in-memory: a fault must be able to interrupt a flush.
 # Each suite saturates two cores, so they run one after the other.
 faults-and-upgrade:

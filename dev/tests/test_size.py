@@ -1,4 +1,4 @@
-"""One switch sets the size of a test run, and the names and switches of earlier releases keep their meaning."""
+"""One switch sets the size of a test run."""
 
 import os
 import subprocess
@@ -10,7 +10,7 @@ ROOT = Path(__file__).resolve().parents[2]
 
 
 def make(*arguments, **variables):
-    inherited = {name: value for name, value in os.environ.items() if name not in ("MAKEFLAGS", "FULL", "SIZE", "KVFLEET_SIZE")}
+    inherited = {name: value for name, value in os.environ.items() if name not in ("MAKEFLAGS", "SIZE", "KVFLEET_SIZE")}
     return subprocess.run(["make", *arguments], cwd=ROOT, env=inherited | variables, check=False, capture_output=True, text=True)
 
 
@@ -38,12 +38,7 @@ def sizes(tmp_path):
         ("bench NAME=limits", {}, "full"),
         ("test-all", {}, "full"),
         ("test-all SIZE=quick", {}, "full"),
-        ("test-all FULL=yes", {}, "full"),
-        ("faults FULL=yes", {}, "long"),
-        ("faults FULL=yes", {"KVFLEET_SIZE": "quick"}, "long"),
-        ("faults FULL=no", {}, "quick"),
-        ("test-faults", {}, "long"),
-        ("test-upgrade", {}, "long"),
+        ("faults SIZE=long", {}, "long"),
     ],
 )
 def test_commands_get_the_requested_size(sizes, command, variables, size):

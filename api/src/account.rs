@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{access::Permissions, token::Whoami};
+use crate::access::Permissions;
 
 /// A password or a token. Serialized as a plain string.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,21 +28,6 @@ impl std::fmt::Debug for Secret {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter.write_str("<secret>")
     }
-}
-
-/// Response of `GET /api/v1/whoami`, with the credential's identity and permissions.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Caller {
-    /// The cluster, tenant and expiry. `scope` lists the scopes that apply to all keys.
-    #[serde(flatten)]
-    pub whoami: Whoami,
-    /// `tenant`, `grant:NAME`, `token:ID` or `user:NAME`. Several matching grants are separated by commas.
-    #[serde(default)]
-    pub subject: String,
-    /// The permissions.
-    #[serde(flatten)]
-    pub permissions: Permissions,
 }
 
 /// Body of `POST /api/v1/tenants/{tenant}/tokens`.

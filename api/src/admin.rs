@@ -16,7 +16,7 @@
 //! | `POST /admin/release` | | `Released` |
 //! | `POST /admin/scrub` | | `Scrubbed` |
 //! | `GET /admin/tenants` | | `[TenantReport]` |
-//! | `GET`, `PUT`, `DELETE /admin/tenants/{name}` | `TenantConfig` and `access` for PUT | `TenantReport` for GET and PUT |
+//! | `GET`, `PUT`, `DELETE /admin/tenants/{name}` | `TenantRequest` for PUT | `TenantReport` for GET and PUT |
 //! | `GET /admin/access` | | `AccessReport` |
 //! | `GET`, `PUT /admin/settings` | [`Settings`] for PUT | [`SettingsStatus`] |
 //! | `GET /admin/stats`, `GET /admin/metrics` | | statistics, Prometheus metrics |
@@ -72,7 +72,6 @@ pub mod optional_id_string {
 
 /// The lifecycle state of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum MemberState {
     /// The data directory has never been part of a group.
     Blank,
@@ -88,7 +87,6 @@ pub enum MemberState {
 
 /// A member's Raft role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum Role {
     /// The Raft leader.
     Primary,
@@ -101,7 +99,6 @@ pub enum Role {
 /// One member of the committed (or proposed) membership.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct MemberAddress {
     /// The member's id.
     #[serde(with = "id_string")]
@@ -117,7 +114,6 @@ pub struct MemberAddress {
 /// The status of one group member, as known to the responding member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct MemberInfo {
     /// The member's id.
     #[serde(with = "id_string")]
@@ -137,7 +133,7 @@ pub struct MemberInfo {
     #[serde(default)]
     pub lag_bytes: Option<u64>,
     /// Whether the leader considers the member caught up, judging by entries, bytes and last contact. A learner can then be promoted.
-    /// Always false if the responding member is not the leader or predates this field.
+    /// Always false if the responding member is not the leader.
     #[serde(default)]
     pub caught_up: bool,
     /// Milliseconds since the leader's last contact with the member. Reported only by the leader, and not for itself.
@@ -150,7 +146,6 @@ pub struct MemberInfo {
 
 /// The kind of a membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum ChangeKind {
     /// A learner is added.
     AddLearner,
@@ -164,7 +159,6 @@ pub enum ChangeKind {
 
 /// The stage of a membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum ChangeStage {
     /// The new learner is being added to the group.
     Adding,
@@ -177,7 +171,6 @@ pub enum ChangeStage {
 /// A membership change in progress on the leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct MembershipChange {
     /// The kind of change.
     #[serde(deserialize_with = "tolerant::deserialize")]
@@ -201,9 +194,10 @@ pub struct MembershipChange {
 }
 
 /// Response of `GET /admin/members`: the responding member's view of itself and its group.
+///
+/// The report of every release can be read, so that the operator can recognize a cluster below [`LEVEL_FLOOR`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct MemberReport {
     /// The cluster that the data directory belongs to.
     pub cluster_id: String,
@@ -230,7 +224,7 @@ pub struct MemberReport {
     pub role: Option<Role>,
     /// Whether `/readyz` returns 200.
     pub ready: bool,
-    /// See [`Fenced`]. `None` if the member cannot be fenced because it is quarantined or runs an older version.
+    /// See [`Fenced`]. `None` if the member cannot be fenced because it is quarantined.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fenced: Option<bool>,
     /// The current term.
@@ -239,10 +233,10 @@ pub struct MemberReport {
     pub leader: Option<MemberAddress>,
     /// The index of the last log entry on disk.
     pub last_log_index: Option<u64>,
-    /// The term of the last log entry. A version that does not report it does not support [`Rebuild`].
+    /// The term of the last log entry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_log_term: Option<u64>,
-    /// The TLS files that new connections use. Older versions do not report them.
+    /// The TLS files that new connections use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trust: Option<Trust>,
     /// The last applied log index.
@@ -265,7 +259,7 @@ pub struct MemberReport {
     pub supported_levels: LevelRange,
     /// Size of the data directory in bytes.
     pub storage_used: u64,
-    /// File system statistics. `None` for a quarantined member and for versions that do not report them.
+    /// File system statistics. `None` for a quarantined member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk: Option<DiskStats>,
     /// Number of tenants served, excluding released ones.
@@ -302,7 +296,6 @@ impl MemberReport {
 
 /// Size and free space of the file system that holds a member's data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct DiskStats {
     /// Total size in bytes.
     pub size: u64,
@@ -314,13 +307,12 @@ pub struct DiskStats {
 /// alone takes 64 MB.
 pub const MIN_FILE_SYSTEM_BYTES: u64 = 96 << 20;
 
-/// The feature level from which every member of a group forwards requests for tenants of other shards.
-pub const LEVEL_SHARDS: u32 = 4;
+/// The lowest feature level at which a member serves requests. It is the level of the previous release.
+pub const LEVEL_FLOOR: u32 = 10;
 
 /// Body of `PUT /admin/fenced`, which returns 204.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Fenced {
     /// While true, the member is not ready and transfers leadership away. It still replicates and votes. Persists across restarts.
     pub fenced: bool,
@@ -328,7 +320,6 @@ pub struct Fenced {
 
 /// The range of feature levels that a version of `kvnode` supports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct LevelRange {
     /// The lowest supported level.
     pub lowest: u32,
@@ -350,7 +341,6 @@ pub struct Scrubbed {
 /// Response of `POST /admin/release`: the quarantined member has moved its data aside and starts as a new member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Released {
     /// The new member's id.
     #[serde(with = "id_string")]
@@ -362,7 +352,6 @@ pub struct Released {
 /// Returns 204, also if the same formation is already complete, and 409 `conflict` if the member belongs to a different formation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Initialize {
     /// Must be the receiver's cluster.
     pub cluster_id: String,
@@ -375,7 +364,6 @@ pub struct Initialize {
 
 /// Fingerprints of the TLS files that a member has loaded.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Trust {
     /// SHA-256 of `ca.crt` in hex.
     pub bundle: String,
@@ -389,7 +377,6 @@ pub struct Trust {
 /// The same JSON in the [fence file](Rebuild::fence_file) quarantines every other member of the old group when it starts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Rebuild {
     /// Must be the receiver's cluster.
     pub cluster_id: String,
@@ -414,7 +401,6 @@ impl Rebuild {
 /// Body of `POST /admin/members` and of `POST /admin/members/{id}/replace`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct NewMember {
     /// The id that the new member reports for itself.
     #[serde(with = "id_string")]
@@ -428,7 +414,6 @@ pub struct NewMember {
 /// Response to a membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct MembersChanged {
     /// Whether the change is complete. If false, it is still in progress.
     pub done: bool,
@@ -442,7 +427,6 @@ pub struct MembersChanged {
 /// Shard-wide settings. They are replicated through the log and take effect without a restart.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Settings {
     /// The KvCluster's generation. A lower one than the stored generation is rejected with 409.
     pub generation: u64,
@@ -487,7 +471,7 @@ pub struct Settings {
     pub long_poll_ms: u64,
 }
 
-/// Defaults and limits. A field with its default value is not serialized, because older members do not know it.
+/// Defaults and limits. A retention or long-poll timeout with its default value is not serialized.
 impl Settings {
     /// Default history retention: 24 hours.
     pub const HISTORY_RETENTION_MS: u64 = 24 * 3_600_000;
@@ -532,7 +516,6 @@ impl Default for Settings {
 /// Response of `GET` and `PUT /admin/settings`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct SettingsStatus {
     /// The revision at which these settings were stored.
     pub revision: u64,
@@ -541,9 +524,16 @@ pub struct SettingsStatus {
     pub settings: Settings,
 }
 
-/// Alias of [`MemberInfo`].
-#[deprecated(since = "0.3.0", note = "renamed to `MemberInfo`")]
-pub type MemberStanding = MemberInfo;
-/// Alias of [`DiskStats`].
-#[deprecated(since = "0.3.0", note = "renamed to `DiskStats`")]
-pub type DiskRoom = DiskStats;
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn report_of_0_1_0_predates_feature_levels() {
+        let mut report: MemberReport = serde_json::from_str(include_str!("admin/members-0.1.0.json")).unwrap();
+        assert!(report.predates_feature_levels());
+
+        report.supported_levels = LevelRange { lowest: 1, highest: 1 };
+        assert!(!report.predates_feature_levels());
+    }
+}

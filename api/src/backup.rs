@@ -1,6 +1,6 @@
 //! The admin requests that copy a tenant out of a shard and load one into it, and the status that `kvbackup` reports to the operator.
 //!
-//! A tenant has two ids. Tokens name [`TenantStatus::id`](crate::tenant::TenantStatus::id), which never changes. The requests in this
+//! A tenant has two ids. Tokens name [`TenantReport::id`](crate::tenant::TenantReport::id), which never changes. The requests in this
 //! module name its *storage id*, under which its records are stored. A restore loads records under a new storage id and then switches the
 //! tenant to it. Neither id is reused within a shard.
 
@@ -17,6 +17,3 @@ pub use fingerprint::*;
 pub use standby::*;
 pub use status::*;
 pub use transfer::*;
-
-/// The feature level that all copy and transfer requests need.
-pub const LEVEL_BACKUP: u32 = 6;

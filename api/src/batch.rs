@@ -8,7 +8,6 @@ use crate::error::Code;
 /// The result of one operation.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(from = "RawOperationResult")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct OperationResult {
     /// The record's key.
     pub key: String,
@@ -93,7 +92,6 @@ impl From<RawOperationResult> for OperationResult {
 
 /// Response of a batch. The status is 200 if all operations succeeded and 207 if only some did.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct BatchResponse {
     /// The highest revision written. `None` if nothing changed.
     pub revision: Option<u64>,
@@ -105,7 +103,6 @@ pub struct BatchResponse {
 
 /// Response of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct TransactionResponse {
     /// Whether all `if` conditions held. If so, `then` was executed, otherwise `else`.
     pub succeeded: bool,
@@ -114,13 +111,3 @@ pub struct TransactionResponse {
     /// One result per executed operation, in request order.
     pub results: Vec<OperationResult>,
 }
-
-/// Alias of [`OperationResult`].
-#[deprecated(since = "0.3.0", note = "renamed to `OperationResult`")]
-pub type Done = OperationResult;
-/// Alias of [`BatchResponse`].
-#[deprecated(since = "0.3.0", note = "renamed to `BatchResponse`")]
-pub type BatchAnswer = BatchResponse;
-/// Alias of [`TransactionResponse`].
-#[deprecated(since = "0.3.0", note = "renamed to `TransactionResponse`")]
-pub type TransactionAnswer = TransactionResponse;

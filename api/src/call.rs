@@ -8,23 +8,12 @@ mod types;
 pub use table::{CALLS, COMMON_ERRORS};
 pub use types::{Body, Call, Parameter, ParameterType, Response, ResponseBody};
 
-// A type alias would break `use Form::*`, so the old names of these enums are re-exports.
-#[doc(hidden)]
-pub use types::{ParameterType as Form, ResponseBody as Carries};
-
 /// Returns the `Allow` header for a path. GET implies HEAD.
 pub fn allow(path: &str) -> String {
     let methods = CALLS.iter().filter(|call| call.path == path).map(|call| call.method);
     let with_head = methods.map(|method| if method == "GET" { "GET, HEAD" } else { method });
     with_head.collect::<Vec<_>>().join(", ")
 }
-
-/// Alias of [`Response`].
-#[deprecated(since = "0.3.0", note = "renamed to `Response`")]
-pub type Answer = Response;
-/// Alias of [`COMMON_ERRORS`].
-#[deprecated(since = "0.3.0", note = "renamed to `COMMON_ERRORS`")]
-pub const ALWAYS: &[crate::Code] = COMMON_ERRORS;
 
 #[cfg(test)]
 mod tests {

@@ -10,7 +10,6 @@ macro_rules! codes {
         ///
         /// A code that this version does not know is read as [`Code::Internal`], and [`Problem::code_text`] returns its text.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-        #[expect(clippy::exhaustive_enums, reason = "released")]
         pub enum Code { $($(#[$doc])* #[serde(rename = $text)] $variant,)* }
 
         impl Code {
@@ -54,6 +53,8 @@ codes! {
     TokenInvalid = "token-invalid", 401, "The token is not accepted", false;
     /// The token has expired.
     TokenExpired = "token-expired", 401, "The token has expired", false;
+    /// The tenant, the user or the password is wrong. The three cases are indistinguishable.
+    LoginFailed = "login-failed", 401, "The login has failed", false;
     /// The token is not for this tenant, or the tenant does not exist. The two cases are indistinguishable.
     TenantForbidden = "tenant-forbidden", 403, "The token gives no access to this tenant", false;
     /// The token lacks the scope that the request needs.
@@ -66,8 +67,14 @@ codes! {
     TenantSuspended = "tenant-suspended", 403, "The tenant is suspended", false;
     /// The tenant is read-only, so every write is rejected.
     TenantReadOnly = "tenant-read-only", 403, "The tenant is read-only", false;
+    /// The tenant has reached its limit of tokens or users.
+    TooManyCredentials = "too-many-credentials", 403, "The tenant has too many credentials", false;
+    /// The request used plain HTTP, but the cluster requires TLS.
+    TlsRequired = "tls-required", 403, "TLS is required", false;
     /// The key does not exist or has expired.
     KeyNotFound = "key-not-found", 404, "The key does not exist", false;
+    /// The tenant has no user with this name.
+    UserNotFound = "user-not-found", 404, "The user does not exist", false;
     /// No such path.
     RouteNotFound = "route-not-found", 404, "There is nothing at this path", false;
     /// The path does not support the method.
@@ -76,10 +83,14 @@ codes! {
     RequestTimeout = "request-timeout", 408, "The request did not arrive in time", true;
     /// A record with this key already exists.
     KeyExists = "key-exists", 409, "The key exists already", false;
+    /// The tenant already has a user with this name.
+    UserExists = "user-exists", 409, "The user exists already", false;
     /// The write's timestamp is older than the stored one.
     StaleTimestamp = "stale-timestamp", 409, "A later write is there already", false;
     /// The record's kind does not support the operation.
     KindMismatch = "kind-mismatch", 409, "The record is of another kind", false;
+    /// The collection has more than 8 MiB, so its value cannot be read or patched in one request.
+    CollectionTooLarge = "collection-too-large", 409, "The collection is too large", false;
     /// The counter would exceed the bounds given in the request.
     OutOfBounds = "out-of-bounds", 409, "The counter would leave its bounds", false;
     /// A JSON patch or an admin request conflicts with the stored state.
@@ -126,55 +137,9 @@ codes! {
     InsufficientStorage = "insufficient-storage", 507, "The disk is full", true;
 }
 
-/// An error code that has no variant in [`Code`]. Compare `text` with [`Problem::code_text`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct ExtendedCode {
-    /// The text of the code.
-    pub text: &'static str,
-    /// A short title that is the same for every occurrence.
-    pub title: &'static str,
-    /// The code with the same status and `retryable`, under which metrics count this one.
-    pub base: Code,
-}
-
-impl ExtendedCode {
-    /// The tenant, the user or the password is wrong. The three cases are indistinguishable.
-    pub const LOGIN_FAILED: Self = Self::new("login-failed", "The login has failed", Code::TokenInvalid);
-    /// The tenant has reached its limit of tokens or users.
-    pub const TOO_MANY_CREDENTIALS: Self = Self::new(
-        "too-many-credentials",
-        "The tenant has too many credentials",
-        Code::KeyCountExceeded,
-    );
-    /// The request used plain HTTP, but the cluster requires TLS.
-    pub const TLS_REQUIRED: Self = Self::new("tls-required", "TLS is required", Code::TenantForbidden);
-    /// The tenant has no user with this name.
-    pub const USER_NOT_FOUND: Self = Self::new("user-not-found", "The user does not exist", Code::KeyNotFound);
-    /// The tenant already has a user with this name.
-    pub const USER_EXISTS: Self = Self::new("user-exists", "The user exists already", Code::KeyExists);
-    /// The collection has more than 8 MiB, so its value cannot be read or patched in one request.
-    pub const COLLECTION_TOO_LARGE: Self = Self::new("collection-too-large", "The collection is too large", Code::KindMismatch);
-
-    /// All extended codes, in catalog order.
-    pub const ALL: &'static [Self] = &[
-        Self::LOGIN_FAILED,
-        Self::TOO_MANY_CREDENTIALS,
-        Self::TLS_REQUIRED,
-        Self::USER_NOT_FOUND,
-        Self::USER_EXISTS,
-        Self::COLLECTION_TOO_LARGE,
-    ];
-
-    const fn new(text: &'static str, title: &'static str, base: Code) -> Self {
-        ExtendedCode { text, title, base }
-    }
-}
-
 /// Whether a write that failed or timed out took effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum Outcome {
     /// The write did not take effect, and never will.
     NotApplied,
@@ -185,7 +150,6 @@ pub enum Outcome {
 /// `application/problem+json`, the body of every 4xx and 5xx on every port.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(from = "RawProblem")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Problem {
     /// `/api/v1/docs/errors/<code>`, a page that the data port serves.
     pub kind: String,
@@ -233,14 +197,6 @@ impl Problem {
             pointer: None,
             outcome: None,
         }
-    }
-
-    /// Sends the problem under a code that has no variant in [`Code`]. Status and `retryable` stay as they are.
-    #[must_use]
-    pub fn with_code(mut self, text: &str, title: &str) -> Self {
-        self.kind = path::of(path::ERROR, text);
-        title.clone_into(&mut self.title);
-        self
     }
 
     /// Returns the code as it is sent, also if it has no variant in [`Code`].

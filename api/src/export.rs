@@ -51,7 +51,6 @@ pub struct Line<'a, Meta, Flag, Revision> {
 
 /// The result of comparing the `count` of an end line with the records since the previous end line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum CountCheck {
     /// They are equal, or the line has no count.
     Matches,
@@ -129,7 +128,6 @@ pub fn end_line(count: u64, revision: u64) -> String {
 
 /// A string that is borrowed unless it has escapes.
 #[derive(Debug, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Text<'a>(#[serde(borrow)] pub Cow<'a, str>);
 
 /// For `deserialize_with`: a present field becomes `Some`, even if it is `null`.

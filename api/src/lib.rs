@@ -3,8 +3,6 @@
 //! Defines paths, headers, query values, error codes, the problem document, tenant configuration and the types of the admin port. The types
 //! are plain data, with only the logic that both ends must agree on. The crate depends on no HTTP, Kubernetes or Raft library.
 
-#![warn(clippy::exhaustive_enums, clippy::exhaustive_structs)]
-
 pub mod access;
 pub mod account;
 pub mod activity;
@@ -23,7 +21,6 @@ pub mod tenant;
 pub mod token;
 mod tolerant;
 pub mod usage;
-pub mod v0_1;
 
 pub use error::{Code, Problem};
 

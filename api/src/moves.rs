@@ -14,16 +14,12 @@
 //! Such a load replaces keys, and accepts `deleted` entries. It is refused if the stage has seen a higher *round*, so a delayed request
 //! cannot undo a later one. Use a higher round for each page, increment and page of rows. Any load removes the seal.
 //!
-//! From [`LEVEL_NUMBERED_LOADS`] on, end the query of each load of records or rows with `number=N`, counting from 1 within the stage. A page
-//! of rows is then refused unless the stage has every earlier load, so a target that has lost log entries is not sealed. A load of records
-//! may overtake fewer than [`LOAD_WINDOW`] others.
+//! End the query of each load of records or rows with `number=N`, counting from 1 within the stage. A page of rows is then refused unless
+//! the stage has every earlier load, so a target that has lost log entries is not sealed. A load of records may overtake fewer than
+//! [`LOAD_WINDOW`] others.
 
 use serde::{Deserialize, Serialize};
 
-/// The feature level that moves need on every shard.
-pub const LEVEL_MOVES: u32 = 7;
-/// The feature level at which a target accepts numbered loads.
-pub const LEVEL_NUMBERED_LOADS: u32 = 8;
 /// Maximum number of consecutive loads that may be in flight.
 pub const LOAD_WINDOW: u64 = 64;
 /// The usual duration of a freeze, in milliseconds.
@@ -58,7 +54,6 @@ pub mod conflict {
 /// Body of `POST /admin/transfers/move`, which returns the [`MoveState`] after the step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct MoveRequest {
     /// A [transfer id](crate::backup::TRANSFER_ID_BYTES) that no other move or restore of this tenant has used.
     pub id: String,
@@ -71,7 +66,6 @@ pub struct MoveRequest {
 /// A step of a move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase", deny_unknown_fields)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum MoveStep {
     /// Either shard: changes nothing, and is linearizable.
     Read,
@@ -114,7 +108,6 @@ pub enum MoveStep {
 /// The state of a move on one shard.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct MoveState {
     /// The move's id.
     pub id: String,
@@ -137,7 +130,6 @@ pub struct MoveState {
 /// Response of `POST /admin/transfers/moves`, whose body is empty. It is linearizable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct ShardMoves {
     /// The shard's number.
     pub shard: u32,
@@ -152,7 +144,6 @@ pub struct ShardMoves {
 /// A move on its source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Departure {
     /// The move's id.
     pub id: String,
@@ -167,7 +158,6 @@ pub struct Departure {
 /// A period in which a tenant does not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Freeze {
     /// The revision at which it began.
     pub id: u64,
@@ -178,7 +168,6 @@ pub struct Freeze {
 /// The log entry with which a tenant left its source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Left {
     /// [`Freeze::id`].
     pub freeze: u64,
@@ -191,7 +180,6 @@ pub struct Left {
 /// A move on its target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Arrival {
     /// The source shard.
     pub from: u32,
@@ -202,7 +190,6 @@ pub struct Arrival {
 /// The identity of a tenant that has moved. Its tokens and cursors name the shard and the id that it was created with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Origin {
     /// The first shard.
     pub shard: u32,
@@ -218,7 +205,6 @@ pub struct Origin {
 /// accounts and the tenant's own row.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct RowsRequest {
     /// The move's id.
     pub id: String,
@@ -232,7 +218,6 @@ pub struct RowsRequest {
 
 /// A page of rows. It has hashes of passwords, so it is not `Debug`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct RowsPage {
     /// Opaque. Empty if there is nothing to load.
     pub rows: String,
@@ -245,7 +230,6 @@ pub struct RowsPage {
 /// Body of `POST /admin/transfers/rows/load` on the target, which returns the [`MoveState`].
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct LoadRowsRequest {
     /// The storage id of the stage.
     pub storage_id: u32,
@@ -258,7 +242,6 @@ pub struct LoadRowsRequest {
 /// The status of `kvbackup move`, at [`STATUS_PATH`](crate::backup::STATUS_PATH). The shards report the progress.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct MoverStatus {
     /// The moves whose last attempt failed.
     pub blocked: Vec<BlockedMove>,
@@ -266,7 +249,6 @@ pub struct MoverStatus {
 
 /// A move that will be tried again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct BlockedMove {
     /// The move's id.
     pub id: String,

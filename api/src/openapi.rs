@@ -11,7 +11,7 @@ use serde_json::{Map, Value, json};
 
 use crate::{
     call::{Body, CALLS, COMMON_ERRORS, Call, Parameter, ParameterType, Response, ResponseBody},
-    error::{Code, ExtendedCode, Outcome, Problem},
+    error::{Code, Outcome, Problem},
     path,
     tenant::bounds::BATCH_OPERATIONS,
 };
@@ -97,18 +97,14 @@ fn operation(call: &Call) -> Value {
     let mut errors_by_status: BTreeMap<u16, Vec<&str>> = BTreeMap::new();
     let is_public = matches!(call.id, "getErrorPage" | "getOpenApi" | "getSwagger");
     let common: &[Code] = if is_public {
-        &[Code::InvalidParameter, Code::RequestTooLarge]
+        &[Code::InvalidParameter, Code::TlsRequired, Code::RequestTooLarge]
     } else {
         COMMON_ERRORS
     };
-    let needs_token = |code: &Code| matches!(code.status(), 401 | 403) && *code != Code::TenantSuspended;
-    for code in common.iter().chain(call.errors) {
-        if call.path != path::LOGIN || !needs_token(code) {
-            errors_by_status.entry(code.status()).or_default().push(code.as_str());
-        }
-    }
-    for code in extended_errors(call).iter().chain([&ExtendedCode::TLS_REQUIRED]) {
-        errors_by_status.entry(code.base.status()).or_default().push(code.text);
+    let needs_token = |code: &Code| matches!(code.status(), 401 | 403) && !matches!(code, Code::TenantSuspended | Code::TlsRequired);
+    let common = common.iter().filter(|code| call.path != path::LOGIN || !needs_token(code));
+    for code in common.chain(call.errors) {
+        errors_by_status.entry(code.status()).or_default().push(code.as_str());
     }
     // One code has two statuses, because HTTP distinguishes a long URI (414) from long headers (431).
     errors_by_status.insert(431, vec![Code::RequestTooLarge.as_str()]);
@@ -140,18 +136,6 @@ fn operation(call: &Call) -> Value {
         _ => {}
     }
     operation
-}
-
-/// Returns the errors of an endpoint that `Call::errors` cannot hold, because they have no variant in `Code`.
-fn extended_errors(call: &Call) -> &'static [ExtendedCode] {
-    match call.id {
-        "createToken" => &[ExtendedCode::TOO_MANY_CREDENTIALS],
-        "registerUser" => &[ExtendedCode::TOO_MANY_CREDENTIALS, ExtendedCode::USER_EXISTS],
-        "updateUser" => &[ExtendedCode::LOGIN_FAILED, ExtendedCode::USER_NOT_FOUND],
-        "login" => &[ExtendedCode::LOGIN_FAILED],
-        "getKey" | "patchKey" | "listKeys" => &[ExtendedCode::COLLECTION_TOO_LARGE],
-        _ => &[],
-    }
 }
 
 fn tag(call: &Call) -> &'static str {
@@ -246,10 +230,9 @@ fn example_refs(codes: &[&str]) -> Value {
 /// Returns an example of every error that an endpoint lists. The examples are shared, because most endpoints have the same errors.
 fn error_examples() -> Value {
     let is_used = |code: &&Code| COMMON_ERRORS.contains(code) || CALLS.iter().any(|call| call.errors.contains(code));
-    let extended = |code: &ExtendedCode| Problem::new(code.base, code.title, TRACE_ID).with_code(code.text, code.title);
     let problems = Code::ALL.iter().filter(is_used).map(|code| problem(*code));
     let to_entry = |problem: Problem| (problem.code_text().to_owned(), json!({"summary": problem.title, "value": problem}));
-    Value::Object(problems.chain(ExtendedCode::ALL.iter().map(extended)).map(to_entry).collect())
+    Value::Object(problems.map(to_entry).collect())
 }
 
 /// Returns an example problem with the optional fields that are typical for `code`.
@@ -351,8 +334,7 @@ fn absent(mut schema: Value) -> Value {
 }
 
 fn record_schemas() -> Value {
-    let codes = Code::ALL.iter().map(|code| code.as_str());
-    let codes: Vec<_> = codes.chain(ExtendedCode::ALL.iter().map(|code| code.text)).collect();
+    let codes: Vec<_> = Code::ALL.iter().map(|code| code.as_str()).collect();
     let text = || json!({"type": "string"});
     let number = || json!({"type": "integer", "format": "int64", "minimum": 0});
     let nullable = |schema: &str| json!({"type": [schema, "null"]});

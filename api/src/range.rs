@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize, Serializer, ser::SerializeMap};
 
 /// Response of a range delete.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct RangeDeleted {
     /// Number of deleted records. `None` while their removal is in progress, and for a dry run.
     pub deleted: Option<u64>,
@@ -36,7 +35,6 @@ impl Serialize for RangeDeleted {
 
 /// The progress of a range delete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct RangeLeft {
     /// Number of deleted records that still use storage. 0 once the deletion is complete.
     pub left: u64,

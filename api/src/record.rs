@@ -6,7 +6,6 @@ macro_rules! string_enum {
     ($(#[$doc:meta])* $name:ident { $($(#[$about:meta])* $variant:ident = $text:literal,)* }) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        #[expect(clippy::exhaustive_enums, reason = "released")]
         pub enum $name { $($(#[$about])* $variant,)* }
 
         impl $name {
@@ -52,7 +51,6 @@ string_enum! {
 
 /// The consistency level of a read: `consistency=`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum Consistency {
     /// The read sees every write that any member acknowledged before the read began.
     #[default]

@@ -1,20 +1,16 @@
 //! A tenant's fully resolved configuration, which the operator sends and the log replicates to every member.
 
+mod admin;
 mod consistency;
 mod weight;
 
 use serde::{Deserialize, Serialize};
 
 pub use self::{
+    admin::{TenantReport, TenantRequest},
     consistency::DefaultConsistency,
-    weight::{LEVEL_WEIGHT, Weight},
+    weight::Weight,
 };
-use crate::tolerant;
-
-/// The feature level from which a key may be longer than [`bounds::KEY_LENGTH_MAX`].
-pub const LEVEL_LONG_KEYS: u32 = 8;
-/// The feature level from which a shard stores [`TenantOptions`] other than the default.
-pub const LEVEL_OPTIONS: u32 = 10;
 
 /// Defaults and bounds of the tenant limits.
 pub mod bounds {
@@ -22,7 +18,7 @@ pub mod bounds {
     pub const KEY_LENGTH_DEFAULT: u32 = 512;
     /// Maximum key length in UTF-8 bytes, unless the tenant's limit is higher.
     pub const KEY_LENGTH_MAX: u32 = 2_048;
-    /// Highest key length limit. A key above [`KEY_LENGTH_MAX`] needs [`LEVEL_LONG_KEYS`](super::LEVEL_LONG_KEYS).
+    /// Highest key length limit.
     pub const LONG_KEY_LENGTH_MAX: u32 = 8_192;
     /// Returns the limit on the UTF-8 bytes of a key, for a limit on its scalar values.
     pub fn key_bytes(max_key_length: u32) -> u32 {
@@ -79,7 +75,6 @@ pub mod bounds {
 
 /// A tenant's access mode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum Access {
     /// Reads and writes are allowed.
     #[default]
@@ -92,7 +87,6 @@ pub enum Access {
 
 /// The policy for a write that would exceed the tenant's quota.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum Eviction {
     /// Reject the write.
     #[default]
@@ -104,7 +98,6 @@ pub enum Eviction {
 /// A tenant's request and bandwidth limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct RateLimit {
     /// Average requests per second. A batch counts as one request.
     pub requests_per_second: u64,
@@ -122,8 +115,7 @@ impl RateLimit {
         bytes_per_second: None,
     };
 
-    /// The default of release 0.2.0. That release assumes it for JSON without a rate limit, and every release assumes it for a stored
-    /// tenant without one.
+    /// The limit of a stored tenant that has none. It was the default of release 0.2.0, which did not store it.
     pub const DEFAULT_0_2: RateLimit = RateLimit {
         requests_per_second: 1_000,
         burst: 2_000,
@@ -156,7 +148,6 @@ fn default_feeds() -> u64 {
 /// The limits that members enforce for one tenant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct TenantLimits {
     /// Storage quota in bytes, counting keys, values and metadata.
     pub quota_storage: u64,
@@ -233,10 +224,9 @@ impl Default for TenantLimits {
     }
 }
 
-/// Body of `PUT /admin/tenants/{name}`: the complete configuration. For the same `uid`, no generation may decrease (409 `conflict`).
+/// A tenant's identity, generations and limits. For the same `uid`, no generation may decrease (409 `conflict`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct TenantConfig {
     /// The Tenant object's uid, or `standalone` without Kubernetes.
     pub uid: String,
@@ -249,7 +239,7 @@ pub struct TenantConfig {
     /// The credential generation that tokens carry; starts at 1.
     pub credential_generation: u64,
     /// Set during the overlap of a rotation: tokens of the previous generation are also accepted if they were issued at or after this time
-    /// (Unix seconds). Needs feature level 4.
+    /// (Unix seconds).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous_credential_issued_at: Option<u64>,
     /// The enforced limits.
@@ -271,7 +261,6 @@ impl TenantConfig {
 
 /// Whether a tenant is served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum TenantState {
     /// The tenant is served within its limits.
     Active,
@@ -279,33 +268,9 @@ pub enum TenantState {
     Released,
 }
 
-/// Response of `GET` and `PUT /admin/tenants/{name}`, and an element of the response of `GET /admin/tenants`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
-pub struct TenantStatus {
-    /// The name in URLs.
-    pub name: String,
-    /// The tenant's id, which is never reused.
-    pub id: u32,
-    /// Whether the tenant is active or released.
-    #[serde(deserialize_with = "tolerant::deserialize")]
-    pub state: TenantState,
-    /// The revision at which this configuration was stored. A member enforces it once its `appliedRevision` is at least this.
-    pub revision: u64,
-    /// The configuration in effect.
-    #[serde(deserialize_with = "tolerant::deserialize")]
-    pub config: TenantConfig,
-    /// The log time at which the current credential generation was stored, in Unix seconds. Used as the token's `iat`.
-    pub credential_issued_at: u64,
-    /// The tenant's current usage.
-    pub usage: Used,
-}
-
 /// The `mode` parameter of `DELETE /admin/tenants/{name}`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum DeleteMode {
     /// Reject access, but retain the data.
     Release,
@@ -315,7 +280,6 @@ pub enum DeleteMode {
 
 /// The usage counters of one tenant.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Used {
     /// Bytes of keys, values and metadata.
     pub storage: u64,
@@ -323,7 +287,7 @@ pub struct Used {
     pub keys: u64,
 }
 
-/// The options of a tenant that the released [`TenantConfig`] has no field for. Any value other than the default needs [`LEVEL_OPTIONS`].
+/// The settings of a tenant that are not limits: the object `options` in requests, reports and backups.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 #[non_exhaustive]
@@ -356,11 +320,5 @@ impl TenantOptions {
             return limits.max_value_size.min(bounds::VALUE_SIZE_DEFAULT);
         }
         limits.max_value_size
-    }
-
-    /// Resets the options and the limits that depend on them, for a shard below [`LEVEL_OPTIONS`].
-    pub fn postpone(&mut self, limits: &mut TenantLimits) {
-        limits.max_value_size = self.base_value_size(limits);
-        *self = TenantOptions::default();
     }
 }

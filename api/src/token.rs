@@ -1,11 +1,12 @@
 //! Token claims and keys. A token is a JWT (RFC 7519) signed with Ed25519 (`alg: EdDSA`, RFC 8037). The operator signs tokens, and every
 //! member verifies them with the public keys of a JWK set (RFC 7517).
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer, ser::SerializeMap};
+
+use crate::access::Permissions;
 
 /// The header of a token. Fields are serialized in this order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Header {
     /// Always `EdDSA`.
     pub alg: String,
@@ -19,7 +20,6 @@ pub struct Header {
 ///
 /// The operator sets no `exp`, so that tokens do not expire while it is down. A token is valid as long as its credential generation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Claims {
     /// The cluster id.
     pub iss: String,
@@ -36,8 +36,7 @@ pub struct Claims {
     /// Expiry time in Unix seconds. `None` for a tenant's own token.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub exp: Option<u64>,
-    /// The shard that holds the tenant, and within which `tid` is unique. Omitted for shard 0, so that its tokens are the same as in
-    /// releases without shards.
+    /// The shard that holds the tenant, and within which `tid` is unique. Omitted for shard 0.
     #[serde(skip_serializing_if = "is_first_shard", default)]
     pub shard: u32,
 }
@@ -46,24 +45,35 @@ fn is_first_shard(shard: &u32) -> bool {
     *shard == 0
 }
 
-/// Response of `GET /api/v1/whoami`: the cluster, tenant and scopes of a token.
+/// Response of `GET /api/v1/whoami`: the identity and the permissions of a credential.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Whoami {
     /// The cluster id.
     pub cluster: String,
     /// The tenant's name.
     pub tenant: String,
-    /// The scopes: `read`, `write`.
+    /// The scopes that apply to all keys: `read`, `write`.
     pub scope: Vec<String>,
     /// The token's expiry time in RFC 3339. `None` for a tenant's own token.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub expires_at: Option<String>,
+    /// `tenant`, `grant:NAME`, `token:ID` or `user:NAME`. Several matching grants are separated by commas.
+    pub subject: String,
+    /// The permissions.
+    #[serde(flatten, serialize_with = "serialize_with_defaults")]
+    pub permissions: Permissions,
+}
+
+/// Writes both fields, because the response of `whoami` also has `"admin":false` and `"rules":[]`.
+fn serialize_with_defaults<S: Serializer>(permissions: &Permissions, serializer: S) -> Result<S::Ok, S::Error> {
+    let mut map = serializer.serialize_map(None)?;
+    map.serialize_entry("admin", &permissions.admin)?;
+    map.serialize_entry("rules", &permissions.rules)?;
+    map.end()
 }
 
 /// The claims of a join token, which admits one new member to a group. Fields are serialized in this order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct JoinClaims {
     /// The cluster id.
     pub iss: String,
@@ -83,7 +93,6 @@ pub const JOIN_AUDIENCE: &str = "kvfleet-join";
 
 /// A set of public keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct JwkSet {
     /// The keys. A member accepts any of them, selected by `kid`.
     pub keys: Vec<Jwk>,
@@ -91,7 +100,6 @@ pub struct JwkSet {
 
 /// One Ed25519 public key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Jwk {
     /// Always `OKP`.
     pub kty: String,

@@ -10,7 +10,6 @@ use crate::{
 
 /// The usage of one resource, and its quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Gauge {
     /// The amount in use.
     pub used: u64,
@@ -20,15 +19,13 @@ pub struct Gauge {
 
 /// Storage that is retained in addition to the records and does not count toward the quota.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct RetainedBytes {
     /// Bytes in use.
     pub used: u64,
 }
 
-/// A tenant's usage and limits: the main part of [`UsageReport`].
+/// Response of `GET /api/v1/tenants/{tenant}/usage`: a tenant's usage and limits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Usage {
     /// Storage in bytes.
     pub storage: Gauge,
@@ -43,27 +40,7 @@ pub struct Usage {
     /// The tenant's limits.
     #[serde(deserialize_with = "tolerant::deserialize")]
     pub limits: TenantLimits,
-}
-
-/// Response of `GET /api/v1/tenants/{tenant}/usage`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct UsageReport {
-    /// The usage and the limits.
-    #[serde(flatten)]
-    pub usage: Usage,
-    /// The consistency level of a read that names none. Members of earlier releases omit it.
+    /// The consistency level of a read that names none.
     #[serde(default, deserialize_with = "tolerant::deserialize")]
     pub consistency: DefaultConsistency,
 }
-
-impl UsageReport {
-    /// Combines the fields.
-    pub fn new(usage: Usage, consistency: DefaultConsistency) -> Self {
-        UsageReport { usage, consistency }
-    }
-}
-
-/// Alias of [`RetainedBytes`].
-#[deprecated(since = "0.3.0", note = "renamed to `RetainedBytes`")]
-pub type Kept = RetainedBytes;

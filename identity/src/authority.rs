@@ -20,7 +20,6 @@ pub(crate) const BACKDATE: Duration = Duration::from_secs(3_600);
 
 /// Error in loading a CA or issuing a certificate.
 #[derive(Debug, thiserror::Error)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum IssueError {
     /// A name is not valid in a certificate.
     #[error("`{name}` cannot be a name in a certificate: use a DNS name or an IP address")]
@@ -55,7 +54,6 @@ fn cause(error: &rcgen::Error) -> String {
 
 /// A certificate and its key, both in PEM form.
 #[derive(Clone)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Pair {
     /// The certificate.
     pub certificate: String,

@@ -20,7 +20,6 @@ const END: &str = "-----END CERTIFICATE-----";
 
 /// A parsed certificate. Times are Unix seconds.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Certificate {
     /// The issue time.
     pub issued: i64,

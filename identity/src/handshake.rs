@@ -15,7 +15,6 @@ const MAX_ROUND_TRIPS: usize = 4;
 
 /// Error in testing the certificates that a CA issues.
 #[derive(Debug, thiserror::Error)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum HandshakeError {
     /// The CA cannot issue the certificates.
     #[error(transparent)]

@@ -11,8 +11,6 @@
 //! Members never verify each other's host names, because pods move and an address proves nothing. Files, Secrets, renewal and
 //! authorization by claims are up to the node and the operator.
 
-#![warn(clippy::exhaustive_enums, clippy::exhaustive_structs)]
-
 mod authority;
 mod certificate;
 mod cluster_id;

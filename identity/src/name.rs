@@ -12,7 +12,6 @@ const SCHEME: &str = "kvfleet://";
 
 /// The role of a certificate's holder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum Role {
     /// A member of the cluster. May use the peer port, and read on the admin port.
     Member,
@@ -40,7 +39,6 @@ impl Role {
 
 /// The identity that a certificate was issued to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Identity {
     /// The cluster.
     pub cluster: ClusterId,
@@ -50,7 +48,6 @@ pub struct Identity {
 
 /// Error in reading the identity of a certificate.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum IdentityError {
     /// The input is not an X.509 certificate.
     #[error("the certificate cannot be read: {reason}")]

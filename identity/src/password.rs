@@ -17,7 +17,6 @@ pub const REQUIREMENTS: &str = "a password of 24 to 256 visible ASCII characters
 
 /// A password that meets the [`REQUIREMENTS`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct CheckedPassword {
     /// The hash that members store.
     pub hash: PasswordHmac,

@@ -18,7 +18,6 @@ use crate::{
 
 /// Error in loading certificates and keys. Parser messages are never included, because they may quote the key.
 #[derive(Debug, thiserror::Error)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum MaterialError {
     /// A file has no PEM block of the expected type.
     #[error("{file} holds no usable {wanted} in PEM form")]

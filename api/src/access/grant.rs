@@ -1,18 +1,12 @@
 //! Grants: the credentials that are declared with a tenant's configuration.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 
 use super::{
     password::PasswordHmac,
     rules::{InvalidField, Permissions, Rule, bounds, check_name},
 };
-use crate::{
-    tenant::{TenantOptions, TenantStatus, Weight},
-    token::Claims,
-    tolerant,
-};
+use crate::token::Claims;
 
 /// Maximum length of a namespace, a ServiceAccount's name, a claim's name or a claim's value, in bytes.
 const HOLDER_FIELD_BYTES: usize = 256;
@@ -40,14 +34,14 @@ pub enum Holder {
         /// The required value.
         value: String,
     },
-    /// The bearer of an OIDC token that has all of several claims. Needs [`LEVEL_CLAIMS`](super::LEVEL_CLAIMS).
+    /// The bearer of an OIDC token that has all of several claims.
     OidcClaims {
         /// The name of one of the cluster's issuers.
         issuer: String,
         /// 2 to 9 claims.
         claims: Vec<RequiredClaim>,
     },
-    /// The bearer of a password. Needs [`LEVEL_PASSWORDS`](super::LEVEL_PASSWORDS).
+    /// The bearer of a password.
     Password(PasswordHmac),
 }
 
@@ -64,11 +58,6 @@ impl Holder {
     /// Whether this is [`Holder::Password`].
     pub fn is_password(&self) -> bool {
         matches!(self, Holder::Password(_))
-    }
-
-    /// Whether this is [`Holder::OidcClaims`].
-    pub fn has_several_claims(&self) -> bool {
-        matches!(self, Holder::OidcClaims { .. })
     }
 }
 
@@ -154,9 +143,7 @@ impl Grant {
     }
 }
 
-/// The declared credentials of a tenant: the field `access` in the body of `PUT /admin/tenants/{name}`, next to the fields of
-/// [`TenantConfig`](crate::tenant::TenantConfig). An absent field means the default. Any other value needs
-/// [`LEVEL_ACCESS`](super::LEVEL_ACCESS).
+/// The declared credentials of a tenant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "AccessFields", into = "AccessFields")]
 #[non_exhaustive]
@@ -167,7 +154,7 @@ pub struct TenantAccess {
     pub grants: Vec<Grant>,
 }
 
-/// The JSON form of [`TenantAccess`]. Clients up to 0.4.0 skip an unknown field, but fail on an unknown holder.
+/// The JSON form of [`TenantAccess`]. It has a separate list for the grants with a password.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default, expecting = "struct TenantAccess")]
 struct AccessFields {
@@ -216,19 +203,9 @@ impl TenantAccess {
         TenantAccess { own_token: true, grants }
     }
 
-    /// Whether this is the default, which every release supports.
+    /// Whether this is the default.
     pub fn is_default(&self) -> bool {
         self.own_token && self.grants.is_empty()
-    }
-
-    /// Whether a grant needs [`LEVEL_CLAIMS`](super::LEVEL_CLAIMS).
-    pub fn has_several_claims(&self) -> bool {
-        self.grants.iter().any(|grant| grant.holder.has_several_claims())
-    }
-
-    /// Whether a grant needs [`LEVEL_PASSWORDS`](super::LEVEL_PASSWORDS).
-    pub fn has_passwords(&self) -> bool {
-        self.grants.iter().any(|grant| grant.holder.is_password())
     }
 
     /// Removes the grants that have a password.
@@ -263,137 +240,11 @@ impl TenantAccess {
     }
 }
 
-/// The fields in the body of `PUT /admin/tenants/{name}` besides those of [`TenantConfig`](crate::tenant::TenantConfig). Each is omitted
-/// while it has its default.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
-pub struct TenantExtras {
-    /// The declared credentials.
-    #[serde(skip_serializing_if = "TenantAccess::is_default")]
-    pub access: TenantAccess,
-    /// The weight.
-    #[serde(skip_serializing_if = "Weight::is_default")]
-    pub weight: Weight,
-    /// The options.
-    #[serde(skip_serializing_if = "TenantOptions::is_default")]
-    pub options: TenantOptions,
-}
-
-impl TenantExtras {
-    /// Combines the fields.
-    pub fn new(access: TenantAccess, weight: Weight, options: TenantOptions) -> Self {
-        TenantExtras { access, weight, options }
-    }
-
-    /// Whether every field has its default.
-    pub fn is_default(&self) -> bool {
-        self.access.is_default() && self.weight.is_default() && self.options.is_default()
-    }
-}
-
-impl From<TenantAccess> for TenantExtras {
-    fn from(access: TenantAccess) -> Self {
-        TenantExtras::new(access, Weight::DEFAULT, TenantOptions::default())
-    }
-}
-
-/// A [`TenantStatus`] with the tenant's declared credentials, weight and options. These fields are omitted while they have their defaults.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-#[non_exhaustive]
-pub struct TenantReport {
-    /// The configuration, state and usage.
-    #[serde(flatten)]
-    pub status: TenantStatus,
-    /// The declared credentials in effect.
-    #[serde(
-        default,
-        skip_serializing_if = "TenantAccess::is_default",
-        deserialize_with = "tolerant::deserialize"
-    )]
-    pub access: TenantAccess,
-    /// The revision that added each grant, by the grant's name.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub grant_revisions: BTreeMap<String, u64>,
-    /// The earliest `iat` of the tenant's own token, in Unix seconds. Set once that token has been revoked with `ownToken: false`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub own_token_since: Option<u64>,
-    /// The weight in effect.
-    #[serde(default, skip_serializing_if = "Weight::is_default")]
-    pub weight: Weight,
-    /// The options in effect.
-    #[serde(
-        default,
-        skip_serializing_if = "TenantOptions::is_default",
-        deserialize_with = "tolerant::deserialize"
-    )]
-    pub options: TenantOptions,
-    /// Set once the tenant has moved. Its tokens name this shard, and [`TenantStatus::id`] is this id.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub origin: Option<crate::moves::Origin>,
-    /// The move away from this shard. A tenant that has left is listed until the move is finished, but is not served.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub departure: Option<crate::moves::Departure>,
-}
-
-impl From<TenantStatus> for TenantReport {
-    fn from(status: TenantStatus) -> Self {
-        TenantReport {
-            status,
-            access: TenantAccess::default(),
-            grant_revisions: BTreeMap::new(),
-            own_token_since: None,
-            origin: None,
-            departure: None,
-            weight: Weight::DEFAULT,
-            options: TenantOptions::default(),
-        }
-    }
-}
-
-impl TenantReport {
-    /// Returns the fields that a put must repeat to keep them.
-    pub fn extras(&self) -> TenantExtras {
-        TenantExtras::new(self.access.clone(), self.weight, self.options)
-    }
-
-    /// Returns the claims of the tenant's own token, or `None` if it has none. `cluster` is the cluster id.
-    pub fn own_claims(&self, cluster: &str, shard: u32) -> Option<Claims> {
-        let claims = self.claims(cluster, shard, "read write");
-        let iat = claims.iat.max(self.own_token_since.unwrap_or(0));
-        self.access.own_token.then_some(Claims { iat, ..claims })
-    }
-
-    /// Returns the claims of a grant's token, or `None` unless the tenant has such a grant for [`Holder::Token`].
-    pub fn grant_claims(&self, cluster: &str, shard: u32, name: &str) -> Option<GrantClaims> {
-        let mut grants = self.access.grants.iter();
-        let grant = grants.find(|grant| grant.name == name && grant.holder == Holder::Token)?;
-        Some(GrantClaims {
-            claims: self.claims(cluster, shard, ""),
-            grant: grant.name.clone(),
-            rev: *self.grant_revisions.get(name)?,
-        })
-    }
-
-    fn claims(&self, cluster: &str, shard: u32, scope: &str) -> Claims {
-        Claims {
-            iss: cluster.to_owned(),
-            sub: self.status.name.clone(),
-            tid: self.status.id,
-            scope: scope.to_owned(),
-            r#gen: self.status.config.credential_generation,
-            iat: self.status.credential_issued_at,
-            exp: None,
-            shard: self.origin.map_or(shard, |origin| origin.shard),
-        }
-    }
-}
-
 /// The claims of a grant's token, signed with the cluster's signing key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct GrantClaims {
-    /// The claims of a tenant's token. `scope` is empty, so a release without grants allows nothing.
+    /// The claims of a tenant's token. `scope` is empty, because the grant has the permissions.
     #[serde(flatten)]
     pub claims: Claims,
     /// The name of the grant.

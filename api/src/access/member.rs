@@ -138,8 +138,7 @@ impl Default for AccessSettings {
     }
 }
 
-/// Response of `GET /admin/access`: the access files that the responding member uses. It reads them again for this request. A member of a
-/// release without these files responds with 404.
+/// Response of `GET /admin/access`: the access files that the responding member uses. It reads them again for this request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[non_exhaustive]

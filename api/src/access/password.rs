@@ -6,7 +6,6 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 
 /// The HMAC-SHA-256 of a password, keyed with the tenant's name. In JSON it has 64 hexadecimal digits. `Debug` hides it.
 #[derive(Clone, Copy, PartialEq, Eq)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct PasswordHmac(pub [u8; 32]);
 
 impl fmt::Debug for PasswordHmac {

@@ -2,8 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The feature level that a [`NoteRequest`] needs.
-pub const LEVEL_RESTORE_NOTES: u32 = 9;
 /// Maximum length of a note's name and text together.
 pub const RESTORE_NOTE_BYTES: usize = 1_024;
 /// The variable with a [`JobConsent`] as JSON.

@@ -37,7 +37,6 @@ pub const MAX_INCREMENT_BYTES: u64 = 256 << 20;
 /// A position in a shard's history. Both fields only grow. The time is needed because a tombstone can be created without a revision.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Position {
     /// The last revision.
     pub revision: u64,
@@ -47,24 +46,22 @@ pub struct Position {
 
 /// Response of `POST /admin/copy/tenants`, whose body is empty.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
+#[serde(rename_all = "camelCase")]
 pub struct ShardListing {
-    /// The tenants.
-    #[serde(flatten)]
-    pub served: ShardTenants,
-    /// Absent below [`LEVEL_MOVES`](crate::moves::LEVEL_MOVES).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub moves: Option<MovedTenants>,
-    /// The details of each served tenant, by name. Members of release 0.3.0 omit them.
+    /// The shard's number.
+    pub shard: u32,
+    /// The position of the view that was read.
+    pub view: Position,
+    /// The shard time of the read, in Unix milliseconds.
+    pub read_at_ms: u64,
+    /// All tenants, including released ones, in name order.
+    pub tenants: Vec<TenantSummary>,
+    /// The tenants that have moved.
+    #[serde(default)]
+    pub moves: MovedTenants,
+    /// The details of each served tenant, by name.
     #[serde(default)]
     pub details: BTreeMap<String, TenantDetails>,
-}
-
-impl ShardListing {
-    /// Combines the parts of a listing.
-    pub fn new(served: ShardTenants, moves: Option<MovedTenants>, details: BTreeMap<String, TenantDetails>) -> Self {
-        ShardListing { served, moves, details }
-    }
 }
 
 /// The facts about a tenant that a restore needs in addition to its [`TenantSummary`].
@@ -79,10 +76,10 @@ pub struct TenantDetails {
     /// The time of the recovery point from which this storage id was restored, while the shard remembers the transfer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored_point_ms: Option<u64>,
-    /// The tenant's identity, also if it has never moved. Members of release 0.4.0 omit it.
+    /// The tenant's identity, also if it has never moved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<Origin>,
-    /// Whether the tenant refuses writes. Members up to release 0.5.0 omit it.
+    /// Whether the tenant refuses writes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub read_only: bool,
 }
@@ -119,25 +116,9 @@ pub struct MovedTenants {
     pub committed: BTreeMap<String, u64>,
 }
 
-/// The tenants in a [`ShardListing`].
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
-pub struct ShardTenants {
-    /// The shard's number.
-    pub shard: u32,
-    /// The position of the view that was read.
-    pub view: Position,
-    /// The shard time of the read, in Unix milliseconds.
-    pub read_at_ms: u64,
-    /// All tenants, including released ones, in name order.
-    pub tenants: Vec<TenantSummary>,
-}
-
 /// A tenant of a shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct TenantSummary {
     /// The storage id.
     pub id: u32,
@@ -158,7 +139,6 @@ pub struct TenantSummary {
 /// The response is 404 if no tenant has this storage id any longer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct FullRequest {
     /// The storage id.
     pub tenant: u32,
@@ -172,7 +152,6 @@ pub struct FullRequest {
 /// The response is 409 `conflict` with the pointer [`FROM_POINTER`] if the shard has used the revisions up to `from` for other changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct IncrementRequest {
     /// The position that the caller has.
     pub from: Position,
@@ -201,7 +180,6 @@ pub const FROM_POINTER: &str = "/from";
 /// A line that is not an entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum ControlLine {
     /// The first line.
     Begin(Begin),
@@ -216,7 +194,6 @@ pub enum ControlLine {
 /// The extent of a page or an increment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Begin {
     /// The increment covers the changes after this position. In a page it equals `view`.
     pub from: Position,
@@ -244,7 +221,6 @@ impl Begin {
 
 /// A tenant that an increment does not cover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Omitted {
     /// The storage id.
     pub id: u32,
@@ -255,7 +231,6 @@ pub struct Omitted {
 /// The reason why an increment does not cover a tenant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum OmissionReason {
     /// Its entries exceed 64 MiB, and would delay the other tenants. Request its increments separately.
     Size,
@@ -267,7 +242,6 @@ pub enum OmissionReason {
 /// The start of a tenant's section. A covered tenant has no section if it has no entries and all optional fields would be absent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Section {
     /// The storage id.
     pub id: u32,
@@ -282,12 +256,6 @@ pub struct Section {
     /// The oldest tombstone in the view. All that precede it have been removed. Absent if the tenant has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oldest_tombstone: Option<TombstoneAge>,
-}
-
-/// The fields of a [`Section`]'s JSON object that release 0.4.0 omits.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct SectionExtras {
     /// The bits of `notify-keyspace-events` in the view, if any is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notifications: Option<u32>,
@@ -303,7 +271,6 @@ pub struct SectionExtras {
 /// Everything that recreates a tenant, except its records. It has no token and no session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct TenantSettings {
     /// Whether the tenant is active or released.
     #[serde(deserialize_with = "tolerant::deserialize")]
@@ -325,7 +292,6 @@ pub struct TenantSettings {
 /// A user of a tenant.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct CopiedUser {
     /// The login name.
     pub name: String,
@@ -349,7 +315,6 @@ impl std::fmt::Debug for CopiedUser {
 /// A range delete whose records have not all been removed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct RangeDelete {
     /// The prefix of the deleted keys.
     pub prefix: String,
@@ -370,7 +335,6 @@ impl RangeDelete {
 /// The place of a tombstone in the order in which they are removed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct TombstoneAge {
     /// [`Tombstone::since_ms`].
     pub since_ms: u64,
@@ -381,7 +345,6 @@ pub struct TombstoneAge {
 /// The `tombstone` field of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Tombstone {
     /// Writes with an older client timestamp are rejected. Unix milliseconds.
     pub timestamp_ms: u64,
@@ -391,7 +354,6 @@ pub struct Tombstone {
 
 /// The fingerprint of one tenant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct TenantFingerprint {
     /// The storage id.
     pub id: u32,
@@ -401,7 +363,6 @@ pub struct TenantFingerprint {
 
 /// The end of a page or an increment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct End {
     /// The number of entries in the stream.
     pub entries: u64,

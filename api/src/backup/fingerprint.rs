@@ -7,7 +7,6 @@ use xxhash_rust::xxh3::xxh3_128_with_seed;
 
 /// The fingerprint of a set of records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Fingerprint {
     /// The number of records.
     pub count: u64,
@@ -48,7 +47,6 @@ fn deserialize_hex<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u128, D
 /// Body of `POST /admin/copy/fingerprint`, which returns the [`Fingerprint`] of the visible records of a tenant or a staged transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct FingerprintRequest {
     /// The storage id.
     pub tenant: u32,

@@ -13,8 +13,6 @@ use super::{
     transfer::TransferSummary,
 };
 
-/// The feature level that a standby needs.
-pub const LEVEL_STANDBY: u32 = 8;
 /// Maximum number of seals in a request.
 pub const MAX_SEALS: usize = 128;
 /// Maximum length of [`Seal::note`] and of [`Promotion::warning`].
@@ -23,7 +21,6 @@ pub const MAX_NOTE_BYTES: usize = 1_024;
 /// Body of `POST /admin/transfers/standby`. Each is safe to repeat.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct StandbyRequest {
     /// The transfer id. A seal or a commit takes over the sealed stage of another transfer.
     pub id: String,
@@ -34,9 +31,8 @@ pub struct StandbyRequest {
 /// The action of a [`StandbyRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase", deny_unknown_fields)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum StandbyStep {
-    /// Returns the [`StandbyState`], which can also be read as a [`StandbyListing`].
+    /// Returns the [`StandbyListing`].
     List,
     /// Returns a [`Transfer`](super::Transfer) for each seal that was accepted. The other stages are unchanged.
     Seal(Vec<SealRequest>),
@@ -65,7 +61,6 @@ pub enum StandbyStep {
 /// Seals one stage. Its first seal drops the tenant's previous sealed stage, and is refused if that has a later recovery point.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct SealRequest {
     /// The name of the tenant.
     pub tenant: String,
@@ -84,7 +79,6 @@ pub struct SealRequest {
 /// The recovery point of a stage. Times are Unix milliseconds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Seal {
     /// A number that grows with the position of the recovery point.
     pub round: u64,
@@ -96,46 +90,28 @@ pub struct Seal {
     pub ranges: Vec<RangeDelete>,
     /// The source had no older tombstone.
     pub tombstones_from_ms: u64,
-    /// [`SectionExtras::notifications`](super::SectionExtras::notifications).
+    /// [`Section::notifications`](super::Section::notifications).
     pub notifications: u32,
     /// Text from which `kvbackup` resumes. Members only store it.
     pub note: String,
 }
 
-/// The standby's part of a shard.
+/// Response of [`StandbyStep::List`]: the standby's part of a shard.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct StandbyListing {
     /// The sealed stages of all transfers.
     pub stages: Vec<SealedStage>,
     /// The committed ones, while a tenant has their storage id.
     pub promoted: Vec<Promotion>,
-}
-
-/// Response of [`StandbyStep::List`].
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct StandbyState {
-    /// The stages and the commits.
-    #[serde(flatten)]
-    pub listing: StandbyListing,
-    /// The storage ids of the stages that apply a round only after its seal, which needs feature level 9. The commit of such a stage
-    /// gives exactly its sealed point, even if the stage is incomplete.
+    /// The storage ids of the stages that apply a round only after its seal. The commit of such a stage gives exactly its sealed point,
+    /// even if the stage is incomplete.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub atomic: BTreeSet<u32>,
-}
-
-impl StandbyState {
-    /// Combines the parts of the response.
-    pub fn new(listing: StandbyListing, atomic: BTreeSet<u32>) -> Self {
-        StandbyState { listing, atomic }
-    }
 }
 
 /// A stage that has been sealed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct SealedStage {
     /// The transfer id of its last seal.
     pub id: String,
@@ -144,7 +120,7 @@ pub struct SealedStage {
     /// The storage id.
     pub storage_id: u32,
     /// The highest round of a load or a seal. If it exceeds that of `seal`, the stage is *incomplete*: it has received
-    /// a part of later changes. See [`StandbyState::atomic`].
+    /// a part of later changes. See [`StandbyListing::atomic`].
     pub round: u64,
     /// The last seal.
     pub seal: Seal,
@@ -156,7 +132,6 @@ pub struct SealedStage {
 
 /// A committed tenant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Promotion {
     /// The name of the tenant.
     pub tenant: String,
@@ -170,7 +145,6 @@ pub struct Promotion {
 
 /// The fingerprint of a stage, and the seal of the same view.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct SealedFingerprint {
     /// Omits the records that the seal's range deletes hide.
     pub value: Fingerprint,

@@ -1,15 +1,12 @@
 //! The status of a `kvbackup` process. It has no access to the Kubernetes API, so the operator polls it.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    ops::Deref,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 /// The port of the status server in a pod.
 pub const STATUS_PORT: u16 = 8081;
-/// The path that returns the [`AgentReport`] of `kvbackup run`, or the [`RestoreStatus`] of `restore` and `drill`. It never waits for I/O.
+/// The path that returns the [`AgentStatus`] of `kvbackup run`, or the [`RestoreReport`] of `restore` and `drill`. It never waits for I/O.
 pub const STATUS_PATH: &str = "/status";
 /// The exit code of a failure that running the command again cannot fix. Other failures exit with 1, and usage errors with 2.
 pub const EXIT_REFUSED: u8 = 3;
@@ -20,13 +17,14 @@ pub const MAX_REPORT_BYTES: usize = 4_096;
 
 /// The variable with the writer of a KvBackup. A restore or a drill prefers its history to those of other writers.
 pub const PREFERRED_WRITER_VARIABLE: &str = "KVBACKUP_PREFERRED_WRITER";
+/// The variable that replaces the default of `kvbackup drill --max-age`.
+pub const MAX_AGE_VARIABLE: &str = "KVBACKUP_MAX_AGE";
 /// The variable that is `true` if the user has not chosen `--cluster-id`, and so may mean an earlier cluster.
 pub const IMPLIED_CLUSTER_VARIABLE: &str = "KVBACKUP_IMPLIED_CLUSTER";
 
 /// The status of `kvbackup run`. Times are Unix milliseconds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct AgentStatus {
     /// The age of the newest recovery point of the tenant that is furthest behind, at the time of the response. A point stays current while
     /// its shard confirms that nothing has changed. A tenant without a point counts from the time at which the agent first saw it. Absent
@@ -48,52 +46,20 @@ pub struct AgentStatus {
     pub bytes_written: u64,
     /// The most recent chain restarts, oldest first.
     pub restarts: Vec<ChainRestart>,
-}
-
-/// The whole response of `kvbackup run`: an [`AgentStatus`], and the fields that release 0.3.0 omits.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-#[non_exhaustive]
-pub struct AgentReport {
-    /// The lag and the progress.
-    #[serde(flatten)]
-    pub status: AgentStatus,
     /// The repeated failure of a task that the lag may not show, such as pruning or a periodic full copy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lasting_problem: Option<Failure>,
     /// The clusters of the repository whose backups ended before this one started, newest first. Absent until they are listed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub earlier_clusters: Option<Vec<ClusterPeriod>>,
-    /// The shards on which a tenant has a recovery point, for up to 1,000 tenants whose old shard still has their rows. Release 0.4.0
-    /// omits it.
+    /// The shards on which a tenant has a recovery point, for up to 1,000 tenants whose old shard still has their rows.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backed_up_moves: Option<BTreeMap<String, BTreeSet<u32>>>,
-}
-
-impl AgentReport {
-    /// Combines the parts of a response.
-    pub fn new(status: AgentStatus, lasting_problem: Option<Failure>, earlier_clusters: Option<Vec<ClusterPeriod>>) -> Self {
-        AgentReport {
-            status,
-            lasting_problem,
-            earlier_clusters,
-            backed_up_moves: None,
-        }
-    }
-}
-
-impl Deref for AgentReport {
-    type Target = AgentStatus;
-
-    fn deref(&self) -> &AgentStatus {
-        &self.status
-    }
 }
 
 /// The period that the backup of a cluster covers, in Unix milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct ClusterPeriod {
     /// The cluster's id.
     pub cluster_id: String,
@@ -106,7 +72,6 @@ pub struct ClusterPeriod {
 /// A full copy that was needed because the previous chain of increments could not be continued.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct ChainRestart {
     /// The time in Unix milliseconds. It is unique within the process.
     pub at_ms: u64,
@@ -117,7 +82,6 @@ pub struct ChainRestart {
 /// The progress or result of `kvbackup restore` or `kvbackup drill`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct RestoreReport {
     /// Whether the command has ended. It has succeeded if `failures` is empty.
     pub finished: bool,
@@ -135,37 +99,12 @@ pub struct RestoreReport {
     pub seconds: u64,
     /// The first failures.
     pub failures: Vec<Failure>,
-}
-
-/// The whole response or report file of a restore or a drill: a [`RestoreReport`], and the fields that release 0.3.0 omits.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct RestoreStatus {
-    /// The progress or result.
-    #[serde(flatten)]
-    pub report: RestoreReport,
     /// The first warnings.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
     /// Set in every response of `kvbackup restore --standby`. The report file omits it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub standby: Option<StandbyReport>,
-}
-
-impl RestoreStatus {
-    /// Adds warnings to a report.
-    pub fn new(report: RestoreReport, warnings: Vec<String>) -> Self {
-        let standby = None;
-        RestoreStatus { report, warnings, standby }
-    }
-}
-
-impl Deref for RestoreStatus {
-    type Target = RestoreReport;
-
-    fn deref(&self) -> &RestoreReport {
-        &self.report
-    }
 }
 
 /// A standby is not current if the recovery point of a tenant is older than this.
@@ -210,7 +149,6 @@ pub struct StandbyTenant {
 
 /// An error of `kvbackup`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Failure {
     /// The affected tenant, unless the error affects all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -231,7 +169,7 @@ pub enum FailureReason {
     AccessDenied,
     /// No member of a shard serves the request.
     ClusterUnavailable,
-    /// A shard is below [`LEVEL_BACKUP`](super::LEVEL_BACKUP).
+    /// A shard is below [`LEVEL_FLOOR`](crate::admin::LEVEL_FLOOR).
     LevelTooLow,
     /// The repository has no backup of the cluster or the tenant.
     NoBackup,

@@ -15,7 +15,7 @@ pub const LOAD_BYTES: usize = 512 << 10;
 /// backup does not have, and none may be used twice.
 pub const REVISION_GAP: u64 = 1 << 32;
 
-/// A query parameter of a commit: the [`notifications`](super::SectionExtras::notifications) of a tenant that it creates.
+/// A query parameter of a commit: the [`notifications`](super::Section::notifications) of a tenant that it creates.
 pub const NOTIFICATIONS_PARAMETER: &str = "notifications";
 
 /// The `pointer` of each 409 `conflict` of a transfer request.
@@ -34,7 +34,6 @@ pub mod conflict {
 /// response is 507 if a voter lacks the disk space, and retryable if too many transfers are staged.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct StageRequest {
     /// The transfer id.
     pub id: String,
@@ -49,7 +48,6 @@ pub struct StageRequest {
 /// Records keep their revisions, times and expiry, and the tenant's limits do not apply. A key that is already loaded is skipped. Loads may
 /// run concurrently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Loaded {
     /// The number of entries in the body.
     pub entries: u64,
@@ -58,7 +56,6 @@ pub struct Loaded {
 /// Body of `POST /admin/transfers/commit`, which returns the [`Transfer`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct CommitRequest {
     /// The transfer id.
     pub id: String,
@@ -77,7 +74,6 @@ pub struct CommitRequest {
 /// The tenant that a commit expects.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum CommitTarget {
     /// The tenant exists, and keeps its configuration, tokens and users.
     Existing {
@@ -93,7 +89,6 @@ pub enum CommitTarget {
 /// The result of a committed transfer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct TransferSummary {
     /// The time of the recovery point, in Unix milliseconds.
     pub point_ms: u64,
@@ -109,7 +104,6 @@ pub struct TransferSummary {
 /// The list also has the commits on earlier shards that a moved tenant's audit trail shows. Their summary is all zeros.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct TransferSelector {
     /// The transfer id.
     pub id: String,
@@ -121,7 +115,6 @@ pub struct TransferSelector {
 /// A staged or committed transfer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Transfer {
     /// The transfer id.
     pub id: String,

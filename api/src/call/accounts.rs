@@ -13,12 +13,6 @@ const PAGE: &[Parameter] = &[
 
 const LIST_ERRORS: &[Code] = &[Code::InvalidCursor, Code::NotYetSupported];
 const WRITE_ERRORS: &[Code] = &[Code::InvalidBody, Code::InsufficientStorage, Code::NotYetSupported];
-const BODY_ERRORS: &[Code] = &[
-    Code::InvalidBody,
-    Code::UnsupportedMediaType,
-    Code::InsufficientStorage,
-    Code::NotYetSupported,
-];
 
 const fn json(status: u16, about: &'static str, schema: &'static str) -> Response {
     Response {
@@ -45,7 +39,13 @@ pub(super) const CREATE_TOKEN: Call = Call {
     headers: &[],
     body: Body::Json("NewToken"),
     answers: &[json(201, "The token. Its secret cannot be retrieved again.", "CreatedToken")],
-    errors: BODY_ERRORS,
+    errors: &[
+        Code::InvalidBody,
+        Code::TooManyCredentials,
+        Code::UnsupportedMediaType,
+        Code::InsufficientStorage,
+        Code::NotYetSupported,
+    ],
 };
 
 pub(super) const LIST_TOKENS: Call = Call {
@@ -93,7 +93,14 @@ pub(super) const REGISTER_USER: Call = Call {
     headers: &[],
     body: Body::Json("NewUser"),
     answers: &[json(201, "The user.", "User")],
-    errors: BODY_ERRORS,
+    errors: &[
+        Code::InvalidBody,
+        Code::TooManyCredentials,
+        Code::UserExists,
+        Code::UnsupportedMediaType,
+        Code::InsufficientStorage,
+        Code::NotYetSupported,
+    ],
 };
 
 pub(super) const LIST_USERS: Call = Call {
@@ -117,7 +124,14 @@ pub(super) const UPDATE_USER: Call = Call {
     headers: &[],
     body: Body::Json("UserUpdate"),
     answers: &[json(200, "The user, whose sessions have ended.", "User")],
-    errors: BODY_ERRORS,
+    errors: &[
+        Code::InvalidBody,
+        Code::LoginFailed,
+        Code::UserNotFound,
+        Code::UnsupportedMediaType,
+        Code::InsufficientStorage,
+        Code::NotYetSupported,
+    ],
 };
 
 pub(super) const DELETE_USER: Call = Call {
@@ -141,7 +155,13 @@ pub(super) const LOGIN: Call = Call {
     headers: &[],
     body: Body::Json("Login"),
     answers: &[json(200, "The session's tokens.", "SessionTokens")],
-    errors: BODY_ERRORS,
+    errors: &[
+        Code::InvalidBody,
+        Code::LoginFailed,
+        Code::UnsupportedMediaType,
+        Code::InsufficientStorage,
+        Code::NotYetSupported,
+    ],
 };
 
 pub(super) const REFRESH: Call = Call {

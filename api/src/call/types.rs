@@ -4,7 +4,6 @@ use crate::error::Code;
 
 /// One endpoint: a method on a path.
 #[derive(Clone, Copy, Debug)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Call {
     /// The HTTP method. Every GET also serves HEAD, without the body.
     pub method: &'static str,
@@ -28,7 +27,6 @@ pub struct Call {
 
 /// A query parameter or a header.
 #[derive(Clone, Copy, Debug)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Parameter {
     /// The name on the wire.
     pub name: &'static str,
@@ -40,7 +38,6 @@ pub struct Parameter {
 
 /// The type of a parameter's value.
 #[derive(Clone, Copy, Debug)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum ParameterType {
     /// A string.
     Text,
@@ -56,7 +53,6 @@ pub enum ParameterType {
 
 /// The type of a request body.
 #[derive(Clone, Copy, Debug)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum Body {
     /// No body.
     None,
@@ -72,7 +68,6 @@ pub enum Body {
 
 /// A successful response.
 #[derive(Clone, Copy, Debug)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Response {
     /// The HTTP status.
     pub status: u16,
@@ -84,7 +79,6 @@ pub struct Response {
 
 /// The type of a response body.
 #[derive(Clone, Copy, Debug)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum ResponseBody {
     /// No body.
     Nothing,

@@ -4,14 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Deserializer, Serialize, de};
 
-/// The feature level from which a shard stores a [`Weight`] other than the default.
-pub const LEVEL_WEIGHT: u32 = 6;
-
 /// A tenant's weight, from 1 to 100. Tenants that compete for a member's CPU or the shard's write path get capacity in proportion to their
 /// weights. It is not a limit, and has no effect without contention.
-///
-/// It is the field `weight` in the body of `PUT /admin/tenants/{name}`, next to the fields of [`TenantConfig`](super::TenantConfig). An
-/// absent field means the default. Any other value needs [`LEVEL_WEIGHT`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(transparent)]
 pub struct Weight(u32);
@@ -35,7 +29,7 @@ impl Weight {
         self.0
     }
 
-    /// Whether this is the default, which every release supports.
+    /// Whether this is the default.
     pub fn is_default(&self) -> bool {
         *self == Weight::DEFAULT
     }

@@ -5,8 +5,6 @@
 //! an effect is never retried automatically.
 
 mod connections;
-#[cfg(test)]
-mod tests;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -16,7 +14,7 @@ use hyper::{
 };
 use kvfleet_api::{
     Code, Problem,
-    access::{AccessReport, IssuerKeySet, LEVEL_ACCESS, LEVEL_CLAIMS, LEVEL_PASSWORDS, TenantAccess, TenantExtras, TenantReport},
+    access::{AccessReport, IssuerKeySet},
     admin::{
         EPOCH_HEADER, Fenced, Initialize, MemberReport, MembersChanged, NewMember, Rebuild, Released, SHARD_HEADER, Settings,
         SettingsStatus,
@@ -24,8 +22,7 @@ use kvfleet_api::{
     backup::NoteRequest,
     moves::{MoveRequest, MoveState, ShardMoves},
     path,
-    tenant::{DeleteMode, LEVEL_OPTIONS, LEVEL_WEIGHT, RateLimit, TenantConfig, TenantOptions, TenantStatus, Weight},
-    v0_1,
+    tenant::{DeleteMode, TenantReport, TenantRequest},
 };
 use kvfleet_identity::TlsMaterial;
 use serde::{
@@ -39,15 +36,10 @@ use crate::tls::TlsError;
 /// A healthy member responds within a heartbeat or an election. An unresponsive one must not delay requests to the others.
 const TIMEOUT: Duration = Duration::from_secs(6);
 
-/// A new 0.2.0 group is ready before it has raised its feature level, which it attempts every 2 s.
-const LEVEL_POLL_INTERVAL: Duration = Duration::from_millis(250);
-const LEVEL_POLLS: u32 = 20;
-
 const NO_BODY: Option<&()> = None;
 
 /// The operator's TLS credentials in PEM form.
 #[derive(Clone)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct AdminTls {
     /// `ca.crt`: the CA certificates that members' certificates must chain to.
     pub ca_pem: Vec<u8>,
@@ -75,7 +67,6 @@ pub trait Fence: std::fmt::Debug + Send + Sync + 'static {
 
 /// Error of an admin request.
 #[derive(Debug, thiserror::Error)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum Error {
     /// The member rejected the request.
     #[error("{} ({})", .0.detail, .0.code_text())]
@@ -166,13 +157,6 @@ impl AdminClient {
         self
     }
 
-    /// Alias of [`Self::with_fence`].
-    #[deprecated(since = "0.3.0", note = "renamed to `with_fence`")]
-    #[must_use]
-    pub fn fenced(self, fence: impl Fence) -> Self {
-        self.with_fence(fence)
-    }
-
     /// Returns the member's view of itself and its group.
     pub async fn members(&self, address: SocketAddr) -> Result<MemberReport, Error> {
         self.call(address, Method::GET, path::admin::MEMBERS, NO_BODY).await
@@ -240,7 +224,7 @@ impl AdminClient {
         result.await.map(drop)
     }
 
-    /// Transfers leadership to one of `voters`. A member of an earlier version chooses among all voters.
+    /// Transfers leadership to one of `voters`.
     pub async fn transfer_leadership_to(&self, address: SocketAddr, voters: &[u64]) -> Result<(), Error> {
         let voters: Vec<String> = voters.iter().map(u64::to_string).collect();
         let path = format!("{}?to={}", path::admin::TRANSFER, voters.join(","));
@@ -255,150 +239,33 @@ impl AdminClient {
     }
 
     /// Returns all tenants, including released ones.
-    pub async fn tenants(&self, address: SocketAddr) -> Result<Vec<TenantStatus>, Error> {
+    pub async fn tenants(&self, address: SocketAddr) -> Result<Vec<TenantReport>, Error> {
         self.call(address, Method::GET, path::admin::TENANTS, NO_BODY).await
     }
 
     /// Returns a tenant, or `None` if there is no tenant with this name.
-    pub async fn tenant(&self, address: SocketAddr, name: &str) -> Result<Option<TenantStatus>, Error> {
-        self.get_optional(address, &path::of(path::admin::TENANT, name)).await
+    pub async fn tenant(&self, address: SocketAddr, name: &str) -> Result<Option<TenantReport>, Error> {
+        match self.call(address, Method::GET, &path::of(path::admin::TENANT, name), NO_BODY).await {
+            Err(Error::Refused(problem)) if problem.status == StatusCode::NOT_FOUND.as_u16() => Ok(None),
+            other => other.map(Some),
+        }
     }
 
-    /// Creates a tenant or replaces its configuration, on a member of any release. Resets its grants, weight and options.
-    ///
-    /// A 0.2.0 group below feature level 3 enforces no rate limit and cannot store the default one. If its level is held, or does not rise
-    /// within 5 s, it gets [`RateLimit::DEFAULT_0_2`], as the returned status shows. Put the tenant again after the level has risen.
+    /// Creates a tenant, or replaces its configuration, declared credentials, weight and options.
     ///
     /// # Errors
     /// [`Code::TenantNameTaken`], or [`Code::Conflict`] if a generation is lower than the stored one.
-    pub async fn put_tenant(&self, address: SocketAddr, name: &str, config: &TenantConfig) -> Result<TenantStatus, Error> {
-        Ok(self.put_tenant_config(address, name, config).await?.status)
+    pub async fn put_tenant(&self, address: SocketAddr, name: &str, request: &TenantRequest) -> Result<TenantReport, Error> {
+        self.call(address, Method::PUT, &path::of(path::admin::TENANT, name), Some(request))
+            .await
     }
 
-    async fn put_tenant_config(&self, address: SocketAddr, name: &str, config: &TenantConfig) -> Result<TenantReport, Error> {
-        let tenant = path::of(path::admin::TENANT, name);
-        let problem = match self.call(address, Method::PUT, &tenant, Some(config)).await {
-            Err(Error::Refused(problem)) => problem,
-            result => return result,
-        };
-        match problem.code {
-            // Only 0.1.0 rejects this field. Its format cannot be tried first, because 0.2.0 would accept it with a lower rate limit.
-            Code::InvalidBody if problem.detail.contains("unknown field `maxListLength`") => {
-                self.call(address, Method::PUT, &tenant, Some(&v0_1::tenant_request(config))).await
-            }
-            Code::NotYetSupported if config.limits.rate_limit == RateLimit::HIGHEST => {
-                self.put_tenant_at_low_level(address, &tenant, config.clone()).await
-            }
-            _ => Err(Error::Refused(problem)),
-        }
-    }
-
-    async fn put_tenant_at_low_level(&self, address: SocketAddr, path: &str, mut config: TenantConfig) -> Result<TenantReport, Error> {
-        if !self.settings(address).await?.settings.hold_level {
-            for _ in 0..LEVEL_POLLS {
-                tokio::time::sleep(LEVEL_POLL_INTERVAL).await;
-                match self.call(address, Method::PUT, path, Some(&config)).await {
-                    Err(error) if error.code() == Some(Code::NotYetSupported) => {}
-                    result => return result,
-                }
-            }
-        }
-        config.limits.rate_limit = RateLimit::DEFAULT_0_2;
-        self.call(address, Method::PUT, path, Some(&config)).await
-    }
-
-    /// Like [`AdminClient::tenants`], with the declared credentials and the weight of each tenant.
-    pub async fn tenant_reports(&self, address: SocketAddr) -> Result<Vec<TenantReport>, Error> {
-        self.call(address, Method::GET, path::admin::TENANTS, NO_BODY).await
-    }
-
-    /// Like [`AdminClient::tenant`], with the tenant's declared credentials and weight.
-    pub async fn tenant_report(&self, address: SocketAddr, name: &str) -> Result<Option<TenantReport>, Error> {
-        self.get_optional(address, &path::of(path::admin::TENANT, name)).await
-    }
-
-    /// Like [`AdminClient::put_tenant`], and also replaces the tenant's declared credentials.
-    ///
-    /// # Errors
-    /// Also [`Code::NotYetSupported`] if `access` is not the default and the shard is below its feature level.
-    pub async fn put_tenant_with_access(
-        &self,
-        address: SocketAddr,
-        name: &str,
-        config: &TenantConfig,
-        access: &TenantAccess,
-    ) -> Result<TenantReport, Error> {
-        self.put_tenant_with_weight(address, name, config, access, Weight::DEFAULT).await
-    }
-
-    /// Like [`AdminClient::put_tenant_with_access`], and also replaces the tenant's weight.
-    ///
-    /// # Errors
-    /// Also [`Code::NotYetSupported`] if `weight` is not the default and the shard is below [`LEVEL_WEIGHT`].
-    pub async fn put_tenant_with_weight(
-        &self,
-        address: SocketAddr,
-        name: &str,
-        config: &TenantConfig,
-        access: &TenantAccess,
-        weight: Weight,
-    ) -> Result<TenantReport, Error> {
-        let extras = TenantExtras::new(access.clone(), weight, TenantOptions::default());
-        self.put_tenant_with_extras(address, name, config, &extras).await
-    }
-
-    /// Like [`AdminClient::put_tenant_with_weight`], and also replaces the tenant's options.
-    ///
-    /// # Errors
-    /// Also [`Code::NotYetSupported`] if the options are not the default and the shard is below [`LEVEL_OPTIONS`].
-    pub async fn put_tenant_with_extras(
-        &self,
-        address: SocketAddr,
-        name: &str,
-        config: &TenantConfig,
-        extras: &TenantExtras,
-    ) -> Result<TenantReport, Error> {
-        #[derive(Serialize)]
-        struct Body<'a> {
-            #[serde(flatten)]
-            config: &'a TenantConfig,
-            #[serde(flatten)]
-            extras: &'a TenantExtras,
-        }
-        let access = &extras.access;
-        let (subject, level) = match (access.is_default(), extras.weight.is_default()) {
-            _ if !extras.options.is_default() => ("tenant options need", LEVEL_OPTIONS),
-            (true, true) => return self.put_tenant_config(address, name, config).await,
-            _ if access.has_passwords() => ("a grant with a password needs", LEVEL_PASSWORDS),
-            _ if access.has_several_claims() => ("a grant with several claims needs", LEVEL_CLAIMS),
-            (false, true) => ("grants need", LEVEL_ACCESS),
-            (_, false) => ("a weight above 1 needs", LEVEL_WEIGHT),
-        };
-        let tenant = path::of(path::admin::TENANT, name);
-        let body = Body { config, extras };
-        let is_unknown = |detail: &str| detail.contains("unknown field") || detail.contains("unknown variant `oidcClaims`");
-        match self.call(address, Method::PUT, &tenant, Some(&body)).await {
-            Err(Error::Refused(problem)) if problem.code == Code::InvalidBody && is_unknown(&problem.detail) => {
-                let detail = format!("{subject} feature level {level}, which this member does not support; upgrade its image");
-                Err(Error::Refused(Box::new(Problem::new(
-                    Code::NotYetSupported,
-                    detail,
-                    problem.trace_id,
-                ))))
-            }
-            result => result,
-        }
-    }
-
-    /// Returns the access files that the member uses, or `None` if its release has no such files.
-    pub async fn access(&self, address: SocketAddr) -> Result<Option<AccessReport>, Error> {
-        self.get_optional(address, path::admin::ACCESS).await
+    /// Returns the access files that the member uses.
+    pub async fn access(&self, address: SocketAddr) -> Result<AccessReport, Error> {
+        self.call(address, Method::GET, path::admin::ACCESS, NO_BODY).await
     }
 
     /// Returns the names of the issuers whose keys did not verify a recent token. Waits up to 4 s while there are none.
-    ///
-    /// # Errors
-    /// [`Code::RouteNotFound`] from a member before 0.4.0.
     pub async fn outdated_issuers(&self, address: SocketAddr) -> Result<Vec<String>, Error> {
         self.call(address, Method::GET, path::admin::ISSUER_KEYS, NO_BODY).await
     }
@@ -408,13 +275,6 @@ impl AdminClient {
         self.call::<IgnoredAny>(address, Method::PUT, path::admin::ISSUER_KEYS, Some(keys))
             .await
             .map(drop)
-    }
-
-    async fn get_optional<T: DeserializeOwned>(&self, address: SocketAddr, path: &str) -> Result<Option<T>, Error> {
-        match self.call(address, Method::GET, path, NO_BODY).await {
-            Err(Error::Refused(problem)) if problem.status == StatusCode::NOT_FOUND.as_u16() => Ok(None),
-            other => other.map(Some),
-        }
     }
 
     /// Releases a tenant or deletes its data. Succeeds if the tenant does not exist.
@@ -435,13 +295,12 @@ impl AdminClient {
         self.call(address, Method::GET, path::admin::SETTINGS, NO_BODY).await
     }
 
-    /// Replaces the settings of the shard, on a member of any release.
+    /// Replaces the settings of the shard.
     ///
     /// # Errors
     /// [`Code::Conflict`] if the generation is lower than the stored one.
     pub async fn put_settings(&self, address: SocketAddr, settings: &Settings) -> Result<SettingsStatus, Error> {
-        let body = v0_1::settings_request(settings);
-        self.call(address, Method::PUT, path::admin::SETTINGS, Some(&body)).await
+        self.call(address, Method::PUT, path::admin::SETTINGS, Some(settings)).await
     }
 
     /// Lists the moves from and to the member's shard.
@@ -455,9 +314,6 @@ impl AdminClient {
     }
 
     /// Stores a note of a restore unless it exists, and returns the stored text.
-    ///
-    /// # Errors
-    /// [`Code::NotYetSupported`] or [`Code::RouteNotFound`] below [`LEVEL_RESTORE_NOTES`](kvfleet_api::backup::LEVEL_RESTORE_NOTES).
     pub async fn restore_note(&self, address: SocketAddr, request: &NoteRequest) -> Result<Option<String>, Error> {
         self.call(address, Method::POST, path::admin::TRANSFERS_NOTE, Some(request)).await
     }

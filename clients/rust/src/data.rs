@@ -15,7 +15,6 @@ mod builder;
 mod changes;
 mod client;
 mod counters;
-mod deprecated;
 mod error;
 mod export_lines;
 mod headers;
@@ -44,14 +43,10 @@ pub use builder::{BuildError, ClientBuilder};
 pub use changes::{Change, Changes, ChangesOptions};
 pub use client::Client;
 pub use counters::{AddOptions, CounterValue};
-#[allow(deprecated)]
-pub use deprecated::{Counted, Several};
 pub use error::Error;
-#[allow(deprecated)]
-pub use kvfleet_api::batch::{BatchAnswer, Done, TransactionAnswer};
 pub use kvfleet_api::{
     access::{Permissions, Rule, Scope},
-    account::{AuditEntry, Caller, CreatedToken, Listing, NewToken, NewUser, Secret, TokenInfo, UserInfo, UserUpdate},
+    account::{AuditEntry, CreatedToken, Listing, NewToken, NewUser, Secret, TokenInfo, UserInfo, UserUpdate},
     batch::{BatchResponse, OperationResult, TransactionResponse},
     record::{Ack, Consistency},
     token::Whoami,
@@ -64,7 +59,7 @@ pub use options::{DeleteOptions, GetOptions, PutOptions};
 pub use ranges::RangeDeletion;
 pub use records::{Item, Patch, Patched, Written};
 pub use scan::{GetManyResponse, Page, Record, ScanOptions};
-pub use transfer::{Export, ExportOptions, ExportedRecord, Import, Imported, NewRecord, OnConflict};
+pub use transfer::{Export, ExportOptions, Import, Imported, NewRecord, OnConflict};
 pub use watch::{KeyState, KeyWatch};
 
 /// Parts of the client for programs that build their own requests, or need responses as the member sent them.

@@ -3,8 +3,6 @@
 //! [`data`] is a REST client for a cluster's data port, and uses a tenant's token. [`admin`] is a client for the members' admin ports, and
 //! uses the operator's certificate. The crate depends neither on Kubernetes nor on the internals of a member.
 
-#![warn(clippy::exhaustive_enums, clippy::exhaustive_structs)]
-
 pub mod admin;
 pub mod data;
 mod tls;

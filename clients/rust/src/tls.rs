@@ -7,7 +7,6 @@ use rustls::{ClientConfig, RootCertStore};
 
 /// Error in setting up TLS.
 #[derive(Debug, thiserror::Error)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum TlsError {
     /// The certificates or the key are invalid, or do not match.
     #[error(transparent)]

@@ -18,7 +18,6 @@ struct BatchRequest<'a> {
 
 /// A conditional write that atomically executes one of two lists of operations.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Transaction {
     /// The conditions that must all hold for `then` to be executed.
     #[serde(rename = "if")]

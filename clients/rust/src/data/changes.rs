@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use kvfleet_api::{Code, record::Consistency};
+use kvfleet_api::record::Consistency;
 use reqwest::Method;
 use serde::Deserialize;
 
@@ -22,7 +22,6 @@ pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(35);
 
 /// Options of a change feed. The default follows all future changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct ChangesOptions {
     /// Start after this revision.
     pub since: Option<u64>,
@@ -34,7 +33,6 @@ pub struct ChangesOptions {
 
 /// A change of one record.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Change {
     /// `put`, `delete`, `expire` or, in a cache, `evict`. Later servers may add more kinds.
     #[serde(rename = "type")]
@@ -68,7 +66,6 @@ pub(super) enum PollWait {
 #[derive(Debug)]
 pub struct Changes {
     client: Client,
-    /// With `key`, set once a member has refused that parameter.
     prefix: Option<String>,
     key: Option<String>,
     /// All changes up to this revision have been returned.
@@ -158,16 +155,7 @@ impl Changes {
             return self.fetch_records(start, scan.clone()).await;
         }
 
-        let mut page = match self.poll(wait).await {
-            Err(error) if self.key.is_some() && self.prefix.is_none() && is_key_rejected(&error) => {
-                self.prefix = self.key.clone();
-                self.poll(wait).await?
-            }
-            result => result?,
-        };
-        if let Some(key) = &self.key {
-            page.changes.retain(|change| change.key == *key);
-        }
+        let mut page = self.poll(wait).await?;
         if self.initial_scan.is_some() {
             // The initial scan covers these changes.
             page.changes.clear();
@@ -232,20 +220,12 @@ impl Changes {
         if self.fetched.is_none() || wait == PollWait::None {
             query.push(("timeout", "0s".to_owned()));
         }
-        match (&self.prefix, &self.key) {
-            (Some(prefix), _) => query.push(("prefix", prefix.clone())),
-            (None, Some(key)) => query.push(("key", key.clone())),
-            (None, None) => {}
-        }
+        query.extend(self.prefix.clone().map(|prefix| ("prefix", prefix)));
+        query.extend(self.key.clone().map(|key| ("key", key)));
 
         let request = self.client.request(Method::GET, "changes").query(&query).timeout(POLL_TIMEOUT);
         Ok(check_status(self.client.execute(request).await?).await?.json().await?)
     }
-}
-
-/// Whether the member rejected the parameter `key`, as those of 0.6.0 and earlier do.
-fn is_key_rejected(error: &Error) -> bool {
-    matches!(error, Error::Refused(problem) if problem.code == Code::InvalidParameter && problem.pointer.as_deref() == Some("key"))
 }
 
 impl Change {

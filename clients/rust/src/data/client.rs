@@ -217,7 +217,7 @@ impl Client {
 
     /// Sends a request whose path names no tenant. ServiceAccount and OIDC tokens name none either, so they need the parameter `tenant`.
     pub(super) async fn send_naming_tenant(&self, effect: Effect, request: RequestBuilder) -> Result<Response, Error> {
-        // Members of earlier releases reject the parameter, so it is sent only on demand.
+        // The parameter is sent only on demand, so that `whoami` also describes a token of another tenant than the endpoint's.
         let copy = if self.tenant() == "@me" { None } else { request.try_clone() };
         match (self.send(effect, request).await, copy) {
             (Err(Error::Refused(problem)), Some(copy))

@@ -14,7 +14,6 @@ use super::{
 
 /// Options for adding to a counter. The default has no bounds.
 #[derive(Clone, Copy, Debug, Default)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct AddOptions {
     /// Reject a result below this.
     pub min: Option<i64>,
@@ -32,7 +31,6 @@ pub struct AddOptions {
 
 /// A counter after an addition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct CounterValue {
     /// The new value.
     pub value: i64,

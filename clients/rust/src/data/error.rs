@@ -1,9 +1,6 @@
 //! The error type of the data client, and what each error implies for retries and for the outcome of a write.
 
-use kvfleet_api::{
-    Problem,
-    error::{ExtendedCode, Outcome},
-};
+use kvfleet_api::{Code, Problem, error::Outcome};
 use reqwest::{RequestBuilder, Response};
 
 use crate::tls::TlsError;
@@ -14,7 +11,6 @@ const PROXY_LIMIT_HINT: &str = "a proxy refused the size of the body; raise its 
 
 /// Error of a request to the data port.
 #[derive(Debug, thiserror::Error)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum Error {
     /// The endpoint is not a tenant URL.
     #[error("endpoint `{0}` is not a URL like http://prod.storage.svc:8080/api/v1/tenants/acme")]
@@ -74,7 +70,7 @@ impl Error {
     /// Whether the server rejected the request's token, as opposed to a password in its body.
     pub(super) fn is_token_rejected(&self) -> bool {
         match self {
-            Error::Refused(problem) => problem.status == 401 && problem.code_text() != ExtendedCode::LOGIN_FAILED.text,
+            Error::Refused(problem) => problem.status == 401 && problem.code != Code::LoginFailed,
             // The response to a HEAD request has no problem document.
             Error::Unexpected { status, .. } => *status == 401,
             _ => false,

@@ -42,7 +42,6 @@ struct PartNumber {
 
 /// A line of an export.
 #[derive(Debug)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum ExportLine<T = Bytes> {
     /// Some elements of a large collection, as the member sent them. Discard the parts since the last record after
     /// [`ExportLines::restart`], because the next response starts that collection again.

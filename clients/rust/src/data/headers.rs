@@ -48,20 +48,12 @@ impl Client {
         mut request: RequestBuilder,
         meta: &BTreeMap<String, String>,
     ) -> Result<Response, Error> {
-        if !meta.iter().all(|(name, text)| is_plain(name, text))
-            && let Some(copy) = request.try_clone()
-        {
-            match self
-                .send(effect, copy.header(header::METADATA, json_object(meta).into_bytes()))
-                .await
-            {
-                // A member that does not support the header rejects it under its lower-case name.
-                Err(Error::Refused(problem)) if problem.pointer.as_deref() == Some(header::METADATA) => {}
-                result => return result,
+        if meta.iter().all(|(name, text)| is_plain(name, text)) {
+            for (name, text) in meta {
+                request = request.header(format!("{}{name}", header::META_PREFIX), text.as_bytes());
             }
-        }
-        for (name, text) in meta {
-            request = request.header(format!("{}{name}", header::META_PREFIX), text.as_bytes());
+        } else {
+            request = request.header(header::METADATA, json_object(meta).into_bytes());
         }
         self.send(effect, request).await
     }

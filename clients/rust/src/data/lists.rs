@@ -15,7 +15,6 @@ use super::{
 
 /// Options for changing a list. The default changes its tail unconditionally.
 #[derive(Clone, Copy, Debug, Default)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct ListOptions {
     /// The end to push to or pop from.
     pub end: End,
@@ -31,7 +30,6 @@ pub struct ListOptions {
 
 /// A list after a change.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct ChangedList {
     /// The new length.
     pub count: u64,

@@ -10,7 +10,6 @@ use super::options::{PutOptions, format_millis};
 
 /// A value in a JSON body. The variant selects the record's kind: `string`, `json` or `bytes`.
 #[derive(Clone, Debug, PartialEq)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum Value {
     /// UTF-8 text.
     Text(String),
@@ -65,7 +64,6 @@ enum OpKind {
 /// One of the two ends of a list.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum End {
     /// After the last element.
     #[default]

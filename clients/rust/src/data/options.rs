@@ -10,7 +10,6 @@ use reqwest::RequestBuilder;
 
 /// Options of a write. The default writes unconditionally, with the tenant's default TTL.
 #[derive(Clone, Debug, Default)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct PutOptions {
     /// The record's TTL. Zero means no expiry. `None` uses the tenant's default, or keeps the expiry in an update.
     pub ttl: Option<Duration>,
@@ -28,7 +27,6 @@ pub struct PutOptions {
 
 /// Options of a delete. The default deletes unconditionally.
 #[derive(Clone, Copy, Debug, Default)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct DeleteOptions {
     /// The client's time of the delete in Unix milliseconds. The delete is rejected if the key has a later timestamp. Otherwise a tombstone
     /// keeps the timestamp, so that an older write cannot restore the record.
@@ -67,7 +65,6 @@ impl PutOptions {
 
 /// Options of a read. The default is linearizable, so it sees every acknowledged write. The level always overrides the tenant's default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct GetOptions {
     /// The consistency level.
     pub consistency: Consistency,

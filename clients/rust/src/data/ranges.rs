@@ -10,7 +10,6 @@ use super::{
 
 /// The result of a range delete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct RangeDeletion {
     /// Number of deleted records. `None` if there were too many to remove at once.
     pub deleted: Option<u64>,

@@ -18,7 +18,6 @@ use super::{
 
 /// The result of a put or a create.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Written {
     /// The record's new revision.
     pub revision: u64,
@@ -28,7 +27,6 @@ pub struct Written {
 
 /// The result of a get.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Item {
     /// The value as it was written.
     pub value: Bytes,
@@ -42,7 +40,6 @@ pub struct Item {
 
 /// A change to the value of an existing record.
 #[derive(Clone, Debug, PartialEq)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum Patch {
     /// Keeps the value. Only the metadata and the TTL change.
     Keep,
@@ -56,7 +53,6 @@ pub enum Patch {
 
 /// The result of an update or a patch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Patched {
     /// The revision of the change.
     pub revision: u64,

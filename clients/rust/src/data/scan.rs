@@ -21,7 +21,6 @@ const MAX_RESPONSE_BYTES: u64 = 8 << 20;
 
 /// Options of a scan. The default starts at the first key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct ScanOptions {
     /// Only keys with this prefix.
     pub prefix: Option<String>,
@@ -49,7 +48,6 @@ pub struct ScanOptions {
 
 /// A page of records. Continue until there is no `cursor`: a page may be short or empty and still have one.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Page {
     /// The records.
     pub items: Vec<Record>,
@@ -65,7 +63,6 @@ pub struct Page {
 
 /// Records that were read by key from one snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct GetManyResponse {
     /// The records that exist, in the order of the keys.
     pub items: Vec<Record>,
@@ -86,7 +83,6 @@ struct CountPage {
 /// A record with its value, revisions, times and metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "Envelope")]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Record {
     /// The key.
     pub key: String,
@@ -110,6 +106,8 @@ pub struct Record {
     pub meta: BTreeMap<String, String>,
     /// The number of elements, if the value is left out: that of a long collection in a change, or of one above 8 MiB.
     pub count: Option<u64>,
+    /// The client timestamp that orders late writes, in RFC 3339. `None` if the record was never written with one.
+    pub timestamp: Option<String>,
 }
 
 /// The wire format of a record.
@@ -129,7 +127,7 @@ pub(super) struct Envelope {
     #[serde(default)]
     meta: BTreeMap<String, String>,
     count: Option<u64>,
-    pub(super) timestamp: Option<String>,
+    timestamp: Option<String>,
     #[serde(default)]
     pub(super) parts: u64,
 }
@@ -172,6 +170,7 @@ impl TryFrom<Envelope> for Record {
             expires_at: wire.expires_at,
             meta: wire.meta,
             count: wire.count,
+            timestamp: wire.timestamp,
         })
     }
 }

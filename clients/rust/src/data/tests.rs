@@ -1,6 +1,5 @@
 //! Tests of retries.
 
-mod changes;
 mod records;
 mod scripted;
 mod tls;

@@ -31,7 +31,6 @@ const MAX_IMPORT_BYTES: usize = (1 << 20) - 64;
 
 /// Options of an export. The default exports all records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct ExportOptions {
     /// Only keys with this prefix.
     pub prefix: Option<String>,
@@ -52,16 +51,6 @@ pub struct Export {
     lines: ExportLines,
     /// The parts of the next record.
     parts: Vec<Bytes>,
-}
-
-/// A record with all the data needed to copy it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct ExportedRecord {
-    /// The record.
-    pub record: Record,
-    /// The client timestamp that orders late writes, in RFC 3339. `None` if the record was never written with one.
-    pub timestamp: Option<String>,
 }
 
 impl Client {
@@ -93,18 +82,11 @@ impl Export {
     /// Returns the next record, or `None` after the last one. After a transient failure, a client [with retries](Client::with_retries)
     /// resumes after the last record. Any other client resumes there at the next call.
     ///
-    /// A [`Record`] has no timestamp. To copy records, use [`Import::copy`] or [`Export::next_with_timestamp`].
-    ///
     /// # Errors
     /// - [`Error::BrokenOff`] or [`Error::Transport`] if the response was interrupted.
     /// - [`Error::Refused`] if the server reports a problem. After `revision-compacted`, start a new export.
     /// - [`Error::Unexpected`] if fewer records arrived than the server sent.
     pub async fn next(&mut self) -> Result<Option<Record>, Error> {
-        Ok(self.next_with_timestamp().await?.map(|exported| exported.record))
-    }
-
-    /// Returns the next record with its timestamp, for [`Import::add`]. Fails like [`Export::next`].
-    pub async fn next_with_timestamp(&mut self) -> Result<Option<ExportedRecord>, Error> {
         let mut may_reconnect = true;
         let mut backoff = Backoff::new(self.client.retry_timeout());
         loop {
@@ -136,7 +118,7 @@ impl Export {
         self.revision
     }
 
-    async fn read(&mut self) -> Result<Option<ExportedRecord>, Error> {
+    async fn read(&mut self) -> Result<Option<Record>, Error> {
         loop {
             while let Some(line) = self
                 .lines
@@ -179,15 +161,14 @@ impl Export {
     }
 }
 
-fn parse_record(line: &Bytes, parts: &mut Vec<Bytes>) -> Option<(String, u64, ExportedRecord)> {
-    let mut envelope: Envelope = serde_json::from_slice(line).ok()?;
+fn parse_record(line: &Bytes, parts: &mut Vec<Bytes>) -> Option<(String, u64, Record)> {
+    let envelope: Envelope = serde_json::from_slice(line).ok()?;
     let part_count = envelope.parts;
-    let timestamp = envelope.timestamp.take();
     let mut record = Record::try_from(envelope).ok()?;
     if part_count > 0 {
         record.value = Some(parts::join(&record, std::mem::take(parts))?);
     }
-    Some((record.key.clone(), part_count, ExportedRecord { record, timestamp }))
+    Some((record.key.clone(), part_count, record))
 }
 
 fn convert(error: ExportError) -> Error {
@@ -204,7 +185,6 @@ fn convert(error: ExportError) -> Error {
 
 /// The action that an import takes for a key that already exists.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[expect(clippy::exhaustive_enums, reason = "released")]
 pub enum OnConflict {
     /// Replace the existing record.
     #[default]
@@ -227,7 +207,6 @@ impl OnConflict {
 
 /// The totals of an import.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_structs, reason = "released")]
 pub struct Imported {
     /// Number of records written.
     pub imported: u64,
@@ -242,8 +221,8 @@ pub struct Imported {
 struct ImportResponse {
     #[serde(flatten)]
     written: Imported,
-    /// Whether the end line arrived. Members of earlier releases do not report it.
-    end_seen: Option<bool>,
+    /// Whether the end line arrived.
+    end_seen: bool,
 }
 
 /// Writes records in atomic requests of up to 500. Records are buffered until a request is full or [`Import::finish`] is called.
@@ -266,7 +245,7 @@ struct BufferedRecord {
     parts: Vec<serde_json::Value>,
 }
 
-/// A record to import: an [`ExportedRecord`] or an [`Operation::put`]. A plain [`Record`] is written without a timestamp.
+/// A record to import: a [`Record`] or an [`Operation::put`].
 #[derive(Clone, Debug)]
 pub struct NewRecord(serde_json::Value);
 
@@ -282,7 +261,7 @@ impl From<Record> for NewRecord {
             // `Import::add` replaces the parts with their number.
             _ => ("parts", parts.into()),
         };
-        let line = serde_json::json!({
+        let mut line = serde_json::json!({
             "key": record.key,
             "kind": record.kind,
             field: content,
@@ -290,14 +269,7 @@ impl From<Record> for NewRecord {
             "expires_at": record.expires_at,
             "meta": record.meta,
         });
-        NewRecord(line)
-    }
-}
-
-impl From<ExportedRecord> for NewRecord {
-    fn from(ExportedRecord { record, timestamp }: ExportedRecord) -> Self {
-        let NewRecord(mut line) = record.into();
-        if let (Some(fields), Some(timestamp)) = (line.as_object_mut(), timestamp) {
+        if let (Some(fields), Some(timestamp)) = (line.as_object_mut(), record.timestamp) {
             fields.insert("timestamp".to_owned(), timestamp.into());
         }
         NewRecord(line)
@@ -349,10 +321,10 @@ impl Import {
         Ok(())
     }
 
-    /// Imports the remaining records of an export, with their timestamps. Fails like [`Export::next`] and [`Import::add`]. After a failure,
-    /// call it again to continue the copy.
+    /// Imports the remaining records of an export. Fails like [`Export::next`] and [`Import::add`]. After a failure, call it again
+    /// to continue the copy.
     pub async fn copy(&mut self, export: &mut Export) -> Result<(), Error> {
-        while let Some(record) = export.next_with_timestamp().await? {
+        while let Some(record) = export.next().await? {
             self.add(record).await?;
         }
         Ok(())
@@ -414,7 +386,7 @@ impl Import {
             .header(CONTENT_TYPE, "application/x-ndjson")
             .body(body);
         let ImportResponse { written, end_seen } = self.client.send(effect, request).await?.json().await?;
-        if end_seen == Some(false) {
+        if !end_seen {
             return Err(Error::Unexpected {
                 status: 200,
                 body: "only a part of the import request arrived; import again".to_owned(),

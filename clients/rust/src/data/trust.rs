@@ -14,7 +14,7 @@ use rustls::{
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
     },
     crypto::{self, CryptoProvider},
-    pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject},
+    pki_types::{CertificateDer, ServerName, UnixTime},
 };
 
 use crate::tls::TlsError;
@@ -61,12 +61,10 @@ impl Trust {
 
     /// Trusts only the certificates in `pem`. Returns `None`, and changes nothing, if it has none or a damaged one.
     pub(super) fn replace(&self, pem: &[u8]) -> Option<Verifier> {
-        let text = kvfleet_units::encoding::decode(pem).ok()?;
-        // A bundle that was copied from a manifest may be indented.
-        let text = text.lines().map(str::trim).collect::<Vec<_>>().join("\n");
+        let blocks = pem::parse_many(kvfleet_units::encoding::decode(pem).ok()?).ok()?;
         let mut roots = RootCertStore::empty();
-        for certificate in CertificateDer::pem_slice_iter(text.as_bytes()) {
-            roots.add(certificate.ok()?).ok()?;
+        for block in blocks.iter().filter(|block| block.tag() == "CERTIFICATE") {
+            roots.add(block.contents().into()).ok()?;
         }
         let builder = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&self.provider));
         let verifier: Verifier = builder.build().ok()?;

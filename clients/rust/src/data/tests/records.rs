@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvfleet_api::{Code, Problem, error::Outcome};
+use kvfleet_api::error::Outcome;
 
 use super::scripted::{Server, response};
 use crate::data::{Error, Operation, Patch, PutOptions};
@@ -44,19 +44,4 @@ fn sub_millisecond_ttl_is_rounded_up() {
         let operation = serde_json::to_value(Operation::put("a", "1").ttl(ttl)).unwrap();
         assert_eq!(operation.get("ttl").unwrap(), expected);
     }
-}
-
-#[tokio::test]
-async fn metadata_falls_back_to_separate_headers() {
-    let mut unknown = Problem::new(Code::InvalidParameter, "unknown header", "t");
-    unknown.pointer = Some("kv-metadata".to_owned());
-    let unknown = response(400, &[], &serde_json::to_string(&unknown).unwrap());
-    let server = Server::start([unknown, response(201, &["kv-revision: 7"], "")]).await;
-    let options = PutOptions {
-        meta: [("owner_id".to_owned(), "7".to_owned())].into(),
-        ..PutOptions::default()
-    };
-    assert_eq!(server.client().put("a", "one", &options).await.unwrap().revision, 7);
-    let last = server.requests().pop().unwrap().head;
-    assert!(last.contains("kv-meta-owner_id: 7") && !last.contains("kv-metadata"), "{last}");
 }

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use kvfleet_api::{Code, Problem, error::ExtendedCode};
+use kvfleet_api::{Code, Problem};
 use serde_json::json;
 
 use super::{
@@ -189,8 +189,7 @@ async fn cancelled_request_completes_its_refresh() {
 
 #[tokio::test]
 async fn wrong_current_password_is_sent_once() {
-    let failed = ExtendedCode::LOGIN_FAILED;
-    let problem = Problem::new(failed.base, "wrong", "t").with_code(failed.text, failed.title);
+    let problem = Problem::new(Code::LoginFailed, "wrong", "t");
     let server = Server::start([pair(1, 900), response(401, &[], &json!(problem).to_string())]).await;
     let update = UserUpdate::default().with_password("a").with_current_password("b");
     let error = login(&server).await.update_user("ada", &update, Ack::Quorum).await.unwrap_err();

@@ -71,7 +71,7 @@ async fn export_with_missing_records_keeps_failing() {
 
 #[tokio::test]
 async fn import_requests_end_with_their_count_and_fit_one_mebibyte() {
-    let server = Server::start(vec![response(200, &[], r#"{"imported":1,"skipped":0}"#); 4]).await;
+    let server = Server::start(vec![response(200, &[], r#"{"imported":1,"skipped":0,"end_seen":true}"#); 4]).await;
     let mut import = server.client().import_records(OnConflict::Overwrite);
     let records = (0..5).map(|number| Operation::put(number.to_string(), "x".repeat(400_000)));
     import.add_all(records).await.unwrap();

@@ -35,7 +35,7 @@ mod ticks;
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
-use kvfleet_api::backup::AgentReport;
+use kvfleet_api::backup::AgentStatus;
 
 pub use self::context::AgentOptions;
 use self::context::Context;
@@ -57,7 +57,7 @@ impl Agent {
         Agent(Arc::new(Context::new(options, members)))
     }
 
-    pub fn status(&self) -> AgentReport {
+    pub fn status(&self) -> AgentStatus {
         self.0.board().status()
     }
 

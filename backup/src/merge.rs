@@ -24,7 +24,7 @@ use tokio::{sync::mpsc, task::JoinHandle};
 
 use self::{
     full::FullReader,
-    increments::{Split, section_extras},
+    increments::Split,
     state::Destination,
     stream::{blocking, cancelled, joined},
 };
@@ -232,8 +232,8 @@ fn changed_settings(split: &Split, id: ChainId) -> Result<Option<(TenantSettings
     if !cursor.advance()? {
         return Ok(None);
     }
-    match (serde_json::from_slice(cursor.line()), section_extras(cursor.line())) {
-        (Ok(ControlLine::Tenant(section)), Some(extras)) => Ok(section.settings.map(|settings| (*settings, extras.options))),
+    match serde_json::from_slice(cursor.line()) {
+        Ok(ControlLine::Tenant(section)) => Ok(section.settings.map(|settings| (*settings, section.options))),
         _ => Err(Error::internal(runs::CORRUPT)),
     }
 }

@@ -2,9 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
-use kvfleet_api::backup::{
-    Failure, MAX_LISTED, MAX_REPORT_BYTES, MAX_STANDBY_LAG_MS, RestoreReport, RestoreStatus, StandbyReport, TransferSummary,
-};
+use kvfleet_api::backup::{Failure, MAX_LISTED, MAX_REPORT_BYTES, MAX_STANDBY_LAG_MS, RestoreReport, StandbyReport, TransferSummary};
 use kvfleet_sync::locked::Locked;
 
 use crate::{
@@ -108,7 +106,7 @@ impl Progress {
         }
     }
 
-    pub fn report(&self) -> RestoreStatus {
+    pub fn report(&self) -> RestoreReport {
         let state = self.state.lock();
         let summaries = || state.restored.values();
         let report = RestoreReport {
@@ -123,12 +121,13 @@ impl Progress {
             oldest_point_ms: summaries().map(|summary| summary.point_ms).filter(|point_ms| *point_ms > 0).min(),
             seconds: self.started.elapsed().as_secs(),
             failures: state.failures.clone(),
+            ..RestoreReport::default()
         };
-        let report = state.earlier.clone().map_or(report, |earlier| RestoreReport {
+        let mut report = state.earlier.clone().map_or(report, |earlier| RestoreReport {
             finished: state.is_finished,
             ..earlier
         });
-        let mut status = RestoreStatus::new(report, self.findings.warnings());
+        report.warnings = self.findings.warnings();
         if let Some((mut standby, records)) = state.standby.clone() {
             // The lag is judged here, so that a follower that hangs does not stay current.
             let oldest_ms = Some(clock::now_ms().saturating_sub(MAX_STANDBY_LAG_MS));
@@ -136,12 +135,12 @@ impl Progress {
             standby.current = !state.is_finished && standby.listed && standby.problems.is_empty() && is_recent;
             standby.loading = state.loading.len() as u64;
             if !state.is_finished {
-                status.report.records += records;
-                status.report.oldest_point_ms = standby.tenants.iter().map(|tenant| tenant.point_ms).min().flatten();
+                report.records += records;
+                report.oldest_point_ms = standby.tenants.iter().map(|tenant| tenant.point_ms).min().flatten();
             }
-            status.standby = Some(standby);
+            report.standby = Some(standby);
         }
-        status
+        report
     }
 }
 
@@ -151,13 +150,12 @@ pub fn interrupted(remedy: &str) -> Error {
 }
 
 /// Encodes a report in at most [`MAX_REPORT_BYTES`]. Drops the last warnings and failures, and then shortens the first one.
-pub fn encode_report(mut status: RestoreStatus) -> Vec<u8> {
-    status.standby = None;
+pub fn encode_report(mut report: RestoreReport) -> Vec<u8> {
+    report.standby = None;
     loop {
-        let json = serde_json::to_vec(&status).unwrap_or_default();
-        let RestoreStatus { report, warnings, .. } = &mut status;
+        let json = serde_json::to_vec(&report).unwrap_or_default();
         match report.failures.as_mut_slice() {
-            _ if json.len() > MAX_REPORT_BYTES && !warnings.is_empty() => drop(warnings.pop()),
+            _ if json.len() > MAX_REPORT_BYTES && !report.warnings.is_empty() => drop(report.warnings.pop()),
             [_, _, ..] if json.len() > MAX_REPORT_BYTES => drop(report.failures.pop()),
             [only] if json.len() > MAX_REPORT_BYTES => {
                 for text in only.tenant.iter_mut().filter(|name| name.len() > 63).chain([&mut only.message]) {

@@ -12,7 +12,7 @@ pub mod standby;
 use std::{cell::RefCell, collections::BTreeSet, time::Duration};
 
 use futures::{StreamExt, future::join_all, stream};
-use kvfleet_api::backup::{CommitTarget, Transfer, TransferSummary};
+use kvfleet_api::backup::{CommitTarget, RestoreReport, Transfer, TransferSummary};
 
 pub use self::{
     claim::Claim,
@@ -111,7 +111,11 @@ fn completion_note(options: &RestoreOptions) -> String {
 
 /// Records a completion and checks the quotas. The tenants are already committed, so a failure is only a warning.
 async fn finish(notes: &Notes<'_>, members: &Members, options: &RestoreOptions, progress: &Progress) {
-    let report = progress.report().report;
+    // A note has no room for the warnings.
+    let report = RestoreReport {
+        warnings: Vec::new(),
+        ..progress.report()
+    };
     if report.failures.is_empty()
         && let Err(error) = notes.get_or_insert(&completion_note(options), report).await
     {
@@ -226,7 +230,7 @@ impl Restorer<'_> {
         let shard = self.members.shard(tenant.shard);
         let id = &self.options.transfer;
         if self.unavailable.borrow().contains(&tenant.shard) {
-            shard.with_retry_timeout(Duration::ZERO).tenants().await?;
+            shard.with_retry_timeout(Duration::ZERO).listing().await?;
             self.unavailable.borrow_mut().remove(&tenant.shard);
         }
         let error = match self.transfer(&shard, tenant).await {

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt};
 use kvfleet_api::backup::{
-    CommitRequest, CommitTarget, FingerprintRequest, LEVEL_STANDBY, StageRequest, TRANSFER_ID_BYTES, Transfer, TransferSelector,
-    TransferSummary, conflict,
+    CommitRequest, CommitTarget, FingerprintRequest, StageRequest, TRANSFER_ID_BYTES, Transfer, TransferSelector, TransferSummary, conflict,
 };
 use ring::rand::{SecureRandom, SystemRandom};
 
@@ -162,11 +161,8 @@ impl TenantTransfer<'_> {
             target,
             summary: self.point.summary(&staged.merged),
         };
-        let notifications = match staged.notifications {
-            // An existing tenant keeps its settings.
-            Some(bits) if matches!(request.target, CommitTarget::Missing(_)) && self.shard.has_level(LEVEL_STANDBY).await => Some(bits),
-            _ => None,
-        };
+        // An existing tenant keeps its settings.
+        let notifications = staged.notifications.filter(|_| matches!(request.target, CommitTarget::Missing(_)));
         let transfer = self
             .shard
             .commit(&request, notifications)

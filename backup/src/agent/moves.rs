@@ -9,7 +9,7 @@ use std::{
 use futures::{StreamExt, TryStreamExt, future::join_all, stream};
 use kvfleet_api::{
     backup::{Position, ShardListing},
-    moves::{LEVEL_MOVES, Origin},
+    moves::Origin,
 };
 use tokio::time::{sleep, timeout};
 
@@ -45,8 +45,6 @@ pub(super) struct Locations {
     /// The highest revisions of the remembered moves. A tenant's revisions grow across its moves.
     finished: BTreeMap<String, u64>,
     committed: BTreeMap<String, u64>,
-    /// Whether the members report them. Those of release 0.4.0 do not.
-    lists_past_moves: bool,
     has_departures: bool,
     /// Set if a shard was not read. It then counts with the tenants that its session knows.
     pub(super) error: Option<Error>,
@@ -57,17 +55,13 @@ impl Locations {
     pub(super) async fn around(context: &Context, own: &ShardListing) -> Self {
         let mut locations = Locations::default();
         locations.add(own);
-        locations.read(context, Some(own.served.shard)).await;
-        // No tenant moves from a shard below the feature level.
-        locations.error.take_if(|_| own.moves.is_none());
+        locations.read(context, Some(own.shard)).await;
         locations
     }
 
     async fn read(&mut self, context: &Context, except: Option<u32>) {
         let topology = context.members.topology();
         self.error = self.error.take().or_else(|| topology.incomplete.clone());
-        let mut reports = topology.members.iter().map(|member| &member.report);
-        self.lists_past_moves = reports.all(|report| report.supported_levels.highest > LEVEL_MOVES);
         let mut listings = Vec::new();
         let numbers: Vec<u32> = topology.shards.iter().copied().filter(|number| Some(*number) != except).collect();
         for number in &numbers {
@@ -86,8 +80,8 @@ impl Locations {
     }
 
     fn add(&mut self, listing: &ShardListing) {
-        self.names.extend(listing.served.tenants.iter().map(|tenant| tenant.name.clone()));
-        let Some(moves) = &listing.moves else { return };
+        self.names.extend(listing.tenants.iter().map(|tenant| tenant.name.clone()));
+        let moves = &listing.moves;
         self.has_departures |= !moves.left_ms.is_empty();
         self.arrived.extend(moves.counts.keys().cloned());
         // A shard that the tenant has left again does not know what became of it.
@@ -128,7 +122,7 @@ impl Locations {
         if self.moved_ms.contains_key(name) || self.arrived.contains(name) {
             return Fate::Exists;
         }
-        let has_left = is_later(&self.finished) || (source == SourceShard::Removed && self.lists_past_moves);
+        let has_left = is_later(&self.finished) || source == SourceShard::Removed;
         match (is_later(&self.committed), self.is_served(name)) {
             (true, true) => Fate::Ended(EndCause::Replaced),
             (false, true) => Fate::Lost,
@@ -153,17 +147,14 @@ enum Fate {
 
 /// Whether the shard remembers that the tenant moved away after `position`.
 pub(super) fn has_finished(listing: &ShardListing, name: &str, position: Position) -> bool {
-    listing
-        .moves
-        .as_ref()
-        .is_some_and(|moves| moves.finished.get(name) > Some(&position.revision))
+    listing.moves.finished.get(name) > Some(&position.revision)
 }
 
 /// Whether the tenant's last move came after the loss that has ended the shard's previous timeline, and so lacks the lost writes. It has
 /// then left the shard's current log, or has been copied to it a second time. `known` is its origin in that timeline.
 pub(super) fn has_moved_after_loss(listing: &ShardListing, name: &str, known: Option<Origin>) -> bool {
-    let Some(moves) = &listing.moves else { return false };
-    let is_served = listing.served.tenants.iter().any(|tenant| tenant.name == name);
+    let moves = &listing.moves;
+    let is_served = listing.tenants.iter().any(|tenant| tenant.name == name);
     if is_served {
         moves.arrived_ms.contains_key(name) && known.is_some_and(|known| moves.counts.get(name) == Some(&known.moves))
     } else {
@@ -171,13 +162,9 @@ pub(super) fn has_moved_after_loss(listing: &ShardListing, name: &str, known: Op
     }
 }
 
-/// Stores the end of a storage id. A move has a `replaced` marker too, because release 0.3.0 would otherwise continue its chain.
+/// Stores the end of a storage id.
 pub(super) async fn mark_end(repository: &Repository, timeline: &Timeline, key: &TenantKey, cause: EndCause, moment: Moment) -> Result<()> {
-    let marker = |cause| timeline.name(&Object::End(key.clone(), cause, moment));
-    if cause == EndCause::Moved {
-        repository.mark(&marker(EndCause::Replaced)).await?;
-    }
-    repository.mark(&marker(cause)).await
+    repository.mark(&timeline.name(&Object::End(key.clone(), cause, moment))).await
 }
 
 /// Stores the names of the storage ids that a move has created, so that a restore finds their earlier chains before they have a copy.
@@ -188,8 +175,8 @@ pub(super) async fn mark_arrivals(
     is_new: impl Fn(u32) -> bool,
 ) -> Result<()> {
     let mut markers = Vec::new();
-    for tenant in &listing.served.tenants {
-        let arrived_ms = listing.moves.as_ref().and_then(|moves| moves.arrived_ms.get(&tenant.name));
+    for tenant in &listing.tenants {
+        let arrived_ms = listing.moves.arrived_ms.get(&tenant.name);
         if let Some(at_ms) = arrived_ms
             && is_new(tenant.id)
         {
@@ -206,7 +193,7 @@ pub(super) async fn mark_arrivals(
 pub(super) async fn mark_origins(session: &Session, listing: &ShardListing) -> Result<()> {
     let mut markers = Vec::new();
     let mut ids = BTreeSet::new();
-    for tenant in &listing.served.tenants {
+    for tenant in &listing.tenants {
         let key = TenantKey {
             name: tenant.name.clone(),
             id: tenant.id,

@@ -168,12 +168,11 @@ pub(super) async fn start(
     }
     // The tenants are listed last, so that one which another writer has just found is not taken to be deleted.
     let requested = Tick::now();
-    let own = context.members.shard(shard).with_retry_timeout(RETRY_TIMEOUT).listing().await?;
-    let listing = &own.served;
+    let listing = context.members.shard(shard).with_retry_timeout(RETRY_TIMEOUT).listing().await?;
     let locations = if unended.iter().all(|(_, keys)| keys.is_empty()) {
         Locations::default()
     } else {
-        Locations::around(context, &own).await
+        Locations::around(context, &listing).await
     };
     let timeline = Timeline {
         cluster: context.members.cluster().to_owned(),
@@ -190,7 +189,7 @@ pub(super) async fn start(
     for (other, (position, keys)) in older.iter().zip(unended) {
         let time_ms = listing.read_at_ms;
         for (key, origin) in keys {
-            let is_complete = Some(other) == previous && !moves::has_moved_after_loss(&own, &key.name, origin);
+            let is_complete = Some(other) == previous && !moves::has_moved_after_loss(&listing, &key.name, origin);
             // The shard was emptied, removed and added again while no agent ran.
             if is_complete && let Some(end) = locations.move_since(&key.name, position) {
                 ends.push((other.clone(), key, EndCause::Moved, end));
@@ -208,7 +207,7 @@ pub(super) async fn start(
     let markers =
         stream::iter(ends).map(|(timeline, key, cause, end)| async move { moves::mark_end(repository, &timeline, &key, cause, end).await });
     markers.buffer_unordered(CONCURRENT_MARKERS).try_collect::<()>().await?;
-    moves::mark_arrivals(repository, &timeline, &own, |_| true).await?;
+    moves::mark_arrivals(repository, &timeline, &listing, |_| true).await?;
 
     for other in diverged {
         summary::note_divergence(repository, &timeline, other).await?;
@@ -223,13 +222,13 @@ pub(super) async fn start(
         last_view: listing.view,
         newest_view: listing.view,
         confirmed: requested,
-        left: own.moves.iter().flat_map(|moves| moves.left_ms.keys().cloned()).collect(),
+        left: listing.moves.left_ms.keys().cloned().collect(),
         ..ShardProgress::default()
     };
     tenants::add(&mut progress, &listing.tenants, |name| lags.get(name).copied().unwrap_or(requested));
     tracing::info!("starting the timeline {timeline} at revision {}", listing.view.revision);
     let session = Session::new(context, repository, timeline, progress);
-    moves::mark_origins(&session, &own).await?;
+    moves::mark_origins(&session, &listing).await?;
     Ok(session)
 }
 

@@ -103,7 +103,7 @@ impl Session {
     /// Whether the tenant has left the shard, or no longer exists. Members still serve the increments of a tenant that has left to its
     /// mover. Check this after requesting one, because it must not become a recovery point.
     pub(super) async fn has_left(&self, id: u32) -> Result<bool> {
-        Ok(self.shard.tenants().await?.tenants.iter().all(|tenant| tenant.id != id))
+        Ok(self.shard.listing().await?.tenants.iter().all(|tenant| tenant.id != id))
     }
 
     /// Stores an increment of the shard or of one tenant. The caller holds a slot.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use kvfleet_api::backup::{AgentReport, AgentStatus, ChainRestart, ClusterPeriod, MAX_LISTED};
+use kvfleet_api::backup::{AgentStatus, ChainRestart, ClusterPeriod, MAX_LISTED};
 
 use super::{
     departures::{self, Departure, Departures},
@@ -109,7 +109,7 @@ impl Board {
         self.logged_second_copy = found;
     }
 
-    pub(super) fn status(&self) -> AgentReport {
+    pub(super) fn status(&self) -> AgentStatus {
         let damage = self.find_damage();
         let retried = self.repository.as_ref().and_then(Repository::problem);
         let unfound = self.unfound_tenants();
@@ -125,6 +125,7 @@ impl Board {
             last_full_ms: self.last_full_ms,
             bytes_written: self.repository.as_ref().map_or(0, Repository::bytes_written),
             restarts: self.restarts.iter().cloned().collect(),
+            earlier_clusters: self.earlier_clusters.clone(),
             ..AgentStatus::default()
         };
         let mut is_known = self.has_all_shards && damage.is_none();
@@ -162,10 +163,9 @@ impl Board {
             (Some(failure), Some(keys)) => Some(Error::new(failure.reason, format!("{keys}; {failure}"))),
             (failure, keys) => failure.or(keys),
         };
-        let lasting_problem = lasting_problem.map(|error| error.into_failure(None));
-        let mut report = AgentReport::new(status, lasting_problem, self.earlier_clusters.clone());
-        report.backed_up_moves = Some(placement.backed_up_moves());
-        report
+        status.lasting_problem = lasting_problem.map(|error| error.into_failure(None));
+        status.backed_up_moves = Some(placement.backed_up_moves());
+        status
     }
 
     /// Whether every tenant has a full copy that is not due, and a recovery point with a fingerprint from this process.

@@ -116,7 +116,7 @@ async fn revoke_ends(context: &Context, repository: &Repository, index: &Timelin
         .members
         .shard(index.timeline.shard)
         .with_retry_timeout(RETRY_TIMEOUT)
-        .tenants()
+        .listing()
         .await?;
     let keys = listing.tenants.into_iter().map(|tenant| TenantKey {
         name: tenant.name,

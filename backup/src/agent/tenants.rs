@@ -38,11 +38,8 @@ pub(super) async fn reconcile(session: &Session, begin: &Begin) -> Result<()> {
     }
     // The listing is newer than the increment. A tenant that only the listing has is added with the next increment.
     let mut listing = session.shard.listing().await?;
-    listing
-        .served
-        .tenants
-        .retain(|tenant| begin.tenants.binary_search(&tenant.id).is_ok());
-    let listed = &listing.served.tenants;
+    listing.tenants.retain(|tenant| begin.tenants.binary_search(&tenant.id).is_ok());
+    let listed = &listing.tenants;
     let has_reused_id = {
         let progress = session.progress();
         let is_renamed = |tenant: &TenantSummary| progress.tenants.get(&tenant.id).is_some_and(|known| known.key.name != tenant.name);
@@ -60,9 +57,9 @@ pub(super) async fn reconcile(session: &Session, begin: &Begin) -> Result<()> {
     let (ended, moment) = {
         let mut progress = session.progress();
         add(&mut progress, listed, |_| Tick::now());
-        progress.listed_revision = listing.served.view.revision;
+        progress.listed_revision = listing.view.revision;
         progress.is_read_only = listing.details.values().map(|details| details.read_only).min();
-        progress.left = listing.moves.iter().flat_map(|moves| moves.left_ms.keys().cloned()).collect();
+        progress.left = listing.moves.left_ms.keys().cloned().collect();
         let missing = progress.tenants.iter().filter(|(id, _)| begin.tenants.binary_search(id).is_err());
         let ended: Vec<TenantKey> = missing.map(|(_, tenant)| tenant.key.clone()).collect();
         let position = progress.last_view;

@@ -325,7 +325,8 @@ impl IndexBuilder {
                     FullFile::Retired(time_ms) => full.retired_ms = full.retired_ms.max(Some(time_ms)),
                 }
             }
-            // Of two markers, the later one knows of a longer existence. `moved` refines the `replaced` of the same moment.
+            // Of two markers, the later one knows of a longer existence. Releases up to 0.7.0 store a move as `replaced` and
+            // `moved` of the same moment.
             Object::End(tenant, cause, moment) => {
                 let TenantIndex { end, left, .. } = self.index.tenants.entry(tenant).or_default();
                 *left = (cause == EndCause::Moved).then_some(moment).max(*left);

@@ -22,6 +22,18 @@ pub(super) fn period(text: &str) -> Result<Duration, String> {
     duration_within(text, SECOND..=TEN_YEARS, "1s to 87600h")
 }
 
+/// A period, or `none` for no limit.
+#[derive(Clone, Copy)]
+pub(super) struct MaxAge(pub(super) Option<Duration>);
+
+pub(super) fn max_age(text: &str) -> Result<MaxAge, String> {
+    if text.trim() == "none" {
+        return Ok(MaxAge(None));
+    }
+    let limit = period(text).map_err(|error| format!("{error}, or none"))?;
+    Ok(MaxAge(Some(limit)))
+}
+
 pub(super) fn freeze(text: &str) -> Result<Duration, String> {
     duration_within(text, Duration::from_millis(1)..=Duration::from_millis(MAX_FREEZE_MS), "1ms to 1m")
 }

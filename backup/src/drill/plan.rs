@@ -135,13 +135,15 @@ fn check_age(chain: &Chain<'_>, max_age: Option<Duration>, progress: &Progress) 
     let age = Duration::from_millis(clock::now_ms().saturating_sub(chain.point_ms()));
     let point = clock::format(chain.point_ms());
     if max_age.is_some_and(|max_age| age > max_age) {
-        let message = format!("the newest recovery point, {point}, is older than --max-age; check that the agent runs");
+        let message = format!(
+            "the newest recovery point, {point}, is older than --max-age; check that the agent runs, or raise --max-age if this age is \
+             expected (`none` accepts any)"
+        );
         return Err(Error::new(Reason::PointNotCovered, message));
     }
     if max_age.is_none() && age > Duration::from_hours(48) {
-        progress.findings.warn(format!(
-            "the newest recovery point, {point}, is more than two days old; --max-age makes this a failure"
-        ));
+        let warning = format!("the newest recovery point, {point}, is more than two days old");
+        progress.findings.warn(warning);
     }
     Ok(())
 }

@@ -64,7 +64,7 @@ impl Scratch {
             };
             retry("form a group", async || scratch.admin.initialize(*address, &formation).await).await?;
         }
-        let tenants = scratch.shard.with_retry_timeout(START_TIMEOUT).tenants().await?.tenants;
+        let tenants = scratch.shard.with_retry_timeout(START_TIMEOUT).listing().await?.tenants;
         if let Some(tenant) = tenants.first() {
             let message = format!("the member at {address} has tenants, such as {:?}; {remedy}", tenant.name);
             return Err(Error::new(Reason::TenantNotEmpty, message));
@@ -75,7 +75,7 @@ impl Scratch {
     /// Removes the staged records and the tenants that a transfer has created, or only those with one name.
     pub(super) async fn remove(&self, id: &str, name: Option<&str>) -> Result<()> {
         let transfers = transfer::drop_staged(&self.shard, id, name).await?;
-        let mut tenants = self.shard.tenants().await?.tenants;
+        let mut tenants = self.shard.listing().await?.tenants;
         tenants.retain(|tenant| transfers.iter().any(|transfer| transfer.storage_id == tenant.id));
         for tenant in tenants {
             let delete = async || {

@@ -112,8 +112,8 @@ impl Certificates {
             );
         }
         format!(
-            "--certs {directory} is for the cluster {cluster}: check that the member belongs to it, that --member names the admin port, \
-             and that the member runs release 0.3.0 or later"
+            "--certs {directory} is for the cluster {cluster}: check that the member belongs to it, and that --member names the \
+             admin port"
         )
     }
 }

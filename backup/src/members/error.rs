@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use kvfleet_api::{Code, Problem, backup::LEVEL_BACKUP};
+use kvfleet_api::{Code, Problem};
 
 use crate::error::{Error, Reason};
 
@@ -35,16 +35,9 @@ impl RequestError {
         Error::new(Reason::ClusterUnavailable, message).into()
     }
 
-    pub(super) fn level_too_low(address: SocketAddr) -> Self {
-        let message = format!(
-            "the shard of the member at {address} is below feature level {LEVEL_BACKUP}; upgrade all its members, and stop holding the level"
-        );
-        Error::new(Reason::LevelTooLow, message).into()
-    }
-
     pub(super) fn rejected(address: SocketAddr, problem: Problem) -> Self {
         let (reason, remedy) = match problem.code {
-            Code::NotYetSupported => return RequestError::level_too_low(address),
+            Code::NotYetSupported => (Reason::LevelTooLow, "; upgrade all members, and stop holding the level"),
             Code::InsufficientStorage => (Reason::InsufficientSpace, "; enlarge the members' volumes, or delete data"),
             Code::ScopeMissing => (Reason::InvalidArgument, "; check --certs"),
             _ if problem.retryable => (Reason::ClusterUnavailable, "; check the state of the shard's members"),

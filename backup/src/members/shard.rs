@@ -1,7 +1,6 @@
 //! The copy and transfer requests of one shard. All are safe to repeat, so a failed one is sent to the next member.
 
 use std::{
-    cmp::Reverse,
     collections::BTreeSet,
     net::SocketAddr,
     time::{Duration, Instant},
@@ -9,11 +8,10 @@ use std::{
 
 use bytes::Bytes;
 use kvfleet_api::{
-    admin::Role,
+    admin::{LEVEL_FLOOR, Role},
     backup::{
-        CommitRequest, Fingerprint, FingerprintRequest, FullRequest, IncrementRequest, LEVEL_BACKUP, Loaded, MARGIN_PARAMETER,
-        NOTIFICATIONS_PARAMETER, NoteRequest, ShardListing, ShardTenants, StageRequest, StandbyRequest, StandbyStep, Transfer,
-        TransferSelector,
+        CommitRequest, Fingerprint, FingerprintRequest, FullRequest, IncrementRequest, Loaded, MARGIN_PARAMETER, NOTIFICATIONS_PARAMETER,
+        NoteRequest, ShardListing, StageRequest, StandbyRequest, StandbyStep, Transfer, TransferSelector,
     },
     moves::{LoadRowsRequest, MoveRequest, MoveState, RowsPage, RowsRequest, ShardMoves},
     path::admin as path,
@@ -136,22 +134,9 @@ impl Shard {
         members
     }
 
-    /// Whether a member reports this feature level. A low level may be outdated, so it is read again.
-    pub async fn has_level(&self, level: u32) -> bool {
-        let is_reported = || self.members().iter().any(|member| member.report.level >= Some(level));
-        if !is_reported() {
-            self.members.discover().await;
-        }
-        is_reported()
-    }
-
     /// Makes the next requests try this member last.
     pub fn avoid(&self, member: SocketAddr) {
         self.members.record_failure(member);
-    }
-
-    pub async fn tenants(&self) -> RequestResult<ShardTenants> {
-        Ok(self.listing().await?.served)
     }
 
     pub async fn listing(&self) -> RequestResult<ShardListing> {
@@ -230,7 +215,7 @@ impl Shard {
         self.json(Role::Primary, path::MOVE, JSON, encode(request)?).await
     }
 
-    /// Like [`Self::load`], for the stage of a move or a standby.
+    /// Like [`Self::load`], for the stage of a move or a standby. Only a move numbers its loads.
     pub async fn load_round(
         &self,
         storage_id: u32,
@@ -251,9 +236,8 @@ impl Shard {
         self.json(Role::Primary, path::ROWS_READ, JSON, encode(request)?).await
     }
 
-    pub async fn load_rows(&self, request: &LoadRowsRequest, number: Option<u64>) -> RequestResult<MoveState> {
-        let query = number.map(|number| format!("?number={number}")).unwrap_or_default();
-        let path = format!("{}{query}", path::ROWS_LOAD);
+    pub async fn load_rows(&self, request: &LoadRowsRequest, number: u64) -> RequestResult<MoveState> {
+        let path = format!("{}?number={number}", path::ROWS_LOAD);
         self.json(Role::Primary, &path, JSON, encode(request)?).await
     }
 
@@ -288,10 +272,10 @@ impl Shard {
         loop {
             let mut errors = Vec::new();
             for member in self.candidates(preferred) {
-                let result = if member.report.supported_levels.highest < LEVEL_BACKUP {
-                    Err(RequestError::level_too_low(member.address))
-                } else {
-                    attempt(self.members.port(member.address, self.idle_timeout)).await
+                let port = self.members.port(member.address, self.idle_timeout);
+                let result = match self.check_level() {
+                    Ok(()) => attempt(port).await,
+                    Err(error) => Err(error.into()),
                 };
                 match result {
                     Err(failed) if failed.is_retryable() => errors.push(failed),
@@ -301,10 +285,32 @@ impl Shard {
             }
             if !backoff.wait().await {
                 // A member's own explanation says more than a connection error.
-                let rank = |failed: &RequestError| Reverse((failed.error.reason == Reason::LevelTooLow, failed.problem.is_some()));
-                return Err(errors.into_iter().min_by_key(rank).unwrap_or_else(|| self.no_member()));
+                let clearest = errors.into_iter().min_by_key(|failed| failed.problem.is_none());
+                return Err(clearest.unwrap_or_else(|| self.no_member()));
             }
             self.members.discover().await;
+        }
+    }
+
+    /// Fails if the shard is below [`LEVEL_FLOOR`], where it lacks some of the checks on which restores and moves rely.
+    ///
+    /// A level never decreases, so the highest report counts. The error is retryable, because a new group passes through the lower levels.
+    fn check_level(&self) -> Result<()> {
+        let topology = self.members.topology();
+        let reports = topology.members.iter().map(|member| &member.report);
+        let levels = reports
+            .filter(|report| report.shard == self.number)
+            .filter_map(|report| report.level);
+        match levels.max() {
+            Some(level) if level < LEVEL_FLOOR => {
+                let message = format!(
+                    "shard {} is at feature level {level}, and this kvbackup needs level {LEVEL_FLOOR}; complete the upgrade of the \
+                     members as docs/operations/upgrades.md describes, or use the kvbackup of their release",
+                    self.number
+                );
+                Err(Error::new(Reason::LevelTooLow, message))
+            }
+            _ => Ok(()),
         }
     }
 

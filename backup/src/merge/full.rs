@@ -7,7 +7,6 @@ use kvfleet_api::{
 
 use super::{
     entry::{Entry, KeyState},
-    increments::section_extras,
     plan::PlannedChain,
     stream::{Item, StreamReader},
 };
@@ -35,12 +34,10 @@ impl FullReader {
             return Err(self.reader.damaged("starts at another position than its name states"));
         }
         let settings = match self.reader.next_item()? {
-            Item::Section(section) if section.id == self.chain.tenant.id => section.settings,
+            Item::Section(section) if section.id == self.chain.tenant.id => section.settings.map(|settings| (*settings, section.options)),
             _ => None,
         };
-        let settings = settings.ok_or_else(|| self.reader.damaged("lacks the tenant's settings"))?;
-        let extras = section_extras(self.reader.line()).ok_or_else(|| self.reader.damaged("has an invalid line"))?;
-        Ok((*settings, extras.options))
+        settings.ok_or_else(|| self.reader.damaged("lacks the tenant's settings"))
     }
 
     /// Returns the next record or tombstone, or `None` once the whole copy is verified. Must not be called after that.

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use kvfleet_api::backup::{Begin, Fingerprint, RangeDelete, SectionExtras, TombstoneAge};
+use kvfleet_api::backup::{Begin, Fingerprint, RangeDelete, TombstoneAge};
 
 use super::{
     plan::{ChainId, Keep, MergePlan, PlannedChain, PlannedIncrement},
@@ -20,15 +20,6 @@ pub struct PointState {
     /// [`Begin::tenants`], also if there is no section.
     pub listed: Arc<[u32]>,
     pub(super) fingerprint: Option<Fingerprint>,
-}
-
-/// Parses the extra fields in the first line of a section.
-pub(super) fn section_extras(line: &[u8]) -> Option<SectionExtras> {
-    #[derive(serde::Deserialize)]
-    struct SectionLine {
-        tenant: SectionExtras,
-    }
-    serde_json::from_slice::<SectionLine>(line).ok().map(|line| line.tenant)
 }
 
 struct ChainState {
@@ -150,8 +141,7 @@ impl Splitter<'_> {
                             self.sorter.push(id.settings_slot(), b"", reader.line())?;
                         }
                         if let Some(point) = self.point(*id, planned) {
-                            let extras = section_extras(reader.line());
-                            point.notifications = extras.ok_or_else(|| reader.damaged("has an invalid line"))?.notifications;
+                            point.notifications = section.notifications;
                             point.ranges.clone_from(&section.ranges);
                             point.oldest_tombstone.clone_from(&section.oldest_tombstone);
                         }

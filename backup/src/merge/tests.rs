@@ -82,6 +82,7 @@ impl Tenant {
             settings: with_settings.then(|| serde_json::from_value(settings).unwrap()),
             ranges: self.ranges.clone(),
             oldest_tombstone: self.rows.iter().filter_map(age).min(),
+            ..Section::default()
         }})
     }
 

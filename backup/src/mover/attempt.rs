@@ -109,7 +109,7 @@ impl Attempt<'_> {
         }
         self.staged = Some(target.storage_id);
         moving.log("stage");
-        let mut stage = Stage::new(moving, source.storage_id, target.storage_id).await;
+        let mut stage = Stage::new(moving, source.storage_id, target.storage_id);
         stage.copy_full().await?;
         self.verify(&mut stage).await?;
         moving.log("copy");

@@ -1,10 +1,8 @@
 //! The failure of an attempt to move a tenant.
 
 use kvfleet_api::{
-    access::LEVEL_PASSWORDS,
     backup::{FROM_POINTER, conflict::NOT_STAGED},
-    moves::{LEVEL_MOVES, conflict},
-    tenant::LEVEL_OPTIONS,
+    moves::conflict,
 };
 
 use crate::{
@@ -47,14 +45,6 @@ impl Cause {
     }
 }
 
-pub(super) fn level_too_low() -> Blocked {
-    Cause::LevelTooLow.with(format!(
-        "moves need feature level {LEVEL_MOVES} on every shard, level {LEVEL_PASSWORDS} for a tenant with passwords or keyspace \
-         notifications, and level {LEVEL_OPTIONS} for one with `consistency: leader` or the default maxValueSize of the Redis port; \
-         upgrade all members, and stop holding the level"
-    ))
-}
-
 pub(super) fn restored() -> Blocked {
     Cause::HistoryLost.with("the tenant was restored or deleted during its copy; the next attempt starts again")
 }
@@ -67,7 +57,7 @@ impl From<RequestError> for Blocked {
             (Some(conflict::TOO_EARLY), _) => Cause::ClockSkew,
             (Some(conflict::RESTORED), _) => return restored(),
             (Some(FROM_POINTER), _) => Cause::HistoryLost,
-            (_, Reason::LevelTooLow) => return level_too_low(),
+            (_, Reason::LevelTooLow) => Cause::LevelTooLow,
             (_, Reason::ClusterUnavailable) => Cause::ClusterUnavailable,
             (_, Reason::InsufficientSpace) => Cause::InsufficientSpace,
             _ => Cause::Internal,

@@ -86,11 +86,11 @@ impl Rows {
 
 async fn rows_of(shards: &[Shard], tenant: &str) -> Result<Vec<Rows>> {
     let find = |listing: ShardListing| {
-        let moved = listing.moves.unwrap_or_default();
-        let served = listing.served.tenants.into_iter().find(|other| other.name == tenant);
+        let moved = listing.moves;
+        let served = listing.tenants.into_iter().find(|other| other.name == tenant);
         let origin = listing.details.get(tenant).and_then(|details| details.origin);
         (served.is_some() || moved.left_ms.contains_key(tenant)).then(|| Rows {
-            shard: listing.served.shard,
+            shard: listing.shard,
             moves: moved.counts.get(tenant).copied().unwrap_or_default(),
             served,
             identity: origin.map(|origin| (origin.shard, origin.id)),

@@ -109,7 +109,7 @@ pub async fn cancel(members: &Members, tenant: &str) -> Result<Ended> {
 
 /// Returns the shards that serve the tenant.
 async fn homes_of(shards: &[Shard], tenant: &str) -> Result<Vec<u32>> {
-    let mut listings = try_join_all(shards.iter().map(Shard::tenants)).await?;
+    let mut listings = try_join_all(shards.iter().map(Shard::listing)).await?;
     listings.retain(|listing| listing.tenants.iter().any(|other| other.name == tenant));
     Ok(listings.iter().map(|listing| listing.shard).collect())
 }

@@ -17,7 +17,7 @@ pub(super) enum Found {
 
 /// Looks for a recovery point of the copy that the shard of `listing` serves.
 pub(super) async fn find(repository: &Repository, cluster: &str, listing: &ShardListing, name: &str) -> Result<Found> {
-    let Some(tenant) = listing.served.tenants.iter().find(|tenant| tenant.name == name) else {
+    let Some(tenant) = listing.tenants.iter().find(|tenant| tenant.name == name) else {
         return Ok(Found::NoTenant);
     };
     let key = TenantKey {
@@ -25,7 +25,7 @@ pub(super) async fn find(repository: &Repository, cluster: &str, listing: &Shard
         id: tenant.id,
     };
     // A shard that has lost data uses its storage ids again.
-    let arrived_ms = listing.moves.as_ref().and_then(|moves| moves.arrived_ms.get(name)).copied();
+    let arrived_ms = listing.moves.arrived_ms.get(name).copied();
     let has_copy = |index: &TimelineIndex| {
         index
             .tenants
@@ -34,7 +34,7 @@ pub(super) async fn find(repository: &Repository, cluster: &str, listing: &Shard
     };
     for timeline in catalog::timelines(repository, cluster).await? {
         // The increments are far more objects, so they are listed only once the full copy is complete.
-        if timeline.shard != listing.served.shard || !has_copy(&TimelineIndex::load_tenants(repository, &timeline).await?) {
+        if timeline.shard != listing.shard || !has_copy(&TimelineIndex::load_tenants(repository, &timeline).await?) {
             continue;
         }
         let mut index = Box::pin(TimelineIndex::load_for(repository, &timeline, &Scope::default())).await?;

@@ -11,7 +11,7 @@ use kvfleet_api::{
     backup::{
         Begin, ControlLine, ENTRY_PREFIX, Fingerprint, FingerprintRequest, FullRequest, IncrementRequest, LOAD_BYTES, MAX_LINE_BYTES,
     },
-    moves::{LEVEL_NUMBERED_LOADS, LOAD_WINDOW, LoadRowsRequest, RowsRequest},
+    moves::{LOAD_WINDOW, LoadRowsRequest, RowsRequest},
 };
 
 use super::{
@@ -39,8 +39,8 @@ pub(super) struct Stage<'a> {
     pub(super) source_id: u32,
     target_id: u32,
     round: u64,
-    /// The number of the last load. `None` if the target does not count loads.
-    loads: Option<u64>,
+    /// The number of the last load.
+    loads: u64,
     /// The first page or the last increment. The next increment starts at its end.
     reach: Option<Begin>,
     rows_cursor: Option<String>,
@@ -61,18 +61,13 @@ pub(super) struct Copied {
 }
 
 impl<'a> Stage<'a> {
-    pub(super) async fn new(moving: &'a Move, source_id: u32, target_id: u32) -> Self {
-        let loads = moving.target.has_level(LEVEL_NUMBERED_LOADS).await.then_some(0);
-        if loads.is_none() {
-            let to = moving.target.number();
-            tracing::warn!("shard {to} is below feature level {LEVEL_NUMBERED_LOADS}; cancel the move if it loses data during the copy");
-        }
+    pub(super) fn new(moving: &'a Move, source_id: u32, target_id: u32) -> Self {
         Stage {
             moving,
             source_id,
             target_id,
             round: 0,
-            loads,
+            loads: 0,
             reach: None,
             rows_cursor: None,
             sealed: None,
@@ -206,15 +201,15 @@ impl<'a> Stage<'a> {
         }
     }
 
-    fn next_number(&mut self) -> Option<u64> {
-        self.loads = self.loads.map(|last| last + 1);
+    fn next_number(&mut self) -> u64 {
+        self.loads += 1;
         self.loads
     }
 
     /// Fails if the target has lost a load, by sending an empty one at the end of the window. The stage must not be used afterwards.
     async fn check_loads(&self) -> MoveResult<()> {
         let Move { target, tenant, .. } = self.moving;
-        let number = self.loads.map(|last| last + LOAD_WINDOW);
+        let number = Some(self.loads + LOAD_WINDOW);
         target
             .load_round(self.target_id, self.round, number, tenant, bytes::Bytes::new())
             .await?;
@@ -245,7 +240,10 @@ impl<'a> Stage<'a> {
             while is_reading || !loads.is_empty() {
                 tokio::select! {
                     batch = batches.try_next(), if is_reading && loads.len() < CONCURRENT_LOADS => match batch {
-                        Ok(Some(batch)) => loads.push_back(target.load_round(storage_id, round, self.next_number(), tenant, batch.into())),
+                        Ok(Some(batch)) => {
+                            let number = Some(self.next_number());
+                            loads.push_back(target.load_round(storage_id, round, number, tenant, batch.into()));
+                        }
                         end => {
                             is_reading = false;
                             result = end.map(drop);

@@ -11,7 +11,7 @@ use kvfleet_api::{
     moves::{Left, MoveRequest, MoveState, MoveStep, conflict},
 };
 
-use super::blocked::{self, Blocked, Cause, MoveResult};
+use super::blocked::{Blocked, Cause, MoveResult};
 use crate::members::{Members, RequestResult, Shard};
 
 /// The commit waits for the target's clock, so a difference adds to the pause of writes, or makes records expire early.
@@ -41,11 +41,7 @@ pub(super) enum Listed {
 }
 
 pub(super) async fn list(members: &Members, shard: &Shard) -> MoveResult<Vec<(Listed, Move)>> {
-    let listing = match shard.moves().await {
-        // Earlier releases lack the route.
-        Err(failed) if failed.is_not_found() => return Err(blocked::level_too_low()),
-        listing => listing?,
-    };
+    let listing = shard.moves().await?;
     let parse = |state: MoveState| {
         let (listed, from, to) = match state.departure {
             Some(departure) if departure.left.is_some() => (Listed::Left, shard.number(), departure.to),
@@ -147,10 +143,10 @@ impl Move {
         let Some(freeze) = arrival.and_then(|arrival| arrival.sealed) else {
             return Ok(());
         };
-        let ShardListing { served, moves, .. } = self.source.listing().await?;
-        let has_left = moves.is_some_and(|moves| moves.left_ms.contains_key(&self.tenant));
-        let has_tenant = has_left || served.tenants.iter().any(|tenant| tenant.name == self.tenant);
-        if !has_tenant || served.view.revision < freeze {
+        let ShardListing { tenants, view, moves, .. } = self.source.listing().await?;
+        let has_left = moves.left_ms.contains_key(&self.tenant);
+        let has_tenant = has_left || tenants.iter().any(|tenant| tenant.name == self.tenant);
+        if !has_tenant || view.revision < freeze {
             return Err(self.source_lost());
         }
         Ok(())
@@ -168,7 +164,7 @@ impl Move {
 
     /// Fails if a third shard has a later copy of a tenant that has left. Old volumes can bring back the rows of a finished move.
     pub(super) async fn check_later_copies(&self) -> MoveResult<()> {
-        let count = |listing: &ShardListing| listing.moves.as_ref()?.counts.get(&self.tenant).copied();
+        let count = |listing: &ShardListing| listing.moves.counts.get(&self.tenant).copied();
         let own = count(&self.source.listing().await?);
         let from = self.source.number();
         let mut others = self.members.topology().shards.clone();
@@ -179,7 +175,7 @@ impl Move {
         let Some(later) = listings.find(|listing| count(listing) > own) else {
             return Ok(());
         };
-        let shard = later.served.shard;
+        let shard = later.shard;
         Err(Cause::TenantBusy.with(format!(
             "shard {shard} has a later copy of the tenant; to delete the outdated rows on shard {from}, run `kvbackup move` with \
              --keep {shard}"

@@ -15,7 +15,7 @@ pub struct Claim<'a> {
     pub(super) notes: Notes<'a>,
     /// `None` if a user runs the command, which is a consent each time.
     pub(super) job: Option<&'a JobConsent>,
-    /// `None` also in a Job that release 0.6.0 has created.
+    /// The pod that the operator must approve.
     pod_uid: Option<&'a str>,
     /// The reason why the consent was invalid at the claim.
     invalid: Option<&'static str>,
@@ -48,9 +48,6 @@ impl<'a> Claim<'a> {
         }
         let Some(job) = self.job else { return Ok(None) };
         let Some(pod_uid) = self.pod_uid else { return Ok(None) };
-        if !self.notes.is_supported().await? {
-            return Ok(None);
-        }
 
         tracing::info!("waiting until the operator has approved this pod");
         loop {

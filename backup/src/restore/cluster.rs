@@ -46,13 +46,12 @@ impl TargetCluster {
         let shards = members.all_shards(DISCOVERY_TIMEOUT).await?;
         let mut cluster = TargetCluster::default();
         for (shard, listing, transfers) in try_join_all(shards.iter().map(read)).await? {
-            cluster.add(shard, listing.served.tenants, listing.moves.unwrap_or_default(), transfers);
+            cluster.add(shard, listing.tenants, listing.moves, transfers);
             cluster.details.insert(shard, listing.details);
         }
         Ok(cluster)
     }
 
-    /// Returns `None` also if the tenant's shard runs release 0.3.0.
     pub(super) fn details(&self, name: &str) -> Option<&TenantDetails> {
         let (shard, _) = self.tenants.get(name)?;
         self.details.get(shard)?.get(name)

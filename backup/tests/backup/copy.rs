@@ -10,7 +10,6 @@ use crate::harness::Cluster;
 #[ignore = "slow"]
 async fn rust_client_copies_a_collection_in_parts() {
     let cluster = Cluster::start(1, 1).await;
-    cluster.wait_until_ready(8).await;
     let source = cluster.create_tenant(0, "source").await;
     let target = cluster.create_tenant(0, "target").await;
     let records = [("a", 20_000), ("b", MAX_WHOLE_BYTES + 1), ("c", MAX_WHOLE_BYTES)].map(|(key, bytes)| {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use fastrand::Rng;
 use futures::{StreamExt, stream};
-use kvfleet_api::backup::{AgentStatus, LEVEL_BACKUP};
+use kvfleet_api::backup::AgentStatus;
 use kvfleet_backup::{
     catalog::Chain,
     merge::{Keep, MergeOptions, MergePlan, Merger, Source, TempSpace, Tombstones},
@@ -167,7 +167,7 @@ async fn every_recovery_point_equals_the_tenant_at_its_revision() {
             cluster.start_member(member).unwrap();
         }
         agent = Some(run().spawn());
-        cluster.wait_until_ready(LEVEL_BACKUP).await;
+        cluster.wait_until_ready().await;
     }
     // Overlaps with the running agent.
     run().arg("--once").succeed().await;

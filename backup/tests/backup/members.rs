@@ -69,7 +69,7 @@ async fn copy_that_ends_early_refers_to_the_log_of_its_member() {
     let client = cluster.create_tenant(0, "acme").await;
     let members = Members::new(&cluster.member_options(Role::Operator, None), Role::Backup).unwrap();
     let request = IncrementRequest {
-        from: members.shard(0).tenants().await.unwrap().view,
+        from: members.shard(0).listing().await.unwrap().view,
         ..IncrementRequest::default()
     };
     // A send buffer holds 4 MiB, and a receive buffer grows only while it is read.

@@ -98,6 +98,7 @@ async fn restore_in_place_returns_one_tenant_to_a_time() {
     assert_eq!(
         RestoreReport {
             seconds: report.seconds,
+            warnings: report.warnings.clone(),
             ..repeated
         },
         report
@@ -405,7 +406,7 @@ async fn export_can_be_imported_and_has_no_end_line_if_the_chain_is_damaged() {
     assert_eq!((&summary["imported"], &summary["end_seen"]), (&json!(6), &json!(true)), "{summary}");
     for (original, imported) in records(&acme).await.into_iter().zip(records(&copy).await) {
         let content = |record: kvfleet_client::data::Record| (record.key, record.kind, record.value, record.meta, record.expires_at);
-        assert_eq!(content(original.record), content(imported.record));
+        assert_eq!(content(original), content(imported));
     }
 
     let part = &backup.newest_chain("acme").await[1];

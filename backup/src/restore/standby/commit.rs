@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use kvfleet_api::{
-    backup::{LEVEL_STANDBY, Promotion, SealRequest, SealedStage, StandbyListing, StandbyStep, Transfer},
+    backup::{Promotion, SealRequest, SealedStage, StandbyListing, StandbyStep, Transfer},
     moves::conflict,
 };
 
@@ -165,12 +165,10 @@ pub(super) async fn drop_duplicates(context: &Context<'_>) -> Result<()> {
 
 /// Drops the selected sealed stages, and returns them. `id` is the caller's transfer.
 pub(crate) async fn drop_sealed(shard: &Shard, id: &str, is_selected: impl Fn(&SealedStage) -> bool) -> Result<Vec<Transfer>> {
+    let listing: StandbyListing = shard.standby(id, StandbyStep::List).await?;
     let mut dropped = Vec::new();
-    if shard.has_level(LEVEL_STANDBY).await {
-        let listing: StandbyListing = shard.standby(id, StandbyStep::List).await?;
-        for stage in listing.stages.iter().filter(|stage| is_selected(stage)) {
-            dropped.extend(drop_stage(shard, stage).await?);
-        }
+    for stage in listing.stages.iter().filter(|stage| is_selected(stage)) {
+        dropped.extend(drop_stage(shard, stage).await?);
     }
     Ok(dropped)
 }

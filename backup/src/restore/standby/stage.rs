@@ -123,7 +123,8 @@ pub(super) struct Stage {
     pub(super) stored: SealedStage,
     /// It may have the result of a verification that is not stored yet.
     pub(super) note: Note,
-    /// Whether a commit discards the changes after the seal. It matters only while the stage is incomplete.
+    /// Whether a commit discards the changes after the seal. It matters only while the stage is incomplete, and is then false
+    /// only for a stored round that began below feature level 9.
     pub(super) is_atomic: bool,
 }
 

@@ -6,7 +6,7 @@ use std::{
 };
 
 use futures::future::try_join_all;
-use kvfleet_api::backup::{LEVEL_STANDBY, ShardListing, StandbyState, StandbyStep};
+use kvfleet_api::backup::{ShardListing, StandbyListing, StandbyStep};
 use tokio::time::{sleep, timeout};
 
 use super::{
@@ -71,18 +71,18 @@ async fn read(context: &Context<'_>, number: u32) -> Result<()> {
     let id = &context.options.transfer;
     let started = Instant::now();
     // The tenants are read first, so that one that a concurrent commit has created is known to be promoted.
-    let ShardListing { served, details, .. } = shard.listing().await?;
-    let clock_lead_ms = served.read_at_ms.saturating_sub(clock::now_ms());
-    if !shard.has_level(LEVEL_STANDBY).await {
-        let message =
-            format!("shard {number} is below feature level {LEVEL_STANDBY}; upgrade the standby first, and stop holding its level");
-        return Err(Error::new(Reason::LevelTooLow, message));
-    }
+    let ShardListing {
+        tenants,
+        read_at_ms,
+        details,
+        ..
+    } = shard.listing().await?;
+    let clock_lead_ms = read_at_ms.saturating_sub(clock::now_ms());
     if context.state().shards.get(&number).is_none_or(|shard| shard.read.is_none()) {
         // The unfinished loads of a killed process would take the shard's slots for an hour.
         transfer::drop_staged(&shard, id, None).await?;
     }
-    let StandbyState { listing, atomic, .. } = shard.standby(id, StandbyStep::List).await?;
+    let listing: StandbyListing = shard.standby(id, StandbyStep::List).await?;
     let mut stages = BTreeMap::new();
     for stored in listing.stages.into_iter().filter(|stage| !guard::is_guard(stage)) {
         let note = Note::decode(&stored.seal.note)?;
@@ -98,7 +98,7 @@ async fn read(context: &Context<'_>, number: u32) -> Result<()> {
             stored.tenant.clone(),
             Stage {
                 shard: number,
-                is_atomic: atomic.contains(&stored.storage_id),
+                is_atomic: listing.atomic.contains(&stored.storage_id),
                 stored,
                 note,
             },
@@ -111,7 +111,7 @@ async fn read(context: &Context<'_>, number: u32) -> Result<()> {
     }
     let mut state = context.change();
     set_stages(&mut state, number, started, stages);
-    let served = served.tenants.into_iter().map(|tenant| (tenant.name.clone(), tenant)).collect();
+    let served = tenants.into_iter().map(|tenant| (tenant.name.clone(), tenant)).collect();
     let read = Some(started);
     let error = None;
     state.shards.insert(

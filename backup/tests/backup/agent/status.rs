@@ -122,12 +122,3 @@ async fn idle_shard_is_confirmed_without_writing() {
     })
     .await;
 }
-
-#[tokio::test]
-async fn single_run_fails_with_the_reason_while_the_feature_level_is_held() {
-    let mut cluster = Cluster::stopped(1, 1, &["--max-level=5"]);
-    cluster.start_member(0).unwrap();
-    cluster.wait_until_ready(5).await;
-    let error = run(&cluster).arg("--once").fail(1).await;
-    assert!(error.contains("LevelTooLow") && error.contains("feature level 6"), "{error}");
-}

@@ -10,8 +10,8 @@ use std::{
 use anyhow::{Context, ensure};
 use kvfleet_api::{
     access::{Grant, Holder, Permissions, TenantAccess},
-    backup::LEVEL_BACKUP,
-    tenant::{DeleteMode, TenantConfig, TenantLimits, TenantStatus},
+    admin::LEVEL_FLOOR,
+    tenant::{DeleteMode, TenantConfig, TenantLimits, TenantReport, TenantRequest},
     token::Claims,
 };
 use kvfleet_backup::members::{MemberOptions, Members};
@@ -47,7 +47,7 @@ impl DerefMut for Cluster {
 }
 
 impl Cluster {
-    /// Starts the members, and waits until every shard supports backups.
+    /// Starts the members, and waits until all are ready.
     pub async fn start(shards: u32, members_per_shard: usize) -> Self {
         Cluster::start_with(shards, members_per_shard, &[]).await
     }
@@ -56,7 +56,7 @@ impl Cluster {
     pub async fn start_with(shards: u32, members_per_shard: usize, arguments: &[&str]) -> Self {
         let mut cluster = Cluster::stopped(shards, members_per_shard, arguments);
         cluster.start_all().unwrap();
-        cluster.wait_until_ready(LEVEL_BACKUP).await;
+        cluster.wait_until_ready().await;
         cluster
     }
 
@@ -73,15 +73,15 @@ impl Cluster {
     /// Starts a stopped member, and waits until all running members are ready.
     pub async fn resume(&mut self, index: usize) {
         self.start_member(index).unwrap();
-        self.wait_until_ready(LEVEL_BACKUP).await;
+        self.wait_until_ready().await;
     }
 
-    /// Waits until every running member is ready, at this feature level or a higher one.
-    pub async fn wait_until_ready(&self, level: u32) {
+    /// Waits until every running member is ready.
+    pub async fn wait_until_ready(&self) {
         for member in self.members.iter().filter(|member| member.process.is_some()) {
             eventually(async || {
                 let report = self.admin.members(member.address(Port::Admin)).await?;
-                ensure!(report.ready && report.level >= Some(level), "not ready: {report:?}");
+                ensure!(report.ready && report.level >= Some(LEVEL_FLOOR), "not ready: {report:?}");
                 Ok(())
             })
             .await;
@@ -173,8 +173,9 @@ impl Cluster {
 
     pub async fn put_tenant(&self, shard: u32, name: &str, config: &TenantConfig) -> Client {
         let address = self.shard_address(shard, Port::Admin);
-        let status = eventually(async || Ok(self.admin.put_tenant(address, name, config).await?)).await;
-        self.client_of(shard, &status)
+        let request = TenantRequest::from(config.clone());
+        let report = eventually(async || Ok(self.admin.put_tenant(address, name, &request).await?)).await;
+        self.client_of(shard, &report)
     }
 
     pub async fn delete_tenant(&self, shard: u32, name: &str) {
@@ -184,7 +185,7 @@ impl Cluster {
     }
 
     /// Waits until the tenant exists.
-    pub async fn tenant(&self, shard: u32, name: &str) -> TenantStatus {
+    pub async fn tenant(&self, shard: u32, name: &str) -> TenantReport {
         let address = self.shard_address(shard, Port::Admin);
         eventually(async || self.admin.tenant(address, name).await?.context("no such tenant")).await
     }
@@ -199,15 +200,16 @@ impl Cluster {
         let address = self.shard_address(shard, Port::Admin);
         let config = self.tenant(shard, name).await.config;
         let access = TenantAccess::new(vec![Grant::new("admin", Holder::Token, Permissions::new(true, Vec::new()))]);
-        let report = eventually(async || Ok(self.admin.put_tenant_with_access(address, name, &config, &access).await?)).await;
-        let mut claims = serde_json::json!(self.claims(shard, &report.status));
+        let request = TenantRequest { access, ..config.into() };
+        let report = eventually(async || Ok(self.admin.put_tenant(address, name, &request).await?)).await;
+        let mut claims = serde_json::json!(self.claims(shard, &report));
         claims["scope"] = "".into();
         claims["grant"] = "admin".into();
         claims["rev"] = report.grant_revisions["admin"].into();
         self.client_with(shard, name, &self.sign(&claims))
     }
 
-    pub fn token(&self, shard: u32, tenant: &TenantStatus) -> String {
+    pub fn token(&self, shard: u32, tenant: &TenantReport) -> String {
         self.sign(&self.claims(shard, tenant))
     }
 
@@ -215,7 +217,7 @@ impl Cluster {
         Signer::from_pem(&self.text("jwt.pem")).unwrap().sign(claims)
     }
 
-    fn claims(&self, shard: u32, tenant: &TenantStatus) -> Claims {
+    fn claims(&self, shard: u32, tenant: &TenantReport) -> Claims {
         Claims {
             iss: self.id.clone(),
             sub: tenant.name.clone(),
@@ -228,7 +230,7 @@ impl Cluster {
         }
     }
 
-    fn client_of(&self, shard: u32, tenant: &TenantStatus) -> Client {
+    fn client_of(&self, shard: u32, tenant: &TenantReport) -> Client {
         self.client_with(shard, &tenant.name, &self.token(shard, tenant))
     }
 

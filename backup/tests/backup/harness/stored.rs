@@ -9,7 +9,7 @@ use kvfleet_backup::{
     recovery::Backup,
     repository::{keys::Identities, manifest},
 };
-use kvfleet_client::data::{Client, ExportOptions, ExportedRecord};
+use kvfleet_client::data::{Client, ExportOptions, Record};
 use kvfleet_identity::Role;
 
 use super::{Cluster, Kvbackup, open_repository};
@@ -95,10 +95,10 @@ impl StoredBackup {
 }
 
 /// Returns all records of a tenant, with their revisions and times.
-pub async fn records(client: &Client) -> Vec<ExportedRecord> {
+pub async fn records(client: &Client) -> Vec<Record> {
     let mut export = client.export_records(ExportOptions::default());
     let mut records = Vec::new();
-    while let Some(record) = export.next_with_timestamp().await.unwrap() {
+    while let Some(record) = export.next().await.unwrap() {
         records.push(record);
     }
     records

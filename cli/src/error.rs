@@ -2,11 +2,7 @@
 
 use std::{fmt::Display, io};
 
-use kvfleet_api::{
-    Code, Problem,
-    error::{ExtendedCode, Outcome},
-    record::Kind,
-};
+use kvfleet_api::{Code, Problem, error::Outcome};
 use kvfleet_client::data;
 use serde_json::{Value, json};
 
@@ -112,7 +108,7 @@ impl Error {
 
     fn of_request(error: &data::Error, kind: Option<ErrorKind>) -> Self {
         let (class, mut message) = match error {
-            data::Error::Refused(problem) if problem.code_text() == "route-not-found" => (
+            data::Error::Refused(problem) if problem.code == Code::RouteNotFound => (
                 ErrorKind::Other,
                 format!(
                     "{} (route-not-found); check that the endpoint is the data port of a current release",
@@ -155,8 +151,7 @@ impl Error {
 
     /// Whether the record is a collection whose value does not fit a response.
     pub fn is_large_collection(&self) -> bool {
-        let code = kvfleet_api::error::ExtendedCode::COLLECTION_TOO_LARGE;
-        self.problem.as_ref().is_some_and(|problem| problem.code_text() == code.text)
+        self.has_code(Code::CollectionTooLarge)
     }
 
     /// Converts an error of writing to stdout.
@@ -168,17 +163,8 @@ impl Error {
 
     /// Whether a member rejected the token, as opposed to a password or the token's permissions.
     pub fn is_unauthenticated(&self) -> bool {
-        let is_about_token = |problem: &Problem| problem.status == 401 && problem.code_text() != ExtendedCode::LOGIN_FAILED.text;
+        let is_about_token = |problem: &Problem| problem.status == 401 && problem.code != Code::LoginFailed;
         self.problem.as_deref().is_some_and(is_about_token)
-    }
-
-    /// Names the kind that the command needs in a `kind-mismatch` error. A member of 0.6.0 names only the record's kind.
-    #[must_use]
-    pub fn needing(mut self, kind: Kind) -> Self {
-        self.message = self
-            .message
-            .replace("needs another kind", &format!("needs the kind {}", kind.as_str()));
-        self
     }
 
     /// Prefixes the message with what was being done.
@@ -281,13 +267,6 @@ mod tests {
         assert_eq!(kind(None), ErrorKind::OutcomeUnknown);
         assert_eq!(Error::of_write(data::Error::BrokenOff).kind, ErrorKind::OutcomeUnknown);
         assert_eq!(Error::from(data::Error::BrokenOff).kind, ErrorKind::Unavailable);
-    }
-
-    #[test]
-    fn kind_mismatch_names_the_needed_kind() {
-        let problem = Problem::new(Code::KindMismatch, "this request needs another kind", "trace");
-        let error = Error::from(data::Error::Refused(Box::new(problem))).needing(Kind::Counter);
-        assert_eq!(error.message, "this request needs the kind counter (kind-mismatch)");
     }
 
     #[test]

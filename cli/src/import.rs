@@ -89,7 +89,7 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
     let connection = context.tenant().await?;
     let client = connection.client().await?;
     let usage = client.usage().await?;
-    let caller = client.caller().await?;
+    let caller = client.whoami().await?;
     let rules = Rules::new(
         usage.limits.clone(),
         &caller.permissions,

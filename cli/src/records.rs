@@ -128,7 +128,7 @@ const GENERAL_ADVICE: &str = "; `kubectl kv whoami` shows the token's rules";
 async fn explain_denial(mut error: Error, tenant: &TenantConnection) -> Error {
     if error.has_code(Code::ScopeMissing)
         && let Ok(client) = tenant.client().await
-        && let Ok(caller) = client.caller().await
+        && let Ok(caller) = client.whoami().await
         && !caller.permissions.rules.is_empty()
     {
         let [read, write] = [Scope::Read, Scope::Write].map(|scope| covered_keys(&caller.permissions, scope));

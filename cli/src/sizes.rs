@@ -5,7 +5,7 @@ mod scan;
 mod tally;
 
 pub use self::{
-    listing::{Detail, KeyPage, ListedKey, SIZES_UNAVAILABLE},
+    listing::{KeyPage, ListedKey},
     scan::{SizeReport, SizeScan, share},
     tally::Entry,
 };

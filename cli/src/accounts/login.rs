@@ -74,25 +74,17 @@ pub async fn logout(tenant: &TenantConnection, output: Output) -> Result<()> {
 
 /// Prints how the server sees the credential.
 pub async fn whoami(tenant: &TenantConnection, output: Output) -> Result<()> {
-    let caller = tenant.client().await?.caller().await?;
+    let caller = tenant.client().await?.whoami().await?;
     if output.is_json() {
         return output.json(&caller);
     }
-    // Members of earlier releases know only the tenant's own token, and report only its scopes.
-    let (subject, permissions) = match caller.subject.as_str() {
-        "" => ("tenant", caller.whoami.scope.join(", ") + " on all keys"),
-        subject => (subject, describe(&caller.permissions)),
-    };
     let rows = [
-        ("Tenant:", caller.whoami.tenant),
-        ("Subject:", subject.to_owned()),
-        ("Permissions:", permissions),
-        (
-            "Expires:",
-            caller.whoami.expires_at.as_deref().map_or("never".to_owned(), whole_seconds),
-        ),
+        ("Tenant:", caller.tenant),
+        ("Subject:", caller.subject),
+        ("Permissions:", describe(&caller.permissions)),
+        ("Expires:", caller.expires_at.as_deref().map_or("never".to_owned(), whole_seconds)),
         ("Credential:", tenant.credential_source()),
-        ("Cluster ID:", caller.whoami.cluster),
+        ("Cluster ID:", caller.cluster),
     ];
     output.table(&[], &rows.map(|(name, value)| vec![name.to_owned(), value]))
 }

@@ -159,7 +159,7 @@ fn summary(user: &UserInfo) -> String {
 
 async fn change_password(name: Option<&str>, flags: PasswordFlags, ack: Ack, tenant: &TenantConnection, output: Output) -> Result<()> {
     let source = flags.source(tenant)?;
-    let caller = tenant.client().await?.caller().await?;
+    let caller = tenant.client().await?.whoami().await?;
     let own_name = caller.subject.strip_prefix("user:");
     let name = name
         .or(own_name)
@@ -181,7 +181,7 @@ async fn change_password(name: Option<&str>, flags: PasswordFlags, ack: Ack, ten
     // The change has ended the session that made it.
     if own_name == Some(name)
         && tenant.uses_session()
-        && let Err(error) = start_session(tenant, &caller.whoami.tenant, name, password).await
+        && let Err(error) = start_session(tenant, &caller.tenant, name, password).await
     {
         output.note(format_args!("warning: cannot log in again: {error}; run `kubectl kv login`"));
     }

@@ -114,7 +114,6 @@ impl Location {
 
     /// Returns the HTTP client and the URL to request. Through a tunnel the host name stays, so that TLS verifies it.
     pub(super) fn client(&self, tunnel: Option<&Tunnel>, traffic: Traffic) -> Result<(reqwest::Client, Url)> {
-        // Without a user agent, a member would take this for the client of 0.1.0, and omit newer fields.
         let builder = reqwest::Client::builder().user_agent(PRODUCT);
         let builder = builder.redirect(Policy::none()).tcp_nodelay(true);
         let builder = match traffic {

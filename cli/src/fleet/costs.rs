@@ -6,10 +6,7 @@ use kvfleet_api::activity::{ActivityReport, Cost, Period, TenantCost, TenantIden
 use serde::Serialize;
 
 use super::related::TenantSummary;
-use crate::{
-    metrics::{Activity, OTHER_TENANTS, Sample, TenantMetrics},
-    output,
-};
+use crate::metrics::{Activity, OTHER_TENANTS, Sample};
 
 /// Starts the name of a tenant that is known only by its uid.
 const UID_PREFIX: &str = "uid:";
@@ -177,30 +174,9 @@ pub fn fraction(part: f64, whole: f64) -> f64 {
     if whole > 0.0 { part / whole } else { 0.0 }
 }
 
-/// Says why costs are absent or too low, unless a member that does not respond is the reason. `namespace` is `None` without Kubernetes.
-pub fn hint(sample: &Sample, namespace: Option<&str>) -> Option<String> {
-    let activity = &sample.activity;
+/// Says why costs are absent or too low, unless a member that does not respond is the reason.
+pub fn hint(sample: &Sample) -> Option<String> {
     let responds = |name: &str| sample.members.iter().any(|member| member.name == name && member.error.is_none());
-    if let Some(failure) = activity.failures.iter().find(|failure| responds(&failure.member)) {
-        return Some(format!("The costs omit {}: {}.", failure.member, failure.cause));
-    }
-    if activity.outdated.is_empty() {
-        return None;
-    }
-    if !activity.reports.is_empty() {
-        let outdated = output::names(&activity.outdated);
-        return Some(format!("The costs omit the members that run 0.6.0 or earlier: {outdated}."));
-    }
-
-    let rates = match sample.tenant_metrics {
-        TenantMetrics::Off if namespace.is_some() => {
-            " For the tenants' request rates, set `spec.monitoring.tenantMetrics: 20` in the KvCluster. This restarts the members."
-        }
-        TenantMetrics::Off => " For the tenants' request rates, restart the members with `--tenant-metrics 20`.",
-        TenantMetrics::Partial => " Only some members export tenant metrics, so the tenants' request rates are too low.",
-        TenantMetrics::On | TenantMetrics::Unsupported | TenantMetrics::Unknown => "",
-    };
-    Some(format!(
-        "Cost by tenant is unavailable, because the members run 0.6.0 or earlier.{rates}"
-    ))
+    let failure = sample.activity.failures.iter().find(|failure| responds(&failure.member))?;
+    Some(format!("The costs omit {}: {}.", failure.member, failure.cause))
 }

@@ -43,8 +43,7 @@ pub fn diagnose(activity: &Activity, names: &TenantNames) -> Vec<Diagnosis> {
     }
 
     // The absent member may be the cause.
-    let absent = activity.failures.iter().map(|failure| &failure.member).chain(&activity.outdated);
-    let absent: Vec<_> = absent.cloned().collect();
+    let absent: Vec<_> = activity.failures.iter().map(|failure| failure.member.clone()).collect();
     for diagnosis in &mut diagnoses {
         if !absent.is_empty() && matches!(diagnosis.cause, Cause::None | Cause::Unclear) {
             diagnosis.evidence += &format!("; no report from {}", output::names(&absent));
@@ -55,9 +54,8 @@ pub fn diagnose(activity: &Activity, names: &TenantNames) -> Vec<Diagnosis> {
 
 fn missing_reports(activity: &Activity) -> String {
     match activity.failures.first() {
-        Some(failure) if activity.outdated.is_empty() => format!("no member has sent a report ({}: {})", failure.member, failure.cause),
-        None if activity.outdated.is_empty() => "the cluster has no members".to_owned(),
-        _ => "the members run 0.6.0 or earlier, and report no latencies".to_owned(),
+        Some(failure) => format!("no member has sent a report ({}: {})", failure.member, failure.cause),
+        None => "the cluster has no members".to_owned(),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, fmt};
 
-use kvfleet_api::access::TenantReport;
+use kvfleet_api::tenant::TenantReport;
 use kvfleet_crds::{
     cluster::{MovePhase, MoveStatus},
     variant_name,
@@ -62,7 +62,7 @@ impl MoveSummary {
         let move_count = |tenant: &TenantReport| tenant.origin.map_or(0, |origin| origin.moves);
         let mut newest = HashMap::<String, u64>::new();
         for (_, tenant) in tenants.iter().filter(|(_, tenant)| tenant.origin.is_some()) {
-            let count = newest.entry(tenant.status.name.clone()).or_default();
+            let count = newest.entry(tenant.name.clone()).or_default();
             *count = move_count(tenant).max(*count);
         }
         let mut moves = Vec::new();
@@ -70,16 +70,16 @@ impl MoveSummary {
             let Some(departure) = &tenant.departure else { return true };
             // The shards are read at different times, so the target may show the commit before the source shows that the tenant has left.
             let phase = match departure.left {
-                _ if newest.get(&tenant.status.name).is_some_and(|count| *count > move_count(tenant)) => MovePhase::Finishing,
+                _ if newest.get(&tenant.name).is_some_and(|count| *count > move_count(tenant)) => MovePhase::Finishing,
                 Some(_) => MovePhase::Switching,
                 None => MovePhase::Copying,
             };
             moves.push(MoveSummary {
-                tenant: tenant.status.name.clone(),
+                tenant: tenant.name.clone(),
                 from: *shard,
                 to: departure.to,
                 phase,
-                bytes: tenant.status.usage.storage,
+                bytes: tenant.usage.storage,
                 ..MoveSummary::default()
             });
             phase != MovePhase::Finishing

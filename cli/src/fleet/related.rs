@@ -215,7 +215,7 @@ pub async fn tenants(kubernetes: &Kubernetes, namespace: &str, cluster: &str) ->
 /// Lists the tenants of the shards that have responded, with their exact usage.
 pub async fn admin_tenants(admin: &Admin, reports: &AdminReports) -> Tenants {
     let read = |member: AdminMember| async move {
-        let listed = tokio::time::timeout(ADMIN_TIMEOUT, Box::pin(admin.client.tenant_reports(member.address))).await;
+        let listed = tokio::time::timeout(ADMIN_TIMEOUT, Box::pin(admin.client.tenants(member.address))).await;
         let listed = listed.map_err(|_| Error::unavailable(format!("no response within {ADMIN_TIMEOUT:?}")));
         (
             member.report.shard,
@@ -238,8 +238,7 @@ pub async fn admin_tenants(admin: &Admin, reports: &AdminReports) -> Tenants {
     }
 
     tenants.moves = MoveSummary::extract(&mut copies);
-    let statuses = copies.into_iter().map(|(shard, tenant)| (shard, tenant.status));
-    let active = statuses.filter(|(_, tenant)| tenant.state == TenantState::Active);
+    let active = copies.into_iter().filter(|(_, tenant)| tenant.state == TenantState::Active);
     tenants.items.extend(active.map(|(shard, tenant)| TenantSummary {
         name: tenant.name,
         readiness: Readiness {

@@ -18,7 +18,7 @@ use crate::{
     context::Context,
     error::{Error, ErrorKind, Result},
     flags::duration_between,
-    metrics::{OTHER_TENANTS, Sample},
+    metrics::Sample,
     output,
 };
 
@@ -86,7 +86,7 @@ pub async fn run(args: &Args, context: &Context) -> Result<()> {
     let mut warnings = cluster.warnings.clone();
     warnings.extend(cluster.outdated.clone().filter(|message| !cluster.warnings.contains(message)));
     warnings.extend(tenants.incomplete.map(|reason| format!("tenants may be missing: {reason}")));
-    warnings.extend(load_warning(&cluster, sample.as_ref()));
+    warnings.extend(load_warning(sample.as_ref()));
     let lacks_load = match &sample {
         Ok(sample) => !sample.complete,
         Err(error) => error.kind != ErrorKind::Denied,
@@ -124,20 +124,11 @@ async fn measure(target: &Target<'_>, interval: Duration) -> Result<Sample> {
     Box::pin(sampler.sample()).await
 }
 
-fn load_warning(cluster: &ClusterSummary, sample: std::result::Result<&Sample, &Error>) -> Option<String> {
-    let sample = match sample {
-        Ok(sample) if sample.complete => sample,
-        Ok(_) => return Some("the load is incomplete, because some members did not respond; see `kubectl kv top`".to_owned()),
-        Err(error) => return Some(format!("the load is not shown: {error}")),
-    };
-    if sample.activity.outdated.is_empty() {
-        return costs::hint(sample, cluster.namespace.as_deref());
-    }
-
-    let other = sample.tenants.get(OTHER_TENANTS).map(|rates| rates.requests_per_second);
-    match other.filter(|requests| *requests > 0.0) {
-        Some(requests) => Some(format!("{} requests/s are of tenants without metrics of their own", rate(requests))),
-        None => costs::hint(sample, cluster.namespace.as_deref()),
+fn load_warning(sample: std::result::Result<&Sample, &Error>) -> Option<String> {
+    match sample {
+        Ok(sample) if sample.complete => costs::hint(sample),
+        Ok(_) => Some("the load is incomplete, because some members did not respond; see `kubectl kv top`".to_owned()),
+        Err(error) => Some(format!("the load is not shown: {error}")),
     }
 }
 
@@ -158,7 +149,7 @@ impl<'a> ShardLoad<'a> {
     }
 
     fn row(&self, cluster: &ClusterSummary) -> Row {
-        let (storage, keys) = usage(&self.tenants);
+        let total = |used: fn(&TenantLoad) -> Option<u64>| self.tenants.iter().copied().filter_map(used).fold(0, u64::saturating_add);
         // The members' own rates include the requests that they forward to other shards.
         let requests = self.tenants.iter().filter_map(|load| load.requests_per_second());
         let (tone, note) = if self.surplus {
@@ -169,8 +160,8 @@ impl<'a> ShardLoad<'a> {
         let cells = vec![
             self.index.to_string(),
             number(self.tenants.len() as u64),
-            storage,
-            keys,
+            output::bytes(total(|load| load.storage_bytes)),
+            number(total(|load| load.keys)),
             or_unknown(requests.reduce(|sum, one| sum + one).map(rate)),
             or_unknown(self.cpu_cores.map(millicores)),
             share(self.used_bytes, cluster.volume_bytes, output::bytes),
@@ -179,23 +170,6 @@ impl<'a> ShardLoad<'a> {
         ];
         (tone, cells)
     }
-}
-
-/// Formats the total storage and keys. An operator of 0.6.0 rounds down to 1% of the quota, so a zero in status is shown as an upper bound.
-fn usage(loads: &[&TenantLoad]) -> (String, String) {
-    type Field = fn(&TenantLoad) -> Option<u64>;
-    let total = |used: Field, quota: Field, format: fn(u64) -> String| {
-        let used = loads.iter().copied().filter_map(used).fold(0, u64::saturating_add);
-        let quotas = loads.iter().copied().filter(|load| !load.usage_exact).filter_map(quota);
-        match (used, quotas.fold(0, u64::saturating_add) / 100) {
-            (0, step @ 2..) => format!("<{}", format(step)),
-            _ => format(used),
-        }
-    };
-    (
-        total(|load| load.storage_bytes, |load| load.storage_quota_bytes, output::bytes),
-        total(|load| load.keys, |load| load.key_quota, number),
-    )
 }
 
 fn page(cluster: &ClusterSummary, shards: &[ShardLoad<'_>], limit: usize) -> Page {
@@ -229,13 +203,12 @@ fn tenant_row(cluster: &ClusterSummary, load: &TenantLoad) -> Row {
             pin.map(|pin| format!("pinned to shard {}", pin.shard)).unwrap_or_default(),
         ),
     };
-    let (storage, keys) = usage(&[load]);
     let cells = vec![
         or_unknown(load.shard),
         load.name.clone(),
         load.namespace.clone().unwrap_or_default(),
-        or_unknown(load.storage_bytes.and(Some(storage))),
-        or_unknown(load.keys.and(Some(keys))),
+        or_unknown(load.storage_bytes.map(output::bytes)),
+        or_unknown(load.keys.map(number)),
         or_unknown(load.requests_per_second().map(rate)),
         placement,
     ];

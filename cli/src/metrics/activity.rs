@@ -8,8 +8,6 @@ use kvfleet_api::activity::ActivityReport;
 #[derive(Clone, Debug, Default)]
 pub struct Activity {
     pub reports: Vec<Arc<ActivityReport>>,
-    /// The members whose release has no such report.
-    pub outdated: Vec<String>,
     /// The members whose report could not be read.
     pub failures: Vec<ActivityFailure>,
 }

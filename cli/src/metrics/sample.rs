@@ -64,8 +64,6 @@ pub enum TenantMetrics {
     /// Only some members do, as during a rollout. The tenants' rates are too low.
     Partial,
     Off,
-    /// The members run a release without them.
-    Unsupported,
     /// No member has responded.
     Unknown,
 }
@@ -73,9 +71,8 @@ pub enum TenantMetrics {
 impl TenantMetrics {
     fn of(round: &Round) -> Self {
         let limits: Vec<_> = round.values().flatten().map(|scrape| scrape.tenant_limit).collect();
-        match limits.iter().filter(|limit| **limit > Some(0)).count() {
+        match limits.iter().filter(|limit| **limit > 0).count() {
             _ if limits.is_empty() => TenantMetrics::Unknown,
-            0 if limits.iter().all(Option::is_none) => TenantMetrics::Unsupported,
             0 => TenantMetrics::Off,
             enabled if enabled == limits.len() => TenantMetrics::On,
             _ => TenantMetrics::Partial,
@@ -136,8 +133,7 @@ fn activity(round: &Round) -> Activity {
     let mut activity = Activity::default();
     for ((_, member), scrape) in round {
         match scrape.as_ref().and_then(|scrape| scrape.activity.as_ref()) {
-            Ok(Some(report)) => activity.reports.push(report.clone()),
-            Ok(None) => activity.outdated.push(member.clone()),
+            Ok(report) => activity.reports.push(report.clone()),
             Err(error) => activity.failures.push(ActivityFailure {
                 member: member.clone(),
                 cause: error.to_string(),
@@ -161,7 +157,10 @@ fn lag(round: &Round, shard: u32, member: &Scrape) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::{Duration, Instant};
+    use std::{
+        sync::Arc,
+        time::{Duration, Instant},
+    };
 
     use super::*;
     use crate::error::Error;
@@ -172,7 +171,7 @@ mod tests {
         let round = |texts: [&str; 2], time| -> Round {
             let scrape = |text: &str| {
                 (!text.is_empty())
-                    .then(|| Scrape::parse(text, time))
+                    .then(|| Scrape::parse(text, time, Ok(Arc::default())))
                     .ok_or(Error::unavailable("dead"))
             };
             ["a", "b"]

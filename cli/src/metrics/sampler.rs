@@ -145,9 +145,9 @@ impl Pods {
                 None => PodMetrics::open(&self.kubernetes, &self.namespace, &member.1, PORT_METRICS).await?,
             };
             let text = connection.text(POD_TIMEOUT).await?;
-            let mut scrape = Scrape::parse(&text, Instant::now());
-            scrape.activity = connection.activity(self.uid.as_deref()).await;
-            Ok((connection, scrape))
+            let time = Instant::now();
+            let activity = connection.activity(self.uid.as_deref()).await;
+            Ok((connection, Scrape::parse(&text, time, activity)))
         };
 
         let result = match self.timeout {
@@ -202,11 +202,12 @@ async fn scrape_admin(admin: &Admin) -> Result<(Round, Vec<String>)> {
     let scrape = |AdminMember { address, report }| async move {
         let metrics = async {
             let text = fetch(admin.get(address, path::admin::METRICS), ADMIN_TIMEOUT).await?;
-            Ok(Scrape::parse(&text, Instant::now()))
+            Ok((text, Instant::now()))
         };
-        let (scrape, activity): (Result<Scrape>, _) =
+        let (metrics, activity): (Result<_>, _) =
             tokio::join!(metrics, fetch_activity(admin.get(address, activity::ADMIN_PATH), ADMIN_TIMEOUT));
-        ((report.shard, report.name), scrape.map(|scrape| Scrape { activity, ..scrape }))
+        let scrape = metrics.map(|(text, time)| Scrape::parse(&text, time, activity));
+        ((report.shard, report.name), scrape)
     };
     round.extend(join_all(reports.members.into_iter().map(scrape)).await);
     Ok((round, reports.failures.into_iter().map(|error| error.message).collect()))
@@ -233,7 +234,7 @@ impl PodMetrics {
         fetch(self.http.get(format!("http://{}/metrics", self.tunnel.address())), timeout).await
     }
 
-    async fn activity(&self, uid: Option<&str>) -> Result<Option<Arc<ActivityReport>>> {
+    async fn activity(&self, uid: Option<&str>) -> Result<Arc<ActivityReport>> {
         let mut request = self.http.get(format!("http://{}{}", self.tunnel.address(), activity::METRICS_PATH));
         if let Some(uid) = uid {
             request = request.query(&[(activity::UID_PARAMETER, uid)]);
@@ -242,14 +243,10 @@ impl PodMetrics {
     }
 }
 
-/// Returns `None` for a release without the report.
-async fn fetch_activity(request: RequestBuilder, timeout: Duration) -> Result<Option<Arc<ActivityReport>>> {
-    let text = match read_body(request, timeout).await {
-        Err(error) if error.kind == ErrorKind::NotFound => return Ok(None),
-        text => text?,
-    };
+async fn fetch_activity(request: RequestBuilder, timeout: Duration) -> Result<Arc<ActivityReport>> {
+    let text = read_body(request, timeout).await?;
     let report = serde_json::from_str(&text).map_err(|error| Error::other(format!("cannot parse its activity report: {error}")))?;
-    Ok(Some(Arc::new(report)))
+    Ok(Arc::new(report))
 }
 
 async fn fetch(request: RequestBuilder, timeout: Duration) -> Result<String> {

@@ -40,15 +40,14 @@ pub struct Scrape {
     /// On the leader, the entries that the slowest member is behind.
     pub highest_lag: Option<u64>,
     pub traffic: Traffic,
-    /// `None` in a release without tenant metrics.
-    pub tenant_limit: Option<u64>,
+    /// 0 if tenant metrics are off.
+    pub tenant_limit: u64,
     pub tenants: BTreeMap<String, Traffic>,
-    /// Set by the sampler. `None` in a release without the report.
-    pub activity: Result<Option<Arc<ActivityReport>>>,
+    pub activity: Result<Arc<ActivityReport>>,
 }
 
 impl Scrape {
-    pub fn parse(text: &str, time: Instant) -> Self {
+    pub fn parse(text: &str, time: Instant, activity: Result<Arc<ActivityReport>>) -> Self {
         let mut traffic = Traffic::default();
         let mut tenants = BTreeMap::<String, Traffic>::new();
         let mut values = BTreeMap::new();
@@ -88,10 +87,10 @@ impl Scrape {
             started: integer("process_start_time_seconds"),
             cpu_seconds: values.get("process_cpu_seconds_total").copied(),
             highest_lag: integer("kvfleet_raft_replication_lag"),
-            tenant_limit: integer("kvfleet_tenant_metrics_limit"),
+            tenant_limit: integer("kvfleet_tenant_metrics_limit").unwrap_or(0),
             traffic,
             tenants,
-            activity: Ok(None),
+            activity,
         }
     }
 }

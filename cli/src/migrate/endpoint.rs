@@ -108,7 +108,7 @@ impl<'a> Endpoint<'a> {
         let name = format!("kubectl-kv-{}-{}", std::process::id(), self.now_ms()?);
         self.query::<()>(cmd("CLIENT").arg("SETNAME").arg(&name))?;
         let reply = other.pipeline([command("CLIENT", b"LIST", NO_ARGUMENTS)])?.next();
-        // An older release may refuse the command.
+        // A credential that cannot read all keys may not list the clients.
         Ok(other.require::<String>(reply).is_ok_and(|clients| clients.contains(&name)))
     }
 

@@ -8,7 +8,7 @@ use kube::{
 };
 use kvfleet_crds::{
     KvCluster, KvClusterStatus, Tenant,
-    conditions::{ConditionType, find},
+    conditions::{ConditionType, Reason, find},
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -68,11 +68,24 @@ pub fn check_active(cluster: &KvCluster) -> Result<()> {
         _ if cluster.metadata.deletion_timestamp.is_some() => return Err(Error::conflict(format!("{label} is being deleted"))),
         (true, _) => "paused",
         (_, true) => "hibernated",
-        _ => return Ok(()),
+        _ => return check_managed(cluster),
     };
     Err(Error::conflict(format!(
         "{label} is {state}: set spec.maintenance.{state} to false"
     )))
+}
+
+/// Fails for a cluster below the floor of the feature level. The operator's message names the way to upgrade it.
+fn check_managed(cluster: &KvCluster) -> Result<()> {
+    let status = cluster.status.as_ref();
+    match status.and_then(|status| true_condition(&status.conditions, ConditionType::DEGRADED)) {
+        Some(degraded) if degraded.reason == Reason::STOP_REQUIRED.as_str() => Err(Error::conflict(format!(
+            "{} must be upgraded first: {}",
+            label(cluster),
+            degraded.message
+        ))),
+        _ => Ok(()),
+    }
 }
 
 /// The API of one KvCluster. Its calls fail if the object has been deleted and created again.

@@ -195,7 +195,7 @@ fn report(completed: &KvRestore, cluster: &KvCluster, output: Output) -> Result<
     let (manner, advice) = match completed.spec.standby {
         Some(StandbyMode::Promote) => ("", "Keep the old primary read-only."),
         Some(StandbyMode::Force) => (" by force", "If the old primary returns, set its spec.maintenance.readOnly."),
-        // Operator 0.4.0 runs a standby as an ordinary restore.
+        // A follower also completes if `kvbackup` has promoted the cluster directly.
         _ => (", although spec.standby is Follow", "It no longer follows the primary."),
     };
     print_result(completed, &format!("{label} is promoted{manner}"), output)?;

@@ -113,12 +113,7 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
         dry_run: true,
         field_manager: Some(FIELD_MANAGER.to_owned()),
     };
-    // An older CRD drops the field silently, and the restore would then read another writer.
-    if create(&api, &manifest, &params).await?.spec.from.writer != from.writer {
-        return Err(Error::other(
-            "the installed KvRestore CRD has no field \"spec.from.writer\": upgrade the CRDs and the operator; nothing was changed",
-        ));
-    }
+    create(&api, &manifest, &params).await?;
     output.note(preview);
     let action = format!("replace all records of {} in {}", targets.label(), label(&cluster));
     args.confirmation.ask(&action)?;

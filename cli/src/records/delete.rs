@@ -158,7 +158,7 @@ async fn preview(client: &Client, prefix: Option<&str>) -> Result<(u64, String)>
     let page = match (client.scan(&options).await.map_err(Error::from), prefix) {
         // A dry run needs only the scope `write`, but must count within the timeout of one request.
         (Err(error), Some(prefix)) if error.kind == ErrorKind::Denied => return Ok((client.would_delete(prefix).await?, String::new())),
-        (Err(error), None) if error.kind == ErrorKind::Denied && client.caller().await?.whoami.scope == ["write"] => {
+        (Err(error), None) if error.kind == ErrorKind::Denied && client.whoami().await?.scope == ["write"] => {
             return Ok((client.usage().await?.keys.used, String::new()));
         }
         (page, _) => page?,

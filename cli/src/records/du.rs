@@ -13,7 +13,7 @@ use crate::{
     error::{Error, Result},
     interrupt,
     output::{self, Output, bytes, count},
-    sizes::{Entry, SIZES_UNAVAILABLE, SizeReport, SizeScan, share},
+    sizes::{Entry, SizeReport, SizeScan, share},
 };
 
 #[derive(Debug, clap::Args)]
@@ -75,8 +75,7 @@ async fn complete(scan: &mut SizeScan, read: &ReadFlags, tenant: &TenantConnecti
 
 fn document(report: &SizeReport, usage: &Usage) -> Value {
     let largest = &report.largest;
-    let known = |bytes: u64| report.has_sizes.then_some(bytes);
-    let folder = |folder: &Entry| json!({"prefix": folder.name, "bytes": known(folder.bytes), "keys": folder.keys});
+    let folder = |folder: &Entry| json!({"prefix": folder.name, "bytes": folder.bytes, "keys": folder.keys});
     let key = |key: &Entry| json!({"key": key.name, "bytes": key.bytes});
     json!({
         "complete": report.is_complete,
@@ -90,13 +89,7 @@ fn document(report: &SizeReport, usage: &Usage) -> Value {
 
 fn print(report: &SizeReport, usage: &Usage, output: Output) -> Result<()> {
     let largest = &report.largest;
-    let size_cells = |entry: &Entry| {
-        if report.has_sizes {
-            vec![bytes(entry.bytes), share(entry.bytes, usage.storage.provisioned)]
-        } else {
-            vec!["-".to_owned(); 2]
-        }
-    };
+    let size_cells = |entry: &Entry| vec![bytes(entry.bytes), share(entry.bytes, usage.storage.provisioned)];
     let count_cells = |entry: &Entry| vec![HumanCount(entry.keys).to_string(), share(entry.keys, usage.keys.provisioned)];
     let name_cell = |entry: &Entry| vec![output::key(&entry.name).into_owned()];
     let folder_row = |entry: &Entry| [size_cells(entry), count_cells(entry), name_cell(entry)].concat();
@@ -134,23 +127,18 @@ fn summary(report: &SizeReport, usage: &Usage) -> Vec<Vec<String>> {
     if !report.is_complete {
         rows.push(vec!["Partial:".to_owned(), "the scan did not finish".to_owned()]);
     }
-    if report.has_sizes {
-        rows.push(row(
-            "Storage:",
-            |entry| entry.bytes,
-            bytes,
-            usage.storage.provisioned,
-            report.most_bytes(),
-        ));
-    }
+    rows.push(row(
+        "Storage:",
+        |entry| entry.bytes,
+        bytes,
+        usage.storage.provisioned,
+        report.most_bytes(),
+    ));
     rows.push(row("Keys:", |entry| entry.keys, number, usage.keys.provisioned, report.most_keys()));
     rows
 }
 
 fn print_notes(report: &SizeReport, usage: &Usage, output: Output) {
-    if !report.has_sizes {
-        output.note(SIZES_UNAVAILABLE);
-    }
     if let Some(unlisted) = report.unlisted_bytes(usage) {
         output.note(format_args!(
             "The tenant used {} more when the scan began. Expired and deleted records count until they are removed.",

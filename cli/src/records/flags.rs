@@ -123,7 +123,7 @@ impl<'a> Metadata<'a> {
         Ok(Metadata(meta))
     }
 
-    /// Sends a header for each entry, which every release accepts, unless HTTP or a proxy would change an entry.
+    /// Sends a header for each entry, because proxies limit the size of a header, unless HTTP or a proxy would change an entry.
     pub fn apply(&self, request: RequestBuilder) -> RequestBuilder {
         let is_plain = |(name, text): (&&str, &&str)| {
             name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')

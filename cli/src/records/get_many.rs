@@ -4,7 +4,7 @@ use clap::builder::NonEmptyStringValueParser;
 use kvfleet_client::data::{self, Record};
 use reqwest::{Method, RequestBuilder};
 use serde::Deserialize;
-use serde_json::{json, value::RawValue};
+use serde_json::json;
 
 use super::{flags::ReadFlags, get::printable};
 use crate::{
@@ -15,8 +15,6 @@ use crate::{
 
 /// The largest page that a member returns.
 const MAX_BYTES: u64 = 8 << 20;
-/// Members of 0.2.0 and 0.3.0 may truncate a `value_base64` that crosses a multiple of this offset in the response.
-const CHUNK_BYTES: usize = 64 << 10;
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
@@ -31,9 +29,8 @@ pub struct Args {
 }
 
 #[derive(Deserialize)]
-struct Snapshot<'a> {
-    #[serde(borrow)]
-    items: Vec<&'a RawValue>,
+struct Snapshot {
+    items: Vec<Record>,
     #[serde(default)]
     left: Vec<String>,
 }
@@ -51,7 +48,6 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
         )));
     }
 
-    let items = parse_verified(&items, &body, &args.read, tenant).await?;
     if output.is_json() {
         output.json_response(&body)?;
     } else if !items.is_empty() {
@@ -83,30 +79,4 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
         return Ok(());
     }
     Err(Error::not_found(format!("these keys do not exist: {}", output::names(&missing))))
-}
-
-/// Parses `items`, which are slices of `body`, and compares each value that may be truncated with a read of its key alone.
-async fn parse_verified(items: &[&RawValue], body: &[u8], flags: &ReadFlags, tenant: &TenantConnection) -> Result<Vec<Record>> {
-    let mut records = Vec::new();
-    for json in items.iter().map(|item| item.get()) {
-        let record = parse_response::<Record>(json.as_bytes());
-        let offset = json.as_ptr().addr() - body.as_ptr().addr();
-        if offset % CHUNK_BYTES + json.len() >= CHUNK_BYTES && json.contains("\"value_base64\"") {
-            let truncated = || Error::other("the member has truncated a binary value; upgrade it to 0.4.0 or later, or use `get`");
-            let record = record.as_ref().map_err(|_| truncated())?;
-            let query = flags.query([("key", Some(record.key.clone())), ("view", Some("item".to_owned()))]);
-            match tenant.read_json::<Record>("keys", &query).await {
-                Ok(single) if single.value == record.value => {}
-                Ok(single) if single.revision == record.revision => return Err(truncated()),
-                Err(error) if !error.is_missing_key() => return Err(error),
-                _ => {
-                    return Err(Error::unavailable(
-                        "a binary value changed while it was verified; repeat the command",
-                    ));
-                }
-            }
-        }
-        records.push(record?);
-    }
-    Ok(records)
 }

@@ -14,7 +14,6 @@ use crate::{
     connect::{TenantConnection, parse_response},
     error::Result,
     output::{self, Output, whole_seconds},
-    sizes::{Detail, SIZES_UNAVAILABLE},
 };
 
 const PAGE_SIZE: u64 = 1_000;
@@ -102,7 +101,7 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
     let limit = args.limit.map_or(u64::MAX, NonZeroU64::get);
     let mut cursor = None;
     let mut listed = 0;
-    let mut detail = if args.sizes { Detail::Sizes } else { Detail::KeysOnly };
+    let detail = if args.sizes { "sizes" } else { "keys_only" };
     loop {
         // One more than the limit shows whether the list is cut short.
         let page_size = (limit - listed).saturating_add(1).min(PAGE_SIZE);
@@ -110,12 +109,9 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
             ("delimiter", (!args.recursive).then(|| args.delimiter.clone())),
             ("limit", Some(page_size.to_string())),
             ("cursor", cursor),
+            (detail, Some("true".to_owned())),
         ];
-        let requested = detail;
-        let page: ScanPage = detail.read_page(tenant, &args.query(query)).await?;
-        if detail != requested {
-            output.note(SIZES_UNAVAILABLE);
-        }
+        let page: ScanPage = tenant.read_json("keys", &args.query(query)).await?;
 
         let entries = page.items.iter().chain(&page.prefixes);
         let entries = entries.map(|json| Ok((parse_response::<Entry>(json.get().as_bytes())?, json.get())));

@@ -1,7 +1,7 @@
 //! `usage`: prints the quotas and limits of a tenant.
 
 use indicatif::HumanCount;
-use kvfleet_api::usage::{Gauge, UsageReport};
+use kvfleet_api::usage::{Gauge, Usage};
 use kvfleet_units::duration;
 
 use super::flags::ReadFlags;
@@ -13,7 +13,7 @@ use crate::{
 
 pub async fn run(flags: &ReadFlags, tenant: &TenantConnection, output: Output) -> Result<()> {
     let body = tenant.read("usage", &flags.query([])).await?;
-    let UsageReport { usage, consistency, .. } = parse_response(&body)?;
+    let usage: Usage = parse_response(&body)?;
     if output.is_json() {
         // The member's own document, which may have fields of a later release.
         return output.json(&parse_response::<serde_json::Value>(&body)?);
@@ -31,7 +31,7 @@ pub async fn run(flags: &ReadFlags, tenant: &TenantConnection, output: Output) -
         ("History:", bytes(usage.history.used)),
         ("Access:", format!("{:?}", limits.access)),
         ("When full:", format!("{:?}", limits.eviction)),
-        ("Consistency:", consistency.as_str().to_owned()),
+        ("Consistency:", usage.consistency.as_str().to_owned()),
         ("Max key length:", count(limits.max_key_length.into(), "character")),
         ("Max value size:", bytes(limits.max_value_size)),
         ("Max metadata size:", bytes(limits.max_metadata_size)),

@@ -51,8 +51,8 @@ pub struct Args {
 struct Watch<'a> {
     tenant: &'a TenantConnection,
     output: Output,
+    /// At most one of `prefix` and `key` is set.
     prefix: Option<&'a str>,
-    /// Set if only this key is printed. It is requested as a prefix, which members of all releases accept.
     key: Option<&'a str>,
     /// All changes up to this revision have been printed, or are covered by the initial records.
     revision: u64,
@@ -95,9 +95,9 @@ impl Ahead {
 
 pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Result<()> {
     let key = args.key.as_deref();
-    let prefix = key.or(args.prefix.as_deref());
+    let prefix = args.prefix.as_deref();
     // A wrong endpoint or token fails here, as in any command.
-    let query = [("prefix", prefix), ("timeout", Some("0s"))];
+    let query = [("prefix", prefix), ("key", key), ("timeout", Some("0s"))];
     let now: ChangesPage = tenant.read_json("changes", &query).await?;
     let mut watch = Watch {
         tenant,
@@ -121,7 +121,7 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
         ));
     }
     if let Some(time) = &args.since_time {
-        watch.revision = super::pages::revision_before(tenant, prefix, time).await?;
+        watch.revision = super::pages::revision_before(tenant, key.or(prefix), time).await?;
     }
     output.note(format_args!("Watching for changes after revision {}.", watch.revision));
     let result = tokio::select! {
@@ -154,7 +154,7 @@ impl Watch<'_> {
         let limit = if self.key.is_some() { "1" } else { PAGE_SIZE };
         // The read is linearizable, so it is not older than the start of the feed.
         let query = [
-            ("prefix", self.prefix),
+            ("prefix", self.key.or(self.prefix)),
             ("limit", Some(limit)),
             ("cursor", cursor.as_deref()),
             ("consistency", Some("linearizable")),
@@ -167,7 +167,7 @@ impl Watch<'_> {
         let mut lines = Vec::new();
         for item in &page.items {
             let record: Record = parse_response(item.get().as_bytes())?;
-            if !self.selects(&record.key) {
+            if self.key.is_some_and(|key| key != record.key) {
                 continue;
             }
             if record.revision > self.revision {
@@ -192,7 +192,7 @@ impl Watch<'_> {
     async fn print_changes(&mut self) -> Result<()> {
         let request = self.tenant.stream_request("changes").await?;
         let request = request
-            .query(&[("prefix", self.prefix), ("limit", Some(PAGE_SIZE))])
+            .query(&[("prefix", self.prefix), ("key", self.key), ("limit", Some(PAGE_SIZE))])
             .query(&[("since", self.revision)])
             .query(&[("timeout", self.wait.map(|wait| format!("{}s", wait.as_secs())))]);
         let body = match send(request.timeout(POLL_WAIT + self.tenant.timeout())).await {
@@ -205,7 +205,7 @@ impl Watch<'_> {
         let mut lines = Vec::new();
         for json in &page.changes {
             let change: Change = parse_response(json.get().as_bytes())?;
-            if !self.selects(&change.key) || self.ahead.covers(&change) {
+            if self.ahead.covers(&change) {
                 continue;
             }
             lines.push(if self.output.is_json() {
@@ -219,10 +219,6 @@ impl Watch<'_> {
             self.ahead = Ahead::default();
         }
         self.print(&lines)
-    }
-
-    fn selects(&self, key: &str) -> bool {
-        self.key.is_none_or(|selected| selected == key)
     }
 
     fn print(&self, lines: &[String]) -> Result<()> {

@@ -3,7 +3,7 @@
 use kvfleet_api::usage::Usage;
 
 use super::{
-    listing::{Detail, KeyPage},
+    listing::KeyPage,
     tally::{Entry, Largest, Tally},
 };
 use crate::{connect::TenantConnection, error::Result};
@@ -14,7 +14,6 @@ const DEFAULT_DELIMITERS: [&str; 2] = ["/", ":"];
 
 pub struct SizeScan {
     tally: Tally,
-    detail: Detail,
     cursor: Option<String>,
     is_complete: bool,
 }
@@ -22,8 +21,6 @@ pub struct SizeScan {
 /// The result of a scan so far.
 pub struct SizeReport {
     pub largest: Largest,
-    /// If false, a member does not support sizes. The bytes are then meaningless, and the rankings by bytes are empty.
-    pub has_sizes: bool,
     pub is_complete: bool,
 }
 
@@ -33,7 +30,6 @@ impl SizeScan {
         let delimiters = delimiter.map_or_else(|| DEFAULT_DELIMITERS.map(str::to_owned).to_vec(), |text| vec![text.to_owned()]);
         SizeScan {
             tally: Tally::new(prefix, delimiters, limit),
-            detail: Detail::Sizes,
             cursor: None,
             is_complete: false,
         }
@@ -53,11 +49,12 @@ impl SizeScan {
             ("prefix", Some(self.tally.total().name.clone()).filter(|prefix| !prefix.is_empty())),
             ("limit", Some(PAGE_SIZE.to_string())),
             ("cursor", self.cursor.clone()),
+            ("sizes", Some("true".to_owned())),
         ];
-        let page: KeyPage = self.detail.read_page(tenant, &[&own, read].concat()).await?;
+        let page: KeyPage = tenant.read_json("keys", &[&own, read].concat()).await?;
 
         for item in page.items {
-            self.tally.add(item.key, item.quota_bytes.unwrap_or(0));
+            self.tally.add(item.key, item.quota_bytes);
         }
         self.is_complete = page.cursor.is_none();
         self.cursor = page.cursor;
@@ -65,15 +62,8 @@ impl SizeScan {
     }
 
     pub fn report(&self) -> SizeReport {
-        let mut largest = self.tally.clone().finish();
-        let has_sizes = self.detail == Detail::Sizes;
-        if !has_sizes {
-            largest.folders_by_bytes.clear();
-            largest.keys.clear();
-        }
         SizeReport {
-            largest,
-            has_sizes,
+            largest: self.tally.clone().finish(),
             is_complete: self.is_complete,
         }
     }
@@ -103,7 +93,7 @@ impl SizeReport {
     pub fn unlisted_bytes(&self, usage: &Usage) -> Option<u64> {
         let total = &self.largest.total;
         let unlisted = usage.storage.used.saturating_sub(total.bytes);
-        (self.is_complete && self.has_sizes && total.name.is_empty() && unlisted > usage.storage.used / 100).then_some(unlisted)
+        (self.is_complete && total.name.is_empty() && unlisted > usage.storage.used / 100).then_some(unlisted)
     }
 }
 

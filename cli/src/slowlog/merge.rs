@@ -48,7 +48,7 @@ impl SlowLog {
     /// Fails only if no member responds.
     pub async fn read(tenant: &TenantConnection, members: &mut ShardMembers) -> Result<Self> {
         let Some(responses) = members.read::<TenantActivity>(tenant, RESOURCE).await? else {
-            let activity: TenantActivity = tenant.read_json(RESOURCE, &[("", ""); 0]).await.map_err(explain)?;
+            let activity: TenantActivity = tenant.read_json(RESOURCE, &[("", ""); 0]).await?;
             let warning = format!(
                 "this shows only member {}, which the endpoint has reached; each member keeps its own slow requests and hot keys",
                 activity.member
@@ -61,7 +61,7 @@ impl SlowLog {
         for (pod, response) in responses {
             match response {
                 Ok(activity) => activities.push(activity),
-                Err(error) => failures.push(explain(error).context(pod)),
+                Err(error) => failures.push(error.context(pod)),
             }
         }
         if activities.is_empty() {
@@ -124,15 +124,4 @@ impl SlowLog {
     pub fn share(&self, hot: &HotKey) -> f64 {
         (hot.reads.saturating_add(hot.writes) as f64 / self.keyed_requests.max(1) as f64).min(1.0)
     }
-}
-
-fn explain(mut error: Error) -> Error {
-    if error
-        .problem
-        .as_ref()
-        .is_some_and(|problem| problem.code_text() == "route-not-found")
-    {
-        error.message = "slow requests and hot keys are unavailable, because the member runs 0.6.0 or earlier; upgrade it".to_owned();
-    }
-    error
 }

@@ -152,20 +152,3 @@ def test_unfinished_restore_is_no_success_and_a_repeated_one_is_new(kv, prod):
     stderr = kv("restore", "-t", "shop", "--yes", "--timeout=1s", code=7).stderr
     (second,) = {one["metadata"]["name"] for one in restores(prod)} - {first}
     assert f"kubectl delete -n {prod.namespace} kvrestore {second}" in stderr
-
-
-def test_writer_is_not_dropped_by_the_crd_of_an_earlier_release(kv, prod, api):
-    path = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/from/properties"
-    restore = ["restore", "-t", "shop", "--writer", "old"]
-
-    def rename(old, new, message):
-        change = [{"op": "move", "from": f"{path}/{old}", "path": f"{path}/{new}"}]
-        api.kubectl("patch", "crd", "kvrestores.kvfleet.dev", "--type=json", "-p", json.dumps(change))
-        wait_for(message, lambda: message in kv(*restore, code=None).stderr)
-
-    try:
-        rename("writer", "hidden", "upgrade the CRDs")
-        kv(*restore, "--yes", "--no-wait", code=1)
-    finally:
-        rename("hidden", "writer", "--yes")
-    assert restores(prod) == []

@@ -41,7 +41,7 @@ def test_status_shows_every_subject_of_a_degraded_cluster(kv, api, namespace):
     assert (fact(text, "Members"), fact(text, "Primary")) == ("2 of 3 ready", "prod-s0-0, term 7")
     assert (fact(text, "Tenants"), fact(text, "Backups")) == ("1 of 2 ready", "0 of 1 ready")
     assert re.search("^Warning: .* expired .*\nWarning: +backup nightly is failing", text, re.MULTILINE)
-    assert "feature level 6" in fact(text, "Version")
+    assert "feature level 10" in fact(text, "Version")
     assert "the fullest at 25%" in fact(text, "Volumes")
     assert re.match("stuck at prod-s0-2 .*ImagePullBackOff", fact(text, "Rollout"))
     assert "cannot pull" in text
@@ -96,12 +96,27 @@ def test_list_puts_the_least_healthy_first_and_needs_evidence_of_health(kv, api,
     assert "CLUSTER" in kv("members", code=2).stderr
 
 
+def test_cluster_below_the_floor_shows_the_way_to_upgrade(kv, api, namespace):
+    way = "shard 0 has feature level 9. To upgrade with downtime, set spec.maintenance.hibernated to true."
+    frozen = conditions("Available True QuorumAvailable", "Degraded True StopRequired", "Ready False StopRequired", message=way)
+    api.apply(
+        namespace,
+        *with_pods(cluster("old", conditions=frozen, version="0.6.0", shards=[shard("old", level=9)])),
+        backup("old", "Current Unknown StopRequired", "Ready False StopRequired", lastFull=TIME),
+    )
+    text = kv("status").text
+    assert re.fullmatch(f"Degraded for .*: {way}", fact(text, "Health"))
+    assert (fact(text, "Members"), fact(text, "Version")) == ("3 of 3 ready", "0.6.0, feature level 9")
+    assert fact(text, "Warning").startswith("backup old is not ready (StopRequired)")
+    assert kv("status", "-o", "json").json()["reason"] == "StopRequired"
+
+
 def test_several_shards_have_a_table(kv, api, namespace):
     second = shard("wide", 1, ready=1, conditions=conditions("Ready False QuorumLost"))
     api.apply(namespace, cluster("wide", UNAVAILABLE, {"shards": 2}, shards=[shard("wide"), second]))
     text = kv("status").text
     assert fact(text, "Members") == "4 of 6 ready"
-    assert re.search(r"^1 +wide-s1-0 +7 +6 +QuorumLost", text, re.MULTILINE)
+    assert re.search(r"^1 +wide-s1-0 +7 +10 +QuorumLost", text, re.MULTILINE)
 
 
 def test_forbidden_part_is_named_and_the_rest_is_shown(kv_as, api, namespace):

@@ -26,6 +26,13 @@ def test_nothing_restarts_without_consent_or_the_right(kv_as, kv, prod, namespac
     assert "restartedAt" not in prod.maintenance()
 
 
+def test_request_is_not_left_waiting_in_a_cluster_below_the_floor(kv, prod):
+    prod.report(conditions=[AVAILABLE, condition("Degraded", True, "StopRequired", "set spec.maintenance.hibernated to true")])
+    for command in (["restart", "--yes", "--no-wait"], ["failover"]):
+        assert "must be upgraded first: set spec.maintenance.hibernated" in kv(*command, code=4).stderr
+    assert "restartedAt" not in prod.maintenance()
+
+
 def test_only_copy_in_memory_is_not_restarted(kv, api, namespace):
     OperatedCluster(api, namespace, replicas=1, storage={"engine": "memory", "size": "1Gi"})
     assert "only copy" in kv("restart", "--yes", code=4).stderr

@@ -2,7 +2,7 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use kvfleet_api::error::ExtendedCode;
+use kvfleet_api::Code;
 use kvfleet_client::data::{self, Change, Record, raw::Backoff};
 use reqwest::Method;
 use serde::Deserialize;
@@ -17,7 +17,7 @@ use crate::{
     },
     error::{Error, ErrorKind, Result},
     sized_record::{SizedRecord, SizedRecords},
-    sizes::{Detail, KeyPage, SizeReport, SizeScan},
+    sizes::{KeyPage, SizeReport, SizeScan},
 };
 
 const PAGE_SIZE: u32 = 100;
@@ -57,10 +57,9 @@ impl Data {
         };
         self.sources.read(format!("{tenant:?} {query:?}"), |publisher| async move {
             let mut changes = data.record_changes.subscribe();
-            let mut detail = Detail::Sizes;
             loop {
                 publisher
-                    .refresh(data.request(&tenant, |connection| scan(connection, &query, &mut detail)))
+                    .refresh(data.request(&tenant, |connection| scan(connection, &query)))
                     .await;
                 next_refresh(&mut changes).await;
             }
@@ -138,20 +137,20 @@ async fn next_refresh(changes: &mut watch::Receiver<()>) {
     let _ = tokio::time::timeout(MAX_INTERVAL, changes.changed()).await;
 }
 
-async fn scan(connection: TenantConnection, query: &KeyQuery, detail: &mut Detail) -> Result<KeyPage> {
+async fn scan(connection: TenantConnection, query: &KeyQuery) -> Result<KeyPage> {
     let mut query = query.clone();
-    let mut page = read_page(&connection, &query, detail).await?;
+    let mut page = read_page(&connection, &query).await?;
     for _ in 0..MAX_EMPTY_PAGES {
         if page.cursor.is_none() || !page.items.is_empty() || !page.prefixes.is_empty() {
             break;
         }
         query.cursor = page.cursor;
-        page = read_page(&connection, &query, detail).await?;
+        page = read_page(&connection, &query).await?;
     }
     Ok(page)
 }
 
-async fn read_page(connection: &TenantConnection, query: &KeyQuery, detail: &mut Detail) -> Result<KeyPage> {
+async fn read_page(connection: &TenantConnection, query: &KeyQuery) -> Result<KeyPage> {
     let filled = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
     let mut backoff = Backoff::new(REFRESH_RETRIES);
     loop {
@@ -160,12 +159,11 @@ async fn read_page(connection: &TenantConnection, query: &KeyQuery, detail: &mut
             ("delimiter", filled(&query.delimiter)),
             ("cursor", query.cursor.clone()),
             ("limit", Some(PAGE_SIZE.to_string())),
-            detail.parameter(),
+            ("sizes", Some("true".to_owned())),
         ];
         let request = connection.request(Method::GET, "keys").await?.query(&parameters);
         match send(request).await.map_err(Error::from) {
             Ok(response) => return parse_response(&response.bytes().await.map_err(data::Error::from)?),
-            Err(error) if detail.fall_back(&error) => {}
             Err(error) => wait_to_retry(&mut backoff, error).await?,
         }
     }
@@ -188,8 +186,8 @@ async fn read(connection: TenantConnection, key: &str, known: Option<SizedRecord
     let mut record: Record = match send(request).await {
         Ok(response) => response.json().await.map_err(data::Error::from)?,
         Err(data::Error::Unexpected { status: 304, .. }) => return Ok(known),
-        Err(data::Error::Refused(problem)) if problem.code == kvfleet_api::Code::KeyNotFound => return Ok(None),
-        Err(data::Error::Refused(problem)) if problem.code_text() == ExtendedCode::COLLECTION_TOO_LARGE.text => {
+        Err(data::Error::Refused(problem)) if problem.code == Code::KeyNotFound => return Ok(None),
+        Err(data::Error::Refused(problem)) if problem.code == Code::CollectionTooLarge => {
             // A read of several keys leaves out such a value.
             let mut found: SizedRecords = connection.read_json("keys", &[("key", Some(key)); 2]).await?;
             return Ok(found.items.pop());

@@ -3,8 +3,9 @@
 use std::{sync::Arc, time::Duration};
 
 use kvfleet_api::{
-    account::{AuditEntry, Caller, Listing, TokenInfo, UserInfo},
-    usage::UsageReport,
+    account::{AuditEntry, Listing, TokenInfo, UserInfo},
+    token::Whoami,
+    usage::Usage,
 };
 use kvfleet_client::data::{self, Client, PageOptions};
 
@@ -96,8 +97,8 @@ impl Data {
         })
     }
 
-    pub fn usage(self: &Arc<Self>, tenant: &TenantRef) -> Loaded<UsageReport> {
-        self.poll(tenant, USAGE_INTERVAL, |client| async move { client.usage_report().await })
+    pub fn usage(self: &Arc<Self>, tenant: &TenantRef) -> Loaded<Usage> {
+        self.poll(tenant, USAGE_INTERVAL, |client| async move { client.usage().await })
     }
 
     pub fn slow_log(self: &Arc<Self>, tenant: &TenantRef) -> Loaded<SlowLog> {
@@ -118,8 +119,8 @@ impl Data {
         })
     }
 
-    pub fn caller(self: &Arc<Self>, tenant: &TenantRef) -> Loaded<Caller> {
-        self.poll(tenant, ACCOUNTS_INTERVAL, |client| async move { client.caller().await })
+    pub fn caller(self: &Arc<Self>, tenant: &TenantRef) -> Loaded<Whoami> {
+        self.poll(tenant, ACCOUNTS_INTERVAL, |client| async move { client.whoami().await })
     }
 
     pub fn tokens(self: &Arc<Self>, tenant: &TenantRef) -> Loaded<Listing<TokenInfo>> {

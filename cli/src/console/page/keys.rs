@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kvfleet_api::{access::Scope, account::Caller};
+use kvfleet_api::{access::Scope, token::Whoami};
 use maud::{Markup, html};
 
 use super::{largest, record};
@@ -14,7 +14,7 @@ use crate::{
         view::{self, Icon, units},
     },
     output::count,
-    sizes::{KeyPage, ListedKey, SIZES_UNAVAILABLE},
+    sizes::{KeyPage, ListedKey},
 };
 
 pub fn render(data: &Arc<Data>, mode: Mode, tenant: &TenantRef, query: &KeyQuery) -> Markup {
@@ -32,7 +32,7 @@ pub fn render(data: &Arc<Data>, mode: Mode, tenant: &TenantRef, query: &KeyQuery
     let usage = data.usage(tenant);
     let subtitle = html! {
         span { "Tenant " (data.tenant_name(tenant)) }
-        @if let Some(usage) = usage.current().map(|report| &report.usage) {
+        @if let Some(usage) = usage.current() {
             span { (count(usage.keys.used, "key")) }
             span { (units::size(usage.storage.used)) }
         }
@@ -66,7 +66,7 @@ pub fn render(data: &Arc<Data>, mode: Mode, tenant: &TenantRef, query: &KeyQuery
                     } }
                 }
                 @if let Some(number) = query.size_scan {
-                    (largest::render(&data.largest(tenant, &query.prefix, number), usage.value.as_deref().map(|report| &report.usage), tenant, query))
+                    (largest::render(&data.largest(tenant, &query.prefix, number), usage.value.as_deref(), tenant, query))
                 }
                 (view::panel("changes", "Live changes", "", &feed))
             }
@@ -85,13 +85,12 @@ fn scan_button(tenant: &TenantRef, query: &KeyQuery) -> Markup {
 }
 
 /// Returns the prefixes that the caller may read, without nested ones, or `None` if it may read `prefix`.
-fn readable_instead<'a>(caller: &'a Caller, prefix: &str) -> Option<Vec<&'a str>> {
+fn readable_instead<'a>(caller: &'a Whoami, prefix: &str) -> Option<Vec<&'a str>> {
     let rules = caller.permissions.rules.iter().filter(|rule| rule.scopes.contains(&Scope::Read));
     let mut prefixes: Vec<_> = rules.map(|rule| rule.prefix.as_str()).collect();
     prefixes.sort_unstable();
     prefixes.dedup_by(|later, earlier| later.starts_with(*earlier));
-    // Members of earlier releases report no subject and no rules.
-    let is_readable = caller.subject.is_empty() || caller.permissions.admin || prefixes.iter().any(|own| prefix.starts_with(own));
+    let is_readable = caller.permissions.admin || prefixes.iter().any(|own| prefix.starts_with(own));
     (!is_readable).then_some(prefixes)
 }
 
@@ -156,13 +155,12 @@ fn list(tenant: &TenantRef, query: &KeyQuery, page: &KeyPage) -> Markup {
     let key_row = |record: &ListedKey| {
         let is_selected = query.key.as_ref() == Some(&record.key);
         let url = tenant.keys_url(query.select(Some(&record.key)));
+        let bytes = record.quota_bytes;
         html! { a.row href=(url) aria-current=[is_selected.then_some("true")] data-key=(format!("{:?}", record.key)) {
             (Icon::Record) span.name.mono.exact { (name(&record.key)) }
             @if let Some(expiry) = &record.expires_at { span.expiry { (Icon::Clock) (units::time_of(expiry)) } }
             span.kind { (record.kind) }
-            @if let Some(bytes) = record.quota_bytes {
-                span.size title=(format!("Key, value and metadata: {}", count(bytes, "byte"))) { (units::size(bytes)) }
-            }
+            span.size title=(format!("Key, value and metadata: {}", count(bytes, "byte"))) { (units::size(bytes)) }
         } }
     };
     let is_empty = page.items.is_empty() && page.prefixes.is_empty();
@@ -179,9 +177,6 @@ fn list(tenant: &TenantRef, query: &KeyQuery, page: &KeyPage) -> Markup {
             } @else if is_empty {
                 (view::empty(Icon::Search, "No key has this prefix", "The search matches the start of a key, in its exact letter case."))
             }
-        }
-        @if page.items.iter().any(|record| record.quota_bytes.is_none()) {
-            p.footnote data-key="sizes" { (Icon::Info) (SIZES_UNAVAILABLE) }
         }
         footer.pager data-key="pager" {
             span {

@@ -7,10 +7,10 @@ use crate::{
     console::{
         route::{DEFAULT_DELIMITER, KeyQuery, TenantRef},
         source::Loaded,
-        view::{self, Icon, units},
+        view::{self, units},
     },
     output::{age, count},
-    sizes::{Entry, SIZES_UNAVAILABLE, SizeReport, share},
+    sizes::{Entry, SizeReport, share},
 };
 
 /// The quantity by which a table is ranked.
@@ -52,7 +52,6 @@ fn rankings(report: &SizeReport, usage: Option<&Usage>, tenant: &TenantRef, quer
         (table("folders-by-bytes", "Folders by size", &largest.folders_by_bytes, Measure::Bytes, &folder_url))
         (table("folders-by-keys", "Folders by number of keys", &largest.folders_by_keys, Measure::Keys, &folder_url))
         (table("keys-by-bytes", "Keys by size", &largest.keys, Measure::Bytes, &key_url))
-        @if !report.has_sizes { p.footnote { (Icon::Info) (SIZES_UNAVAILABLE) } }
     }
 }
 
@@ -62,7 +61,7 @@ fn progress(report: &SizeReport, usage: Option<&Usage>) -> Markup {
     let expected = usage.filter(|_| total.name.is_empty()).map(|usage| usage.keys.used.max(total.keys));
     html! { .scan #scan role="status" {
         @if report.is_complete {
-            p { (count(total.keys, "key")) @if report.has_sizes { " · " (units::size(total.bytes)) } }
+            p { (count(total.keys, "key")) " · " (units::size(total.bytes)) }
         } @else if let Some(expected) = expected {
             p { "Scanning: " (units::number(total.keys)) " of " (count(expected, "key")) ". The results are partial." }
             (view::bar(total.keys as f64 / expected.max(1) as f64, "accent"))

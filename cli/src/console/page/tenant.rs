@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use kube::ResourceExt;
-use kvfleet_api::usage::{Usage, UsageReport};
+use kvfleet_api::usage::Usage;
 use kvfleet_crds::{Tenant, variant_name};
 use maud::{Markup, html};
 
@@ -39,8 +39,7 @@ pub fn render(data: &Arc<Data>, tenant: &TenantRef) -> Markup {
             let subtitle = html! { "Connected directly, with the rights of your token." };
             html! {
                 (view::heading(data.tenant_name(tenant), &html! {}, &subtitle, &browse(tenant)))
-                (view::loaded(&usage, |report| html! {
-                    @let usage = &report.usage;
+                (view::loaded(&usage, |usage| html! {
                     @let summary = with_usage(named, usage);
                     (costs::quota_callouts(&quotas::warnings([&summary])))
                     .tiles #tiles {
@@ -49,7 +48,7 @@ pub fn render(data: &Arc<Data>, tenant: &TenantRef) -> Markup {
                         (view::tile("Tombstones", &units::size(usage.tombstones.used), &html! { "Not part of the quota" }))
                     }
                     (slowlog::panels(&slow_log))
-                    (view::panel("limits", "Limits", "", &limits(report)))
+                    (view::panel("limits", "Limits", "", &limits(usage)))
                 }))
             }
         }
@@ -81,8 +80,8 @@ fn with_object(data: &Arc<Data>, kubernetes: &Kubernetes, tenant: &TenantRef, ob
     let sample = load::current(&history);
 
     let mut summary = TenantSummary::of(object);
-    if let Some(report) = usage.current() {
-        summary = with_usage(summary, &report.usage);
+    if let Some(current) = usage.current() {
+        summary = with_usage(summary, current);
     } else if let Some(sample) = sample {
         quotas::set_exact_usage(&mut summary, &sample.activity);
     }
@@ -99,13 +98,8 @@ fn with_object(data: &Arc<Data>, kubernetes: &Kubernetes, tenant: &TenantRef, ob
 
     let all_costs = sample.and_then(|sample| Costs::of(&sample.activity, &names));
     let own_costs = all_costs.map(|all| summary.shard.and(all.tenants.get(&summary.name).copied()).unwrap_or_default());
-    let has_rates = sample.is_none_or(|sample| {
-        matches!(
-            sample.tenant_metrics,
-            TenantMetrics::On | TenantMetrics::Partial | TenantMetrics::Unknown
-        )
-    });
-    let hint = sample.and_then(|sample| hint(sample, Some(&cluster.namespace)));
+    let has_rates = sample.is_none_or(|sample| sample.tenant_metrics != TenantMetrics::Off);
+    let hint = sample.and_then(hint);
 
     // An absent tenant is idle, unless the members count some tenants together.
     let rates = |sample: &Sample| {
@@ -189,8 +183,8 @@ fn quota_tiles(summary: &TenantSummary) -> Markup {
     }
 }
 
-fn limits(report: &UsageReport) -> Markup {
-    let limits = &report.usage.limits;
+fn limits(usage: &Usage) -> Markup {
+    let limits = &usage.limits;
     let rate = &limits.rate_limit;
     let ttl = |milliseconds: Option<u64>| Some(milliseconds.map_or_else(|| "None".to_owned(), |ms| age(Duration::from_millis(ms))));
     let requests = units::number(rate.requests_per_second);
@@ -213,7 +207,7 @@ fn limits(report: &UsageReport) -> Markup {
                 .to_owned(),
             ),
         ),
-        ("Read consistency", Some(report.consistency.as_str().to_owned())),
+        ("Read consistency", Some(usage.consistency.as_str().to_owned())),
         ("Request rate", Some(format!("{requests}/s, burst {burst}"))),
         ("Bandwidth", rate.bytes_per_second.map(|bytes| units::size(bytes) + "/s")),
         (

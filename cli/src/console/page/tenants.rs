@@ -20,7 +20,7 @@ use crate::{
         quotas::{self, QuotaWarning},
         related::TenantSummary,
     },
-    metrics::{OTHER_TENANTS, Rates, Sample, TenantMetrics},
+    metrics::{OTHER_TENANTS, Sample},
 };
 
 type Tenants = Objects<DeserializeGuard<Tenant>>;
@@ -98,7 +98,6 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
 /// The tenants of one cluster, with their exact usage if the members have reported it.
 pub struct ClusterTenants {
     objects: Loaded<Tenants>,
-    namespace: String,
     listed: Vec<(TenantId, TenantSummary)>,
     pub names: TenantNames,
 }
@@ -108,22 +107,6 @@ struct TenantRow {
     id: Option<TenantId>,
     summary: TenantSummary,
     costs: TenantCosts,
-    /// From tenant metrics, for members that report no costs.
-    rates: Option<Rates>,
-}
-
-impl TenantRow {
-    fn requests_per_second(&self) -> f64 {
-        self.rates.map_or(0.0, |rates| rates.requests_per_second)
-    }
-}
-
-/// The load that the members can report by tenant.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Columns {
-    Costs,
-    Rates,
-    UsageOnly,
 }
 
 impl ClusterTenants {
@@ -146,7 +129,6 @@ impl ClusterTenants {
 
         ClusterTenants {
             names: TenantNames::of(listed.iter().map(|(_, summary)| summary)),
-            namespace: cluster.namespace.clone(),
             objects,
             listed,
         }
@@ -156,15 +138,13 @@ impl ClusterTenants {
         self.listed.iter().map(|(_, summary)| summary)
     }
 
-    /// Returns the costliest tenants first, then the busiest, and then the largest.
-    fn rows(&self, costs: Option<&Costs>, sample: Option<&Sample>) -> Vec<TenantRow> {
-        let rates = sample.filter(|_| costs.is_none()).map(|sample| &sample.tenants);
+    /// Returns the costliest tenants first, and then the largest.
+    fn rows(&self, costs: Option<&Costs>) -> Vec<TenantRow> {
         let row = |id, summary: TenantSummary, is_measured: bool| {
             let name = is_measured.then_some(&summary.name);
             TenantRow {
                 id,
                 costs: name.and_then(|name| costs?.tenants.get(name).copied()).unwrap_or_default(),
-                rates: name.and_then(|name| rates?.get(name).copied()),
                 summary,
             }
         };
@@ -181,24 +161,20 @@ impl ClusterTenants {
             .filter(|summary| summary.shard.is_some())
             .map(|summary| &summary.name)
             .collect();
-        let reported = costs.iter().flat_map(|costs| costs.tenants.keys());
-        for name in reported.chain(rates.iter().flat_map(|rates| rates.keys())) {
+        for name in costs.iter().flat_map(|costs| costs.tenants.keys()) {
             let summary = TenantSummary {
                 name: name.clone(),
                 ..TenantSummary::default()
             };
             let unlisted = row(None, summary, !placed.contains(name));
-            if unlisted.costs.rank() > 0.0 || unlisted.requests_per_second() > 0.0 {
+            if unlisted.costs.rank() > 0.0 {
                 rows.push(unlisted);
             }
         }
 
         rows.sort_by(|a, b| {
             let by_cost = b.costs.rank().total_cmp(&a.costs.rank());
-            let by_requests = b.requests_per_second().total_cmp(&a.requests_per_second());
-            by_cost
-                .then(by_requests)
-                .then(b.summary.storage_bytes.cmp(&a.summary.storage_bytes))
+            by_cost.then(b.summary.storage_bytes.cmp(&a.summary.storage_bytes))
         });
         rows
     }
@@ -206,26 +182,21 @@ impl ClusterTenants {
     /// Lists all tenants, or those of one shard. `sample` must be current.
     pub fn panel(&self, shard: Option<u32>, sample: Option<&Sample>) -> Markup {
         let costs = sample.and_then(|sample| Costs::of(&sample.activity, &self.names));
-        let mut rows = self.rows(costs.as_ref(), sample);
-        let total: f64 = rows.iter().map(TenantRow::requests_per_second).sum();
+        let mut rows = self.rows(costs.as_ref());
         rows.retain(|row| shard.is_none() || row.summary.shard == shard);
 
-        let columns = match sample.map(|sample| sample.tenant_metrics) {
-            _ if costs.is_some() => Columns::Costs,
-            Some(TenantMetrics::On | TenantMetrics::Partial) => Columns::Rates,
-            _ => Columns::UsageOnly,
-        };
+        let has_costs = costs.is_some();
         let has_shards = shard.is_none() && rows.iter().any(|row| row.summary.shard > Some(0));
         let mut header = vec!["Tenant", "State"];
         header.extend(has_shards.then_some(">Shard"));
-        let (titles, note): (&[&str], _) = match columns {
-            Columns::Costs => (&costs::HEADER, "By cost. Totals cover the last 15 minutes"),
-            Columns::Rates => (&["Share of requests", ">p99", ">Errors", ">Throttled"], "By requests"),
-            Columns::UsageOnly => (&[], "Usage moves in steps of 1% of the quota"),
+        let (titles, note): (&[&str], _) = if has_costs {
+            (&costs::HEADER, "By cost. Totals cover the last 15 minutes")
+        } else {
+            (&[], "Usage moves in steps of 1% of the quota")
         };
         header.extend(titles);
         header.push("Storage");
-        header.extend((columns == Columns::UsageOnly).then_some("Keys"));
+        header.extend((!has_costs).then_some("Keys"));
 
         let body = html! { @for row in rows.iter().take(MAX_ROWS) {
             @let summary = &row.summary;
@@ -236,38 +207,26 @@ impl ClusterTenants {
                     None => { td { (summary.name) } td.muted { (units::NONE) } },
                 }
                 @if has_shards { td.number { (units::or_none(summary.shard.map(u64::from), units::number)) } }
-                @if columns == Columns::Costs { (costs::cells(&row.costs)) }
-                @if columns == Columns::Rates { (load_cells(row.rates, total)) }
+                @if has_costs { (costs::cells(&row.costs)) }
                 td.meter { (view::quota(summary.storage_bytes, summary.storage_quota_bytes, units::size)) }
-                @if columns == Columns::UsageOnly { td.meter { (view::quota(summary.keys, summary.key_quota, units::number)) } }
+                @if !has_costs { td.meter { (view::quota(summary.keys, summary.key_quota, units::number)) } }
             }
         } };
 
         let active = rows.iter().filter(|row| row.costs.rank() > 0.0);
         let active: Vec<_> = active.map(|row| row.summary.name.as_str()).collect();
         let list = html! {
-            @if !rows.is_empty() { .dense[columns == Columns::Costs] { (view::table(&header, &body)) } }
+            @if !rows.is_empty() { .dense[has_costs] { (view::table(&header, &body)) } }
             (view::loaded(&self.objects, |objects| html! {
                 @if rows.is_empty() { (view::empty(Icon::Tenant, "No tenants to show", "A Tenant appears once it is placed here.")) }
                 (footnotes(objects, rows.len()))
             }))
             @if let Some(sample) = sample {
                 @if !active.is_empty() { (costs::charts(&sample.activity, &self.names, &active)) }
-                @if let Some(hint) = hint(sample, Some(&self.namespace)) { p.footnote { (Icon::Info) (view::message(&hint)) } }
+                @if let Some(hint) = hint(sample) { p.footnote { (Icon::Info) (view::message(&hint)) } }
             }
         };
         let title = shard.map_or_else(|| "Tenants".to_owned(), |shard| format!("Tenants of shard {shard}"));
         view::panel("tenants", &title, note, &list)
-    }
-}
-
-fn load_cells(load: Option<Rates>, total: f64) -> Markup {
-    let share = load.map_or(0.0, |load| load.requests_per_second / total.max(f64::MIN_POSITIVE));
-    let rate = |field: fn(Rates) -> f64| units::or_none(load.map(field), units::rate);
-    html! {
-        td.meter { (view::share(&rate(|load| load.requests_per_second), share)) }
-        td.number { (units::or_none(load.and_then(|load| load.p99_seconds), units::latency)) }
-        td.number { (rate(|load| load.errors_per_second)) }
-        td.number { (rate(|load| load.throttled_per_second)) }
     }
 }

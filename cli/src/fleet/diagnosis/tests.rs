@@ -283,13 +283,10 @@ fn absent_reports_are_named() {
     });
     assert!(lines(&partial, &names).concat().contains("no report from a"));
 
-    let outdated = Activity {
-        outdated: vec!["a".to_owned()],
-        ..Activity::default()
-    };
+    partial.reports.clear();
+    let text = lines(&partial, &names).concat();
     assert!(
-        lines(&outdated, &names)
-            .concat()
-            .starts_with("not diagnosed: the members run 0.6.0")
+        text.starts_with("not diagnosed: no member has sent a report (a: no response)"),
+        "{text}"
     );
 }

@@ -55,7 +55,8 @@ impl BackupSummary {
             None
         };
         // Ready has only the first reason, so the first copy of a new tenant would hide a failed drill.
-        let expected = [Reason::SUSPENDED.as_str(), Reason::FIRST_FULL.as_str()];
+        // Under StopRequired the agent keeps running, and only edits wait.
+        let expected = [Reason::SUSPENDED, Reason::FIRST_FULL, Reason::STOP_REQUIRED].map(|reason| reason.as_str());
         let failed = [ConditionType::READY, ConditionType::VERIFIED, ConditionType::HEALTHY]
             .into_iter()
             .filter_map(|type_| conditions::find(&status.conditions, type_))

@@ -171,7 +171,7 @@ fn certificates(status: &KvClusterStatus) -> Vec<CertificateSummary> {
     certificates
 }
 
-/// Returns the operator's warning. The times in status stand in for it if the operator is down, or too old to report it.
+/// Returns the operator's warning. The times in status stand in for it if the operator is down.
 fn certificate_warnings(status: &KvClusterStatus, certificates: &[CertificateSummary]) -> Vec<String> {
     if let Some(expiring) = conditions::find(&status.conditions, ConditionType::CERTIFICATE_EXPIRING) {
         return vec![expiring.message.clone()];

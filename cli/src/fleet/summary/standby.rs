@@ -171,7 +171,7 @@ fn judge(restore: &KvRestore, status: &KvRestoreStatus, now: Timestamp) -> Verdi
         return Verdict::new(Health::Degraded, "Deleting", "the KvRestore is being deleted");
     }
     let Some(current) = conditions::find(&status.conditions, ConditionType::CURRENT) else {
-        let message = "the operator has not reported on the standby; check that it runs, and that it is release 0.5.0 or later";
+        let message = "the operator has not reported on the standby; check that it runs";
         return Verdict::new(Health::Unknown, "NoStatus", message);
     };
     let is_loading = current.reason == Reason::LOADING.as_str();

@@ -129,7 +129,7 @@ impl<'a> Frames<'a> {
         Ok(Frame {
             diagnoses: diagnose(&sample.activity, &self.names),
             cost_seconds: costs.map(|costs| costs.span.as_secs()),
-            cost_hint: costs::hint(&sample, self.target.summary.namespace.as_deref()),
+            cost_hint: costs::hint(&sample),
             namespace: self.target.summary.namespace.clone(),
             name: self.target.summary.name.clone(),
             time: sample.time,

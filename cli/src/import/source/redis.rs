@@ -78,7 +78,7 @@ fn check_scope(session: &mut Session<'_>, server: &RedisServer, sink: &mut Sink,
         return Ok(());
     };
     let info = String::from_utf8_lossy(&info);
-    // Keyspace is empty in kvfleet 0.4.0, and for a credential that cannot read all keys.
+    // In kvfleet, Keyspace is empty for a credential that cannot read all keys.
     let knows_databases = info.lines().any(|line| line.starts_with("db") || line == "kvfleet_keys:0");
     for (name, value) in info.lines().filter_map(|line| line.split_once(':')) {
         if (name, value) == ("cluster_enabled", "1") {

@@ -228,7 +228,7 @@ impl Request<'_> {
             Ok(Progress::Done(handover)) => Ok(handover),
             Ok(Progress::Pending(state)) => Err(Error::new(
                 ErrorKind::OutcomeUnknown,
-                format!("timed out ({state}); check that the operator runs, and that its release supports switchovers"),
+                format!("timed out ({state}); check that the operator runs"),
             )),
             Err(error) if error.kind == ErrorKind::ConditionFailed => Err(error),
             Err(error) => Err(Error::new(ErrorKind::OutcomeUnknown, error)),

@@ -36,7 +36,7 @@ pub(super) async fn explain(mut error: Error, tenant: &TenantConnection, key: &s
     let query = [("key", Some(key.to_owned())), ("view", Some("item".to_owned()))];
     let record = tenant.read_json::<Envelope>("keys", &query).await.ok();
     let Some(record) = record.filter(|record| record.kind != needed.as_str()) else {
-        return error.needing(needed);
+        return error;
     };
 
     let remedy = if Shape::of(&record.kind, record.content_type.as_deref()).is_some() {
@@ -46,7 +46,7 @@ pub(super) async fn explain(mut error: Error, tenant: &TenantConnection, key: &s
     } else if let Some(command) = record.conversion_command(key, needed) {
         format!("to convert it, run this with the same connection flags: {command}")
     } else {
-        return error.needing(needed);
+        return error;
     };
     error.message = format!(
         "key {} is of kind {}, and this command needs the kind {} (kind-mismatch); {remedy}",

@@ -27,11 +27,11 @@ def shard(name, index=0, ready=3, **fields):
         return {"pod": f"{name}-s{index}-{ordinal}", "role": role, "voter": True, "ready": ordinal < ready, **space}
 
     members = [member(ordinal) for ordinal in range(3)]
-    return {"index": index, "primary": members[0]["pod"], "term": 7, "level": 6, "members": members, **fields}
+    return {"index": index, "primary": members[0]["pod"], "term": 7, "level": 10, "members": members, **fields}
 
 
 def cluster(name, state=HEALTHY, spec=None, **status):
-    common = {"observedGeneration": 1, "conditions": conditions(*state), "version": "0.3.0", "volumeSize": "1Gi", "shards": [shard(name)]}
+    common = {"observedGeneration": 1, "conditions": conditions(*state), "version": "0.8.0", "volumeSize": "1Gi", "shards": [shard(name)]}
     return resource("KvCluster", name, {"replicas": 3, "storage": {"size": "1Gi"}, **(spec or {})}, {**common, **status})
 
 

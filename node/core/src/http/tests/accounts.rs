@@ -308,7 +308,7 @@ async fn leaked_token_cannot_starve_its_revocation_even_in_a_read_only_tenant() 
 
 #[tokio::test]
 async fn tokens_need_the_token_key() {
-    let entry = Client::upgraded().await;
+    let entry = Client::new().await;
     let tenant = TestTenant::create(&entry, &entry, 0, "acme", Vec::new()).await;
     let problem = tenant.admin.post("tokens", json!({"name": "a", "admin": true})).await.problem();
     assert!(

@@ -8,7 +8,7 @@ const JSON: &[(&str, &str)] = &[("content-type", "application/json")];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn batch_is_atomic() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     client.put("old", "1").await;
     let response = client
         .post(
@@ -52,7 +52,7 @@ async fn batch_is_atomic() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn non_atomic_batch_is_applied_partially() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     client.put("a", "1").await;
     let update = |key: &str| json!({"op": "update", "key": key, "value": "2"});
     let partial = client
@@ -66,7 +66,7 @@ async fn non_atomic_batch_is_applied_partially() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn batch_of_1000_is_one_log_entry() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let index = || client.member.app.latest_view().applied().unwrap().index;
     let ops = |count: usize| -> Vec<Value> {
         (0..count)
@@ -83,7 +83,7 @@ async fn batch_of_1000_is_one_log_entry() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn batch_error_points_to_the_invalid_field() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     for (operation, pointer) in [
         (json!({"key": "a", "value": "1"}), "/ops/0"),
         (json!({"op": "put", "key": "a"}), "/ops/0"),
@@ -138,7 +138,7 @@ async fn batch_error_points_to_the_invalid_field() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failed_transaction_without_an_else_branch_has_no_results() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     client.put("lock", "a").await;
     let empty = client.post("txn", json!({"if": [{"key": "lock", "revision": 1}]})).await.json();
     assert_eq!((&empty["succeeded"], &empty["results"]), (&json!(false), &json!([])));
@@ -146,7 +146,7 @@ async fn failed_transaction_without_an_else_branch_has_no_results() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refusal_names_the_operation_and_its_reason() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     client.put("a", "1").await;
     client.call("PUT", "keys/o", JSON, r#"{"n":1}"#).await;
     let create = json!({"op": "create", "key": "a", "value": "2"});

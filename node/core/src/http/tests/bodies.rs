@@ -24,7 +24,7 @@ fn zstd(plain: &[u8]) -> Vec<u8> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn compressed_request_body_is_decoded() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let value = b"{\"total\": 9.90}".to_vec();
     let long = "0123456789".repeat(100_000).into_bytes();
     for (coding, encoded, long_encoded) in [("gzip", gzip(&value), gzip(&long)), ("zstd", zstd(&value), zstd(&long))] {
@@ -192,7 +192,7 @@ async fn response_is_compressed_if_accepted() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn write_returns_the_record_if_preferred() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let prefer_record = [("prefer", "return=representation"), ("content-type", "text/plain")];
     for status in [201, 200] {
         let put = client.call("PUT", "keys/a?ttl=1h", &prefer_record, "1").await;

@@ -1,8 +1,9 @@
 //! Sets up every kind of credential for a tenant, through the same files, commands and endpoints as production.
 
 use kvfleet_api::{
-    access::{AccessSettings, Grant, Holder, Issuer, Permissions, TenantAccess, TenantReport},
+    access::{AccessSettings, Grant, Holder, Issuer, Permissions, TenantAccess},
     tenant::TenantConfig,
+    tenant::{TenantReport, TenantRequest},
 };
 use kvfleet_identity::Signer;
 use serde_json::json;
@@ -111,7 +112,7 @@ pub(super) struct TestTenant {
 impl TestTenant {
     /// Creates the tenant `acme` on a new member.
     pub(super) async fn start(grants: Vec<Grant>) -> (Self, Issuers) {
-        let entry = Client::upgraded().await;
+        let entry = Client::new().await;
         let issuers = Issuers::install(&entry, 1);
         (TestTenant::create(&entry, &entry, 0, "acme", grants).await, issuers)
     }
@@ -140,7 +141,7 @@ impl TestTenant {
         change(&mut config, &mut access);
         let response = self
             .home
-            .command(Command::put_tenant(name.to_owned(), config, &access.into()))
+            .command(Command::put_tenant(name.to_owned(), TenantRequest { access, ..config.into() }))
             .await;
         self.report = Some(response.tenant_report().unwrap_or_else(|| panic!("{response:?}")));
     }

@@ -10,26 +10,36 @@ use super::*;
 const JSON: &str = "application/json";
 const LINES: &[(&str, &str)] = &[("content-type", "application/x-ndjson")];
 
+fn utf16(text: &str, order: fn(u16) -> [u8; 2]) -> Vec<u8> {
+    text.encode_utf16().flat_map(order).collect()
+}
+
 /// Returns `text` in each encoding that Windows tools write.
-fn encodings(text: &str) -> [Vec<u8>; 5] {
+fn encodings(text: &str) -> [Vec<u8>; 3] {
     let with_bom = format!("\u{feff}{text}");
-    let utf16 = |text: &str, bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect();
     [
         with_bom.clone().into_bytes(),
         utf16(&with_bom, u16::to_le_bytes),
         utf16(&with_bom, u16::to_be_bytes),
-        utf16(text, u16::to_le_bytes),
-        utf16(text, u16::to_be_bytes),
     ]
+}
+
+#[test]
+fn utf8_body_is_not_copied() {
+    for text in ["{}", "\u{feff}{}"] {
+        let body = crate::protocol::json::to_utf8(text.into()).unwrap();
+        assert_eq!(body, "{}");
+        assert_eq!(body.as_ptr_range().end, text.as_bytes().as_ptr_range().end);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn json_bodies_may_have_a_bom_or_be_utf16() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let put = r#"[{"op":"put","key":"doc","value":{"a":"ü😀"}}]"#;
     let merge = "application/merge-patch+json";
     let json_patch = "application/json-patch+json";
-    for encoding in 0..5 {
+    for encoding in 0..3 {
         for (method, path, media, body) in [
             ("POST", "txn", JSON, format!(r#"{{"then":{put}}}"#).as_str()),
             ("POST", "batch", JSON, format!("{{\"ops\":{put}}}\r\n").as_str()),
@@ -56,7 +66,7 @@ async fn json_bodies_may_have_a_bom_or_be_utf16() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn import_is_decoded_across_any_chunk_boundary() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     // U+010A contains a line feed byte in UTF-16. The second BOM comes from an appended file.
     let file = "{\"key\":\"a\",\"value\":\"\u{10a}😀\u{feff}\"}\r\n\u{feff}{\"key\":\"b\",\"value\":1}\r\n";
     for body in encodings(file) {
@@ -71,22 +81,29 @@ async fn import_is_decoded_across_any_chunk_boundary() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn other_encodings_are_named() {
-    let client = Client::upgraded().await;
-    let utf32 = "\u{feff}{}".chars().flat_map(|c| u32::from(c).to_le_bytes()).collect();
+async fn other_encodings_are_rejected_with_a_remedy() {
+    let client = Client::new().await;
+    let record = "{\"key\":\"a\",\"value\":1}\r\n";
+    let utf32 = format!("\u{feff}{record}")
+        .chars()
+        .flat_map(|c| u32::from(c).to_le_bytes())
+        .collect();
     for (body, hint) in [
-        (b"{\"key\":\"caf\xe9\",\"value\":1}".to_vec(), "Windows-1252"),
-        (utf32, "UTF-32"),
-        (b"\xff\xfe{\0}\0\n".to_vec(), "UTF-16"),
-        (b"\xff\xfe{\0\0\xd8}\0".to_vec(), "UTF-16"),
-        (b"\x28\xb5\x2f\xfd\0\0".to_vec(), "Content-Encoding: zstd"),
-        (b"PK\x03\x04\0\0".to_vec(), "ZIP"),
+        (b"{\"key\":\"caf\xe9\",\"value\":1}".to_vec(), "byte 11"),
+        (utf16(record, u16::to_le_bytes), "UTF-16 with a byte order mark"),
+        (utf16(record, u16::to_be_bytes), "UTF-16 with a byte order mark"),
+        (utf32, "is not UTF-8"),
+        (b"\xff\xfe{\0}\0\n".to_vec(), "damaged UTF-16"),
+        (b"\xff\xfe{\0\0\xd8}\0".to_vec(), "damaged UTF-16"),
+        (b"\x28\xb5\x2f\xfd\0\0".to_vec(), "is not UTF-8"),
+        (b"PK\x03\x04\0\0".to_vec(), "is not UTF-8"),
     ] {
-        for path in ["import", "keys"] {
-            let problem = client.call("POST", path, &[], body.clone()).await.problem();
+        for (method, path) in [("POST", "import"), ("POST", "keys"), ("PUT", "keys/a")] {
+            let problem = client.call(method, path, &[("content-type", JSON)], body.clone()).await.problem();
             assert!(problem.status == 400 && problem.detail.contains(hint), "{path}: {problem:?}");
         }
     }
+    assert_eq!(client.run("GET keys").await.json()["items"], json!([]));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -108,7 +125,7 @@ async fn common_syntax_errors_are_named() {
 /// `serde_json::Value` is the strict parser here.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn json_that_strict_parsers_reject_is_returned_as_base64() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let deep = "[".repeat(128) + &"]".repeat(128);
     let long = "9".repeat(400);
     let rejected = [

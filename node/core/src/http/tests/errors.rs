@@ -184,7 +184,7 @@ async fn responses_are_counted_by_route_and_code() {
 /// By default, serde also deserializes a struct from an array of its field values.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn array_is_refused_where_an_object_is_expected() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let put = r#"{"op":"put","key":"k","value":"v"}"#;
     for (path, body, pointer) in [
         ("keys", r#"[null,"k","v"]"#.to_owned(), ""),

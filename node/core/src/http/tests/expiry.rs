@@ -18,7 +18,7 @@ async fn expire_unrecorded(client: &Client, key: &str) -> u64 {
 }
 
 async fn without_sweeps() -> Client {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let settings = Settings {
         generation: 1,
         sweep_interval_ms: 3_600_000,

@@ -13,7 +13,7 @@ fn lines(response: &TestResponse) -> Vec<Value> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn on_conflict_controls_existing_keys() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     client.put("k0003", "old").await;
     let body = |from: usize| -> String {
         (from..1_200)
@@ -56,7 +56,7 @@ async fn on_conflict_controls_existing_keys() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn imported_copy_has_the_same_bytes_and_fields() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let separators = "a\u{2028}b\u{2029}c\u{85}";
     let deepest = "[".repeat(128) + &"]".repeat(128);
     let values = [

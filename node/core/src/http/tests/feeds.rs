@@ -140,7 +140,7 @@ async fn long_poll_waits_for_a_matching_change() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn event_includes_a_value_that_the_update_kept() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let large = "v".repeat(5_000);
     let put = client
         .call("PUT", "keys/a", &[("content-type", "text/plain")], large.clone())
@@ -214,7 +214,7 @@ async fn compacted_start_revision_returns_410() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn feeds_per_tenant_are_limited() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let limits = limits(|limits| limits.max_feeds = 2);
     client.member.tenant("acme", 1, limits).await;
     let first = FeedStream::open(&client, "changes", "application/x-ndjson").await;
@@ -356,7 +356,7 @@ async fn interrupted_initial_records_offer_no_resume_point() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn write_over_an_expired_record_is_preceded_by_its_expire() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let rare_sweeps = kvfleet_api::admin::Settings {
         sweep_interval_ms: 3_600_000,
         ..Default::default()
@@ -418,7 +418,7 @@ async fn write_over_an_expired_record_is_preceded_by_its_expire() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_escape_unicode_line_separators() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let text = "a\u{2028}b\u{2029}c\u{85}d\u{2027}\u{a0}";
     let begin = client.put("z", "1").await.revision();
     let record = json!({"key": text, "value": {"text": text}, "meta": {"note": text}});

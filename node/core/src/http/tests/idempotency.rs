@@ -19,7 +19,7 @@ fn observed(response: &TestResponse) -> (u16, Bytes, Vec<Option<&str>>) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_write_route_is_applied_once() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let requests = [
         ("counters/n", json!({"add": 5})),
         ("lists/l", json!({"op": "push", "values": ["a", "b"], "ttl": "1h"})),
@@ -62,7 +62,7 @@ async fn every_write_route_is_applied_once() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_duplicates_get_the_same_response() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let duplicates = (0..20).map(|_| post(&client, "k", "counters/n", json!({"add": 1})));
     for response in futures::future::join_all(duplicates).await {
         assert_eq!(
@@ -77,7 +77,7 @@ async fn concurrent_duplicates_get_the_same_response() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn retry_returns_the_record_as_written() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let prefer_record = [JSON, ("idempotency-key", "made"), ("prefer", "return=representation")];
     let body = r#"{"key":"a","value":{"n":1,"m":1},"ttl":"1h"}"#;
     let created = client.call("POST", "keys", &prefer_record, body).await;
@@ -133,7 +133,7 @@ async fn retry_returns_the_record_as_written() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn other_routes_refuse_the_header() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     for (method, path, body) in [
         ("GET", "keys/a", ""),
         ("PUT", "keys/a", "x"),
@@ -155,7 +155,7 @@ async fn other_routes_refuse_the_header() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn retry_may_be_serialized_differently() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     client.call("PUT", "keys/doc", &[JSON], "{}").await;
     let json = JSON.1;
     let merge = "application/merge-patch+json";
@@ -214,7 +214,7 @@ async fn retry_may_be_serialized_differently() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn different_request_with_the_same_key_is_refused() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     client.call("PUT", "keys/doc", &[JSON], "{}").await;
     client.call("PUT", "keys/text", &[("content-type", "text/plain")], "").await;
     for (number, (path, media, first, second)) in [

@@ -82,7 +82,7 @@ async fn import_is_throttled_by_its_decoded_bytes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn too_many_blank_lines_are_refused() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let record = records(1);
     let blank = "\n".repeat(1_000);
     let response = import(&client, &format!("{record}{blank}{record}{blank}")).await;

@@ -23,7 +23,7 @@ async fn import(client: &Client, body: impl Into<Body>) -> TestResponse {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn end_line_with_a_wrong_count_is_refused() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     for (present, stated) in [(100, 1_200), (0, 7), (12, 11)] {
         let refused = import(&client, records(0..present) + &end_line(stated)).await;
         assert_eq!(refused.status, 400, "{:?}", refused.body);
@@ -37,7 +37,7 @@ async fn end_line_with_a_wrong_count_is_refused() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn response_reports_whether_the_body_had_an_end_line() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let expired = "{\"key\":\"old\",\"value\":\"v\",\"expires_at\":\"2020-01-01T00:00:00Z\"}\n\n";
     for (body, end_seen) in [
         (String::new(), false),
@@ -54,7 +54,7 @@ async fn response_reports_whether_the_body_had_an_end_line() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn resumed_export_can_be_appended_to_its_first_part() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     import(&client, records(0..5)).await;
     let rest = client.run("GET export?start_after=k1").await.body;
     let rest = std::str::from_utf8(&rest).unwrap();
@@ -67,7 +67,7 @@ async fn resumed_export_can_be_appended_to_its_first_part() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ttl_seconds_sets_the_expiry_unless_expires_at_does() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let in_an_hour = client.member.app.now_ms() + 3_600_000;
     for (mut line, seconds) in [
         (json!({"ttl_seconds": 60}), 30..=60),
@@ -89,7 +89,7 @@ async fn ttl_seconds_sets_the_expiry_unless_expires_at_does() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn field_that_would_be_ignored_is_refused() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     for (line, pointer) in [
         (r#"{"key":"a","value":"x","end":true}"#, "/1/end"),
         (r#"{"key":"a","value":"x","count":1}"#, "/1/count"),
@@ -111,7 +111,7 @@ async fn field_that_would_be_ignored_is_refused() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn record_that_expires_during_the_import_is_skipped() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let imports = ["overwrite", "skip"].map(async |conflict| {
         let app = client.member.app.clone();
         let expires_ms = app.now_ms() + 1_300;
@@ -134,7 +134,7 @@ async fn record_that_expires_during_the_import_is_skipped() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn common_ndjson_media_types_are_accepted() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     for media in [
         "application/ndjson",
         "application/jsonl; charset=utf-8",
@@ -157,7 +157,7 @@ async fn common_ndjson_media_types_are_accepted() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn other_formats_are_named_with_a_documented_conversion() {
     let limits = limits(|limits| limits.max_value_size = 1 << 10);
-    let client = Client::upgraded_with(limits).await;
+    let client = Client::with_limits(limits).await;
     let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/api/export-import.md")).unwrap();
     let record = json!({"key": "a", "value": {"flags": 1}});
     let pair = json!({"key": "YQ==", "create_revision": 2, "mod_revision": 2, "version": 1, "value": "eA=="});
@@ -208,7 +208,7 @@ async fn other_formats_are_named_with_a_documented_conversion() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reading_ahead_changes_no_count_and_writes_nothing_after_an_error() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let expired = "{\"key\":\"old\",\"value\":\"v\",\"expires_at\":\"2020-01-01T00:00:00Z\"}\n";
     let batch = |number: usize| records(number * 499..(number + 1) * 499) + expired;
     for (query, body, line, counts, keys) in [

@@ -112,7 +112,7 @@ async fn expired_records_free_their_quota() {
 }
 
 async fn cache(quota_keys: u64) -> Client {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let limits = TenantLimits {
         quota_keys,
         quota_storage: 10_000,

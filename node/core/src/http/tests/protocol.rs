@@ -207,15 +207,49 @@ async fn connection_stays_open_after_a_refused_write() {
 async fn http_1_0_response_announces_the_close() {
     let server = TestServer::start().await;
     let token = &server.client.token;
-    for (path, headers) in [
-        ("usage", ""),
-        ("export", "connection: keep-alive\r\n"),
-        ("usage", "connection: keep-alive\r\ncontent-length: 5\r\n"),
-    ] {
+    for (path, headers) in [("usage", ""), ("usage", "connection: keep-alive\r\ncontent-length: 5\r\n")] {
         let request = format!("GET /api/v1/tenants/acme/{path} HTTP/1.0\r\nauthorization: Bearer {token}\r\n{headers}\r\n");
         let response = exchange(&server, &request).await;
         assert!(response.contains("connection: close\r\n"), "{path} {headers}: {response}");
     }
+
+    // A feed has no length.
+    let headers = format!("authorization: Bearer {token}\r\nconnection: keep-alive\r\naccept: application/x-ndjson\r\n");
+    let mut stream = server.connect().await;
+    let request = format!("GET /api/v1/tenants/acme/changes HTTP/1.0\r\n{headers}\r\n");
+    stream.write_all(request.as_bytes()).await.unwrap();
+    let head = read_response(&mut stream).await;
+    assert!(
+        head.starts_with("HTTP/1.0 200 ") && head.contains("connection: close\r\n"),
+        "{head}"
+    );
+}
+
+pub(super) async fn check_http_1_0_bodies_have_a_length(server: &TestServer) {
+    let value = "compressible ".repeat(20_000);
+    let text = [("content-type", "text/plain")];
+    server.client.call("PUT", "keys/large", &text, value.clone()).await;
+    let get = async |path: &str| {
+        let headers = format!("authorization: Bearer {}\r\naccept-encoding: gzip\r\n", server.client.token);
+        exchange(server, &format!("GET /api/v1/tenants/acme/{path} HTTP/1.0\r\n{headers}\r\n")).await
+    };
+
+    let read = get("keys/large").await;
+    let (head, body) = read.split_once("\r\n\r\n").unwrap();
+    assert!(
+        head.contains(&format!("content-length: {}", value.len())) && body == value,
+        "{head}"
+    );
+
+    let export = get("export").await;
+    let (head, body) = export.split_once("\r\n\r\n").unwrap();
+    assert!(head.starts_with("HTTP/1.0 400 "), "{head}");
+    assert!(body.contains("proxy_http_version 1.1"), "{body}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn http_1_0_gets_no_body_whose_abort_would_look_whole() {
+    check_http_1_0_bodies_have_a_length(&TestServer::start().await).await;
 }
 
 pub(super) async fn check_head_of_empty_value(server: &TestServer) {

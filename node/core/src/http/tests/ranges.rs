@@ -34,7 +34,7 @@ impl Client {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn keys_with_the_prefix_are_deleted() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     client.fill("a/", 1_000).await;
     client.put("b", "v").await;
     let before = client.member.app.latest_view().revision();
@@ -69,7 +69,7 @@ async fn keys_with_the_prefix_are_deleted() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_range_is_hidden_immediately_and_later_writes_survive() {
     const KEYS: usize = 3_000;
-    let client = Client::upgraded_with(limits(|limits| limits.quota_keys = KEYS as u64)).await;
+    let client = Client::with_limits(limits(|limits| limits.quota_keys = KEYS as u64)).await;
     client.fill("a/", KEYS).await;
     let (status, result) = client.delete_range("all=true").await;
     assert_eq!((status, result.deleted), (202, None));
@@ -99,7 +99,7 @@ async fn large_range_is_hidden_immediately_and_later_writes_survive() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tenant_at_its_quota_can_write_after_a_range_delete() {
     const KEYS: usize = 3_000;
-    let client = Client::upgraded_with(limits(|limits| limits.quota_keys = KEYS as u64)).await;
+    let client = Client::with_limits(limits(|limits| limits.quota_keys = KEYS as u64)).await;
     client.fill("a/", KEYS).await;
     assert_eq!(client.put("b", "v").await.error(), (403, Code::KeyCountExceeded));
     assert_eq!(client.delete_range("prefix=a/").await.0, 202);
@@ -109,7 +109,7 @@ async fn tenant_at_its_quota_can_write_after_a_range_delete() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ambiguous_or_unauthorized_range_delete_is_refused() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     client.put("a", "v").await;
     for (query, pointer) in [
         ("", "all"),

@@ -15,7 +15,7 @@ use crate::{
 const SLOW: RateLimit = request_rate(1, 20);
 
 async fn client_with(limits: TenantLimits) -> Client {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     client.member.tenant("acme", 1, limits).await;
     client
 }

@@ -80,7 +80,7 @@ async fn multi_get_keeps_request_order_and_omits_absent_keys() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn multi_get_reads_one_revision() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let keys: Vec<_> = (0..100).map(|number| format!("k{number}")).collect();
     fill(&client, &keys, "0").await;
     let other = client.clone();
@@ -148,7 +148,7 @@ async fn multi_get_enforces_limits_and_points_to_errors() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn delimited_scan_matches_a_plain_scan_grouped_by_prefix() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let seed = fastrand::u64(..);
     let mut rng = fastrand::Rng::with_seed(seed);
     let mut word = |max_len: usize| -> String {
@@ -206,7 +206,7 @@ async fn delimited_scan_matches_a_plain_scan_grouped_by_prefix() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn count_matches_the_items_and_excludes_expired_records() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     // Prevent background sweeps during this test.
     let no_sweeps = kvfleet_api::admin::Settings {
         generation: 1,

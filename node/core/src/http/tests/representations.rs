@@ -11,7 +11,7 @@ const ITEM: &str = "application/vnd.kv.item+json";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn vary_names_the_headers_that_select_the_body() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     client
         .call("PUT", "keys/a", &[("content-type", "text/plain")], "a".repeat(2_000))
         .await;
@@ -22,6 +22,7 @@ async fn vary_names_the_headers_that_select_the_body() {
         ("keys?key=a", both),
         ("changes?timeout=0s", both),
         ("keys", coding),
+        ("usage", coding),
         ("/api/v1/openapi.json", coding),
         ("/api/v1/docs/swagger/swagger-ui.css", coding),
     ] {
@@ -63,7 +64,7 @@ async fn accept_selects_value_or_envelope_by_weight() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn accept_selects_the_format_of_the_feed_by_weight() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let json = "application/json";
     let lines = "application/x-ndjson";
     let events = "text/event-stream";
@@ -145,7 +146,7 @@ pub(super) async fn check_many_metadata_entries(server: &TestServer) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn response_stays_below_100_headers() {
-    check_many_metadata_entries(&TestServer::for_client(Client::upgraded().await).await).await;
+    check_many_metadata_entries(&TestServer::for_client(Client::new().await).await).await;
 }
 
 const DATE: &str = "Sat, 01 Jan 2000 00:00:00 GMT";
@@ -161,7 +162,7 @@ async fn conditional(client: &Client, request: &str, headers: &[(&str, &str)], b
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn put_accepts_lists_of_entity_tags() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     for _ in 0..3 {
         client.put("a", "old").await;
     }
@@ -197,7 +198,7 @@ async fn put_accepts_lists_of_entity_tags() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_single_record_write_accepts_a_list_in_if_match() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     client.post("counters/a", serde_json::json!({"add": 1})).await;
     for (request, body) in [("POST counters/a", r#"{"add":1}"#), ("PATCH keys/a", "7"), ("DELETE keys/a", "")] {
         let other = conditional(&client, request, &[("if-match", r#""999998", "999999""#)], body).await;
@@ -209,7 +210,7 @@ async fn every_single_record_write_accepts_a_list_in_if_match() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_of_concurrent_writes_with_the_same_list_wins() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let list = format!("\"999999\", \"{}\"", client.put("a", "old").await.revision());
     let headers = [("if-match", list.as_str())];
     let responses = futures::future::join_all((0..10).map(|_| client.call("PUT", "keys/a", &headers, "new"))).await;
@@ -245,7 +246,7 @@ async fn reads_combine_header_lines_and_ignore_date_conditions() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn weak_tag_in_if_match_fails_and_names_the_remedy() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let revision = client.put("a", "1").await.revision();
     for request in ["GET keys/a", "PUT keys/a", "PATCH keys/a", "DELETE keys/a", "PUT keys/absent"] {
         let problem = conditional(&client, request, &[("if-match", r##"W/"#""##)], "").await.problem();

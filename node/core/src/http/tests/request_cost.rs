@@ -32,7 +32,7 @@ fn raw_request(method: &str, token: &str, body: &str) -> String {
 fn put_and_get_stay_within_their_allocations() {
     let member = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let port = Builder::new_current_thread().enable_all().build().unwrap();
-    let server = port.block_on(TestServer::for_client(member.block_on(Client::upgraded())));
+    let server = port.block_on(TestServer::for_client(member.block_on(Client::new())));
     let mut stream = port.block_on(server.connect());
     let mut allocations = |method, body: &str, status: &str| {
         let request = raw_request(method, &server.client.token, body);
@@ -82,7 +82,7 @@ async fn rotation_applies_to_the_next_request_of_a_connection() {
 
 #[tokio::test]
 async fn put_is_refused_if_its_signing_key_is_removed_during_the_upload() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let member = Arc::clone(&client.member);
     let body = futures::stream::once(async move {
         write_keys(&member.data_dir().join("jwks.json"), &[&Signer::new("another")]);

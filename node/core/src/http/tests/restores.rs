@@ -43,7 +43,7 @@ impl Client {
 
 #[tokio::test]
 async fn token_rate_limit_and_import_work_after_a_restore() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     client.put("current", "v").await;
     let revision = client.restore("t", [record("restored", "v", 7)]).await;
     assert_eq!(client.get("current").await.status, 404);
@@ -61,7 +61,7 @@ async fn token_rate_limit_and_import_work_after_a_restore() {
 
 #[tokio::test]
 async fn idempotency_keys_are_forgotten() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let add = async || {
         client
             .call("POST", "counters/n", &[("idempotency-key", "once")], r#"{"add":1}"#)
@@ -75,7 +75,7 @@ async fn idempotency_keys_are_forgotten() {
 
 #[tokio::test]
 async fn writes_admitted_before_the_commit_fail_as_retryable() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let app = &client.member.app;
     let deadline = tokio::time::Instant::now() + TEST_TIMEOUT;
     let action = Action::new("acme", Verb::Put, Keys::One("k"), 0);
@@ -102,7 +102,7 @@ async fn writes_admitted_before_the_commit_fail_as_retryable() {
 
 #[tokio::test]
 async fn feeds_end_at_the_commit_and_start_only_after_it() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let before = client.put("current", "v").await.revision();
     let before_ms = client.member.app.now_ms() - 1_000;
     let deadline = tokio::time::Instant::now() + TEST_TIMEOUT;
@@ -134,7 +134,7 @@ async fn feeds_end_at_the_commit_and_start_only_after_it() {
 
 #[tokio::test]
 async fn export_never_mixes_records_from_before_and_after_a_restore() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let entries = || (0..1_001).map(|number| record(&format!("k{number:04}"), "v", 7));
     client.restore("t", entries()).await;
     let export = Arc::clone(&client.port).handle(client.request("GET", "export", &[], "")).await;
@@ -158,7 +158,7 @@ async fn cache_evicts_restored_records_before_newer_ones() {
         eviction: Eviction::LeastRecentlyUsed,
         ..TenantLimits::default()
     };
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     client.member.tenant("acme", 1, limits).await;
     client.restore("t", [record("warm", "v", 90), record("cold", "v", 80)]).await;
     for key in ["first", "second"] {

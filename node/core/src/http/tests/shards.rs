@@ -43,7 +43,7 @@ impl Shards {
     async fn with_handler(
         handler: impl Fn(Arc<DataPort>, Request) -> BoxFuture<'static, Response> + Clone + Send + Sync + 'static,
     ) -> Self {
-        let (local, remote) = tokio::join!(Box::pin(Client::upgraded()), Box::pin(Client::upgraded()));
+        let (local, remote) = tokio::join!(Box::pin(Client::new()), Box::pin(Client::new()));
         let directory = local.member.data_dir().join("tls");
         certificates::write(&directory, CLUSTER, &[]).unwrap();
         let tls = TlsDirectory::open(&directory, CLUSTER).unwrap();
@@ -325,6 +325,7 @@ async fn relayed_requests_follow_the_same_http_rules() {
     Box::pin(protocol::check_header_limit(&server)).await;
     Box::pin(protocol::check_get_with_body(&server)).await;
     Box::pin(protocol::check_head_of_empty_value(&server)).await;
+    Box::pin(protocol::check_http_1_0_bodies_have_a_length(&server)).await;
     Box::pin(representations::check_many_metadata_entries(&server)).await;
 }
 

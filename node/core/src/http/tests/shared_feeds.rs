@@ -74,7 +74,7 @@ async fn feed_text(client: &Client, query: &str, accept: &str) -> String {
 #[tokio::test]
 async fn feeds_encode_each_change_once_from_memory_and_from_files() {
     for cache_bytes in [8 << 20, 0] {
-        let client = Client::upgraded().await;
+        let client = Client::new().await;
         client.member.feeds.set_cache_bytes(cache_bytes);
         let (since, end) = write_records(&client).await;
         let mut feeds = Vec::new();
@@ -96,7 +96,7 @@ async fn feeds_encode_each_change_once_from_memory_and_from_files() {
 
 #[tokio::test]
 async fn single_feed_stores_no_encodings() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let (since, end) = write_records(&client).await;
     let format = RevisionFormat::default();
     for _ in 0..2 {
@@ -107,7 +107,7 @@ async fn single_feed_stores_no_encodings() {
 
 #[tokio::test]
 async fn page_of_shared_events_holds_its_memory_until_it_is_dropped() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let (since, _) = write_records(&client).await;
     let mut feeds = [open_feed(&client, since).await, open_feed(&client, since).await];
     let app = &client.member.app;
@@ -123,7 +123,7 @@ async fn page_of_shared_events_holds_its_memory_until_it_is_dropped() {
 
 #[tokio::test]
 async fn shared_events_equal_unshared_ones_in_every_format() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let (since, _) = write_records(&client).await;
     let json = [("content-type", "application/json")];
     let text = [("content-type", "text/plain")];
@@ -157,7 +157,7 @@ async fn shared_events_equal_unshared_ones_in_every_format() {
 
 #[tokio::test]
 async fn value_that_was_read_from_the_store_is_not_shared() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let since = client.call("PUT", "keys/a", &[], "v".repeat(5_000)).await.revision();
     client.call("PATCH", "keys/a?ttl=1h", &[], "").await;
     let _other_feed = open_feed(&client, since).await;

@@ -13,7 +13,7 @@ use super::*;
 
 /// Starts a member whose timeout is so long that no slice has to grow.
 async fn start(limits: TenantLimits) -> Client {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     client.member.tenant("acme", 2, limits).await;
     let settings = Settings {
         request_timeout_ms: 600_000,

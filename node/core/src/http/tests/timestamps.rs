@@ -15,7 +15,7 @@ async fn state(client: &Client) -> (u64, Value) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn last_writer_wins_on_every_route() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let json_body = &[("content-type", "application/json")];
     let typed = client.call("PUT", "keys/a?timestamp=2000", json_body, r#"{"n":1}"#).await;
     assert_eq!(typed.status, 201, "{:?}", typed.body);
@@ -81,7 +81,7 @@ async fn last_writer_wins_on_every_route() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn batch_operations_and_import_lines_have_their_own_timestamps() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     client.run("PUT keys/a?timestamp=2000").await;
     let before = state(&client).await;
     let ops = json!([{"op": "put", "key": "b", "value": "1", "timestamp": "2000"}, {"op": "delete", "key": "a", "timestamp": 1999}]);
@@ -127,7 +127,7 @@ async fn batch_operations_and_import_lines_have_their_own_timestamps() {
 /// The leader reaps them in the background.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deleted_tenant_leaves_no_tombstones() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     client.run("DELETE keys/a?timestamp=2000").await;
     let status = client.member.app.latest_view().tenant_status("acme").unwrap();
     let tenant = TenantId(status.id);
@@ -143,7 +143,7 @@ async fn deleted_tenant_leaves_no_tombstones() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unix_seconds_are_refused_wherever_a_timestamp_is_read() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let before = state(&client).await;
     let json_body = &[("content-type", "application/json")];
     for seconds in ["1798000000", "946684800", "1798000000.25"] {
@@ -174,7 +174,7 @@ async fn unix_seconds_are_refused_wherever_a_timestamp_is_read() {
 /// An earlier release accepted Unix seconds, so stored records may have a timestamp in January 1970.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn export_with_a_1970_timestamp_is_imported() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     assert_eq!(client.run("PUT keys/a?timestamp=1970-01-21T19:26:40Z").await.status, 201);
     let exported = client.run("GET export").await.body;
     let other = client.other_tenant().await;

@@ -8,7 +8,7 @@ const JSON: (&str, &str) = ("content-type", "application/json");
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn patch_changes_only_the_given_fields() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     assert_eq!(client.call("PATCH", "keys/a", &[], "x").await.error(), (404, Code::KeyNotFound));
     let put = client.call("PUT", "keys/a?ttl=1h", &[("content-type", "text/plain")], "1").await;
     let patched = client.call("PATCH", "keys/a?ttl=0", &[("kv-meta-by", "me")], "").await;
@@ -38,7 +38,7 @@ async fn patch_changes_only_the_given_fields() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn merge_patch_and_json_patch_edit_a_json_value() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     client
         .call("PUT", "keys/o", &[JSON], r#"{"n":1.000000000000000000001,"state":"new"}"#)
         .await;
@@ -69,7 +69,7 @@ async fn merge_patch_and_json_patch_edit_a_json_value() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_patches_lose_no_update() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     client.call("PUT", "keys/o", &[JSON], "{}").await;
     let patches = (0..16).map(|number| {
         let client = client.clone();
@@ -138,7 +138,7 @@ async fn post_creates_a_record_only_once() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn counter_applies_every_increment() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let adds = (0..16).map(|_| {
         let client = client.clone();
         tokio::spawn(async move { client.call("POST", "counters/visits/today", &[JSON], r#"{"add":"3"}"#).await.status })
@@ -171,7 +171,7 @@ async fn counter_applies_every_increment() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn inapplicable_json_patch_is_a_conflict() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let document = r#"{"a":{"b":1},"list":[1]}"#;
     client.call("PUT", "keys/o", &[JSON], document).await;
     let conflict = (409, Code::Conflict);
@@ -197,7 +197,7 @@ async fn inapplicable_json_patch_is_a_conflict() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn patch_with_plain_json_removes_fields_only_with_its_kind() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     client.call("PUT", "keys/o", &[JSON], r#"{"name":"ann","age":3}"#).await;
     assert_eq!(client.call("PATCH", "keys/o", &[JSON], r#"{"age":4}"#).await.status, 415);
     let declared = [JSON, ("kv-kind", "json")];
@@ -207,7 +207,7 @@ async fn patch_with_plain_json_removes_fields_only_with_its_kind() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn list_supports_push_and_pop_at_both_ends() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let created = client
         .post("lists/jobs?ack=all", json!({"op": "push", "values": ["a", "b"], "ttl": "1h"}))
         .await;
@@ -259,7 +259,7 @@ async fn list_supports_push_and_pop_at_both_ends() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn list_is_written_and_read_like_any_record() {
-    let client = Client::upgraded().await;
+    let client = Client::new().await;
     let kind = [("kv-kind", "list")];
     assert_eq!(client.call("PUT", "keys/l", &kind, r#"["a", "b"]"#).await.status, 201);
     assert_eq!(

@@ -29,7 +29,7 @@ impl TestShard {
     /// Creates a shard that supports accounts, with the tenant `acme` at revision 1.
     fn with_accounts() -> Self {
         let mut shard = TestShard::new();
-        raise_to(&mut shard, Level::ACCESS);
+        raise_to(&mut shard, Level(5));
         shard.run(put_tenant("acme", TenantLimits::default()));
         shard
     }

@@ -8,11 +8,12 @@ mod transfers;
 
 use kvfleet_api::{
     admin::{Settings, SettingsStatus},
-    tenant::{Access, TenantState, TenantStatus},
+    tenant::{Access, TenantState},
     usage::Used,
 };
 
 use super::*;
+use crate::state::TenantStatus;
 use crate::{
     fixtures::{assert_golden_file, hex},
     state::rows::{
@@ -380,7 +381,7 @@ fn truncated_and_corrupt_input_never_panics() {
 }
 
 #[test]
-fn early_paging_is_stable_and_needs_level_10() {
+fn early_paging_is_stable() {
     let paging = |event| Command::Paging { tenant: ACME, event };
     let write = Write {
         needs_early_paging: true,
@@ -392,7 +393,6 @@ fn early_paging_is_stable_and_needs_level_10() {
         ("write", Command::Write(write)),
     ];
     let encoded = commands.map(|(name, command)| {
-        assert_eq!(command.level(), Level(10));
         let proposal = Proposal { time_ms: TIME, command };
         assert_eq!(Proposal::decode(&proposal.encode()).unwrap(), proposal);
         (name, proposal.encode())
@@ -407,9 +407,8 @@ fn early_paging_is_stable_and_needs_level_10() {
 }
 
 #[test]
-fn digest_correction_is_stable_and_needs_level_9() {
+fn digest_correction_is_stable() {
     let command = Command::CorrectDigest { drift: 2, previous_ms: 3 };
-    assert_eq!(command.level(), Level(9));
     let proposal = Proposal { time_ms: TIME, command };
     assert_eq!(Proposal::decode(&proposal.encode()).unwrap(), proposal);
     assert_golden("digest.txt", [("correct digest", proposal.encode())].into_iter());

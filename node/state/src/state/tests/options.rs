@@ -1,6 +1,6 @@
 //! Tests of a tenant's options in the replicated state.
 
-use kvfleet_api::access::TenantExtras;
+use kvfleet_api::tenant::TenantRequest;
 
 use super::*;
 
@@ -9,24 +9,18 @@ fn put_value_size(max_value_size: u64, raised_value_size: bool) -> Command {
         max_value_size,
         ..TenantLimits::default()
     };
-    let mut extras = TenantExtras::default();
-    extras.options.raised_value_size = raised_value_size;
-    Command::put_tenant("acme".to_owned(), config("uid-1", limits), &extras)
-}
-
-#[test]
-fn only_options_other_than_the_default_need_their_feature_level() {
-    assert_eq!(put_value_size(8 << 20, false).level(), Level::FIRST);
-    assert_eq!(put_value_size(8 << 20, true).level(), Level::OPTIONS);
+    let mut request = TenantRequest::from(config("uid-1", limits));
+    request.options.raised_value_size = raised_value_size;
+    Command::put_tenant("acme".to_owned(), request)
 }
 
 #[test]
 fn only_a_raised_value_size_is_paged_above_1_mib() {
     let mut shard = TestShard::new();
-    shard.run_all((2..=Level::OPTIONS.0).map(|level| Command::RaiseLevel { level: Level(level) }));
+    shard.run_all((2..=Level::FLOOR.0).map(|level| Command::RaiseLevel { level: Level(level) }));
     for (mebibytes, is_raised, flat_mebibytes, revision) in [(8, false, 8, 1), (8, true, 1, 2), (8, true, 1, 2), (4, true, 1, 3)] {
         let report = shard.run(put_value_size(mebibytes << 20, is_raised)).tenant_report().unwrap();
-        assert_eq!((report.options.raised_value_size, report.status.revision), (is_raised, revision));
+        assert_eq!((report.options.raised_value_size, report.revision), (is_raised, revision));
         assert_eq!(shard.view().tenant_report("acme"), Some(report));
         assert_eq!(shard.view().tenant("acme").unwrap().max_flat_bytes(), flat_mebibytes << 20);
     }

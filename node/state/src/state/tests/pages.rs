@@ -42,7 +42,7 @@ impl TestShard {
     /// Creates a shard at the level of pages, in which `acme` has the paged list `q`.
     fn with_queue() -> Self {
         let mut shard = TestShard::new();
-        shard.run_all((2..=Level::PAGES.0).map(|level| Command::RaiseLevel { level: Level(level) }));
+        shard.run_all((2..=8).map(|level| Command::RaiseLevel { level: Level(level) }));
         shard.run(put_tenant("acme", TenantLimits::default()));
         accepted(&shard.run(put_paged(new_list("q", &queue()))));
         shard

@@ -2,11 +2,12 @@
 
 use kvfleet_api::{
     admin::{Settings, SettingsStatus},
-    tenant::{TenantState, TenantStatus},
+    tenant::TenantState,
     usage::Used,
 };
 
 use super::*;
+use crate::state::TenantStatus;
 
 fn tenant(response: Response) -> TenantStatus {
     match response {
@@ -271,22 +272,15 @@ fn join_token_is_spent_on_the_first_member() {
 }
 
 #[test]
-fn default_rate_limits_of_all_releases_need_no_level_and_persist() {
+fn default_rate_limits_of_all_releases_persist() {
     use kvfleet_api::tenant::RateLimit;
-
-    use crate::state::Level;
 
     let custom = RateLimit {
         burst: 7,
         ..RateLimit::HIGHEST
     };
-    for (rate_limit, level) in [
-        (RateLimit::HIGHEST, Level::FIRST),
-        (RateLimit::DEFAULT_0_2, Level::FIRST),
-        (custom, Level::FULL_API),
-    ] {
+    for rate_limit in [RateLimit::HIGHEST, RateLimit::DEFAULT_0_2, custom] {
         let command = put_tenant("acme", limits(|limits| limits.rate_limit = rate_limit));
-        assert_eq!(command.level(), level, "{rate_limit:?}");
         let mut shard = TestShard::new();
         shard.run(command);
         let stored = shard.reopen().view().tenant_status("acme");
@@ -295,13 +289,11 @@ fn default_rate_limits_of_all_releases_need_no_level_and_persist() {
 }
 
 #[test]
-fn credential_overlap_needs_its_level_and_persists() {
+fn credential_overlap_persists() {
     let mut overlap = config("u", TenantLimits::default());
-    assert_eq!(put_config("acme", overlap.clone()).level(), crate::state::Level::FIRST);
     overlap.credential_generation = 2;
     overlap.previous_credential_issued_at = Some(7);
     let command = put_config("acme", overlap.clone());
-    assert_eq!(command.level(), crate::state::Level::SHARDS);
     let mut shard = TestShard::new();
     shard.run(command);
     assert_eq!(

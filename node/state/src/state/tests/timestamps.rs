@@ -346,9 +346,8 @@ fn rolled_back_write_leaves_no_tombstone() {
 }
 
 #[test]
-fn timestamp_round_trips_and_needs_a_level() {
+fn timestamp_round_trips() {
     let command = put_at(START, "a", "v");
-    assert_eq!((command.level(), delete_at(0, "a").level()), (Level::FULL_API, Level::FULL_API));
     let proposal = Proposal { time_ms: START, command };
     assert_eq!(Proposal::decode(&proposal.encode()).unwrap(), proposal);
 }

@@ -24,7 +24,7 @@ const STAGED: TenantId = TenantId(2);
 const DROP_IDLE: Command = Command::Transfer(TransferCommand::DropIdle);
 
 fn raise_levels() -> impl Iterator<Item = Command> {
-    (2..=Level::BACKUP.0).map(|level| Command::RaiseLevel { level: Level(level) })
+    (2..=6).map(|level| Command::RaiseLevel { level: Level(level) })
 }
 
 fn denied(refusal: TransferRefusal) -> Response {

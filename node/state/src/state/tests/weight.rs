@@ -7,7 +7,7 @@ use super::{
 
 fn weighted_shard() -> TestShard {
     let mut shard = TestShard::new();
-    shard.run_all((2..=Level::WEIGHT.0).map(|level| Command::RaiseLevel { level: Level(level) }));
+    shard.run_all((2..=Level::FLOOR.0).map(|level| Command::RaiseLevel { level: Level(level) }));
     shard.run(put_weight(Weight::MAX));
     shard
 }
@@ -17,18 +17,12 @@ fn stored_weight(shard: &TestShard) -> u32 {
 }
 
 #[test]
-fn only_a_weight_above_the_default_needs_its_feature_level() {
-    assert_eq!(put_weight(Weight::DEFAULT), put_tenant("acme", TenantLimits::default()));
-    assert_eq!(put_weight(Weight::new(2).unwrap()).level(), Level::WEIGHT);
-}
-
-#[test]
 fn only_a_changed_weight_gets_a_new_revision() {
     let mut shard = weighted_shard();
     for (weight, revision) in [(100, 1), (7, 2), (7, 2), (1, 3), (1, 3)] {
         let weight = Weight::new(weight).unwrap();
         let report = shard.run(put_weight(weight)).tenant_report().unwrap();
-        assert_eq!((report.weight, report.status.revision), (weight, revision));
+        assert_eq!((report.weight, report.revision), (weight, revision));
         assert_eq!(shard.view().tenant_report("acme"), Some(report));
         assert_eq!(stored_weight(&shard), weight.get());
     }

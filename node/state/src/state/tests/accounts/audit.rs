@@ -1,6 +1,9 @@
 //! Tests of the audit trail.
 
-use kvfleet_api::access::{self as api, Grant, Holder};
+use kvfleet_api::{
+    access::{self as api, Grant, Holder},
+    tenant::TenantRequest,
+};
 
 use super::*;
 use crate::state::accounts::AuditEntry;
@@ -9,7 +12,7 @@ fn put_access(config: TenantConfig, own_token: bool, grants: &[(&str, &str)]) ->
     let grant = |(name, prefix): &(&str, &str)| Grant::new(*name, Holder::Token, api::Permissions::rules([api::Rule::read(*prefix)]));
     let mut access = api::TenantAccess::new(grants.iter().map(grant).collect());
     access.own_token = own_token;
-    Command::put_tenant("acme".to_owned(), config, &access.into())
+    Command::put_tenant("acme".to_owned(), TenantRequest { access, ..config.into() })
 }
 
 #[test]
@@ -93,18 +96,13 @@ fn changes_of_grants_and_limits_are_audited_with_one_revision_each() {
     assert_eq!(shard.view().revision(), 10, "an identical configuration changes nothing");
 }
 
-/// A release that supports only level 4 must compute the same rows.
+/// A log of level 4 must replay to the same rows.
 #[test]
 fn no_account_row_is_written_below_the_access_level() {
     let mut shard = TestShard::with_tenant(TenantLimits::default());
-    raise_to(&mut shard, Level::SHARDS);
+    raise_to(&mut shard, Level(4));
     shard.run(put_tenant("acme", limits(|limits| limits.quota_keys = 7)));
     shard.run(release_tenant("acme", "uid-1"));
     shard.run(put_config("acme", config("uid-2", TenantLimits::default())));
     assert_eq!((shard.account_rows(), shard.view().revision()), (0, 4));
-    let commands = [
-        command(ACME, Proof::None, logout("ada", 1)),
-        Command::SweepAccounts { tenant: ACME },
-    ];
-    assert_eq!(commands.map(|command| command.level()), [Level::ACCESS; 2]);
 }

@@ -116,7 +116,7 @@ pub(super) fn responses(status: Box<TenantStatus>) -> Vec<(&'static str, Respons
 #[test]
 fn account_rows_are_stable() {
     let mut shard = TestShard::new();
-    shard.run_all((2..=Level::ACCESS.0).map(|level| Command::RaiseLevel { level: Level(level) }));
+    shard.run_all((2..=5).map(|level| Command::RaiseLevel { level: Level(level) }));
     shard.run(put_access());
     let changes = [
         create_token(1, TIME),
@@ -137,9 +137,16 @@ fn account_rows_are_stable() {
 
 #[test]
 fn password_encoding_is_stable() {
-    use kvfleet_api::access as api;
+    use kvfleet_api::{access as api, tenant::TenantRequest};
     let grant = api::Grant::new("a", api::Holder::Password(api::PasswordHmac([7; 32])), api::Permissions::admin());
-    let command = Command::put_tenant("acme".to_owned(), full_config(), &api::TenantAccess::new(vec![grant]).into());
+    let access = api::TenantAccess::new(vec![grant]);
+    let command = Command::put_tenant(
+        "acme".to_owned(),
+        TenantRequest {
+            access,
+            ..full_config().into()
+        },
+    );
     let proposal = Proposal { time_ms: TIME, command };
     assert_golden("passwords.txt", [("put tenant with a password", proposal.encode())].into_iter());
     assert_eq!(Proposal::decode(&proposal.encode()).unwrap(), proposal);

@@ -13,7 +13,7 @@ use crate::{
 };
 
 #[test]
-fn page_commands_are_stable_and_need_level_8() {
+fn page_commands_are_stable() {
     let paged = Paged {
         id: 2,
         count: 3,
@@ -57,7 +57,6 @@ fn page_commands_are_stable_and_need_level_8() {
         ("load owner", samples::load(ACME, [owner])),
     ];
     let commands = commands.map(|(name, command)| {
-        assert_eq!(command.level(), Level(8), "{name}");
         let proposal = Proposal { time_ms: TIME, command };
         assert_eq!(Proposal::decode(&proposal.encode()).unwrap(), proposal);
         (name, proposal.encode())

@@ -1,16 +1,19 @@
 //! Golden tests for a tenant's weight, options and notifications, and for a grant that requires several claims. The other golden files
 //! show that the defaults add no bytes.
 
-use kvfleet_api::access::{Grant, Holder, Permissions, RequiredClaim, TenantAccess, TenantExtras};
-use kvfleet_api::tenant::TenantOptions;
+use kvfleet_api::access::{Grant, Holder, Permissions, RequiredClaim, TenantAccess};
+use kvfleet_api::tenant::TenantRequest;
 
 use super::*;
 use crate::state::transfers::{NewTenant, Target, samples};
 
 #[test]
 fn weight_encoding_is_stable() {
-    let extras = TenantExtras::new(TenantAccess::default(), Weight::MAX, TenantOptions::default());
-    let put = Command::put_tenant("acme".to_owned(), full_config(), &extras);
+    let request = TenantRequest {
+        weight: Weight::MAX,
+        ..full_config().into()
+    };
+    let put = Command::put_tenant("acme".to_owned(), request);
     let missing = Target::Missing(Box::new(NewTenant {
         config: full_config(),
         access: Default::default(),
@@ -19,7 +22,7 @@ fn weight_encoding_is_stable() {
     }));
     let commit = samples::commit(samples::name("t", "acme"), TenantId(1), 9, missing);
     let mut shard = TestShard::new();
-    shard.run_all((2..=Level::WEIGHT.0).map(|level| Command::RaiseLevel { level: Level(level) }));
+    shard.run_all((2..=Level::FLOOR.0).map(|level| Command::RaiseLevel { level: Level(level) }));
     let response = shard.run(put.clone());
     assert_eq!(Response::decode(&response.encode()).unwrap(), response);
     let [put, commit] = [put, commit].map(|command| {
@@ -39,11 +42,14 @@ fn weight_encoding_is_stable() {
 
 #[test]
 fn options_encoding_is_stable() {
-    let mut extras = TenantExtras::new(TenantAccess::default(), Weight::MAX, TenantOptions::default());
-    extras.options.raised_value_size = true;
-    let command = Command::put_tenant("acme".to_owned(), full_config(), &extras);
+    let mut request = TenantRequest {
+        weight: Weight::MAX,
+        ..full_config().into()
+    };
+    request.options.raised_value_size = true;
+    let command = Command::put_tenant("acme".to_owned(), request);
     let mut shard = TestShard::new();
-    shard.run_all((2..=Level::OPTIONS.0).map(|level| Command::RaiseLevel { level: Level(level) }));
+    shard.run_all((2..=Level::FLOOR.0).map(|level| Command::RaiseLevel { level: Level(level) }));
     let response = shard.run(command.clone());
     let proposal = Proposal { time_ms: TIME, command };
     assert_eq!(Response::decode(&response.encode()).unwrap(), response);
@@ -63,22 +69,26 @@ fn claims_encoding_is_stable() {
     );
     let mut access = TenantAccess::default();
     access.grants.push(Grant::new("ada", holder, Permissions::admin()));
-    let command = Command::put_tenant("acme".to_owned(), full_config(), &access.into());
-    assert_eq!(command.level(), Level::CLAIMS);
+    let command = Command::put_tenant(
+        "acme".to_owned(),
+        TenantRequest {
+            access,
+            ..full_config().into()
+        },
+    );
     let proposal = Proposal { time_ms: TIME, command };
     assert_eq!(Proposal::decode(&proposal.encode()).unwrap(), proposal);
     assert_golden("claims.txt", [("put tenant", proposal.encode())].into_iter());
 }
 
 #[test]
-fn notification_setting_is_stable_and_needs_level_8() {
+fn notification_setting_is_stable() {
     let mut shard = TestShard::with_tenant(TenantLimits {
         access: Access::ReadWrite,
         ..full_config().limits
     });
     let commands = ["none", "g", "$", "l", "s", "h", "z", "x", "e", "t", "d", "n", "K", "E", "m"].map(|letter| {
         let command = Command::Write(notifications::set_flags(letter.trim_start_matches("none")));
-        assert_eq!(command.level(), Level(8));
         shard.run(command.clone());
         let proposal = Proposal { time_ms: TIME, command };
         assert_eq!(Proposal::decode(&proposal.encode()).unwrap(), proposal);

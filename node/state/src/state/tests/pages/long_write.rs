@@ -162,7 +162,7 @@ fn row_has_the_size_of_the_journal_from_level_10() {
 }
 
 #[test]
-fn golden_steps_and_row_are_stable_and_need_level_9() {
+fn golden_steps_and_row_are_stable() {
     let mut commands = commands(&Write::single(ACME, operation(new_list("k", &numbered(0..1)))));
     commands.push(step(LongWriteStep::Finish));
     let mut shard = TestShard::with_queue();
@@ -173,7 +173,6 @@ fn golden_steps_and_row_are_stable_and_need_level_9() {
         ..Write::new(ACME, Vec::new())
     }));
     let encoded = commands.into_iter().map(|command| {
-        assert_eq!(command.level(), Level(9));
         let proposal = Proposal { time_ms: 1, command };
         assert_eq!(Proposal::decode(&proposal.encode()).unwrap(), proposal);
         ("command", proposal.encode())

@@ -78,7 +78,7 @@ fn revision_rises_above_the_source_and_never_falls() {
 fn commit_during_long_write(level: Level, is_sealed: bool) -> (TestShard, Response) {
     let step = |step| Command::LongWrite { tenant: ACME, id: 7, step };
     let mut shard = TestShard::with_transfers();
-    shard.run_all((Level::BACKUP.0 + 1..=level.0).map(|level| Command::RaiseLevel { level: Level(level) }));
+    shard.run_all((7..=level.0).map(|level| Command::RaiseLevel { level: Level(level) }));
     shard.stage_with("t", mixed_entries());
 
     let slice = Slice {
@@ -114,8 +114,8 @@ fn sealed_long_write_makes_its_tenant_not_empty() {
     returned(response);
     assert_eq!(shard.current("order"), None);
 
-    // Members of release 0.6.0 accept this commit, and all members must agree.
-    returned(commit_during_long_write(Level::LONG_WRITES, true).1);
+    // A log of level 9 has this commit accepted.
+    returned(commit_during_long_write(Level(9), true).1);
 }
 
 #[test]
@@ -247,7 +247,7 @@ fn missing_tenant_keeps_its_users_only_for_its_first_owner() {
             "{response:?}"
         );
         let adopted = shard.run(put_config("acme", config(uid, TenantLimits::default())));
-        let status = adopted.tenant_report().unwrap().status;
+        let status = adopted.tenant_report().unwrap();
         assert_eq!((status.state, status.id, status.usage.keys), (TenantState::Active, STAGED.0, 4));
         assert!(shard.view().user(STAGED, "ada").unwrap().is_some());
 

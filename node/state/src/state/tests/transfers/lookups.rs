@@ -46,7 +46,7 @@ fn staged_records_are_not_cached() {
 #[test]
 fn only_a_page_that_may_exist_is_read() {
     let (mut shard, reads) = recording_shard();
-    shard.run_all((2..=Level::PAGES.0).map(|level| Command::RaiseLevel { level: Level(level) }));
+    shard.run_all((2..=8).map(|level| Command::RaiseLevel { level: Level(level) }));
     shard.run(put_tenant("acme", TenantLimits::default()));
     let record_reads = || reads().into_iter().filter(|keyspace| *keyspace == Keyspace::Records).count();
     reads();
@@ -99,14 +99,14 @@ fn wrong_header_destroys_no_page_and_keeps_digest_and_usage() {
     shard.view().scrub().unwrap();
 }
 
-/// Release 0.5.0 applies the same entry, and members compare their digests.
+/// A log of release 0.5.0 must replay to the same digest.
 #[test]
 fn wrong_header_is_trusted_at_level_8_and_the_drift_is_corrected_once() {
-    let (mut shard, _) = push_with_wrong_header(Level::PAGES);
+    let (mut shard, _) = push_with_wrong_header(Level(8));
     let drift = shard.view().begin_scrub()().unwrap();
     assert_ne!(drift, 0);
     let correction = Command::CorrectDigest { drift, previous_ms: 0 };
-    shard.run_all([Command::RaiseLevel { level: correction.level() }, put("k", "v")]);
+    shard.run_all([Command::RaiseLevel { level: Level(9) }, put("k", "v")]);
     for _ in 0..2 {
         shard.run(correction.clone());
         assert_eq!(shard.view().begin_scrub()().unwrap(), 0);

@@ -59,7 +59,7 @@ impl Move {
     fn new() -> Move {
         let [source, target] = ["acme", "other"].map(|tenant| {
             let mut shard = TestShard::new();
-            shard.run_all((2..=Level::MOVES.0).map(|level| Command::RaiseLevel { level: Level(level) }));
+            shard.run_all((2..=7).map(|level| Command::RaiseLevel { level: Level(level) }));
             shard.run(put_tenant(tenant, TenantLimits::default()));
             shard
         });
@@ -270,8 +270,6 @@ fn commit_needs_the_last_freeze_and_the_time_of_the_source() {
 #[test]
 fn stage_that_lacks_a_load_is_not_sealed() {
     let mut moving = Move::new();
-    let level = Level::NUMBERED_LOADS;
-    moving.target.run(Command::RaiseLevel { level });
     let freeze = moving.freeze();
     let storage_id = moving.stage;
     let rows = moving.read_page(Some(freeze));
@@ -292,7 +290,6 @@ fn stage_that_lacks_a_load_is_not_sealed() {
             number: Some(number),
         })
     };
-    assert_eq!([records(1).level(), seal(1).level()], [level; 2]);
     let target = &mut moving.target;
     let missing = conflict(MoveRefusal::MissingLoad);
     assert_eq!(target.run(seal(2)), missing);
@@ -313,7 +310,7 @@ fn stage_that_lacks_a_load_is_not_sealed() {
 
 #[test]
 fn finished_move_is_remembered_from_its_level_on() {
-    for (level, count) in [(Level::MOVES, 0), (Level::FINISHED_MOVES, 1)] {
+    for (level, count) in [(Level(7), 0), (Level::FINISHED_MOVES, 1)] {
         let mut moving = Move::new();
         moving.source.run(Command::RaiseLevel { level });
         moving.complete();
@@ -467,7 +464,6 @@ fn encoding_of_moves_is_stable() {
     ];
     let mut encoded = vec![("response", moving.on_source(MoveStep::Read).encode())];
     for command in loads.map(Command::Transfer).into_iter().chain(steps.map(|next| step("m", next))) {
-        assert_eq!(command.level(), Level::MOVES);
         let proposal = Proposal { time_ms: 1, command };
         encoded.push(("command", proposal.encode()));
         assert_eq!(Proposal::decode(&proposal.encode()), Ok(proposal));

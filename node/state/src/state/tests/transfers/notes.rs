@@ -13,7 +13,7 @@ fn note(id: &str) -> Command {
 
 fn new_shard() -> TestShard {
     let mut shard = TestShard::new();
-    shard.run_all((2..=Level::RESTORE_NOTES.0).map(|level| Command::RaiseLevel { level: Level(level) }));
+    shard.run_all((2..=9).map(|level| Command::RaiseLevel { level: Level(level) }));
     shard
 }
 
@@ -24,7 +24,6 @@ fn note_matches_its_golden_file() {
         time_ms: START,
         command: note("t"),
     };
-    assert_eq!(proposal.command.level(), Level::RESTORE_NOTES);
     assert_eq!(Proposal::decode(&proposal.encode()).unwrap(), proposal);
     shard.run(note("t"));
     let (key, value) = shard.view().rows(Keyspace::Tenants).next().unwrap().unwrap();

@@ -87,7 +87,6 @@ fn command_and_rows_match_their_golden_file() {
     shard.reap_all();
     shard.run_all([RAISE_LEVEL, change("a", 20), next_seal(20, |_| {}), change("a", 30)]);
     let command = apply_queued();
-    assert_eq!(command.level(), Level::QUEUED_ROUNDS);
     let mut samples = vec![("command", Proposal { time_ms: START, command }.encode())];
     let view = shard.view();
     let rows = view.rows(Keyspace::Tenants).chain(view.rows(Keyspace::Records));

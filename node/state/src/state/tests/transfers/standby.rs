@@ -214,7 +214,6 @@ fn commands_and_rows_match_their_golden_file() {
     });
     let mut samples = Vec::new();
     for command in [seal, commit_sealed(STAGED, 20, "w"), drop_sealed("acme", STAGED)] {
-        assert_eq!(command.level(), Level::STANDBY);
         let proposal = Proposal { time_ms: START, command };
         samples.push(("command", proposal.encode()));
         assert_eq!(Proposal::decode(&proposal.encode()).unwrap(), proposal);

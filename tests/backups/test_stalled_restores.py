@@ -277,19 +277,10 @@ def shard_is_down(cluster, restore):
         return restore.run()
 
 
-@case("LevelTooLow", pytest.mark.slow)
-def shard_at_a_low_level(cluster, restore):
-    cluster.shards.flags = ("--max-level=5",)
-    cluster.shards.resize(3)
-    try:
-        return restore.run()
-    finally:
-        cluster.shards.resize(2)
-
-
 def test_every_reason_has_a_case():
     (variants,) = re.findall(r"pub enum FailureReason \{(.*?)\n\}", (ROOT / "api/src/backup/status.rs").read_text(), re.DOTALL)
-    assert {one.values[0] for one in CASES} - {None} == set(re.findall(r"^    (\w+)", variants, re.MULTILINE))
+    # LevelTooLow needs a member of an earlier release, so its case is in tests/compat/members/test_low_level.py.
+    assert {one.values[0] for one in CASES} - {None} | {"LevelTooLow"} == set(re.findall(r"^    (\w+)", variants, re.MULTILINE))
 
 
 @pytest.mark.parametrize(("reason", "attempt"), CASES)
@@ -333,11 +324,3 @@ def test_job_that_never_ran_replaces_nothing_without_the_operator(cluster):
     result = restore.run(KVBACKUP_POD_UID="second-pod")
     assert cluster.state() == expected
     assert result == (REFUSED, {"TenantNotEmpty"})
-
-
-def test_pod_needs_no_approval_below_the_level_of_notes(tmp_path, shifted):
-    with Shards(tmp_path, flags=("--max-level=8",)) as shards, Bucket() as bucket:
-        cluster = Cluster(shards, bucket, shifted)
-        cluster.write()
-        assert Restore(cluster).run(KVBACKUP_POD_UID="pod") == (0, set())
-        assert cluster.state() == cluster.backed_up

@@ -1,16 +1,10 @@
 """A collection that was paged early still behaves like a flat one after a move or a restore."""
 
 import pytest
-from harness.programs import wait_for
 from harness.shards import checked
 from moves.paged import entries
 
 FIELDS = {f"field {number:03}": "v" * 100 for number in range(200)}
-
-
-def wait_for_early_paging(shards):
-    for shard in shards.shards:
-        wait_for("feature level 10", lambda shard=shard: checked(shard.call("GET", "members")).get("level", 0) >= 10)
 
 
 def page_early(shard, tenant):
@@ -38,7 +32,6 @@ def assert_behaves_like_a_flat_hash(tenant):
 
 
 def test_hash_after_a_move(shards, tenant):
-    wait_for_early_paging(shards)
     page_early(shards[0], tenant)
     shards.move(tenant.name, 1)
     assert_behaves_like_a_flat_hash(tenant)
@@ -46,7 +39,6 @@ def test_hash_after_a_move(shards, tenant):
 
 @pytest.mark.slow
 def test_hash_after_a_restore(site):
-    wait_for_early_paging(site.shards)
     page_early(site.shards[1], site.acme)
     site.back_up()
     site.run("restore")

@@ -97,7 +97,7 @@ def test_outdated_copy_stays_ignored_after_its_deletion(site):
 def test_two_copies_without_origins_need_a_choice(site):
     with second_copy(site):
         pass
-    # Release 0.4.0 does not write them.
+    # A backup of release 0.4.0 lacks them.
     for marker in site.files(TARGET, "tenants/*/origin_*"):
         marker.unlink()
     flags = choices("--writer", site.run("restore", code=3).stderr)[:2]

@@ -231,15 +231,6 @@ def test_keep_deletes_no_copy_that_may_be_current(shards, tenant):
     assert stored(tenant) == expected
 
 
-@pytest.mark.slow
-def test_target_below_the_newest_level_gets_loads_without_numbers(new_shards):
-    shards = new_shards(flags=["--max-level=7"])
-    tenant = shards.new_tenant()
-    expected = fill(tenant)
-    assert "below feature level 8" in shards.move(tenant.name, 1).stderr
-    assert_settled(shards, tenant, 1, expected)
-
-
 def test_outdated_rows_are_not_copied_to_a_shard_with_a_new_log(new_shards):
     shards = new_shards(count=3)
     tenant = shards.new_tenant()
@@ -317,10 +308,7 @@ def test_pending_moves_are_retried_and_do_not_block_each_other(new_shards):
     shards, address = new_shards(count=4), f"127.0.0.1:{free_ports(1)[0]}"
     restart(shards[1], ["--disk-reserve=1000Ti"])
     shards[3].members[0].kill()
-    shards.shards.append(old := Shard(shards, 4))
-    old.flags = ["--max-level=6"]
-    old.start(old.members[0])
-    tenants = {to: shards.new_tenant() for to in (1, 3, 4, 2)}
+    tenants = {to: shards.new_tenant() for to in (1, 3, 2)}
     expected = {to: fill(tenant, to) for to, tenant in tenants.items()}
     for to, tenant in tenants.items():
         checked(shards[0].step(f"to-{to}", tenant.name, {"begin": {"to": to}}))
@@ -337,11 +325,9 @@ def test_pending_moves_are_retried_and_do_not_block_each_other(new_shards):
         assert stored(tenants[to].through(shards[to])) == expected[to]
 
     with shards.mover("--pending", "--freeze=30s", f"--status-address={address}", stderr=None) as process:
-        wait_until_blocked({"to-1": "InsufficientSpace", "to-3": "ClusterUnavailable", "to-4": "LevelTooLow"})
+        wait_until_blocked({"to-1": "InsufficientSpace", "to-3": "ClusterUnavailable"})
         assert_arrives(2)
         wait_for("the drop of the abandoned stage", lambda: not shards[2].moves())
-        checked(shards[0].step("to-4", tenants[4].name, "cancel"))
-        shards.resize(4)
         for to in (1, 3):
             restart(shards[to])
             assert_arrives(to)

@@ -1,7 +1,5 @@
 """A tenant keeps its keyspace notifications when its records get a new storage id."""
 
-
-import pytest
 from harness.redis_wire import Wire
 
 
@@ -26,14 +24,3 @@ def test_notifications_continue_after_a_restore(site):
     site.run("restore")
     assert Wire(site.acme)("SET k v PX 1") == "+OK"
     assert subscriber.read()[2] == b"k"
-
-
-@pytest.mark.slow
-def test_shard_below_the_feature_level_gets_no_notification_setting(new_shards):
-    shards = new_shards(count=1)
-    shards.flags = ["--max-level=7"]
-    shards.resize(2)
-    tenant = shards.new_tenant()
-    assert Wire(tenant)("CONFIG SET notify-keyspace-events Ex") == "+OK"
-    assert "keyspace notifications" in shards.run_mover(tenant.name, "--to=1", "--linger=0s", code=None).stderr
-    assert shards.shard_of(tenant.name) == 0

@@ -148,17 +148,3 @@ def test_queue_drains_on_a_full_disk_and_its_tenant_is_reaped(new_shards):
 
     log = wait_for("the last reap", log_with_last_reap)
     assert '"op":"putPaged"' in log and ELEMENTS[0].decode() not in log
-
-
-def test_nothing_is_paged_at_level_7(new_shards):
-    shards = new_shards(count=1, flags=[*FLAGS, "--max-level=7"])
-    tenant = shards.new_tenant()
-    client = tenant.client()
-    client.rpush("list", *ELEMENTS)
-    client.sadd("set", *ELEMENTS)
-    assert client.lpop("list") == ELEMENTS[0]
-    assert [line["key"] for line in entries(shards[0], tenant)] == ["list", "set"]
-    restart(shards[0])
-    wait_for("level 8", lambda: checked(shards[0].call("GET", "members"))["level"] >= 8)
-    assert tenant.client().lpop("list") == ELEMENTS[1]
-    assert wait_until_reaped(shards[0], tenant) == {"list"}

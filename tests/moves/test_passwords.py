@@ -4,7 +4,6 @@ import hmac
 import secrets
 from dataclasses import replace
 
-import pytest
 from harness.redis_wire import Wire, kinds
 from harness.shards import ACCESS, checked
 
@@ -29,7 +28,7 @@ def with_password(shard, tenant, **fields):
 
 def test_password_works_through_every_shard_before_and_after_a_move(shards, tenant):
     app = with_password(shards[0], tenant)
-    # Clients of 0.4.0 fail on an unknown holder in this field.
+    # Passwords are reported in a field of their own.
     assert shards[0].report(app.name)["access"]["grants"] == ACCESS["grants"]
     for target in (None, 1):
         if target:
@@ -105,15 +104,3 @@ def test_backup_omits_passwords_and_a_restore_keeps_those_in_force(site):
     app.put(k="2")
     site.run("restore")
     assert app.call("GET", "keys/k").text == "1"
-
-
-@pytest.mark.slow
-def test_shard_below_the_feature_level_gets_no_password(new_shards):
-    shards = new_shards(count=1)
-    shards.flags = ["--max-level=7"]
-    shards.resize(2)
-    assert put_hashes(shards[1], shards.new_tenant(1), "0" * 64).json().get("code") == "not-yet-supported"
-    app = with_password(shards[0], shards.new_tenant())
-    assert "level 8 for a tenant with passwords" in shards.run_mover(app.name, "--to=1", "--linger=0s", code=None).stderr
-    assert shards.shard_of(app.name) == 0
-    app.through(shards[1]).put(k="1")

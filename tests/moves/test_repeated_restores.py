@@ -5,7 +5,6 @@ import json
 import time
 
 import pytest
-from moves.site import Site
 from moves.stepping import stored
 
 REFUSED = 3
@@ -33,6 +32,11 @@ def remove_shard(site):
     site.shards.resize(1)
 
 
+def without_notes(site):
+    """Returns a flag that gives a restore other notes. Only its commits then show an earlier run, as after its notes were displaced."""
+    return f"--cluster-id={site.shards.cluster_id}"
+
+
 def job(consent, name, seconds=3_600, confirmed=False):
     """Returns the variable that the operator gives to a Job."""
     fields = {"id": consent, "job": name, "expiresMs": int(time.time() + seconds) * 1_000, "confirmed": confirmed}
@@ -55,15 +59,14 @@ def damaged(site, shard, name):
             path.unlink()
 
 
-@pytest.mark.parametrize("flags", [(), ("--max-level=8",)], ids=["notes", "audit_trail"])
-def test_completed_restore_changes_nothing_after_its_shard_is_removed(new_shards, flags):
-    site = Site(new_shards(flags=flags))
+@pytest.mark.parametrize("evidence", ["notes", "audit_trail"])
+def test_completed_restore_changes_nothing_after_its_shard_is_removed(site, evidence):
     restore = backed_up(site)
     site.run(*restore)
     assert state(site) == site.states[-1][1]
     remove_shard(site)
     expected = write(site, "order")
-    done = site.run(*restore)
+    done = site.run(*restore) if evidence == "notes" else site.run(*restore, without_notes(site))
     assert state(site) == expected
     assert "2 of 2" in done.stdout
     assert "this restore has already" in done.stderr
@@ -85,8 +88,7 @@ def test_completed_restore_outlives_its_tenant_and_a_restart(site):
     assert stored(site.other) == site.states[-1][1]["other"]
 
 
-def test_restore_without_notes_spares_a_later_tenant_after_its_shard_is_removed(new_shards):
-    site = Site(new_shards(flags=("--max-level=8",)))
+def test_restore_without_notes_spares_a_later_tenant_after_its_shard_is_removed(site):
     site.delete("other")
     site.back_up()
     site.run("restore", "--transfer=undo")
@@ -94,7 +96,7 @@ def test_restore_without_notes_spares_a_later_tenant_after_its_shard_is_removed(
     site.other = site.shards.new_tenant(0, "later")
     site.back_up()
     expected = write(site, "order")
-    assert "a shard that was removed" in site.run("restore", "--transfer=undo", code=REFUSED).stderr
+    assert "a shard that was removed" in site.run("restore", "--transfer=undo", without_notes(site), code=REFUSED).stderr
     assert state(site) == expected
 
 

@@ -73,7 +73,7 @@ check: [dev/pytest, tests/moves/test_backups.py, -k, between_two]
 name: a-mover-replaces-the-only-copy
 proves: a sealed stage is not replaced from a source that has lost its freeze
 file: backup/src/mover/steps.rs
-find: "served.view.revision < freeze"
+find: "view.revision < freeze"
 replace: "freeze == 0"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/moves/test_mover.py, -k, only_copy]
@@ -97,8 +97,8 @@ check: [dev/pytest, tests/moves/test_mover.py, -k, differs]
 name: a-mover-numbers-no-load
 proves: a target that has lost a load gets a new copy
 file: backup/src/mover/stage.rs
-find: "self.loads.map(|last| last + 1)"
-replace: "None"
+find: "self.loads += 1;"
+replace: "self.loads = 1;"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/moves/test_losses.py, -k, loses_a_load]
 ---

@@ -141,3 +141,11 @@ file: backup/src/prune/plan.rs
 find: let is_needed = is_newest || self
 replace: let is_needed = (is_newest && is_verified) || self
 check: [cargo, test, --locked, -p, kvfleet-backup, --lib, --, "failing_fulls_leave_the_newest_chain"]
+---
+name: kvbackup-ignores-the-floor
+proves: kvbackup changes nothing while a shard is below the floor
+file: backup/src/members/shard.rs
+find: "Some(level) if level < LEVEL_FLOOR =>"
+replace: "Some(level) if level < LEVEL_FLOOR - 1 =>"
+prepare: [[make, programs]]
+check: [dev/pytest, tests/compat/members/test_low_level.py, -k, restore_is_refused]

@@ -117,8 +117,8 @@ check: [dev/pytest, tests/backups/test_stalled_restores.py, -k, future_time]
 name: a-claim-needs-every-shard
 proves: an outage of another shard does not prevent the claim
 file: backup/src/restore/notes.rs
-find: "self.members.discover().await;"
-replace: "self.members.all_shards(super::cluster::DISCOVERY_TIMEOUT).await?;"
+find: "self.members.shard(0).note(&request)"
+replace: "self.members.all_shards(super::cluster::DISCOVERY_TIMEOUT).await?[0].note(&request)"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/backups/test_stalled_restores.py, -k, kill_while_a_shard_is_down]
 ---
@@ -141,8 +141,8 @@ check: [dev/pytest, tests/backups/test_stalled_restores.py, -k, waits_for_the_de
 name: a-pod-needs-no-approval
 proves: a pod replaces no records while the operator is stopped
 file: backup/src/restore/claim.rs
-find: "if !self.notes.is_supported().await? {"
-replace: "if self.notes.is_supported().await? {"
+find: "let Some(pod_uid) = self.pod_uid else"
+replace: "let Some(pod_uid) = self.pod_uid.filter(|_| false) else"
 prepare: [[make, programs]]
 check: [dev/pytest, tests/backups/test_stalled_restores.py, -k, job_that_never_ran]
 ---

@@ -109,7 +109,7 @@ file: backup/src/restore/standby/warnings.rs
 find: "!stage.is_complete() && !stage.is_atomic,"
 replace: "false,"
 prepare: [[make, programs]]
-check: [dev/pytest, tests/backups/standby, -k, named_in_every_run]
+check: [dev/pytest, tests/compat/tests/test_recorded_standby.py, -k, stages_are_promoted_without]
 ---
 name: force-hides-a-stage-that-differs
 proves: a forced promotion names each tenant that failed its verification

@@ -10,7 +10,6 @@ from backups.site import REFUSED
 from backups.standby.regions import delete_tenant, interrupt_a_round, put_tenant
 from backups.standby.workload import Workload
 from harness.programs import TIMEOUT, built, wait_for
-from moves.paged import FLAGS
 
 pytestmark = pytest.mark.slow
 
@@ -115,16 +114,6 @@ def test_incomplete_stage_is_completed_from_the_repository(regions, point):
     assert promotion.logged("loaded") == []
 
 
-def test_incomplete_stage_below_level_9_is_named_in_every_run_of_force(regions):
-    regions.standby = regions.new_cluster(flags=["--max-level=8"])
-    follower = regions.start().following()
-    interrupt_a_round(regions, follower, follower.kill)
-    for start in (regions.force_without_repository, lambda: regions.follower("force")):
-        promotion = start()
-        assert (promotion.warned("incomplete", "acme"), promotion.warned("incomplete", "other")) == (True, False)
-        assert {name: bool(keys) for name, keys in regions.differences(promotion).items()} == {"acme": True, "other": False}
-
-
 @pytest.mark.parametrize("transfer", ["standby", "another"])
 def test_two_followers_never_go_backwards(regions, transfer):
     workload = Workload(regions.start(count=2).tenants["acme"], seed=0, elements=200)
@@ -198,18 +187,6 @@ def test_stages_survive_a_restart_of_the_standby_and_a_new_transfer_id_until_an_
     assert regions.storage_ids() == storage_ids
     subprocess.run([built("kvbackup"), "abort", "second", *regions.standby.backup_flags()], env={}, timeout=TIMEOUT, check=True)
     assert regions.stages() == {}
-
-
-def test_standby_below_the_feature_level_follows_after_its_upgrade(regions):
-    regions.standby = regions.new_cluster(flags=["--max-level=7"])
-    points, shard = regions.start().back_up(), regions.standby[0]
-    follower = regions.follower()
-    assert "upgrade" in follower.problem("LevelTooLow")["message"].lower()
-    shard.member().kill()
-    shard.flags = FLAGS
-    shard.resume(*shard.members)
-    follower.catch_up(points)
-    regions.force_after(follower)
 
 
 def test_empty_tenant_of_the_standby_is_filled_and_one_with_records_is_kept(regions):

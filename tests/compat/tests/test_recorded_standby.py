@@ -104,8 +104,9 @@ def test_queued_round_is_discarded_in_a_promotion_without_the_repository(recorde
 def test_stages_are_promoted_without_the_repository(recorded, standby, tmp_path):
     assert as_recorded(standby.stages(), recorded["stages"]) == recorded["stages"]
     shutil.rmtree(tmp_path / "repository")
-    with standby.follower("force", recorded["primary"]["cluster"]) as promotion:
-        assert [name for name in TENANTS if promotion.warned("incomplete", name)] == ["interrupted"]
+    for run in ("first", "repeated"):
+        with standby.follower("force", recorded["primary"]["cluster"]) as promotion:
+            assert [name for name in TENANTS if promotion.warned("incomplete", name)] == ["interrupted"], run
     # The header of this hash is older than its pages. Replacing it must keep the shard's digest correct.
     wire = Wire(standby.put_tenant("interrupted"))
     assert "damaged" in wire("HSET", "large:hash", *(b"%03d" % number * 100 for number in range(100)))
